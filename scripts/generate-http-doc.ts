@@ -38,7 +38,9 @@ function tagSection({ name, description }: Document['tags'][number]): readonly s
       const has = (header: string): boolean =>
         parameters.some((one) => one.in === 'header' && one.name === header)
       const features = [
-        ...(has('Idempotency-Key') ? ['idempotency'] : []),
+        ...(has('Idempotency-Key')
+          ? [has('Fence-Lock') ? 'idempotency' : 'idempotency without fencing']
+          : []),
         ...(has('If-None-Match') ? ['ETag'] : []),
       ]
       return [`\`${method} ${path}\``, summary, features.join(', ')]

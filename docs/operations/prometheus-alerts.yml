@@ -205,6 +205,13 @@ groups:
         annotations:
           summary: "The {{ $labels.service }} service on {{ $labels.instance }} is rejecting new state"
           description: "Delete unused state, or raise {{ $labels.limit }}."
+      - alert: MillraceIdempotencyKeysHigh
+        expr: millrace_idempotency_keys / millrace_idempotency_keys_max > 0.65
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "Broker {{ $labels.instance }} holds {{ $value | humanizePercentage }} of its idempotency keys"
+          description: "At 75%, a single user's record writes and webhook events are rejected. Raise http.idempotency.keys.max."
       - alert: MillraceConnectionsRejected
         expr: sum by (job, instance, reason) (increase(millrace_connections_rejected_total[5m])) > 10
         labels: { severity: warning }

@@ -408,7 +408,7 @@ export const EDGES: readonly Edge[] = [
     modules: ['node:crypto'],
   },
   {
-    files: ['src/gateway/admin/groups/group-reader.ts', 'src/gateway/http/idempotency.ts'],
+    files: ['src/gateway/admin/groups/group-reader.ts', 'src/gateway/http/idempoten*.ts'],
     modules: ['node:crypto'],
   },
   {

@@ -177,6 +177,8 @@ export interface HttpRoute extends HttpRouteSchema {
    * fencing token is not executed. Other routes reject these headers.
    */
   readonly isIdempotent?: boolean
+  /** If true, the route rejects the fencing headers in spite of `isIdempotent`. */
+  readonly rejectsFencing?: boolean
   /**
    * If true, responses have an ETag and the route supports If-Match and If-None-Match. See
    * `conditional-requests.ts`.

@@ -46,7 +46,8 @@ export const DELETE_HORIZON_BIT = 0x40
 export const NO_PRODUCER_ID = -1
 /**
  * The lowest producer ID reserved for the broker's internal state machines. Such IDs are never assigned to
- * clients, and partitions never expire their state. Below 2^53, so that it is exact as a number.
+ * clients, and partitions never expire their state. Below 2^53, so that it is exact as a number. The upper
+ * half of the reserved IDs holds idempotency keys instead: see `isKeyedProducerId`.
  */
 export const MACHINE_PRODUCER_ID_MIN = 2 ** 52
 export const NO_PRODUCER_EPOCH = -1

@@ -168,6 +168,8 @@ export interface BatchInput {
   readonly producerId?: number
   readonly producerEpoch?: number
   readonly baseSequence?: number
+  /** The time to which the records' timestamps are relative. Default: the first record's timestamp. */
+  readonly baseTimestamp?: number
   readonly isTransactional?: boolean
   readonly isControl?: boolean
   readonly timestampType?: 'CreateTime' | 'LogAppendTime'
@@ -184,8 +186,8 @@ export function encodeBatch(input: BatchInput): Buffer {
   const { records } = input
   precondition(records.length > 0, 'a batch must contain at least one record')
   const compression = input.compression ?? 'none'
-  const baseTimestamp = records[0]!.timestamp ?? NO_TIMESTAMP
-  let maxTimestamp = baseTimestamp
+  let maxTimestamp = records[0]!.timestamp ?? NO_TIMESTAMP
+  const baseTimestamp = input.baseTimestamp ?? maxTimestamp
   let bodyBytes = 0
   const sizes: number[] = []
   for (let index = 0; index < records.length; index++) {

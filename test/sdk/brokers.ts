@@ -90,7 +90,8 @@ async function createCluster(directory: string) {
   return { cluster, urls, send: senderTo(urls[2]!) }
 }
 
-function senderTo(url: string, defaults: RequestInit = {}): HttpBroker['send'] {
+/** Returns the `send` function for the broker at `url`. */
+export function senderTo(url: string, defaults: RequestInit = {}): HttpBroker['send'] {
   return async <Body>(route: string, body?: unknown) => {
     const [method, path] = route.split(' ')
     const json = body === undefined ? null : new Blob([JSON.stringify(body)], { type: 'application/json' })

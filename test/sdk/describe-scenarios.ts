@@ -15,6 +15,7 @@ import type { Fixture, Scenarios } from './scenarios/scenario.ts'
 import { SECURITY_SCENARIOS } from './scenarios/security.ts'
 import { SERVICE_SCENARIOS } from './scenarios/services.ts'
 import { TRANSPORT_SCENARIOS } from './scenarios/transport.ts'
+import { WEBHOOK_EVENT_SCENARIOS } from './scenarios/webhook-events.ts'
 import { WORKER_SCENARIOS } from './scenarios/workers.ts'
 
 /** One client class of an SDK. */
@@ -103,7 +104,10 @@ function describeGroups(
   describe.concurrent('failover', define(FAILOVER_SCENARIOS))
   describe.concurrent(
     'locks, workers and retries',
-    define({ ...LOCK_SCENARIOS, ...WORKER_SCENARIOS, ...TRANSPORT_SCENARIOS }, { concurrent: true }),
+    define(
+      { ...LOCK_SCENARIOS, ...WORKER_SCENARIOS, ...TRANSPORT_SCENARIOS, ...WEBHOOK_EVENT_SCENARIOS },
+      { concurrent: true },
+    ),
   )
   describe('security', define(SECURITY_SCENARIOS, { concurrent: true }))
 }

@@ -6,6 +6,7 @@ import { buffer } from 'node:stream/consumers'
 interface ProxiedRequest {
   /** The method, the path and the body, separated by spaces. */
   readonly text: string
+  readonly idempotencyKey: unknown
   readonly receivedAtMs: number
 }
 
@@ -60,7 +61,7 @@ export class FaultProxy {
     const { method, url: path, headers } = incoming
     const body = await buffer(incoming)
     const text = `${method} ${path} ${body}`
-    this.requests.push({ text, receivedAtMs: performance.now() })
+    this.requests.push({ text, idempotencyKey: headers['idempotency-key'], receivedAtMs: performance.now() })
     const fault = this.#takeFault(text)
     if (fault === 'hang') return
     if (fault === 'disconnect') return void outgoing.destroy()

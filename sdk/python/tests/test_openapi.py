@@ -37,6 +37,7 @@ SCHEMA_NAMES = {
     models.ListedJob: "ListedJob",
     models.Lock: "Lock",
     models.Queue: "Queue",
+    models.Receipt: "Receipt",
     models.Schedule: "Schedule",
     models.Webhook: "Webhook",
     models.WebhookAttempt: "WebhookAttempt",

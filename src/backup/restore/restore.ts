@@ -112,7 +112,7 @@ async function restoreDataDirectory(options: RestoreOptions): Promise<RestoreRes
     isRestore: true,
     tailCache: new TailCache(TAIL_CACHE_BYTES),
     configOf: configs,
-    hooksOf: () => createProducerHooks().hooks,
+    hooksOf: () => createProducerHooks(() => environment.wallMs()).hooks,
   })
   const restore = new RestoreRun(options, state, directory)
   try {

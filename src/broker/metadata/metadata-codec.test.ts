@@ -79,7 +79,7 @@ const events: fc.Arbitrary<MetadataEvent> = fc.oneof(
     name: fc.string(),
     configs: fc.array(fc.tuple(fc.string(), fc.string())),
   }),
-  fc.record({ kind: fc.constant('partitions-added' as const), id, from: safeNat, replicaIds }),
+  fc.record({ kind: fc.constant('partitions-added' as const), id, from: safeNat, atMs: safeNat, replicaIds }),
   fc.record({
     kind: fc.constant('configs-changed' as const),
     resource: fc.constantFrom('topic' as const, 'broker' as const, 'group' as const),
@@ -165,7 +165,7 @@ describe('metadata event codec', () => {
       expect(metadataEventCodec.encode(event).value!.length).toBeLessThan(METADATA_BATCH_BYTES_MAX)
   })
 
-  const added = { kind: 'partitions-added', id: 'x'.repeat(16), from: 1, replicaIds: [[0]] }
+  const added = { kind: 'partitions-added', id: 'x'.repeat(16), from: 1, atMs: 0, replicaIds: [[0]] }
   it.each([
     ['record of format version 3', [3, 'producer-ids-allocated', 1, 1000]],
     [`record of format version ${FORMAT_VERSION + 1}`, [FORMAT_VERSION + 1, added, []]],

@@ -20,7 +20,7 @@ import type { EventCodec } from '../../state-machine/state-machine.ts'
 import { SEED_OPTIONS } from '../options/peer-options.ts'
 import type { BrokerImage } from './broker-image.ts'
 import { SUPPORTED_FEATURE_RANGES, validateFeatureRanges } from './features.ts'
-import { CONFIG_RESOURCES, type MetadataEvent } from './metadata-event.ts'
+import { CONFIG_RESOURCES, type MetadataEvent, type TopicFields } from './metadata-event.ts'
 import { MetadataRecordError, ReleaseTooOldError } from './metadata-record-error.ts'
 import { createPartitionImage, NO_LEARNERS, type PartitionImage } from './partition-image.ts'
 
@@ -45,7 +45,7 @@ const REPORT_ROW = tupleOf(integer, integer, integer, integers, integers, intege
 const SCHEMAS = {
   'topic-created': objectOf({ ...TOPIC, replicaIds: list(integers) }),
   'topic-deleted': objectOf({ id: isUuid, name: text }),
-  'partitions-added': objectOf({ id: isUuid, from: integer, replicaIds: list(integers) }),
+  'partitions-added': objectOf({ id: isUuid, from: integer, atMs: integer, replicaIds: list(integers) }),
   'replicas-changed': objectOf({
     generation: integer,
     isFactorExplicit: booleanValue,
@@ -74,7 +74,11 @@ const SCHEMAS = {
   'fencing-changed': objectOf({ brokerId: integer, isFenced: booleanValue }),
   'broker-unregistered': objectOf({ brokerId: integer }),
   'features-finalized': objectOf({ epoch: integer, levels: list(tupleOf(text, integer)) }),
-  'topic-checkpoint': objectOf({ ...TOPIC, partitions: list(PARTITION_ROW) }),
+  'topic-checkpoint': objectOf<TopicFields & { partitions: readonly PartitionRow[] }>({
+    ...TOPIC,
+    partitions: list(PARTITION_ROW),
+    expansions: optional(list(objectOf({ from: integer, atMs: integer }))),
+  }),
   'configs-checkpoint': objectOf({ ...RESOURCE, configs }),
   'deletion-checkpoint': objectOf({ id: isUuid, name: text }),
   'ids-checkpoint': objectOf({

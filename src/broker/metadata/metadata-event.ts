@@ -2,6 +2,7 @@ import type { Uuid } from '../../base/uuid.ts'
 import type { ReplicaId } from '../../raft/model/replica-id.ts'
 import type { BrokerImage } from './broker-image.ts'
 import type { PartitionImage, PartitionReport, ReplicaAssignment } from './partition-image.ts'
+import type { TopicExpansion } from './topic-expansions.ts'
 
 /**
  * The resource types that have configs. `client-metrics` is a client metrics subscription (KIP-714),
@@ -42,6 +43,8 @@ export interface TopicFields {
    * join.
    */
   readonly hasDefaultReplication: boolean
+  /** The latest additions of partitions, oldest first. Absent if there was none. */
+  readonly expansions?: readonly TopicExpansion[] | undefined
 }
 
 /** A record in the metadata log. Applying the events in order yields the metadata image. */
@@ -52,6 +55,7 @@ export type MetadataEvent =
       readonly kind: 'partitions-added'
       readonly id: Uuid
       readonly from: number
+      readonly atMs: number
       readonly replicaIds: ReplicaAssignment
     }
   /** Sets the target replicas of partitions. */

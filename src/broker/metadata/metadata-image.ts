@@ -20,6 +20,7 @@ import {
   type PartitionImage,
   type ReplicaAssignment,
 } from './partition-image.ts'
+import { recentExpansions } from './topic-expansions.ts'
 import { collisionKey } from './topic-name.ts'
 
 /** A topic in the metadata image. Immutable. */
@@ -184,7 +185,7 @@ export class MetadataState implements MetadataImage {
       case 'deletion-checkpoint':
         return null
       case 'partitions-added': {
-        const topic = this.#addPartitions(event.id, event.from, event.replicaIds)
+        const topic = this.#addPartitions(event)
         return topic === null ? null : { kind: 'partitions-added', topic, from: event.from }
       }
       case 'configs-changed':
@@ -319,7 +320,12 @@ export class MetadataState implements MetadataImage {
     return topic
   }
 
-  #addPartitions(id: Uuid, from: number, replicaIds: ReplicaAssignment): TopicImage | null {
+  #addPartitions({
+    id,
+    from,
+    atMs,
+    replicaIds,
+  }: MetadataEvent & { kind: 'partitions-added' }): TopicImage | null {
     const topic = this.topicsById.get(id)
     if (topic === undefined) return null
     assert(
@@ -329,6 +335,7 @@ export class MetadataState implements MetadataImage {
     const extended = {
       ...topic,
       partitions: [...topic.partitions, ...this.#createPartitions(replicaIds, from)],
+      expansions: [...recentExpansions(topic.expansions, atMs), { from, atMs }],
     }
     this.#putTopic(extended)
     this.partitionCount += replicaIds.length
@@ -435,8 +442,9 @@ export function createTopicImage(
 }
 
 function topicOf(fields: TopicFields, partitions: readonly PartitionImage[]): TopicImage {
-  const { name, id, internal, hasDefaultReplication } = fields
-  return { name, id, partitions, configs: new Map(fields.configs), internal, hasDefaultReplication }
+  const { name, id, internal, hasDefaultReplication, expansions } = fields
+  const topic = { name, id, partitions, configs: new Map(fields.configs), internal, hasDefaultReplication }
+  return expansions === undefined ? topic : { ...topic, expansions }
 }
 
 /** Returns the total characters in the config names and values. */

@@ -187,6 +187,7 @@ export function planPartitionsAddition(
     kind: 'partitions-added' as const,
     id: topic.id,
     from,
+    atMs: Math.floor(context.wallMs),
     replicaIds: initialReplicaIds(assignment, state),
   })
   const currentFactor = topic.partitions[0]!.replicas.length

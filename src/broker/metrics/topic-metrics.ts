@@ -171,3 +171,15 @@ function queueFamilies(registry: PartitionRegistry): readonly MetricFamily[] {
     ),
   ]
 }
+
+/** Returns the metrics of the idempotency keys of HTTP record writes. */
+export function idempotencyKeyMetrics(keys: { readonly keyCount: number; readonly keysMax: number }) {
+  return [
+    gauge(
+      'millrace_idempotency_keys',
+      'Idempotency keys of HTTP record writes in all replicas on this broker.',
+      () => keys.keyCount,
+    ),
+    gauge('millrace_idempotency_keys_max', 'The value of http.idempotency.keys.max.', () => keys.keysMax),
+  ]
+}

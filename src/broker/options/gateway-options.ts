@@ -50,6 +50,11 @@ export const gatewayOptions = {
       { min: 1_048_576 },
     ),
     'http.request.max.bytes': int('1048576', 'Maximum size of an HTTP request body, in bytes.', { min: 0 }),
+    'http.idempotency.keys.max': int(
+      '2000000',
+      'Maximum number of idempotency keys of HTTP record writes in all replicas on this broker. Each takes up to 64 bytes of memory for 24 hours. One user can use three quarters of what other users leave free.',
+      { min: 1, dynamic: true },
+    ),
     'http.header.timeout.ms': int(
       '10000',
       'Timeout for receiving the headers of an HTTP request, in milliseconds. The whole request must arrive within twice this time.',

@@ -96,6 +96,8 @@ export class LogMaintenance {
     const { environment, producerExpirationMs, firstNeededOffset } = this.#options
     const nowMs = expiryMs(environment)
     partition.producers.expire(nowMs, producerExpirationMs())
+    const { keys } = partition.producers
+    if (!keys.isEmpty) await new TimeSlice(environment).run(keys.removeExpired())
     // Only a leader moves the log start offset. A follower deletes the segments below the start that it has
     // adopted.
     const limit = partition.replica.isReadyLeader ? firstNeededOffset(partition) : partition.log.startOffset
@@ -152,5 +154,5 @@ export class LogMaintenance {
 
 /** Returns whether a partition has no records or producer state that could expire. */
 function isEmpty({ log, producers }: Partition): boolean {
-  return log.segmentCount === 1 && log.sizeBytes === 0 && producers.count === 0
+  return log.segmentCount === 1 && log.sizeBytes === 0 && producers.isEmpty
 }

@@ -1,6 +1,6 @@
 import { assert } from '../../base/assert.ts'
 import { chunksOf } from '../../base/collections.ts'
-import type { Environment } from '../../base/environment.ts'
+import { type Environment, expiryMs } from '../../base/environment.ts'
 import type { Logger } from '../../base/logger.ts'
 import { PeriodicTask } from '../../base/timing.ts'
 import type { Uuid } from '../../base/uuid.ts'
@@ -132,7 +132,7 @@ export class PartitionRegistry {
    * restore and snapshot it.
    */
   hooksOf(topic: string, index: number): LogHooks {
-    const { producers, hooks } = createProducerHooks()
+    const { producers, hooks } = createProducerHooks(() => expiryMs(this.#environment))
     this.#producers.set(partitionName(topic, index), producers)
     return hooks
   }

@@ -3,13 +3,13 @@ import { ProducerStateManager } from '../../storage/producers/producer-state-man
 
 /**
  * Creates the producer state of a partition, and the log hooks that restore it after a restart from the
- * latest snapshot and the batches after it.
+ * latest snapshot and the batches after it. `expiryMs` returns the time against which idempotency keys expire.
  */
-export function createProducerHooks(): {
+export function createProducerHooks(expiryMs?: () => number): {
   readonly producers: ProducerStateManager
   readonly hooks: LogHooks
 } {
-  const producers = new ProducerStateManager()
+  const producers = new ProducerStateManager({ expiryMs })
   const hooks: LogHooks = {
     restore(snapshot, offset, timeSlice) {
       if (snapshot !== null)

@@ -92,7 +92,7 @@ export class Replica {
     this.consensus = new Consensus({
       ...options,
       append: (batch) => this.append(batch),
-      isEmpty: () => this.#log.sizeBytes === 0 && this.#producers.count === 0,
+      isEmpty: () => this.#log.sizeBytes === 0 && this.#producers.isEmpty,
       onTruncationStarted: (offset) => this.#uncommitted.truncateTo(offset),
       onTruncationFinished: () => this.onLogStartMoved(),
       onDamageTruncated: () => {

@@ -199,7 +199,8 @@ export class SegmentRepairer {
    */
   async #rebuildTransactionIndex({ log, topic, index }: Partition): Promise<boolean> {
     try {
-      await rebuildAbortedTransactions(log.batches, createProducerHooks().hooks)
+      // At the end of time, the separate state holds no idempotency keys.
+      await rebuildAbortedTransactions(log.batches, createProducerHooks(() => Number.POSITIVE_INFINITY).hooks)
       return true
     } catch (error) {
       if (error instanceof AssertionError) throw error

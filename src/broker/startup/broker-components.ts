@@ -32,6 +32,7 @@ import type { LogMaintenance } from '../partition/log-maintenance.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
 import type { Scrubber } from '../partition/scrubber.ts'
 import type { HostedServices } from '../service-host/hosted-services.ts'
+import type { KeyedBatchWriter } from '../service-host/keyed-batch-writer.ts'
 import type { LazyShareDelivery } from '../share/lazy-share-delivery.ts'
 import type { LazyShareState } from '../share/state/lazy-share-state.ts'
 import type { TransactionMarkerWriter } from './transaction-marker-writer.ts'
@@ -68,6 +69,7 @@ export interface BrokerComponents {
   readonly markerWriter: TransactionMarkerWriter
   readonly transactions: TransactionCoordinator
   readonly batchThreads: BatchWorkerPool
+  readonly keyedBatches: KeyedBatchWriter
   readonly quotas: ClientQuotas
   readonly connectionQuotas: ConnectionQuotas
   readonly security: BrokerSecurity

@@ -32,7 +32,7 @@ import { EventLoopDelayMonitor, processMetrics } from '../metrics/process-metric
 import { pausedDefinitionMetric, serviceMemoryMetrics, serviceMetrics } from '../metrics/service-metrics.ts'
 import { shareMetrics } from '../metrics/share-metrics.ts'
 import { directoryMetrics, diskMetrics, logMaintenanceMetrics } from '../metrics/storage-metrics.ts'
-import { topicMetrics } from '../metrics/topic-metrics.ts'
+import { idempotencyKeyMetrics, topicMetrics } from '../metrics/topic-metrics.ts'
 import type { KafkaListener } from '../net/kafka-listener.ts'
 import { isWildcard } from '../options/listeners.ts'
 import type { Partition } from '../partition/partition.ts'
@@ -181,6 +181,7 @@ export class BrokerHttpServer {
       quotaMetrics(components.quotas),
       authMetrics(components.security.counters),
       topicMetrics(registry, limits),
+      idempotencyKeyMetrics(components.keyedBatches),
       replicationMetrics(registry, assignedCount),
       groupLagMetrics(this.#settings, components, limits),
       coordinatorMetrics(coordinator, transactions, limits, services),
@@ -198,7 +199,10 @@ export class BrokerHttpServer {
     this.#auth.attach(components.security)
     this.#auth.attachSessions(components.security, components.directory.clusterId)
     if (listeners.length > 0)
-      this.#records.open(this.#localBrokerAddress(registry.nodeId, listeners, components.security))
+      this.#records.open(
+        this.#localBrokerAddress(registry.nodeId, listeners, components.security),
+        components.keyedBatches,
+      )
     this.health.countLaggingReplicas = () => components.health.countUnready()
     this.health.phase = 'ready'
   }

@@ -25,6 +25,7 @@ import { MetadataQuorumMonitor } from '../cluster/metadata-quorum-monitor.ts'
 import { PartitionLeaderRpc } from '../cluster/partition-leader-rpc.ts'
 import { ReplicationTransport } from '../cluster/replication-transport.ts'
 import { ENVELOPE_REQUEST, ENVELOPE_STEP } from '../envelope/envelope-schema.ts'
+import { dynamicOption } from '../metadata/dynamic-option.ts'
 import { METADATA_TOPIC } from '../metadata/internal-topics.ts'
 import type { BrokerMetrics } from '../metrics/broker-metrics.ts'
 import type { KafkaListener } from '../net/kafka-listener.ts'
@@ -38,6 +39,7 @@ import { LocalTopics } from '../partition/local-topics.ts'
 import { PartitionRegistry } from '../partition/partition-registry.ts'
 import { logConfigOf } from '../partition/topic-to-log-config.ts'
 import { BUILT_IN_SERVICES, HostedServices } from '../service-host/hosted-services.ts'
+import { KeyedBatchWriter } from '../service-host/keyed-batch-writer.ts'
 import { EffectWriter } from '../service-host/outbox-record-writer.ts'
 import { LazyShareDelivery } from '../share/lazy-share-delivery.ts'
 import { LazyShareState } from '../share/state/lazy-share-state.ts'
@@ -267,6 +269,8 @@ async function openComponents(
   add(opened, { calls: member && new PartitionLeaderRpc(member.peers, registry) })
   add(opened, await openCoordinators(settings, opened, defaults))
   add(opened, { batchThreads: new BatchWorkerPool() })
+  const keysMax = dynamicOption('http.idempotency.keys.max', settings.options, metadata)
+  add(opened, { keyedBatches: new KeyedBatchWriter({ ...opened, environment, keysMax }) })
   add(opened, openQuotas(settings, metadata, member))
   const effects = new EffectWriter(opened)
   const audit = new AuditTopicWriter(metadata, effects)

@@ -33,7 +33,7 @@ export function parseFencingHeaders(
 ): Fence | null {
   const { 'fence-lock': lock, 'fence-token': token } = headers
   if ((lock === undefined && token === undefined) || route.method === 'GET') return null
-  if (route.isIdempotent !== true)
+  if (route.isIdempotent !== true || route.rejectsFencing === true)
     throw httpProblemError(
       'bad-request',
       `${route.method} ${route.path} does not support fencing: remove the Fence-Lock and Fence-Token headers`,

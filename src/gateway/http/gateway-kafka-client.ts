@@ -85,6 +85,16 @@ export class GatewayKafkaClient {
     records: readonly OutgoingRecord[],
     canCreate: () => boolean,
   ): Promise<readonly PromiseSettledResult<ProduceReceipt>[]> {
+    await this.ensureTopic(topic, canCreate)
+    const { producer } = await this.#open()
+    return Promise.allSettled(records.map((record) => producer.send(topic, record)))
+  }
+
+  /**
+   * Creates a topic if it is missing.
+   * @throws ClientError if it is missing, and auto-creation is disabled or `canCreate` returns false
+   */
+  async ensureTopic(topic: string, canCreate: () => boolean): Promise<void> {
     const client = await this.#open()
     try {
       await this.#partitionCount(client, topic)
@@ -92,7 +102,6 @@ export class GatewayKafkaClient {
       if (!isKafkaError(error, UNKNOWN_TOPIC) || !canCreate()) throw error
       await autoCreateTopic(client.cluster, topic)
     }
-    return Promise.allSettled(records.map((record) => client.producer.send(topic, record)))
   }
 
   /**

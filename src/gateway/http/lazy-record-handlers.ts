@@ -1,5 +1,6 @@
 import type { Environment } from '../../base/environment.ts'
 import type { HttpResponse } from '../../endpoint/http-route.ts'
+import type { KeyedBatches } from '../../model/broker/keyed-batches.ts'
 import type { LocalBrokerAddress } from './gateway-kafka-client.ts'
 import { httpProblemError } from './problem.ts'
 import type { RecordHandlers } from './record-handlers.ts'
@@ -10,7 +11,7 @@ import type { RecordHandlers } from './record-handlers.ts'
  */
 export class LazyRecordHandlers {
   readonly #environment: Environment
-  #localBroker: LocalBrokerAddress | null = null
+  #broker: { readonly address: LocalBrokerAddress; readonly keyedBatches: KeyedBatches } | null = null
   #handlers: Promise<RecordHandlers> | null = null
 
   constructor(environment: Environment) {
@@ -18,13 +19,13 @@ export class LazyRecordHandlers {
   }
 
   /** Starts accepting requests. Call it once the broker accepts Kafka connections. */
-  open(localBroker: LocalBrokerAddress): void {
-    this.#localBroker = localBroker
+  open(address: LocalBrokerAddress, keyedBatches: KeyedBatches): void {
+    this.#broker = { address, keyedBatches }
   }
 
   /** Rejects new requests, and ends the long polls and streams that are waiting for records. */
   async drain(): Promise<void> {
-    this.#localBroker = null
+    this.#broker = null
     ;(await this.#handlers)?.records.drain()
   }
 
@@ -35,14 +36,14 @@ export class LazyRecordHandlers {
 
   /** Runs `operation` with the handlers, and converts a Kafka error to an HTTP error response. */
   async run<Json>(operation: (handlers: RecordHandlers) => Promise<HttpResponse<Json>>) {
-    const localBroker = this.#localBroker
-    if (localBroker === null)
+    const broker = this.#broker
+    if (broker === null)
       throw httpProblemError(
         'not-ready',
         'the broker is starting or shutting down and cannot serve records: retry shortly',
       )
     this.#handlers ??= import('./record-handlers.ts').then(
-      ({ RecordHandlers }) => new RecordHandlers(localBroker, this.#environment),
+      ({ RecordHandlers }) => new RecordHandlers(broker.address, broker.keyedBatches, this.#environment),
     )
     const handlers = await this.#handlers
     return operation(handlers).catch(handlers.errorResponse)

@@ -191,11 +191,16 @@ function describeProblem(description: string): object {
 }
 
 /** Returns the schemas of the request headers that a route supports, by header name. */
-function headersOf({ method, isIdempotent, isVersioned }: HttpRoute): Readonly<Record<string, JsonSchema>> {
+function headersOf({
+  method,
+  isIdempotent,
+  rejectsFencing,
+  isVersioned,
+}: HttpRoute): Readonly<Record<string, JsonSchema>> {
   const isRead = method === 'GET'
   return {
     ...(isIdempotent === true && !isRead
-      ? { 'Idempotency-Key': IDEMPOTENCY_KEY_SCHEMA, ...FENCE_HEADERS }
+      ? { 'Idempotency-Key': IDEMPOTENCY_KEY_SCHEMA, ...(rejectsFencing === true ? {} : FENCE_HEADERS) }
       : {}),
     ...(isVersioned === true && !isRead ? { 'If-Match': IF_MATCH } : {}),
     ...(isVersioned === true ? { 'If-None-Match': isRead ? IF_NONE_MATCH_ON_READ : IF_NONE_MATCH } : {}),

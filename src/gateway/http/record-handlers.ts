@@ -6,9 +6,11 @@ import { type HttpRequest, jsonResponse } from '../../endpoint/http-route.ts'
 import { eventStreamResponse, type ServerSentEvent } from '../../endpoint/server-sent-events.ts'
 import { recordFromJson, recordToJson } from '../../kafka-client/json-record.ts'
 import type { OutgoingRecord, ProduceReceipt } from '../../kafka-client/record.ts'
+import type { KeyedBatches } from '../../model/broker/keyed-batches.ts'
 import type { UserTraffic } from '../../model/broker/user-traffic.ts'
 import { CLUSTER_RESOURCE_NAME } from '../../model/security/access-control.ts'
 import { GatewayKafkaClient, type LocalBrokerAddress } from './gateway-kafka-client.ts'
+import { IdempotentWrite } from './idempotent-write.ts'
 import { kafkaErrorResponse } from './kafka-error-response.ts'
 import { httpProblemError } from './problem.ts'
 import type { FetchedRecordPage, ReadPositions } from './record-page.ts'
@@ -50,10 +52,12 @@ export class RecordHandlers {
    * Kafka client.
    */
   readonly errorResponse = kafkaErrorResponse
+  readonly #keyedBatches: KeyedBatches
   readonly #environment: Environment
   readonly #writeBudgets = new WeakMap<UserTraffic, ByteBudget>()
 
-  constructor(localBroker: LocalBrokerAddress, environment: Environment) {
+  constructor(localBroker: LocalBrokerAddress, keyedBatches: KeyedBatches, environment: Environment) {
+    this.#keyedBatches = keyedBatches
     this.records = new GatewayKafkaClient(localBroker, environment)
     this.#environment = environment
   }
@@ -80,10 +84,13 @@ export class RecordHandlers {
     }
   }
 
-  async #write({ parameters: { topic }, isAllowed }: TopicRequest, outgoing: readonly OutgoingRecord[]) {
+  async #write(request: TopicRequest, outgoing: readonly OutgoingRecord[]) {
+    const { parameters, isAllowed, idempotency } = request
+    const { topic } = parameters
     // Evaluated only if the topic does not exist. Otherwise the audit log would record a false denial.
     const canCreate = (): boolean =>
       isAllowed('create', 'topic', topic) || isAllowed('create', 'cluster', CLUSTER_RESOURCE_NAME)
+    if (idempotency !== undefined) return this.#writeOnce(request, idempotency.key, outgoing, canCreate)
     const outcomes = await this.records.write(topic, outgoing, canCreate)
     const failure = outcomes.find((outcome) => outcome.status === 'rejected')
     const records = outcomes.map((outcome) =>
@@ -92,6 +99,32 @@ export class RecordHandlers {
     return failure === undefined
       ? jsonResponse(200, { records: records.filter((record) => record !== null) })
       : kafkaErrorResponse(failure.reason, { records })
+  }
+
+  async #writeOnce(
+    request: TopicRequest,
+    key: string,
+    outgoing: readonly OutgoingRecord[],
+    canCreate: () => boolean,
+  ) {
+    const { topic } = request.parameters
+    const write = new IdempotentWrite(
+      {
+        topic,
+        records: outgoing,
+        user: request.principal.name,
+        key,
+        ensureTopic: () => this.records.ensureTopic(topic, canCreate),
+        isAborted: () => request.aborted.aborted || this.records.isDraining,
+      },
+      this.#keyedBatches,
+      this.#environment,
+    )
+    const failure = await write.run()
+    const records = write.receipts.map((receipt) => receipt && receiptJson(receipt))
+    return failure === null
+      ? jsonResponse(200, { records: records.filter((record) => record !== null) })
+      : write.problemOf(failure, { records })
   }
 
   async readPartition(request: RequestOf<typeof PARTITION_PARAMETERS, typeof READ_PARTITION_QUERY>) {

@@ -13,6 +13,7 @@ import {
   MACHINE_PRODUCER_ID_MIN,
   validateBatchHeader,
 } from '../../protocol/record-batch.ts'
+import { isKeyedProducerId } from '../../protocol/record-batch-key.ts'
 import { RecordCursor, readRecord } from '../../protocol/records.ts'
 import { decompressBatchAsync, needsAsyncDecompression } from '../../protocol/records-body.ts'
 import { InvalidResponseError, missingEntryError, throwOnError } from '../client-error.ts'
@@ -215,7 +216,8 @@ export class PartitionScan {
     }
     context.scannedBytes += Math.max(0, cursor.bytes.length - batch.length)
     const leaderEpoch = batchLeaderEpoch(batch, 0)
-    const isFromService = batchProducerId(batch, 0) >= MACHINE_PRODUCER_ID_MIN
+    const producerId = batchProducerId(batch, 0)
+    const isFromService = producerId >= MACHINE_PRODUCER_ID_MIN && !isKeyedProducerId(producerId)
     // Keeps more matches than a page can take, so `boundary` never passes a match that was dropped.
     const found: ConsumedRecord[] = []
     while (!(isForward && found.length > recordsMax) && cursor.next() && cursor.offset < end) {

@@ -18,6 +18,7 @@ import {
   readBatchHeader,
   writeBatchHeader,
 } from '../../protocol/record-batch.ts'
+import { isKeyedProducerId, keyTimeOf } from '../../protocol/record-batch-key.ts'
 import { RecordCursor, varlongBytes, writeVarint, writeVarlong } from '../../protocol/records.ts'
 import { doubleCapacity } from '../log/sparse-index.ts'
 import type { CompactionTransactionTracker } from './compaction-transaction-tracker.ts'
@@ -254,7 +255,7 @@ export class CompactionFilter {
     writeBatchHeader(this.output, at, this.outputBytes, {
       ...header,
       attributes: header.attributes & ~(COMPRESSION_MASK | DELETE_HORIZON_BIT),
-      baseTimestamp: NO_TIMESTAMP,
+      baseTimestamp: isKeyedProducerId(header.producerId) ? keyTimeOf(buffer, position) : NO_TIMESTAMP,
       recordCount: 0,
     })
     return at

@@ -18,6 +18,8 @@ import type { AbortedTransaction } from './transaction-index.ts'
  * affect it.
  */
 export interface PendingSnapshot {
+  /** The size of the snapshot file, if it is known. */
+  readonly bytes?: number
   /** Writes the snapshot to an empty file, in chunks that keep the event loop free. Resolves to its header. */
   writeTo(file: OpenFile): Promise<Buffer>
   /**

@@ -9,7 +9,8 @@ import type { SegmentSummaryStore } from './segment-summary-store.ts'
 
 /**
  * The bytes to append before a checkpoint takes another producer snapshot within a segment. A restart replays
- * the batch headers after the last snapshot.
+ * the batch headers after the last snapshot. After a larger snapshot, the interval is that snapshot's size, so
+ * that snapshots at most double the writes.
  */
 const SNAPSHOT_INTERVAL_BYTES = 4194304
 /**
@@ -32,6 +33,7 @@ export class LogSnapshots {
   readonly hooks: LogHooks
   /** The bytes appended since the last snapshot was taken or restored. */
   bytesSinceSnapshot = 0
+  #lastSnapshotBytes = 0
   readonly #context: LogContext
   readonly #directory: string
   readonly #summaries: SegmentSummaryStore
@@ -59,7 +61,7 @@ export class LogSnapshots {
   }
 
   get isDue(): boolean {
-    return this.bytesSinceSnapshot >= SNAPSHOT_INTERVAL_BYTES
+    return this.bytesSinceSnapshot >= Math.max(SNAPSHOT_INTERVAL_BYTES, this.#lastSnapshotBytes)
   }
 
   get isDueAtClose(): boolean {
@@ -69,6 +71,7 @@ export class LogSnapshots {
   take(offset: number): void {
     this.bytesSinceSnapshot = 0
     const snapshot = this.hooks.takeSnapshot(offset)
+    this.#lastSnapshotBytes = snapshot?.bytes ?? 0
     if (snapshot !== null) this.#pending.push({ offset, snapshot })
   }
 

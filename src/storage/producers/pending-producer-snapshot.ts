@@ -1,7 +1,7 @@
 import { crc32c } from '../../protocol/crc32c.ts'
 import { type OpenFile, writeFully } from '../files/file-system.ts'
 import type { PendingSnapshot } from '../log/log-context.ts'
-import { PRODUCER_BATCHES_RETAINED, type ProducerSlab, SLAB_PRODUCERS_MAX } from './producer-slab.ts'
+import { PRODUCER_BATCHES_RETAINED, SLAB_PRODUCERS_MAX } from './producer-slab.ts'
 import {
   createProducerSnapshotHeader,
   initialProducerSnapshotCrc,
@@ -17,6 +17,14 @@ import {
 const SLAB_BYTES_MAX = SLAB_PRODUCERS_MAX * PRODUCER_BATCHES_RETAINED * PRODUCER_ENTRY_BYTES
 const CHUNK_BYTES = 4 * SLAB_BYTES_MAX
 
+/** A part of the producer state, at most as large as a slab. It must not change while it is referenced. */
+export interface SnapshotBlock {
+  snapshotRefCount: number
+  readonly entryCount: number
+  /** Writes the snapshot entries at `at`, and returns the end position. */
+  encode(target: Buffer, at: number): number
+}
+
 /**
  * A point-in-time, copy-on-write view of a partition's producer state, waiting to be written as a snapshot
  * file.
@@ -26,13 +34,18 @@ const CHUNK_BYTES = 4 * SLAB_BYTES_MAX
  * producer's last entry.
  */
 export class PendingProducerSnapshot implements PendingSnapshot {
-  #slabs: readonly ProducerSlab[]
+  readonly bytes: number
+  #slabs: readonly SnapshotBlock[]
 
   /**
    * Captures a snapshot by referencing `slabs`, the blocks of producer state. They are copy-on-write until
    * `release` is called.
    */
-  constructor(slabs: readonly ProducerSlab[]) {
+  constructor(slabs: readonly SnapshotBlock[]) {
+    this.bytes = slabs.reduce(
+      (sum, slab) => sum + slab.entryCount * PRODUCER_ENTRY_BYTES,
+      PRODUCER_HEADER_BYTES,
+    )
     this.#slabs = slabs
     for (const slab of slabs) slab.snapshotRefCount++
   }

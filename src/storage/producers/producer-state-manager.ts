@@ -17,8 +17,10 @@ import {
   NO_PRODUCER_EPOCH,
   NO_SEQUENCE,
 } from '../../protocol/record-batch.ts'
+import { isKeyedProducerId, keyTimeOf } from '../../protocol/record-batch-key.ts'
 import type { FormatErrorCode } from '../files/format-error.ts'
 import type { AbortedTransaction } from '../log/transaction-index.ts'
+import { IdempotencyKeyTable } from './idempotency-key-table.ts'
 import type { PendingProducerSnapshot } from './pending-producer-snapshot.ts'
 import type { DuplicateBatch, ProducerSlab } from './producer-slab.ts'
 import { type ProducerSnapshotEntry, visitProducerSnapshot } from './producer-snapshot.ts'
@@ -80,6 +82,8 @@ interface UnreplicatedTransaction {
  * and in order. Batch buffers are not retained.
  */
 export class ProducerStateManager {
+  /** The keys of keyed batches. They are not producers, so `check` accepts every keyed batch. */
+  readonly keys: IdempotencyKeyTable
   readonly #producersMax: number
   readonly #table = new ProducerTable()
   /**
@@ -92,14 +96,22 @@ export class ProducerStateManager {
   /**
    * Creates the empty producer state of a partition. Above `producersMax`, the user that has the most producers
    * loses the least recently active one. Producers with an open transaction are exempt. So are the broker's own
-   * state machines, which may retry a batch after any delay.
+   * state machines, which may retry a batch after any delay. Without `expiryMs`, no idempotency key expires.
    */
-  constructor(options: { readonly producersMax?: number } = {}) {
+  constructor(
+    options: { readonly producersMax?: number; readonly expiryMs?: (() => number) | undefined } = {},
+  ) {
+    this.keys = new IdempotencyKeyTable(options.expiryMs ?? (() => 0))
     this.#producersMax = options.producersMax ?? PRODUCERS_MAX
   }
 
   get count(): number {
     return this.#table.count
+  }
+
+  /** Whether the partition has no producers and no idempotency keys. */
+  get isEmpty(): boolean {
+    return this.count === 0 && this.keys.isEmpty
   }
 
   /**
@@ -183,11 +195,16 @@ export class ProducerStateManager {
     if (producerId < 0) return null
     if (batchIsControl(batch, position)) return this.#appendMarker(producerId, batch, position)
     const epoch = batchProducerEpoch(batch, position)
+    const baseOffset = batchBaseOffset(batch, position)
+    if (isKeyedProducerId(producerId)) {
+      const baseSequence = batchBaseSequence(batch, position)
+      this.keys.set(producerId, epoch, { baseSequence, baseOffset, timeMs: keyTimeOf(batch, position) })
+      return null
+    }
     const slot = this.#findOrAddSlot(producerId, epoch)
     const slab = this.#table.writableSlab(slot)
     const row = slabRowOf(slot)
     slab.setEpoch(row, epoch)
-    const baseOffset = batchBaseOffset(batch, position)
     const offsetDelta = batchLastOffsetDelta(batch, position)
     slab.addBatch(
       row,
@@ -260,7 +277,12 @@ export class ProducerStateManager {
    * Compaction retains such batches so that the producer state can be rebuilt without a snapshot.
    */
   isLastOfProducer(batch: Buffer, position: number): boolean {
-    const slot = this.#table.find(batchProducerId(batch, position))
+    const producerId = batchProducerId(batch, position)
+    if (isKeyedProducerId(producerId)) {
+      const latest = this.keys.find(producerId, batchProducerEpoch(batch, position))
+      return latest?.baseOffset === batchBaseOffset(batch, position)
+    }
+    const slot = this.#table.find(producerId)
     if (slot === NONE) return false
     const slab = this.#table.slab(slot)
     const row = slabRowOf(slot)
@@ -286,7 +308,7 @@ export class ProducerStateManager {
 
   /** Returns a copy-on-write snapshot of the producer state. The caller must release it. */
   takeSnapshot(): PendingProducerSnapshot {
-    return this.#table.takeSnapshot()
+    return this.#table.takeSnapshot(this.keys.blocks)
   }
 
   /**
@@ -309,6 +331,11 @@ export class ProducerStateManager {
 
   #restore(producer: ProducerSnapshotEntry): void {
     const { producerId, producerEpoch, lastOffset } = producer
+    if (isKeyedProducerId(producerId)) {
+      const { lastSequence: baseSequence, timestampMs: timeMs } = producer
+      this.keys.set(producerId, producerEpoch, { baseSequence, baseOffset: lastOffset, timeMs })
+      return
+    }
     const existingSlot = this.#table.find(producerId)
     const slot = existingSlot === NONE ? this.#table.add(producerId, producerEpoch) : existingSlot
     const slab = this.#table.writableSlab(slot)
@@ -370,6 +397,7 @@ export class ProducerStateManager {
   /** Discards all producer state, for when the log is reset. */
   clear(): void {
     this.#table.clear()
+    this.keys.clear()
     this.#unreplicated = []
     this.#logStartOffset = 0
   }

@@ -1,6 +1,6 @@
 import { tagOfProducer } from '../../protocol/producer-id-tag.ts'
 import { MACHINE_PRODUCER_ID_MIN } from '../../protocol/record-batch.ts'
-import { PendingProducerSnapshot } from './pending-producer-snapshot.ts'
+import { PendingProducerSnapshot, type SnapshotBlock } from './pending-producer-snapshot.ts'
 import { ProducerSlab, SLAB_PRODUCERS_MAX } from './producer-slab.ts'
 import { SlotLinkedLists } from './slot-linked-lists.ts'
 
@@ -136,8 +136,8 @@ export class ProducerTable {
   }
 
   /** Returns a copy-on-write snapshot, which can be written to disk while the table changes. */
-  takeSnapshot(): PendingProducerSnapshot {
-    return new PendingProducerSnapshot(this.#slabs.filter((slab) => slab !== null))
+  takeSnapshot(otherBlocks: readonly SnapshotBlock[] = []): PendingProducerSnapshot {
+    return new PendingProducerSnapshot([...this.#slabs.filter((slab) => slab !== null), ...otherBlocks])
   }
 
   clear(): void {

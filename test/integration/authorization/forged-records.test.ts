@@ -6,12 +6,14 @@ import { createTopic } from '../../../src/kafka-client/admin/topic-admin.ts'
 import type { Cluster } from '../../../src/kafka-client/cluster.ts'
 import { commitOffsets } from '../../../src/kafka-client/consume/committed-offsets.ts'
 import type { DEAD_LETTER_TRAILERS } from '../../../src/model/formats/dead-letter-headers.ts'
+import { passwordOf } from '../../support/brokers/multi-auth-broker.ts'
 import { WebhookReceiver } from '../../support/fakes/webhook-receiver.ts'
 import { AdminApi } from '../../support/fixtures/admin-api.ts'
 import { acquireRecords } from '../../support/fixtures/group-types.ts'
 
 let api: AdminApi
 let kafka: Cluster
+let keyCount = 0
 let receiver: WebhookReceiver
 beforeAll(async () => {
   const settings = { 'egress.allowed.networks': '127.0.0.0/8' }
@@ -66,10 +68,18 @@ async function failNextJob(queue: string): Promise<void> {
 /** Writes a record as a client, and through each service that passes a user's headers on. Returns the count. */
 async function writeByEveryPath(topic: string, record: TextRecord): Promise<number> {
   await write(topic, record)
+  await fetch(`${api.httpUrl}/v1/topics/${topic}/records`, {
+    method: 'POST',
+    headers: {
+      authorization: `Basic ${btoa(`admin:${passwordOf('admin')}`)}`,
+      'idempotency-key': `${++keyCount}`,
+    },
+    body: new Blob([JSON.stringify(record)], { type: 'application/json' }),
+  })
   await create(`delay.${topic}`, { 'delayed.target': topic })
   await write(`delay.${topic}`, { ...record, headers: { 'deliver-after': '0', ...record.headers } })
   await runSchedule(topic, { target: { topic, ...record } })
-  return 3
+  return 4
 }
 
 /** A record whose producer tries to choose where its dead letter is redriven. */

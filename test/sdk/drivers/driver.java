@@ -26,6 +26,7 @@ import io.millrace.RunningJob;
 import io.millrace.ScheduleDefinition;
 import io.millrace.SnoozeException;
 import io.millrace.WebhookDefinition;
+import io.millrace.WebhookEvent;
 import io.millrace.Worker;
 import java.io.BufferedReader;
 import java.io.IOException;
@@ -146,6 +147,7 @@ final class Driver {
       case "schedules.resume" -> client.schedules().resume(name);
       case "schedules.trigger" -> client.schedules().trigger(name);
       case "schedules.runs" -> client.schedules().runs(name);
+      case "webhooks.send" -> client.webhooks().send(webhookEvent());
       case "webhooks.set" ->
           client.webhooks().set(name, WebhookDefinition.of(text("url"), texts("topics")));
       case "webhooks.get" -> client.webhooks().get(name);
@@ -170,6 +172,15 @@ final class Driver {
     duration("request_timeout_ms").ifPresent(builder::requestTimeout);
     duration("retry_timeout_ms").ifPresent(builder::retryTimeout);
     CLIENTS.put(number("id"), builder.build());
+  }
+
+  private WebhookEvent webhookEvent() {
+    var payload = request.get("payload");
+    optional("integer")
+        .ifPresent(text -> ((ObjectNode) payload).put("integer", Long.valueOf(text)));
+    var event = WebhookEvent.of(text("tenant"), text("type"), payload);
+    event = optional("idempotency_key").map(event::idempotencyKey).orElse(event);
+    return optional("topic").map(event::topic).orElse(event);
   }
 
   private Counters counters() {

@@ -25,6 +25,7 @@ type Request = Fields<'id' | 'client' | 'target' | 'work' | 'limit' | 'attempts'
   > &
   Fields<'token' | 'username' | 'password' | `${string}_file`, string> &
   Fields<'urls' | 'topics' | 'payloads' | 'depends_on' | 'last_depends_on', string[]> &
+  Fields<'tenant' | 'type' | 'topic' | 'integer' | 'idempotency_key', string> &
   Fields<'payload' | 'result', unknown> &
   Fields<'fail_closed' | 'unserializable' | 'hangs', boolean> &
   Fields<'state', Job['state']>
@@ -213,6 +214,14 @@ const OPERATIONS: Record<string, (client: Millrace, request: Request) => unknown
   'schedules.trigger': ({ schedules }, { name }) => schedules.trigger(name),
   'schedules.runs': ({ schedules }, { name }) => all(schedules.runs(name)),
 
+  'webhooks.send': (
+    { webhooks },
+    { tenant, type, payload, integer, idempotency_key: idempotencyKey, topic },
+  ) =>
+    webhooks.send({
+      ...{ tenant, type, idempotencyKey, topic },
+      payload: integer === undefined ? payload : { ...(payload as object), integer: BigInt(integer) },
+    }),
   'webhooks.set': ({ webhooks }, { name, url, topics }) => webhooks.set(name, { url, topics }),
   'webhooks.get': ({ webhooks }, { name }) => webhooks.get(name),
   'webhooks.list': ({ webhooks }) => all(webhooks.list()),

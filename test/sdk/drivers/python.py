@@ -177,6 +177,8 @@ def sdk_arguments(op: str, fields: Json) -> Json:
             arguments["jobs"] = [*map(NewJob, payloads), last_job]
         case "schedules.set":
             arguments["target"] = {"worker": arguments.pop("queue"), "payload": arguments.pop("payload")}
+        case "webhooks.send" if "integer" in arguments:
+            arguments["payload"]["integer"] = int(arguments.pop("integer"))
         case "webhooks.replay":
             arguments["since"] = "1970-01-01T00:00:00Z"
     return arguments

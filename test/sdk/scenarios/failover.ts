@@ -1,12 +1,14 @@
 import { expect } from 'vitest'
+import { senderTo } from '../brokers.ts'
 import { eventually, type Fixture, type Scenarios } from './scenario.ts'
+import { recordsOf } from './webhook-events.ts'
 
 const LOOP_COUNT = 4
 const JOB_COUNT = 40
 
 /**
  * Fails the client's broker, which also leads the scheduler, while the client holds a lock and has increments,
- * enqueues and jobs in flight.
+ * enqueues, webhook events and jobs in flight.
  */
 async function expectFailover(
   { connect, name, sharedCluster }: Fixture,
@@ -43,6 +45,7 @@ async function expectFailover(
       await Promise.all([
         client.enqueue(name, { payload }),
         client.call('counters.increment', { ...counter, by: '1' }),
+        client.call('webhooks.send', { topic: name, tenant: 'ann', type: 'counted', payload }),
       ])
       const handler = await worker.next('started')
       if (payload === JOB_COUNT / 2) await cluster[fault](leader)
@@ -57,6 +60,9 @@ async function expectFailover(
     counts: { completed: JOB_COUNT, waiting: 0, delayed: 0, running: 0 },
   })
   expect(worker.events.started.map(({ attempt }) => attempt)).toEqual(Array(JOB_COUNT).fill(1))
+  const events = await recordsOf(senderTo(leaderFirst[1]!), name)
+  expect(events).toHaveLength(JOB_COUNT)
+  expect(new Set(events.map(({ value }) => value)).size).toBe(JOB_COUNT)
   expect(await client.call('locks.try', { name })).toBe(false)
   await client.finish(scope)
   await holder.result

@@ -3817,7 +3817,10 @@ export interface Paths {
     put?: never
     /** Write records to a topic */
     post: {
-      parameters: { query?: never; header?: never; path: {
+      parameters: { query?: never; header?: {
+        /** A unique key that makes retries safe. A retry with the same key within 24 hours returns the first response without repeating the change. */
+        "Idempotency-Key"?: string
+      }; path: {
         /** The topic name. */
         "topic": string
       }; cookie?: never }

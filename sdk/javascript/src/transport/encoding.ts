@@ -10,6 +10,7 @@ import {
   QuotaExceededError,
 } from '../errors.ts'
 import type { Problem } from '../generated/paths.ts'
+import { uniqueId } from './node-runtime.ts'
 
 export const BODY_BYTES_MAX = 1024 * 1024
 /** The size limit of a job's payload or result, as JSON. */
@@ -33,9 +34,13 @@ export function formatTarget(template: string, path: object = {}, query?: object
  * Serializes `value`, which errors call `subject`. `undefined` becomes `null`.
  * @throws InvalidRequestError if JSON cannot represent the value
  */
-export function toJson(subject: string, value: unknown): string {
+export function toJson(
+  subject: string,
+  value: unknown,
+  replacer?: (name: string, value: unknown) => unknown,
+): string {
   try {
-    const json = JSON.stringify(value ?? null)
+    const json = JSON.stringify(value ?? null, replacer)
     if (json === undefined) throw new TypeError(`it is a ${typeof value}`)
     return json
   } catch (cause) {
@@ -57,6 +62,18 @@ export function withinSize(subject: string, json: string, bytesMax: number): str
 /** Serializes a job's payload or result, and checks its size. */
 export function toJobValue(subject: string, value: unknown): string {
   return withinSize(subject, toJson(subject, value), PAYLOAD_BYTES_MAX)
+}
+
+/** Serializes a webhook event's payload, and checks its size. A `bigint` becomes an exact JSON number. */
+export function toEventPayload(payload: unknown): string {
+  let marker: string | undefined
+  const json = toJson('the payload', payload, (_, value) => {
+    if (typeof value !== 'bigint') return value
+    marker ??= `${uniqueId()}:`
+    return marker + value
+  })
+  const exact = marker === undefined ? json : json.replace(new RegExp(`"${marker}(-?\\d+)"`, 'g'), '$1')
+  return withinSize('the payload', exact, PAYLOAD_BYTES_MAX)
 }
 
 /** Parses a response body. Returns null unless it is a JSON object. */

@@ -1,4 +1,4 @@
-import { randomUUID } from 'node:crypto'
+import { createHash, randomUUID } from 'node:crypto'
 import { hostname } from 'node:os'
 import { type ClientTime, SYSTEM_TIME } from '../time.ts'
 
@@ -15,6 +15,10 @@ export const NODE_RUNTIME: ClientRuntime = {
 
 export function uniqueId(): string {
   return randomUUID()
+}
+
+export function sha256Hex(text: string): string {
+  return createHash('sha256').update(text).digest('hex')
 }
 
 /** Returns the default owner of this process's locks and job leases. */

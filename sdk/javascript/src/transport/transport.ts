@@ -35,6 +35,8 @@ export interface Fence {
 /** How one call is sent and retried. */
 interface CallPolicy {
   readonly fence?: Fence | undefined
+  /** Replaces the Idempotency-Key that the transport generates. */
+  readonly idempotencyKey?: string | undefined
   /**
    * Whether a request that may have reached a broker is sent again: with an Idempotency-Key (the default for
    * changes), as it is (the default for GET), or never.
@@ -142,7 +144,9 @@ export class Transport {
     }
     const send = (startMs: number) => {
       const sendAttempts = () => this.#send(request, policy, startMs, this.#interpret)
-      return resend === 'with-key' ? this.#withKey(headers, sendAttempts) : sendAttempts()
+      if (policy.idempotencyKey !== undefined) headers['idempotency-key'] = policy.idempotencyKey
+      const needsKey = resend === 'with-key' && policy.idempotencyKey === undefined
+      return needsKey ? this.#withKey(headers, sendAttempts) : sendAttempts()
     }
     return isUrgent ? send(this.runtime.monotonicMs()) : this.#whenAdmitted(send)
   }

@@ -1,7 +1,9 @@
 """The calls of each service, for asyncio. `_sync.py` derives the blocking forms from these."""
 
 import asyncio
+import hashlib
 import math
+import re
 import time
 from collections.abc import AsyncIterator, Sequence
 from datetime import datetime, timezone
@@ -29,6 +31,7 @@ from .models import (
     ListedJob,
     NewJob,
     Queue,
+    Receipt,
     Run,
     RunState,
     Schedule,
@@ -41,6 +44,7 @@ from .settings import LimitSettings, QueueSettings, ReplaySelection, ScheduleSet
 # An idempotency key would make each check wait for a disk write, so a retried check can count twice.
 _CHECK_POLICY = Policy("freely", "checks", attempt_timeout=1, retry_timeout=1)
 _WEBHOOK_TIMEOUT_SECONDS_MAX = 30
+_TENANT = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]{0,199}")
 
 
 class Service:
@@ -341,6 +345,40 @@ class AsyncSchedules(Service):
 
 class AsyncWebhooks(Service):
     """Webhooks, which deliver the records of topics over HTTP."""
+
+    async def send(
+        self,
+        tenant: str,
+        type: str,
+        payload: object,
+        *,
+        idempotency_key: str | None = None,
+        topic: str = "webhook-events",
+    ) -> Receipt:
+        """Stores an event once, for delivery to its tenant's endpoints. Returns when the event is durable.
+
+        With `idempotency_key`, you can repeat the call for 24 hours. Each tenant has its own keys.
+        """
+        if not isinstance(tenant, str) or not _TENANT.fullmatch(tenant):
+            raise InvalidRequestError(
+                f"the tenant {tenant!r} is invalid: use up to 200 letters, digits, '.', '_' and '-', "
+                "and start with a letter or digit"
+            )
+        if not isinstance(type, str) or not type:
+            raise InvalidRequestError("the event type must be a non-empty string")
+        policy = Policy()
+        if idempotency_key is not None:
+            if not isinstance(idempotency_key, str) or not idempotency_key:
+                raise InvalidRequestError("the idempotency key must be a non-empty string")
+            digest = hashlib.sha256(f"{tenant}\n{idempotency_key}".encode(errors="surrogatepass"))
+            policy = Policy(headers=(("idempotency-key", f"event:{digest.hexdigest()}"),))
+        value = encode(payload, "payload", PAYLOAD_BYTES_MAX).decode()
+        fields: JsonObject = {"tenant": tenant, "event-type": type}
+        with send_span(topic, [fields]):
+            headers = [{"key": name, "value": text} for name, text in fields.items()]
+            record = {"key": tenant, "value": value, "headers": headers}
+            response = await self._call("POST", path("/v1/topics/{}/records", topic), record, policy)
+        return decode(Receipt, response["records"][0])
 
     async def set(self, name: str, **settings: Unpack[WebhookSettings]) -> Webhook:
         """Creates or replaces a webhook. Store the `secret` of a new webhook: it is returned only once."""

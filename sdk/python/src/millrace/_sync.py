@@ -187,6 +187,7 @@ class Schedules(_Blocking[AsyncSchedules]):
 class Webhooks(_Blocking[AsyncWebhooks]):
     """Webhooks, which deliver the records of topics over HTTP."""
 
+    send = _blocking(AsyncWebhooks.send)
     set = _blocking(AsyncWebhooks.set)
     get = _blocking(AsyncWebhooks.get)
     list = _iterating(AsyncWebhooks.list)

@@ -100,7 +100,7 @@ class Transport:
                 raise UnavailableError(self._describe_outage())
             with self.session.idempotency_key() as key:
                 if method != "GET" and policy.repeat == "with-key":
-                    headers["idempotency-key"] = key
+                    headers.setdefault("idempotency-key", key)
                 try:
                     request = httpx.Request(method, target, headers=headers, content=content)
                 except httpx.InvalidURL as error:

@@ -300,6 +300,15 @@ class Webhook:
 
 
 @dataclass(frozen=True)
+class Receipt:
+    """Where a webhook event is stored. `timestamp` is in milliseconds since 1970."""
+
+    partition: int
+    offset: int
+    timestamp: int
+
+
+@dataclass(frozen=True)
 class WebhookTest:
     """The outcome of a webhook's test request. `status` and `response` are the receiver's."""
 

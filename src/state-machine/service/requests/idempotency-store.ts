@@ -1,23 +1,17 @@
 import { Packr } from 'msgpackr'
 import { getOrCreate } from '../../../base/collections.ts'
 import type { MemoryAccount, MemoryPool } from '../../../base/memory-pool.ts'
-import { createProblemResponse, type ProblemKind } from '../../../endpoint/http-problem.ts'
 import type { HttpResponse } from '../../../endpoint/http-route.ts'
-import type { IdempotencyKey } from '../../../endpoint/idempotency-key.ts'
+import { type IdempotencyKey, SLOT_KEY } from '../../../endpoint/idempotency-key.ts'
+import {
+  createIdempotencyProblem,
+  IDEMPOTENCY_PROBLEMS,
+  type IdempotencyErrorCode,
+} from '../../../endpoint/idempotency-problems.ts'
 import type { RequestReply } from '../../state-machine.ts'
 import { StateMap } from '../../state-map.ts'
 import type { AdapterEvent, InternalEvent } from '../adapter/adapter-event.ts'
 import { RetiredSlots } from './retired-slots.ts'
-
-/**
- * Why a command with an Idempotency-Key was rejected.
- * - `reused`: the key was used for a different request.
- * - `in-progress`: the first request has not finished.
- * - `response-lost`: the first request ran, but the broker failed before it replied, or evicted the reply.
- * - `superseded`: the key's slot was already used with a higher sequence number.
- * - `too-many`: there is no memory to store the reply.
- */
-type IdempotencyErrorCode = 'reused' | 'in-progress' | 'response-lost' | 'superseded' | 'too-many'
 
 /** The reply to a command that was rejected because of its Idempotency-Key. */
 export interface IdempotencyRejection {
@@ -45,9 +39,6 @@ interface Slot {
   readonly sequence: number
   readonly replyIds: Set<string>
 }
-
-/** Matches `millrace-slot:ID:SEQUENCE`. The broker appends further lines to distinguish a request's commands. */
-const SLOT_KEY = /^millrace-slot:([\w-]+):(\d{1,15})(?:\n|$)/
 
 /** How long the reply to a request with an Idempotency-Key is stored. */
 const RETENTION_MS = 24 * 60 * 60 * 1000
@@ -326,48 +317,11 @@ function bytesOf({ user, key, requestHash, reply }: StoredReply): number {
   return overheadBytes + 2 * (user.length + key.length) + requestHash.length + (reply?.length ?? 0)
 }
 
-interface IdempotencyProblem extends Omit<ProblemKind, 'name'> {
-  readonly detail: string
-}
-
-const PROBLEMS: Readonly<Record<IdempotencyRejection['idempotencyError'], IdempotencyProblem>> = {
-  reused: {
-    status: 422,
-    title: 'Idempotency-Key already used',
-    detail: 'this Idempotency-Key was used for a different request: use a new key for each request',
-  },
-  'in-progress': {
-    status: 409,
-    title: 'Request with this Idempotency-Key in progress',
-    detail: 'the first request with this Idempotency-Key has not finished yet: retry shortly',
-  },
-  'response-lost': {
-    status: 409,
-    title: 'Response for this Idempotency-Key lost',
-    detail:
-      'the broker applied some or all of the first request with this Idempotency-Key, but no longer has the response: check the current state, then send any remaining changes with a new Idempotency-Key',
-  },
-  superseded: {
-    status: 409,
-    title: 'Idempotency-Key superseded',
-    detail:
-      'the slot of this Idempotency-Key was already used with a higher sequence number: send one request at a time per slot',
-  },
-  'too-many': {
-    status: 503,
-    title: 'Too many idempotency keys',
-    detail:
-      'stored responses expire after 24 hours; retry later, or send the request without an Idempotency-Key',
-  },
-}
-
-/** Returns the HTTP error response for a request that was rejected because of its Idempotency-Key. */
+/** Returns the HTTP error response for a command that was rejected because of its Idempotency-Key. */
 export function idempotencyProblem({ idempotencyError, limit }: IdempotencyRejection): HttpResponse {
-  const { detail, ...kind } = PROBLEMS[idempotencyError]
-  return createProblemResponse(
-    { name: `idempotency-key-${idempotencyError}`, ...kind },
-    limit === undefined ? detail : `cannot store the response: ${limit}: ${detail}`,
-  )
+  if (limit === undefined) return createIdempotencyProblem(idempotencyError)
+  const { detail } = IDEMPOTENCY_PROBLEMS[idempotencyError]
+  return createIdempotencyProblem(idempotencyError, `cannot store the response: ${limit}: ${detail}`)
 }
 
 export function isIdempotencyRejection(reply: unknown): reply is IdempotencyRejection {

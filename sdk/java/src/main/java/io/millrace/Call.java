@@ -36,6 +36,7 @@ final class Call {
   Duration pollWait = Duration.ZERO;
   boolean isSinglePass;
   HeldLock fence;
+  String idempotencyKey;
 
   /** Creates a call. Each {@code %s} in the path is replaced with an escaped name. */
   Call(Transport transport, String method, String path, String... names) {
@@ -68,6 +69,12 @@ final class Call {
   /** Sends the fencing token of a lock, unless the lock is null. */
   Call fencedBy(HeldLock lock) {
     fence = lock;
+    return this;
+  }
+
+  /** Replaces the generated Idempotency-Key, unless the key is null. */
+  Call withKey(String key) {
+    idempotencyKey = key;
     return this;
   }
 

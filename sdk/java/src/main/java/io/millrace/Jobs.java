@@ -6,7 +6,6 @@ import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Objects;
-import java.util.function.Function;
 import java.util.stream.Stream;
 
 /**
@@ -42,7 +41,7 @@ public final class Jobs {
    */
   public EnqueuedJob enqueue(String queue, Object job) {
     Call call = call("POST", "/v1/queues/%s/jobs", queue);
-    return traced(
+    return TraceSpan.traced(
         queue,
         span -> {
           var enqueued = call.body(fieldsOf(job, span.jobFields())).read(EnqueuedJob.class);
@@ -62,7 +61,7 @@ public final class Jobs {
       return List.of();
     }
     Call call = call("POST", "/v1/queues/%s/job-batches", queue);
-    return traced(
+    return TraceSpan.traced(
         queue,
         span -> {
           span.setBatchSize(jobs.size());
@@ -176,21 +175,6 @@ public final class Jobs {
           .forEach(read -> results.add(Threads.await(read)));
     }
     return results;
-  }
-
-  private static <T> T traced(String queue, Function<TraceSpan, T> enqueue) {
-    TraceSpan span = TraceSpan.send(queue);
-    Runnable leaveSpan = span.makeCurrent();
-    String errorType = null;
-    try {
-      return enqueue.apply(span);
-    } catch (RuntimeException failure) {
-      errorType = failure.getClass().getName();
-      throw failure;
-    } finally {
-      leaveSpan.run();
-      span.end(errorType);
-    }
   }
 
   private Map<String, Object> fieldsOf(Object value, Map<String, String> trace) {

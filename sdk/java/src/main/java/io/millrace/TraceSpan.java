@@ -3,6 +3,7 @@ package io.millrace;
 import io.millrace.WorkerApi.LeasedJob;
 import java.lang.System.Logger.Level;
 import java.util.Map;
+import java.util.function.Function;
 
 /**
  * The span of an enqueue or an attempt. It does nothing unless the application has OpenTelemetry.
@@ -13,6 +14,22 @@ interface TraceSpan {
 
   static TraceSpan send(String queue) {
     return HAS_OPEN_TELEMETRY ? OpenTelemetrySpan.send(queue) : NONE;
+  }
+
+  /** Runs a call in a producer span for a queue or topic. */
+  static <T> T traced(String queue, Function<TraceSpan, T> enqueue) {
+    TraceSpan span = send(queue);
+    Runnable leaveSpan = span.makeCurrent();
+    String errorType = null;
+    try {
+      return enqueue.apply(span);
+    } catch (RuntimeException failure) {
+      errorType = failure.getClass().getName();
+      throw failure;
+    } finally {
+      leaveSpan.run();
+      span.end(errorType);
+    }
   }
 
   static TraceSpan process(String queue, LeasedJob job) {

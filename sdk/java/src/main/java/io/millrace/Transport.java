@@ -90,7 +90,10 @@ final class Transport {
       request.header("Fence-Lock", call.fence.name());
       request.header("Fence-Token", Long.toString(call.fence.token()));
     }
-    if (call.repeat != Call.Repeat.WITH_KEY) {
+    if (call.idempotencyKey != null) {
+      request.header("Idempotency-Key", call.idempotencyKey);
+    }
+    if (call.repeat != Call.Repeat.WITH_KEY || call.idempotencyKey != null) {
       return sendWithFailover(call, request);
     }
     Slot slot =

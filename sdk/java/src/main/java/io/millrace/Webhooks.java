@@ -1,6 +1,13 @@
 package io.millrace;
 
+import static java.nio.charset.StandardCharsets.UTF_8;
+
+import java.security.MessageDigest;
+import java.security.NoSuchAlgorithmException;
 import java.time.Duration;
+import java.util.ArrayList;
+import java.util.HexFormat;
+import java.util.List;
 import java.util.Map;
 import java.util.stream.Stream;
 
@@ -14,10 +21,31 @@ public final class Webhooks {
 
   private record Replayed(long offsets) {}
 
+  private record Header(String key, String value) {}
+
+  private record Receipts(List<WebhookEvent.Receipt> records) {}
+
   private final Transport transport;
 
   Webhooks(Transport transport) {
     this.transport = transport;
+  }
+
+  /** Stores an event once, for delivery to its tenant's endpoints. Returns when it is durable. */
+  public WebhookEvent.Receipt send(WebhookEvent event) {
+    String value = transport.codec.writeValue("payload", event.payload()).toString();
+    Call call =
+        transport.call("POST", "/v1/topics/%s/records", event.topic()).withKey(keyOf(event));
+    List<Header> headers = new ArrayList<>();
+    headers.add(new Header("tenant", event.tenant()));
+    headers.add(new Header("event-type", event.type()));
+    return TraceSpan.traced(
+        event.topic(),
+        span -> {
+          span.jobFields().forEach((name, text) -> headers.add(new Header(name, text)));
+          call.body(Map.of("key", event.tenant(), "value", value, "headers", headers));
+          return call.read(Receipts.class).records().get(0);
+        });
   }
 
   /**
@@ -78,5 +106,19 @@ public final class Webhooks {
         .body(selection.values)
         .read(Replayed.class)
         .offsets();
+  }
+
+  /** Returns the Idempotency-Key header for the application's key, as all SDKs compute it. */
+  private static String keyOf(WebhookEvent event) {
+    if (event.idempotencyKey() == null) {
+      return null;
+    }
+    byte[] scoped = (event.tenant() + "\n" + event.idempotencyKey()).getBytes(UTF_8);
+    try {
+      return "event:"
+          + HexFormat.of().formatHex(MessageDigest.getInstance("SHA-256").digest(scoped));
+    } catch (NoSuchAlgorithmException impossible) {
+      throw new IllegalStateException(impossible);
+    }
   }
 }

@@ -83,6 +83,8 @@ class OpenApiTest {
       assertEquals("1", String.valueOf(result));
     } else if (result instanceof LimitResult) {
       API.checkType(LimitResult.class, response.at("/properties/results/items"));
+    } else if (result instanceof WebhookEvent.Receipt) {
+      API.checkType(WebhookEvent.Receipt.class, response.at("/properties/records/items"));
     } else if (call.getReturnType() != void.class) {
       API.checkType(call.getGenericReturnType(), response);
     }
@@ -178,6 +180,7 @@ class OpenApiTest {
                 .errorType("a")
                 .since(Instant.EPOCH)
                 .until(Instant.EPOCH),
+            WebhookEvent.of("a", "a", 1),
             Instant.EPOCH,
             ZoneId.of("UTC"));
     return Stream.concat(values, BUILDERS.values().stream())

@@ -1,0 +1,2 @@
+/** How long a partition remembers the Idempotency-Key of a record write. */
+export const KEY_RETENTION_MS = 24 * 60 * 60 * 1000

@@ -1,0 +1,75 @@
+import { expect } from 'vitest'
+import type { HttpBroker } from '../brokers.ts'
+import { expectError, type Scenarios } from './scenario.ts'
+
+/** Returns the first 1,000 records of a topic. */
+export async function recordsOf(send: HttpBroker['send'], topic: string) {
+  const route = `GET /v1/topics/${topic}/records?limit=1000`
+  return (await send<{ records: { offset: number; value: string }[] }>(route)).records
+}
+
+export const WEBHOOK_EVENT_SCENARIOS: Scenarios = {
+  async 'sends an event as one record, with exact integers'({ client, broker, name }) {
+    const event = { tenant: name, type: 'invoice.paid', integer: '9007199254740993' }
+    const { offset } = await client.call<{ offset: number }>('webhooks.send', {
+      ...event,
+      payload: { z: 'é"', a: null },
+    })
+    expect(await recordsOf(broker.send, 'webhook-events')).toContainEqual(
+      expect.objectContaining({
+        offset,
+        key: name,
+        value: '{"z":"é\\"","a":null,"integer":9007199254740993}',
+        headers: [
+          { key: 'tenant', value: name },
+          { key: 'event-type', value: 'invoice.paid' },
+        ],
+      }),
+    )
+  },
+
+  async 'stores an event once for each tenant and idempotency key'({ client, broker, name }) {
+    const event = { topic: name, type: 'paid', idempotency_key: `Größe\n${'x'.repeat(300)}` }
+    const send = (tenant: string, payload: unknown) =>
+      client.call('webhooks.send', { ...event, tenant, payload })
+    const receipt = await send('ann', { a: 1, b: 2 })
+    expect(await send('ann', { b: 2, a: 1 })).toEqual(receipt)
+    expect(await send('bob', { a: 1, b: 2 })).toMatchObject({ offset: 1 })
+    const error = await expectError(send('ann', { a: 2, b: 1 }), 'InvalidRequest')
+    expect(error).toMatchObject({ status: 422, type: 'idempotency-key-reused' })
+    expect(await recordsOf(broker.send, name)).toHaveLength(2)
+  },
+
+  async 'sends the same Idempotency-Key for an event in every language'({ connectViaProxy, name }) {
+    const { client, proxy } = await connectViaProxy()
+    await client.call('webhooks.send', {
+      topic: name,
+      tenant: 'ann',
+      type: 'a',
+      payload: 1,
+      idempotency_key: 'é',
+    })
+    expect(proxy.requests[0]!.idempotencyKey).toBe(
+      'event:a97e8fe81492055c32a91b85d905922b1460a3d5c218e60eb04417ad04d12068',
+    )
+  },
+
+  async 'stores an event once if its response is lost'({ connectViaProxy, broker, name }) {
+    const { client, proxy } = await connectViaProxy()
+    proxy.failOnce(/^POST/, 'drop-response')
+    await client.call('webhooks.send', { topic: name, tenant: 'ann', type: 'paid', payload: null })
+    expect(proxy.requests).toHaveLength(2)
+    expect(await recordsOf(broker.send, name)).toMatchObject([{ value: 'null' }])
+  },
+
+  async 'rejects an invalid event without a request'({ connectViaProxy }) {
+    const { client, proxy } = await connectViaProxy()
+    const tenants = ['', '-a', 'a b', 'a\n', 'a'.repeat(201)].map((tenant) => ({ tenant }))
+    for (const change of [...tenants, { type: '' }, { idempotency_key: '' }])
+      await expectError(
+        client.call('webhooks.send', { tenant: 'ann', type: 'paid', payload: 1, ...change }),
+        'InvalidRequest',
+      )
+    expect(proxy.requests).toEqual([])
+  },
+}
