@@ -26,6 +26,7 @@ import { groupsSuite } from './suites/groups.ts'
 import { limitSuite } from './suites/hardware-ceiling.ts'
 import { jobBacklogSuite, jobsSuite } from './suites/jobs.ts'
 import { keyspaceSuite } from './suites/keyspace.ts'
+import { keyspaceFailoverSuite } from './suites/keyspace-failover.ts'
 import { latencySuite } from './suites/latency.ts'
 import { locksSuite } from './suites/locks.ts'
 import { middlewareSuite } from './suites/middleware.ts'
@@ -67,6 +68,7 @@ const SUITES: readonly Suite[] = [
   rateLimitsSuite,
   countersSuite,
   keyspaceSuite,
+  keyspaceFailoverSuite,
   locksSuite,
   middlewareSuite,
   quotasSuite,

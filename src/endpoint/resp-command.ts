@@ -107,6 +107,8 @@ export interface RespPeer {
   /** Charges request memory until `release` or the end of the connection. Returns an error if it is full. */
   reserve(bytes: number): ErrorReply | null
   release(bytes: number): void
+  /** Charges work that a service did to the user's `request_percentage`. Returns the throttle time in ms. */
+  chargeTime(ms: number): number
   /** Logs the reason and closes the connection without sending pending replies. */
   disconnect(reason: string): void
 }

@@ -36,11 +36,14 @@ export class UsageAccount implements UserTraffic {
     this.user = user
     this.memory = createUserShare(endpoint.memory, endpoint.memory.capacityBytes / 2)
     this.waiting = createUserShare(endpoint.waiting, endpoint.waitingPerUserMax)
-    this.queue = new FairQueue(endpoint.admission, (ms) => {
-      const delayMs = this.#quotas?.chargeTime(ms) ?? 0
-      if (delayMs > 0) endpoint.logThrottled('request_percentage', this)
-      return delayMs
-    })
+    this.queue = new FairQueue(endpoint.admission, (ms) => this.chargeTime(ms))
+  }
+
+  /** Charges time to the user's `request_percentage`, and returns the throttle time. Both are in ms. */
+  chargeTime(ms: number): number {
+    const delayMs = this.#quotas?.chargeTime(ms) ?? 0
+    if (delayMs > 0) this.#endpoint.logThrottled('request_percentage', this)
+    return delayMs
   }
 
   get waitingCount(): number {

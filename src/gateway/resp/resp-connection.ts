@@ -223,6 +223,10 @@ export class RespConnection implements RespClient, DirectReader {
     this.#slot.add(-bytes)
   }
 
+  chargeTime(ms: number): number {
+    return this.#slot.account.chargeTime(ms)
+  }
+
   disconnect(reason: string): void {
     if (!this.#isClosed) this.#logDisconnect(reason)
     this.destroy()

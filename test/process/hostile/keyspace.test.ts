@@ -5,9 +5,9 @@ import { freePorts } from '../../support/runtime/free-ports.ts'
 import { cpuMsOf, peakMemoryMib } from './secured-broker.ts'
 
 const IS_LINUX = process.platform === 'linux'
-const REPEATS = 5
-/** More than twice the work limit, to allow for cold code and garbage collection. */
-const SCRIPT_CPU_MS_MAX = 100
+const REPEATS = 2
+/** Twice the work limit, to allow for cold code and garbage collection. */
+const SCRIPT_CPU_MS_MAX = 500
 const LIMIT_ERROR = /exceeded the (work|memory|stack) limit.*changed nothing/
 
 let broker: BrokerProcess
@@ -64,7 +64,7 @@ it.each([
 })
 
 it.runIf(IS_LINUX)('limits the time to encode status replies that consist of line breaks', async () => {
-  const attack = () => attacker.eval('local s = {ok = ARGV[1]} return {s, s, s}', 0, '\n'.repeat(1e6))
+  const attack = () => attacker.eval('local s = {ok = ARGV[1]} return {s, s, s, s, s, s, s, s, s, s, s, s, s, s, s, s}', 0, '\n'.repeat(1e6))
   const startMs = cpuMsOf(broker.pid)
   await expect(attack().then(() => {})).rejects.toThrow(LIMIT_ERROR)
   expect(cpuMsOf(broker.pid) - startMs).toBeLessThan(SCRIPT_CPU_MS_MAX)

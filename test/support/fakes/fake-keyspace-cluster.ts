@@ -23,6 +23,8 @@ export class FakeKeyspaceCluster {
   isUnused = true
   /** If true, the polls of blocked clients are lost. */
   holdsPolls = false
+  /** The clock that the leader reads during a decision. */
+  readClockMs = () => 0
   denialOf: DenialOf = () => null
   /** Each entry replaces the delivery of one attempt, other than a poll. */
   readonly faults: ((command: KeyspaceCommand) => KeyspaceReply | Promise<KeyspaceReply>)[] = []
@@ -52,7 +54,7 @@ export class FakeKeyspaceCluster {
   /** Builds a new leader from the log, after `downtimeMs` without one. */
   failOver(downtimeMs = 0, broker = new BrokerState()): void {
     for (const respond of this.#polls.values()) respond({ rejected: 'not-leader' })
-    this.machine = new KeyspaceMachine(this.#memory(), new Scripting(this.environment), broker)
+    this.machine = new KeyspaceMachine(this.#memory(), new Scripting(this.environment), broker, () => this.readClockMs())
     this.environment.advance(downtimeMs)
     for (const event of this.log) this.machine.apply(copyOf(event))
     this.#commit(this.machine.resume(this.#context()))

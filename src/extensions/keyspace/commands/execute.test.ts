@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs'
 import { describe, expect, it } from 'vitest'
 import { encodeReply, isErrorReply, type Reply } from '../../../endpoint/resp-reply.ts'
 import { LimitError } from '../limit-error.ts'
-import { REQUEST_WORK_MAX } from '../state/request-runner.ts'
+import { REQUEST_WORK_MAX, SHORT_WORK_MAX } from '../state/request-runner.ts'
 import { KeyStore } from '../store/key-store.ts'
 import { ELEMENTS_MAX } from '../store/limits.ts'
 import type { CommandContext } from './command.ts'
@@ -146,8 +146,8 @@ describe('time', () => {
 })
 
 describe('the work limit', () => {
-  function budget(): Partial<CommandContext> {
-    let remaining = REQUEST_WORK_MAX
+  function budget(workMax = SHORT_WORK_MAX): Partial<CommandContext> {
+    let remaining = workMax
     return {
       spend(work) {
         remaining -= work
@@ -201,7 +201,7 @@ describe('the work limit', () => {
     const { run } = createKeyspace()
     const count = name === 'rpush' ? ELEMENTS_MAX : 2 * ELEMENTS_MAX
     run(`${name} k ${numbers(count)}`)
-    expect(encodeReply(run(line, budget()), false).split('\r', 1)).toEqual([`*${count}`])
+    expect(encodeReply(run(line, budget(REQUEST_WORK_MAX)), false).split('\r', 1)).toEqual([`*${count}`])
   })
 })
 

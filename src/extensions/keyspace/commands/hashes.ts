@@ -46,7 +46,9 @@ function hashOf(args: Arguments, context: CommandContext): Hash | undefined {
 }
 
 function entriesOf(args: Arguments, context: CommandContext): [ByteString, ByteString][] {
-  return hashOf(args, context)?.entries() ?? []
+  const hash = hashOf(args, context)
+  context.spend((hash?.size ?? 0) / 4)
+  return hash?.entries() ?? []
 }
 
 function getField(args: Arguments, context: CommandContext): ByteString | null {

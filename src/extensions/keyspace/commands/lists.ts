@@ -1,4 +1,5 @@
 import { type ByteString, NULL_ARRAY, OK, type Reply } from '../../../endpoint/resp-reply.ts'
+import type { Sequence } from '../store/sequence.ts'
 import { arityError, indexRange, keyword, NO_SUCH_KEY, SYNTAX_ERROR, toCount, toNumber } from './arguments.ts'
 import {
   type Arguments,
@@ -46,7 +47,7 @@ export const LIST_COMMANDS: readonly Command[] = [
 ]
 
 /** The result is valid until the next write. It is empty only if the key is missing. */
-function itemsOf(args: Arguments, context: CommandContext): readonly ByteString[] {
+function itemsOf(args: Arguments, context: CommandContext): Sequence<ByteString> {
   return lookUp(context, args[1]!, 'list')?.items ?? []
 }
 
@@ -131,12 +132,13 @@ function setItem(args: Arguments, context: CommandContext): Reply {
   return OK
 }
 
-function indexesOf(items: readonly ByteString[], item: ByteString, context: CommandContext): number[] {
+function indexesOf(items: Sequence<ByteString>, item: ByteString, context: CommandContext): number[] {
   const indexes: number[] = []
   let comparedBytes = 0
   for (let index = 0; index < items.length; index++) {
-    if (items[index]!.length === item.length) comparedBytes += item.length
-    if (items[index] === item) indexes.push(index)
+    const other = items.at(index)!
+    if (other.length === item.length) comparedBytes += item.length
+    if (other === item) indexes.push(index)
   }
   context.spend(items.length / 64 + comparedBytes / 1024)
   return indexes
@@ -183,7 +185,7 @@ function remove(args: Arguments, context: CommandContext): Reply {
   const removed = count > 0 ? matches.slice(0, count) : matches.slice(count)
   if (removed.length === 0) return 0
   // One splice per match would take quadratic time.
-  const span = items.slice(removed[0], removed.at(-1)! + 1)
+  const span = items.slice(removed[0]!, removed.at(-1)! + 1)
   const kept = span.filter((item) => item !== args[3])
   context.store.splice(args[1]!, removed[0]!, span.length, kept)
   return removed.length
@@ -199,7 +201,7 @@ function move(args: Arguments, context: CommandContext, from: Side, to: Side): R
   const items = itemsOf(args, context)
   if (items.length === 0) return null
   const index = from === 'left' ? 0 : items.length - 1
-  const item = items[index]!
+  const item = items.at(index)!
   const destinationSize = lookUp(context, args[2]!, 'list')?.size ?? 0
   // Pushing first keeps the deadline when a list with one item is rotated.
   context.store.splice(args[2]!, to === 'left' ? 0 : destinationSize, 0, [item])

@@ -42,7 +42,7 @@ export function scanCollection(
   parseCursor(args[2]!)
   const entries = readEntries()
   if (entries === undefined) return ['0', []]
-  context.spend(entries.length / 16)
+  context.spend(entries.length / 4)
   const { pattern } = parseScanOptions(args.slice(3), 'collection')
   const items: ByteString[] = []
   for (const [name, value] of entries) if (isSelected(pattern, name, context)) items.push(name, value)

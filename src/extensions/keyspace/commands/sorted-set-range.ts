@@ -1,5 +1,5 @@
-import { partitionPoint } from '../../../base/collections.ts'
 import type { ByteString } from '../../../endpoint/resp-reply.ts'
+import { firstIndexNotBefore, type Sequence } from '../store/sequence.ts'
 import type { SortedSet } from '../store/values.ts'
 import { indexRange, keyword, SYNTAX_ERROR, toNumber } from './arguments.ts'
 import { type Arguments, CommandError } from './command.ts'
@@ -92,6 +92,8 @@ function parseMemberBound(text: ByteString, isUpper: boolean): Bound {
   return (set) => countBelow(set.members, text.slice(1), isUpper !== isExclusive)
 }
 
-function countBelow<Item>(sorted: readonly Item[], bound: Item, includesEqual: boolean): number {
-  return partitionPoint(sorted, (item) => (includesEqual ? item <= bound : item < bound))
+function countBelow<Item>(sorted: Sequence<Item>, bound: Item, includesEqual: boolean): number {
+  return firstIndexNotBefore(sorted.length, (rank) =>
+    includesEqual ? sorted.at(rank)! <= bound : sorted.at(rank)! < bound,
+  )
 }

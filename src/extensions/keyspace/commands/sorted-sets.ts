@@ -146,7 +146,7 @@ function pairsOf(set: SortedSet, start: number, end: number, direction: Directio
   const pairs: Reply[] = []
   for (let index = 0; index < end - start; index++) {
     const rank = direction === 'ascending' ? start + index : end - 1 - index
-    pairs.push(set.members[rank]!, scoreReply(set.scores[rank], context))
+    pairs.push(set.members.at(rank)!, scoreReply(set.scores.at(rank), context))
   }
   return pairs
 }
@@ -185,6 +185,8 @@ function pop(direction: Direction): Command['run'] {
 function scan(args: Arguments, context: CommandContext): Reply {
   return scanCollection(args, context, () => {
     const set = setOf(args, context)
-    return set?.members.map((member, rank) => [member, formatScore(set.scores[rank]!, context)] as const)
+    return (
+      set && Array.from(set.members, (member, rank) => [member, formatScore(set.scores.at(rank)!, context)])
+    )
   })
 }

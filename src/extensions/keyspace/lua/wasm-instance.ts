@@ -27,7 +27,7 @@ export type LuaApi = Record<
   | 'stackSave',
   WasmFunction
 > & {
-  readonly memory: { readonly buffer: ArrayBuffer }
+  readonly memory: { readonly buffer: ArrayBuffer; grow(pageCount: number): number }
   readonly __indirect_function_table: {
     get(pointer: number): WasmFunction
     grow(count: number, value: WasmFunction): number
@@ -49,9 +49,11 @@ const STATIC_END = 30_272
 const HEAP_START = 4_224_576
 /** The static variable in which `sbrk` stores the end of the heap. */
 const HEAP_END_POINTER = 26_556
-export const HEAP_BYTES_MAX = 12 * 1024 * 1024
+/** The build starts with 16 MiB. A script needs more to read the largest collection. */
+const ADDED_PAGES = 256
+export const HEAP_BYTES_MAX = 28 * 1024 * 1024
 export const OUT_OF_MEMORY =
-  'ERR script exceeded the memory limit of 12 MiB and changed nothing: process less data per call'
+  'ERR script exceeded the memory limit of 28 MiB and changed nothing: process less data per call'
 export const SCRATCH_BYTES = 256
 /** Space for arguments and results of the C API, taken from the top of the C stack. */
 export const SCRATCH = HEAP_START - SCRATCH_BYTES
@@ -107,6 +109,7 @@ export class WasmInstance {
         imports[name] ?? (() => abort(`ERR script aborted: ${name} is unavailable`)),
     })
     this.api = new WebAssembly.Instance<LuaApi>(module, { env, wasi_snapshot_preview1: env }).exports
+    this.api.memory.grow(ADDED_PAGES)
     this.memory = Buffer.from(this.api.memory.buffer)
     this.view = new DataView(this.api.memory.buffer)
     this.#constants = new Uint8Array(this.memory.subarray(0, VARIABLES_START))

@@ -10,7 +10,7 @@ import type { RouterConnection } from '../router/router-connection.ts'
 import { aclNameOf } from '../state/caller.ts'
 import type { Args } from '../state/keyspace-command.ts'
 
-const TRANSACTION_BYTES_MAX = 2 * 1024 * 1024
+const TRANSACTION_BYTES_MAX = 4 * 1024 * 1024
 const TOO_LARGE = respError(
   `ERR transaction too large: the maximum is ${TRANSACTION_BYTES_MAX} bytes; split it, or use a pipeline without a transaction`,
 )
@@ -51,6 +51,7 @@ export class KeyspaceSession implements RespSession {
     this.#peer = peer
     this.#connection = connection
     this.#commands = commands
+    connection.chargeTo((ms) => peer.chargeTime(ms))
   }
 
   get isListening(): boolean {

@@ -108,7 +108,7 @@ export class KeyspaceRouter {
     if (turns.length === 0) return 0
     const pipelines = turns.map(({ pipeline }) => pipeline)
     const result = (this.#mayBeUnused && (await this.#readUnused(pipelines))) || (await this.#send(pipelines))
-    if (result.kind === 'batch') return queue.complete(turns, result.replies, result.work)
+    if (result.kind === 'batch') return queue.complete(turns, result.replies, result.work, result.deferrals)
     // Clients retry LOADING and TRYAGAIN by themselves, which could run the command twice.
     const error = `-ERR ${result.reason}: the command may or may not have been applied\r\n`
     queue.complete(

@@ -1,8 +1,8 @@
 import { groupBy, sumBy } from '../../../base/collections.ts'
-import type { Environment } from '../../../base/environment.ts'
+import type { Environment, Timer } from '../../../base/environment.ts'
 import type { ByteString } from '../../../endpoint/resp-reply.ts'
 import type { Owner } from '../../../model/security/owner.ts'
-import type { Pipeline, Request } from '../state/keyspace-command.ts'
+import type { Deferral, Pipeline, Request } from '../state/keyspace-command.ts'
 
 export const BATCH_REQUESTS_MAX = 1_024
 /** A batch ends with the request that reaches this size. */
@@ -13,6 +13,8 @@ const EXPENSIVE_TURN_WORK = 2_000
 const EXPENSIVE_REQUEST_WORK = 200
 /** After an expensive turn, all expensive connections wait for this multiple of its duration. */
 const THROTTLE_FACTOR = 9
+/** The leader itself paces requests that would cause a longer wait. */
+const THROTTLE_MS_MAX = 400
 /** Expensive connections are throttled only if another connection was served this recently. */
 const CONTENTION_MS = 100
 /** The limit on the queued requests of closed connections, which no listener accounts for. */
@@ -46,6 +48,10 @@ export class Lane {
   isListed = false
   isPaused = false
   isExpensive = false
+  /** True if the first request is long, and waits for its turn on the leader. */
+  isDeferred = false
+  /** Charges the leader's time to the user's quota. Returns how long the quota suspends the user, in ms. */
+  chargeTime: (ms: number) => number = () => 0
   /** The bytes that count against the limit for closed connections. */
   closedBytes = 0
   /** True if the queued requests must be discarded. */
@@ -71,6 +77,8 @@ export class RequestScheduler {
   #lanes: Lane[] = []
   /** When each user with requests was last served, as a value of `#turnCount`. */
   readonly #lastTurns = new Map<string, number>()
+  /** The users whose expensive connections wait, because of a quota or for their turn on the leader. */
+  readonly #holds = new Map<string, { readonly endMs: number; readonly timer: Timer }>()
   #turnCount = 0
   #isThrottling = false
   #lastCheap: { readonly lane: Lane; readonly atMs: number } | null = null
@@ -119,6 +127,9 @@ export class RequestScheduler {
     for (const lane of lanes) {
       if (bytes >= BATCH_BYTES_MAX || count >= BATCH_REQUESTS_MAX) break
       const { identity } = lane.queued[0]!
+      // A user gets one turn at a time, so further deferred requests would only fill the batch.
+      if (lane.isDeferred && turns.some((turn) => turn.lane.isDeferred && userOf(turn.lane) === userOf(lane)))
+        continue
       const requests: Request[] = []
       for (const queued of lane.queued) {
         if (queued.identity !== identity || requests.length >= share || bytes >= BATCH_BYTES_MAX) break
@@ -128,7 +139,8 @@ export class RequestScheduler {
       bytes += identity.bytes
       count += requests.length
       const { caller, database, isResp3 } = identity
-      turns.push({ lane, pipeline: { caller, database, isResp3, requests } })
+      const pipeline = { caller, database, isResp3, requests }
+      turns.push({ lane, pipeline: lane.isDeferred ? { ...pipeline, isDeferred: true } : pipeline })
     }
     return turns
   }
@@ -138,18 +150,32 @@ export class RequestScheduler {
     turns: readonly Turn[],
     replies: readonly (readonly ByteString[])[],
     work: readonly number[] = [],
+    deferrals: readonly Deferral[] = [],
   ): number {
     let expensiveWork = 0
     let cheapLane: Lane | null = null
     for (const [index, { length }] of replies.entries()) {
       if (length === 0) continue
       const { lane, pipeline } = turns[index]!
-      lane.isListed = false
+      lane.isListed = lane.isDeferred = false
       lane.isExpensive = (work[index] ?? 0) >= Math.max(EXPENSIVE_TURN_WORK, length * EXPENSIVE_REQUEST_WORK)
       lane.isAbandoned ||= lane.isExpensive && lane.closedBytes > 0
       if (lane.isExpensive) expensiveWork += work[index]!
       else cheapLane = lane
       this.#lastTurns.set(pipeline.caller.name, ++this.#turnCount)
+    }
+    for (const [index, turnWork] of work.entries()) {
+      const { lane } = turns[index]!
+      this.#hold(lane, lane.chargeTime(turnWork / 1_000))
+    }
+    for (const { position, waitMs } of deferrals) {
+      const { lane } = turns[position]!
+      lane.isDeferred = lane.isExpensive = true
+      lane.isAbandoned ||= lane.closedBytes > 0
+      this.#hold(lane, waitMs)
+      if (replies[position]!.length > 0 || work[position] === 0) continue
+      expensiveWork += work[position]!
+      this.#lastTurns.set(userOf(lane), ++this.#turnCount)
     }
     if (cheapLane !== null) this.#lastCheap = { lane: cheapLane, atMs: this.#environment.monotonicMs() }
     if (expensiveWork > 0) this.#throttle(expensiveWork)
@@ -161,7 +187,7 @@ export class RequestScheduler {
   /** Responds to all requests of the matching lanes with an error. No batch may be in flight. */
   reject(error: ByteString, matches: (lane: Lane) => boolean = () => true): void {
     const rejected = this.#lanes.filter(matches)
-    for (const lane of rejected) lane.isListed = false
+    for (const lane of rejected) lane.isListed = lane.isDeferred = false
     this.#lanes = this.#lanes.filter((lane) => lane.isListed)
     for (const lane of rejected)
       this.#respond(
@@ -187,7 +213,24 @@ export class RequestScheduler {
   }
 
   #isReady(lane: Lane): boolean {
-    return !lane.isPaused && !(lane.isExpensive && this.#isThrottling)
+    if (lane.isPaused || !lane.isExpensive) return !lane.isPaused
+    // The leader paces deferred requests, and a throttle could make them miss every turn.
+    return (lane.isDeferred || !this.#isThrottling) && !this.#holds.has(userOf(lane))
+  }
+
+  /** Holds back the expensive connections of a lane's user. */
+  #hold(lane: Lane, durationMs: number): void {
+    if (durationMs <= 0) return
+    const user = userOf(lane)
+    const endMs = this.#environment.monotonicMs() + durationMs
+    const current = this.#holds.get(user)
+    if (current !== undefined && current.endMs >= endMs) return
+    current?.timer.cancel()
+    const timer = this.#environment.setTimer(durationMs, () => {
+      this.#holds.delete(user)
+      this.#onReady()
+    })
+    this.#holds.set(user, { endMs, timer })
   }
 
   #throttle(work: number): void {
@@ -195,7 +238,7 @@ export class RequestScheduler {
     if (this.#isThrottling || cheap === null || cheap.lane.isExpensive) return
     if (this.#environment.monotonicMs() - cheap.atMs > CONTENTION_MS) return
     this.#isThrottling = true
-    this.#environment.setTimer((THROTTLE_FACTOR * work) / 1_000, () => {
+    this.#environment.setTimer(Math.min(THROTTLE_MS_MAX, (THROTTLE_FACTOR * work) / 1_000), () => {
       this.#isThrottling = false
       this.#onReady()
     })
@@ -203,7 +246,7 @@ export class RequestScheduler {
 
   /** Orders the lanes so that users alternate, starting with the user that has waited longest. */
   #interleaveUsers(lanes: Lane[]): Lane[] {
-    const byUser = groupBy(lanes, (lane) => lane.queued[0]!.identity.caller.name)
+    const byUser = groupBy(lanes, userOf)
     for (const user of this.#lastTurns.keys()) if (!byUser.has(user)) this.#lastTurns.delete(user)
     if (byUser.size === 1) return lanes
     return [...byUser]
@@ -213,6 +256,10 @@ export class RequestScheduler {
       .sort((a, b) => a.rank - b.rank || a.turn - b.turn)
       .map(({ lane }) => lane)
   }
+}
+
+function userOf(lane: Lane): string {
+  return lane.queued[0]!.identity.caller.name
 }
 
 /** A client can hold back its requests for a long time, by reading the earlier replies slowly. */

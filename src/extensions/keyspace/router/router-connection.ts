@@ -92,6 +92,11 @@ export class RouterConnection {
     if (watch !== null) this.#add({ kind: 'unwatch', watch }, ITEM_BYTES, () => {})
   }
 
+  /** Sets the function that charges the leader's time to a quota. See `RespPeer.chargeTime`. */
+  chargeTo(chargeTime: (ms: number) => number): void {
+    this.#lane.chargeTime = chargeTime
+  }
+
   /** Holds back the queued requests while the client does not read its replies. */
   setPaused(isPaused: boolean): void {
     this.#queue.setPaused(this.#lane, isPaused)

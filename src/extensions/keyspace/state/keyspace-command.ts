@@ -33,6 +33,8 @@ export interface Pipeline {
   readonly database: number
   readonly isResp3: boolean
   readonly requests: readonly Request[]
+  /** Set if the leader has deferred the first request, so that it need not find out again that it is long. */
+  readonly isDeferred?: true
 }
 
 /** The requests that one broker submits together. A broker has one batch in flight. */
@@ -49,6 +51,12 @@ export interface Batch {
   readonly pipelines: readonly Pipeline[]
 }
 
+/** The sender must submit the rest of the pipeline at `position` again after `waitMs`. */
+export interface Deferral {
+  readonly position: number
+  readonly waitMs: number
+}
+
 /** The outcome of a batch. A request without a reply did not run, and the sender submits it again. */
 export interface BatchResult {
   readonly kind: 'batch'
@@ -58,6 +66,8 @@ export interface BatchResult {
   readonly replies: readonly (readonly ByteString[])[]
   /** For each entry of `replies`, the estimated CPU or I/O time in microseconds. */
   readonly work: readonly number[]
+  /** The pipelines whose next request is long and must wait for its turn, and when to submit them again. */
+  readonly deferrals?: readonly Deferral[]
 }
 
 export type KeyspaceCommand =
@@ -74,6 +84,7 @@ export type KeyspaceCommand =
       readonly commands: readonly Args[]
     }
   | { readonly kind: 'tick' }
+  | { readonly kind: 'yield' }
 
 export type KeyspaceQuery = { readonly kind: 'size' }
 

@@ -79,10 +79,10 @@ describe('transactions', () => {
     expect(await setUp().client.exec('SET a x', 'INCR a', 'GET a')).toMatch(/^\*3 \+OK -ERR .* \$1 x$/)
   })
 
-  it('changes nothing if the replies exceed the limit', async () => {
+  it.each([['x', 17], ['\xff', 13]])('changes nothing if the replies exceed the limit (%j)', async (byte, count) => {
     const { cluster, client } = setUp()
-    await client.send('SET large', 'x'.repeat(500_000))
-    const reply = await client.exec('SET a 1', ...Array(10).fill('GET large'))
+    await client.send('SET large', byte.repeat(500_000))
+    const reply = await client.exec('SET a 1', ...Array(count).fill('GET large'))
     expect(reply.slice(0, 100)).toMatch(/^-ERR the reply .*limit/)
     expect(await client.send('EXISTS a')).toBe(':0')
     cluster.failOver()

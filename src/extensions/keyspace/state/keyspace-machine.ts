@@ -27,13 +27,15 @@ import {
   type Batch,
   type BatchResult,
   commandsOf,
+  type Deferral,
   type KeyspaceCommand,
   type KeyspaceQuery,
   type KeyspaceReply,
   type Request,
 } from './keyspace-command.ts'
 import type { BatchReceipt, KeyspaceEvent } from './keyspace-event.ts'
-import { type KeyspaceState, RequestRunner } from './request-runner.ts'
+import { LeaderTime } from './leader-time.ts'
+import { type KeyspaceState, RequestRunner, SHORT_WORK_MAX } from './request-runner.ts'
 import { Watches } from './watches.ts'
 
 type Context = DecisionContext & Pick<ServiceContext, 'denialOf' | 'clientAccess'>
@@ -42,8 +44,10 @@ type KeyspaceDecision = ServiceDecision<KeyspaceCommand, KeyspaceEvent, Keyspace
 /** A batch starts no further request after this much work (about 4 ms), or these bytes of changes and replies. */
 const BATCH_WORK_MAX = 4_000
 const BATCH_BYTES_MAX = 1024 * 1024
-/** The largest collection fits, and the replies of a batch fit in a message between brokers. */
-const REPLY_BYTES_MAX = 4 * 1024 * 1024
+/** The largest collection fits, with its scores. */
+const REPLY_BYTES_MAX = 8 * 1024 * 1024
+/** A message between brokers holds 16 MiB, and encodes replies in UTF-8, which doubles each byte above 127. */
+const FORWARDED_REPLY_BYTES_MAX = 12 * 1024 * 1024
 /** Each start of a broker adds a sender. The receipt of the sender that has been idle longest is dropped. */
 const RECEIPTS_MAX = 256
 const RECEIPT_REPLY_BYTES_MAX = 32 * 1024
@@ -78,6 +82,7 @@ export class KeyspaceMachine
   readonly status: StatusCapability = this
   readonly store: KeyStore
   readonly scripting: Scripting
+  readonly time: LeaderTime
   readonly watches = new Watches()
   /** Created by `resume`. */
   waiters!: Waiters
@@ -93,7 +98,13 @@ export class KeyspaceMachine
   #lastWriteMs = 0
   #lastLoggedMs = 0
 
-  constructor(memory: PartitionMemory, scripting: Scripting, broker = new BrokerState()) {
+  constructor(
+    memory: PartitionMemory,
+    scripting: Scripting,
+    broker = new BrokerState(),
+    readClockMs = () => 0,
+  ) {
+    this.time = new LeaderTime(readClockMs)
     this.scripting = scripting
     this.#broker = broker
     this.#memory = memory
@@ -124,6 +135,10 @@ export class KeyspaceMachine
     requestId: number,
     context: Context,
   ): KeyspaceDecision {
+    if (command.kind === 'yield') {
+      this.time.endIteration()
+      return { events: [] }
+    }
     this.#clock.advance(context)
     if (command.kind === 'tick') return this.#tick()
     if (isLeaseCommand(command))
@@ -136,12 +151,18 @@ export class KeyspaceMachine
     this.store.seed(context)
     const runner = new RequestRunner(this, this.#clock, context)
     if (command.kind === 'batch') return this.#decideBatch(command, requestId, runner)
+    if (this.time.mustYield) return replyWith(requestId, { rejected: 'overloaded' })
     runner.setCaller(command.caller, command.database)
-    const reply = runner.run({ kind: 'exec', commands: command.commands, watch: null }, (plain) => plain)
+    // An HTTP route reads at most one collection, and does not wait for a turn.
+    const reply = runner.run(
+      { kind: 'exec', commands: command.commands, watch: null },
+      true,
+      (plain) => plain,
+    )!
     const replies = Array.isArray(reply) ? reply : [reply]
     return {
       ...replyWith(requestId, { kind: 'call', replies }, this.#takeChanges()),
-      timers: this.#scheduleTick(),
+      timers: this.#timersAfter(runner),
     }
   }
 
@@ -201,14 +222,16 @@ export class KeyspaceMachine
       events.push({ sender, sequence, result: bytes <= RECEIPT_REPLY_BYTES_MAX ? result : null })
     }
     const replies = [...this.mailboxes.send(runner.published), { requestId, reply: result }]
-    return { events, replies, timers: this.#scheduleTick() }
+    return { events, replies, timers: this.#timersAfter(runner) }
   }
 
   #runBatch(batch: Batch, runner: RequestRunner): BatchResult {
     const replies: ByteString[][] = []
     const work: number[] = []
     const result = { kind: 'batch', leaderId: this.#leaderId, replies, work } as const
-    if (batch.leaderId !== null && batch.leaderId !== this.#leaderId) return result
+    const { time } = this
+    if (time.mustYield || (batch.leaderId !== null && batch.leaderId !== this.#leaderId)) return result
+    const deferrals: Deferral[] = []
     const { sender, sequence } = batch
     const { poisonPill } = this.#broker
     const pill = poisonPill?.sender === sender && poisonPill.sequence === sequence ? poisonPill : null
@@ -216,7 +239,7 @@ export class KeyspaceMachine
     const isFull = () =>
       runner.work >= BATCH_WORK_MAX || replyBytes + this.store.pendingBytes >= BATCH_BYTES_MAX
     this.#serveWaiters(runner)
-    for (const { caller, database, isResp3, requests } of batch.pipelines) {
+    for (const { caller, database, isResp3, requests, isDeferred } of batch.pipelines) {
       if (isFull()) break
       const startWork = runner.work
       const startBytes = replyBytes + this.store.pendingBytes
@@ -224,11 +247,17 @@ export class KeyspaceMachine
       const encode = (reply: Reply) => encodeWithinLimit(reply, isResp3)
       runner.setCaller(caller, database)
       const position = replies.length
+      const hasTurn = time.hasTurn(sender, caller.name, runner.nowMs)
+      const run = (request: Request) => isDeferred && !hasTurn ? undefined : runner.run(request, hasTurn, encode)
       try {
         for (const request of requests) {
           if (isFull() || (!this.scripting.isLoaded && this.#mustWaitForLua(request))) break
           const isSkipped = pill?.position === position && encoded.length >= pill.index
-          const reply = isSkipped ? INTERNAL_ERROR : runner.run(request, encode)
+          const reply = isSkipped ? INTERNAL_ERROR : run(request)
+          if (reply === undefined) {
+            deferrals.push({ position, waitMs: time.enqueue(sender, caller.name, runner.nowMs) })
+            break
+          }
           replyBytes += reply.length
           encoded.push(reply)
           this.#serveWaiters(runner)
@@ -238,13 +267,17 @@ export class KeyspaceMachine
         throw error
       }
       replies.push(encoded)
+      if (hasTurn && (isDeferred || runner.work - startWork > SHORT_WORK_MAX)) {
+        const durationMs = Math.max(time.readClockMs() - runner.startMs, (runner.work - startWork) / 1_000)
+        time.endTurn(sender, caller.name, runner.nowMs, durationMs)
+      }
       // Bytes delay other clients too, on the disk and the network.
       const bytesShare = (replyBytes + this.store.pendingBytes - startBytes) / BATCH_BYTES_MAX
       work.push(Math.ceil(Math.max(runner.work - startWork, bytesShare * BATCH_WORK_MAX)))
       // A second poison pill in this batch would replace the first, and the retries would never succeed.
       if (pill?.position === position) break
     }
-    return result
+    return deferrals.length === 0 ? result : { ...result, deferrals }
   }
 
   /** Serves waiters until none is due or the batch is full. A full batch starts no further request. */
@@ -296,6 +329,10 @@ export class KeyspaceMachine
     }
   }
 
+  #timersAfter(runner: RequestRunner): TimerChange<KeyspaceCommand>[] {
+    return [...this.#scheduleTick(), ...this.time.countDecision(runner.startMs)]
+  }
+
   #scheduleTick(delayMs = SWEEP_INTERVAL_MS): TimerChange<KeyspaceCommand>[] {
     if (this.#isTicking || this.store.expiringCount === 0) return []
     this.#isTicking = true
@@ -305,8 +342,12 @@ export class KeyspaceMachine
 
 function encodeWithinLimit(reply: Reply, isResp3: boolean): ByteString {
   const encoded = encodeReply(reply, isResp3)
-  if (encoded.length <= REPLY_BYTES_MAX) return encoded
+  const { length } = encoded
+  const isForwardable =
+    2 * length <= FORWARDED_REPLY_BYTES_MAX ||
+    (length <= REPLY_BYTES_MAX && Buffer.byteLength(encoded) <= FORWARDED_REPLY_BYTES_MAX)
+  if (isForwardable) return encoded
   throw new LimitError(
-    `ERR the reply has ${encoded.length} bytes, and the limit is ${REPLY_BYTES_MAX}: nothing was changed, read less data at once`,
+    `ERR the reply has ${length} bytes, and the limit is ${REPLY_BYTES_MAX}, or ${FORWARDED_REPLY_BYTES_MAX / 2} for binary data: nothing was changed, read less data at once`,
   )
 }

@@ -21,10 +21,16 @@ import { checkLimit, KEY_BYTES_MAX } from '../store/limits.ts'
 import { accessCheck, aclNameOf, aclState } from './caller.ts'
 import type { KeyspaceClock } from './keyspace-clock.ts'
 import type { Args, Request, WatchToken } from './keyspace-command.ts'
+import type { LeaderTime } from './leader-time.ts'
 import type { Watches } from './watches.ts'
 
-/** The work that one request may do, in units of about 1 µs. With the rest of its batch, it fits in 50 ms. */
-export const REQUEST_WORK_MAX = 40_000
+/** The work that one request may do, in units of about 1 µs. */
+export const REQUEST_WORK_MAX = 250_000
+/** With the rest of its batch, this work fits in 50 ms. A request that does more is long, and needs a turn. */
+export const SHORT_WORK_MAX = 40_000
+/** Work is only an estimate. On an overloaded machine, this limit stops a long request before an election. */
+const LONG_REQUEST_MS_MAX = 500
+const WORK_PER_CLOCK_READ = 1_000
 const ACL_CHECK_WORK = 1
 /** Decoding invalid UTF-8 is slow. */
 const NAME_BYTES_PER_WORK = 128
@@ -41,6 +47,7 @@ export interface KeyspaceState {
   readonly waiters: Waiters
   readonly stats: { commandCount: number; readonly rollbacks: Record<LimitError['limit'], number> }
   readonly mailboxes: Mailboxes
+  readonly time: LeaderTime
 }
 
 /** Runs the requests of one decision, each in its own transaction of the store. Time is frozen meanwhile. */
@@ -49,6 +56,8 @@ export class RequestRunner implements ScriptContext {
   readonly store: KeyStore
   readonly nowMs: number
   readonly wallOffsetMs: number
+  /** When the decision started, by `LeaderTime.readClockMs`. */
+  readonly startMs: number
   /** The messages of the requests that were not rolled back. */
   readonly published: Publication[] = []
   /** The work of all requests so far. */
@@ -66,6 +75,7 @@ export class RequestRunner implements ScriptContext {
   #isAllowed: PermissionCheck = () => false
   #checkWork = 0
   #workMax = 0
+  #nextCheckWork = 0
   #matchers: Matchers | null = null
   // The last command that ran. Most commands have the name of the previous one.
   #commandName = ''
@@ -76,6 +86,7 @@ export class RequestRunner implements ScriptContext {
     this.scripting = state.scripting
     this.nowMs = clock.nowMs
     this.wallOffsetMs = clock.wallOffsetMs
+    this.startMs = state.time.readClockMs()
     this.#state = state
     this.#access = access
     this.#aclWork = aclState(access) === 'disabled' ? 0 : ACL_CHECK_WORK
@@ -91,13 +102,27 @@ export class RequestRunner implements ScriptContext {
     this.#checkWork = this.#aclWork + (caller.scope?.length ?? 0) / SCOPE_RULES_PER_WORK
   }
 
-  /** Runs a request. If the request or `encode` exceeds a limit, nothing changes and the reply is an error. */
-  run<Result>(request: Request, encode: (reply: Reply) => Result): Result {
+  /**
+   * Runs a request. If the request or `encode` exceeds a limit, nothing changes and the reply is an error. If it
+   * proves long without `hasTurn`, nothing changes and the result is undefined.
+   */
+  run<Result>(request: Request, hasTurn: boolean, encode: (reply: Reply) => Result): Result | undefined {
+    const watch = Array.isArray(request) || request.kind !== 'exec' ? null : request.watch
+    if (watch === null) return this.#runAtomically(request, hasTurn, encode)
+    const reply = this.#isIntact(watch) ? this.#runAtomically(request, hasTurn, encode) : encode(NULL_ARRAY)
+    if (reply !== undefined) this.#state.watches.remove(this.user, watch)
+    return reply
+  }
+
+  #runAtomically<Result>(
+    request: Request,
+    hasTurn: boolean,
+    encode: (reply: Reply) => Result,
+  ): Result | undefined {
     const { store, published } = this
-    if (!Array.isArray(request) && request.kind === 'exec' && !this.#endWatch(request.watch))
-      return encode(NULL_ARRAY)
     const publishedCount = published.length
-    this.#workMax = this.work + REQUEST_WORK_MAX
+    this.#nextCheckWork = this.work + SHORT_WORK_MAX
+    this.#workMax = hasTurn ? this.work + REQUEST_WORK_MAX : this.#nextCheckWork
     store.select(this.#database)
     store.begin(this.user, this.nowMs, this)
     try {
@@ -107,10 +132,11 @@ export class RequestRunner implements ScriptContext {
     } catch (error) {
       if (!(error instanceof LimitError)) throw error
       store.rollback()
-      this.#state.stats.rollbacks[error.limit]++
       published.length = publishedCount
       // The charge that exceeded the limit was for work that was not done.
       this.work = Math.min(this.work, this.#workMax)
+      if (error.limit === 'work' && !hasTurn) return undefined
+      this.#state.stats.rollbacks[error.limit]++
       return encode({ error: error.message })
     } finally {
       this.#endMatching()
@@ -158,11 +184,14 @@ export class RequestRunner implements ScriptContext {
 
   spend(work: number): void {
     this.work += work
-    if (this.work > this.#workMax)
-      throw new LimitError(
-        'ERR the command, transaction or script exceeded the work limit (about 40 ms) and changed nothing: split it into smaller requests',
-        'work',
-      )
+    if (this.work > this.#nextCheckWork) this.#checkLongRequest()
+  }
+
+  #checkLongRequest(): void {
+    if (this.work > this.#workMax) throw workLimitError('about 250 ms')
+    if (this.#state.time.readClockMs() - this.startMs > LONG_REQUEST_MS_MAX)
+      throw workLimitError(`${LONG_REQUEST_MS_MAX} ms on an overloaded broker`)
+    this.#nextCheckWork = Math.min(this.#workMax, this.work + WORK_PER_CLOCK_READ)
   }
 
   publish(channel: ByteString, message: ByteString): number {
@@ -241,8 +270,7 @@ export class RequestRunner implements ScriptContext {
   }
 
   /** Returns false if a watched key has changed or expired. */
-  #endWatch(token: WatchToken | null): boolean {
-    if (token === null) return true
+  #isIntact(token: WatchToken): boolean {
     const { store, watches } = this.#state
     store.begin(this.user, this.nowMs)
     for (const key of watches.keysOf(this.user, token)) {
@@ -251,6 +279,13 @@ export class RequestRunner implements ScriptContext {
       store.has(key.slice(1))
     }
     store.commit()
-    return watches.remove(this.user, token)
+    return watches.isIntact(this.user, token)
   }
+}
+
+function workLimitError(limit: string): LimitError {
+  return new LimitError(
+    `ERR the command, transaction or script exceeded the work limit (${limit}) and changed nothing: split it into smaller requests`,
+    'work',
+  )
 }

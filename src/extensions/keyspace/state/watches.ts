@@ -91,14 +91,18 @@ export class Watches {
     return this.#watchers.get(user, id)?.versions.keys() ?? []
   }
 
-  /** Ends a watch. Returns true if this leader received all its WATCH commands and no key has changed. */
-  remove(user: string, { id, count }: WatchToken): boolean {
+  remove(user: string, { id }: WatchToken): void {
     const watcher = this.#watchers.delete(user, id)
+    if (watcher !== undefined) this.#release(watcher)
+  }
+
+  /** Returns true if this leader received all WATCH commands of a watch, and no key has changed. */
+  isIntact(user: string, { id, count }: WatchToken): boolean {
+    const watcher = this.#watchers.get(user, id)
     if (watcher === undefined) return false
     const isUnchanged = [...watcher.versions].every(
       ([key, version]) => this.#keys.get(key)!.version === version,
     )
-    this.#release(watcher)
     const isFlushed = [...watcher.flushCounts].some(
       ([database, flushCount]) => flushCount < this.#flushCounts[database]!,
     )

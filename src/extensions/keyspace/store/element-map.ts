@@ -1,53 +1,95 @@
+import { hash } from 'node:crypto'
 import type { ByteString } from '../../../endpoint/resp-reply.ts'
 
-/** A character that no byte string contains. */
+/** Characters that no byte string contains. */
 const INDEX_PREFIX = '\u0100'
-const REINSERTIONS_MAX = 1_024
+const DIGEST_PREFIX = '\u0101'
+const HASHED_LENGTH_MAX = 16_383
+/** In a map of up to this size, no chain can get long. */
+const SMALL_SIZE_MAX = 256
+const TOMBSTONE_BYTES = 64
+/** With short keys, the map is copied when it has one tombstone for every four entries. */
+const TOMBSTONE_BYTES_PER_ENTRY_MAX = 16
 
 /**
- * A Map for keys that a client chooses. It prevents two causes of long hash chains in V8:
+ * A Map for keys that a client chooses. It prevents three causes of long hash chains in V8:
  * - A string that is an array index is hashed without the random seed. Such keys get a prefix.
+ * - A very long string is hashed by its length alone. Such keys are replaced by a digest.
  * - A deleted entry stays in its chain until the Map is resized, so deleting and adding one key repeatedly
- *   extends the chain. The Map is copied before the chain gets long.
+ *   extends the chain. A large map keeps a tombstone instead, which the key reuses.
  */
 export class ElementMap<Value> {
-  #values = new Map<string, Value>()
-  /** An upper bound of how often any one key was deleted and added again since the last copy. */
-  #reinsertionCount = 0
-  #wasLastChangeDeletion = false
-
-  get size(): number {
-    return this.#values.size
-  }
+  size = 0
+  /** A tombstone has the value undefined. */
+  #values = new Map<string, Value | undefined>()
+  /** The keys that were replaced by a digest. */
+  #longKeys: Map<string, ByteString> | undefined
+  /** An upper bound of the memory of the tombstones. */
+  #tombstoneBytes = 0
 
   get(key: ByteString): Value | undefined {
     return this.#values.get(mapKeyOf(key))
   }
 
-  set(key: ByteString, value: Value): void {
-    if (this.#wasLastChangeDeletion && ++this.#reinsertionCount === REINSERTIONS_MAX) {
-      this.#values = new Map(this.#values)
-      this.#reinsertionCount = 0
-    }
-    this.#wasLastChangeDeletion = false
+  /** Adds a key, which must be missing. */
+  add(key: ByteString, value: Value): void {
+    const mapKey = mapKeyOf(key)
+    this.#values.set(mapKey, value)
+    this.size++
+    if (key.length <= HASHED_LENGTH_MAX) return
+    this.#longKeys ??= new Map()
+    this.#longKeys.set(mapKey, key)
+  }
+
+  /** Changes the value of a key, which must exist. */
+  replace(key: ByteString, value: Value): void {
     this.#values.set(mapKeyOf(key), value)
   }
 
-  delete(key: ByteString): void {
-    this.#wasLastChangeDeletion = true
-    this.#values.delete(mapKeyOf(key))
+  /** Deletes keys, which must exist. */
+  delete(keys: readonly ByteString[]): void {
+    const keepsTombstones = this.size > SMALL_SIZE_MAX
+    this.size -= keys.length
+    if (this.size === 0) {
+      this.#values.clear()
+      this.#longKeys = undefined
+      this.#tombstoneBytes = 0
+      return
+    }
+    for (const key of keys) {
+      const mapKey = mapKeyOf(key)
+      this.#longKeys?.delete(mapKey)
+      if (keepsTombstones) {
+        this.#values.set(mapKey, undefined)
+        this.#tombstoneBytes += TOMBSTONE_BYTES + mapKey.length
+      } else this.#values.delete(mapKey)
+    }
+    if (this.#tombstoneBytes > this.size * TOMBSTONE_BYTES_PER_ENTRY_MAX) this.#dropTombstones()
   }
 
-  /** Returns the entries in insertion order. */
+  /** Returns the entries. They are in insertion order if the map has always been small. */
   entries(): [ByteString, Value][] {
     const entries: [ByteString, Value][] = []
-    for (const [key, value] of this.#values)
-      entries.push([key[0] === INDEX_PREFIX ? key.slice(1) : key, value])
+    this.#values.forEach((value, key) => {
+      if (value === undefined) return
+      if (key[0] === DIGEST_PREFIX) entries.push([this.#longKeys!.get(key)!, value])
+      else entries.push([key[0] === INDEX_PREFIX ? key.slice(1) : key, value])
+    })
     return entries
+  }
+
+  #dropTombstones(): void {
+    const values = new Map<string, Value>()
+    this.#values.forEach((value, key) => {
+      if (value !== undefined) values.set(key, value)
+    })
+    this.#values = values
+    this.#tombstoneBytes = 0
   }
 }
 
 function mapKeyOf(text: ByteString): string {
+  if (text.length > HASHED_LENGTH_MAX) return DIGEST_PREFIX + hash('sha256', Buffer.from(text, 'latin1'))
   const first = text.charCodeAt(0)
   return text.length <= 10 && first >= 0x30 && first <= 0x39 ? INDEX_PREFIX + text : text
 }

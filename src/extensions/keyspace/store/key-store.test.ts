@@ -4,8 +4,8 @@ import { limitedMemory } from '../../../../test/support/fakes/service-memory-bud
 import { MemoryPool } from '../../../base/memory-pool.ts'
 import { LimitError } from '../limit-error.ts'
 import { KeyStore, NO_DEADLINE } from './key-store.ts'
-import { ELEMENTS_MAX, KEY_BYTES_MAX, VALUE_BYTES_MAX } from './limits.ts'
-import type { Hash, Value } from './values.ts'
+import { ELEMENTS_MAX, KEY_BYTES_MAX, STRING_BYTES_MAX } from './limits.ts'
+import { Hash, type Value } from './values.ts'
 
 /** A store that keeps its events in `log`. */
 class LoggedStore extends KeyStore {
@@ -71,8 +71,8 @@ const byText = (a: Row, b: Row) => (a[0] < b[0] ? -1 : 1)
 function rowsOf(value: Value): Row[] {
   if (typeof value === 'string') return [[value]]
   if (value.type === 'hash') return value.entries().sort(byText)
-  if (value.type === 'list') return value.items.map((item) => [item])
-  return value.members.map((member, rank) => [member, value.scores[rank]!])
+  if (value.type === 'list') return Array.from(value.items, (item) => [item])
+  return Array.from(value.members, (member, rank) => [member, value.scores.at(rank)!])
 }
 
 function contentsOf(store: LoggedStore): Model {
@@ -247,14 +247,21 @@ it('keeps the fields of a hash in insertion order while one is deleted and added
   expect((store.get('hash') as Hash).entries().flat()).toEqual(['2', '', '1', '', 'a', '2999'])
 })
 
-it('pads only the edits that are slow to replay', () => {
-  const store = new LoggedStore()
-  store.run(() => names('m', 10_000).map((member, score) => store.setScore('z', member, score)))
-  store.run(() => store.setScore('z', 'last', 10_000))
-  expect(store.log.at(-1)!.length).toBeLessThan(50)
-  store.run(() => store.setScore('z', 'first', -1))
-  expect(store.log.at(-1)!.length).toBeGreaterThan(150)
-  expect(contentsOf(replay(store.log))).toEqual(contentsOf(store))
+it('matches a Map while a hash with very long fields grows and shrinks', () => {
+  const random = seededRandom(1)
+  const fields = [...names('', 1_000), ...names('f'.repeat(16_383), 5)]
+  const hash = new Hash()
+  const model = new Map<string, string>()
+  for (const keptShare of [0.9, 0.5, 0.1, 0.9, 0]) {
+    for (const field of [...fields, ...fields]) {
+      const value = random() < keptShare ? `${random()}` : undefined
+      if (hash.set(field, value) !== model.get(field))
+        expect.fail(`wrong previous value of ${field.slice(-9)}`)
+      if (value === undefined) model.delete(field)
+      else model.set(field, value)
+    }
+    expect([hash.size, hash.entries().sort(byText)]).toEqual([model.size, [...model].sort(byText)])
+  }
 })
 
 it('reports only committed changes', () => {
@@ -341,18 +348,21 @@ describe('expiry', () => {
 })
 
 describe('limits', () => {
-  const large = 'x'.repeat(VALUE_BYTES_MAX)
+  const large = 'x'.repeat(STRING_BYTES_MAX)
 
   it.each<[string, (store: KeyStore) => unknown]>([
     ['key would have 4097 bytes', (store) => store.rename('a', 'k'.repeat(KEY_BYTES_MAX + 1))],
     ['string would have 1048577 bytes', (store) => store.setString('a', `${large}x`)],
-    ['collection would have 1048577 bytes', (store) => store.setField('b', 'f', large)],
+    [
+      'collection would have 4194305 bytes',
+      (store) => store.splice('b', 0, 0, [large, large, large, large, 'x']),
+    ],
     ['500000 elements', (store) => store.splice('b', 0, 0, Array(500_000).fill(''))],
     [
-      '48001 elements',
+      '100001 elements',
       (store) => names('m', ELEMENTS_MAX + 1).map((name, rank) => store.setScore('b', name, rank)),
     ],
-    ['writes of the request', (store) => names('k', 5).map((key) => store.setString(key, large))],
+    ['writes of the request', (store) => names('k', 6).map((key) => store.setString(key, large))],
   ])('rejects a write and changes nothing: %s', (message, write) => {
     const store = new LoggedStore()
     setAll(store, ['a'])
@@ -360,6 +370,14 @@ describe('limits', () => {
     expect(store.run(() => write(store))).toContain(message)
     expect(contentsOf(store)).toEqual(before)
     expect(store.log).toHaveLength(1)
+  })
+
+  it('lets a transaction push to a full list and then trim it', () => {
+    const store = new LoggedStore()
+    store.run(() => store.splice('window', 0, 0, names('', ELEMENTS_MAX)))
+    const push = () => store.splice('window', 0, 0, ['new'])
+    expect(store.run(push)).toContain('100001 elements')
+    expect(store.run(() => [push(), store.splice('window', ELEMENTS_MAX, 1)])).toBeNull()
   })
 
   it('accepts transactions that do not grow when the memory is full', () => {

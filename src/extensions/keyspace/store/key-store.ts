@@ -8,14 +8,16 @@ import { LimitError, type WorkMeter } from '../limit-error.ts'
 import { unsharedCopy } from './byte-strings.ts'
 import { EntryTable } from './entry-table.ts'
 import {
+  COLLECTION_BYTES_MAX,
   checkLimit,
   ELEMENTS_MAX,
   KEY_BYTES_MAX,
   KEYS_MAX,
+  STRING_BYTES_MAX,
   TRANSACTION_BYTES_MAX,
-  VALUE_BYTES_MAX,
 } from './limits.ts'
 import { type Entry, memoryBytesOf, NO_DEADLINE } from './record-slabs.ts'
+import { CHUNK_LENGTH_MAX } from './sequence.ts'
 import { EventReader, EventWriter } from './store-event.ts'
 import {
   type Collection,
@@ -55,17 +57,13 @@ interface ScanPage {
 const NO_SECRET: HashSecret = { low: 0, high: 0 }
 const CHECKPOINT_EVENT_BYTES_MIN = 4 * 1024
 const CHECKPOINT_EVENT_BYTES_MAX = 256 * 1024
-/**
- * Checkpoints and replay slices are paced by log bytes, but a few bytes can shift a whole collection. Such an
- * edit is padded in proportion to its work, which bounds the replay time per byte.
- */
-const PADDED_WORK_MIN = 2
-const PADDING_BYTES_PER_WORK = 16
 const SCAN_KEYS_MAX = 1_000
 /** Keeps a page within the work limit, even if another user has long keys. */
 const SCAN_BYTES_MAX = 128 * 1024
 const SCAN_BUCKET_WORK = 1 / 32
 const SWEEP_PAGE_WORK = 4
+/** The amortized cost of the copies that deletions cause in an `ElementMap`. */
+const HASH_DELETION_WORK = 0.5
 
 /**
  * The keys of the Redis keyspace. Read and write between `begin` and `commit`. Any method, including
@@ -98,6 +96,8 @@ export class KeyStore {
   #userBytesBefore = 0
   /** The usage of the other users whose keys the transaction has changed, before it did so. */
   #ownerBytesBefore: Map<string, number> | null = null
+  /** The collections that have grown beyond a limit. The transaction may still trim them, as rate limiters do. */
+  readonly #oversized = new Set<Collection>()
   #committedBytes = 0
   #uncommittedExpiries = 0
 
@@ -165,10 +165,11 @@ export class KeyStore {
     this.#meter = meter
   }
 
-  /** Ends the transaction. Throws a LimitError if its net growth does not fit in the user's memory share. */
+  /** Ends the transaction. Throws a LimitError if it leaves a collection too large, or its growth does not fit. */
   commit(memory: 'checked' | 'unchecked' = 'checked'): void {
     const changes = this.#changes
     if (memory === 'checked') {
+      if (this.#oversized.size > 0) this.#checkCollections()
       if (changes.length > 0) this.#checkMemory()
       if (this.#ownerBytesBefore !== null) this.#checkOwners(this.#ownerBytesBefore)
     }
@@ -240,7 +241,7 @@ export class KeyStore {
 
   /** Replaces a key of any type, including its deadline. */
   setString(key: ByteString, value: ByteString, deadlineMs = NO_DEADLINE): void {
-    checkLimit('the string', value.length, 'bytes', VALUE_BYTES_MAX)
+    checkLimit('the string', value.length, 'bytes', STRING_BYTES_MAX)
     const previous = this.#find(key)
     // A string that more than doubles is mostly the writer's data, and counts as a new key.
     const keepsOwner =
@@ -303,7 +304,7 @@ export class KeyStore {
     const bytesBefore = entry.value.memoryBytes
     const previous = entry.value.set(field, undefined)
     this.#event.deleteField(key, field)
-    this.#finishEdit(key, entry, bytesBefore, deletionWork(entry.value.size), () =>
+    this.#finishEdit(key, entry, bytesBefore, HASH_DELETION_WORK, () =>
       entry.value.set(unsharedCopy(field), previous),
     )
     return true
@@ -321,7 +322,6 @@ export class KeyStore {
     const count = clamp(deleteCount, size - index)
     const addedCount = items.length
     if (count + addedCount === 0) return []
-    checkLimit('the collection', size - count + addedCount, 'elements', ELEMENTS_MAX)
     const entry = this.#open(key, List)
     const bytesBefore = entry.value.memoryBytes
     this.#event.spliceList(key, index, count, items)
@@ -344,9 +344,7 @@ export class KeyStore {
       members: [unsharedCopy(member)],
       scores: [score],
     })
-    const work =
-      spliceWork(1, 2 * set.size - rank - (oldRank ?? set.size)) +
-      (oldRank === undefined ? 0 : deletionWork(set.size))
+    const work = (sortedSetWork(1, set.size) + Math.log2(set.size) / 8) * (oldRank === undefined ? 1 : 2)
     this.#finishEdit(key, entry, bytesBefore, work, () => {
       undoInsertion()
       undoRemoval?.()
@@ -363,7 +361,7 @@ export class KeyStore {
     const count = clamp(end, size) - rank
     if (count <= 0) return
     const undo = this.#spliceSortedSet(key, entry.value, rank, count, NO_MEMBERS)
-    this.#finishEdit(key, entry, memoryBytes, spliceWork(count, size - rank) + deletionWork(size), undo)
+    this.#finishEdit(key, entry, memoryBytes, sortedSetWork(count, size), undo)
   }
 
   /** Deletes a member of a sorted set. Returns whether the member existed. */
@@ -465,10 +463,18 @@ export class KeyStore {
   }
 
   #end(): void {
+    if (this.#oversized.size > 0) this.#oversized.clear()
     if (this.#changes.length > 0) this.#changes = []
     this.#committedBytes = this.#event.length
     this.#uncommittedExpiries = 0
     this.#meter = undefined
+  }
+
+  #checkCollections(): void {
+    for (const { size, dataBytes } of this.#oversized) {
+      checkLimit('the collection', size, 'elements', ELEMENTS_MAX)
+      checkLimit('the collection', dataBytes, 'bytes', COLLECTION_BYTES_MAX)
+    }
   }
 
   #checkMemory(): void {
@@ -554,7 +560,7 @@ export class KeyStore {
     return () => set.splice(rank, added.members.length, removed)
   }
 
-  /** Charges and validates a collection that has just been changed in place. */
+  /** Charges a collection that has just been changed in place. */
   #finishEdit(
     key: ByteString,
     entry: Entry<Collection>,
@@ -566,13 +572,11 @@ export class KeyStore {
     const addedBytes = value.memoryBytes - bytesBefore
     this.#trackOwner(owner)
     this.#table.charge(owner, addedBytes)
-    if (work >= PADDED_WORK_MIN) this.#event.pad(Math.floor(work * PADDING_BYTES_PER_WORK))
     this.#record(key, workOf(key) + work, () => {
       undo()
       this.#table.charge(owner, -addedBytes)
     })
-    checkLimit('the collection', value.size, 'elements', ELEMENTS_MAX)
-    checkLimit('the collection', value.dataBytes, 'bytes', VALUE_BYTES_MAX)
+    if (addedBytes > 0 && (value.size > ELEMENTS_MAX || value.dataBytes > COLLECTION_BYTES_MAX)) this.#oversized.add(value)
     if (value.size === 0) this.#remove(key)
   }
 
@@ -621,12 +625,12 @@ function workOf(key: ByteString): number {
   return 0.5 + key.length / 256
 }
 
-/** The amortized cost of the copies that deletions cause in an `ElementMap`. */
-function deletionWork(size: number): number {
-  return size / 3_000
+/** The cost of adding or removing elements, and of shifting those that follow them in their chunk. */
+function spliceWork(changedCount: number, shiftedCount: number): number {
+  return changedCount / 6 + Math.min(shiftedCount, CHUNK_LENGTH_MAX) / 500
 }
 
-/** The cost of adding or removing elements, and of shifting those that follow them. */
-function spliceWork(changedCount: number, shiftedCount: number): number {
-  return changedCount / 6 + shiftedCount / 500
+/** The cost of adding or removing the members of a sorted set, which has two sequences and a map. */
+function sortedSetWork(changedCount: number, size: number): number {
+  return spliceWork(2 * changedCount, size)
 }

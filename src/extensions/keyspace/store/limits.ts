@@ -1,12 +1,13 @@
 import { LimitError } from '../limit-error.ts'
 
 export const KEY_BYTES_MAX = 4 * 1024
-/** The size of a string, or of all elements of a collection together. */
-export const VALUE_BYTES_MAX = 1024 * 1024
+export const STRING_BYTES_MAX = 1024 * 1024
+/** The size of all elements of a collection together. */
+export const COLLECTION_BYTES_MAX = 4 * 1024 * 1024
 /** The elements of one collection. RENAME and checkpoints write a whole collection in one step. */
-export const ELEMENTS_MAX = 48_000
-/** The log bytes of one command, transaction or script. */
-export const TRANSACTION_BYTES_MAX = 5 * 1024 * 1024
+export const ELEMENTS_MAX = 100_000
+/** The log bytes of one command, transaction or script. The largest collection fits, so it can be renamed. */
+export const TRANSACTION_BYTES_MAX = 6 * 1024 * 1024
 /** A record's address has 26 bits for its slot. */
 export const KEYS_MAX = 60_000_000
 

@@ -5,6 +5,7 @@ import { Reader } from '../../../protocol/reader.ts'
 import { writeByteString } from './byte-strings.ts'
 import { EntryTable } from './entry-table.ts'
 import { type Entry, NO_DEADLINE } from './record-slabs.ts'
+import type { Sequence } from './sequence.ts'
 import { Hash, List, type ScoredMembers, SortedSet, type Value } from './values.ts'
 
 // An event starts with the keyspace clock (float64) and the hash secret (two int32). Operations follow, each
@@ -30,10 +31,8 @@ const DELETE_FIELD = 9
 const SPLICE_LIST = 10
 /** Start, delete count, count, members, float64 scores. */
 const SPLICE_SORTED_SET = 11
-/** The key is ignored. */
-const PADDING = 12
 /** The key is one byte: the database of the following operations. An event starts in database 0. */
-const SELECT = 20
+const SELECT = 12
 
 const BUFFER_BYTES_MIN = 64 * 1024
 
@@ -75,10 +74,6 @@ export class EventWriter {
     this.#start(FLUSH, '')
   }
 
-  pad(bytes: number): void {
-    this.#start(PADDING, '\0'.repeat(bytes))
-  }
-
   delete(key: ByteString): void {
     this.#start(DELETE, key)
   }
@@ -112,18 +107,23 @@ export class EventWriter {
     this.#string(field)
   }
 
-  spliceList(key: ByteString, start: number, deleteCount: number, items: readonly ByteString[]): void {
+  spliceList(key: ByteString, start: number, deleteCount: number, items: Sequence<ByteString>): void {
     this.#start(SPLICE_LIST, key)
     this.#splice(start, deleteCount, items)
   }
 
-  spliceSortedSet(key: ByteString, start: number, deleteCount: number, added: ScoredMembers): void {
+  spliceSortedSet(
+    key: ByteString,
+    start: number,
+    deleteCount: number,
+    added: ScoredMembers | SortedSet,
+  ): void {
     this.#start(SPLICE_SORTED_SET, key)
     this.#splice(start, deleteCount, added.members)
     for (const score of added.scores) this.#float(score)
   }
 
-  #splice(start: number, deleteCount: number, items: readonly ByteString[]): void {
+  #splice(start: number, deleteCount: number, items: Sequence<ByteString>): void {
     this.#count(start)
     this.#count(deleteCount)
     this.#count(items.length)
@@ -196,7 +196,7 @@ export class EventReader extends Reader {
         const deadlineMs = this.bool() ? this.float64() : NO_DEADLINE
         const value = code === SET_ATTRIBUTES ? table.get(key)?.value : this.#newValue(code)
         if (value !== undefined) table.set(key, { value, deadlineMs, owner: this.#owner })
-      } else if (code !== PADDING) {
+      } else {
         const entry = table.get(key)
         if (typeof entry?.value !== 'object') this.#edit(code, undefined)
         else {

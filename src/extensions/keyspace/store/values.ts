@@ -1,11 +1,12 @@
 import type { ByteString } from '../../../endpoint/resp-reply.ts'
 import { ElementMap } from './element-map.ts'
+import { firstIndexNotBefore, type Sequence, spliceSequence } from './sequence.ts'
 
 /** Only the store may call the methods that change a collection, because it must log each change. */
 export type Collection = Hash | List | SortedSet
 export type Value = ByteString | Collection
 
-/** A Redis hash. Fields keep their insertion order, as in a small hash of Redis. */
+/** A Redis hash. As in Redis, the fields of a small hash keep their insertion order. */
 export class Hash {
   readonly type = 'hash'
   /** The total length of all fields and values. */
@@ -32,11 +33,11 @@ export class Hash {
   set(field: ByteString, value: ByteString | undefined): ByteString | undefined {
     const previous = this.#values.get(field)
     if (previous !== undefined) this.dataBytes -= field.length + previous.length
-    if (value === undefined) this.#values.delete(field)
-    else {
-      this.#values.set(field, value)
+    if (value !== undefined) {
+      if (previous === undefined) this.#values.add(field, value)
+      else this.#values.replace(field, value)
       this.dataBytes += field.length + value.length
-    }
+    } else if (previous !== undefined) this.#values.delete([field])
     return previous
   }
 }
@@ -46,7 +47,7 @@ export class List {
   readonly type = 'list'
   /** The total length of all items. */
   dataBytes = 0
-  readonly #items: ByteString[] = []
+  #items: Sequence<ByteString> = []
 
   get size(): number {
     return this.#items.length
@@ -56,13 +57,14 @@ export class List {
     return 200 + 36 * this.size + this.dataBytes
   }
 
-  get items(): readonly ByteString[] {
+  get items(): Sequence<ByteString> {
     return this.#items
   }
 
-  /** Works like `Array.prototype.splice`. */
+  /** Works like `Array.prototype.splice`, for a range within the list. */
   splice(start: number, deleteCount: number, items: readonly ByteString[]): ByteString[] {
-    const removed = spliceArray(this.#items, start, deleteCount, items)
+    const removed = this.#items.slice(start, start + deleteCount)
+    this.#items = spliceSequence(this.#items, start, deleteCount, items)
     for (const item of removed) this.dataBytes -= item.length
     for (const item of items) this.dataBytes += item.length
     return removed
@@ -77,13 +79,13 @@ export interface ScoredMembers {
 
 export const NO_MEMBERS: ScoredMembers = { members: [], scores: [] }
 
-/** A Redis sorted set, ordered by score and then by member. An element's rank is its index in both arrays. */
-export class SortedSet implements ScoredMembers {
+/** A Redis sorted set, ordered by score and then by member. An element's rank is its index in both sequences. */
+export class SortedSet {
   readonly type = 'zset'
   /** The total length of all members. */
   dataBytes = 0
-  readonly #members: ByteString[] = []
-  readonly #scores: number[] = []
+  #members: Sequence<ByteString> = []
+  #scores: Sequence<number> = []
   readonly #scoreByMember = new ElementMap<number>()
 
   get size(): number {
@@ -94,11 +96,11 @@ export class SortedSet implements ScoredMembers {
     return 640 + 120 * this.size + this.dataBytes
   }
 
-  get members(): readonly ByteString[] {
+  get members(): Sequence<ByteString> {
     return this.#members
   }
 
-  get scores(): readonly number[] {
+  get scores(): Sequence<number> {
     return this.#scores
   }
 
@@ -113,45 +115,24 @@ export class SortedSet implements ScoredMembers {
 
   /** Returns the number of elements that sort before the given one. */
   countBefore(member: ByteString, score: number): number {
-    let low = 0
-    for (let high = this.size; low < high; ) {
-      const middle = (low + high) >> 1
-      const other = this.#scores[middle]!
-      if (other < score || (other === score && this.#members[middle]! < member)) low = middle + 1
-      else high = middle
-    }
-    return low
+    return firstIndexNotBefore(this.size, (rank) => {
+      const other = this.#scores.at(rank)!
+      return other < score || (other === score && this.#members.at(rank)! < member)
+    })
   }
 
   /** Works like `Array.prototype.splice`. The result must be sorted and free of duplicate members. */
   splice(start: number, deleteCount: number, added: ScoredMembers): ScoredMembers {
-    const members = spliceArray(this.#members, start, deleteCount, added.members)
-    const scores = spliceArray(this.#scores, start, deleteCount, added.scores)
-    for (const member of members) {
-      this.#scoreByMember.delete(member)
-      this.dataBytes -= member.length
-    }
+    const members = this.#members.slice(start, start + deleteCount)
+    const scores = this.#scores.slice(start, start + deleteCount)
+    this.#members = spliceSequence(this.#members, start, deleteCount, added.members)
+    this.#scores = spliceSequence(this.#scores, start, deleteCount, added.scores)
+    if (deleteCount > 0) this.#scoreByMember.delete(members)
+    for (const member of members) this.dataBytes -= member.length
     added.members.forEach((member, index) => {
-      this.#scoreByMember.set(member, added.scores[index]!)
+      this.#scoreByMember.add(member, added.scores[index]!)
       this.dataBytes += member.length
     })
     return { members, scores }
   }
-}
-
-/** Like `array.splice`, but faster at the front, and releases the capacity of an array that has shrunk. */
-function spliceArray<Item>(
-  array: Item[],
-  start: number,
-  deleteCount: number,
-  items: readonly Item[],
-): Item[] {
-  const length = array.length - deleteCount + items.length
-  let removed: Item[] = []
-  if (start === 0 && deleteCount === 0) array.unshift(...items)
-  else if (start === 0 && deleteCount === 1 && items.length === 0) removed = [array.shift()!]
-  else removed = array.splice(start, deleteCount, ...items)
-  // In V8, `splice` keeps the capacity, but an assignment to `length` trims it.
-  if (deleteCount > items.length) array.length = length
-  return removed
 }

@@ -2,7 +2,12 @@ import type { ByteString } from '../../../../endpoint/resp-reply.ts'
 import { cString, type Library, type LuaStack } from '../lua-stack.ts'
 import { decodeNumber, encodeNumber, type NumberKind } from './binary-numbers.ts'
 
-const FIELD_WORK = 2
+// The work for each character of a format.
+const PARSE_WORK = 3
+const FIELD_WORK = 1 / 16
+/** Encoding a number, and decoding one of over 4 bytes or a float, is slower. */
+const CONVERSION_WORK = 2
+const RECENT_LENGTH_MAX = 64
 /** The default size of each format option on x86-64. */
 const SIZES: Readonly<Record<string, number>> = {
   ...{ b: 1, B: 1, h: 2, H: 2, i: 4, I: 4, l: 8, L: 8, T: 8 },
@@ -18,6 +23,9 @@ interface Field {
   readonly isBigEndian: boolean
 }
 
+/** The last format. Redisson unpacks every element of a sorted set with the same one. */
+let recent: { readonly format: ByteString; readonly fields: readonly Field[] } = { format: '', fields: [] }
+
 /** The `struct` table, without the alignment option `!`. */
 export const STRUCT: Library = {
   pack(lua) {
@@ -25,6 +33,7 @@ export const STRUCT: Library = {
     let index = 2
     for (const field of parseFormat(lua)) {
       const { option, size, kind } = field
+      lua.spend(CONVERSION_WORK)
       if (kind !== undefined) packed += reorder(encodeNumber(lua.number(index++), kind, size), field)
       else if (option !== 'x') {
         const text = lua.string(index++)
@@ -50,11 +59,10 @@ export const STRUCT: Library = {
         lua.pop()
       }
       if (!(size >= 0 && position + size <= packed.length)) lua.failArgument(2, 'data string too short')
-      const bytes = packed.slice(position, position + size)
-      position += size
       lua.reserve()
-      if (kind !== undefined) lua.push(decodeNumber(reorder(bytes, field), kind))
-      else if (option !== 'x') lua.push(option === 's' ? cString(bytes) : bytes)
+      if (kind !== undefined) lua.push(unpackNumber(lua, packed, position, field))
+      else if (option !== 'x') lua.push(packed.slice(position, position + size - (option === 's' ? 1 : 0)))
+      position += size
     }
     lua.push(position + 1)
     return lua.top - argumentCount
@@ -66,18 +74,37 @@ export const STRUCT: Library = {
   },
 }
 
-function* parseFormat(lua: LuaStack): Generator<Field> {
+function parseFormat(lua: LuaStack): readonly Field[] {
+  const format = lua.string(1)
+  const isRecent = format === recent.format
+  lua.spend(format.length * (isRecent ? FIELD_WORK : PARSE_WORK))
+  if (isRecent) return recent.fields
+  const fields: Field[] = []
   let isBigEndian = false
-  for (const [text] of lua.string(1).matchAll(/[iI][1-8]|c\d{1,9}|./gs)) {
-    lua.spend(FIELD_WORK)
+  for (const [text] of format.matchAll(/[iI][1-8]|c\d{1,9}|./gs)) {
     const option = text[0]!
     if (option === '<' || option === '>') isBigEndian = option === '>'
     else if (option !== ' ') {
       const size = text.length > 1 ? Number(text.slice(1)) : SIZES[option]
       if (size === undefined) lua.failArgument(1, `invalid format option '${option}'`)
-      yield { option, size, kind: kindOf(option), isBigEndian }
+      fields.push({ option, size, kind: kindOf(option), isBigEndian })
     }
   }
+  if (format.length <= RECENT_LENGTH_MAX) recent = { format, fields }
+  return fields
+}
+
+function unpackNumber(lua: LuaStack, packed: ByteString, position: number, field: Field): number {
+  const { kind, size, isBigEndian } = field
+  if (kind === 'float' || size > 4) {
+    lua.spend(CONVERSION_WORK)
+    return decodeNumber(reorder(packed.slice(position, position + size), field), kind!)
+  }
+  let bits = 0
+  for (let index = 0; index < size; index++)
+    bits = (bits << 8) | packed.charCodeAt(position + (isBigEndian ? index : size - 1 - index))
+  const unusedBits = 32 - 8 * size
+  return kind === 'signed' ? (bits << unusedBits) >> unusedBits : bits >>> 0
 }
 
 function kindOf(option: string): NumberKind | undefined {
