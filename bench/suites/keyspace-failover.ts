@@ -20,7 +20,8 @@ const PEAK_SHARE = 0.95
 /** The arguments of the command that writes item `i` in round `n`, as Lua expressions. */
 const DATA_SETS = {
   'small keys with a TTL': "'SET', 'key:' .. (1e11 + i), n, 'EX', 86400",
-  'sorted sets of 1,000 members': "'ZADD', 'set:' .. math.floor(i / 1000), n * 1000 + i * 7 % 1000, 'member:' .. (1e11 + i)",
+  'sorted sets of 1,000 members':
+    "'ZADD', 'set:' .. math.floor(i / 1000), n * 1000 + i * 7 % 1000, 'member:' .. (1e11 + i)",
 }
 
 /** Measures the failover of a keyspace that fills the default memory budget, when its log is longest. */
@@ -40,14 +41,23 @@ async function runFailovers(plan: Plan): Promise<SuiteOutput> {
       plan.log(`  keyspace-failover: ${name}: ${JSON.stringify(measured)}`)
     }
   const rows = Object.keys(DATA_SETS).flatMap((name) => [
-    { what: name, unit: 's', ours: samples.of('ours', name), theirs: [], bars: [{ of: 'value', atMost: 4 } as const] },
-    { what: 'CPU of the new leader', unit: 's', ours: samples.of('ours', `${name}, CPU of the new leader`), theirs: [], bars: [] },
+    {
+      what: name,
+      unit: 's',
+      ours: samples.of('ours', name),
+      bars: [{ of: 'value', atMost: 4 } as const],
+    },
+    {
+      what: 'CPU of the new leader',
+      unit: 's',
+      ours: samples.of('ours', `${name}, CPU of the new leader`),
+    },
   ])
   const notes = [
     'Three brokers. Scripts write until OOM, and then overwrite until the log is about to be trimmed. The time ' +
       'lasts from SIGKILL of the leader until a write on another broker is acknowledged.',
   ]
-  return { sections: [{ title: 'Time without a leader', rows, notes }] }
+  return { sections: [{ title: 'Time without a leader', reference: null, rows, notes }] }
 }
 
 async function withCluster<Result>(

@@ -64,7 +64,12 @@ it.each([
 })
 
 it.runIf(IS_LINUX)('limits the time to encode status replies that consist of line breaks', async () => {
-  const attack = () => attacker.eval('local s = {ok = ARGV[1]} return {s, s, s, s, s, s, s, s, s, s, s, s, s, s, s, s}', 0, '\n'.repeat(1e6))
+  const attack = () =>
+    attacker.eval(
+      'local s = {ok = ARGV[1]} return {s, s, s, s, s, s, s, s, s, s, s, s, s, s, s, s}',
+      0,
+      '\n'.repeat(1e6),
+    )
   const startMs = cpuMsOf(broker.pid)
   await expect(attack().then(() => {})).rejects.toThrow(LIMIT_ERROR)
   expect(cpuMsOf(broker.pid) - startMs).toBeLessThan(SCRIPT_CPU_MS_MAX)

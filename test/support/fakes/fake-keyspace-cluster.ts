@@ -54,7 +54,9 @@ export class FakeKeyspaceCluster {
   /** Builds a new leader from the log, after `downtimeMs` without one. */
   failOver(downtimeMs = 0, broker = new BrokerState()): void {
     for (const respond of this.#polls.values()) respond({ rejected: 'not-leader' })
-    this.machine = new KeyspaceMachine(this.#memory(), new Scripting(this.environment), broker, () => this.readClockMs())
+    this.machine = new KeyspaceMachine(this.#memory(), new Scripting(this.environment), broker, () =>
+      this.readClockMs(),
+    )
     this.environment.advance(downtimeMs)
     for (const event of this.log) this.machine.apply(copyOf(event))
     this.#commit(this.machine.resume(this.#context()))

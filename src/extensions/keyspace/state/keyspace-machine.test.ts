@@ -79,7 +79,10 @@ describe('transactions', () => {
     expect(await setUp().client.exec('SET a x', 'INCR a', 'GET a')).toMatch(/^\*3 \+OK -ERR .* \$1 x$/)
   })
 
-  it.each([['x', 17], ['\xff', 13]])('changes nothing if the replies exceed the limit (%j)', async (byte, count) => {
+  it.each([
+    ['x', 17],
+    ['\xff', 13],
+  ])('changes nothing if the replies exceed the limit (%j)', async (byte, count) => {
     const { cluster, client } = setUp()
     await client.send('SET large', byte.repeat(500_000))
     const reply = await client.exec('SET a 1', ...Array(count).fill('GET large'))

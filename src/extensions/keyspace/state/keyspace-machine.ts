@@ -248,7 +248,8 @@ export class KeyspaceMachine
       runner.setCaller(caller, database)
       const position = replies.length
       const hasTurn = time.hasTurn(sender, caller.name, runner.nowMs)
-      const run = (request: Request) => isDeferred && !hasTurn ? undefined : runner.run(request, hasTurn, encode)
+      const run = (request: Request) =>
+        isDeferred && !hasTurn ? undefined : runner.run(request, hasTurn, encode)
       try {
         for (const request of requests) {
           if (isFull() || (!this.scripting.isLoaded && this.#mustWaitForLua(request))) break

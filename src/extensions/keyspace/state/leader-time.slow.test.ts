@@ -23,11 +23,18 @@ it('lets users take turns with long requests, in a quarter of the time, while sh
     runs.push([name, environment.monotonicMs()])
     return reply
   })
-  for (let count = 1; count <= 20; count++) expect(await cluster.until(client.send('INCR m'), 1)).toBe(`:${count}`)
+  for (let count = 1; count <= 20; count++)
+    expect(await cluster.until(client.send('INCR m'), 1)).toBe(`:${count}`)
   expect(runs).toHaveLength(1)
   expect((await cluster.until(Promise.all(replies))).sort()).toEqual([':1', ':2', ':3', ':4', ':5', ':6'])
-  expect(runs.slice(0, 4).map(([user]) => user).sort()).toEqual(['ann', 'bob', 'hog', 'hog'])
-  for (let index = 1; index < runs.length; index++) expect(runs[index]![1] - runs[index - 1]![1]).toBeGreaterThan(200)
+  expect(
+    runs
+      .slice(0, 4)
+      .map(([user]) => user)
+      .sort(),
+  ).toEqual(['ann', 'bob', 'hog', 'hog'])
+  for (let index = 1; index < runs.length; index++)
+    expect(runs[index]![1] - runs[index - 1]![1]).toBeGreaterThan(200)
 })
 
 it.each([
@@ -68,27 +75,52 @@ it('runs no further batch in an iteration of the event loop that has been slow',
   const { cluster, environment } = await setUp()
   let nowMs = 0
   cluster.readClockMs = () => (nowMs += 60)
-  const pipeline = { caller: { name: '', clientHost: '' }, database: 0, isResp3: false, requests: [['INCR', 'n']] }
-  const batch: Batch = { kind: 'batch', sender: '', sequence: 1, followsFailure: false, leaderId: null, pipelines: [pipeline] }
+  const pipeline = {
+    caller: { name: '', clientHost: '' },
+    database: 0,
+    isResp3: false,
+    requests: [['INCR', 'n']],
+  }
+  const batch: Batch = {
+    kind: 'batch',
+    sender: '',
+    sequence: 1,
+    followsFailure: false,
+    leaderId: null,
+    pipelines: [pipeline],
+  }
   const deliver = (sender: string) => cluster.deliver({ ...batch, sender })
-  expect(['a', 'b', 'c'].map(deliver)).toMatchObject([[[':1\r\n']], [[':2\r\n']], []].map((replies) => ({ replies })))
+  expect(['a', 'b', 'c'].map(deliver)).toMatchObject(
+    [[[':1\r\n']], [[':2\r\n']], []].map((replies) => ({ replies })),
+  )
   environment.advance(0)
   expect(deliver('c')).toMatchObject({ replies: [[':3\r\n']] })
 })
 
 it.each([
-  ["'ZADD', 'k', i, name", "for _, name in ipairs(redis.call('ZRANGE', 'k', 0, -1)) do redis.call('ZREM', 'k', name) end"],
-  ["'HSET', 'k', name, i", "for _, name in ipairs(redis.call('HKEYS', 'k')) do redis.call('HDEL', 'k', name) end"],
+  [
+    "'ZADD', 'k', i, name",
+    "for _, name in ipairs(redis.call('ZRANGE', 'k', 0, -1)) do redis.call('ZREM', 'k', name) end",
+  ],
+  [
+    "'HSET', 'k', name, i",
+    "for _, name in ipairs(redis.call('HKEYS', 'k')) do redis.call('HDEL', 'k', name) end",
+  ],
   ["'LPUSH', 'k', name", "while redis.call('LPOP', 'k') do end"],
 ])('lets one script read and delete 25,000 elements of %s', async (add, drain) => {
   const { run } = await setUp()
   await run(`for i = 1, 25000 do local name = 'member:' .. i redis.call(${add}) end`)
-  expect(await run(`local before = redis.call('EXISTS', 'k') ${drain} return {before, redis.call('EXISTS', 'k')}`)).toBe('*2 :1 :0')
+  expect(
+    await run(`local before = redis.call('EXISTS', 'k') ${drain} return {before, redis.call('EXISTS', 'k')}`),
+  ).toBe('*2 :1 :0')
 })
 
 it('lets one script unpack and remove a full sorted set, as a rate limiter does after a pause', async () => {
   const { cluster, client, run } = await setUp()
-  const pairs = Array.from({ length: ELEMENTS_MAX }, (_, index) => [`${index}`, `\x10${`${index}`.padEnd(16)}\x01\0\0\0`])
+  const pairs = Array.from({ length: ELEMENTS_MAX }, (_, index) => [
+    `${index}`,
+    `\x10${`${index}`.padEnd(16)}\x01\0\0\0`,
+  ])
   for (let start = 0; start < ELEMENTS_MAX; start += 5_000)
     await cluster.until(client.send('ZADD k', ...pairs.slice(start, start + 5_000).flat()))
   const script = `local sum = 0

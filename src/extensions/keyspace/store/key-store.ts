@@ -576,7 +576,8 @@ export class KeyStore {
       undo()
       this.#table.charge(owner, -addedBytes)
     })
-    if (addedBytes > 0 && (value.size > ELEMENTS_MAX || value.dataBytes > COLLECTION_BYTES_MAX)) this.#oversized.add(value)
+    if (addedBytes > 0 && (value.size > ELEMENTS_MAX || value.dataBytes > COLLECTION_BYTES_MAX))
+      this.#oversized.add(value)
     if (value.size === 0) this.#remove(key)
   }
 
