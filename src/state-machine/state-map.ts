@@ -41,6 +41,11 @@ export class StateMap<Key extends string | number, Value> {
     for (const [key, value] of this.#values) if (!(key instanceof EndMarker)) yield [key, value as Value]
   }
 
+  /** Calls `visit` with each value. For a scan of a large map, this is several times faster than `entries`. */
+  forEachValue(visit: (value: Value) => void): void {
+    for (const value of this.#values.values()) if (value !== undefined) visit(value)
+  }
+
   /**
    * Yields each key that existed when the iteration started and has not been deleted since, with its current
    * value. Keys added later are skipped, so the iteration always ends. The caller may pause between entries,

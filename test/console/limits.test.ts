@@ -36,6 +36,31 @@ test('creates a rate limit, sees it deny, resets and blocks a key, and deletes t
   await ui.see('No rate limits yet')
 })
 
+test('overrides the limit of a busy key, as does the CLI command, and removes the override', async () => {
+  const client = createClient(broker.httpUrl)
+  const params = { path: { name: 'api' } }
+  const check = (key: string) => client.POST('/v1/limit-checks', { body: [{ name: 'api', key }] })
+  await client.PUT('/v1/limits/{name}', { params, body: { limit: 3, window: '1d' } })
+  for (const key of ['acme', 'acme', 'acme', 'acme', 'bob']) await check(key)
+  const ui = await open(broker.httpUrl, 'limits/api')
+  await ui.see('Every key has the same limit')
+  const command = await ui.act('Override', { 'Requests per 1d': '500', 'Expires in': '7d' }, ui.row('acme'))
+  expect((await check('acme')).data).toMatchObject({ results: [{ limit: 500, remaining: 496 }] })
+  await ui.act('Add override', { Key: MARKUP, 'Requests per 1d': '1' })
+  await ui.see('1 per 1d', ui.row(MARKUP))
+  await ui.audit('limit-overrides')
+  await ui.act('Remove', {}, ui.row(MARKUP))
+  await runCli(
+    broker.port,
+    `${command.replace('millrace ', '').replace('acme', 'bob')} --http ${broker.httpUrl}`,
+  )
+  const expected = { limit: 500, expires_at_ms: expect.any(Number) }
+  expect((await client.GET('/v1/limits/{name}/overrides', { params })).data.overrides).toEqual([
+    { key: 'acme', ...expected },
+    { key: 'bob', ...expected },
+  ])
+})
+
 test('lists all domains, and an edit keeps the other options, as does its CLI command', async () => {
   const client = createClient(broker.httpUrl)
   const paramsOf = (domain: string) => ({ path: { name: 'api' }, query: { domain } })

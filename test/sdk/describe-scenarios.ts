@@ -23,8 +23,6 @@ interface Variant {
   readonly title: string
   /** Is called after the enclosing suite's setup. */
   driverCommand(): Command
-  /** Default: true. */
-  readonly hasMiddleware?: boolean
 }
 
 /** Defines a test for each scenario and variant. The variants share the brokers. */
@@ -81,10 +79,10 @@ function describeGroups(
   createFixture: (variant: Variant, defer: Fixture['defer']) => Promise<Fixture>,
 ): void {
   const define =
-    (scenarios: Scenarios, { concurrent = false, selected = variants } = {}) =>
+    (scenarios: Scenarios, { concurrent = false } = {}) =>
     () => {
       for (const [behaviour, scenario] of Object.entries(scenarios))
-        for (const variant of selected)
+        for (const variant of variants)
           it(`${variant.title}: ${behaviour}`, {
             concurrent,
             sequential: !concurrent,
@@ -98,8 +96,7 @@ function describeGroups(
 
   // Limit checks time out after 1 s, so they must not compete with other scenarios for the CPU.
   describe('services', define(SERVICE_SCENARIOS))
-  const selected = variants.filter(({ hasMiddleware = true }) => hasMiddleware)
-  describe('middleware', define(MIDDLEWARE_SCENARIOS, { selected }))
+  describe('middleware', define(MIDDLEWARE_SCENARIOS))
   // These two groups mostly wait for elections and leases, so they overlap.
   describe.concurrent('failover', define(FAILOVER_SCENARIOS))
   describe.concurrent(

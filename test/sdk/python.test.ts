@@ -15,10 +15,29 @@ const VENV = join(packageRoot, 'dist/sdk-venv')
 const PYTHON = join(VENV, 'bin/python')
 const DRIVER = join(packageRoot, 'test/sdk/drivers/python.py')
 const IN_SDK = { directory: join(packageRoot, 'sdk/python'), timeoutMs: 240_000 }
-const REQUEST_FOUR_TIMES = `
+/** The code that sends four requests to each web application of the guide. */
+const REQUEST_FOUR_TIMES: Readonly<Record<string, string>> = {
+  'web.py': `
 from fastapi.testclient import TestClient
 with TestClient(app) as web:
-    print([web.get("/").status_code for _ in range(4)])`
+    print([web.get("/").status_code for _ in range(4)])`,
+  'flask_web.py': 'print([app.test_client().get("/").status_code for _ in range(4)])',
+  'limits.py': `
+import django
+from django.conf import settings
+from django.http import HttpResponse
+from django.test import Client
+from django.urls import path
+Millrace().limits.set("site", limit=3, window="1m")
+urlpatterns = [path("", lambda request: HttpResponse())]
+settings.configure(
+    SECRET_KEY="test", ALLOWED_HOSTS=["*"], ROOT_URLCONF="__main__",
+    INSTALLED_APPS=["django.contrib.auth", "django.contrib.contenttypes"],
+    MIDDLEWARE=["django.contrib.sessions.middleware.SessionMiddleware",
+        "django.contrib.auth.middleware.AuthenticationMiddleware", "__main__.rate_limit"])
+django.setup()
+print([Client().get("/").status_code for _ in range(4)])`,
+}
 const HUNG_TASKS = `
 import asyncio, time
 from millrace import AsyncMillrace, Millrace
@@ -62,7 +81,7 @@ describe.skipIf(systemPython.missing)(`the Python SDK, with ${systemPython.title
     const options = { directory, environment: { MILLRACE_URL: broker.url } }
     const outputs: Record<string, string> = {}
     for (const [, file, code] of guide.matchAll(/```python file=(\S+)\n(.*?)```/gs)) {
-      writeFileSync(join(directory, file!), `${code}${file === 'web.py' ? REQUEST_FOUR_TIMES : ''}`)
+      writeFileSync(join(directory, file!), `${code}${REQUEST_FOUR_TIMES[file!] ?? ''}`)
       if (file === 'shop.py') {
         const worker = new Child(join(VENV, 'bin/millrace-worker'), ['shop'], options)
         onTestFinished(() => void worker.process.kill('SIGKILL'))
@@ -73,6 +92,8 @@ describe.skipIf(systemPython.missing)(`the Python SDK, with ${systemPython.title
       'checkout.py': '3.30 2027-01-31\n',
       'test_shop.py': '',
       'web.py': '[200, 200, 200, 429]\n',
+      'flask_web.py': '[200, 200, 200, 429]\n',
+      'limits.py': '[200, 200, 200, 429]\n',
       'lock.py': expect.stringMatching(/page 2 with fencing token \d+\ncleaning up\n$/),
       'calls.py': 'mail 2\n',
     })
@@ -102,7 +123,7 @@ describe.skipIf(systemPython.missing)(`the Python SDK, with ${systemPython.title
     commandFor: (code) => [PYTHON, '-c', code],
   })
   describeScenarios(
-    { title: 'sync', driverCommand: () => [PYTHON, DRIVER, 'sync'], hasMiddleware: false },
+    { title: 'sync', driverCommand: () => [PYTHON, DRIVER, 'sync'] },
     { title: 'asyncio', driverCommand: () => [PYTHON, DRIVER, 'asyncio'] },
   )
 })

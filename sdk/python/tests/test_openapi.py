@@ -34,6 +34,7 @@ SCHEMA_NAMES = {
     models.JobSummary: "JobSummary",
     models.Limit: "LimitWithCounts",
     models.LimitCheck: "CheckResult",
+    models.LimitOverride: "LimitOverride",
     models.ListedJob: "ListedJob",
     models.Lock: "Lock",
     models.Queue: "Queue",
@@ -135,6 +136,8 @@ async def test_call_matches_its_operation(
     arguments = dict(REQUIRED_SETTINGS.get(service, {})) if name == "set" else {}
     samples: dict[Any, object] = {
         int: 1,
+        int | None: 1,
+        Mapping[str, str]: {"a": "b"},
         float: 1.5,
         float | None: 1.5,
         Sequence[NewJob]: [NewJob(None)],
@@ -143,7 +146,7 @@ async def test_call_matches_its_operation(
     }
     for parameter in inspect.signature(method).parameters.values():
         if parameter.kind is not parameter.VAR_KEYWORD:
-            text = "10m" if parameter.name == "duration" else "failed"
+            text = "10m" if parameter.name in ("duration", "expires_in") else "failed"
             arguments[parameter.name] = samples.get(parameter.annotation, text)
 
     async def call() -> object:
@@ -159,7 +162,7 @@ async def test_call_matches_its_operation(
     assert ("Idempotency-Key" in received.request.headers) == (accepts_key and not is_check)
     schema = operation["responses"]["200"]["content"]["application/json"]["schema"]
     response = sample(SCHEMAS["BatchCheckResponse"] if is_check else schema)
-    if is_check and name != "check":
+    if is_check and not name.startswith("check"):
         del response["results"][0]["error"]
     broker.always[operation["operationId"]] = response
     assert await call() or get_type_hints(method)["return"] is NoneType

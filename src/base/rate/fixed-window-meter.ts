@@ -26,6 +26,11 @@ export class FixedWindowMeter implements Meter {
     this.#windowEnd = windowEnd
   }
 
+  /** Returns a meter with the same windows and another limit. */
+  withLimit(limit: number): FixedWindowMeter {
+    return new FixedWindowMeter(limit, this.#windowEnd)
+  }
+
   advance({ cells, at }: MeterRow, nowMs: number): void {
     if (cells[at] === 0) return
     if (cells[at]! <= nowMs) cells[at + 1] = 0

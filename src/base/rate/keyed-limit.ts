@@ -3,9 +3,12 @@ import {
   buildLimitResult,
   convertRow,
   createEmptyRow,
+  decodeRow,
+  encodeRow,
   type LimitResult,
   type Meter,
   type MeterRow,
+  withBlock,
 } from './meter.ts'
 
 /** The kind of per-key state in a row: the key's usage, or a temporary block of the key. */
@@ -211,7 +214,7 @@ export class KeyedLimit {
     const found = this.#usageTableFor(key).find(key)
     let row: MeterRow = found ?? this.#emptyRow
     this.#meter.advance(row, nowMs)
-    const waitMs = Math.max(this.#meter.waitMs(row, cost, nowMs), this.#blockedMs(key, nowMs))
+    const waitMs = Math.max(this.#meter.waitMs(row, cost, nowMs), this.blockedMs(key, nowMs))
     if (waitMs === 0 && cost > 0) {
       if (found === null) {
         row = this.#usage.getOrCreate(key)
@@ -230,7 +233,7 @@ export class KeyedLimit {
     const row = this.#usageTableFor(key).find(key) ?? this.#emptyRow
     this.#meter.advance(row, nowMs)
     const waitMs = this.#meter.waitMs(row, cost === 0 ? 0 : cost + reserved, nowMs)
-    return Math.max(waitMs, this.#blockedMs(key, nowMs))
+    return Math.max(waitMs, this.blockedMs(key, nowMs))
   }
 
   /** Builds the check result for a key from an already computed `waitMs`. Consumes nothing. */
@@ -241,10 +244,12 @@ export class KeyedLimit {
   }
 
   #resultOf(key: string, row: MeterRow, waitMs: number, reserved: number, nowMs: number): LimitResult {
-    const result = buildLimitResult(this.#meter, row, waitMs, reserved, nowMs)
-    const blockedMs = this.#blockedMs(key, nowMs)
-    if (blockedMs === 0) return result
-    return { ...result, remaining: 0, resetMs: Math.max(result.resetMs, blockedMs) }
+    return withBlock(buildLimitResult(this.#meter, row, waitMs, reserved, nowMs), this.blockedMs(key, nowMs))
+  }
+
+  /** Returns a key's usage row, which is valid only until the next call of another method. */
+  rowOf(key: string): MeterRow {
+    return this.#usageTableFor(key).peek(key) ?? createEmptyRow(this.#meter)
   }
 
   /** Consumes `cost` units, even beyond the limit. A negative cost is a refund. */
@@ -335,10 +340,9 @@ export class KeyedLimit {
   restore({ kind, key, cells }: StoredRow): void {
     const meter = this.#meter
     if (kind === 'block') this.#blockTable().restore(key, cells)
-    else if (meter.decode !== undefined && cells.length <= meter.width) {
+    else if (meter.decode !== undefined) {
       const row = createEmptyRow(meter)
-      meter.decode(row, cells)
-      this.#usage.restore(key, row.cells)
+      if (decodeRow(meter, row, cells)) this.#usage.restore(key, row.cells)
     } else if (cells.length === meter.width) this.#usage.restore(key, cells)
   }
 
@@ -348,14 +352,12 @@ export class KeyedLimit {
   }
 
   #toStoredRow(kind: RowKind, key: string, row: MeterRow, nowMs: number): StoredRow {
-    const encoded = kind === 'use' ? this.#meter.encode?.(row, nowMs) : undefined
-    if (encoded !== undefined) return { kind, key, cells: encoded }
-    const { cells, at } = row
-    const width = kind === 'use' ? this.#meter.width : BLOCK_WIDTH
-    return { kind, key, cells: [...cells.subarray(at, at + width)] }
+    if (kind === 'use') return { kind, key, cells: encodeRow(this.#meter, row, nowMs) }
+    return { kind, key, cells: [...row.cells.subarray(row.at, row.at + BLOCK_WIDTH)] }
   }
 
-  #blockedMs(key: string, nowMs: number): number {
+  /** Returns how long a key stays blocked, or 0 if it is not. */
+  blockedMs(key: string, nowMs: number): number {
     const row = this.#blocks?.find(key) ?? null
     if (row === null) return 0
     // If the clock jumped back, cap the remaining time at the block's original duration.

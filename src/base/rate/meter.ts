@@ -95,15 +95,34 @@ export function buildLimitResult(
   }
 }
 
+/** Returns a key's result, given that the key stays blocked for `blockedMs`. */
+export function withBlock(result: LimitResult, blockedMs: number): LimitResult {
+  return blockedMs === 0 ? result : { ...result, remaining: 0, resetMs: Math.max(result.resetMs, blockedMs) }
+}
+
+/** Returns a row's values for storage, in the meter's compact form if it has one. */
+export function encodeRow(meter: Meter, row: MeterRow, nowMs: number): readonly number[] {
+  return meter.encode?.(row, nowMs) ?? [...row.cells.subarray(row.at, row.at + meter.width)]
+}
+
+/** Overwrites a row with the result of `encodeRow`. Returns false, and changes nothing, if it does not fit. */
+export function decodeRow(meter: Meter, row: MeterRow, encoded: readonly number[]): boolean {
+  if (meter.decode === undefined ? encoded.length !== meter.width : encoded.length > meter.width) return false
+  if (meter.decode === undefined) row.cells.set(encoded, row.at)
+  else meter.decode({ cells: row.cells.fill(0, row.at, row.at + meter.width), at: row.at }, encoded)
+  return true
+}
+
 /**
  * Converts a row to another algorithm, so that the same number of units counts as used at `nowMs`. Between
- * sliding windows, each use keeps its time. Leases convert only to leases. Advances `row` to `nowMs`.
+ * sliding windows, each use keeps its time. Leases convert only to leases, and the newest are kept if
+ * not all fit. Advances `row` to `nowMs`.
  */
 export function convertRow(from: Meter, row: MeterRow, to: Meter, nowMs: number): MeterRow {
   const converted = createEmptyRow(to)
   from.advance(row, nowMs)
   if (from.kind === 'lease' || to.kind === 'lease') {
-    if (from.kind === to.kind) to.decode!(converted, from.encode!(row, nowMs))
+    if (from.kind === to.kind) to.decode!(converted, from.encode!(row, nowMs).slice(0, to.width))
     return converted
   }
   for (const [usedMs, amount] of from.uses?.(row, nowMs) ?? [

@@ -103,8 +103,13 @@ describe('millrace limit', () => {
       expect.stringMatching(/^no requests were allowed in the last 1m/),
     ])
     for (const check of ['ann', 'bob --cost 3', 'bob', 'bob']) await cliInDomain(`check login=${check}`)
+    await cliInDomain('override set login ann --limit 50')
     const top = await cliInDomain('top login')
-    expect(top.lines).toEqual(['KEY  USED  REJECTED', 'bob     3         2', 'ann     1         0'])
+    expect(top.lines).toEqual([
+      'KEY  USED  REJECTED  OVERRIDE',
+      'bob     3         2         -',
+      'ann     1         0        50',
+    ])
     expect(top.notes).toEqual([expect.stringMatching(/^rate limit totals for the last [12]m/)])
     expect(jsonOf(await cliInDomain('top login --by rejected --json'))).toEqual([
       { key: 'bob', used: 3, rejected: 2 },

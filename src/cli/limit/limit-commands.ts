@@ -8,6 +8,7 @@ import { defineLimitCheckCommand } from './check-command.ts'
 import { defineLimitImportCommand } from './import-command.ts'
 import { type LimitRuleOptions, limitRuleFromOptions, withRuleOptions } from './limit-options.ts'
 import { type DomainOptions, formatLimitFields, LimitsClient } from './limits-client.ts'
+import { addLimitOverrideCommands } from './override-commands.ts'
 import { addLimitSimulateCommand } from './simulate-command.ts'
 import { defineLimitWatchCommand } from './watch-command.ts'
 
@@ -72,7 +73,7 @@ async function limitDelete(
 }
 
 function formatLimit({ counts, owner, blocked_reason: reason, ...rule }: LimitWithCounts): string {
-  const { allowed, near, rejected, shadow, keys, evicted } = counts
+  const { allowed, near, rejected, shadow, keys, evicted, overrides } = counts
   const lines = [
     rule.name,
     ...formatLimitFields(rule).map((field) => `  ${field}`),
@@ -81,6 +82,7 @@ function formatLimit({ counts, owner, blocked_reason: reason, ...rule }: LimitWi
     `  allowed ${allowed} (${near} with less than 20% of the limit remaining)`,
     `  rejected ${rejected}${rule.shadow === true ? ` (shadow mode: would have rejected ${shadow})` : ''}`,
     `  tracked keys ${keys}${evicted === 0 ? '' : ` (${evicted} evicted)`}`,
+    ...(overrides === 0 ? [] : [`  overrides ${overrides}`]),
   ]
   return lines.join('\n')
 }
@@ -102,6 +104,7 @@ async function limitTop({ output, http }: HttpContext, name: string, options: To
       { title: 'KEY', name: true, value: (entry) => entry.key || null },
       { title: 'USED', numeric: true, value: (entry) => entry.used },
       { title: 'REJECTED', numeric: true, value: (entry) => entry.rejected },
+      { title: 'OVERRIDE', numeric: true, value: (entry) => entry.override },
     ],
   })
   const period = formatDuration(Math.round(periodMs / 1_000) * 1_000)
@@ -130,11 +133,12 @@ function defineLimitTopCommand(command: CliCommand): void {
 /** Registers the `limit` command and its subcommands. */
 export function addLimitCommands(program: CliCommand): void {
   const group = program.command('limit').description('manage rate limits')
-  const command = (usage: string, fallback = 'the domain named default'): CliCommand =>
-    withHttpOption(group.command(usage)).option(
+  const withOptions = (subcommand: CliCommand, fallback = 'the domain named default'): CliCommand =>
+    withHttpOption(subcommand).option(
       '--domain <name>',
       `domain (namespace) of the rate limits; if omitted, ${fallback}`,
     )
+  const command = (usage: string, fallback?: string) => withOptions(group.command(usage), fallback)
   withRuleOptions(command('set <name>'))
     .description('create or replace a rate limit')
     .httpAction(limitSet)
@@ -153,10 +157,11 @@ export function addLimitCommands(program: CliCommand): void {
     .httpAction(limitDescribe)
     .examples('millrace limit describe login')
   command('delete <name...>')
-    .description('delete rate limits and their recorded usage')
+    .description('delete rate limits, their overrides and their recorded usage')
     .httpAction(limitDelete)
     .examples('millrace limit delete login')
   defineLimitCheckCommand(command('check [name=key...]'))
+  addLimitOverrideCommands(group, withOptions)
   defineLimitTopCommand(command('top <name>'))
   defineLimitWatchCommand(command('watch'))
   addLimitSimulateCommand(group)

@@ -2,6 +2,9 @@ import type {
   Check,
   CheckResult,
   Limit,
+  LimitOverride,
+  LimitOverrideDefinition,
+  LimitOverridePage,
   LimitWithCounts,
   TopKeys,
 } from '../../../sdk/javascript/src/generated/paths.ts'
@@ -51,6 +54,28 @@ export class LimitsClient {
     return this.#withSuggestions(this.#http.DELETE('/v1/limits/{name}', { params: this.#params(name) }))
   }
 
+  setOverride(
+    name: string,
+    key: string,
+    body: RequestInput<LimitOverrideDefinition>,
+  ): Promise<LimitOverride> {
+    const params = this.#keyParams(name, key)
+    return this.#withSuggestions(this.#http.PUT('/v1/limits/{name}/overrides/{key}', { params, body }))
+  }
+
+  listOverrides(
+    name: string,
+    page: { prefix: string; cursor: string; limit: number },
+  ): Promise<LimitOverridePage> {
+    const params = { ...this.#params(name), query: { ...this.#query, ...page } }
+    return this.#withSuggestions(this.#http.GET('/v1/limits/{name}/overrides', { params }))
+  }
+
+  deleteOverride(name: string, key: string): Promise<LimitOverride> {
+    const params = this.#keyParams(name, key)
+    return this.#withSuggestions(this.#http.DELETE('/v1/limits/{name}/overrides/{key}', { params }))
+  }
+
   async check(body: RequestInput<Check>): Promise<CheckResult> {
     const request = this.#http.POST('/v1/limit-checks', { params: { query: this.#query }, body })
     try {
@@ -67,6 +92,10 @@ export class LimitsClient {
   #params(name: string) {
     if (isLimitName(name)) return { path: { name }, query: this.#query }
     throw usageError(`invalid rate limit name '${name}': the name must ${LIMIT_NAME_REQUIREMENT}`)
+  }
+
+  #keyParams(name: string, key: string) {
+    return { ...this.#params(name), path: { name, key } }
   }
 
   /** Returns the response body. Adds a "did you mean" hint to the error for an unknown rate limit. */

@@ -23,6 +23,7 @@ const SPECS = {
     'counter',
     'Keys whose usage was discarded because the rate limit reached its key or memory cap.',
   ],
+  overrides: ['millrace_limit_overrides', 'gauge', 'Keys that have their own, higher or lower, rate limit.'],
 } as const
 
 /** The rate limiter's metrics: one per field of `LimitCounts`, labelled by domain and limit. */

@@ -27,6 +27,47 @@ async function send(method: string, path: string, body?: unknown, target = broke
 
 const check = (body: unknown, target = broker) => send('POST', 'limit-checks', body, target)
 
+describe('override HTTP API', () => {
+  const call = (method: string, path: string, body?: object) =>
+    send(method, `${path}${path.includes('?') ? '&' : '?'}domain=plans`, body)
+
+  it('shows an override in results, headers, top keys, counts and pages', async () => {
+    await call('PUT', 'limits/api', { limit: 2, window: '1h' })
+    expect(await call('PUT', 'limits/api/overrides/a%2Fb', { limit: 9 })).toMatchObject({ status: 201 })
+    expect(await call('PUT', 'limits/api/overrides/a%2Fb', { limit: 50 })).toMatchObject({ status: 200 })
+    await call('PUT', 'limits/api/overrides/c', { limit: 1, expires_in: '1h' })
+    const { headers, body } = await call('POST', 'limit-checks', { name: 'api', key: 'a/b', cost: 5 })
+    expect(body).toMatchObject({ name: 'api', limit: 50, remaining: 45 })
+    expect(headers.get('ratelimit-policy')).toBe('"api";q=50;w=3600')
+    expect((await call('GET', 'limits/api/top')).body).toMatchObject({ keys: [{ key: 'a/b', override: 50 }] })
+    expect((await call('GET', 'limits/api')).body).toMatchObject({
+      counts: { allowed: 1, near: 0, overrides: 2 },
+    })
+    expect((await call('GET', 'limits/api/overrides?limit=1')).body).toEqual({
+      overrides: [{ key: 'a/b', limit: 50 }],
+      next: 'a/b',
+    })
+    expect((await call('GET', 'limits/api/overrides?cursor=a%2Fb')).body).toEqual({
+      overrides: [{ key: 'c', limit: 1, expires_at_ms: expect.any(Number) }],
+      next: null,
+    })
+  })
+
+  it('rejects an override that would have no effect', async () => {
+    await call('PUT', 'limits/fixed', { algorithm: 'fixed_window', limit: 2, window: '1h' })
+    await call('PUT', 'limits/cl.throttle', { limit: 2, window: '1h' })
+    for (const [name, body, status] of [
+      ['fixed', { limit: 5, burst: 5 }, 400],
+      ['fixed', { limit: 0 }, 400],
+      ['fixed', { limit: 5, expires_in: '367d' }, 400],
+      ['cl.throttle', { limit: 5 }, 400],
+      ['missing', { limit: 5 }, 404],
+    ] as const)
+      expect(await call('PUT', `limits/${name}/overrides/a`, body)).toMatchObject({ status })
+    expect(await call('DELETE', 'limits/fixed/overrides/a')).toMatchObject({ status: 404 })
+  })
+})
+
 describe('rate limit HTTP API', () => {
   it('creates, reads, updates and deletes a limit', async () => {
     const rule = { limit: 5, window: '1m' }

@@ -63,7 +63,16 @@ const PERIODS: Readonly<Record<string, Readonly<Record<string, Period>>>> = {
       return () => cluster.hasWork(name)
     },
   },
-  'rate-limiter': { bucket: limit('token_bucket'), fixed: limit('fixed_window'), log: limit('sliding_log') },
+  'rate-limiter': {
+    bucket: limit('token_bucket'),
+    fixed: limit('fixed_window'),
+    log: limit('sliding_log'),
+    async override(cluster, name) {
+      await cluster.http(`PUT limits/${name}`, { limit: 1_000, window: '1s' })
+      await cluster.http(`PUT limits/${name}/overrides/ann`, { limit: 1, expires_in: '10m' })
+      return async () => (await cluster.http('POST limit-checks', { name, key: 'ann', cost: 2 })).allowed
+    },
+  },
   counters: {
     async expiry(cluster, name) {
       await cluster.redis(`COUNTER.INCR ${name}`)
@@ -347,8 +356,8 @@ describe.each([
     await cluster.startPeriods('corrected')
     expect(await cluster.periodsThatAre('over')).toEqual([])
     await cluster.pass(2 * PERIOD_MS, 5_000)
-    // These two store only the date at which they end.
-    const late = restarts ? ['ahead-record'] : ['ahead-expiry', 'ahead-record']
+    // These store only the date at which they end.
+    const late = restarts ? ['ahead-record'] : ['ahead-override', 'ahead-expiry', 'ahead-record']
     expect(await cluster.periodsThatAre('running')).toEqual(late)
   })
 })

@@ -19,6 +19,7 @@ import io.millrace.Millrace;
 import io.millrace.MillraceException;
 import io.millrace.NewJob;
 import io.millrace.NonRetryableException;
+import io.millrace.OverrideDefinition;
 import io.millrace.QueueSettings;
 import io.millrace.RateLimitFilter;
 import io.millrace.Replay;
@@ -38,6 +39,7 @@ import java.nio.file.Path;
 import java.time.Duration;
 import java.time.Instant;
 import java.util.ArrayList;
+import java.util.HashMap;
 import java.util.List;
 import java.util.Locale;
 import java.util.Map;
@@ -106,7 +108,12 @@ final class Driver {
       case "limits.get" -> client.limits().get(name);
       case "limits.list" -> client.limits().list();
       case "limits.delete" -> run(() -> client.limits().delete(name));
-      case "limits.check" -> check();
+      case "limits.set_override" -> client.limits().setOverride(name, key, overrideDefinition());
+      case "limits.list_overrides" -> client.limits().listOverrides(name);
+      case "limits.delete_override" -> run(() -> client.limits().deleteOverride(name, key));
+      case "limits.check", "limits.check_descriptor" -> check();
+      case "limits.release_descriptor" ->
+          run(() -> client.limits().releaseDescriptor(attributes("descriptor"), text("lease")));
       case "limits.release" -> run(() -> client.limits().release(name, key, text("lease")));
       case "limits.refund" -> run(() -> client.limits().refund(name, key, number("cost")));
       case "limits.penalty" -> run(() -> client.limits().penalty(name, key, number("cost")));
@@ -196,13 +203,37 @@ final class Driver {
   }
 
   private LimitDefinition limitDefinition() {
-    return duration("window_ms")
-        .map(window -> LimitDefinition.of(number("limit"), window))
-        .orElse(LimitDefinition.concurrency(number("limit"), Duration.ofMinutes(1)));
+    LimitDefinition limit =
+        duration("window_ms")
+            .map(window -> LimitDefinition.of(number("limit"), window))
+            .orElse(LimitDefinition.concurrency(number("limit"), Duration.ofMinutes(1)));
+    return request.has("match") ? limit.match(attributes("match")) : limit;
+  }
+
+  private OverrideDefinition overrideDefinition() {
+    var override = OverrideDefinition.of(number("limit"));
+    return duration("expires_in_ms").map(override::expiresIn).orElse(override);
+  }
+
+  private Map<String, String> attributes(String field) {
+    return JSON.convertValue(
+        request.get(field),
+        JSON.getTypeFactory().constructMapType(Map.class, String.class, String.class));
+  }
+
+  private Map<String, String> descriptorOf(String value) {
+    Map<String, String> descriptor = new HashMap<>();
+    descriptor.put(text("limit"), value);
+    descriptor.put("absent", null);
+    return descriptor;
   }
 
   private Object check() {
-    LimitResult result = client.limits().check(name, text("key"), request.path("cost").asInt(1));
+    int cost = request.path("cost").asInt(1);
+    LimitResult result =
+        request.has("descriptor")
+            ? client.limits().checkDescriptor(attributes("descriptor"), cost)
+            : client.limits().check(name, text("key"), cost);
     ObjectNode fields = JSON.valueToTree(result);
     return fields.put(
         "retry_after_ms", result.retryAfter() == null ? null : result.retryAfter().toMillis());
@@ -328,7 +359,12 @@ final class Driver {
 
   private Object serve() throws Exception {
     var filter =
-        RateLimitFilter.builder(client.limits(), text("limit"))
+        optional("descriptor_header")
+            .map(
+                header ->
+                    RateLimitFilter.builder(
+                        client.limits(), http -> descriptorOf(http.getHeader(header))))
+            .orElseGet(() -> RateLimitFilter.builder(client.limits(), text("limit")))
             .onError(failure -> emit(describe(failure).put("event", "error")));
     optional("fail_closed").map(Boolean::valueOf).ifPresent(filter::failClosed);
     integer("cost").ifPresent(cost -> filter.cost(http -> cost));

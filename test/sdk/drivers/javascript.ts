@@ -28,6 +28,8 @@ type Request = Fields<'id' | 'client' | 'target' | 'work' | 'limit' | 'attempts'
   Fields<'tenant' | 'type' | 'topic' | 'integer' | 'idempotency_key', string> &
   Fields<'payload' | 'result', unknown> &
   Fields<'fail_closed' | 'unserializable' | 'hangs', boolean> &
+  Fields<'match' | 'descriptor', Record<string, string>> &
+  Fields<'descriptor_header', string> &
   Fields<'state', Job['state']>
 
 const clients = new Map<number, Millrace>()
@@ -97,9 +99,12 @@ const OPERATIONS: Record<string, (client: Millrace, request: Request) => unknown
   close: (client) => client.close(),
   stop: (_, { target }) => stoppers.get(target)!(),
   finish: (_, request) => finishers[request.work]!(request),
-  async serve(client, { id, limit, cost, fail_closed: failClosed, key_header: header }) {
+  async serve(client, { id, limit, cost, fail_closed: failClosed, key_header: header, descriptor_header }) {
     const middleware = expressRateLimit(client, {
-      limit: String(limit),
+      limit: descriptor_header ? undefined : String(limit),
+      descriptor: descriptor_header
+        ? (request) => ({ [limit]: request.get(descriptor_header), absent: null })
+        : undefined,
       cost,
       failClosed,
       key: header ? (request) => request.get(header) : undefined,
@@ -115,11 +120,20 @@ const OPERATIONS: Record<string, (client: Millrace, request: Request) => unknown
     return server.address()
   },
 
-  'limits.set': ({ limits }, { name, limit, window_ms }) =>
-    limits.set(
-      name,
-      window_ms ? { limit, window: `${window_ms}ms` } : { limit, algorithm: 'concurrency', lease: '1h' },
-    ),
+  'limits.set': ({ limits }, { name, limit, window_ms, match }) =>
+    limits.set(name, {
+      limit,
+      match,
+      ...(window_ms ? { window: `${window_ms}ms` } : { algorithm: 'concurrency', lease: '1h' }),
+    }),
+  'limits.set_override': ({ limits }, { name, key, limit, expires_in_ms: ms }) =>
+    limits.setOverride(name, key, { limit, expires_in: ms ? `${ms}ms` : undefined }),
+  'limits.list_overrides': ({ limits }, { name }) => all(limits.listOverrides(name)),
+  'limits.delete_override': ({ limits }, { name, key }) => limits.deleteOverride(name, key),
+  'limits.check_descriptor': ({ limits }, { descriptor, cost }) =>
+    limits.checkDescriptor(descriptor, { cost }),
+  'limits.release_descriptor': ({ limits }, { descriptor, lease }) =>
+    limits.releaseDescriptor(descriptor, lease),
   'limits.get': ({ limits }, { name }) => limits.get(name),
   'limits.list': ({ limits }) => all(limits.list()),
   'limits.delete': ({ limits }, { name }) => limits.delete(name),

@@ -131,25 +131,54 @@ async def within(scope: Any, work: Callable[[Any], Any]) -> object:
         return await result if inspect.isawaitable(result) else result
 
 
-def serve(id: int, client: AsyncMillrace, key_header: str | None = None, **options: Any) -> Json:
+def serve(id: int, client: Any, key_header: str = "", descriptor_header: str = "", **options: Any) -> Json:
+    def header(request: Any, name: str) -> Any:
+        if IS_SYNC:
+            return request.get(f"HTTP_{name.upper().replace('-', '_')}")
+        return next(
+            (value.decode("latin-1") for key, value in request["headers"] if key == name.encode()), None
+        )
+
+    if key_header:
+        options["key"] = lambda request: header(request, key_header)
+    if descriptor_header:
+        attribute = options.pop("limit")
+        options["descriptor"] = lambda request: {
+            attribute: header(request, descriptor_header),
+            "absent": None,
+        }
+    options["on_error"] = lambda error: emit(id, event="error", **describe(error))
+    return {"port": (serve_flask if IS_SYNC else serve_starlette)(client, options)}
+
+
+def serve_flask(client: Millrace, options: Json) -> int:
     # These imports are slow, and few scenarios need them.
+    from flask import Flask
+    from werkzeug.serving import make_server
+
+    from millrace.wsgi import RateLimitMiddleware
+
+    app = Flask(__name__)
+    app.add_url_rule("/", "home", lambda: "ok")
+    server = make_server("127.0.0.1", 0, RateLimitMiddleware(app, client=client, **options), threaded=True)
+    threading.Thread(target=server.serve_forever, daemon=True).start()
+    return server.port
+
+
+def serve_starlette(client: AsyncMillrace, options: Json) -> int:
     import uvicorn
     from starlette.applications import Starlette
-    from starlette.datastructures import Headers
     from starlette.responses import PlainTextResponse
     from starlette.routing import Route
 
     from millrace.asgi import RateLimitMiddleware
 
-    if key_header:
-        options["key"] = lambda scope: Headers(scope=scope).get(key_header)
-    options["on_error"] = lambda error: emit(id, event="error", **describe(error))
     app = Starlette(routes=[Route("/", PlainTextResponse("ok"))])
     app.add_middleware(RateLimitMiddleware, client=client, **options)
     listener = socket.create_server(("127.0.0.1", 0))
     server = uvicorn.Server(uvicorn.Config(app, log_level="warning"))
     tasks.append(asyncio.create_task(server.serve([listener])))
-    return {"port": listener.getsockname()[1]}
+    return int(listener.getsockname()[1])
 
 
 def sdk_arguments(op: str, fields: Json) -> Json:
@@ -162,6 +191,8 @@ def sdk_arguments(op: str, fields: Json) -> Json:
     match op:
         case "limits.set" if "window_ms" in arguments:
             arguments["window"] = f"{arguments.pop('window_ms')}ms"
+        case "limits.set_override" if "expires_in_ms" in arguments:
+            arguments["expires_in"] = f"{arguments.pop('expires_in_ms')}ms"
         case "limits.block":
             arguments["duration"] = f"{arguments.pop('for_ms')}ms"
         case "counters.increment":

@@ -40,6 +40,16 @@ export const MIDDLEWARE_SCENARIOS: Scenarios = {
       expect([await statusOf(user), await statusOf(user)]).toEqual([200, 429])
   },
 
+  async 'sends a descriptor, whose long values still match their pattern'({ client, name }) {
+    await client.call('limits.set', { name, limit: 1, window_ms: HOUR_MS, match: { [name]: 'a*z' } })
+    await client.call('limits.set_override', { name, key: 'cme', limit: 2 })
+    const { get, statusOf } = await serve(client, { limit: name, descriptor_header: 'x-user' })
+    const long = `a${'x'.repeat(4_000)}z`
+    expect([await statusOf(long), await statusOf(long)]).toEqual([200, 429])
+    expect([await statusOf('bob'), await statusOf('bob')]).toEqual([200, 200])
+    expect((await get('acmez')).headers.get('ratelimit-policy')).toBe(`"${name}";q=2;w=3600`)
+  },
+
   async 'checks keys with control characters or broken Unicode'({ client, name }) {
     await client.call('limits.set', { name, limit: 1, window_ms: HOUR_MS })
     for (const key of ['\0\r\n', '\ud800', '😀'.repeat(128), '__proto__'])

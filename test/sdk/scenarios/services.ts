@@ -22,6 +22,45 @@ export const SERVICE_SCENARIOS: Scenarios = {
     expect(await check('bob')).toMatchObject({ allowed: true })
   },
 
+  async 'overrides the limit of one key, for checks by name and by descriptor'({ client, name }) {
+    const key = 'acme/é ?%41'
+    await client.call('limits.set', { name, limit: 2, window_ms: HOUR_MS, match: { [name]: '*' } })
+    const startMs = Date.now()
+    await client.call('limits.set_override', { name, key, limit: 100, expires_in_ms: HOUR_MS })
+    await client.call('limits.set_override', { name, key: 'bob', limit: 1 })
+    expect(await client.call('limits.list_overrides', { name })).toMatchObject([
+      { key, limit: 100, expires_at_ms: expect.closeTo(startMs + HOUR_MS, -6) },
+      { key: 'bob', limit: 1 },
+    ])
+    const check = { descriptor: { [name]: key }, cost: 3 }
+    expect(await client.call('limits.check', { name, key })).toMatchObject({ allowed: true, remaining: 99 })
+    expect(await client.call('limits.check_descriptor', check)).toMatchObject({
+      allowed: true,
+      remaining: 96,
+    })
+    await client.call('limits.delete_override', { name, key })
+    expect(await client.call('limits.check', { name, key })).toMatchObject({ allowed: false })
+    await expectError(client.call('limits.delete_override', { name, key }), 'NotFound')
+    await expectError(client.call('limits.delete_override', { name, key: '..' }), 'InvalidRequest')
+  },
+
+  async 'takes and releases slots by descriptor, and allows one that matches no limit'({ client, name }) {
+    const descriptor = { [name]: 'ann' }
+    const check = () => client.call('limits.check_descriptor', { descriptor })
+    expect(await check()).toMatchObject({ allowed: true })
+    await client.call('limits.set', {
+      name,
+      limit: 1,
+      algorithm: 'concurrency',
+      lease: '1h',
+      match: descriptor,
+    })
+    const { lease } = await check()
+    expect(await check()).toMatchObject({ allowed: false })
+    await client.call('limits.release_descriptor', { descriptor, lease })
+    expect(await check()).toMatchObject({ allowed: true })
+  },
+
   async 'penalizes, refunds, blocks and resets a key'({ client, name }) {
     await client.call('limits.set', { name, limit: 9, window_ms: HOUR_MS })
     const checkAfter = async (action: string, fields = {}) => {

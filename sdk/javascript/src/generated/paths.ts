@@ -1634,6 +1634,8 @@ export type LimitCounts = {
   "keys": number
   /** The number of keys whose usage was discarded because the rate limit reached its key or memory cap. */
   "evicted": number
+  /** The number of keys that have their own limit. It survives restarts. */
+  "overrides": number
 }
 
 /** The rate limit and its statistics. */
@@ -1787,6 +1789,8 @@ export type TopKey = {
   "used": number
   /** The total units that the rate limit rejected for this key. */
   "rejected": number
+  /** The key's own limit. Omitted if the key has no override. */
+  "override"?: number
 }
 
 /** The busiest keys of the rate limit. */
@@ -1804,6 +1808,36 @@ export type LimitDomainPage = {
   "domains": (string)[]
   /** Pass this value as `cursor` to get the next page. Null on the last page. */
   "next": string | null
+}
+
+/** The override of a rate limit for one key. */
+export type LimitOverride = {
+  /** The key whose rate limit is overridden, such as a customer ID. */
+  "key": string
+  /** The units that this key may use. It replaces the rate limit's `limit`. */
+  "limit": number
+  /** The maximum burst of this key. Default: the rate limit's burst, changed in proportion to `limit`. */
+  "burst"?: number
+  /** When the override is deleted, in milliseconds since the Unix epoch. Omitted if it is permanent. */
+  "expires_at_ms"?: number
+}
+
+/** One page of the overrides of a rate limit. */
+export type LimitOverridePage = {
+  /** The overrides, sorted by key. */
+  "overrides": (LimitOverride)[]
+  /** Pass this value as `cursor` to get the next page. Null on the last page. */
+  "next": string | null
+}
+
+/** A higher or lower rate limit for one key. */
+export type LimitOverrideDefinition = {
+  /** The units that this key may use. It replaces the rate limit's `limit`. */
+  "limit": number
+  /** The maximum burst of this key. Default: the rate limit's burst, changed in proportion to `limit`. */
+  "burst"?: number
+  /** The duration after which the override is deleted, such as `7d`. Default: never. */
+  "expires_in"?: string
 }
 
 export type CheckLevel = {
@@ -5405,6 +5439,91 @@ export interface Paths {
     put?: never
     post?: never
     delete?: never
+  }
+  "/v1/limits/{name}/overrides": {
+    /** List the overrides of a rate limit */
+    get: {
+      parameters: { query?: {
+        /** The domain (namespace) of the rate limits. Limit names are unique within a domain. */
+        "domain"?: string
+        /** Return only keys whose names start with this prefix. */
+        "prefix"?: string
+        /** The `next` value of the previous page. Omit it for the first page. */
+        "cursor"?: string
+        /** The maximum number of keys per page. */
+        "limit"?: number
+      }; header?: never; path: {
+        /** The rate limit name: letters, digits, dots, hyphens and underscores. */
+        "name": string
+      }; cookie?: never }
+      requestBody?: never
+      responses: {
+        200: { headers: { [name: string]: unknown }; content: { "application/json": LimitOverridePage } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
+    put?: never
+    post?: never
+    delete?: never
+  }
+  "/v1/limits/{name}/overrides/{key}": {
+    get?: never
+    /** Raise or lower the rate limit of one key */
+    put: {
+      parameters: { query?: {
+        /** The domain (namespace) of the rate limits. Limit names are unique within a domain. */
+        "domain"?: string
+      }; header?: {
+        /** A unique key that makes retries safe. A retry with the same key within 24 hours returns the first response without repeating the change. */
+        "Idempotency-Key"?: string
+        /** The name of a distributed lock that guards this change. The request is rejected with 409 if the fencing token in your `Fence-Token` header is stale. */
+        "Fence-Lock"?: string
+        /** The fencing token that you received when you acquired the lock named in the `Fence-Lock` header. */
+        "Fence-Token"?: number
+      }; path: {
+        /** The rate limit name: letters, digits, dots, hyphens and underscores. */
+        "name": string
+        /** The key whose rate limit is overridden, such as a customer ID. */
+        "key": string
+      }; cookie?: never }
+      requestBody: { content: { "application/json": LimitOverrideDefinition } }
+      responses: {
+        200: { headers: { [name: string]: unknown }; content: { "application/json": LimitOverride } }
+        201: { headers: { [name: string]: unknown }; content: { "application/json": LimitOverride } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
+    post?: never
+    /** Delete the override of one key */
+    delete: {
+      parameters: { query?: {
+        /** The domain (namespace) of the rate limits. Limit names are unique within a domain. */
+        "domain"?: string
+      }; header?: {
+        /** A unique key that makes retries safe. A retry with the same key within 24 hours returns the first response without repeating the change. */
+        "Idempotency-Key"?: string
+        /** The name of a distributed lock that guards this change. The request is rejected with 409 if the fencing token in your `Fence-Token` header is stale. */
+        "Fence-Lock"?: string
+        /** The fencing token that you received when you acquired the lock named in the `Fence-Lock` header. */
+        "Fence-Token"?: number
+      }; path: {
+        /** The rate limit name: letters, digits, dots, hyphens and underscores. */
+        "name": string
+        /** The key whose rate limit is overridden, such as a customer ID. */
+        "key": string
+      }; cookie?: never }
+      requestBody?: never
+      responses: {
+        200: { headers: { [name: string]: unknown }; content: { "application/json": LimitOverride } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
   }
   "/v1/limit-checks": {
     get?: never

@@ -1,17 +1,23 @@
 import { createHash } from 'node:crypto'
 import { InvalidRequestError, QuotaExceededError, UnavailableError } from '../errors.ts'
 import type { Millrace } from '../millrace.ts'
-import type { LimitCheckResult } from '../services/limits.ts'
+import type { Descriptor, LimitCheckResult } from '../services/limits.ts'
 import { logError, NODE_RUNTIME } from '../transport/node-runtime.ts'
 import { rejectUnknownOptions, validInteger } from '../transport/options.ts'
 import { CircuitBreaker } from './circuit-breaker.ts'
 
 type Key = string | readonly string[] | number | null | undefined
+type Attributes = Readonly<Record<string, Key>>
 
-/** The options of the rate limit middleware. `Request` is the framework's request or context. */
+/**
+ * The options of the rate limit middleware, with either `limit` or `descriptor`. `Request` is the framework's
+ * request or context.
+ */
 export interface RateLimitOptions<Request> {
   /** The name of an existing rate limit. Create it with `limits.set`. */
-  readonly limit: string
+  readonly limit?: string | undefined
+  /** Returns the attributes of a request, which select every limit whose `match` they satisfy. */
+  readonly descriptor?: ((request: Request) => Attributes | Promise<Attributes>) | undefined
   /** The domain of the rate limit. Default: `default`. */
   readonly domain?: string | undefined
   /** Returns the key whose quota a request uses. Default, also if it returns nothing: the client's address. */
@@ -50,9 +56,12 @@ export class RequestLimiter<Request> {
     options: RateLimitOptions<Request>,
     addressOf: (request: Request) => string | undefined,
   ) {
-    if (typeof options.limit !== 'string')
+    const { limit, key, descriptor } = options
+    if (descriptor === undefined && typeof limit !== 'string')
       throw new TypeError('the option limit must be the name of a rate limit; create one with limits.set')
-    rejectUnknownOptions(options, ['limit', 'domain', 'key', 'cost', 'failClosed', 'onError'])
+    if (descriptor !== undefined && (limit ?? key) !== undefined)
+      throw new TypeError('the option descriptor replaces the options limit and key')
+    rejectUnknownOptions(options, ['limit', 'descriptor', 'domain', 'key', 'cost', 'failClosed', 'onError'])
     this.#limits = client.limits
     this.#options = options
     this.#addressOf = addressOf
@@ -60,8 +69,12 @@ export class RequestLimiter<Request> {
 
   /** Checks a request. Rejects if it has no valid key or cost, because failing open would bypass the limit. */
   async decide(request: Request): Promise<Decision> {
-    const { limit, domain, key: keyOf, cost: costOf = 1 } = this.#options
-    const key = shortened(String((keyOf && (await keyOf(request))) ?? this.#addressOf(request) ?? ''))
+    const { limit = '', descriptor: attributesOf, domain, key: keyOf, cost: costOf = 1 } = this.#options
+    const limits = this.#limits
+    const descriptor = attributesOf && toDescriptor(await attributesOf(request))
+    const key = descriptor
+      ? ''
+      : shortened(String((keyOf && (await keyOf(request))) ?? this.#addressOf(request) ?? ''))
     const cost = validInteger(
       'cost',
       typeof costOf === 'function' ? await costOf(request) : costOf,
@@ -70,7 +83,11 @@ export class RequestLimiter<Request> {
     )
     let result: LimitCheckResult
     try {
-      result = await this.#breaker.run(() => this.#limits.check(limit, key, { cost, domain }))
+      result = await this.#breaker.run(() =>
+        descriptor
+          ? limits.checkDescriptor(descriptor, { cost, domain })
+          : limits.check(limit, key, { cost, domain }),
+      )
     } catch (error) {
       return this.#fallBack(error, request, !isCausedByRequests(error))
     }
@@ -78,8 +95,12 @@ export class RequestLimiter<Request> {
     if (error !== undefined) return this.#fallBack(new UnavailableError(error), request, allowed)
     if (!allowed) return reject(429, 'Too Many Requests', headers)
     if (lease === undefined) return { headers }
-    const release = () =>
-      void this.#limits.release(limit, key, lease, { domain }).catch((cause) => this.#report(cause, request))
+    const release = () => {
+      const released = descriptor
+        ? limits.releaseDescriptor(descriptor, lease, { domain })
+        : limits.release(limit, key, lease, { domain })
+      released.catch((cause) => this.#report(cause, request))
+    }
     return { headers, release }
   }
 
@@ -91,7 +112,7 @@ export class RequestLimiter<Request> {
   }
 
   #report(error: unknown, request: Request): void {
-    const { onError, limit } = this.#options
+    const { onError, limit = 'by descriptor' } = this.#options
     const nowMs = NODE_RUNTIME.monotonicMs()
     if (onError !== undefined) onError(error, request)
     else if (nowMs >= this.#nextLogMs) {
@@ -111,6 +132,18 @@ function isCausedByRequests(error: unknown): boolean {
 
 function shortened(key: string): string {
   return key.length <= KEY_LENGTH_MAX ? key : createHash('sha256').update(key).digest('hex')
+}
+
+/** Omits missing attributes, and the middle of long ones. A hash would escape patterns such as `/api/*`. */
+function toDescriptor(attributes: Attributes): Descriptor {
+  const edge = KEY_LENGTH_MAX / 2
+  return Object.fromEntries(
+    Object.entries(attributes).flatMap(([name, value]) => {
+      if (value === undefined || value === null) return []
+      const text = String(value)
+      return [[name, text.length <= KEY_LENGTH_MAX ? text : text.slice(0, edge) + text.slice(-edge)]]
+    }),
+  )
 }
 
 function reject(status: 429 | 503, title: string, headers: Decision['headers']): Decision {

@@ -5,6 +5,8 @@ import type {
   Check,
   Limit,
   LimitDefinition,
+  LimitOverride,
+  LimitOverrideDefinition,
   LimitWithCounts,
 } from '../generated/paths.ts'
 import type { RequestInput } from '../http-client.ts'
@@ -15,6 +17,9 @@ import type { Transport } from '../transport/transport.ts'
 
 /** The result of a rate limit check. `headers` has the RateLimit headers for your own response. */
 export type LimitCheckResult = BatchCheckResult & { allowed: boolean }
+
+/** The attributes of a request, such as `{ customer: 'acme', path: '/login' }`. */
+export type Descriptor = Readonly<Record<string, string>>
 
 interface DomainOption {
   /** The domain of the rate limit. Default: `default`. */
@@ -85,15 +90,54 @@ export class Limits {
     await this.#transport.call('delete', '/v1/limits/{name}', { path: { name }, query: options })
   }
 
+  /** Raises or lowers the limit of one key, such as `{ limit: 5000, expires_in: '7d' }`. */
+  setOverride(
+    name: string,
+    key: string,
+    override: RequestInput<LimitOverrideDefinition>,
+    options: DomainOption = {},
+  ): Promise<LimitOverride> {
+    const input = { path: { name, key }, query: options, body: override }
+    return this.#transport.call('put', '/v1/limits/{name}/overrides/{key}', input)
+  }
+
+  /** Yields the overrides of a rate limit, by key. */
+  listOverrides(name: string, options: DomainOption = {}): AsyncGenerator<LimitOverride> {
+    return this.#transport.list('/v1/limits/{name}/overrides', 'overrides', {
+      path: { name },
+      query: options,
+    })
+  }
+
+  /** Returns a key to the limit that other keys have. Throws `NotFoundError` if it has no override. */
+  async deleteOverride(name: string, key: string, options: DomainOption = {}): Promise<void> {
+    const input = { path: { name, key }, query: options }
+    await this.#transport.call('delete', '/v1/limits/{name}/overrides/{key}', input)
+  }
+
   /**
    * Consumes quota for a key of up to 256 characters. If too little is left, the result has `allowed: false`.
    * Concurrent checks share a request.
    * @throws UnavailableError if no broker responds within 1 s
    */
-  async check(name: string, key = '', options: CheckOptions = {}): Promise<LimitCheckResult> {
+  check(name: string, key = '', options: CheckOptions = {}): Promise<LimitCheckResult> {
+    return this.#check(name, key, undefined, options)
+  }
+
+  /** Like `check`, for every limit whose `match` these attributes satisfy. With none, the check is allowed. */
+  checkDescriptor(descriptor: Descriptor, options: CheckOptions = {}): Promise<LimitCheckResult> {
+    return this.#check(undefined, undefined, descriptor, options)
+  }
+
+  async #check(
+    name: string | undefined,
+    key: string | undefined,
+    descriptor: Descriptor | undefined,
+    options: CheckOptions,
+  ): Promise<LimitCheckResult> {
     rejectUnknownOptions(options, ['cost', 'domain', 'headers'])
     const { cost, domain = 'default', headers = true } = options
-    const json = toJson('the rate limit check', { name, key, cost })
+    const json = toJson('the rate limit check', { name, key, descriptor, cost })
     return rejectUnknownLimit(
       await (headers ? this.#checks : this.#checksWithoutHeaders).add(domain, { json }),
     )
@@ -102,6 +146,11 @@ export class Limits {
   /** Frees a slot of a `concurrency` limit. `lease` comes from the check that took the slot. */
   release(name: string, key: string, lease: string, options: DomainOption = {}): Promise<void> {
     return this.#act({ action: 'release', name, key, lease }, options)
+  }
+
+  /** Frees the slots of `concurrency` limits that `checkDescriptor` took. */
+  releaseDescriptor(descriptor: Descriptor, lease: string, options: DomainOption = {}): Promise<void> {
+    return this.#act({ action: 'release', descriptor, lease }, options)
   }
 
   /** Returns `cost` units to the quota of a key. */

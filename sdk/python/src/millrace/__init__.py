@@ -1,7 +1,7 @@
 """Client for Millrace's jobs, rate limits, locks, counters, schedules and webhooks.
 
 Start with `Millrace` or `AsyncMillrace`. Result types are in `millrace.models`, the rate limit middleware
-is in `millrace.asgi`, and a job for tests is in `millrace.testing`.
+is in `millrace.asgi`, `millrace.wsgi` and `millrace.django`, and a job for tests is in `millrace.testing`.
 """
 
 from ._client import AsyncMillrace, Millrace

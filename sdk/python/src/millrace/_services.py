@@ -5,7 +5,7 @@ import hashlib
 import math
 import re
 import time
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator, Mapping, Sequence
 from datetime import datetime, timezone
 from functools import partial
 
@@ -28,6 +28,7 @@ from .models import (
     JobSummary,
     Limit,
     LimitCheck,
+    LimitOverride,
     ListedJob,
     NewJob,
     Queue,
@@ -81,6 +82,30 @@ class AsyncLimits(Service):
         """Deletes a rate limit, or raises `NotFoundError`."""
         await self._call("DELETE", path("/v1/limits/{}", name, domain=domain))
 
+    async def set_override(
+        self,
+        name: str,
+        key: str,
+        *,
+        limit: int,
+        burst: int | None = None,
+        expires_in: str | None = None,
+        domain: str | None = None,
+    ) -> LimitOverride:
+        """Raises or lowers the limit of one key. `expires_in` is a duration such as "7d". Default: never."""
+        target = path("/v1/limits/{}/overrides/{}", name, key, domain=domain)
+        body = present(limit=limit, burst=burst, expires_in=expires_in)
+        return decode(LimitOverride, await self._call("PUT", target, body))
+
+    def list_overrides(self, name: str, *, domain: str | None = None) -> AsyncIterator[LimitOverride]:
+        """Iterates over the overrides of a rate limit, by key."""
+        template = "/v1/limits/{}/overrides"
+        return self._transport.paginate(LimitOverride, "overrides", template, name, domain=domain)
+
+    async def delete_override(self, name: str, key: str, *, domain: str | None = None) -> None:
+        """Returns a key to the limit that other keys have. Raises `NotFoundError` if it has no override."""
+        await self._call("DELETE", path("/v1/limits/{}/overrides/{}", name, key, domain=domain))
+
     async def check(
         self,
         name: str,
@@ -96,6 +121,26 @@ class AsyncLimits(Service):
         """
         result = await self._submit(domain, present(name=name, key=key, cost=cost, priority=priority))
         return decode(LimitCheck, {"headers": {}, **result})
+
+    async def check_descriptor(
+        self,
+        descriptor: Mapping[str, str],
+        *,
+        cost: int = 1,
+        priority: str | None = None,
+        domain: str | None = None,
+    ) -> LimitCheck:
+        """Like `check`, for every limit whose `match` these attributes satisfy. With none, it is allowed."""
+        result = await self._submit(
+            domain, present(descriptor=dict(descriptor), cost=cost, priority=priority)
+        )
+        return decode(LimitCheck, {"headers": {}, **result})
+
+    async def release_descriptor(
+        self, descriptor: Mapping[str, str], *, lease: str, domain: str | None = None
+    ) -> None:
+        """Frees the slots of concurrency limits that `check_descriptor` took."""
+        await self._act(domain, action="release", descriptor=dict(descriptor), lease=lease)
 
     async def release(
         self, name: str, key: str | None = None, *, lease: str, domain: str | None = None

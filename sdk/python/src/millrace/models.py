@@ -21,6 +21,7 @@ class LimitCounts:
     shadow: int
     keys: int
     evicted: int
+    overrides: int
 
 
 @dataclass(frozen=True)
@@ -35,6 +36,17 @@ class Limit:
     blocked_reason: str | None
     settings: LimitSettings = field(repr=False)
     """The whole definition, in the form that `set` accepts."""
+
+
+@dataclass(frozen=True)
+class LimitOverride:
+    """The limit of one key, which replaces that of its rate limit."""
+
+    key: str
+    limit: int
+    burst: int | None
+    expires_at_ms: int | None
+    """When the override is deleted, in milliseconds since the Unix epoch, or None if it is permanent."""
 
 
 @dataclass(frozen=True)

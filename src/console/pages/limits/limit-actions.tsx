@@ -121,7 +121,7 @@ export function DeleteLimit({ name, domain, version }: LimitRef & { readonly ver
       label="Delete"
       title={`Delete ${name}`}
       variant="danger"
-      description="Deletes the rate limit and the usage of all its keys."
+      description="Deletes the rate limit, its overrides and the usage of all its keys."
       permission={['delete', 'limit', domain]}
       confirmText={name}
       command={() => cliCommand('limit delete', [name], { domain })}

@@ -15,14 +15,11 @@ import { LoadedTable } from '../../ui/table.tsx'
 import { Code } from '../../ui/values.tsx'
 import { DeleteLimit, KeyActions, type LimitRef, TestLimit } from './limit-actions.tsx'
 import { ALGORITHMS, formatPairs, SaveLimit } from './limit-form.tsx'
+import { formatAllowance, Overrides, SaveOverride } from './limit-overrides.tsx'
 
 /** The polling interval of the rate limit charts. */
 export const LIVE = { refreshMs: 1_000 }
 const TOP_KEY_COUNT = 20
-
-export function formatAllowance({ limit, window }: LimitWithCounts): string {
-  return `${formatNumber(limit)} ${window === undefined ? 'at a time' : `per ${window}`}`
-}
 
 export function LimitBadges({ limit }: { readonly limit: LimitWithCounts }) {
   return limit.shadow ? <Badge tone="warning">Shadow mode</Badge> : null
@@ -49,6 +46,7 @@ export function LimitPage(props: LimitRef) {
         saved && (
           <>
             <TestLimit {...props} limit={saved.definition.limit} />
+            <SaveOverride label="Add override" domain={domain} limit={saved.definition} />
             <SaveLimit domain={domain} saved={saved} />
             <DeleteLimit {...props} version={saved.version} />
           </>
@@ -73,12 +71,11 @@ export function LimitPage(props: LimitRef) {
               <Stat label="Tracked keys" value={formatNumber(limit.counts.keys)} />
             </Stats>
             <ChecksChart of={limit} />
-            <div class="columns">
-              <Requires permission={['read', 'limit', domain]}>
-                <TopKeys {...props} />
-              </Requires>
-              <Definition limit={limit} domain={domain} />
-            </div>
+            <Requires permission={['read', 'limit', domain]}>
+              <TopKeys domain={domain} limit={limit} />
+              <Overrides domain={domain} limit={limit} />
+            </Requires>
+            <Definition limit={limit} domain={domain} />
           </>
         )}
       </Loaded>
@@ -114,7 +111,8 @@ export function ChecksChart({ of }: { readonly of: LimitWithCounts | LimitWithCo
   )
 }
 
-function TopKeys({ name, domain }: LimitRef) {
+function TopKeys({ limit, domain }: { readonly limit: LimitWithCounts; readonly domain: string }) {
+  const { name } = limit
   const by = parameter('by') === 'rejected' ? 'rejected' : 'used'
   const query = useGet('/v1/limits/{name}/top', { path: { name }, query: { domain, by } })
   return (
@@ -142,10 +140,27 @@ function TopKeys({ name, domain }: LimitRef) {
         }
         columns={[
           { header: 'Key', kind: 'fill', cell: ({ key }) => key || null },
+          {
+            header: 'Override',
+            kind: 'number',
+            cell: ({ override }) => override && formatAllowance({ ...limit, limit: override }),
+          },
           { header: 'Allowed', kind: 'number', cell: ({ used }) => formatNumber(used) },
           { header: 'Denied', kind: 'number', cell: ({ rejected }) => formatNumber(rejected) },
         ]}
-        rowActions={({ key }) => <KeyActions name={name} domain={domain} limitKey={key} />}
+        rowActions={({ key, override }) => (
+          <>
+            {key !== '' && override === undefined && (
+              <SaveOverride
+                label="Override"
+                domain={domain}
+                limit={limit}
+                current={{ key, limit: limit.limit }}
+              />
+            )}
+            <KeyActions name={name} domain={domain} limitKey={key} />
+          </>
+        )}
       />
     </Card>
   )

@@ -9,7 +9,8 @@ import { Page } from '../../ui/layout.tsx'
 import { Empty, Loaded } from '../../ui/status.tsx'
 import { EmptyList, Filter, Table } from '../../ui/table.tsx'
 import { ALGORITHMS, DEFAULT_DOMAIN, SaveLimit } from './limit-form.tsx'
-import { ChecksChart, formatAllowance, LIVE, LimitBadges, LimitPage } from './limit-page.tsx'
+import { formatAllowance } from './limit-overrides.tsx'
+import { ChecksChart, LIVE, LimitBadges, LimitPage } from './limit-page.tsx'
 
 export const LIMITS_SECTION: Section = {
   path: 'limits',

@@ -1,6 +1,7 @@
 import type { LimitResult } from '../../../base/rate/meter.ts'
+import { descriptorOfKey } from '../rules/descriptor-matcher.ts'
 import type { LimitRule } from '../rules/limit-rule.ts'
-import type { ConcurrencyLease, LimitCheck, LimitCheckTarget } from './limit-check.ts'
+import { type ConcurrencyLease, LEVELS_MAX, type LimitCheck, type LimitCheckTarget } from './limit-check.ts'
 
 /** The result of one rate limit check, or an error if the check could not be evaluated. */
 export type CheckResult =
@@ -74,13 +75,19 @@ const CELL_WORK = 0.5
 
 /** Estimates the CPU cost, in work units, of checking `levels` in a domain that has `limitCount` limits. */
 export function estimateCheckWork(
-  { kind }: LimitCheckTarget,
-  levels: readonly LimitLevel<{ readonly width: number }>[] | string,
+  target: LimitCheckTarget,
+  levels: readonly LimitLevel<Pick<CheckableLimit, 'rule' | 'width'>>[] | string,
   limitCount: number,
 ): number {
-  let work = CHECK_WORK + (kind === 'descriptor' ? limitCount : 0)
-  if (typeof levels !== 'string') for (const { limit } of levels) work += CHECK_WORK + CELL_WORK * limit.width
-  return work
+  let work = CHECK_WORK
+  let isMatched = typeof levels === 'string'
+  if (typeof levels !== 'string')
+    for (const { limit } of levels) {
+      work += CHECK_WORK + CELL_WORK * limit.width
+      isMatched ||= limit.rule.match !== undefined
+    }
+  // Each named limit with `match` costs a search for the limits that replace it.
+  return work + limitCount * (target.kind === 'descriptor' ? 1 : isMatched ? target.levels.length : 0)
 }
 
 /** The result of a check to which no limit applies. */
@@ -201,9 +208,30 @@ export function resolveLevels<Limit extends MatchableLimit>(
     if (limit === undefined) return `rate limit ${name} does not exist`
     if (limit.rule.envoy !== undefined)
       return `rate limit ${name} was imported from Envoy and cannot be checked by name; send a descriptor`
-    if (!levels.some((level) => level.limit === limit && level.key === key)) levels.push({ limit, key })
+    for (const found of namedLevels(limits, limit, key))
+      if (!levels.some((level) => level.limit === found.limit && level.key === found.key)) levels.push(found)
   }
   return levels
+}
+
+/**
+ * Returns what a check of `limit` by name applies to: the limits that replace it for this key, as in a check by
+ * descriptor, or else the limit itself.
+ */
+export function namedLevels<Limit extends MatchableLimit>(
+  limits: ReadonlyLimits<Limit>,
+  limit: Limit,
+  key: string,
+): readonly LimitLevel<Limit>[] {
+  const { name, match } = limit.rule
+  const descriptor = match === undefined ? null : descriptorOfKey(match, key)
+  if (descriptor === null) return [{ limit, key }]
+  const levels: LimitLevel<Limit>[] = []
+  for (const [, other] of limits.entries()) {
+    const otherKey = other.rule.replaces?.includes(name) === true ? other.keyOf(descriptor) : null
+    if (otherKey !== null && levels.push({ limit: other, key: otherKey }) === LEVELS_MAX) break
+  }
+  return levels.length === 0 ? [{ limit, key }] : levels
 }
 
 /**

@@ -1,7 +1,8 @@
-import { defineProblems } from '../../../endpoint/http-problem.ts'
+import { defineProblems, failWith } from '../../../endpoint/http-problem.ts'
 import type { Rejected } from '../../../state-machine/pending-requests.ts'
 import { replyUnwrapper } from '../../../state-machine/service/requests/crud-routes.ts'
 import { rejectionMessages } from '../../../state-machine/service/requests/rejection-messages.ts'
+import type { LimiterReply } from '../state/limiter-machine.ts'
 
 const REJECTION_MESSAGES = rejectionMessages('rate limits', 'the rate limiter is overloaded')
 
@@ -16,6 +17,15 @@ export const limiterProblem = defineProblems({
   'not-ready': { status: 503, title: 'Rate limiter unavailable' },
   'too-many-limits': { status: 409, title: 'Too many rate limits' },
 })
+
+/** Returns the rate limiter's reply to a change, or ends the HTTP request if the change was rejected. */
+export function failOnError(reply: LimiterReply): LimiterReply {
+  if ('notFound' in reply) failWith(limiterProblem('not-found', reply.notFound))
+  if ('invalid' in reply) failWith(limiterProblem('bad-request', reply.invalid))
+  if ('capacityError' in reply) failWith(limiterProblem('too-many-limits', reply.capacityError))
+  if ('busy' in reply) failWith(limiterProblem('not-ready', `${reply.busy}; try again`))
+  return reply
+}
 
 function limiterUnavailableProblem(rejection: Rejected) {
   return limiterProblem('not-ready', `${limiterUnavailableMessage(rejection)}; try again`)

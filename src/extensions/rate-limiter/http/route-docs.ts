@@ -1,6 +1,16 @@
 const EXAMPLE_RULE = { name: 'login', limit: 3, window: '1m' }
-const EXAMPLE_COUNTS = { allowed: 1280, near: 41, rejected: 17, shadow: 0, keys: 312, evicted: 0 }
+const EXAMPLE_COUNTS = {
+  allowed: 1280,
+  near: 41,
+  rejected: 17,
+  shadow: 0,
+  keys: 312,
+  evicted: 0,
+  overrides: 2,
+}
 const EXAMPLE_NAME = { name: 'login' }
+const EXAMPLE_KEY = { ...EXAMPLE_NAME, key: 'ann' }
+const EXAMPLE_OVERRIDE = { key: 'ann', limit: 10, expires_at_ms: 1_798_113_610_052 }
 
 /** The OpenAPI text of the rate limiter's operations, by operation ID. */
 export const LIMITER_ROUTE_DOCS = {
@@ -24,13 +34,13 @@ export const LIMITER_ROUTE_DOCS = {
   putLimit: {
     summary: 'Create or replace a rate limit',
     description:
-      'Stores a rate limit durably. Omitted fields return to their defaults. The units that each key has used still count, unless the algorithm changes to or from `concurrency`.',
+      'Stores a rate limit durably. Omitted fields return to their defaults. The units that each key has used still count, unless the algorithm changes to or from `concurrency`. Overrides are kept.',
     responses: { 200: 'The rate limit was replaced.', 201: 'The rate limit was created.' },
     example: { parameters: EXAMPLE_NAME, request: { limit: 3, window: '1m' }, response: EXAMPLE_RULE },
   },
   deleteLimit: {
     summary: 'Delete a rate limit',
-    description: 'Deletes a rate limit and its recorded usage.',
+    description: 'Deletes a rate limit, its overrides and its recorded usage.',
     responses: { 200: 'The rate limit was deleted. The body holds its definition and final statistics.' },
     example: { parameters: EXAMPLE_NAME, response: { ...EXAMPLE_RULE, counts: EXAMPLE_COUNTS } },
   },
@@ -49,6 +59,28 @@ export const LIMITER_ROUTE_DOCS = {
         ],
       },
     },
+  },
+  listLimitOverrides: {
+    summary: 'List the overrides of a rate limit',
+    description: 'Returns a page of the keys that have their own limit.',
+    example: { parameters: EXAMPLE_NAME, response: { overrides: [EXAMPLE_OVERRIDE], next: null } },
+  },
+  putLimitOverride: {
+    summary: 'Raise or lower the rate limit of one key',
+    description:
+      'Stores an override durably. It applies to every check of the key, by name or by descriptor. The units that the key has used still count.',
+    responses: { 200: 'The override was replaced.', 201: 'The override was created.' },
+    example: {
+      parameters: EXAMPLE_KEY,
+      request: { limit: 10, expires_in: '7d' },
+      response: EXAMPLE_OVERRIDE,
+    },
+  },
+  deleteLimitOverride: {
+    summary: 'Delete the override of one key',
+    description: "Returns the key to the rate limit's own size. The units that the key has used still count.",
+    responses: { 200: 'The override was deleted.' },
+    example: { parameters: EXAMPLE_KEY, response: EXAMPLE_OVERRIDE },
   },
   watchLimits: {
     summary: 'Stream rate limit statistics',

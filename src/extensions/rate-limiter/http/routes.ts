@@ -15,7 +15,8 @@ import { rateLimiterManifest } from '../manifest.ts'
 import { limitOwnerPermissions, parseLimitRule, ruleVersion } from '../rules/limit-rule.ts'
 import type { LimiterCommand, LimiterReply, LimitState } from '../state/limiter-machine.ts'
 import { limitCheckRoute } from './check-route.ts'
-import { limiterProblem, unwrap } from './problems.ts'
+import { OVERRIDE_ROUTES } from './override-routes.ts'
+import { failOnError, limiterProblem, unwrap } from './problems.ts'
 import { LIMITER_ROUTE_DOCS } from './route-docs.ts'
 import {
   LIMIT_DEFINITION_SCHEMA,
@@ -36,7 +37,10 @@ type Port = RoutePort<LimiterCommand, LimiterReply>
 export function limiterRoutes(port: Port, limits: LimitChecker): readonly HttpRoute[] {
   const { get: getLimit, put: putLimit, delete: deleteLimit } = crud
   const routes = { listLimits, getLimit, putLimit, deleteLimit, getTopKeys, watchLimits, listLimitDomains }
-  return [...bindRoutes('Limits', LIMITER_ROUTE_DOCS, port, routes), limitCheckRoute(limits)]
+  return [
+    ...bindRoutes('Limits', LIMITER_ROUTE_DOCS, port, { ...routes, ...OVERRIDE_ROUTES }),
+    limitCheckRoute(limits),
+  ]
 }
 
 /**
@@ -86,8 +90,6 @@ const crud = defineCrudRoutes('/v1/limits/:name', {
     if (typeof rule === 'string') failWith(limiterProblem('bad-request', rule))
     const owner = port.authorize(request, limitOwnerPermissions(request.query.domain, rule))
     const reply = await submit(port, request, { kind: 'set', rule, owner, ...parseVersionCondition(request) })
-    if ('capacityError' in reply) failWith(limiterProblem('too-many-limits', reply.capacityError))
-    if ('busy' in reply) failWith(limiterProblem('not-ready', `${reply.busy}; try again`))
     return { json: rule, version: ruleVersion(rule), isNew: statesOf(reply).length === 0 }
   },
   async remove(request, port) {
@@ -135,7 +137,9 @@ async function submit(
   // Only `set` may trigger the creation of the service's log.
   if (command.kind !== 'set' && (await port.isUnused())) return { limits: [] }
   const reply = unwrap(await port.submit(domain, { ...command, domain } as LimiterCommand, request))
-  return 'versionConflict' in reply ? failWith(preconditionFailedResponse(reply.versionConflict)) : reply
+  return 'versionConflict' in reply
+    ? failWith(preconditionFailedResponse(reply.versionConflict))
+    : failOnError(reply)
 }
 
 const watchLimits = defineRoute('GET', '/v1/limits/watch', {

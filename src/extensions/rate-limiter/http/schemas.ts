@@ -43,7 +43,11 @@ const IDENTIFIER = withRequirement(
   LIMIT_NAME_REQUIREMENT,
 )
 const TEXT = { type: 'string', maxLength: LIMIT_KEY_LENGTH_MAX } as const
-const DURATION = withRequirement({ type: 'string', pattern: DURATION_PATTERN.source }, DURATION_REQUIREMENT)
+/** The schema of a duration such as `10s`. */
+export const LIMIT_DURATION_SCHEMA = withRequirement(
+  { type: 'string', pattern: DURATION_PATTERN.source },
+  DURATION_REQUIREMENT,
+)
 
 /** Returns the schema of an object with user-defined keys whose values match `values`. */
 function mapSchema<const Values>(values: Values, description: string) {
@@ -122,7 +126,7 @@ const RULE_PROPERTIES = {
     'How a sliding-window rate limit counts its oldest sub-window: proportionally (`interpolate`) or in full (`conservative`). Default: `interpolate`.',
   ),
   lease: {
-    ...DURATION,
+    ...LIMIT_DURATION_SCHEMA,
     description:
       'For a rate limit with the `concurrency` algorithm: the duration after which an unreleased slot is freed.',
   },
@@ -157,7 +161,7 @@ const RULE_PROPERTIES = {
     "The rate limit's consistency mode in a cluster. `strict` sends every check to the leader; `leased` and `eventual` let other brokers decide locally. Default: `strict`.",
   ),
   sync: {
-    ...DURATION,
+    ...LIMIT_DURATION_SCHEMA,
     description:
       'How often brokers report rate limit usage to the leader in `leased` or `eventual` mode. Default: `100ms`, or a tenth of the refill time if that is shorter.',
   },
@@ -199,6 +203,7 @@ const COUNTS = object('LimitCounts', {
     evicted: nonNegativeInteger(
       'The number of keys whose usage was discarded because the rate limit reached its key or memory cap.',
     ),
+    overrides: nonNegativeInteger('The number of keys that have their own limit. It survives restarts.'),
   },
 })
 
@@ -233,7 +238,9 @@ export const TOP_KEYS_SCHEMA = object('TopKeys', {
           key: STRING,
           used: nonNegativeInteger('The total units that the rate limit allowed for this key.'),
           rejected: nonNegativeInteger('The total units that the rate limit rejected for this key.'),
+          override: integer("The key's own limit. Omitted if the key has no override."),
         },
+        required: ['key', 'used', 'rejected'],
       }),
     },
   },
@@ -279,7 +286,7 @@ const CHECK = exactObject('Check', {
       'The operation to perform on the rate limit key. `block` requires a duration in `for`, and `release` requires the `lease` of a concurrency slot. Default: `check`.',
     ),
     for: {
-      ...DURATION,
+      ...LIMIT_DURATION_SCHEMA,
       description:
         'How long the `block` action makes the rate limit reject every check for the key, such as `10m`.',
     },

@@ -8,14 +8,16 @@ import {
   evaluateCheck,
   type MatchableLimit,
   matchDescriptor,
+  namedLevels,
   resolveLevels,
 } from '../checks/evaluate-check.ts'
 import type { LimitCheck, LimitCheckTarget } from '../checks/limit-check.ts'
 import { ENVOY_COUNTERS_NAME } from '../envoy/imported-rule.ts'
 import { compileMatcher } from '../rules/descriptor-matcher.ts'
+import { overrideHash } from '../rules/limit-override.ts'
 import { type LimitRule, usageSyncIntervalMs } from '../rules/limit-rule.ts'
 import type { LimiterCommand, LimiterReply } from '../state/limiter-machine.ts'
-import type { KeyUsageReport, UsageSyncResponse } from '../state/usage-sync.ts'
+import type { KeyUsageReport, SyncedRule, UsageSyncResponse } from '../state/usage-sync.ts'
 import { EventualLimit } from './eventual-limit.ts'
 import { LeasedLimit } from './leased-limit.ts'
 import type { LocalEvaluator } from './local-evaluator.ts'
@@ -43,6 +45,8 @@ interface CachedLimit extends MatchableLimit {
   readonly evaluator: LocalEvaluator | null
   /** The number of values stored locally per key, used to estimate the work of a check. */
   readonly width: number
+  /** The hashes of the keys that have an override, and that only the leader decides. Null if there are none. */
+  readonly overrideHashes: ReadonlySet<number> | null
 }
 
 /** Interval at which the rules are refreshed while checks keep arriving. */
@@ -172,7 +176,7 @@ export class CachedDomain {
     if (typeof matched === 'string' || matched.length === 0) return null
     const levels: { readonly limit: LocalEvaluator; readonly key: string }[] = []
     for (const { limit, key } of matched) {
-      if (limit.evaluator === null) return null
+      if (limit.evaluator === null || limit.overrideHashes?.has(overrideHash(key)) === true) return null
       levels.push({ limit: limit.evaluator, key })
     }
     // Do not short-circuit: every limit must register the check.
@@ -185,7 +189,10 @@ export class CachedDomain {
     // An unknown limit name must not hide the settings of the other limits.
     const matched =
       target.kind === 'levels'
-        ? target.levels.map(({ name }) => this.#limits.get(name))
+        ? target.levels.flatMap(({ name, key }) => {
+            const named = this.#limits.get(name)
+            return named === undefined ? [] : namedLevels(this.#limits, named, key).map(({ limit }) => limit)
+          })
         : [
             ...matchDescriptor(this.#limits, target.descriptor).map(({ limit }) => limit),
             this.#limits.get(ENVOY_COUNTERS_NAME),
@@ -275,10 +282,12 @@ export class CachedDomain {
     }
   }
 
-  #applyRules(version: string, rules: readonly LimitRule[]): void {
+  #applyRules(version: string, rules: readonly SyncedRule[]): void {
     this.#version = version
     const previous = this.#limits
-    this.#limits = new Map(rules.map((rule) => [rule.name, this.#createLimit(rule, previous.get(rule.name))]))
+    this.#limits = new Map(
+      rules.map((synced) => [synced.rule.name, this.#createLimit(synced, previous.get(synced.rule.name))]),
+    )
     const evaluators = new Set([...this.#limits.values()].flatMap((limit) => limit.evaluator ?? []))
     for (const limit of this.#evaluators) if (!evaluators.has(limit)) limit.close()
     this.#evaluators = [...evaluators]
@@ -291,11 +300,18 @@ export class CachedDomain {
   /**
    * Creates the cache entry for a rule. Keeps the previous entry's per-key state if the mode is unchanged.
    */
-  #createLimit(rule: LimitRule, previous: CachedLimit | undefined): CachedLimit {
+  #createLimit({ rule, overrideHashes: hashes }: SyncedRule, previous: CachedLimit | undefined): CachedLimit {
     const retained = previous?.rule.mode === rule.mode ? previous?.evaluator : null
     retained?.updateRule(rule, this.nowMs)
     const evaluator = retained ?? this.#createEvaluator(rule)
-    return { rule, evaluator, width: evaluator?.width ?? 0, keyOf: compileMatcher(rule.match) }
+    const overrideHashes = hashes.length === 0 ? null : new Set(hashes)
+    return {
+      rule,
+      evaluator,
+      width: evaluator?.width ?? 0,
+      keyOf: compileMatcher(rule.match),
+      overrideHashes,
+    }
   }
 
   #createEvaluator(rule: LimitRule): LocalEvaluator | null {

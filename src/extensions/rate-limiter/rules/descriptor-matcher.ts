@@ -30,6 +30,19 @@ export function compileWildcardPattern(pattern: string): Pattern {
   }
 }
 
+/**
+ * Returns the descriptor that a limit counts under `key`. Returns null unless `match` has one attribute with one
+ * wildcard, which is when the key is the value itself.
+ */
+export function descriptorOfKey(
+  match: Readonly<Record<string, string>>,
+  key: string,
+): Readonly<Record<string, string>> | null {
+  const patterns = Object.entries(match)
+  const parts = patterns.length === 1 ? patterns[0]![1].split('*') : []
+  return parts.length === 2 ? { [patterns[0]![0]]: parts.join(key) } : null
+}
+
 /** Returns the rate limit key built from the wildcard captures, or null if the descriptor does not match. */
 export type DescriptorMatcher = (descriptor: Readonly<Record<string, string>>) => string | null
 

@@ -221,7 +221,7 @@ export function createRuleMeter(rule: LimitRule, slotCount = rule.limit): Meter 
  * `meter`.
  */
 export function isUsageCompatible(
-  usage: KeyedLimit,
+  usage: { readonly meter: Meter },
   rule: LimitRule,
   next: LimitRule,
   meter: Meter,

@@ -1,4 +1,3 @@
-import type { StoredRow } from '../../../base/rate/keyed-limit.ts'
 import type { StateMap } from '../../../state-machine/state-map.ts'
 import {
   CHECK_WORK_PER_ITERATION_MAX,
@@ -10,7 +9,7 @@ import {
 } from '../checks/evaluate-check.ts'
 import type { LimitCheck } from '../checks/limit-check.ts'
 import type { ImportedLimits, ReplacedLimits } from '../envoy/imported-limits.ts'
-import type { LeaderLimit } from './leader-limit-state.ts'
+import type { LeaderLimit, LimitRow } from './leader-limit-state.ts'
 
 /** The progress of a batch of rate limit checks that spans several event loop iterations. */
 export interface CheckBatchProgress {
@@ -39,16 +38,18 @@ export function continueCheckBatch(
       work += estimateCheckWork(check.target, [], limits.size)
       continue
     }
-    const levels = resolveLevels(limits, check.target)
-    work += estimateCheckWork(check.target, levels, limits.size)
-    if (typeof levels === 'string') {
-      results.push({ error: levels })
+    const resolved = resolveLevels(limits, check.target)
+    if (typeof resolved === 'string') {
+      work += estimateCheckWork(check.target, resolved, limits.size)
+      results.push({ error: resolved })
       continue
     }
-    for (const { limit, key } of levels) {
+    const levels = resolved.map(({ limit, key }) => {
       usedKeys?.add(limit, key)
       limit.applyAction(key, check.action, check.cost, nowMs)
-    }
+      return { limit: limit.forKey(key), key }
+    })
+    work += estimateCheckWork(check.target, levels, limits.size)
     const level = imported?.resolveLevel(check.target, replaced) ?? null
     if (level !== null) {
       usedKeys?.add(level.limit.counters, level.key)
@@ -81,16 +82,16 @@ export class UsedKeys {
    * Yields the current usage of the collected keys, for the limits that still exist. Usage beyond `BYTES_MAX`
    * is left to the regular flush, within a second.
    */
-  *rows(limits: ReadonlyLimits<LeaderLimit>, nowMs: number): Generator<{ name: string; rows: StoredRow[] }> {
+  *rows(limits: ReadonlyLimits<LeaderLimit>, nowMs: number): Generator<{ name: string; rows: LimitRow[] }> {
     let remainingBytes = BYTES_MAX
     for (const [limit, keys] of this.#keys) {
-      const { rule, usage } = limit
+      const { rule } = limit
       // The limit was deleted or recreated.
       if (limits.get(rule.name) !== limit) continue
-      const rows: StoredRow[] = []
+      const rows: LimitRow[] = []
       for (const key of keys) {
         if (remainingBytes <= 0) break
-        for (const row of usage.rowsOf(key, nowMs)) {
+        for (const row of limit.rowsOf(key, nowMs)) {
           rows.push(row)
           remainingBytes -= estimateRowBytes(row)
         }
@@ -101,6 +102,6 @@ export class UsedKeys {
 }
 
 /** Returns an upper bound on the encoded size of a usage row in the log. */
-export function estimateRowBytes({ key, cells }: StoredRow): number {
+export function estimateRowBytes({ key, cells }: LimitRow): number {
   return 32 + 3 * key.length + 9 * cells.length
 }

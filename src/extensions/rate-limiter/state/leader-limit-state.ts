@@ -1,7 +1,7 @@
 import type { ByteAccount } from '../../../base/byte-account.ts'
 import { hashSecret } from '../../../base/rate/key-hash.ts'
-import { KeyedLimit } from '../../../base/rate/keyed-limit.ts'
-import { KEYS_DEFAULT } from '../../../base/rate/limit-definition.ts'
+import { KeyedLimit, type StoredRow } from '../../../base/rate/keyed-limit.ts'
+import { algorithmOf, KEYS_DEFAULT } from '../../../base/rate/limit-definition.ts'
 import type { LimitResult } from '../../../base/rate/meter.ts'
 import type { Owner } from '../../../model/security/owner.ts'
 import { type CheckStats, classifyCheck } from '../checks/check-stats.ts'
@@ -17,7 +17,9 @@ import {
   reservedUnits,
   usageSyncIntervalMs,
 } from '../rules/limit-rule.ts'
+import type { KeyOverride, MeteredUsage } from './key-override.ts'
 import type { NotableOutcome } from './limit-event-buffer.ts'
+import { LimitOverrides } from './limit-overrides.ts'
 import { grantUnitsMax, OutstandingGrants } from './outstanding-grants.ts'
 import { TopKeys } from './top-keys.ts'
 
@@ -32,15 +34,20 @@ export interface QuotaGrant {
   readonly ttlMs: number
 }
 
+/** The persisted state of one key: a row of the limit's tables, or the usage that its override holds. */
+export type LimitRow = StoredRow | (Omit<StoredRow, 'kind'> & { readonly kind: 'override' })
+
 /** Time that a broker has, after a grant expires, to report how much of it was used. */
 const REPORT_GRACE_MS = 1_000
 
 /**
- * The leader's authoritative state of one rate limit: its rule, per-key usage, outstanding quota grants and
- * statistics.
+ * The leader's authoritative state of one rate limit: its rule, per-key usage, overrides, outstanding quota
+ * grants and statistics. Check a key against `forKey(key)`, which honors its override.
  */
 export class LeaderLimit<Memory extends ByteAccount = ByteAccount> implements CheckableLimit {
   rule: LimitRule
+  /** The time of the latest change of `rule`. */
+  changedAtMs = 0
   owner: Owner | undefined
   readonly secret: number
   /** The state machine's count of rule changes when this limit was created. */
@@ -51,6 +58,8 @@ export class LeaderLimit<Memory extends ByteAccount = ByteAccount> implements Ch
    */
   slotCount: number
   readonly usage: KeyedLimit
+  /** Null until the limit gets its first override. */
+  overrides: LimitOverrides | null = null
   readonly topKeys: TopKeys
   readonly memory: Memory
   readonly #emit: LimitEventEmitter
@@ -92,8 +101,58 @@ export class LeaderLimit<Memory extends ByteAccount = ByteAccount> implements Ch
   updateRule(rule: LimitRule, nowMs: number, slotCount = 0): void {
     this.slotCount = slotCountOf(rule, Math.max(slotCount, this.slotCount))
     applyRuleChange(this.usage, this.rule, rule, createRuleMeter(rule, this.slotCount), nowMs)
+    if (algorithmOf(rule) !== algorithmOf(this.rule)) this.overrides?.chargeUnder(rule)
+    // A checkpoint repeats the rule without a time.
+    if (nowMs > 0) this.changedAtMs = nowMs
     this.rule = rule
     this.keyOf = compileMatcher(rule.match)
+  }
+
+  getOrCreateOverrides(): LimitOverrides {
+    this.overrides ??= new LimitOverrides(this)
+    return this.overrides
+  }
+
+  overrideOf(key: string): KeyOverride | undefined {
+    return this.overrides?.byKey.get(key)
+  }
+
+  /** Returns what decides the checks of a key: its override, or else this limit. */
+  forKey(key: string): CheckableLimit {
+    return this.overrideOf(key) ?? this
+  }
+
+  /** Returns a key's usage, which is valid only until the limit is next used. */
+  usageOf(key: string): MeteredUsage {
+    const { rule, usage } = this
+    return this.overrideOf(key)?.usage ?? { rule, meter: usage.meter, row: usage.rowOf(key) }
+  }
+
+  /** Consumes `cost` units of a key's quota, even beyond its limit. A negative cost is a refund. */
+  addUsage(key: string, cost: number, nowMs: number): void {
+    if (cost !== 0) (this.overrideOf(key) ?? this.usage).charge(key, cost, nowMs)
+  }
+
+  /** Returns all state of a key for storage. */
+  rowsOf(key: string, nowMs: number): readonly LimitRow[] {
+    const rows = this.usage.rowsOf(key, nowMs)
+    const cells = this.overrideOf(key)?.encode(nowMs)
+    return cells === undefined ? rows : [...rows, { kind: 'override', key, cells }]
+  }
+
+  /** Like `KeyedLimit.takeChanged`, including the usage of overridden keys. */
+  takeChanged(visit: (row: LimitRow, width: number) => 'more' | 'enough', nowMs: number): boolean {
+    for (const override of this.overrides?.changed ?? []) {
+      this.overrides!.changed.delete(override)
+      const row = { kind: 'override', key: override.definition.key, cells: override.encode(nowMs) } as const
+      if (visit(row, override.width) === 'enough') return false
+    }
+    return this.usage.takeChanged((row) => visit(row, this.width), nowMs)
+  }
+
+  restore(row: LimitRow): void {
+    if (row.kind === 'override') this.overrideOf(row.key)?.restore(row.cells)
+    else this.usage.restore(row)
   }
 
   get size(): number {
@@ -136,20 +195,21 @@ export class LeaderLimit<Memory extends ByteAccount = ByteAccount> implements Ch
   applyAction(key: string, action: LimitAction, cost: number, nowMs: number): void {
     switch (action.kind) {
       case 'refund':
-        this.usage.charge(key, -cost, nowMs)
+        this.addUsage(key, -cost, nowMs)
         break
       case 'penalty':
-        this.usage.charge(key, cost, nowMs)
+        this.addUsage(key, cost, nowMs)
         break
       case 'reset':
         this.usage.reset(key)
+        this.overrideOf(key)?.reset()
         break
       case 'block':
         this.usage.block(key, action.durationMs, nowMs)
         break
       case 'release':
         for (const { name, lease } of action.leases)
-          if (name === this.rule.name) this.usage.release(key, lease, nowMs)
+          if (name === this.rule.name) (this.overrideOf(key) ?? this.usage).release(key, lease, nowMs)
     }
   }
 
@@ -198,7 +258,7 @@ export class LeaderLimit<Memory extends ByteAccount = ByteAccount> implements Ch
    */
   settleGrant(id: number, key: string, used: number, nowMs: number): void {
     const windowEndMs = this.#grants?.remove(id)?.windowEndMs ?? Number.POSITIVE_INFINITY
-    if (nowMs < windowEndMs) this.usage.charge(key, used, nowMs)
+    if (nowMs < windowEndMs) this.addUsage(key, used, nowMs)
   }
 
   /**
@@ -208,11 +268,12 @@ export class LeaderLimit<Memory extends ByteAccount = ByteAccount> implements Ch
   #chargeOverdueGrants(nowMs: number): void {
     const grants = this.#grants!
     for (let grant = grants.removeOverdue(nowMs); grant !== null; grant = grants.removeOverdue(nowMs))
-      if (nowMs < grant.windowEndMs) this.usage.charge(grant.key, grant.amount, nowMs)
+      if (nowMs < grant.windowEndMs) this.addUsage(grant.key, grant.amount, nowMs)
   }
 
   get counts(): LimitCounts {
-    return { ...this.#counts, keys: this.usage.keyCount, evicted: this.usage.evictionCount }
+    const { keyCount: keys, evictionCount: evicted } = this.usage
+    return { ...this.#counts, keys, evicted, overrides: this.overrides?.byKey.size ?? 0 }
   }
 }
 

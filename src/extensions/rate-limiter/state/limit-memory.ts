@@ -43,6 +43,8 @@ export class LimitMemory extends ByteAccount {
   readonly #name: string
   #share: MemoryAccount
   #definitionBytes = 0
+  #owner: Owner | undefined
+  #overridesBytes = 0
 
   constructor(pool: MemoryPool, domain: string, name: string) {
     super(Number.POSITIVE_INFINITY)
@@ -57,15 +59,33 @@ export class LimitMemory extends ByteAccount {
     const isSameUser = this.#share.user === (owner?.name ?? NO_USER)
     const bytes = limitBytes(rule, owner) - (isSameUser ? this.#definitionBytes : 0)
     const account = this.#domainAccount(owner)
-    return account.rejection(bytes) ?? account.transferRejection(isSameUser ? 0 : this.usedBytes)
+    return (
+      account.rejection(bytes) ??
+      account.transferRejection(isSameUser ? 0 : this.usedBytes + this.#overridesBytes)
+    )
   }
 
-  /** Charges the memory of a rate limit's definition and tracked keys to `owner`. */
+  /** Charges the memory of a rate limit's definition, tracked keys and overrides to `owner`. */
   chargeDefinition(rule: LimitRule, owner: Owner | undefined): void {
+    const overridesBytes = this.#overridesBytes
+    this.chargeOverrides(0)
     this.#share.clear()
+    this.#owner = owner
     this.#definitionBytes = limitBytes(rule, owner)
     this.#share = this.#limitAccount(owner)
     this.#share.add(this.#definitionBytes + this.usedBytes)
+    this.chargeOverrides(overridesBytes)
+  }
+
+  /** Returns an error message if the limit's overrides cannot grow by `bytes`, otherwise null. */
+  overridesRejection(bytes: number): string | null {
+    return this.#overridesAccount().rejection(bytes)
+  }
+
+  /** Sets the total memory of the limit's overrides. */
+  chargeOverrides(bytes: number): void {
+    if (bytes !== this.#overridesBytes) this.#overridesAccount().add(bytes - this.#overridesBytes)
+    this.#overridesBytes = bytes
   }
 
   override fits(bytes: number): boolean {
@@ -84,11 +104,17 @@ export class LimitMemory extends ByteAccount {
 
   override clear(): void {
     super.clear()
+    this.chargeOverrides(0)
     this.#share.clear()
   }
 
   #domainAccount(owner: Owner | undefined): MemoryAccount {
     return this.#pool.of(owner?.name).resource(`rate limit domain ${this.#domain}`)
+  }
+
+  /** Overrides have their own share, because the keys can fill that of the limit and never give it back. */
+  #overridesAccount(): MemoryAccount {
+    return this.#domainAccount(this.#owner).resource(`the overrides of rate limit ${this.#name}`)
   }
 
   #limitAccount(owner: Owner | undefined): MemoryAccount {

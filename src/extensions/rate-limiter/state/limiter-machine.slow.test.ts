@@ -156,8 +156,8 @@ it('a matching limit overrides the limits that it replaces', () => {
   expect(check({ descriptor: { user: 'vip' } })).toMatchObject({ remaining: 4, rule: { name: 'vip' } })
   const search = { descriptor: { user: 'vip', path: '/search' } }
   expect(check(search)).toMatchObject({ remaining: 1, rule: { name: 'search' } })
-  // A check by name still uses the replaced limit.
-  expect(check({ name: 'all', key: 'vip' })).toMatchObject({ remaining: 0, rule: { name: 'all' } })
+  // A check by name shares the quota of the same request by descriptor.
+  expect(check({ name: 'all', key: 'vip' })).toMatchObject({ remaining: 2, rule: { name: 'vip' } })
 })
 
 it('applies both limits if they replace each other', () => {

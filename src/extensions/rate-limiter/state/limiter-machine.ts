@@ -25,9 +25,18 @@ import type { LimitCounts } from '../http/schemas.ts'
 import { LIMIT_METRICS } from '../metrics.ts'
 import { type LimitRule, limitOwnerPermissions, ruleVersion } from '../rules/limit-rule.ts'
 import { type CheckBatchProgress, continueCheckBatch, estimateRowBytes, UsedKeys } from './check-batch.ts'
-import { LeaderLimit, type LimitEventEmitter } from './leader-limit-state.ts'
+import { LeaderLimit, type LimitEventEmitter, type LimitRow } from './leader-limit-state.ts'
 import { LimitEventBuffer } from './limit-event-buffer.ts'
 import { LimitMemory } from './limit-memory.ts'
+import {
+  applyOverrideEvent,
+  decideOverrideCommand,
+  type OverrideCommand,
+  type OverrideEvent,
+  type OverrideReply,
+  overrideDeletion,
+  rejectRuleForOverrides,
+} from './override-commands.ts'
 import {
   canStoreThrottleUsage,
   evaluateThrottleChecks,
@@ -35,16 +44,16 @@ import {
   type ThrottleCheck,
 } from './throttle-check.ts'
 import type { KeyTotals, TopKeyList } from './top-keys.ts'
-import { UsageSyncHandler, type UsageSyncRequest, type UsageSyncResponse } from './usage-sync.ts'
+import {
+  syncedRuleOf,
+  UsageSyncHandler,
+  type UsageSyncRequest,
+  type UsageSyncResponse,
+} from './usage-sync.ts'
 
 /** A command to the rate limiter's state machine, addressed to one domain (a namespace of limits). */
 export type LimiterCommand = { readonly domain: string } & (
-  | {
-      readonly kind: 'set'
-      readonly rule: LimitRule
-      readonly owner?: Owner | undefined
-      readonly condition?: VersionCondition
-    }
+  | SetCommand
   | { readonly kind: 'delete'; readonly name: string; readonly condition?: VersionCondition }
   /** Returns the named limit, or all limits if `name` is null. */
   | { readonly kind: 'list'; readonly name: string | null }
@@ -53,6 +62,9 @@ export type LimiterCommand = { readonly domain: string } & (
   | { readonly kind: 'top'; readonly name: string; readonly by: keyof KeyTotals }
   /** Returns all limits after one second. `requestId` is set on the timer command that sends the reply. */
   | { readonly kind: 'watch'; readonly requestId?: number }
+  | OverrideCommand
+  /** Timer command that deletes expired overrides. */
+  | { readonly kind: 'expire' }
   | CheckCommand
   | ThrottleCommand
   /** Reports usage from a broker that decides checks locally. */
@@ -62,6 +74,13 @@ export type LimiterCommand = { readonly domain: string } & (
   /** Timer command that writes buffered events to the limits' `events` topics. */
   | { readonly kind: 'publish' }
 )
+
+interface SetCommand {
+  readonly kind: 'set'
+  readonly rule: LimitRule
+  readonly owner?: Owner | undefined
+  readonly condition?: VersionCondition
+}
 
 interface CheckCommand {
   readonly kind: 'check'
@@ -100,8 +119,9 @@ export type LimiterEvent = { readonly domain: string; readonly name: string } & 
       readonly owner?: Owner | undefined
     }
   | { readonly kind: 'deleted' }
+  | OverrideEvent
   /** The usage of some keys at the time of the event. For `bytes`, see `LimitMemory.restoredBytes`. */
-  | { readonly kind: 'usage'; readonly rows: readonly StoredRow[]; readonly bytes?: number }
+  | { readonly kind: 'usage'; readonly rows: readonly LimitRow[]; readonly bytes?: number }
 )
 
 /** A rate limit's definition, statistics and owner, as returned by the state machine. */
@@ -123,6 +143,7 @@ export type LimiterReply =
   | { readonly results: readonly CheckResult[]; readonly nowMs: number }
   | { readonly domains: readonly string[] }
   | { readonly capacityError: string }
+  | OverrideReply
   /** Reply to `set` if the limit cannot be changed for a few seconds. */
   | { readonly busy: string }
   /** Reply to `throttle`: the results of a batch of Redis CL.THROTTLE rate limit checks. */
@@ -158,6 +179,15 @@ const ROW_WORK = 16
 const CHUNK_WORK_MAX = 32_000
 /** Maximum limits per domain, because every descriptor is matched against all of them. */
 const LIMITS_MAX = 1_000
+/** Maximum overrides that one step deletes, which takes a few milliseconds. */
+const EXPIRED_MAX = 200
+/**
+ * After a search for expired overrides, the next waits 1 ms for this many overrides and limits that were
+ * examined. That keeps the searches to about 1% of the time.
+ */
+const SCANNED_PER_MS = 100
+/** Maximum delay of the expiry timer, after which a step of the clock is noticed. */
+const EXPIRY_DELAY_MS_MAX = 60_000
 
 /**
  * State machine for the rate limits of the domains in one partition. Limit definitions are committed to the
@@ -179,11 +209,16 @@ export class LimiterMachine implements ServiceMachine<LimiterCommand, LimiterEve
   #flushCursor = 0
   readonly #usageSync = new UsageSyncHandler()
   /**
-   * Distinguishes this state machine instance from all others. With `#revision`, the count of rule changes,
-   * it forms the version of the rules.
+   * Distinguishes this state machine instance from all others. With a domain's revision, it forms the version
+   * of that domain's rules.
    */
   #instanceId: string | null = null
+  /** The count of changes to rules and overrides. */
   #revision = 0
+  /** The value of `#revision` at the latest change of each domain. */
+  readonly #domainRevisions = new Map<string, number>()
+  /** The monotonic time at which the expiry timer fires. */
+  #expiryTimerMs = Number.POSITIVE_INFINITY
 
   constructor(memory = new MemoryPool()) {
     this.#memory = memory
@@ -221,8 +256,13 @@ export class LimiterMachine implements ServiceMachine<LimiterCommand, LimiterEve
       }
       case 'top': {
         const limit = this.#domains.get(domain)?.get(command.name)
-        const top = limit?.topKeys.list(command.by, this.#nowMs) ?? null
-        return replyWith(requestId, { top })
+        if (limit === undefined) return replyWith(requestId, { top: null })
+        const { periodMs, keys } = limit.topKeys.list(command.by, this.#nowMs)
+        const listed = keys.map((entry) => ({
+          ...entry,
+          override: limit.overrideOf(entry.key)?.definition.limit,
+        }))
+        return replyWith(requestId, { top: { periodMs, keys: listed } })
       }
       case 'delete': {
         const { name } = command
@@ -233,32 +273,88 @@ export class LimiterMachine implements ServiceMachine<LimiterCommand, LimiterEve
           limits.length === 0 ? [] : [{ kind: 'deleted', domain, name }],
         )
       }
-      case 'set': {
-        const { rule, owner } = command
-        const limits = this.#describeLimits(domain, rule.name, context)
-        const capacityError = this.#checkCapacity(domain, rule, owner)
-        if (capacityError !== null) return replyWith(requestId, { capacityError })
-        const existing = this.#domains.get(domain)?.get(rule.name)
-        const needsConversion = existing?.needsConversion(rule) === true
-        if (needsConversion && !existing.usage.canConvert) return replyWith(requestId, STILL_CONVERTING)
-        const stored = { rule, secret: context.random(), ...(existing && { atMs: this.#nowMs }) }
-        return {
-          events: [{ kind: 'rule', domain, name: rule.name, owner, ...stored }],
-          replies: [{ requestId, reply: { limits } }],
-          timers: needsConversion ? this.#scheduleUsageTimers(domain) : [],
-        }
-      }
+      case 'set':
+        return this.#set(domain, command, requestId, context)
+      case 'set-override':
+      case 'delete-override':
+      case 'list-overrides':
+        return this.#decideOverride(domain, command, requestId, context)
+      case 'expire':
+        return this.#expireOverrides(context)
     }
   }
 
+  #set(domain: string, { rule, owner }: SetCommand, requestId: number, context: ServiceContext): Decision {
+    const limits = this.#describeLimits(domain, rule.name, context)
+    const capacityError = this.#checkCapacity(domain, rule, owner)
+    if (capacityError !== null) return replyWith(requestId, { capacityError })
+    const existing = this.#domains.get(domain)?.get(rule.name)
+    const rejection = existing === undefined ? null : rejectRuleForOverrides(existing, rule)
+    if (rejection !== null) return replyWith(requestId, rejection)
+    const needsConversion = existing?.needsConversion(rule) === true
+    if (needsConversion && !existing.usage.canConvert) return replyWith(requestId, STILL_CONVERTING)
+    const stored = { rule, secret: context.random(), ...(existing && { atMs: this.#nowMs }) }
+    return {
+      events: [{ kind: 'rule', domain, name: rule.name, owner, ...stored }],
+      replies: [{ requestId, reply: { limits } }],
+      timers: needsConversion ? this.#scheduleUsageTimers(domain) : [],
+    }
+  }
+
+  #decideOverride(
+    domain: string,
+    command: OverrideCommand,
+    requestId: number,
+    context: ServiceContext,
+  ): Decision {
+    const limits = this.#domains.get(domain) ?? NO_LIMITS
+    const { reply, event } = decideOverrideCommand(limits, command, context.wallMs, this.#nowMs)
+    const durationMs =
+      event?.kind === 'override' && command.kind === 'set-override' ? command.durationMs : null
+    return {
+      events: event === undefined ? [] : [{ ...event, domain, name: command.name }],
+      replies: [{ requestId, reply }],
+      timers: durationMs === null ? [] : this.#scheduleExpiry(durationMs, context),
+    }
+  }
+
+  /** Deletes expired overrides of the limit that has been due the longest, and schedules the next search. */
+  #expireOverrides(context: ServiceContext): Decision {
+    const { wallMs } = context
+    const limits = this.#allLimits()
+    const dueMsOf = ({ limit }: (typeof limits)[number]) =>
+      limit.overrides?.nextExpiryMs ?? Number.POSITIVE_INFINITY
+    const [first] = limits.filter((entry) => dueMsOf(entry) <= wallMs).sort((a, b) => dueMsOf(a) - dueMsOf(b))
+    const { keys = [], scannedCount = 0 } = first?.limit.overrides?.findExpired(wallMs, EXPIRED_MAX) ?? {}
+    const events = keys.map((key) => {
+      const { domain, name, limit } = first!
+      return { ...overrideDeletion(limit, key, this.#nowMs), domain, name }
+    })
+    const nextMs = limits.reduce((ms, entry) => Math.min(ms, dueMsOf(entry)), Number.POSITIVE_INFINITY)
+    this.#expiryTimerMs = Number.POSITIVE_INFINITY
+    if (nextMs === Number.POSITIVE_INFINITY) return { events }
+    const delayMs = Math.max(nextMs - wallMs, (limits.length + scannedCount) / SCANNED_PER_MS)
+    return { events, timers: this.#scheduleExpiry(delayMs, context) }
+  }
+
+  /** Returns the timer that searches for expired overrides within `ms`, unless it is already set. */
+  #scheduleExpiry(ms: number, { monotonicMs }: ServiceContext): readonly TimerChange<LimiterCommand>[] {
+    const delayMs = Math.ceil(Math.min(ms, EXPIRY_DELAY_MS_MAX))
+    if (monotonicMs + delayMs >= this.#expiryTimerMs) return []
+    this.#expiryTimerMs = monotonicMs + delayMs
+    return [{ key: 'expire', delayMs, command: { kind: 'expire', domain: '' } }]
+  }
+
   /**
-   * Resumes converting the recorded usage of limits whose definition has changed. Also reads the clock,
-   * because a checkpoint may start before the first command and must write the usage as of the current time.
+   * Resumes converting the recorded usage of limits whose definition has changed, and expiring overrides. Also
+   * reads the clock, because a checkpoint may start before the first command and must write the usage as of the
+   * current time.
    */
   resume(context: ServiceContext): Decision {
     this.#nowMs = this.#clock.read(context.wallMs, context.monotonicMs)
-    const isConverting = this.#allLimits().some(({ usage }) => usage.isConverting)
-    return { events: [], timers: isConverting ? this.#scheduleUsageTimers('') : [] }
+    const isConverting = this.#allLimits().some(({ limit }) => limit.usage.isConverting)
+    const { events, timers = [] } = this.#expireOverrides(context)
+    return { events, timers: isConverting ? [...timers, ...this.#scheduleUsageTimers('')] : timers }
   }
 
   /**
@@ -286,22 +382,27 @@ export class LimiterMachine implements ServiceMachine<LimiterCommand, LimiterEve
     const { domain, name } = event
     const limits = this.#domains.get(domain)
     const limit = limits?.get(name)
-    if (event.kind !== 'usage') {
-      this.#revision++
-      this.#imported.delete(domain)
-    }
+    if (event.kind === 'rule' || (event.kind !== 'usage' && limit !== undefined))
+      this.#domainRevisions.set(domain, ++this.#revision)
+    if (event.kind === 'rule' || event.kind === 'deleted') this.#imported.delete(domain)
     switch (event.kind) {
+      case 'override':
+      case 'override-deleted':
+        if (limit !== undefined) applyOverrideEvent(limit, event)
+        return
       case 'usage':
         if (limit === undefined) return
         limit.memory.restoredBytes = event.bytes
-        for (const row of event.rows) limit.usage.restore(row)
+        for (const row of event.rows) limit.restore(row)
         limit.memory.restoredBytes = undefined
         return
       case 'deleted':
         if (limit === undefined) return
         limit.memory.clear()
         limits!.delete(name)
-        if (limits!.size === 0) this.#domains.delete(domain)
+        if (limits!.size > 0) return
+        this.#domains.delete(domain)
+        this.#domainRevisions.delete(domain)
         return
       case 'rule': {
         const { rule, secret, atMs, slotCount } = event
@@ -309,6 +410,7 @@ export class LimiterMachine implements ServiceMachine<LimiterCommand, LimiterEve
           limit.updateRule(rule, atMs ?? 0, slotCount)
           limit.owner = event.owner
           limit.memory.chargeDefinition(rule, event.owner)
+          limit.memory.chargeOverrides(limit.overrides?.bytes ?? 0)
           return
         }
         limit?.memory.clear()
@@ -332,6 +434,16 @@ export class LimiterMachine implements ServiceMachine<LimiterCommand, LimiterEve
         // The limit may be deleted and recreated while the checkpoint is in progress.
         for (const rows of this.#usageChunks(limit, () => limits.get(name) === limit))
           yield rows === null ? null : { kind: 'usage', domain, name, rows, bytes: limit.memory.usedBytes }
+        for (const [, override] of limit.overrides?.byKey.checkpointEntries() ?? []) {
+          if (limits.get(name) !== limit) break
+          yield {
+            kind: 'override',
+            domain,
+            name,
+            override: override.definition,
+            cells: override.encode(this.#nowMs),
+          }
+        }
       }
   }
 
@@ -455,8 +567,9 @@ export class LimiterMachine implements ServiceMachine<LimiterCommand, LimiterEve
     const limits = this.#domains.get(domain) ?? NO_LIMITS
     const nowMs = this.#nowMs
     this.#instanceId ??= context.uniqueId()
-    const version = `${this.#instanceId} ${this.#revision}`
-    const rules = version === knownVersion ? null : Array.from(limits.entries(), ([, { rule }]) => rule)
+    const version = `${this.#instanceId} ${this.#domainRevisions.get(domain) ?? 0}`
+    const rules =
+      version === knownVersion ? null : Array.from(limits.entries(), ([, limit]) => syncedRuleOf(limit))
     const [instanceId, revision] = knownVersion?.split(' ') ?? []
     // The rules that a broker received from an earlier leader are in the log, so accept all of its reports.
     const knownRevision = instanceId === this.#instanceId ? Number(revision) : Number.POSITIVE_INFINITY
@@ -488,28 +601,28 @@ export class LimiterMachine implements ServiceMachine<LimiterCommand, LimiterEve
   #flushUsage(): Decision {
     const events: LimiterEvent[] = []
     const limits = this.#allLimits()
-    const converting = limits.filter(({ usage }) => usage.isConverting)
-    converting[this.#flushCursor % converting.length]?.usage.convertBatch(this.#nowMs)
+    const converting = limits.map(({ limit }) => limit.usage).filter((usage) => usage.isConverting)
+    converting[this.#flushCursor % converting.length]?.convertBatch(this.#nowMs)
     let remainingBytes = FLUSH_BYTES_MAX
     let isComplete = true
     for (let count = 0; count < limits.length && isComplete; count++) {
-      const { domain, name, usage, memory } = limits[this.#flushCursor++ % limits.length]!
-      const rows: StoredRow[] = []
-      isComplete = usage.takeChanged((row) => {
+      const { domain, name, limit } = limits[this.#flushCursor++ % limits.length]!
+      const rows: LimitRow[] = []
+      isComplete = limit.takeChanged((row, width) => {
         rows.push(row)
         // Every value of the row is scanned, even if it is not written.
-        remainingBytes -= estimateRowBytes(row) + usage.width
+        remainingBytes -= estimateRowBytes(row) + width
         return remainingBytes > 0 ? 'more' : 'enough'
       }, this.#nowMs)
-      if (rows.length > 0) events.push({ kind: 'usage', domain, name, rows, bytes: memory.usedBytes })
+      if (rows.length > 0) events.push({ kind: 'usage', domain, name, rows, bytes: limit.memory.usedBytes })
     }
-    this.#isFlushScheduled = !isComplete || converting.some(({ usage }) => usage.isConverting)
+    this.#isFlushScheduled = !isComplete || converting.some((usage) => usage.isConverting)
     return { events, timers: this.#isFlushScheduled ? [flushTimer(FLUSH_BACKLOG_DELAY_MS)] : [] }
   }
 
   #allLimits() {
     return [...this.#domains.entries()].flatMap(([domain, limits]) =>
-      [...limits.entries()].map(([name, { usage, memory }]) => ({ domain, name, usage, memory })),
+      [...limits.entries()].map(([name, limit]) => ({ domain, name, limit })),
     )
   }
 }

@@ -3,7 +3,8 @@ import type { ByteAccount } from '../../../base/byte-account.ts'
 /** The busiest keys of a rate limit during the last `periodMs`, in descending order. */
 export interface TopKeyList {
   readonly periodMs: number
-  readonly keys: readonly (KeyTotals & { readonly key: string })[]
+  /** `override` is the key's own limit, if it has one. */
+  readonly keys: readonly (KeyTotals & { readonly key: string; readonly override?: number | undefined })[]
 }
 
 const PERIOD_MS = 60_000

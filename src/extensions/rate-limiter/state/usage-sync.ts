@@ -50,6 +50,19 @@ export interface UsageSyncRequest {
   readonly keys: readonly KeyUsageReport[]
 }
 
+/** A rate limit as another broker needs it to decide checks locally. */
+export interface SyncedRule {
+  readonly rule: LimitRule
+  /** The `overrideHash` of each key that only the leader may decide. Empty for a `strict` limit. */
+  readonly overrideHashes: readonly number[]
+}
+
+/** Returns the description of a rate limit that other brokers cache. */
+export function syncedRuleOf({ rule, overrides }: LeaderLimit): SyncedRule {
+  const isStrict = (rule.mode ?? 'strict') === 'strict'
+  return { rule, overrideHashes: isStrict || overrides === null ? [] : overrides.hashes() }
+}
+
 /**
  * The leader's response to a usage sync: its clock, the rules if they changed, and a result per reported key.
  */
@@ -58,10 +71,10 @@ export interface UsageSyncResponse {
   readonly nowMs: number
   readonly version: string
   /** All rules of the domain, or null if the requester's version is current. */
-  readonly rules: readonly LimitRule[] | null
+  readonly rules: readonly SyncedRule[] | null
   /**
-   * One result per reported key, or null if the key's limit was deleted, recreated or changed to another
-   * mode.
+   * One result per reported key, or null if the key has an override, or its limit was deleted, recreated or
+   * changed to another mode.
    */
   readonly keyResults: readonly (KeySyncResult | null)[]
 }
@@ -97,7 +110,7 @@ export class UsageSyncHandler {
       const limit = limits.get(report.limit)
       if (limit === undefined || limit.createdRevision > knownRevision) return null
       if (isNew) applyReport(limit, report, nowMs)
-      if (limit.rule.mode !== report.mode) return null
+      if (limit.rule.mode !== report.mode || limit.overrideOf(report.key) !== undefined) return null
       if (report.mode === 'eventual') return { mode: 'eventual', rows: limit.usage.rowsOf(report.key, nowMs) }
       const { key, requestedUnits, heldUnits } = report
       const grant = limit.grantQuota(this.#nextGrantId!++, key, requestedUnits, heldUnits, nowMs)
@@ -113,5 +126,5 @@ function applyReport(limit: LeaderLimit, report: KeyUsageReport, nowMs: number):
   limit.mergeStats(key, report.stats, nowMs)
   if (report.mode === 'leased')
     for (const { id, used } of report.finishedGrants) limit.settleGrant(id, key, used, nowMs)
-  else if (nowMs < report.windowEndMs) limit.usage.charge(key, report.used, nowMs)
+  else if (nowMs < report.windowEndMs) limit.addUsage(key, report.used, nowMs)
 }

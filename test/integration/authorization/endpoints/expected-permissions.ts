@@ -317,6 +317,9 @@ export const EXPECTATIONS: readonly Expectation[] = [
       'alter limit $, read limit $, write topic $.out',
       { body: { limit: 5, window: '1h', events: '$.out' } },
     ],
+    ['GET /v1/limits/api/overrides?domain=$', 'read limit $'],
+    ['PUT /v1/limits/api/overrides/k?domain=$', 'alter limit $', { body: { limit: 5 } }],
+    ['DELETE /v1/limits/api/overrides/vip?domain=$', 'alter limit $'],
     ['DELETE /v1/limits/api?domain=$', 'delete limit $'],
     ['POST /v1/limit-checks?domain=$', 'write limit $', { body: { name: 'api', key: 'k' } }],
     [

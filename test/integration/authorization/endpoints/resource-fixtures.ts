@@ -65,10 +65,12 @@ export const FIXTURES = {
     },
   },
   limit: {
-    views: ['/v1/limits?domain=$', '/v1/limits/api/top?domain=$'],
+    views: ['/v1/limits?domain=$', '/v1/limits/api/top?domain=$', '/v1/limits/api/overrides?domain=$'],
     async restore(fixture, name) {
       const limit = { algorithm: 'fixed_window', limit: 1_000_000, window: '1d', match: { user: '*' } }
       await fixture.admin(`PUT /v1/limits/api?domain=${name}`, limit)
+      for (const key of ['vip', PRIVATE])
+        await fixture.admin(`PUT /v1/limits/api/overrides/${key}?domain=${name}`, { limit: 2_000_000 })
       await fixture.admin(`POST /v1/limit-checks?domain=${name}`, { name: 'api', key: PRIVATE })
       return {}
     },

@@ -1,6 +1,7 @@
 package io.millrace;
 
 import java.time.Duration;
+import java.util.List;
 import java.util.Map;
 
 /** The settings of a rate limit. Immutable: each setter returns a copy. */
@@ -38,6 +39,16 @@ public final class LimitDefinition extends Fields<LimitDefinition> {
   /** Sets whether the limit allows everything and only counts denials. Default: false. */
   public LimitDefinition shadow(boolean isShadow) {
     return with("shadow", isShadow);
+  }
+
+  /** Applies the limit to descriptors with these attributes. {@code *} is a wildcard. */
+  public LimitDefinition match(Map<String, String> patterns) {
+    return with("match", Map.copyOf(patterns));
+  }
+
+  /** Skips other limits for the descriptors that this limit matches. */
+  public LimitDefinition replaces(String... names) {
+    return with("replaces", List.of(names));
   }
 
   /** Formats a duration in the largest unit that divides it, such as {@code 90s}. */

@@ -41,6 +41,27 @@ public final class Limits {
     call("DELETE", "/v1/limits/%s", name).send();
   }
 
+  /** Raises or lowers the limit of one key. The quota that the key has used still counts. */
+  public LimitOverride setOverride(String name, String key, OverrideDefinition override) {
+    return call("PUT", "/v1/limits/%s/overrides/%s", name, key)
+        .body(override.values)
+        .read(LimitOverride.class);
+  }
+
+  /** Returns the overrides of a limit, sorted by key. */
+  public Stream<LimitOverride> listOverrides(String name) {
+    return call("GET", "/v1/limits/%s/overrides", name).list("overrides", LimitOverride.class);
+  }
+
+  /**
+   * Returns a key to the limit that other keys have.
+   *
+   * @throws NotFoundException if the key has no override
+   */
+  public void deleteOverride(String name, String key) {
+    call("DELETE", "/v1/limits/%s/overrides/%s", name, key).send();
+  }
+
   /**
    * Uses one unit of a key's quota, if the limit allows it. A denial is a result, not an exception.
    *
@@ -59,6 +80,27 @@ public final class Limits {
   public LimitResult check(String name, String key, int cost) {
     JsonNode result = resultOf(Map.of("name", name, "key", key, "cost", cost));
     return Codec.API.convertValue(result, LimitResult.class);
+  }
+
+  /** Uses one unit of every limit whose {@code match} these attributes satisfy. */
+  public LimitResult checkDescriptor(Map<String, String> descriptor) {
+    return checkDescriptor(descriptor, 1);
+  }
+
+  /**
+   * Uses {@code cost} units of every limit whose {@code match} these attributes satisfy. If none
+   * matches, the check is allowed.
+   *
+   * @throws UnavailableException if no broker responded within 1 s
+   */
+  public LimitResult checkDescriptor(Map<String, String> descriptor, int cost) {
+    JsonNode result = resultOf(Map.of("descriptor", descriptor, "cost", cost));
+    return Codec.API.convertValue(result, LimitResult.class);
+  }
+
+  /** Frees the slots of concurrency limits that {@link #checkDescriptor} took. */
+  public void releaseDescriptor(Map<String, String> descriptor, String lease) {
+    act(Map.of("action", "release", "descriptor", descriptor, "lease", lease));
   }
 
   /** Frees the slot of a concurrency limit that {@link LimitResult#lease} identifies. */

@@ -16,11 +16,13 @@ import java.lang.System.Logger.Level;
 import java.security.MessageDigest;
 import java.security.NoSuchAlgorithmException;
 import java.time.Duration;
+import java.util.HashMap;
 import java.util.HexFormat;
 import java.util.Map;
 import java.util.Objects;
 import java.util.function.Consumer;
 import java.util.function.Function;
+import java.util.function.IntFunction;
 import java.util.function.ToIntFunction;
 
 /**
@@ -34,9 +36,13 @@ public final class RateLimitFilter implements Filter {
 
   private record Outage(UnavailableException cause, Throttle probes) {}
 
+  /** The calls that check one request, and that free its slots. */
+  private record Target(IntFunction<LimitResult> check, Consumer<String> release) {}
+
   private final Limits limits;
   private final String name;
   private final Function<HttpServletRequest, String> keyOf;
+  private final Function<HttpServletRequest, Map<String, String>> descriptorOf;
   private final ToIntFunction<HttpServletRequest> costOf;
   private final boolean failsClosed;
   private final Consumer<MillraceException> onError;
@@ -48,6 +54,7 @@ public final class RateLimitFilter implements Filter {
     limits = settings.limits;
     name = settings.name;
     keyOf = settings.keyOf;
+    descriptorOf = settings.descriptorOf;
     costOf = settings.costOf;
     failsClosed = settings.failsClosed;
     onError = Objects.requireNonNullElse(settings.onError, this::log);
@@ -55,7 +62,16 @@ public final class RateLimitFilter implements Filter {
 
   /** Returns a builder for a filter that applies the named limit. Create the limit first. */
   public static Builder builder(Limits limits, String name) {
-    return new Builder(limits, name);
+    return new Builder(limits, name, null);
+  }
+
+  /**
+   * Returns a builder for a filter that applies every limit whose {@code match} the attributes of a
+   * request satisfy. Attributes that are null are omitted.
+   */
+  public static Builder builder(
+      Limits limits, Function<HttpServletRequest, Map<String, String>> descriptorOf) {
+    return new Builder(limits, "by descriptor", descriptorOf);
   }
 
   @Override
@@ -66,11 +82,10 @@ public final class RateLimitFilter implements Filter {
 
   private void filter(HttpServletRequest request, HttpServletResponse response, FilterChain chain)
       throws IOException, ServletException {
-    String key =
-        shorten(Objects.requireNonNullElseGet(keyOf.apply(request), request::getRemoteAddr));
+    Target target = targetOf(request);
     LimitResult result;
     try {
-      result = check(key, costOf.applyAsInt(request));
+      result = check(target, costOf.applyAsInt(request));
     } catch (MillraceException failure) {
       // A caller who can cause an invalid cost must not bypass the limit.
       if (fallBack(failure, !(failure instanceof InvalidRequestException), response)) {
@@ -92,20 +107,35 @@ public final class RateLimitFilter implements Filter {
       chain.doFilter(request, response);
     } finally {
       if (result.lease() != null) {
-        afterRequest(request, () -> release(key, result.lease()));
+        afterRequest(request, () -> release(target, result.lease()));
       }
     }
   }
 
+  private Target targetOf(HttpServletRequest request) {
+    if (descriptorOf != null) {
+      Map<String, String> descriptor = new HashMap<>(descriptorOf.apply(request));
+      descriptor.values().removeIf(Objects::isNull);
+      descriptor.replaceAll((attribute, value) -> truncate(value));
+      return new Target(
+          cost -> limits.checkDescriptor(descriptor, cost),
+          lease -> limits.releaseDescriptor(descriptor, lease));
+    }
+    String key =
+        shorten(Objects.requireNonNullElseGet(keyOf.apply(request), request::getRemoteAddr));
+    return new Target(
+        cost -> limits.check(name, key, cost), lease -> limits.release(name, key, lease));
+  }
+
   /** Sends a check. In an outage, only occasional probes wait for the brokers. */
-  private LimitResult check(String key, int cost) {
+  private LimitResult check(Target target, int cost) {
     Outage ongoing = outage;
     if (ongoing != null && !ongoing.probes().tryPass()) {
       throw ongoing.cause();
     }
     Outage next = null;
     try {
-      return limits.check(name, key, cost);
+      return target.check().apply(cost);
     } catch (UnavailableException failure) {
       next = new Outage(failure, new Throttle(PROBE_INTERVAL));
       // A first failure may concern only one broker, so only a failed probe delays the next one.
@@ -131,9 +161,9 @@ public final class RateLimitFilter implements Filter {
     return false;
   }
 
-  private void release(String key, String lease) {
+  private void release(Target target, String lease) {
     try {
-      limits.release(name, key, lease);
+      target.release().accept(lease);
     } catch (MillraceException failure) {
       onError.accept(failure);
     }
@@ -158,6 +188,14 @@ public final class RateLimitFilter implements Filter {
     response.setStatus(status);
     response.setContentType("application/problem+json");
     response.getOutputStream().print(Codec.writeBody(Map.of("title", title, "status", status)));
+  }
+
+  /** Removes the middle of a long attribute. A hash would escape patterns with a wildcard. */
+  private static String truncate(String value) {
+    int edge = KEY_LENGTH_MAX / 2;
+    return value.length() <= KEY_LENGTH_MAX
+        ? value
+        : value.substring(0, edge) + value.substring(value.length() - edge);
   }
 
   private static String shorten(String key) {
@@ -217,12 +255,17 @@ public final class RateLimitFilter implements Filter {
   public static final class Builder {
     private final Limits limits;
     private final String name;
+    private final Function<HttpServletRequest, Map<String, String>> descriptorOf;
     private Function<HttpServletRequest, String> keyOf = HttpServletRequest::getRemoteAddr;
     private ToIntFunction<HttpServletRequest> costOf = request -> 1;
     private boolean failsClosed;
     private Consumer<MillraceException> onError;
 
-    private Builder(Limits limits, String name) {
+    private Builder(
+        Limits limits,
+        String name,
+        Function<HttpServletRequest, Map<String, String>> descriptorOf) {
+      this.descriptorOf = descriptorOf;
       this.limits = limits;
       this.name = name;
     }
@@ -232,6 +275,7 @@ public final class RateLimitFilter implements Filter {
      * address.
      */
     public Builder key(Function<HttpServletRequest, String> keyOf) {
+      Arguments.require(descriptorOf == null, "a filter with a descriptor has no key");
       this.keyOf = keyOf;
       return this;
     }

@@ -37,6 +37,8 @@ class OpenApiTest {
       Map.of(
           "LimitDefinition",
           LimitDefinition.of(1, HOUR),
+          "LimitOverrideDefinition",
+          OverrideDefinition.of(1),
           "LockRequest",
           LockOptions.defaults(),
           "QueueSettings",

@@ -1,0 +1,54 @@
+"""Rate limit middleware for Django. Importing this module requires Django."""
+
+from collections.abc import Callable
+from contextlib import ExitStack
+from typing import Any
+
+from django.http import HttpResponse
+from typing_extensions import Unpack
+
+from ._client import Millrace
+from ._middleware import MiddlewareOptions, blocking_limiter
+
+__all__ = ["client_address", "rate_limit_middleware"]
+
+Handler = Callable[[Any], Any]
+
+
+def client_address(request: Any) -> str:
+    """Returns the client's IP address. Behind a proxy, this is the proxy's, so pass your own `key`."""
+    return str(request.META.get("REMOTE_ADDR") or "")
+
+
+def rate_limit_middleware(
+    client: Millrace, **options: Unpack[MiddlewareOptions[Any]]
+) -> Callable[[Handler], Handler]:
+    """Returns middleware that checks each request, adds RateLimit headers, and rejects with status 429.
+
+    Assign the result to a name in one of your modules, and list that name in `MIDDLEWARE`. Pass `limit` or
+    `descriptor`. The functions `key`, `descriptor`, `cost` and `skip` receive the `HttpRequest`. If a check
+    fails, the request is allowed, or with `fail_closed` gets status 503.
+    """
+    limiter = blocking_limiter(client, options, client_address)
+
+    def middleware(get_response: Handler) -> Handler:
+        def handle(request: Any) -> Any:
+            decision = limiter.decide_blocking(request)
+            if decision.status:
+                return HttpResponse(decision.body, status=decision.status.value, headers=decision.headers)
+            with ExitStack() as cleanup:
+                if decision.slot:
+                    cleanup.callback(limiter.release_blocking, *decision.slot)
+                response = get_response(request)
+                for name, value in decision.headers.items():
+                    # These headers are lists, and an inner limit may have added its own entry.
+                    earlier = response.get(name)
+                    response[name] = f"{earlier}, {value}" if earlier else value
+                if decision.slot and response.streaming:
+                    cleanup.callback(response.close)
+                    response.close = cleanup.pop_all().close
+                return response
+
+        return handle
+
+    return middleware

@@ -1,0 +1,108 @@
+import type { LimitOverride } from '../../../sdk/javascript/src/generated/paths.ts'
+import type { HttpContext } from '../common/command-context.ts'
+import type { CliCommand } from '../common/command-runner.ts'
+import { fetchPages, type ListOptions } from '../common/http/fetch-pages.ts'
+import { parseCount } from '../common/option-parsers.ts'
+import { formatTimestamp } from '../common/time-arguments.ts'
+import { type DomainOptions, LimitsClient } from './limits-client.ts'
+
+/** The options of `limit override set`. */
+interface OverrideOptions extends DomainOptions {
+  readonly limit: number
+  readonly burst?: number
+  readonly expiresIn?: string
+}
+
+async function overrideSet(
+  { output, http }: HttpContext,
+  name: string,
+  key: string,
+  options: OverrideOptions,
+): Promise<void> {
+  const { limit, burst, expiresIn } = options
+  const body = { limit, burst, expires_in: expiresIn }
+  const override = await new LimitsClient(http, options).setOverride(name, key, body)
+  const until = expiryOf(override)
+  const size = `limit ${limit}${burst === undefined ? '' : `, burst ${burst}`}`
+  await output.status(
+    override,
+    `overrode rate limit ${name} for ${key}: ${size}${until === null ? '' : `, until ${until}`}`,
+  )
+}
+
+async function overrideList(
+  { output, http }: HttpContext,
+  name: string,
+  options: ListOptions & DomainOptions,
+): Promise<void> {
+  const { prefix, count } = options
+  const client = new LimitsClient(http, options)
+  const { items, hasMore } = await fetchPages('overrides', count, async (page) => ({
+    data: await client.listOverrides(name, { prefix, ...page }),
+  }))
+  await output.list(items, {
+    empty: 'no overrides',
+    columns: [
+      { title: 'KEY', name: true, value: (override) => override.key },
+      { title: 'LIMIT', numeric: true, value: (override) => override.limit },
+      { title: 'BURST', numeric: true, value: (override) => override.burst },
+      { title: 'EXPIRES', value: expiryOf },
+    ],
+  })
+  if (hasMore) output.info(`showing the first ${count} overrides; use --count to show more`)
+}
+
+async function overrideDelete(
+  { output, http }: HttpContext,
+  name: string,
+  keys: readonly string[],
+  options: DomainOptions,
+): Promise<void> {
+  const client = new LimitsClient(http, options)
+  for (const key of keys)
+    await output.status(
+      await client.deleteOverride(name, key),
+      `deleted the override of rate limit ${name} for ${key}`,
+    )
+}
+
+function expiryOf({ expires_at_ms: expiresAtMs }: LimitOverride): string | null {
+  return expiresAtMs === undefined ? null : formatTimestamp(expiresAtMs)
+}
+
+/** Registers `limit override` and its subcommands. `withOptions` adds the options of every `limit` command. */
+export function addLimitOverrideCommands(
+  parent: CliCommand,
+  withOptions: (command: CliCommand) => CliCommand,
+): void {
+  const group = parent.command('override').description('raise or lower the rate limit of one key')
+  withOptions(group.command('set <name> <key>'))
+    .description('give one key its own limit')
+    .requiredOption(
+      '--limit <number>',
+      'units that the key may use per window, or at the same time',
+      parseCount,
+    )
+    .option(
+      '--burst <number>',
+      "maximum burst (default: the rate limit's, in proportion to --limit)",
+      parseCount,
+    )
+    .option('--expires-in <duration>', 'delete the override after this duration, such as 7d (default: never)')
+    .httpAction(overrideSet)
+    .examples(
+      'millrace limit override set api acme --limit 5000',
+      'millrace limit override set api acme --limit 10 --expires-in 1h',
+    )
+  withOptions(group.command('list <name>'))
+    .alias('ls')
+    .description('list the keys of a rate limit that have their own limit')
+    .option('--prefix <text>', 'list only keys that start with this prefix', '')
+    .option('--count <count>', 'maximum number of overrides to list', parseCount, 100)
+    .httpAction(overrideList)
+    .examples('millrace limit override list api')
+  withOptions(group.command('delete <name> <key...>'))
+    .description('return keys to the limit that other keys have')
+    .httpAction(overrideDelete)
+    .examples('millrace limit override delete api acme')
+}
