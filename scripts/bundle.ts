@@ -43,8 +43,9 @@ for (const name of SWAGGER_UI) {
   const contents = await readFile(join(dist, '../node_modules/swagger-ui-dist', name))
   bundle.set(join('swagger-ui', name), contents)
 }
-for (const [name, contents] of await bundleConsole(join(dist, '..')))
-  bundle.set(join('console', name), contents)
+for (const application of ['console', 'portal'] as const)
+  for (const [name, contents] of await bundleConsole(join(dist, '..'), application))
+    bundle.set(join(application, name), contents)
 await replaceFolder(join(dist, 'bundle'), bundle)
 await replaceFolder(
   join(dist, 'types'),

@@ -1,5 +1,5 @@
 /** Matches a config that opens an additional listener on a fixed port. */
-const LISTENER_SETTING = /^((?:resp|rls)\.listener=.*:)([1-9]\d*)$/
+const LISTENER_SETTING = /^((?:resp|rls|webhook\.portal)\.listener=.*:)([1-9]\d*)$/
 
 /**
  * Adds `node - 1` to the port in a listener config, so that brokers do not collide. Other arguments are

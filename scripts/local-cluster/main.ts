@@ -21,7 +21,7 @@ Options:
   --port PORT         Kafka port of the first broker; the others use the next ports (default: 9092)
   --data DIRECTORY    keep the data here and reuse it (default: a temporary directory)
   --set NAME=VALUE    set a config on every broker; repeatable
-                      (the ports of resp.listener and rls.listener increase by 1 per broker)
+                      (the ports of the Redis, gRPC and portal listeners increase by 1 per broker)
   --help              show help
 
 Commands (type them at the prompt, or run them from another shell):

@@ -23,10 +23,9 @@ it.each<[string, Settings]>([
   ['kafka', MIXED],
   ['acls', { 'authorizer.class.name': '' }],
   ['default-deny', { 'allow.everyone.if.no.acl.found': 'true' }],
-  ...NON_KAFKA_LISTENERS.map((name) => name.toLowerCase()).map((name): [string, Settings] => [
-    name,
-    { [`${name}.listener`]: ADDRESS },
-  ]),
+  ...NON_KAFKA_LISTENERS.filter((name) => name !== 'PORTAL')
+    .map((name) => name.toLowerCase())
+    .map((name): [string, Settings] => [name, { [`${name}.listener`]: ADDRESS }]),
 ])('a secured directory does not start without %s, even with --insecure', async (names, slip) => {
   const disk = new MemoryFileSystem()
   await runOn(disk, SECURED)

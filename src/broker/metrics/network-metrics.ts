@@ -187,7 +187,8 @@ export function quotaMetrics({ throttles, cluster }: ClientQuotas): MetricFamily
 }
 
 /** Returns the request metrics of the HTTP listener. The routes and their status codes bound the series. */
-export function httpMetrics({ routes }: HttpRequestStats): MetricFamily[] {
+export function httpMetrics(listener: 'http' | 'portal', { routes }: HttpRequestStats): MetricFamily[] {
+  const [kind, article] = listener === 'http' ? ['HTTP', 'an'] : ['webhook portal', 'a']
   const labeled = () =>
     Array.from(routes, ([route, stats]) => ({
       ...stats,
@@ -197,18 +198,18 @@ export function httpMetrics({ routes }: HttpRequestStats): MetricFamily[] {
   return [
     counterBy(
       ['method', 'route', 'status'],
-      'millrace_http_requests_total',
-      'Number of HTTP requests, by route template and status code. Status 499 means that the connection closed before the response.',
+      `millrace_${listener}_requests_total`,
+      `Number of ${kind} requests, by route template and status code. Status 499 means that the connection closed before the response.`,
       () =>
         labeled().flatMap(({ method, route, countsByStatus }) =>
           prefixed(method, prefixed(route, countsByStatus)),
         ),
     ),
     {
-      name: 'millrace_http_request_duration_seconds',
+      name: `millrace_${listener}_request_duration_seconds`,
       type: 'histogram',
       labels: ['method', 'route'],
-      help: 'Time from receiving the headers of an HTTP request to sending its response. Excludes long polls and streams.',
+      help: `Time from receiving the headers of ${article} ${kind} request to sending its response. Excludes long polls and streams.`,
       *read() {
         for (const { method, route, durations } of labeled())
           if (durations.count > 0) yield* durationSamples({ method, route }, durations)
@@ -221,8 +222,8 @@ export function httpMetrics({ routes }: HttpRequestStats): MetricFamily[] {
  * Returns the connection, memory and rejection metrics of the HTTP, Redis and gRPC listeners. `endpoints`
  * grows as listeners open.
  */
-export function endpointMetrics(endpoints: AdmissionControl['endpoints']): MetricFamily[] {
-  const perEndpoint = metricsPer(['listener'], () => endpoints.map((each) => [each.name, each] as const))
+export function endpointMetrics(endpoints: () => AdmissionControl['endpoints']): MetricFamily[] {
+  const perEndpoint = metricsPer(['listener'], () => endpoints().map((each) => [each.name, each] as const))
   return [
     perEndpoint.gauge(
       'millrace_endpoint_connections',
@@ -248,7 +249,7 @@ export function endpointMetrics(endpoints: AdmissionControl['endpoints']): Metri
       ['listener', 'limit'],
       'millrace_endpoint_rejections_total',
       'Number of HTTP, Redis and gRPC requests that were rejected, and connections that were closed, by limit.',
-      () => endpoints.flatMap(({ name, rejections }) => prefixed(name, rejections)),
+      () => endpoints().flatMap(({ name, rejections }) => prefixed(name, rejections)),
     ),
   ]
 }

@@ -8,6 +8,7 @@ import {
 } from './broker-option-table.ts'
 import { GroupConfigValues } from './group-settings.ts'
 import {
+  formatHostAndPort,
   type HostAndPort,
   parseHostAndPort,
   parseListenerAddress,
@@ -137,10 +138,11 @@ export class BrokerOptions {
   }
 
   /**
-   * Returns whether a listener's clients must authenticate, with SASL credentials or a TLS client
-   * certificate.
+   * Returns whether a listener's clients must authenticate, with SASL credentials, a TLS client
+   * certificate or a webhook portal link.
    */
   requiresAuthentication(name: string): boolean {
+    if (name === 'PORTAL') return true
     const protocol = this.protocolOf(name)
     if (protocol === 'PLAINTEXT') return false
     return protocol !== 'SSL' || this.forListener(name).get('ssl.client.auth') === 'required'
@@ -169,6 +171,24 @@ export class BrokerOptions {
     return parseListenerAddress(this.get('resp.listener'))
   }
 
+  /** The address of the webhook portal's listener, or null if it is disabled. */
+  get portalListener(): HostAndPort | null {
+    return parseListenerAddress(this.get('webhook.portal.listener'))
+  }
+
+  /**
+   * Returns the base URL of webhook portal links, without a final slash, or null if there is no portal.
+   * @param port the port that the portal's listener is bound to, if it is open
+   */
+  portalUrl(port = this.portalListener?.port): string | null {
+    const configured = this.get('webhook.portal.url')
+    if (configured !== null) return new URL(configured).href.replace(/\/+$/, '')
+    const host = this.portalListener?.host
+    if (host === undefined || !port) return null
+    const scheme = this.protocolOf('PORTAL').endsWith('SSL') ? 'https' : 'http'
+    return `${scheme}://${formatHostAndPort({ host: isWildcard(host) ? '127.0.0.1' : host, port })}`
+  }
+
   /** The bind address for connections from other brokers, or null on a standalone broker. */
   get peerListener(): HostAndPort | null {
     return parseListenerAddress(this.get('peer.listener'))
@@ -186,6 +206,7 @@ export class BrokerOptions {
       HTTP: this.httpListener,
       RESP: this.respListener,
       RLS: this.rlsListener,
+      PORTAL: this.portalListener,
       PEER: this.peerListener,
     }
   }

@@ -13,7 +13,13 @@ function validateOrigins(text: string): string | null {
     : 'expected lowercase origins without a path or default port, such as https://ops.example.com'
 }
 
-/** The broker options for the HTTP, gRPC (Envoy RLS) and Redis (RESP) listeners, and for metrics. */
+function validateBaseUrl(text: string): string | null {
+  return /^https?:\/\/[^\s?#@]+$/.test(text) && URL.canParse(text)
+    ? null
+    : 'expected a URL without credentials, a query or a fragment, such as https://example.com/webhooks'
+}
+
+/** The broker options for the HTTP, gRPC (Envoy RLS), Redis (RESP) and webhook portal listeners, and for metrics. */
 export const gatewayOptions = {
   'http.listener': listenerAddress(
     'HOST:PORT of the HTTP listener, which serves the API, health checks, metrics, and CPU and heap profiles. Port 0 picks a free port, :PORT binds all interfaces, and none disables the listener. `millrace start` defaults to 127.0.0.1:9644.',
@@ -104,6 +110,19 @@ export const gatewayOptions = {
   'rls.max.connections': int(
     '10000',
     'Maximum number of gRPC connections, not counting those that have yet to authenticate. At the limit, the broker closes a connection of the user who has the most, or rejects the new connection if it belongs to that user.',
+    { min: 1, isMillraceOnly: true },
+  ),
+  'webhook.portal.listener': listenerAddress(
+    'HOST:PORT of the listener that serves only the webhook portal, where your customers manage their endpoints. Every API request needs the token of a portal link. Port 0 picks a free port, and :PORT binds all interfaces. When unset or none, the listener is disabled.',
+  ),
+  'webhook.portal.url': string(
+    null,
+    "The URL at which customers reach the webhook portal, such as https://example.com/webhooks. Portal links start with it. A reverse proxy must remove the URL's path from each request. Default: the address of webhook.portal.listener.",
+    { isMillraceOnly: true, check: validateBaseUrl },
+  ),
+  'webhook.portal.max.connections': int(
+    '2048',
+    'Maximum number of authenticated connections to the webhook portal, and separately of those that have yet to authenticate. Each is at most a quarter of the file descriptors that are available at startup. At the limit, the broker closes a connection of the tenant or address that has the most.',
     { min: 1, isMillraceOnly: true },
   ),
   'resp.listener': listenerAddress(

@@ -11,7 +11,7 @@ export type SecurityProtocol = (typeof SECURITY_PROTOCOLS)[number]
  * The names of the listeners that do not use the Kafka protocol. Their security protocols are set in
  * listener.security.protocol.map, but each has a separate option for its address.
  */
-export const NON_KAFKA_LISTENERS = ['HTTP', 'RESP', 'RLS', 'PEER'] as const
+export const NON_KAFKA_LISTENERS = ['HTTP', 'RESP', 'RLS', 'PORTAL', 'PEER'] as const
 export type NonKafkaListener = (typeof NON_KAFKA_LISTENERS)[number]
 
 /**

@@ -19,7 +19,8 @@ interface Protection {
   isOn(options: BrokerOptions): boolean | null
 }
 
-const LISTENER_PROTECTIONS: Readonly<Record<Lowercase<NonKafkaListener>, Protection>> = {
+/** The webhook portal is not listed, because its authentication cannot be turned off. */
+const LISTENER_PROTECTIONS: Readonly<Record<Lowercase<Exclude<NonKafkaListener, 'PORTAL'>>, Protection>> = {
   http: listenerProtection('HTTP'),
   resp: listenerProtection('RESP'),
   rls: listenerProtection('RLS'),

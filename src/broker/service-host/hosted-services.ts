@@ -74,6 +74,8 @@ interface HostedServicesDependencies extends SourceDependencies, LeaderRouting {
   /** The client for outbound HTTP requests. Closed together with the services. */
   readonly sender: HttpSender
   readonly keyring: Keyring
+  /** Returns the base URL of webhook portal links, or null if none is configured. */
+  readonly portalUrl: () => string | null
   readonly fileSystem: FileSystem
 }
 
@@ -162,6 +164,7 @@ export class HostedServices implements ServiceHooks {
       lockTokensOf: (lock) => this.tokensOf(lock),
       sender,
       keyring: dependencies.keyring,
+      portalUrl: dependencies.portalUrl,
       validateRecord: (topic, record) => validateServiceRules(metadata, topic, record),
       environment,
       logger,

@@ -1,4 +1,5 @@
 import type { AdminBackend } from '../../gateway/admin/admin-backend.ts'
+import type { AdmissionControl } from '../../gateway/admission/admission-control.ts'
 import { HttpRequestStats } from '../../gateway/admission/http-request-stats.ts'
 import type { LocalBrokerAddress } from '../../gateway/http/gateway-kafka-client.ts'
 import { HealthProbes } from '../../gateway/http/health.ts'
@@ -51,6 +52,10 @@ export class BrokerHttpServer {
   readonly metrics = new BrokerMetrics()
   /** The broker's file system, wrapped to collect disk metrics. */
   readonly fileSystem: MeteredFileSystem
+  /** The admission controls whose listeners the metrics report. */
+  readonly admissions: AdmissionControl[]
+  /** The request counts of the webhook portal, which the metrics report apart from those of the API. */
+  readonly portalStats: HttpRequestStats
   readonly #settings: ResolvedSettings
   readonly #loopDelay: EventLoopDelayMonitor
   readonly #profiler: Profiler
@@ -71,6 +76,8 @@ export class BrokerHttpServer {
   private constructor(settings: ResolvedSettings) {
     const { environment, fileSystem } = settings
     this.#settings = settings
+    this.admissions = [settings.admission]
+    this.portalStats = new HttpRequestStats(environment)
     this.#loopDelay = new EventLoopDelayMonitor(environment)
     this.#profiler = new Profiler(environment)
     this.#records = new LazyRecordHandlers(environment)
@@ -90,9 +97,10 @@ export class BrokerHttpServer {
       health.isReady ? 1 : 0,
     )
     metrics.add(processMetrics(server.#loopDelay), [ready], diskMetrics(server.fileSystem))
-    metrics.add(endpointMetrics(settings.admission.endpoints), [internalErrorMetric(settings.errorBoundary)])
+    const endpoints = () => server.admissions.flatMap((admission) => admission.endpoints)
+    metrics.add(endpointMetrics(endpoints), [internalErrorMetric(settings.errorBoundary)])
     const stats = new HttpRequestStats(environment)
-    metrics.add(httpMetrics(stats))
+    metrics.add(httpMetrics('http', stats), httpMetrics('portal', server.portalStats))
     const isExplicitlyConfigured = settings.isHttpListenerOptional !== true
     const listenerOptions = {
       ...options.httpListener!,

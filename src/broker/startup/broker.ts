@@ -176,6 +176,11 @@ export class Broker {
     return this.#components.gateways.resp
   }
 
+  /** The bound address of the webhook portal's listener, or null if there is none. */
+  get portal(): BoundAddress | null {
+    return this.#components.gateways.portal
+  }
+
   /** The address at which other brokers connect to this one, or null for a standalone broker. */
   get peerAddress(): BoundAddress | null {
     return this.#components.member?.address ?? null
@@ -183,7 +188,7 @@ export class Broker {
 
   /** The ports of all listeners. */
   get ports(): readonly number[] {
-    const addresses = [...this.listeners, this.http, this.rls, this.resp, this.peerAddress]
+    const addresses = [...this.listeners, this.http, this.rls, this.resp, this.portal, this.peerAddress]
     return addresses.flatMap((address) => address?.port ?? [])
   }
 
@@ -238,6 +243,7 @@ async function openComponents(
   opened: Partial<OpenComponents>,
 ): Promise<OpenComponents> {
   const { environment, logger } = initial
+  const gateways = () => opened.gateways
   add(opened, { clock: initial.clock, httpServer: await openHttpServer(initial) })
   const metered = { ...initial, fileSystem: opened.httpServer?.fileSystem ?? initial.fileSystem }
   // Bootstrapping and joining can write to the data directory before it is opened.
@@ -279,7 +285,8 @@ async function openComponents(
   add(opened, { elections: member?.startLeaderElections() ?? null })
   const metadataLog = registry.privatePartition(METADATA_TOPIC)!
   add(opened, { quorum: member?.quorum ?? new MetadataQuorumMonitor(metadataLog, null, environment) })
-  const hosting = { ...settings, ...opened, effects, keyring: secretsKey.keyring }
+  const portalUrl = () => settings.options.portalUrl(gateways()?.portal?.port)
+  const hosting = { ...settings, ...opened, effects, keyring: secretsKey.keyring, portalUrl }
   add(opened, { services: new HostedServices(settings.services, hosting) })
   add(opened, { shareState: new LazyShareState({ ...settings, ...opened }) })
   add(opened, { shareDelivery: new LazyShareDelivery({ ...settings, ...opened }) })
@@ -314,7 +321,7 @@ async function startServing(
   httpServer?.onReady(opened, tcpListeners, loadAdminBackend)
   if (directory.health.failure !== null) throw directory.health.failure
   add(opened, { gateways: new GatewayListeners() })
-  await opened.gateways.open(settings, security)
+  await opened.gateways.open(settings, security, httpServer)
   // `Broker` handles disk failures only from its construction on.
   if (directory.health.failure !== null) throw directory.health.failure
   return opened

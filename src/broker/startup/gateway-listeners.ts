@@ -5,8 +5,9 @@ import { openListenerTls } from '../auth/listener-tls.ts'
 import type { BoundAddress } from '../broker-settings.ts'
 import type { NonKafkaListener } from '../options/listeners.ts'
 import type { ResolvedSettings } from './broker-components.ts'
+import type { BrokerHttpServer } from './broker-http-server.ts'
 
-/** A handle to an open gRPC or Redis listener. */
+/** A handle to an open gRPC, Redis or portal listener. */
 interface GatewayListener {
   readonly port: number
   close(timeoutMs: number): Promise<void>
@@ -19,8 +20,8 @@ interface GatewayListener {
 const CLOSE_TIMEOUT_MS = 1_000
 
 /**
- * The listeners that expose built-in services over third-party protocols: Envoy's rate limit service (gRPC)
- * and the Redis protocol (RESP).
+ * The listeners that expose built-in services to clients other than those of the HTTP API: Envoy's rate limit
+ * service (gRPC), the Redis protocol (RESP) and the webhook portal.
  */
 export class GatewayListeners {
   readonly #listeners: GatewayListener[] = []
@@ -28,11 +29,17 @@ export class GatewayListeners {
   rls: BoundAddress | null = null
   /** The bound address of the Redis protocol listener, or null if it is not configured. */
   resp: BoundAddress | null = null
+  /** The bound address of the webhook portal, or null if it is not configured. */
+  portal: BoundAddress | null = null
 
   /** Opens the configured listeners. The code for a protocol is imported only if it has a listener. */
-  async open(settings: ResolvedSettings, security: BrokerSecurity): Promise<void> {
+  async open(
+    settings: ResolvedSettings,
+    security: BrokerSecurity,
+    httpServer: BrokerHttpServer | null,
+  ): Promise<void> {
     const { options, services, environment, logger, descriptors, admission, errorBoundary } = settings
-    const { rlsListener, respListener } = options
+    const { rlsListener, respListener, portalListener } = options
     const createAuth = (listener: NonKafkaListener): DeferredEndpointAuth => {
       const auth = new DeferredEndpointAuth(options, listener)
       auth.attach(security)
@@ -67,6 +74,11 @@ export class GatewayListeners {
       })
       this.resp = this.#add(respListener, listener)
       logger.info('serving the Redis protocol', { ...this.resp })
+    }
+    if (portalListener !== null) {
+      const { openPortalListener } = await import('./portal-listener.ts')
+      this.portal = this.#add(portalListener, await openPortalListener(settings, httpServer))
+      logger.info('serving the webhook portal', { ...this.portal, url: options.portalUrl(this.portal.port) })
     }
   }
 

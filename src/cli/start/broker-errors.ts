@@ -103,6 +103,7 @@ function listenOption(error: SystemError, options: BrokerOptions): string {
   if (isHttpListenerError(error, options)) return '--http '
   if (options.listeners.some(hasFailedPort)) return '--listen '
   if (hasFailedPort(options.respListener)) return '--set resp.listener='
+  if (hasFailedPort(options.portalListener)) return '--set webhook.portal.listener='
   return hasFailedPort(options.rlsListener) ? '--set rls.listener=' : '--listen '
 }
 

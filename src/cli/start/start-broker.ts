@@ -8,7 +8,7 @@ import { restrictDataDirectory } from './data-directory-permissions.ts'
 /** The part of a running broker that the `start` command uses. */
 export type RunningBroker = Pick<
   Broker,
-  'nodeId' | 'clusterId' | 'dataDirectory' | 'listeners' | 'http' | 'onFailure' | 'close'
+  'nodeId' | 'clusterId' | 'dataDirectory' | 'listeners' | 'http' | 'portal' | 'onFailure' | 'close'
 >
 
 /**

@@ -27,6 +27,7 @@ class FakeRunningBroker implements RunningBroker {
   readonly nodeId = 1
   readonly clusterId = 'cluster'
   readonly dataDirectory = '/data'
+  readonly portal = null
   readonly listeners = [{ host: '0.0.0.0', port: 4711 }]
   http: Address | null = null
   closed = 0
@@ -214,11 +215,17 @@ describe('millrace start', () => {
     expect(io.notes.map((line) => (JSON.parse(line) as { msg: string }).msg)).toEqual(['stopping', 'stopped'])
   })
 
-  it('prints the Redis and Envoy listener addresses if they are enabled', async () => {
-    const set = { 'resp.listener': '127.0.0.1:6380', 'rls.listener': '127.0.0.1:8081' }
+  it('prints the Redis, Envoy and portal listener addresses if they are enabled', async () => {
+    const set = {
+      'resp.listener': '127.0.0.1:6380',
+      'rls.listener': '127.0.0.1:8081',
+      'webhook.portal.listener': ':9645',
+    }
     const { io, running } = startFake(false, { overrides: { set } })
     await until(() => io.outText !== '')
-    expect(io.outText).toMatch(/Redis +127.0.0.1:6380\n +Envoy RLS +127.0.0.1:8081\n/)
+    expect(io.outText).toMatch(
+      /Redis +127.0.0.1:6380\n +Envoy RLS +127.0.0.1:8081\n +portal +http:..127.0.0.1:9645\n/,
+    )
     io.interrupt()
     await running
   })
@@ -323,11 +330,14 @@ describe('startup errors', () => {
     expect((reason as CliError).exitCode).toBe(1)
   })
 
-  it.each(['resp.listener', 'rls.listener'])('names the setting %s if its port is in use', async (name) => {
-    const error = systemError('EADDRINUSE', { syscall: 'listen', address: '127.0.0.1', port: 6380 })
-    const reason = await startWithError(error, { set: { [name]: '127.0.0.1:6380' } })
-    expect((reason as CliError).message).toContain(`or choose another address with --set ${name}=HOST:PORT`)
-  })
+  it.each(['resp.listener', 'rls.listener', 'webhook.portal.listener'])(
+    'names the setting %s if its port is in use',
+    async (name) => {
+      const error = systemError('EADDRINUSE', { syscall: 'listen', address: '127.0.0.1', port: 6380 })
+      const reason = await startWithError(error, { set: { [name]: '127.0.0.1:6380' } })
+      expect((reason as CliError).message).toContain(`or choose another address with --set ${name}=HOST:PORT`)
+    },
+  )
 
   it('reports a missing certificate file as a usage error', async () => {
     const message = 'ssl.keystore.location: there is no file x.pem'

@@ -23,6 +23,7 @@ export function formatStartupBanner(io: Io, broker: RunningBroker, options: Brok
     ['HTTP', describeHttp(broker, options, dim)],
     ['Redis', options.respListener && formatAddress(options.respListener)],
     ['Envoy RLS', options.rlsListener && formatAddress(options.rlsListener)],
+    ['portal', options.portalListener && options.portalUrl(broker.portal?.port)],
     ['data', broker.dataDirectory],
     ['durability', describeDurability(options)],
     ['broker', `node ${broker.nodeId} of cluster ${broker.clusterId}`],

@@ -22,6 +22,7 @@ import { describeBlockedWebhook, printSigningSecret } from './webhook-api.ts'
 interface AddOptions {
   readonly file?: string
   readonly topic?: readonly string[]
+  readonly tenant?: string
   readonly eventType?: readonly string[]
   readonly match?: readonly (readonly [string, string])[]
   readonly mode?: NewWebhook['mode']
@@ -34,6 +35,7 @@ interface AddOptions {
   readonly timeout?: number
   readonly retry?: WebhookRetry['profile']
   readonly deadLetter?: string
+  readonly statusTopic?: string
   readonly fromBeginning?: true
 }
 
@@ -74,6 +76,7 @@ function buildDefinition(url: string | undefined, options: AddOptions): RequestI
   return {
     url,
     topics: options.topic,
+    tenant: options.tenant,
     event_types: options.eventType,
     filter:
       match && matchesByHeader.map(([header, pairs]) => ({ header, in: pairs.map(([, value]) => value) })),
@@ -87,6 +90,7 @@ function buildDefinition(url: string | undefined, options: AddOptions): RequestI
     timeout_ms: options.timeout,
     retry: options.retry && { profile: options.retry },
     dead_letter: options.deadLetter,
+    status_topic: options.statusTopic,
     starts_at: options.fromBeginning && 'earliest',
   }
 }
@@ -110,6 +114,10 @@ export function defineWebhookAddCommand(command: CliCommand): void {
   command
     .description('create or replace a webhook')
     .option('--topic <name>', 'topic whose records the webhook delivers; repeatable', collectStrings)
+    .option(
+      '--tenant <name>',
+      'tenant that owns the webhook, which then gets only records with this tenant header',
+    )
     .option(
       '--event-type <type>',
       'deliver only records of this event type to the webhook, such as order.paid or order.*; repeatable',
@@ -153,6 +161,10 @@ export function defineWebhookAddCommand(command: CliCommand): void {
       '--dead-letter <topic>',
       'topic for records whose last delivery attempt failed (default: the source topic name plus .dlq)',
     )
+    .option(
+      '--status-topic <topic>',
+      'topic for events about the webhook, such as failing and recovered (default: with --tenant, the first topic plus .status)',
+    )
     .option('--from-beginning', "also deliver the records that are already in the webhook's topics")
     .option('--file <path>', 'read the webhook definition from a JSON file; flags override it')
     .httpAction(webhookAdd)
@@ -164,6 +176,7 @@ export function defineWebhookAddCommand(command: CliCommand): void {
     .examples(
       'millrace webhook add shop https://shop.example/hook --topic orders',
       'millrace webhook add eu https://eu.example/hook --topic orders --match region=eu --rate 100/1s',
+      'millrace webhook add acme-billing https://acme.example/hook --topic webhook-events --tenant acme',
       'millrace webhook add shop --file shop.json',
     )
 }

@@ -1,23 +1,33 @@
 import type { Webhook, WebhookAttempt } from '../../../sdk/javascript/src/generated/paths.ts'
 import { NON_ATTEMPT_EVENT_TYPES } from '../../extensions/webhooks/http/attempt-log.ts'
 import { ATTEMPT_STATES } from '../../extensions/webhooks/worker/attempt-record.ts'
+import { usageError } from '../common/cli-error.ts'
 import type { HttpContext } from '../common/command-context.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import { fetchPages, type ListOptions } from '../common/http/fetch-pages.ts'
 import { formatFields } from '../common/io/output.ts'
+import { escapeControlChars } from '../common/io/table.ts'
 import { parseCount } from '../common/option-parsers.ts'
 import { formatDuration } from '../common/time-arguments.ts'
 import { parseTimeOption } from './webhook-api.ts'
 
 /** Implements `webhook list`: lists webhooks by name, with their delivery status. */
-async function webhookList({ io, output, http }: HttpContext, { prefix, count }: ListOptions): Promise<void> {
+async function webhookList(
+  { io, output, http }: HttpContext,
+  { prefix, count, tenant }: ListOptions & { readonly tenant?: string },
+): Promise<void> {
   const { items, hasMore } = await fetchPages('webhooks', count, (page) =>
-    http.GET('/v1/webhooks', { params: { query: { prefix, ...page } } }),
+    http.GET('/v1/webhooks', { params: { query: { prefix, tenant, ...page } } }),
   )
   await output.list(items, {
     empty: 'no webhooks found',
     columns: [
       { title: 'NAME', name: true, value: (webhook) => webhook.id },
+      {
+        title: 'TENANT',
+        isHidden: !items.some((webhook) => webhook.tenant),
+        value: (webhook) => webhook.tenant,
+      },
       { title: 'TOPICS', value: (webhook) => webhook.topics.join(',') },
       { title: 'URL', value: (webhook) => webhook.url },
       { title: 'STATUS', value: formatStatus },
@@ -64,36 +74,72 @@ function isStringList(value: unknown): value is string[] {
 }
 
 interface AttemptsOptions {
+  readonly tenant?: string
+  readonly request?: string
   readonly state?: (typeof ATTEMPT_STATES | typeof NON_ATTEMPT_EVENT_TYPES)[number]
   readonly message?: string
   readonly since?: string
   readonly count: number
 }
 
-/** Implements `webhook attempts`: lists a webhook's most recent delivery attempts. */
-async function webhookAttempts(context: HttpContext, id: string, options: AttemptsOptions): Promise<void> {
+/** Implements `webhook attempts`: lists the most recent delivery attempts of a webhook or a tenant. */
+async function webhookAttempts(
+  context: HttpContext,
+  id: string | undefined,
+  options: AttemptsOptions,
+): Promise<void> {
   const { io, json, output, http } = context
-  const { state, message, count } = options
+  const { state, message, count, tenant, request } = options
+  if ((id === undefined) === (tenant === undefined))
+    throw usageError('specify whose delivery attempts to list: pass either a webhook name or --tenant')
+  if (request !== undefined) return printRequest(context, id, request)
   const since = options.since && parseTimeOption(options.since, '--since', io.environment.wallMs())
-  const { items } = await fetchPages('attempts', count, (page) =>
-    http.GET('/v1/webhooks/{id}/attempts', {
-      params: { path: { id }, query: { state, message, since, ...page } },
-    }),
-  )
+  const { items } = await fetchPages('attempts', count, (page) => {
+    const query = { state, message, since, ...page }
+    return id === undefined
+      ? http.GET('/v1/tenants/{tenant}/attempts', { params: { path: { tenant: tenant! }, query } })
+      : http.GET('/v1/webhooks/{id}/attempts', { params: { path: { id }, query } })
+  })
   if (json) for (const attempt of items) await output.json(attempt)
   else
-    await output.list(items.map(toRow), {
-      empty: 'no delivery attempts found for the webhook',
-      columns: [
-        { title: 'TIME', value: (row) => row.at },
-        { title: 'MESSAGE', name: true, value: (row) => row.message },
-        { title: 'SOURCE', value: (row) => row.source },
-        { title: 'ATTEMPT', numeric: true, value: (row) => row.attempt },
-        { title: 'STATE', value: (row) => row.state },
-        { title: 'RESPONSE', value: (row) => row.response },
-        { title: 'DURATION', numeric: true, value: (row) => row.duration },
-      ],
-    })
+    await output.list(
+      items.map((event) => ({ ...toRow(event), id: event.id, webhook: event.webhook })),
+      {
+        empty: `no delivery attempts found for the ${id === undefined ? 'tenant' : 'webhook'}`,
+        columns: [
+          { title: 'TIME', value: (row) => row.at },
+          { title: 'WEBHOOK', isHidden: id !== undefined, value: (row) => row.webhook },
+          { title: 'MESSAGE', name: true, value: (row) => row.message },
+          { title: 'SOURCE', value: (row) => row.source },
+          { title: 'ATTEMPT', numeric: true, value: (row) => row.attempt },
+          { title: 'STATE', value: (row) => row.state },
+          { title: 'RESPONSE', value: (row) => row.response },
+          { title: 'DURATION', numeric: true, value: (row) => row.duration },
+          { title: 'ID', name: true, value: (row) => row.id },
+        ],
+      },
+    )
+}
+
+async function printRequest(
+  { output, http }: HttpContext,
+  id: string | undefined,
+  attempt: string,
+): Promise<void> {
+  if (id === undefined) throw usageError('--request requires a webhook name instead of --tenant')
+  const { data } = await http.GET('/v1/webhooks/{id}/attempts/{attempt}', {
+    params: { path: { id, attempt } },
+  })
+  const { request } = data
+  const lines =
+    request === null
+      ? ['the request is not available, because its record was deleted']
+      : [
+          ...Object.entries(request.headers).map(([name, value]) => `${name}: ${value}`),
+          '',
+          ...`${request.body}${request.is_truncated ? '…' : ''}`.split('\n'),
+        ]
+  await output.data(data, lines.map((line) => escapeControlChars(line)).join('\n'))
 }
 
 /** Returns the table cells that apply to a delivery attempt or related event. */
@@ -118,6 +164,7 @@ export function addWebhookListCommands(createCommand: (usage: string) => CliComm
     .alias('ls')
     .description('list webhooks')
     .option('--prefix <text>', 'list only webhooks whose name starts with this prefix', '')
+    .option('--tenant <name>', 'list only the webhooks of this tenant')
     .option('--count <count>', 'maximum number of webhooks to list', parseCount, 100)
     .httpAction(webhookList)
     .details(
@@ -128,8 +175,10 @@ export function addWebhookListCommands(createCommand: (usage: string) => CliComm
     .description('show the definition and delivery status of webhooks')
     .httpAction(webhookDescribe)
     .examples('millrace webhook describe shop')
-  createCommand('attempts <name>')
-    .description("list a webhook's delivery attempts, newest first")
+  createCommand('attempts [name]')
+    .description('list the delivery attempts of a webhook or a tenant, newest first')
+    .option('--tenant <name>', 'list the delivery attempts of all webhooks of this tenant')
+    .option('--request <id>', 'print the request headers and body of the delivery attempt with this ID')
     .choiceOption('--state <state>', 'list only webhook delivery attempts or events in this state', [
       ...ATTEMPT_STATES,
       ...NON_ATTEMPT_EVENT_TYPES,
@@ -145,5 +194,8 @@ export function addWebhookListCommands(createCommand: (usage: string) => CliComm
       "A webhook delivery attempt is delivered, failed (will be retried), throttled (postponed), gone (410 response) or dead (dead-lettered). The other events are missed (records were deleted before delivery), breaker (the webhook's circuit breaker opened or closed) and disabled.",
       "With --json, each delivery attempt includes the start of the receiver's response body.",
     )
-    .examples('millrace webhook attempts shop --state failed --since 1h')
+    .examples(
+      'millrace webhook attempts shop --state failed --since 1h',
+      'millrace webhook attempts --tenant acme',
+    )
 }

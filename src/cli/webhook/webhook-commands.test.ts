@@ -89,7 +89,7 @@ it('sends test requests, lists attempts and replays records', async () => {
   const offset = await fixture.produce('orders', 'a', 'b')
   const [last] = await fixture.attempts('sent', 2)
   const { lines } = await cli('attempts sent --since 1h --state delivered')
-  expect(lines[0]).toMatch(/^TIME +MESSAGE +SOURCE +ATTEMPT +STATE +RESPONSE +DURATION$/)
+  expect(lines[0]).toMatch(/^TIME +MESSAGE +SOURCE +ATTEMPT +STATE +RESPONSE +DURATION +ID$/)
   expect(lines.slice(1).join('\n')).toContain(`orders/0@${offset}`)
   expect((await cli('attempts sent --count 1')).lines).toHaveLength(2)
   expect((await cli('replay sent --since 1h')).notes).toEqual([

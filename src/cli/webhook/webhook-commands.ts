@@ -5,6 +5,7 @@ import { parseDurationMs } from '../common/option-parsers.ts'
 import { defineWebhookAddCommand } from './add-command.ts'
 import { addWebhookListCommands } from './list-commands.ts'
 import { addWebhookListenCommand } from './listen-command.ts'
+import { defineWebhookPortalCommand } from './portal-command.ts'
 import { addWebhookPreviewCommand } from './preview-command.ts'
 import { addWebhookSendCommands } from './test-replay-commands.ts'
 import { addWebhookVerifyCommand } from './verify-command.ts'
@@ -90,6 +91,7 @@ export function addWebhookCommands(program: CliCommand): void {
   addWebhookListCommands(command)
   addWebhookChangeCommands(fencedCommand)
   addWebhookSendCommands(group)
+  defineWebhookPortalCommand(command('portal <tenant>'))
   addWebhookPreviewCommand(group)
   addWebhookVerifyCommand(group)
   addWebhookListenCommand(group)

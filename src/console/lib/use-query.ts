@@ -52,7 +52,7 @@ export function useQuery<Data>(
         if (refreshMs !== null) timer = setTimeout(poll, refreshMs)
       } catch (cause) {
         if (signal.aborted) return
-        const error = timeout.aborted ? new Error('The broker did not respond in time.') : cause
+        const error = timeout.aborted ? new Error('The server did not respond in time.') : cause
         setState((last) => ({
           id,
           error,

@@ -39,8 +39,8 @@ interface ActionProps<Values, Result> {
   readonly initial?: Values
   /** Renders the fields. It runs as a component, so it can use hooks to load a preview. */
   readonly fields?: (form: Form<Values>) => ComponentChildren
-  /** Returns the equivalent command line. It may throw while the values are invalid. */
-  readonly command: (values: Values) => string
+  /** Returns the equivalent command line. It may throw while the values are invalid. Only the portal omits it. */
+  readonly command?: (values: Values) => string
   /**
    * Sends the request when the user submits the dialog, which shows any error. Send `header`, the
    * Idempotency-Key, if the route accepts it.
@@ -77,7 +77,7 @@ export function Action<Values extends object, Result>(props: ActionProps<Values,
 }
 
 function ActionForm<Values extends object, Result>(props: ActionProps<Values, Result>) {
-  const { fields: Fields, confirmText } = props
+  const { fields: Fields, confirmText, command } = props
   const [values, setValues] = useState(props.initial ?? ({} as Values))
   const [typed, setTyped] = useState('')
   const [state, setState] = useState<{ isPending?: true; error?: string }>({})
@@ -128,7 +128,7 @@ function ActionForm<Values extends object, Result>(props: ActionProps<Values, Re
       {confirmText !== undefined && (
         <TextField label={`Type ${confirmText} to confirm`} value={typed} onChange={setTyped} />
       )}
-      <CommandPreview build={() => props.command(values)} />
+      {command && <CommandPreview build={() => command(values)} />}
       <div class="dialog-footer">
         {state.error !== undefined && <Notice tone="bad">{state.error}</Notice>}
         <button type="button" onClick={closeDialog}>

@@ -4,6 +4,9 @@ import { revealControls } from '../lib/format.ts'
 import { href, parameter, route } from '../lib/router.ts'
 import type { Tone } from './status.tsx'
 
+/** The name of the application, from the HTML page. */
+const APPLICATION = document.title
+
 interface CardProps {
   readonly title: string
   readonly description?: ComponentChildren
@@ -21,7 +24,7 @@ interface PageProps extends CardProps {
 /** The heading and content of a page. Also sets the title of the browser tab. */
 export function Page({ title, description, actions, parents, status, children }: PageProps) {
   useEffect(() => {
-    document.title = `${revealControls(title)} · Millrace`
+    document.title = `${revealControls(title)} · ${APPLICATION}`
   }, [title])
   return (
     <>

@@ -175,16 +175,16 @@ export function listParameters() {
   return { filter: parameter('filter'), cursor: parameter('cursor'), limit: PAGE_SIZE }
 }
 
-/** A search box for a list. It sets the query parameter `filter` and returns to the first page. */
-export function Filter({ label }: { readonly label: string }) {
+/** A search box for a list. It sets the query parameter `name` and returns to the first page. */
+export function Filter({ label, name = 'filter' }: { readonly label: string; readonly name?: string }) {
   return (
     <input
       type="search"
       class="filter"
       aria-label={label}
       placeholder={label}
-      value={parameter('filter')}
-      onInput={(event) => setParameters({ filter: event.currentTarget.value, cursor: '' })}
+      value={parameter(name)}
+      onInput={(event) => setParameters({ [name]: event.currentTarget.value, cursor: '' })}
     />
   )
 }

@@ -46,7 +46,7 @@ export interface SlotHolder {
 /** The resource usage of one listener, as read by metrics and by the other listeners' admission control. */
 export interface EndpointState {
   /** The `listener` label of the metrics, and the client ID for quotas. */
-  readonly name: 'http' | 'redis' | 'grpc'
+  readonly name: 'http' | 'redis' | 'grpc' | 'portal'
   /** The number of authenticated connections. */
   readonly connectionCount: number
   /** The accounts of users who have an open connection or a request in progress. */

@@ -29,18 +29,8 @@ const PUBLIC_ROUTE = { method: 'GET', requires: 'nothing', isUnlisted: true, isP
 
 type ConsoleFile = Readonly<Record<'plain' | 'gzip', HttpResponse>>
 
-/** Returns the routes that serve the web console at `/console/`. The first request reads its files. */
+/** Returns the routes that serve the web console at `/console/`. */
 export function consoleRoutes(): readonly HttpRoute[] {
-  let loading: Promise<ReadonlyMap<string, ConsoleFile>> | null = null
-  async function serve({ parameters, headers }: HttpRequest): Promise<HttpResponse> {
-    loading ??= readConsoleFiles().catch((error: unknown) => {
-      loading = null
-      throw error
-    })
-    const file = (await loading).get(String(parameters['file'] ?? PAGE))
-    const encoding = ACCEPTS_GZIP.test(headers?.['accept-encoding'] ?? '') ? 'gzip' : 'plain'
-    return file?.[encoding] ?? gatewayProblemResponse('not-found', 'the console has no such file')
-  }
   // The location is relative, so that it works below a proxy's path prefix.
   const redirect = () => ({
     status: 302,
@@ -51,14 +41,36 @@ export function consoleRoutes(): readonly HttpRoute[] {
   return [
     { ...PUBLIC_ROUTE, path: '/', handle: redirect },
     { ...PUBLIC_ROUTE, path: '/console', handle: redirect },
-    { ...PUBLIC_ROUTE, path: '/console/', handle: serve },
-    { ...PUBLIC_ROUTE, path: '/console/assets/:file', handle: serve },
+    ...pageRoutes('console', '/console/'),
+  ]
+}
+
+/** Returns the routes that serve the page of the webhook portal at `/`. */
+export function portalPageRoutes(): readonly HttpRoute[] {
+  return pageRoutes('portal', '/')
+}
+
+/** Returns the routes that serve a browser application at `path`. The first request reads its files. */
+function pageRoutes(application: 'console' | 'portal', path: string): readonly HttpRoute[] {
+  let loading: Promise<ReadonlyMap<string, ConsoleFile>> | null = null
+  async function handle({ parameters, headers }: HttpRequest): Promise<HttpResponse> {
+    loading ??= readPageFiles(application).catch((error: unknown) => {
+      loading = null
+      throw error
+    })
+    const file = (await loading).get(String(parameters['file'] ?? PAGE))
+    const encoding = ACCEPTS_GZIP.test(headers?.['accept-encoding'] ?? '') ? 'gzip' : 'plain'
+    return file?.[encoding] ?? gatewayProblemResponse('not-found', `the ${application} has no such file`)
+  }
+  return [
+    { ...PUBLIC_ROUTE, path, handle },
+    { ...PUBLIC_ROUTE, path: `${path}assets/:file`, handle },
   ]
 }
 
 /** Reads the output of scripts/bundle-console.ts. `imports` in package.json maps the path. */
-async function readConsoleFiles(): Promise<ReadonlyMap<string, ConsoleFile>> {
-  const directory = dirname(createRequire(import.meta.url).resolve(`#console/${PAGE}`))
+async function readPageFiles(application: string): Promise<ReadonlyMap<string, ConsoleFile>> {
+  const directory = dirname(createRequire(import.meta.url).resolve(`#${application}/${PAGE}`))
   const gzip = promisify((await import('node:zlib')).gzip)
   const responses = new Map<string, ConsoleFile>()
   for (const name of await readdir(directory)) {

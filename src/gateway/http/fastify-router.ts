@@ -37,6 +37,8 @@ export interface FastifyRouterOptions {
   readonly errorBoundary: ErrorBoundary
   readonly bodyBytesMax: number
   readonly isConsoleReadOnly?: boolean
+  /** If true, errors do not refer to the HTTP API's reference and configs. */
+  readonly isPortal?: boolean
   /** Provides the principal of each request. Requests are authenticated before they reach the router. */
   readonly authentication: HttpAuthentication
 }
@@ -128,7 +130,7 @@ export async function createFastifyRouter(options: FastifyRouterOptions): Promis
     // Otherwise Fastify would set up all routes in one step.
     await app.after()
   }
-  rejectUnknownRoutes(app, routes)
+  rejectUnknownRoutes(app, options)
   await app.ready()
   if (timeSlice.isExpired) await timeSlice.next()
   return {
@@ -141,7 +143,8 @@ export async function createFastifyRouter(options: FastifyRouterOptions): Promis
   }
 }
 
-function rejectUnknownRoutes(app: FastifyInstance, routes: Iterable<HttpRoute>): void {
+function rejectUnknownRoutes(app: FastifyInstance, { routes, isPortal }: FastifyRouterOptions): void {
+  const hint = isPortal ? '' : ': see /docs for the API reference'
   // Runs before body parsing, so that 404 and 405 are returned regardless of the content type.
   app.addHook('onRequest', async (request, reply) => {
     // Many clients send Content-Type even if there is no body.
@@ -150,13 +153,7 @@ function rejectUnknownRoutes(app: FastifyInstance, routes: Iterable<HttpRoute>):
     const path = request.url.split('?', 1)[0]!
     const allowed = allowedMethods(path, routes).join(', ')
     if (allowed === '')
-      return send(
-        reply,
-        gatewayProblemResponse(
-          'not-found',
-          `the path ${path} does not exist: see /docs for the API reference`,
-        ),
-      )
+      return send(reply, gatewayProblemResponse('not-found', `the path ${path} does not exist${hint}`))
     void reply.header('allow', allowed)
     return send(reply, gatewayProblemResponse('method-not-allowed', `${path} only supports ${allowed}`))
   })
@@ -168,15 +165,16 @@ function unusedCompiler(): never {
 
 function registerErrorHandler(
   app: FastifyInstance,
-  { errorBoundary, bodyBytesMax }: FastifyRouterOptions,
+  { errorBoundary, bodyBytesMax, isPortal }: FastifyRouterOptions,
 ): void {
+  const limit = `${bodyBytesMax} bytes${isPortal ? '' : ' (http.request.max.bytes)'}`
   app.setErrorHandler((error: FastifyError, request, reply) => {
     if (error instanceof ProblemError) return send(reply, error.response)
     const problem = PROBLEM_BY_STATUS[error.statusCode ?? 500]
     if (problem === 'unsupported-media-type')
       return send(reply, gatewayProblemResponse(problem, JSON_REQUIRED))
     if (problem === undefined) return send(reply, internalErrorResponse(error, request.url, errorBoundary))
-    const detail = bodyErrorMessage(error.code, bodyBytesMax) ?? error.message
+    const detail = bodyErrorMessage(error.code, limit) ?? error.message
     return send(reply, gatewayProblemResponse(problem, detail))
   })
 }
@@ -266,9 +264,8 @@ function hasEmptyBody(headers: IncomingHttpHeaders): boolean {
 }
 
 /** Returns the message for a Fastify body parsing error, or null for any other error code. */
-function bodyErrorMessage(code: string, bytesMax: number): string | null {
-  if (code === 'FST_ERR_CTP_BODY_TOO_LARGE')
-    return `the request body exceeds the limit of ${bytesMax} bytes (http.request.max.bytes)`
+function bodyErrorMessage(code: string, limit: string): string | null {
+  if (code === 'FST_ERR_CTP_BODY_TOO_LARGE') return `the request body exceeds the limit of ${limit}`
   if (code === 'FST_ERR_CTP_EMPTY_JSON_BODY') return 'the request body is empty: send a JSON body'
   return code === 'FST_ERR_CTP_INVALID_JSON_BODY'
     ? 'the request body is not valid JSON, or contains the forbidden key __proto__ or constructor.prototype'

@@ -19,6 +19,13 @@ const SESSION_REQUIRED = 'you are not signed in, or your session has ended: sign
 const CREDENTIALS_REQUIRED =
   'send an Authorization header with a username and password (Basic), or with a JWT or API key (Bearer)'
 const INVALID_CREDENTIALS = 'the username, password, token or API key is invalid, expired or revoked'
+const INVALID_LINK = {
+  ...gatewayProblemResponse(
+    'not-authenticated',
+    'the link is invalid, expired or revoked: request a new one',
+  ),
+  headers: { 'www-authenticate': 'Bearer realm="webhooks"' },
+}
 
 /**
  * Authenticates HTTP clients, either per request by the Authorization header or a session cookie, or per
@@ -27,8 +34,10 @@ const INVALID_CREDENTIALS = 'the username, password, token or API key is invalid
 export class HttpAuthentication {
   readonly security: ListenerAuth
   readonly #principals = new WeakMap<IncomingMessage | Socket, Principal>()
+  readonly #isPortal: boolean
 
-  constructor(security: ListenerAuth) {
+  constructor(security: ListenerAuth, isPortal = false) {
+    this.#isPortal = isPortal
     this.security = security
   }
 
@@ -49,16 +58,18 @@ export class HttpAuthentication {
     const { authenticator } = this.security
     if (authenticator === null) return null
     const { headers } = request
-    if (headers.authorization === undefined && CONSOLE_HEADER in headers)
+    if (headers.authorization === undefined && CONSOLE_HEADER in headers && !this.#isPortal)
       return this.#authenticateSession(request, allowsSignedOut)
     const clientHost = normalizeAddress(request.socket.remoteAddress)
     return slot
       .unlessClosed(authenticateHeader(headers.authorization, authenticator, clientHost))
       .then((user) => {
-        if (typeof user !== 'object')
+        if (typeof user !== 'object') {
+          if (this.#isPortal) return INVALID_LINK
           return user === 'missing'
             ? unauthorizedResponse(CREDENTIALS_REQUIRED, headers)
             : invalidCredentialsResponse(headers)
+        }
         this.#principals.set(request, user)
         return null
       })

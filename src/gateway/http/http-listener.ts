@@ -39,6 +39,11 @@ export interface HttpListenerOptions extends SocketListenerOptions {
   readonly publicOrigins?: readonly string[]
   /** Whether to reject changes from browsers. */
   readonly isConsoleReadOnly?: boolean
+  /**
+   * Whether this is the webhook portal's listener. Its only credential is a bearer token, which a browser never
+   * adds by itself, so it accepts any Origin and Host. Its errors do not refer to the HTTP API.
+   */
+  readonly isPortal?: boolean
   /** Receives the status and duration of each request. */
   readonly stats?: HttpRequestStats
 }
@@ -85,17 +90,17 @@ export class HttpListener {
       (request, response) =>
         this.#connections.get(request.socket)?.receive(request, response, options.bodyBytesMax),
     )
-    const { connectionsMax, admission } = options
+    const { connectionsMax, admission, isPortal = false } = options
     const limits = admission?.limits ?? DEFAULT_ADMISSION_LIMITS
     // Long polls and streams must leave connections available for other requests.
     const waitingMax = Math.min(limits['http.max.waiting.requests'], Math.ceil(connectionsMax / 2))
-    this.#endpoint = new Endpoint('http', options, {
-      connectionsLimitName: 'http.max.connections',
+    this.#endpoint = new Endpoint(isPortal ? 'portal' : 'http', options, {
+      connectionsLimitName: isPortal ? 'webhook.portal.max.connections' : 'http.max.connections',
       connectionsMax,
       waitingMax,
       waitingPerUserMax: Math.min(limits['http.max.waiting.requests.per.user'], waitingMax),
     })
-    this.#authentication = new HttpAuthentication(options.security)
+    this.#authentication = new HttpAuthentication(options.security, isPortal)
     // A browser sends no credentials for a rebound name, and rejects the broker's certificate for it.
     const isRebindable = options.security.authenticator === null && !options.encryption
     this.#originGuard = new OriginGuard(
@@ -219,11 +224,11 @@ export class HttpListener {
   readonly #start = (exchange: HttpExchange): void => {
     const { connection, request, response } = exchange
     if (this.#isClosing) disableKeepAlive(response)
-    const { headers, method } = request
+    const { method } = request
     const route = method === 'GET' || method === 'HEAD' ? this.#directRouteOf(pathOf(request)) : undefined
     exchange.route = route ?? null
     const isPublic = route?.requires === 'nothing'
-    const rejection = isPublic ? null : this.#originGuard.check(headers)
+    const rejection = isPublic ? null : this.#checkBeforeLogin(request)
     const login =
       rejection !== null || isPublic
         ? null
@@ -234,6 +239,11 @@ export class HttpListener {
         exchange,
         this.#logIn(exchange, login).then((failure) => this.#serve(exchange, route, failure)),
       )
+  }
+
+  #checkBeforeLogin(request: IncomingMessage): HttpResponse | null {
+    if (this.#options.isPortal !== true) return this.#originGuard.check(request.headers)
+    return pathOf(request).startsWith('/api/') ? null : gatewayProblemResponse('not-found', 'no such page')
   }
 
   #closeOnError({ connection }: HttpExchange, work: Promise<void>): void {

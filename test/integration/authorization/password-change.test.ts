@@ -25,7 +25,10 @@ type Probe = () => Promise<boolean>
 type OpenSession = (broker: MemoryBroker, user: string) => Promise<Probe>
 
 /** Every kind of session. A new listener does not compile until it is listed here. */
-const SESSIONS: Record<Exclude<NonKafkaListener, 'PEER'> | 'KAFKA', Record<string, OpenSession>> = {
+const SESSIONS: Record<
+  Exclude<NonKafkaListener, 'PEER' | 'PORTAL'> | 'KAFKA',
+  Record<string, OpenSession>
+> = {
   KAFKA: {
     PLAIN: async (broker, user) => kafkaProbe(await plainLogin(broker, user)),
     ...Object.fromEntries(

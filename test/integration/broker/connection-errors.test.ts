@@ -53,6 +53,7 @@ async function start(tls?: TlsMaterial) {
 const BREAK_REQUEST: Record<keyof typeof LISTENERS, (() => void) | null> = {
   KAFKA: () => vi.spyOn(KafkaExchange.prototype, 'respond').mockImplementationOnce(bug),
   HTTP: () => vi.spyOn(HttpConnection.prototype, 'reserveBody').mockImplementationOnce(bug),
+  PORTAL: () => vi.spyOn(HttpConnection.prototype, 'reserveBody').mockImplementationOnce(bug),
   RESP: () => vi.spyOn(CommandReader.prototype, 'read').mockImplementationOnce(bug),
   PEER: () => vi.spyOn(FrameReader.prototype, 'next').mockImplementationOnce(bug),
   RLS: null,

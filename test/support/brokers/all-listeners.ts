@@ -20,6 +20,7 @@ export const LISTENERS: Record<NonKafkaListener | 'KAFKA' | 'PEER', ListenerKind
   },
   RESP: { portOf: ({ resp }) => resp!.port, greeting: 'PING\r\n' },
   RLS: { portOf: ({ rls }) => rls!.port, greeting: HTTP2_PREFACE },
+  PORTAL: { portOf: ({ portal }) => portal!.port, greeting: 'GET / HTTP/1.1\r\nhost: localhost\r\n\r\n' },
   PEER: { portOf: ({ peerAddress }) => peerAddress!.port, greeting: 'not a frame' },
 }
 
@@ -28,9 +29,10 @@ export function allListenerSettings(
   material?: Pick<TlsMaterial, 'authority' | 'server'>,
 ): Record<string, string> {
   const names = Object.keys(LISTENERS)
+  const prefixOf = (name: string) => (name === 'PORTAL' ? 'webhook.portal' : name.toLowerCase())
   return {
     listeners: 'KAFKA://127.0.0.1:0',
-    ...Object.fromEntries(names.slice(1).map((name) => [`${name.toLowerCase()}.listener`, '127.0.0.1:0'])),
+    ...Object.fromEntries(names.slice(1).map((name) => [`${prefixOf(name)}.listener`, '127.0.0.1:0'])),
     'listener.security.protocol.map': names.map((name) => `${name}:${material ? 'SSL' : 'PLAINTEXT'}`).join(),
     ...(material && {
       'ssl.client.auth': 'requested',

@@ -34,6 +34,7 @@ export const OPERATIONS: Readonly<Record<ResourceType, readonly AccessCheck['ope
   schedule: ['write', 'describe', 'alter', 'delete'],
   queue: COMMON,
   webhook: COMMON,
+  tenant: ['read', 'describe', 'alter'],
   lock: ['write', 'describe'],
   key: ['read', 'write'],
   channel: ['read', 'write'],

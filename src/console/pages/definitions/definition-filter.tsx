@@ -1,3 +1,4 @@
+import type { RenderableProps } from 'preact'
 import { bindParameter, parameter } from '../../lib/router.ts'
 import { Segmented } from '../../ui/fields.tsx'
 import { Filter, listParameters } from '../../ui/table.tsx'
@@ -9,7 +10,7 @@ export function definitionQuery() {
 }
 
 /** The controls that filter webhooks, schedules or queues by name and health. */
-export function DefinitionFilter() {
+export function DefinitionFilter({ children }: RenderableProps<object>) {
   return (
     <div class="toolbar">
       <Filter label="Filter by name prefix" />
@@ -18,6 +19,7 @@ export function DefinitionFilter() {
         options={{ '': 'All', failing: 'Failing' }}
         {...bindParameter('only')}
       />
+      {children}
     </div>
   )
 }

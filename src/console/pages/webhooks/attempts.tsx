@@ -1,15 +1,12 @@
+import type { ComponentChildren } from 'preact'
 import { useMemo } from 'preact/hooks'
-import type { Webhook, WebhookAttempt } from '../../../../sdk/javascript/src/generated/paths.ts'
-import { formatCount, formatDuration, ifKnown } from '../../lib/format.ts'
+import type { AttemptPage, Webhook, WebhookAttempt } from '../../../../sdk/javascript/src/generated/paths.ts'
+import { api } from '../../lib/api.ts'
 import { useAllowed, useMissingPermission } from '../../lib/permissions.ts'
-import { bindParameter, href, parameter } from '../../lib/router.ts'
-import { useGet } from '../../lib/use-query.ts'
-import { Segmented } from '../../ui/fields.tsx'
-import { Properties } from '../../ui/layout.tsx'
-import { Badge, Empty } from '../../ui/status.tsx'
-import { Filter, listParameters, PagedTable } from '../../ui/table.tsx'
-import { Code, Time } from '../../ui/values.tsx'
-import { explainFailure } from './explain-failure.ts'
+import { href } from '../../lib/router.ts'
+import { type Query, useGet } from '../../lib/use-query.ts'
+import { Empty } from '../../ui/status.tsx'
+import { type AttemptSearch, AttemptsTable, attemptSearch } from '../../webhooks/attempts-table.tsx'
 import { Resend } from './webhook-actions.tsx'
 
 /**
@@ -17,32 +14,15 @@ import { Resend } from './webhook-actions.tsx'
  * the broker logs attempts in batches.
  */
 const SETTLE_MS = 10_000
-const FILTERS = { '': 'All', failed: 'Failed', dead: 'Dead-lettered', delivered: 'Delivered' }
-const RESULTS = {
-  delivered: ['Delivered', 'good'],
-  failed: ['Failed', 'bad'],
-  throttled: ['Throttled', 'warning'],
-  gone: ['Gone', 'bad'],
-  dead: ['Dead-lettered', 'bad'],
-  opened: ['Circuit breaker opened', 'warning'],
-  closed: ['Circuit breaker closed', 'info'],
-  missed: ['Missed', 'bad'],
-  disabled: ['Webhook disabled', 'bad'],
-} as const
-
-interface Search {
-  readonly cursor?: string
-  readonly message?: string
-  readonly state?: Exclude<keyof typeof FILTERS, ''>
-}
+const PAGE_SIZE = 25
 
 /**
- * Loads a page of attempts. The broker scans a log that all webhooks share, so this polls only the newest
- * unfiltered page, and only while the webhook is sending.
+ * Loads a page of attempts. The broker reads them from a log, so this polls only the newest unfiltered page, and
+ * only while the webhook is sending.
  */
-export function useAttempts({ id, state }: Webhook, limit: number, search: Search = {}) {
+export function useAttempts({ id, state }: Webhook, limit: number, search: AttemptSearch = {}) {
   const changedMs = useMemo(Date.now, [state.delivered, state.failed, state.dead, state.waiting])
-  const isLive = !Object.values(search).some(Boolean) && Date.now() - changedMs < SETTLE_MS
+  const isLive = Object.keys(search).length === 0 && Date.now() - changedMs < SETTLE_MS
   return useGet(
     '/v1/webhooks/{id}/attempts',
     useAllowed(['read', 'webhook', id]) ? { path: { id }, query: { ...search, limit } } : null,
@@ -50,75 +30,62 @@ export function useAttempts({ id, state }: Webhook, limit: number, search: Searc
   )
 }
 
-/** Returns whether a history entry is a delivery attempt that did not succeed. */
-export function isFailure({ type, state }: WebhookAttempt): boolean {
-  return type === 'attempt' && state !== 'delivered'
-}
-
 /** The delivery history of a webhook, newest first. */
 export function Attempts({ webhook }: { readonly webhook: Webhook }) {
-  const { filter: message, cursor } = listParameters()
-  const state = parameter('state') as keyof typeof FILTERS
-  const query = useAttempts(webhook, 25, { cursor, ...(message && { message }), ...(state && { state }) })
+  const query = useAttempts(webhook, PAGE_SIZE, attemptSearch())
   const denial = useMissingPermission(['read', 'webhook', webhook.id])
   if (denial) return <Empty title={denial} />
   const topic = webhook.topics[0]!
-  const next = query.data?.next
   return (
-    <>
-      <div class="toolbar">
-        <Filter label="Find by message ID" />
-        <Segmented<string> label="Result" options={FILTERS} {...bindParameter('state')} />
-      </div>
-      <PagedTable
-        label="Attempts"
-        query={query}
-        rows={({ attempts }) => attempts}
-        rowKey={({ at, type, state, topic, partition, offset }) =>
-          [at, state ?? type, topic, partition, offset].join(' ')
-        }
-        empty={
-          message || state || next ? (
-            <Empty
-              title={next ? 'No match yet. Select Next to search older attempts.' : 'No attempts match'}
-            />
-          ) : (
-            <Empty title="No deliveries yet">
-              <p>
-                Produce a record to <a href={href(['topics', topic])}>{topic}</a> to see its delivery here.
-              </p>
-            </Empty>
-          )
-        }
-        details={(attempt) => <AttemptDetails attempt={attempt} />}
-        columns={[
-          { header: 'Time', cell: ({ at }) => <Time value={at} /> },
-          { header: 'Result', cell: resultBadge },
-          { header: 'Response', kind: 'fill', cell: summaryOf },
-          { header: 'Record', cell: recordLink },
-          { header: 'Attempt', kind: 'number', cell: ({ attempt }) => attempt },
-          { header: 'Duration', kind: 'number', cell: (row) => ifKnown(row.duration_ms, formatDuration) },
-        ]}
-        rowActions={({ message }) => message && <Resend id={webhook.id} message={message} />}
-      />
-    </>
+    <History query={query}>
+      Produce a record to <a href={href(['topics', topic])}>{topic}</a> to see its delivery here.
+    </History>
   )
 }
 
-function resultBadge({ state, type }: WebhookAttempt) {
-  const [label, tone] = RESULTS[state ?? (type as 'missed' | 'disabled')]
-  return <Badge tone={tone}>{label}</Badge>
+/** The delivery history of all webhooks of a tenant, newest first. */
+export function TenantAttempts({ tenant }: { readonly tenant: string }) {
+  const search = attemptSearch()
+  const query = useGet(
+    '/v1/tenants/{tenant}/attempts',
+    { path: { tenant }, query: { ...search, limit: PAGE_SIZE } },
+    Object.keys(search).length > 0 ? { debounceMs: 300, refreshMs: null } : {},
+  )
+  return (
+    <History query={query} hasWebhookColumn>
+      Send an event for this tenant to see its deliveries here.
+    </History>
+  )
 }
 
-function summaryOf({ status, response, error, count, reason }: WebhookAttempt) {
-  if (status !== undefined)
-    return (
-      <>
-        {status} <span class="muted">{response}</span>
-      </>
-    )
-  if (count !== undefined) return `${formatCount(count, 'record')} deleted before delivery`
-  return error === undefined ? reason : explainFailure({ error })[0]
+interface HistoryProps {
+  readonly query: Query<AttemptPage>
+  readonly hasWebhookColumn?: boolean
+  readonly children: ComponentChildren
+}
+
+function History({ query, hasWebhookColumn = false, children }: HistoryProps) {
+  return (
+    <AttemptsTable
+      audience="operator"
+      query={query}
+      hint={children}
+      columns={[
+        hasWebhookColumn && {
+          header: 'Webhook',
+          cell: ({ webhook }) => <a href={href(['webhooks', webhook])}>{webhook}</a>,
+        },
+        { header: 'Record', cell: recordLink },
+      ]}
+      loadRequest={({ webhook, id }, signal) =>
+        api.GET('/v1/webhooks/{id}/attempts/{attempt}', {
+          params: { path: { id: webhook, attempt: id } },
+          signal,
+        })
+      }
+      resend={(id, message) => <Resend id={id} message={message} />}
+    />
+  )
 }
 
 function recordLink({ topic, partition, offset }: WebhookAttempt) {
@@ -127,20 +94,5 @@ function recordLink({ topic, partition, offset }: WebhookAttempt) {
     <a href={href(['topics', topic!, 'records', partition!, offset])}>
       {topic}:{partition}@{offset}
     </a>
-  )
-}
-
-function AttemptDetails({ attempt }: { readonly attempt: WebhookAttempt }) {
-  const { webhook, message, at, next, response } = attempt
-  return (
-    <Properties
-      of={{
-        Time: <Time value={at} withMs />,
-        Problem: isFailure(attempt) && explainFailure(attempt).join('. '),
-        'Message ID': message && <a href={href(['webhooks', webhook], { filter: message })}>{message}</a>,
-        'Retry due': next && <Time value={next} isRelative />,
-        'Response body': response && <Code label="response body" text={response} isJson />,
-      }}
-    />
   )
 }

@@ -1,23 +1,19 @@
 import { Webhook } from 'lucide'
 import { api } from '../../lib/api.ts'
-import { formatNumber } from '../../lib/format.ts'
-import { href } from '../../lib/router.ts'
 import type { Section } from '../../lib/section.ts'
-import { useGet } from '../../lib/use-query.ts'
 import { Page } from '../../ui/layout.tsx'
-import { EmptyList, PagedTable } from '../../ui/table.tsx'
-import { BulkChanges } from '../definitions/definition-actions.tsx'
-import { DefinitionFilter, definitionQuery } from '../definitions/definition-filter.tsx'
+import { CreateLink, TenantPage } from './tenant-page.tsx'
 import { SaveWebhook } from './webhook-actions.tsx'
-import { TopicLinks, WebhookPage } from './webhook-page.tsx'
-import { WebhookStatus } from './webhook-status.tsx'
+import { WebhookPage } from './webhook-page.tsx'
+import { WebhookTable } from './webhook-table.tsx'
 
 export const WEBHOOKS_SECTION: Section = {
   path: 'webhooks',
   label: 'Webhooks',
   icon: Webhook,
-  pagePermission: (id) => ['describe', 'webhook', id],
-  View: ({ segments: [id] }) => (id ? <WebhookPage id={id} /> : <WebhookList />),
+  pagePermission: (id, tenant) => (tenant ? null : ['describe', 'webhook', id]),
+  View: ({ segments: [id, tenant] }) =>
+    tenant ? <TenantPage tenant={tenant} /> : id ? <WebhookPage id={id} /> : <WebhookList />,
   search: findWebhooks,
 }
 
@@ -28,41 +24,18 @@ export async function findWebhooks(prefix: string, signal: AbortSignal): Promise
 }
 
 function WebhookList() {
-  const query = definitionQuery()
-  const list = useGet('/v1/webhooks', { query })
   return (
     <Page
       title="Webhooks"
       description="Deliver records to HTTP endpoints, with signatures and retries."
-      actions={<SaveWebhook />}
+      actions={
+        <>
+          <CreateLink />
+          <SaveWebhook />
+        </>
+      }
     >
-      <DefinitionFilter />
-      <PagedTable
-        label="Webhooks"
-        query={list}
-        rows={({ webhooks }) => webhooks}
-        rowKey={({ id }) => id}
-        empty={
-          query.only ? (
-            <EmptyList title="No webhooks are failing" />
-          ) : (
-            <EmptyList title="No webhooks yet">
-              <p>Create a webhook to send each record of a topic to a URL, without writing a consumer.</p>
-            </EmptyList>
-          )
-        }
-        bulkActions={(rows) => <BulkChanges type="webhook" of={rows} />}
-        columns={[
-          { header: 'Name', cell: ({ id }) => <a href={href(['webhooks', id])}>{id}</a> },
-          { header: 'Status', cell: (webhook) => <WebhookStatus webhook={webhook} /> },
-          { header: 'Topics', cell: (webhook) => <TopicLinks webhook={webhook} /> },
-          { header: 'URL', kind: 'fill', cell: ({ url }) => url },
-          { header: 'Queued', kind: 'number', cell: ({ state }) => formatNumber(state.waiting) },
-          { header: 'Delivered', kind: 'number', cell: ({ state }) => formatNumber(state.delivered) },
-          { header: 'Failed attempts', kind: 'number', cell: ({ state }) => formatNumber(state.failed) },
-          { header: 'Dead-lettered', kind: 'number', cell: ({ state }) => formatNumber(state.dead) },
-        ]}
-      />
+      <WebhookTable />
     </Page>
   )
 }

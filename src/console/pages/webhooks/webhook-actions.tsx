@@ -1,16 +1,16 @@
 import type { NewWebhook, Webhook } from '../../../../sdk/javascript/src/generated/paths.ts'
 import { api } from '../../lib/api.ts'
 import { cliCommand } from '../../lib/cli-command.ts'
-import { formatCount, formatDuration, parseDuration } from '../../lib/format.ts'
+import { formatCount, parseDuration } from '../../lib/format.ts'
 import { navigate } from '../../lib/router.ts'
 import { precondition, type Saved } from '../../lib/versions.ts'
 import { Action } from '../../ui/action.tsx'
 import { SelectField, TextField, TimeField } from '../../ui/fields.tsx'
 import { Notice } from '../../ui/status.tsx'
 import { Code } from '../../ui/values.tsx'
+import { TestResult } from '../../webhooks/test-result.tsx'
 import { pipeJson } from '../definitions/definition-actions.tsx'
 import { applyTexts, Fields, flagsOf, type Texts, textsOf } from '../definitions/definition-form.tsx'
-import { explainFailure } from './explain-failure.ts'
 import { BASIC_FIELDS, FIELD_GROUPS, WEBHOOK_FIELDS } from './webhook-fields.ts'
 
 const REDACTED = '[redacted]'
@@ -149,23 +149,7 @@ export function SendTest({ id }: { readonly id: string }) {
         })
       }
       success="Test event sent"
-      result={({ data }) => {
-        const [title, text] =
-          data.state === 'delivered'
-            ? [
-                'The receiver accepted the event',
-                `HTTP ${data.status} after ${formatDuration(data.duration_ms)}.`,
-              ]
-            : explainFailure(data)
-        return (
-          <>
-            <Notice tone={data.state === 'delivered' ? 'good' : 'bad'} title={title}>
-              {text}
-            </Notice>
-            {data.response && <Code label="response body" text={data.response} isJson />}
-          </>
-        )
-      }}
+      result={({ data }) => <TestResult of={data} audience="operator" />}
     />
   )
 }

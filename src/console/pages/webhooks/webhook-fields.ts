@@ -28,7 +28,15 @@ export const BASIC_FIELDS: FieldRows = [
     },
     { path: 'starts_at', label: 'Start with', options: { '': 'New records', earliest: 'The oldest record' } },
   ],
-  [{ path: 'description', label: 'Description' }],
+  [
+    { path: 'description', label: 'Description' },
+    {
+      path: 'tenant',
+      label: 'Tenant',
+      flag: 'tenant',
+      hint: 'Receives only records with this tenant header.',
+    },
+  ],
 ]
 
 /** The other webhook fields, by heading. */
@@ -191,6 +199,14 @@ export const FIELD_GROUPS: Readonly<Record<string, FieldRows>> = {
         path: 'when_parked_full',
         label: 'If the queue is full',
         options: { '': 'Shorten retries', wait: 'Wait', dead_letter: 'Dead-letter' },
+      },
+    ],
+    [
+      {
+        path: 'status_topic',
+        label: 'Status topic',
+        flag: 'status-topic',
+        hint: 'Gets an event when the webhook starts failing, recovers, is disabled or dead-letters a record.',
       },
     ],
     [

@@ -8,13 +8,14 @@ import { Card, Page, Properties, Stat, Stats, Tabs } from '../../ui/layout.tsx'
 import { Loaded, Notice } from '../../ui/status.tsx'
 import { Table } from '../../ui/table.tsx'
 import { Time } from '../../ui/values.tsx'
+import { explainFailure, isFailure } from '../../webhooks/explain-failure.ts'
 import { Change } from '../definitions/definition-actions.tsx'
 import { settingsOf } from '../definitions/definition-form.tsx'
-import { Attempts, isFailure, useAttempts } from './attempts.tsx'
-import { explainFailure } from './explain-failure.ts'
+import { Attempts, useAttempts } from './attempts.tsx'
 import { Replay, RotateSecret, SaveWebhook, SendTest } from './webhook-actions.tsx'
 import { WEBHOOK_FIELDS } from './webhook-fields.ts'
 import { WebhookStatus } from './webhook-status.tsx'
+import { TenantLink, TopicLinks } from './webhook-table.tsx'
 
 const STOP_REASONS = {
   paused: ['Delivery is paused', 'Records wait in their topics until you resume the webhook.'],
@@ -54,6 +55,12 @@ export function WebhookPage({ id }: { readonly id: string }) {
         saved && (
           <>
             Sends <TopicLinks webhook={saved.definition} /> to {saved.definition.url}
+            {saved.definition.tenant && (
+              <>
+                {' '}
+                for tenant <TenantLink tenant={saved.definition.tenant} />
+              </>
+            )}
           </>
         )
       }
@@ -87,20 +94,6 @@ export function WebhookPage({ id }: { readonly id: string }) {
   )
 }
 
-/** The topics of a webhook, with links to those that exist. */
-export function TopicLinks({ webhook: { topics, state } }: Props) {
-  return (
-    <>
-      {topics.map((topic, index) => (
-        <span key={topic}>
-          {index > 0 && ', '}
-          {state.missing_topics.includes(topic) ? topic : <a href={href(['topics', topic])}>{topic}</a>}
-        </span>
-      ))}
-    </>
-  )
-}
-
 function Diagnosis({ webhook }: Props) {
   const {
     reason,
@@ -128,7 +121,9 @@ function Diagnosis({ webhook }: Props) {
 
 function LatestFailure({ webhook }: Props) {
   const failure = useAttempts(webhook, 5).data?.attempts.find(isFailure)
-  const [cause, advice] = failure ? explainFailure(failure) : ['Requests are failing', 'Check the receiver.']
+  const [cause, advice] = failure
+    ? explainFailure(failure, 'operator')
+    : ['Requests are failing', 'Check the receiver.']
   return (
     <Notice tone="bad" title={cause} actions={<Replay id={webhook.id} label="Replay failed" />}>
       {failure?.response && <p class="mono">{failure.response.slice(0, 200)}</p>}

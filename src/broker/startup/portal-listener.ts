@@ -1,0 +1,75 @@
+import { AdmissionControl } from '../../gateway/admission/admission-control.ts'
+import { portalPageRoutes } from '../../gateway/http/console-routes.ts'
+import { HttpListener } from '../../gateway/http/http-listener.ts'
+import { HttpRoutes } from '../../gateway/http/http-routes.ts'
+import { ALLOW_ALL_AUTHORIZER, type Authenticator } from '../../model/security/access-control.ts'
+import { loadEndpoints } from '../../state-machine/service/define-service.ts'
+import { openListenerTls } from '../auth/listener-tls.ts'
+import { isLoopback } from '../options/host-and-port.ts'
+import type { ResolvedSettings } from './broker-components.ts'
+import type { BrokerHttpServer } from './broker-http-server.ts'
+
+const BODY_BYTES_MAX = 64 * 1024
+/** One tenant may have this fraction of the waiting requests that one user may have. */
+const TENANT_WAITING_SHARE = 1 / 16
+/** The fraction of the free file descriptors for the portal's authenticated connections, and for its others. */
+const DESCRIPTOR_SHARE = 1 / 4
+const REJECT_ALL: Authenticator = { verifyPassword: async () => null, verifyToken: async () => null }
+
+/**
+ * Opens the listener on `webhook.portal.listener`. It serves only the customer portal's page and API, and accepts
+ * only the tokens of portal links.
+ *
+ * The listener is meant to be public, so it has its own admission control. Its clients cannot evict those of
+ * other listeners, and all tenants together get as much event loop time as the other listeners' users.
+ */
+export async function openPortalListener(
+  settings: ResolvedSettings,
+  httpServer: BrokerHttpServer | null,
+): Promise<HttpListener> {
+  const { options, environment, logger, descriptors, errorBoundary } = settings
+  const address = options.portalListener!
+  const connectionsMax = Math.min(
+    options.get('webhook.portal.max.connections'),
+    Math.ceil(descriptors.limit('other') * DESCRIPTOR_SHARE),
+  )
+  const { limits } = settings.admission
+  const admission = new AdmissionControl(environment, {
+    ...limits,
+    'endpoint.max.unauthenticated.connections': Math.min(
+      limits['endpoint.max.unauthenticated.connections'],
+      connectionsMax,
+    ),
+    'http.max.waiting.requests.per.user': Math.ceil(
+      limits['http.max.waiting.requests.per.user'] * TENANT_WAITING_SHARE,
+    ),
+  })
+  httpServer?.admissions.push(admission)
+  const [portal] = await loadEndpoints(settings.services, 'portals')
+  const routes = new HttpRoutes()
+  routes.add(...portalPageRoutes())
+  // With these headers, a tenant could probe locks and fill the store of idempotency keys.
+  routes.add(...(portal?.routes ?? []).map((route) => ({ ...route, isIdempotent: false })))
+  const listener = await HttpListener.open({
+    ...address,
+    isPortal: true,
+    routes,
+    isRouterPreloaded: true,
+    security: { authenticator: portal?.authenticator ?? REJECT_ALL, authorizer: ALLOW_ALL_AUTHORIZER },
+    encryption: await openListenerTls(settings, { name: 'PORTAL' }),
+    connectionsMax,
+    bodyBytesMax: BODY_BYTES_MAX,
+    headerTimeoutMs: options.get('http.header.timeout.ms'),
+    ...(httpServer && { stats: httpServer.portalStats }),
+    environment,
+    logger,
+    descriptors,
+    admission,
+    errorBoundary,
+  })
+  if (!isLoopback(address.host) && !options.portalUrl(listener.port)!.startsWith('https:'))
+    logger.warn(
+      'webhook portal links use unencrypted HTTP; set webhook.portal.url to the https:// address of a proxy, or add PORTAL:SSL to listener.security.protocol.map',
+    )
+  return listener
+}

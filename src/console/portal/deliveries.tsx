@@ -1,0 +1,40 @@
+import type { AttemptPage } from '../../../sdk/javascript/src/generated/paths.ts'
+import { href } from '../lib/router.ts'
+import { type AttemptRequest, AttemptsTable, attemptSearch } from '../webhooks/attempts-table.tsx'
+import { Resend } from './endpoint-actions.tsx'
+import { call, type Endpoint, usePortal } from './portal-api.ts'
+
+const PAGE_SIZE = 25
+
+/** The delivery attempts of one endpoint, or of all the endpoints of the tenant. */
+export function Deliveries({ of }: { readonly of: Endpoint | Endpoint[] }) {
+  const search = attemptSearch()
+  const all = Array.isArray(of) ? of : null
+  const query = usePortal<AttemptPage>(
+    ['attempts'],
+    { ...search, ...(!Array.isArray(of) && { endpoint: of.id }), limit: PAGE_SIZE },
+    { debounceMs: search.message ? 300 : 0, ...(search.cursor && { refreshMs: null }) },
+  )
+  const endpointLink = (id: string) => {
+    const url = all?.find((endpoint) => endpoint.id === id)?.url
+    return url && <a href={href(['endpoints', id])}>{url.replace(/^https?:\/\//, '')}</a>
+  }
+  return (
+    <>
+      <h2>Deliveries</h2>
+      <AttemptsTable
+        audience="customer"
+        query={query}
+        hint="Each request appears here with its response. Test events are not listed."
+        columns={[
+          all !== null &&
+            all.length > 1 && { header: 'Endpoint', cell: ({ webhook }) => endpointLink(webhook) },
+        ]}
+        loadRequest={({ webhook, id }, signal) =>
+          call<AttemptRequest>('GET', ['endpoints', webhook, 'attempts', id], { signal })
+        }
+        resend={(id, message) => <Resend id={id} message={message} />}
+      />
+    </>
+  )
+}

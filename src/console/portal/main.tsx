@@ -1,0 +1,59 @@
+import { Webhook } from 'lucide'
+import { renderApp } from '../lib/render-app.ts'
+import { href, route } from '../lib/router.ts'
+import { Icon } from '../ui/icon.tsx'
+import { Page } from '../ui/layout.tsx'
+import { Overlays } from '../ui/overlays.tsx'
+import { Loaded, Notice } from '../ui/status.tsx'
+import { Time } from '../ui/values.tsx'
+import { EndpointList } from './endpoint-list.tsx'
+import { EndpointPage } from './endpoint-page.tsx'
+import { TOKEN } from './link.ts'
+import { isLinkRejected, type Link, usePortal } from './portal-api.ts'
+import './portal.css'
+
+function Portal() {
+  const hasAccess = TOKEN !== '' && !isLinkRejected.value
+  const query = usePortal<Link>(hasAccess ? ['link'] : null, {}, { refreshMs: null })
+  const [view, id] = route.value.segments
+  return (
+    <div class="portal stack">
+      <header class="heading">
+        <a class="brand" href={href([])}>
+          <Icon of={Webhook} />
+          Webhooks
+        </a>
+        {query.data && (
+          <p class="muted small">
+            <strong>{query.data.tenant}</strong> · Access ends <Time value={query.data.expires} isRelative />
+          </p>
+        )}
+      </header>
+      <main class="stack">
+        {hasAccess ? (
+          <>
+            <Loaded query={query}>
+              {(link) =>
+                view === 'endpoints' && id ? (
+                  <EndpointPage key={id} id={id} link={link} />
+                ) : (
+                  <EndpointList link={link} />
+                )
+              }
+            </Loaded>
+            <Overlays />
+          </>
+        ) : (
+          <Page title={TOKEN === '' ? 'You need a link' : 'This link is no longer valid'}>
+            <Notice>
+              Open the webhook settings in your application to get a new link. Links expire after a short
+              time, which does not affect your endpoints.
+            </Notice>
+          </Page>
+        )}
+      </main>
+    </div>
+  )
+}
+
+renderApp(<Portal />)

@@ -1,0 +1,180 @@
+import type { ComponentChildren } from 'preact'
+import type { AttemptPage, WebhookAttempt } from '../../../sdk/javascript/src/generated/paths.ts'
+import { formatCount, formatDuration, ifKnown } from '../lib/format.ts'
+import { bindParameter, href, parameter, route } from '../lib/router.ts'
+import { type Query, useQuery } from '../lib/use-query.ts'
+import { Segmented } from '../ui/fields.tsx'
+import { Properties } from '../ui/layout.tsx'
+import { Badge, Empty, Loaded } from '../ui/status.tsx'
+import { type Column, Filter, PagedTable } from '../ui/table.tsx'
+import { Code, Time } from '../ui/values.tsx'
+import { type Audience, explainFailure, isFailure } from './explain-failure.ts'
+
+/** The tone of each kind of history entry, its label, and its label for customers if that differs. */
+const RESULTS = {
+  delivered: ['good', 'Delivered'],
+  failed: ['bad', 'Failed'],
+  throttled: ['warning', 'Throttled'],
+  gone: ['bad', 'Gone'],
+  dead: ['bad', 'Dead-lettered', 'Out of retries'],
+  opened: ['warning', 'Circuit breaker opened', 'Slowed down'],
+  closed: ['info', 'Circuit breaker closed', 'Back to normal'],
+  missed: ['bad', 'Missed'],
+  disabled: ['bad', 'Webhook disabled', 'Endpoint disabled'],
+} as const
+const FILTERS = ['failed', 'dead', 'delivered'] as const
+
+/** The filters and position of a list of delivery attempts. */
+export interface AttemptSearch {
+  readonly cursor?: string
+  readonly message?: string
+  readonly state?: (typeof FILTERS)[number]
+}
+
+/** The request of a delivery attempt, rebuilt from its record. Null if that record was deleted. */
+export interface AttemptRequest {
+  readonly request: {
+    readonly headers: Readonly<Record<string, string>>
+    readonly body: string
+    readonly is_truncated: boolean
+  } | null
+}
+
+interface AttemptsProps {
+  readonly audience: Audience
+  readonly query: Query<AttemptPage>
+  /** Explains how to cause the first delivery. */
+  readonly hint: ComponentChildren
+  /** The columns after the response. */
+  readonly columns: readonly (Column<WebhookAttempt> | false)[]
+  readonly loadRequest: (attempt: WebhookAttempt, signal: AbortSignal) => Promise<{ data: AttemptRequest }>
+  /** Renders the button that sends a message again. */
+  readonly resend: (webhook: string, message: string) => ComponentChildren
+}
+
+/** Returns the search that the controls of `AttemptsTable` have stored in the URL. */
+export function attemptSearch(): AttemptSearch {
+  const [cursor, message] = [parameter('cursor'), parameter('filter').trim()]
+  const state = FILTERS.find((each) => each === parameter('state'))
+  return { ...(cursor && { cursor }), ...(message && { message }), ...(state && { state }) }
+}
+
+/** A delivery history, newest first. A row expands to the request and the response. */
+export function AttemptsTable(props: AttemptsProps) {
+  const { audience, query, hint, columns, resend } = props
+  const { message, state } = attemptSearch()
+  const next = query.data?.next
+  const filters = Object.fromEntries(FILTERS.map((each) => [each, labelOf(each, audience)]))
+  return (
+    <>
+      <div class="toolbar">
+        <Filter label="Find by message ID" />
+        <Segmented<string> label="Result" options={{ '': 'All', ...filters }} {...bindParameter('state')} />
+      </div>
+      <PagedTable
+        label="Attempts"
+        query={query}
+        rows={({ attempts }) => attempts}
+        rowKey={({ id }) => id}
+        empty={
+          message || state || next ? (
+            <Empty
+              title={next ? 'No match yet. Select Next to search older attempts.' : 'No attempts match'}
+            />
+          ) : (
+            <Empty title="No deliveries yet">
+              <p>{hint}</p>
+            </Empty>
+          )
+        }
+        details={(attempt) => <AttemptDetails {...props} attempt={attempt} />}
+        columns={[
+          { header: 'Time', cell: ({ at }) => <Time value={at} isRelative={audience === 'customer'} /> },
+          { header: 'Result', cell: (attempt) => resultBadge(attempt, audience) },
+          (query.data?.attempts ?? []).some((each) => each.event_type) && {
+            header: 'Event type',
+            cell: (attempt) => attempt.event_type,
+          },
+          { header: 'Response', kind: 'fill', cell: (attempt) => summaryOf(attempt, audience) },
+          ...columns,
+          { header: 'Attempt', kind: 'number', cell: ({ attempt }) => attempt },
+          { header: 'Duration', kind: 'number', cell: (row) => ifKnown(row.duration_ms, formatDuration) },
+        ]}
+        rowActions={({ webhook, message }) => message && resend(webhook, message)}
+      />
+    </>
+  )
+}
+
+function labelOf(result: keyof typeof RESULTS, audience: Audience): string {
+  const [, label, customerLabel = label] = RESULTS[result]
+  return audience === 'operator' ? label : customerLabel
+}
+
+function resultBadge({ state, type }: WebhookAttempt, audience: Audience) {
+  const result = state ?? (type as 'missed' | 'disabled')
+  return <Badge tone={RESULTS[result][0]}>{labelOf(result, audience)}</Badge>
+}
+
+function summaryOf({ status, response, error, count, reason }: WebhookAttempt, audience: Audience) {
+  if (status !== undefined)
+    return (
+      <>
+        {status} <span class="muted">{response}</span>
+      </>
+    )
+  if (count !== undefined)
+    // The count includes the events of other tenants.
+    return `${audience === 'operator' ? formatCount(count, 'record') : 'Events may have been'} deleted before delivery`
+  return error === undefined ? reason : explainFailure({ error }, audience)[0]
+}
+
+function AttemptDetails(props: AttemptsProps & { readonly attempt: WebhookAttempt }) {
+  const { attempt, audience, loadRequest } = props
+  const { id, type, message, at, next, status, response } = attempt
+  const isRequest = type === 'attempt'
+  const query = useQuery(isRequest ? [id] : null, (signal) => loadRequest(attempt, signal), {
+    refreshMs: null,
+  })
+  const search = { tab: parameter('tab'), filter: message }
+  return (
+    <>
+      <Properties
+        of={{
+          Time: <Time value={at} withMs />,
+          Problem: isFailure(attempt) && explainFailure(attempt, audience).join('. '),
+          'Message ID': message && <a href={href(route.value.segments, search)}>{message}</a>,
+          'Retry due': next && <Time value={next} isRelative />,
+        }}
+      />
+      {isRequest && (
+        <div class="columns">
+          <div class="stack compact">
+            <strong>Request</strong>
+            <Loaded query={query}>{({ request }) => <Request request={request} />}</Loaded>
+          </div>
+          <div class="stack compact">
+            <strong>Response</strong>
+            <p>{status === undefined ? 'There was no response.' : `HTTP ${status}`}</p>
+            {response && <Code label="response body" text={response} isJson />}
+          </div>
+        </div>
+      )}
+    </>
+  )
+}
+
+function Request({ request }: AttemptRequest) {
+  if (request === null) return <p class="muted">The event is no longer stored.</p>
+  const headers = Object.entries(request.headers).map(([name, value]) => `${name}: ${value}`)
+  return (
+    <>
+      <Code label="request headers" text={headers.join('\n')} />
+      <Code label="request body" text={request.body} isJson />
+      <p class="muted small">
+        Signatures and credentials are hidden.{' '}
+        {request.is_truncated && 'Only the start of the body is shown.'}
+      </p>
+    </>
+  )
+}
