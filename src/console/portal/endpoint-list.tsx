@@ -1,5 +1,7 @@
+import { ChevronRight } from 'lucide'
 import { formatCount } from '../lib/format.ts'
 import { href } from '../lib/router.ts'
+import { Icon } from '../ui/icon.tsx'
 import { Card, Page } from '../ui/layout.tsx'
 import { Empty, Loaded } from '../ui/status.tsx'
 import { Deliveries } from './deliveries.tsx'
@@ -49,11 +51,14 @@ function EndpointItem({ endpoint }: { readonly endpoint: Endpoint }) {
   const events = types.length > NAMED_TYPES_MAX ? formatCount(types.length, 'event type') : types.join(', ')
   return (
     <li>
-      <div>
-        <a href={href(['endpoints', id])}>{url}</a>
-        <p class="muted small">{[description, events || 'All events'].filter(Boolean).join(' · ')}</p>
-      </div>
-      <EndpointStatus endpoint={endpoint} />
+      <a href={href(['endpoints', id])}>
+        <div>
+          <strong>{url}</strong>
+          <p class="muted small">{[description, events || 'All events'].filter(Boolean).join(' · ')}</p>
+        </div>
+        <EndpointStatus endpoint={endpoint} />
+        <Icon of={ChevronRight} />
+      </a>
     </li>
   )
 }

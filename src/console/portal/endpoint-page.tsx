@@ -134,7 +134,7 @@ function SigningSecret({ id }: { readonly id: string }) {
       {isShown && (
         <Loaded query={query}>{({ secret }) => <Code label="signing secret" text={secret} />}</Loaded>
       )}
-      <p class="muted">Your server uses the secret to verify the signature of each request.</p>
+      <p class="muted">Verify each request with this secret, for example with a Standard Webhooks library.</p>
     </Card>
   )
 }

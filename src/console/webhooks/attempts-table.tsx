@@ -98,7 +98,6 @@ export function AttemptsTable(props: AttemptsProps) {
           { header: 'Response', kind: 'fill', cell: (attempt) => summaryOf(attempt, audience) },
           ...columns,
           { header: 'Attempt', kind: 'number', cell: ({ attempt }) => attempt },
-          { header: 'Duration', kind: 'number', cell: (row) => ifKnown(row.duration_ms, formatDuration) },
         ]}
         rowActions={({ webhook, message }) => message && resend(webhook, message)}
       />
@@ -130,8 +129,8 @@ function summaryOf({ status, response, error, count, reason }: WebhookAttempt, a
 }
 
 function AttemptDetails(props: AttemptsProps & { readonly attempt: WebhookAttempt }) {
-  const { attempt, audience, loadRequest } = props
-  const { id, type, message, at, next, status, response } = attempt
+  const { attempt, audience, loadRequest, resend } = props
+  const { id, type, webhook, message, at, next, status, response } = attempt
   const isRequest = type === 'attempt'
   const query = useQuery(isRequest ? [id] : null, (signal) => loadRequest(attempt, signal), {
     refreshMs: null,
@@ -144,9 +143,11 @@ function AttemptDetails(props: AttemptsProps & { readonly attempt: WebhookAttemp
           Time: <Time value={at} withMs />,
           Problem: isFailure(attempt) && explainFailure(attempt, audience).join('. '),
           'Message ID': message && <a href={href(route.value.segments, search)}>{message}</a>,
+          Duration: ifKnown(attempt.duration_ms, formatDuration),
           'Retry due': next && <Time value={next} isRelative />,
         }}
       />
+      {message && <div class="narrow-only">{resend(webhook, message)}</div>}
       {isRequest && (
         <div class="columns">
           <div class="stack compact">

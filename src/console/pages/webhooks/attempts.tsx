@@ -71,11 +71,12 @@ function History({ query, hasWebhookColumn = false, children }: HistoryProps) {
       query={query}
       hint={children}
       columns={[
-        hasWebhookColumn && {
-          header: 'Webhook',
-          cell: ({ webhook }) => <a href={href(['webhooks', webhook])}>{webhook}</a>,
-        },
-        { header: 'Record', cell: recordLink },
+        hasWebhookColumn
+          ? {
+              header: 'Webhook',
+              cell: ({ webhook }) => <a href={href(['webhooks', webhook])}>{webhook}</a>,
+            }
+          : { header: 'Record', cell: recordLink },
       ]}
       loadRequest={({ webhook, id }, signal) =>
         api.GET('/v1/webhooks/{id}/attempts/{attempt}', {
