@@ -272,6 +272,10 @@ groups:
           sum by (job, instance, method, route) (rate(millrace_http_requests_total{status=~"5..", route!~"/health/.*"}[5m]))
             / sum by (job, instance, method, route) (rate(millrace_http_requests_total[5m]))
           > 0.05
+          or
+          sum by (job, instance, method, route) (rate(millrace_portal_requests_total{status=~"5.."}[5m]))
+            / sum by (job, instance, method, route) (rate(millrace_portal_requests_total[5m]))
+          > 0.05
         for: 10m
         labels: { severity: warning }
         annotations:

@@ -11,8 +11,8 @@ const directory = applicationDirectory()
 const PUBLISHED_PATHS = [
   /^dist\/bundle\/[\w-]+\.c?js$/,
   /^dist\/bundle\/swagger-ui\/(?:swagger-ui[\w.-]+|LICENSE|NOTICE)$/,
-  /^dist\/bundle\/console\/(?:index\.html|LICENSES\.txt|\w+-\w+\.(?:js|css|svg))$/,
-  /^docs\/images\/console-\w+\.png$/,
+  /^dist\/bundle\/(?:console|portal)\/(?:index\.html|LICENSES\.txt|\w+-\w+\.(?:js|css|svg))$/,
+  /^docs\/images\/(?:console-\w+|webhook-portal)\.png$/,
   /^dist\/types\/[\w/-]+\.d\.ts$/,
   /^dist\/bin\/millrace\.cjs$/,
   /^deploy\/[\w.]+$/,
@@ -31,6 +31,7 @@ test('the npm package contains only runtime files, public types and docs', async
     expect.arrayContaining([
       'dist/bundle/index.js',
       'dist/bundle/console/index.html',
+      'dist/bundle/portal/index.html',
       'dist/bundle/swagger-ui/swagger-ui-bundle.js',
       'dist/types/src/index.d.ts',
       'README.md',
