@@ -44,6 +44,7 @@ import { sizeSuite } from './suites/startup-and-memory.ts'
 import { servicesSuite } from './suites/state-machine-throughput.ts'
 import type { Plan, Suite } from './suites/suite.ts'
 import { flatSuite } from './suites/throughput-scaling.ts'
+import { webhookTenantsSuite } from './suites/webhook-tenants.ts'
 import { webhooksSuite } from './suites/webhooks.ts'
 import type { Contender } from './systems/broker-under-test.ts'
 import { benchCache, kafka, prepareKafka } from './systems/kafka.ts'
@@ -74,6 +75,7 @@ const SUITES: readonly Suite[] = [
   quotasSuite,
   delayedSuite,
   webhooksSuite,
+  webhookTenantsSuite,
   schedulesSuite,
   jobsSuite,
   jobBacklogSuite,

@@ -321,6 +321,12 @@ groups:
         annotations:
           summary: "Webhooks on {{ $labels.instance }} are dead-lettering records"
           description: "Run millrace webhook attempts --state dead to see why, then millrace webhook replay --failed."
+      - alert: MillraceWebhookStatusEventsDropped
+        expr: increase(millrace_webhook_dropped_status_events_total[15m]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "Events about webhooks on {{ $labels.instance }} were dropped"
+          description: "A status topic is unavailable or cannot be created. Run millrace cluster health, then millrace webhook list to find the failing webhooks."
       - alert: MillraceWebhookRecordsMissed
         expr: increase(millrace_webhook_missed_total[15m]) > 0
         labels: { severity: critical }

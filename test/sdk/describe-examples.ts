@@ -7,7 +7,7 @@ import { type HttpBroker, startHttpBroker } from './brokers.ts'
 import type { Command } from './driver.ts'
 import { eventually } from './scenarios/scenario.ts'
 
-const GUIDES = ['rate-limiting', 'counters', 'locks', 'jobs', 'scheduling', 'webhooks']
+const GUIDES = ['rate-limiting', 'counters', 'locks', 'jobs', 'scheduling', 'webhooks', 'customer-webhooks']
 /** Includes the time for Maven to download its plugins. */
 const STARTUP_MS = 100_000
 

@@ -94,6 +94,52 @@ describe('records that a healthy receiver fails', () => {
   })
 })
 
+describe('a long run of failing records', () => {
+  it.each([
+    [500, 'none', 3],
+    [503, 'key', 3],
+    [null, 'none', 90],
+  ] as const)(
+    'with %s and ordering %s delays the records behind it by at most %d s',
+    async (status, ordering, seconds) => {
+      const { rig: fixture, goodSeconds } = selectiveFixture(status, { ordering })
+      writeKeys(fixture, 'bad', 1_000)
+      writeKeys(fixture, 'good', 100)
+      await fixture.advance(seconds)
+      expect(goodSeconds).toHaveLength(100)
+      fixture.write(1, 'good')
+      await fixture.advance(status === null ? 16 : 1)
+      expect([goodSeconds.length, breakerOf(fixture)]).toEqual([101, 'closed'])
+    },
+  )
+
+  it('delays a record that arrives an hour later by at most open_ms', async () => {
+    const { rig: fixture, goodSeconds } = selectiveFixture(500)
+    writeKeys(fixture, 'bad', 1_000)
+    await fixture.advance(HOUR_S)
+    expect(breakerOf(fixture)).toBe('open')
+    fixture.write(1, 'good')
+    await fixture.advance(30)
+    expect(goodSeconds).toHaveLength(1)
+  })
+
+  it('is not assumed after an outage: the backlog is delivered oldest first', async () => {
+    let isDown = true
+    const keys: number[] = []
+    const fixture = new DeliveryFixture(({ headers }) => {
+      if (!isDown) keys.push(Number(headers['webhook-key']))
+      return isDown ? FAILED : OK
+    })
+    fixture.put('a', { ...DEFAULTS, concurrency: 1 })
+    writeKeys(fixture, '', 500)
+    await fixture.advance(20)
+    isDown = false
+    await fixture.advance(60)
+    const backlog = keys.filter((key) => key >= 10 && key < 490)
+    expect(backlog).toEqual(Array.from({ length: 480 }, (_, index) => index + 10))
+  })
+})
+
 describe('a receiver that is down', () => {
   it.each([500, 503, 401])(
     'with %d opens the circuit breaker, and gets every record after an hour',

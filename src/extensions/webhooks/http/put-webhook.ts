@@ -25,7 +25,7 @@ const NEW_PARTITIONS_MAX = 2_000
 interface SaveOptions
   extends Pick<Extract<WebhookChange, { kind: 'put' }>, 'owner' | 'condition' | 'asTenant'> {
   /** Throws if the client has lost its access. Called last, because the handshake and DNS can take long. */
-  recheck(): void | Promise<unknown>
+  recheck(): unknown
 }
 
 /**

@@ -28,8 +28,8 @@ export interface WebhookDelivery {
   orderingKey: string | null
   /** The record, or null if it must be reloaded from its partition before it is sent. */
   record: SourceRecord | null
-  /** Whether a newer record was delivered while this one waited behind the circuit breaker. See `ReadyQueue`. */
-  isSuspect: boolean
+  /** The delivery's place in its `ReadyQueue`. */
+  sequence: number
   /** Whether a replay, or the delivery that this one replays, has succeeded, so that no retry is needed. */
   isSuperseded: boolean
   /** The user that is charged for `record`. The webhook's owner can change meanwhile. */
@@ -52,7 +52,7 @@ export function createDelivery(
     dueMonotonicMs: 0,
     orderingKey,
     record: null,
-    isSuspect: false,
+    sequence: 0,
     isSuperseded: false,
   }
 }

@@ -1,6 +1,7 @@
+import { partitionPoint } from '../../../base/collections.ts'
 import type { WebhookDelivery } from './partition-progress.ts'
 
-/** While newer records bypass a run of failing ones, one of this many requests still takes the oldest record. */
+/** While newer records bypass a run of failing ones, at most one of this many requests takes the oldest record. */
 const BYPASS_CYCLE = 10
 
 /**
@@ -13,11 +14,13 @@ const BYPASS_CYCLE = 10
  */
 export class ReadyQueue {
   #deliveries: WebhookDelivery[] = []
-  #hasSuspects = false
-  /** The number of requests since the oldest suspect failed, or null if none has. */
+  #nextSequence = 0
+  /** The deliveries with a lower sequence number are suspects. */
+  #suspectsEnd = 0
+  /** The number of deliveries taken since the oldest suspect failed, or null if none has. */
   #bypassCount: number | null = null
-  /** The last suspect that was taken from the front, whose result decides whether the others are suspects. */
-  #oldestSuspect: WebhookDelivery | null = null
+  /** The suspects that were taken as the oldest. Their result shows whether the others are likely to fail. */
+  readonly #oldestSuspects = new Set<WebhookDelivery>()
 
   /** The deliveries, oldest first. */
   get deliveries(): readonly WebhookDelivery[] {
@@ -30,50 +33,53 @@ export class ReadyQueue {
 
   /** Whether newer records are being sent ahead of a run of failing records. */
   get isBypassing(): boolean {
-    return this.#bypassCount !== null
+    return this.#bypassCount !== null && this.size > 0 && this.isSuspect(this.#deliveries[0]!)
+  }
+
+  /** Returns whether a newer record was delivered while this one waited behind the circuit breaker. */
+  isSuspect({ sequence }: WebhookDelivery): boolean {
+    return sequence < this.#suspectsEnd
   }
 
   push(delivery: WebhookDelivery): void {
+    delivery.sequence = this.#nextSequence++
     this.#deliveries.push(delivery)
   }
 
   /** Returns the next delivery without removing it. `isProbing` selects the newest. */
   peek(isProbing: boolean): WebhookDelivery | undefined {
-    return this.#deliveries.at(this.#takesNewest(isProbing) ? -1 : 0)
+    const isOldestDue = this.#oldestSuspects.size === 0 && (this.#bypassCount ?? 0) % BYPASS_CYCLE === 0
+    const takesNewest = isProbing || (this.isBypassing && !isOldestDue)
+    return this.#deliveries.at(takesNewest ? -1 : 0)
   }
 
   /** Removes the delivery that `peek` has returned. */
   take(delivery: WebhookDelivery): void {
-    const isOldest = delivery === this.#deliveries[0]
-    if (isOldest) this.#deliveries.shift()
-    else this.#deliveries.pop()
-    delivery.isSuspect &&= this.#hasSuspects
-    if (isOldest && delivery.isSuspect) this.#oldestSuspect = delivery
-    if (this.#hasSuspects && this.#deliveries[0]?.isSuspect !== true) this.#clearSuspects()
-  }
-
-  /** Requeues a delivery that was taken but not sent, so that it is the next one. */
-  putBack(delivery: WebhookDelivery, isProbing: boolean): void {
-    if (this.#takesNewest(isProbing)) this.#deliveries.push(delivery)
-    else this.#deliveries.unshift(delivery)
-  }
-
-  onSent(): void {
     if (this.#bypassCount !== null) this.#bypassCount++
+    if (delivery !== this.#deliveries[0]) this.#deliveries.pop()
+    else {
+      this.#deliveries.shift()
+      if (this.isSuspect(delivery)) this.#oldestSuspects.add(delivery)
+    }
+  }
+
+  /** Returns a delivery that was taken, but not sent, to its place in the queue. */
+  putBack(delivery: WebhookDelivery): void {
+    this.#oldestSuspects.delete(delivery)
+    const index = partitionPoint(this.#deliveries, ({ sequence }) => sequence < delivery.sequence)
+    this.#deliveries.splice(index, 0, delivery)
   }
 
   /** Records that a probe has closed the circuit breaker. */
   onBreakerClosed(): void {
-    this.#clearSuspects()
-    for (const delivery of this.#deliveries) delivery.isSuspect = true
-    this.#hasSuspects = this.size > 0
+    this.#setSuspectsEnd(this.#nextSequence)
   }
 
   /** Records the result of a delivery's first attempt. */
-  onResult(delivery: WebhookDelivery, isDelivered: boolean): void {
-    if (delivery !== this.#oldestSuspect) return
-    if (isDelivered) this.#clearSuspects()
-    else this.#bypassCount ??= 1
+  onResult(delivery: WebhookDelivery, hasFailed: boolean): void {
+    if (!this.#oldestSuspects.delete(delivery)) return
+    if (hasFailed) this.#bypassCount ??= 1
+    else this.#setSuspectsEnd(0)
   }
 
   /** Removes and returns the deliveries that match. */
@@ -83,13 +89,9 @@ export class ReadyQueue {
     return removed
   }
 
-  #takesNewest(isProbing: boolean): boolean {
-    return isProbing || (this.#bypassCount !== null && this.#bypassCount % BYPASS_CYCLE !== 0)
-  }
-
-  #clearSuspects(): void {
-    this.#hasSuspects = false
+  #setSuspectsEnd(sequence: number): void {
+    this.#suspectsEnd = sequence
     this.#bypassCount = null
-    this.#oldestSuspect = null
+    this.#oldestSuspects.clear()
   }
 }

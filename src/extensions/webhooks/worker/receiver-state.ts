@@ -37,7 +37,7 @@ interface RequestOutcome {
   readonly cause: FailureCause | null
   /** Whether the record has failed or been throttled before. */
   readonly isRetry: boolean
-  /** See `WebhookDelivery.isSuspect`. */
+  /** See `ReadyQueue.isSuspect`. */
   readonly isSuspect: boolean
   /** Whether this was the record's last attempt. */
   readonly isLast: boolean

@@ -100,6 +100,7 @@ export class WebhookDispatcher {
   /** The number of deliveries whose dead letters have not been submitted for commit yet. */
   #pendingDeadLetters = 0
   #inFlight = 0
+  #loadCount = 0
   /**
    * The number of requests in flight that are retries. `#wasRetry` is whether the latest request was a retry.
    */
@@ -325,6 +326,8 @@ export class WebhookDispatcher {
     if (this.#dependencies.isDenied(this.#webhook)) return false
     const delivery = this.#next()
     if (delivery === undefined) return false
+    // Otherwise the record that loads first would become the probe.
+    if (this.#loadCount > 0 && this.#receiver.breakerState === 'open') return false
     if (!isRetry(delivery)) this.#receiver.probeEarly()
     const waitMs = this.#receiver.waitMs(this.#inFlight, this.#retriesInFlight)
     if (waitMs > 0) {
@@ -366,7 +369,9 @@ export class WebhookDispatcher {
     this.#prefetcher.prefetch(this.#orderingQueues.queueOf(delivery))
     if (isRetry(delivery)) this.#prefetcher.prefetch(this.#retries.due)
     else if (!this.#isReadingAhead) this.#prefetcher.prefetch(this.#ready.deliveries)
+    this.#loadCount++
     const record = await reading
+    this.#loadCount--
     this.#countInFlight(delivery, -1)
     if (this.#isClosed) return
     if (!delivery.progress.isRemoved)
@@ -382,7 +387,7 @@ export class WebhookDispatcher {
   #putBack(delivery: WebhookDelivery): void {
     if (delivery.isSuperseded) this.#finish(delivery)
     else if (isRetry(delivery)) this.#retries.putBack(delivery)
-    else this.#ready.putBack(delivery, this.#receiver.isProbing)
+    else this.#ready.putBack(delivery)
   }
 
   #countInFlight(delivery: WebhookDelivery, change: 1 | -1): void {
@@ -394,7 +399,6 @@ export class WebhookDispatcher {
     const { environment, sender, pending } = this.#dependencies
     const wasRetry = isRetry(delivery)
     this.#wasRetry = wasRetry
-    if (!wasRetry) this.#ready.onSent()
     this.#countInFlight(delivery, 1)
     const started = this.#receiver.startRequest()
     const atMs = calendarMs(environment)
@@ -437,13 +441,13 @@ export class WebhookDispatcher {
       result,
       cause,
       isRetry: wasRetry,
-      isSuspect: delivery.isSuspect,
+      isSuspect: this.#ready.isSuspect(delivery),
       isLast: this.#counts.dead > deadCount,
       response: outcome,
       requestedDelayMs,
     })
     if (transition === 'closed') this.#ready.onBreakerClosed()
-    else if (!wasRetry) this.#ready.onResult(delivery, result !== 'failed')
+    else if (!wasRetry) this.#ready.onResult(delivery, result === 'failed')
     if (result !== 'delivered' || wasExpedited) this.#enforceParkedLimit()
     this.dispatch()
   }

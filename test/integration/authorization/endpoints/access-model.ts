@@ -62,6 +62,7 @@ const TYPES: Readonly<Record<string, number>> = {
   queue: 106,
   key: 107,
   channel: 108,
+  tenant: 109,
 }
 
 function ruleOf({ principal, permission, isDeny = false, host = '*' }: Acl): AclEntry {

@@ -36,6 +36,8 @@ const SETTINGS = {
   'http.listener': '127.0.0.1:0',
   'resp.listener': '127.0.0.1:0',
   'rls.listener': '127.0.0.1:0',
+  'webhook.portal.url': 'https://portal.example',
+  'egress.tenant.allowed.networks': '127.0.0.0/8',
   'listener.security.protocol.map': ['SASL_PLAINTEXT', 'HTTP', 'RESP', 'RLS']
     .map((name) => `${name}:SASL_PLAINTEXT`)
     .join(),

@@ -62,6 +62,8 @@ const CHECKS = [{ operation: 'read', type: 'topic' }]
 const RULE = { principal: 'User:bystander', operation: 'write', type: 'lock', name: 'unused' }
 const WEBHOOK = { url: '%url', topics: ['$.in'] }
 const WEBHOOK_NEEDS = 'alter webhook $, read topic $.in, write topic $.in.dlq'
+const OF_TENANT = { topics: ['$.out'], endpoint_settings: { dead_letter: '$.in.dlq', status_topic: '$.in' } }
+const TENANT_NEEDS = 'alter tenant $, read topic $.out, write topic $.in.dlq, write topic $.in'
 const schedule = (target: object, more: object = {}) => ({ pattern: YEARLY, target, ...more })
 const TO_TOPIC = { topic: '$.out', value: 'x' }
 
@@ -494,5 +496,19 @@ export const EXPECTATIONS: readonly Expectation[] = [
     ['POST /v1/webhooks/$/rotate', 'alter webhook $', { body: { grace_ms: 0 } }],
     ['POST /v1/webhooks/$/test', 'write webhook $', { body: {} }],
     ['POST /v1/webhooks/$/replay', 'write webhook $', { body: { since: '2020-01-01T00:00:00Z' } }],
+  ),
+  ...on(
+    'tenant',
+    ['GET /v1/webhooks/$.tenant/attempts/%attempt', 'read webhook $.tenant, read topic $.out'],
+    ['GET /v1/tenants/$/attempts', 'read tenant $'],
+    ['GET /v1/tenants/$/portal-links', 'describe tenant $'],
+    ['POST /v1/tenants/$/portal-links', TENANT_NEEDS, { body: OF_TENANT }],
+    ['DELETE /v1/tenants/$/portal-links', 'alter tenant $'],
+    ['DELETE /v1/tenants/$/portal-links/%link', 'alter tenant $'],
+    [
+      'PUT /v1/webhooks/$.tenant',
+      `alter webhook $.tenant, ${TENANT_NEEDS}`,
+      { body: { url: '%url', tenant: '$', topics: OF_TENANT.topics, ...OF_TENANT.endpoint_settings } },
+    ],
   ),
 ]

@@ -7,11 +7,12 @@ import { NAMES } from './resource-fixtures.ts'
 
 const [NAME] = NAMES
 
-/** The routes without an Idempotency-Key, and the body fields that make them repeatable. Null: stores nothing. */
+/** The routes without an Idempotency-Key, and the body fields that make them repeatable. Null: a repetition is harmless. */
 const UNKEYED: Readonly<Record<string, object | null>> = {
   'POST /v1/queues/:queue/take': { request_id: 'first-take-request' },
   'POST /v1/queues/:queue/reports': { take: { request_id: 'second-take-request' } },
   'POST /v1/webhooks/:id/test': null,
+  'POST /v1/tenants/:tenant/portal-links': null,
 }
 
 it('returns the same response to each repeated write to a service, and changes nothing', async () => {

@@ -1,4 +1,4 @@
-import type { LeasedJobs } from '../../../../sdk/javascript/src/generated/paths.ts'
+import type { AttemptPage, LeasedJobs } from '../../../../sdk/javascript/src/generated/paths.ts'
 import type { EndpointFixture } from './endpoint-fixture.ts'
 
 /** The names under which every kind of resource exists. */
@@ -156,6 +156,29 @@ export const FIXTURES = {
       })
       await fixture.admin(`POST /v1/webhooks/${name}/resume`)
       return { url }
+    },
+  },
+  tenant: {
+    views: ['/v1/tenants/$/portal-links', '/v1/webhooks?tenant=$'],
+    async restore(fixture, name) {
+      const topics = [`${name}.out`]
+      const path = `/v1/webhooks/${name}.tenant`
+      await fixture.admin(`DELETE /v1/tenants/${name}/portal-links`)
+      const { id } = await fixture.admin<{ id: string }>(`POST /v1/tenants/${name}/portal-links`, { topics })
+      const { url } = fixture.receiver
+      await fixture.admin(`PUT ${path}`, {
+        url,
+        topics,
+        tenant: name,
+        headers: { authorization: CREDENTIAL },
+      })
+      for (let count = 0; ; count++) {
+        const { attempts } = await fixture.admin<AttemptPage>(`GET ${path}/attempts`)
+        if (attempts[0] !== undefined) return { url, link: id, attempt: attempts[0].id }
+        const record = { value: PRIVATE, headers: { tenant: name } }
+        if (count === 0) await fixture.admin(`POST /v1/topics/${name}.out/records`, record)
+        await fixture.pass(50)
+      }
     },
   },
   user: {
