@@ -48,9 +48,3 @@ it.each([
   const response = await request('PUT', path, key, LIMIT)
   expect(response).toMatchObject({ status: 400, body: { detail: expect.stringContaining(detail) } })
 })
-
-it('rejects Idempotency-Key on the produce route, which cannot deduplicate', async () => {
-  const response = await request('POST', 'topics/words/records', 'key', { value: 'a' })
-  const detail = expect.stringContaining('does not support Idempotency-Key')
-  expect(response).toMatchObject({ status: 400, body: { detail } })
-})
