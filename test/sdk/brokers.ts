@@ -26,7 +26,13 @@ export async function startHttpBroker(settings: Record<string, string> = {}): Pr
   const address = `127.0.0.1:${(await freePorts(1))[0]}`
   const { kill } = await startBroker({
     dataDirectory: testDirectory(),
-    settings: { 'http.listener': address, 'egress.allowed.networks': '127.0.0.0/8', ...settings },
+    settings: {
+      'http.listener': address,
+      'egress.allowed.networks': '127.0.0.0/8',
+      'egress.tenant.allowed.networks': '127.0.0.0/8',
+      'webhook.portal.url': 'https://portal.example.com',
+      ...settings,
+    },
   })
   return { url: `http://${address}`, send: senderTo(`http://${address}`), kill }
 }

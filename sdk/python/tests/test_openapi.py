@@ -37,6 +37,7 @@ SCHEMA_NAMES = {
     models.LimitOverride: "LimitOverride",
     models.ListedJob: "ListedJob",
     models.Lock: "Lock",
+    models.PortalLink: "CreatedPortalLink",
     models.Queue: "Queue",
     models.Receipt: "Receipt",
     models.Schedule: "Schedule",
@@ -44,6 +45,7 @@ SCHEMA_NAMES = {
     models.WebhookAttempt: "WebhookAttempt",
     models.WebhookTest: "WebhookTestResult",
     settings.LimitSettings: "LimitDefinition",
+    settings.PortalLinkSettings: "NewPortalLink",
     settings.QueueSettings: "QueueSettings",
     settings.ReplaySelection: "WebhookReplay",
     settings.ScheduleSettings: "NewSchedule",
@@ -160,7 +162,8 @@ async def test_call_matches_its_operation(
     accepts_key = any(parameter["name"] == "Idempotency-Key" for parameter in operation["parameters"])
     is_check = operation["operationId"] == "checkLimits"
     assert ("Idempotency-Key" in received.request.headers) == (accepts_key and not is_check)
-    schema = operation["responses"]["200"]["content"]["application/json"]["schema"]
+    success = min(operation["responses"])
+    schema = operation["responses"][success]["content"]["application/json"]["schema"]
     response = sample(SCHEMAS["BatchCheckResponse"] if is_check else schema)
     if is_check and not name.startswith("check"):
         del response["results"][0]["error"]

@@ -20,6 +20,7 @@ import io.millrace.MillraceException;
 import io.millrace.NewJob;
 import io.millrace.NonRetryableException;
 import io.millrace.OverrideDefinition;
+import io.millrace.PortalLinkOptions;
 import io.millrace.QueueSettings;
 import io.millrace.RateLimitFilter;
 import io.millrace.Replay;
@@ -155,10 +156,21 @@ final class Driver {
       case "schedules.trigger" -> client.schedules().trigger(name);
       case "schedules.runs" -> client.schedules().runs(name);
       case "webhooks.send" -> client.webhooks().send(webhookEvent());
-      case "webhooks.set" ->
-          client.webhooks().set(name, WebhookDefinition.of(text("url"), texts("topics")));
+      case "webhooks.set" -> client.webhooks().set(name, webhookDefinition());
       case "webhooks.get" -> client.webhooks().get(name);
-      case "webhooks.list" -> client.webhooks().list();
+      case "webhooks.list" ->
+          optional("tenant").map(client.webhooks()::list).orElseGet(client.webhooks()::list);
+      case "webhooks.tenant_attempts" ->
+          client.webhooks().tenantAttempts(text("tenant"), text("state"));
+      case "webhooks.create_portal_link" ->
+          client.webhooks().createPortalLink(text("tenant"), portalLinkOptions());
+      case "webhooks.revoke_portal_links" ->
+          run(
+              () ->
+                  optional("link")
+                      .ifPresentOrElse(
+                          link -> client.webhooks().revokePortalLink(text("tenant"), link),
+                          () -> client.webhooks().revokePortalLinks(text("tenant"))));
       case "webhooks.delete" -> run(() -> client.webhooks().delete(name));
       case "webhooks.pause" -> client.webhooks().pause(name);
       case "webhooks.resume" -> client.webhooks().resume(name);
@@ -179,6 +191,24 @@ final class Driver {
     duration("request_timeout_ms").ifPresent(builder::requestTimeout);
     duration("retry_timeout_ms").ifPresent(builder::retryTimeout);
     CLIENTS.put(number("id"), builder.build());
+  }
+
+  private WebhookDefinition webhookDefinition() {
+    var definition = WebhookDefinition.of(text("url"), texts("topics"));
+    definition = optional("tenant").map(definition::tenant).orElse(definition);
+    return optional("status_topic").map(definition::statusTopic).orElse(definition);
+  }
+
+  private PortalLinkOptions portalLinkOptions() {
+    var options = PortalLinkOptions.defaults();
+    if (!request.has("topics")) {
+      return options;
+    }
+    return options
+        .topics(texts("topics"))
+        .eventTypes(texts("event_types"))
+        .ttl(duration("ttl_ms").get())
+        .endpointSetting("timeout_ms", request.at("/endpoint_settings/timeout_ms"));
   }
 
   private WebhookEvent webhookEvent() {

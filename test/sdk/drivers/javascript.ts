@@ -25,7 +25,9 @@ type Request = Fields<'id' | 'client' | 'target' | 'work' | 'limit' | 'attempts'
   > &
   Fields<'token' | 'username' | 'password' | `${string}_file`, string> &
   Fields<'urls' | 'topics' | 'payloads' | 'depends_on' | 'last_depends_on', string[]> &
-  Fields<'tenant' | 'type' | 'topic' | 'integer' | 'idempotency_key', string> &
+  Fields<'tenant' | 'type' | 'topic' | 'integer' | 'idempotency_key' | 'status_topic' | 'link', string> &
+  Fields<'event_types', string[]> &
+  Fields<'endpoint_settings', object> &
   Fields<'payload' | 'result', unknown> &
   Fields<'fail_closed' | 'unserializable' | 'hangs', boolean> &
   Fields<'match' | 'descriptor', Record<string, string>> &
@@ -236,9 +238,16 @@ const OPERATIONS: Record<string, (client: Millrace, request: Request) => unknown
       ...{ tenant, type, idempotencyKey, topic },
       payload: integer === undefined ? payload : { ...(payload as object), integer: BigInt(integer) },
     }),
-  'webhooks.set': ({ webhooks }, { name, url, topics }) => webhooks.set(name, { url, topics }),
+  'webhooks.set': ({ webhooks }, { name, url, topics, tenant, status_topic }) =>
+    webhooks.set(name, { url, topics, tenant, status_topic }),
   'webhooks.get': ({ webhooks }, { name }) => webhooks.get(name),
-  'webhooks.list': ({ webhooks }) => all(webhooks.list()),
+  'webhooks.list': ({ webhooks }, { tenant }) => all(webhooks.list({ tenant })),
+  'webhooks.tenant_attempts': ({ webhooks }, { tenant, state }) =>
+    all(webhooks.tenantAttempts(tenant, { state: state as 'failed' })),
+  'webhooks.create_portal_link': ({ webhooks }, { tenant, topics, event_types, ttl_ms, endpoint_settings }) =>
+    webhooks.createPortalLink(tenant, { topics, event_types, ttl_ms, endpoint_settings }),
+  'webhooks.revoke_portal_links': ({ webhooks }, { tenant, link }) =>
+    webhooks.revokePortalLinks(tenant, link),
   'webhooks.delete': ({ webhooks }, { name }) => webhooks.delete(name),
   'webhooks.pause': ({ webhooks }, { name }) => webhooks.pause(name),
   'webhooks.resume': ({ webhooks }, { name }) => webhooks.resume(name),

@@ -210,6 +210,10 @@ def sdk_arguments(op: str, fields: Json) -> Json:
             arguments["target"] = {"worker": arguments.pop("queue"), "payload": arguments.pop("payload")}
         case "webhooks.send" if "integer" in arguments:
             arguments["payload"]["integer"] = int(arguments.pop("integer"))
+        case "webhooks.create_portal_link":
+            return fields
+        case "webhooks.revoke_portal_links":
+            arguments["id"] = arguments.pop("link", None)
         case "webhooks.replay":
             arguments["since"] = "1970-01-01T00:00:00Z"
     return arguments

@@ -1,6 +1,7 @@
 import { expect } from 'vitest'
+import { WebhookReceiver } from '../../support/fakes/webhook-receiver.ts'
 import type { HttpBroker } from '../brokers.ts'
-import { expectError, type Scenarios } from './scenario.ts'
+import { eventually, expectError, type Scenarios } from './scenario.ts'
 
 /** Returns the first 1,000 records of a topic. */
 export async function recordsOf(send: HttpBroker['send'], topic: string) {
@@ -60,6 +61,62 @@ export const WEBHOOK_EVENT_SCENARIOS: Scenarios = {
     await client.call('webhooks.send', { topic: name, tenant: 'ann', type: 'paid', payload: null })
     expect(proxy.requests).toHaveLength(2)
     expect(await recordsOf(broker.send, name)).toMatchObject([{ value: 'null' }])
+  },
+
+  async "delivers an event to its tenant, and lists that tenant's webhooks and attempts"({
+    client,
+    broker,
+    name,
+    defer,
+  }) {
+    const receiver = await WebhookReceiver.open()
+    defer(() => receiver.close())
+    const tenants = [`${name}-ann`, `${name}-bob`] as const
+    const attemptsOf = (tenant: string, filter = {}) =>
+      client.call('webhooks.tenant_attempts', { tenant, ...filter })
+    await broker.send(`POST /v1/topics/${name}/records`, { value: null })
+    for (const tenant of tenants) {
+      const definition = { url: `${receiver.url}/${tenant}`, topics: [name], status_topic: `${name}-status` }
+      await client.call('webhooks.set', { name: tenant, tenant, ...definition })
+      expect(await broker.send(`GET /v1/webhooks/${tenant}`)).toMatchObject({
+        tenant,
+        status_topic: `${name}-status`,
+      })
+    }
+    for (const tenant of tenants)
+      await client.call('webhooks.send', { topic: name, tenant, type: 'paid', payload: [tenant] })
+    for (const tenant of tenants) {
+      expect(await receiver.waitForRequests(`/${tenant}`, 1)).toMatchObject([{ body: `["${tenant}"]` }])
+      expect(await client.call('webhooks.list', { tenant })).toMatchObject([{ id: tenant, tenant }])
+      await eventually(async () =>
+        expect(await attemptsOf(tenant)).toMatchObject([
+          { webhook: tenant, event_type: 'paid', state: 'delivered' },
+        ]),
+      )
+    }
+    expect(await attemptsOf(tenants[0], { state: 'failed' })).toEqual([])
+  },
+
+  async 'creates and revokes portal links'({ connectViaProxy, broker, name: tenant }) {
+    const { client, proxy } = await connectViaProxy()
+    const create = (options = {}) =>
+      client.call<{ id: string }>('webhooks.create_portal_link', { tenant, ...options })
+    const remaining = () => broker.send(`GET /v1/tenants/${tenant}/portal-links`)
+    const options = {
+      topics: [tenant],
+      event_types: ['paid'],
+      ttl_ms: 600_000,
+      endpoint_settings: { timeout_ms: 500 },
+    }
+    const first = await create(options)
+    expect(first).toMatchObject({ tenant, url: expect.stringContaining('https://portal.example.com') })
+    expect(JSON.parse(proxy.requests[0]!.text.replace(/^[^{]*/, ''))).toEqual(options)
+    proxy.failOnce(/^POST/, 'disconnect')
+    const second = await create()
+    await client.call('webhooks.revoke_portal_links', { tenant, link: first.id })
+    expect(await remaining()).toMatchObject({ links: [{ id: second.id }] })
+    await client.call('webhooks.revoke_portal_links', { tenant })
+    expect(await remaining()).toEqual({ links: [] })
   },
 
   async 'rejects an invalid event without a request'({ connectViaProxy }) {

@@ -1,5 +1,7 @@
 import { InvalidRequestError } from '../errors.ts'
 import type {
+  CreatedPortalLink,
+  NewPortalLink,
   NewWebhook,
   Receipt,
   Webhook,
@@ -109,6 +111,32 @@ export class Webhooks {
   /** Delivers the selected records to a webhook again. */
   replay(id: string, selection: RequestInput<WebhookReplay>): Promise<WebhookReplayResult> {
     return this.#transport.call('post', '/v1/webhooks/{id}/replay', { path: { id }, body: selection })
+  }
+
+  /** Yields the delivery attempts of all webhooks of a tenant, newest first. */
+  tenantAttempts(
+    tenant: string,
+    filter: ListFilter<'/v1/tenants/{tenant}/attempts'> = {},
+  ): AsyncGenerator<WebhookAttempt> {
+    return this.#transport.list('/v1/tenants/{tenant}/attempts', 'attempts', {
+      path: { tenant },
+      query: filter,
+    })
+  }
+
+  /** Creates a short-lived link to a tenant's portal. Give its `url` only to a signed-in user of that tenant. */
+  createPortalLink(tenant: string, options: RequestInput<NewPortalLink> = {}): Promise<CreatedPortalLink> {
+    const input = { path: { tenant }, body: options }
+    return this.#transport.call('post', '/v1/tenants/{tenant}/portal-links', input, { resend: 'as-is' })
+  }
+
+  /** Revokes the portal link with this ID, or without an ID all links of the tenant. */
+  async revokePortalLinks(tenant: string, id?: string): Promise<void> {
+    await (id === undefined
+      ? this.#transport.call('delete', '/v1/tenants/{tenant}/portal-links', { path: { tenant } })
+      : this.#transport.call('delete', '/v1/tenants/{tenant}/portal-links/{link}', {
+          path: { tenant, link: id },
+        }))
   }
 }
 

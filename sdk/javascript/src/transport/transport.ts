@@ -9,7 +9,11 @@ import { type ClientRuntime, uniqueId } from './node-runtime.ts'
 import { type MillraceOptions, parseUrls, validInteger } from './options.ts'
 
 type Json<Body> = { content: { 'application/json': Body } }
-type ResponseOf<Operation> = Operation extends { responses: { 200: Json<infer Body> } } ? Body : never
+type ResponseOf<Operation> = Operation extends { responses: { 200: Json<infer Body> } }
+  ? Body
+  : Operation extends { responses: { 201: Json<infer Body> } }
+    ? Body
+    : never
 type ParametersOf<Operation> = Operation extends { parameters: infer Parameters }
   ? RequestInput<Parameters>
   : never

@@ -31,6 +31,7 @@ from .models import (
     LimitOverride,
     ListedJob,
     NewJob,
+    PortalLink,
     Queue,
     Receipt,
     Run,
@@ -40,7 +41,14 @@ from .models import (
     WebhookAttempt,
     WebhookTest,
 )
-from .settings import LimitSettings, QueueSettings, ReplaySelection, ScheduleSettings, WebhookSettings
+from .settings import (
+    LimitSettings,
+    PortalLinkSettings,
+    QueueSettings,
+    ReplaySelection,
+    ScheduleSettings,
+    WebhookSettings,
+)
 
 # An idempotency key would make each check wait for a disk write, so a retried check can count twice.
 _CHECK_POLICY = Policy("freely", "checks", attempt_timeout=1, retry_timeout=1)
@@ -433,9 +441,9 @@ class AsyncWebhooks(Service):
         """Returns a webhook, or raises `NotFoundError`."""
         return decode(Webhook, await self._call("GET", path("/v1/webhooks/{}", name)))
 
-    def list(self, *, prefix: str | None = None) -> AsyncIterator[Webhook]:
-        """Iterates over the webhooks."""
-        return self._transport.paginate(Webhook, "webhooks", "/v1/webhooks", prefix=prefix)
+    def list(self, *, prefix: str | None = None, tenant: str | None = None) -> AsyncIterator[Webhook]:
+        """Iterates over all webhooks, or those of one tenant."""
+        return self._transport.paginate(Webhook, "webhooks", "/v1/webhooks", prefix=prefix, tenant=tenant)
 
     async def delete(self, name: str) -> None:
         """Deletes a webhook, or raises `NotFoundError`."""
@@ -466,3 +474,19 @@ class AsyncWebhooks(Service):
     async def replay(self, name: str, **selection: Unpack[ReplaySelection]) -> int:
         """Delivers past records to a webhook again, and returns the number of offsets selected."""
         return int((await self._call("POST", path("/v1/webhooks/{}/replay", name), selection))["offsets"])
+
+    def tenant_attempts(self, tenant: str, *, state: str | None = None) -> AsyncIterator[WebhookAttempt]:
+        """Iterates over the delivery logs of a tenant's webhooks, newest first."""
+        return self._transport.paginate(
+            WebhookAttempt, "attempts", "/v1/tenants/{}/attempts", tenant, state=state
+        )
+
+    async def create_portal_link(self, tenant: str, **settings: Unpack[PortalLinkSettings]) -> PortalLink:
+        """Creates a short-lived link to a tenant's portal."""
+        target = path("/v1/tenants/{}/portal-links", tenant)
+        return decode(PortalLink, await self._call("POST", target, settings, Policy("freely")))
+
+    async def revoke_portal_links(self, tenant: str, id: str | None = None) -> None:
+        """Revokes the portal link with this ID, or without an ID all links of the tenant."""
+        links = path("/v1/tenants/{}/portal-links", tenant)
+        await self._call("DELETE", links if id is None else links + path("/{}", id))

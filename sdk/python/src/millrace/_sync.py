@@ -202,6 +202,9 @@ class Webhooks(_Blocking[AsyncWebhooks]):
     test = _blocking(AsyncWebhooks.test)
     attempts = _iterating(AsyncWebhooks.attempts)
     replay = _blocking(AsyncWebhooks.replay)
+    tenant_attempts = _iterating(AsyncWebhooks.tenant_attempts)
+    create_portal_link = _blocking(AsyncWebhooks.create_portal_link)
+    revoke_portal_links = _blocking(AsyncWebhooks.revoke_portal_links)
 
 
 class Jobs(_Fenceable[AsyncJobs]):

@@ -303,6 +303,7 @@ class Webhook:
     id: str
     url: str
     topics: list[str]
+    tenant: str | None
     state: WebhookState
     secrets: list[WebhookSecret]
     secret: str | None = field(repr=False)
@@ -336,8 +337,11 @@ class WebhookTest:
 class WebhookAttempt:
     """An entry in a webhook's delivery log. `type` determines which fields are set."""
 
+    id: str
     type: Literal["attempt", "missed", "breaker", "disabled"]
     webhook: str
+    tenant: str | None
+    event_type: str | None
     at: datetime
     message: str | None
     topic: str | None
@@ -352,3 +356,15 @@ class WebhookAttempt:
     next: datetime | None
     count: int | None
     reason: str | None
+
+
+@dataclass(frozen=True)
+class PortalLink:
+    """A link with which one tenant manages its webhooks in a browser."""
+
+    id: str
+    tenant: str
+    url: str = field(repr=False)
+    """Contains a secret, so give it only to a signed-in user of the tenant."""
+    expires: datetime
+    owner: str | None

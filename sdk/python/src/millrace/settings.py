@@ -132,6 +132,8 @@ class WebhookSettings(TypedDict, total=False):
 
     url: Required[str]
     topics: Required[Sequence[str]]
+    tenant: str
+    status_topic: str
     description: str
     starts_at: Literal["latest", "earliest"]
     event_types: Sequence[str]
@@ -153,6 +155,15 @@ class WebhookSettings(TypedDict, total=False):
     disable_after_ms: int | None
     tls: Mapping[str, Any]
     secret: str
+
+
+class PortalLinkSettings(TypedDict, total=False):
+    """A link to a tenant's portal. `endpoint_settings` apply to the webhooks that the tenant creates."""
+
+    topics: Sequence[str]
+    event_types: Sequence[str]
+    ttl_ms: int
+    endpoint_settings: Mapping[str, Any]
 
 
 class ReplaySelection(TypedDict, total=False):

@@ -14,6 +14,8 @@ public record Webhook(
     String id,
     String url,
     List<String> topics,
+    String tenant,
+    String statusTopic,
     List<String> eventTypes,
     Ordering ordering,
     String deadLetter,
@@ -71,6 +73,9 @@ public record Webhook(
    */
   public record Attempt(
       String type,
+      String webhook,
+      String tenant,
+      String eventType,
       Instant at,
       String message,
       String topic,

@@ -15,6 +15,19 @@ public final class WebhookDefinition extends Fields<WebhookDefinition> {
     return new WebhookDefinition(Map.of()).with("url", url).with("topics", List.of(topics));
   }
 
+  /** Delivers only the events of one customer. You cannot change it later. Default: none. */
+  public WebhookDefinition tenant(String tenant) {
+    return with("tenant", tenant);
+  }
+
+  /**
+   * Sets the topic for events about the webhook. Default with a tenant: its first topic plus {@code
+   * .status}.
+   */
+  public WebhookDefinition statusTopic(String topic) {
+    return with("status_topic", topic);
+  }
+
   /** Delivers only these event types, such as {@code invoice.*}. Default: all records. */
   public WebhookDefinition eventTypes(String... types) {
     return with("event_types", List.of(types));

@@ -65,6 +65,15 @@ public final class Webhooks {
     return transport.call("GET", "/v1/webhooks").list("webhooks", Webhook.class);
   }
 
+  /** Returns the webhooks of a tenant, sorted by name. */
+  public Stream<Webhook> list(String tenant) {
+    Arguments.require(tenant != null, "the tenant must not be null");
+    return transport
+        .call("GET", "/v1/webhooks")
+        .query("tenant", tenant)
+        .list("webhooks", Webhook.class);
+  }
+
   /** Deletes a webhook and discards its pending retries. */
   public void delete(String id) {
     transport.call("DELETE", "/v1/webhooks/%s", id).send();
@@ -106,6 +115,43 @@ public final class Webhooks {
         .body(selection.values)
         .read(Replayed.class)
         .offsets();
+  }
+
+  /** Returns the delivery attempts of all webhooks of a tenant, newest first. */
+  public Stream<Webhook.Attempt> tenantAttempts(String tenant) {
+    return tenantAttempts(tenant, null);
+  }
+
+  /** Returns a tenant's delivery attempts that have a state, such as {@code failed}. */
+  public Stream<Webhook.Attempt> tenantAttempts(String tenant, String state) {
+    return transport
+        .call("GET", "/v1/tenants/%s/attempts", tenant)
+        .query("state", state)
+        .list("attempts", Webhook.Attempt.class);
+  }
+
+  /** Creates a link to a tenant's portal that is valid for an hour. */
+  public PortalLink createPortalLink(String tenant) {
+    return createPortalLink(tenant, PortalLinkOptions.defaults());
+  }
+
+  /** Creates a short-lived link to a tenant's portal. */
+  public PortalLink createPortalLink(String tenant, PortalLinkOptions options) {
+    return transport
+        .call("POST", "/v1/tenants/%s/portal-links", tenant)
+        .body(options.values)
+        .repeat(Call.Repeat.FREELY)
+        .read(PortalLink.class);
+  }
+
+  /** Revokes one portal link of a tenant. */
+  public void revokePortalLink(String tenant, String id) {
+    transport.call("DELETE", "/v1/tenants/%s/portal-links/%s", tenant, id).send();
+  }
+
+  /** Revokes all portal links of a tenant. */
+  public void revokePortalLinks(String tenant) {
+    transport.call("DELETE", "/v1/tenants/%s/portal-links", tenant).send();
   }
 
   /** Returns the Idempotency-Key header for the application's key, as all SDKs compute it. */

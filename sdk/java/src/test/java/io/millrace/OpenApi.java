@@ -50,7 +50,7 @@ final class OpenApi {
     assertTrue(request.idempotencyKey() == null || parameters.contains("Idempotency-Key"));
     assertEquals(operation.has("requestBody"), !request.body().isEmpty());
     JsonNode body = operation.path("requestBody").findPath("schema");
-    JsonNode response = operation.at("/responses/200/content").findPath("schema");
+    JsonNode response = operation.path("responses").elements().next().findPath("schema");
     int form = request.json().isArray() ? 1 : 0;
     checkValue(request.json(), resolve(body, form), "body");
     return resolve(response, form);

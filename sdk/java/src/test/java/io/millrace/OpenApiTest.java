@@ -49,6 +49,8 @@ class OpenApiTest {
           ScheduleDefinition.of("@daily").queue("emails"),
           "NewWebhook",
           WebhookDefinition.of("https://example.com", "orders"),
+          "NewPortalLink",
+          PortalLinkOptions.defaults(),
           "WebhookReplay",
           Replay.failed());
 
@@ -96,6 +98,9 @@ class OpenApiTest {
   void buildersSetDocumentedFields() throws Exception {
     for (var builder : BUILDERS.entrySet()) {
       for (Method setter : publicMethods(builder.getValue().getClass()).toList()) {
+        if (setter.getName().equals("endpointSetting")) {
+          continue; // Its caller names the field.
+        }
         Map<String, Object> fields = new HashMap<>(builder.getValue().values);
         fields.putAll(((Fields<?>) invoke(setter, builder.getValue())).values);
         API.checkValue(
