@@ -4,6 +4,7 @@ import { FakeKeyspaceCluster } from '../../../../test/support/fakes/fake-keyspac
 import { limitedMemory } from '../../../../test/support/fakes/service-memory-budget.ts'
 import { KeyspaceRouter } from '../router/keyspace-router.ts'
 import type { KeyspaceCommand } from '../state/keyspace-command.ts'
+import { COLLECTION_BYTES_MAX } from '../store/limits.ts'
 
 const UNAVAILABLE = { rejected: 'unavailable' } as const
 const NEVER = () => new Promise<never>(() => {})
@@ -176,6 +177,17 @@ describe('no element is lost or repeated', () => {
     expect(cluster.machine.waiters.count).toBe(2)
     await client.send('RPUSH q a')
     expect(await cluster.until(next.reply)).toBe('*2 $1 q $1 a')
+  })
+
+  it('if the list is full when the element returns', async () => {
+    const { cluster, client, pass, blockOnLostBroker } = setUp()
+    blockOnLostBroker(1, 'blpop q 0')
+    await client.send('RPUSH q reserved')
+    await cluster.until(client.send('RPUSH q', 'x'.repeat(COLLECTION_BYTES_MAX)))
+    await pass(6_000)
+    expect(await client.exec('LLEN q', 'DEL q')).toBe('*2 :1 :1')
+    await pass(6_000)
+    expect(await client.send('LRANGE q 0 -1')).toBe('*1 $8 reserved')
   })
 
   it('if the user loses a permission while it waits', async () => {

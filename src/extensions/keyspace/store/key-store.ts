@@ -168,8 +168,8 @@ export class KeyStore {
   /** Ends the transaction. Throws a LimitError if it leaves a collection too large, or its growth does not fit. */
   commit(memory: 'checked' | 'unchecked' = 'checked'): void {
     const changes = this.#changes
+    if (this.#oversized.size > 0) this.#checkCollections()
     if (memory === 'checked') {
-      if (this.#oversized.size > 0) this.#checkCollections()
       if (changes.length > 0) this.#checkMemory()
       if (this.#ownerBytesBefore !== null) this.#checkOwners(this.#ownerBytesBefore)
     }
