@@ -333,6 +333,17 @@ function recordSpans() {
   return spans
 }
 
+it('stores the trace context of a webhook event, and accepts a repeat from another span', async () => {
+  const spans = recordSpans()
+  const { webhooks, name: topic } = connect()
+  const send = () => webhooks.send({ topic, tenant: 'ann', type: 'paid', payload: 1, idempotencyKey: 'one' })
+  expect(await send()).toEqual(await send())
+  expect(spans).toMatchObject(Array(2).fill({ name: `send ${topic}`, isEnded: true }))
+  const traceparent = { key: 'traceparent', value: `00-${'f'.repeat(32)}-${spans[0]!['spanId']}-01` }
+  const page = await (await fetch(`${broker.httpUrl}/v1/topics/${topic}/records`)).json()
+  expect(page).toMatchObject({ records: [{ headers: expect.arrayContaining([traceparent]) }] })
+})
+
 it('continues the trace of each coalesced enqueue in its handler', async () => {
   const spans = recordSpans()
   const { queues, jobs, name } = connect()

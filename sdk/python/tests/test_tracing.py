@@ -77,3 +77,12 @@ async def test_no_context_is_sent_without_opentelemetry(
     with pytest.raises(NotFoundError):
         await client.jobs.enqueue("mail", 1)
     assert "traceparent" not in broker.received["enqueueJob"][0].body
+
+
+def test_a_webhook_event_carries_its_span(broker: FakeBroker, spans: InMemorySpanExporter) -> None:
+    broker.always["writeRecords"] = {"records": [{"partition": 0, "offset": 0, "timestamp": 0}]}
+    Millrace("http://a").webhooks.send("ann", "paid", 1)
+    [span] = spans.get_finished_spans()
+    header = broker.received["writeRecords"][0].body["headers"][-1]
+    assert (span.name, header["key"]) == ("send webhook-events", "traceparent")
+    assert f"-{span.context.span_id:016x}-" in header["value"]

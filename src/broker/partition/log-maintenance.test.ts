@@ -4,6 +4,9 @@ import { ReplicaGroup } from '../../../test/support/fixtures/replica-group.ts'
 import { advanceUntilSettled, settled } from '../../../test/support/runtime/wait.ts'
 import { AssertionError } from '../../base/assert.ts'
 import { ManualEnvironment } from '../../base/environment.ts'
+import { KEY_RETENTION_MS } from '../../base/key-retention.ts'
+import { KEYED_PRODUCER_ID_MIN } from '../../protocol/record-batch-key.ts'
+import { ProducerStateManager } from '../../storage/producers/producer-state-manager.ts'
 import { type CleanupOptions, LogMaintenance } from './log-maintenance.ts'
 import type { Partition } from './partition.ts'
 
@@ -46,6 +49,19 @@ it('a partition that waits for a service delays no other partition, and is repor
   response = null
   await run()
   expect([held.log.startOffset, maintenance.heldPartitions.length]).toEqual([1, 0])
+})
+
+it('frees expired idempotency keys, also in a partition without records', async () => {
+  let nowMs = 0
+  const producers = new ProducerStateManager({ expiryMs: () => nowMs })
+  producers.keys.set(KEYED_PRODUCER_ID_MIN, 0, { baseSequence: 0, baseOffset: 0, timeMs: 0 })
+  const partition = Object.assign(await expiredPartition(), { producers })
+  const { run } = maintain([partition], () => null)
+  await run()
+  expect([partition.log.sizeBytes, producers.isEmpty]).toEqual([0, false])
+  nowMs = KEY_RETENTION_MS
+  await run()
+  expect(producers.isEmpty).toBe(true)
 })
 
 it('counts a failure of retention, but does not survive a broken invariant', async () => {

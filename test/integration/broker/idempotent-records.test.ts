@@ -8,6 +8,7 @@ import { batchOf, fetchOne, produce } from '../../support/clients/kafka-request-
 import { openApiFetch } from '../../support/clients/openapi-fetch.ts'
 import { runCli } from '../../support/clients/run-cli.ts'
 import { AdminApi } from '../../support/fixtures/admin-api.ts'
+import { MemoryBackups } from '../../support/fixtures/memory-backups.ts'
 
 interface Outcome {
   readonly status: number
@@ -117,6 +118,18 @@ describe('a write with an Idempotency-Key', () => {
     })
     expect(await post('strict', 'one', KEYED)).toMatchObject({ status: 200 })
   })
+})
+
+it('recognizes a retry after a restore from a backup', async () => {
+  await cli('topic create saved -p 2')
+  const receipts = await post('saved', 'one', KEYED)
+  await cli('topic add-partitions saved --to 3')
+  const backups = new MemoryBackups()
+  await backups.takeFrom(broker)
+  const fileSystem = await backups.restore()
+  const restored = await MemoryBroker.start({ 'http.listener': '127.0.0.1:0' }, { fileSystem })
+  onTestFinished(() => restored.stop())
+  expect(await post('saved', 'one', KEYED, restored)).toEqual(receipts)
 })
 
 it('gives each user its own keys and its own share, and evicts no key at the limit', async () => {

@@ -72,6 +72,18 @@ class TracingTest {
   }
 
   @Test
+  void addsItsSpanToAWebhookEvent() throws Exception {
+    register();
+    var call = inBackground(() -> broker.client.webhooks().send(WebhookEvent.of("ann", "paid", 1)));
+    JsonNode header = broker.next().respond(200, "{'records':[{}]}").json().at("/headers/2");
+    call.get();
+    SpanData span = exporter.getFinishedSpanItems().get(0);
+    assertEquals("send webhook-events", span.getName());
+    assertEquals("traceparent", header.get("key").asText());
+    assertEquals(span.getSpanId(), header.get("value").asText().split("-")[2]);
+  }
+
+  @Test
   void letsTheApplicationRegisterAfterTheFirstCall() throws Exception {
     assertFalse(enqueueBatch().has("traceparent"));
     register();
