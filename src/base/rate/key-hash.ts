@@ -12,20 +12,20 @@ export function hashSecret(random: number): HashSecret {
 
 /**
  * Returns a keyed 32-bit hash, for which an attacker cannot find collisions without the secret. Uses
- * HalfSipHash-1-3 (Aumasson and Bernstein, 2012) over UTF-16 code units, two per word.
+ * HalfSipHash-1-3 (Aumasson and Bernstein, 2012) over UTF-16 code units, two per word. `start` and `length`
+ * select a part of the text.
  */
-export function keyHash(text: string, { low, high }: HashSecret): number {
+export function keyHash(text: string, { low, high }: HashSecret, start = 0, length = text.length): number {
   let a = low
   let b = high
   let c = low ^ 0x6c796765
   let d = high ^ 0x74656462
-  const { length } = text
   const wordCount = (length >> 1) + 1
   for (let index = 0; index < wordCount + 3; index++) {
-    const position = index * 2
+    const position = start + index * 2
     const isText = index < wordCount
     let word = 0
-    if (index === wordCount - 1) word = (length << 16) | (position < length ? text.charCodeAt(position) : 0)
+    if (index === wordCount - 1) word = (length << 16) | (length % 2 === 1 ? text.charCodeAt(position) : 0)
     else if (isText) word = text.charCodeAt(position) | (text.charCodeAt(position + 1) << 16)
     else if (index === wordCount) c ^= 0xff
     d ^= word

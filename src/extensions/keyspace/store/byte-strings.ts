@@ -3,7 +3,7 @@ import type { ByteString } from '../../../endpoint/resp-reply.ts'
 /** Below this length, a loop is faster than a call into Node.js. */
 const NATIVE_WRITE_LENGTH_MIN = 24
 /** V8 copies shorter substrings and concatenations. */
-const SHARED_LENGTH_MIN = 13
+export const SHARED_LENGTH_MIN = 13
 
 /** Copies `text` into `buffer`, which must have space for it. */
 export function writeByteString(buffer: Buffer, position: number, text: ByteString): void {

@@ -5,11 +5,13 @@ import type { ByteString } from '../../../endpoint/resp-reply.ts'
 import { HashIndex } from './hash-index.ts'
 import {
   type Address,
+  type EncodedEntry,
   type Entry,
   memoryBytesOf,
   NO_ADDRESS,
   NO_DEADLINE,
   RecordSlabs,
+  stringMemoryBytes,
 } from './record-slabs.ts'
 
 /** A hash table of keys, which charges their memory to their owners. */
@@ -32,6 +34,29 @@ export class EntryTable {
     this.secret = secret
     // The text is not a byte string, so SCAN cannot reveal its hash.
     this.#index = new HashIndex(keyHash('\u0100', secret))
+  }
+
+  /** Like `set`, for a new key or one whose record can stay in place. Otherwise does nothing and returns false. */
+  trySetEncoded(entry: EncodedEntry): boolean {
+    const hash = keyHash(entry.text, this.secret, entry.keyStart, entry.keyLength) >>> 2
+    const records = this.#records
+    let address = this.#index.findHash(hash)
+    let addedBytes = stringMemoryBytes(entry.keyLength, entry.valueLength)
+    if (address === NO_ADDRESS) {
+      address = records.allocateEncoded(entry, hash)
+      this.#index.add(hash, address)
+      this.keyCount++
+    } else {
+      const previousLength = records.matchEncoded(address, entry)
+      if (previousLength < 0) return false
+      addedBytes -= stringMemoryBytes(entry.keyLength, previousLength)
+      if (records.deadlineOf(address) !== NO_DEADLINE) this.expiringCount--
+    }
+    if (entry.deadlineMs !== NO_DEADLINE) this.expiringCount++
+    records.writeEncoded(address, entry)
+    this.charge(entry.owner, addedBytes)
+    this.#key = null
+    return true
   }
 
   /** Returns a key's entry, even if its deadline has passed. */

@@ -42,6 +42,14 @@ export class HashIndex {
     }
   }
 
+  /** Returns the address of the first record with this hash, or NO_ADDRESS. Reads no record. */
+  findHash(hash: number): Address {
+    const segment = this.#segments[hash & SEGMENT_MASK]!
+    let at = this.#homeOf(segment, hash)
+    while (segment[at] !== NO_ADDRESS && segment[at + 1] !== hash) at = nextOf(segment, at)
+    return segment[at]!
+  }
+
   add(hash: number, address: Address): void {
     this.#insert(this.#changeCount(hash & SEGMENT_MASK, 1), hash, address)
   }

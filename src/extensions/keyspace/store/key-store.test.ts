@@ -215,6 +215,17 @@ it('keeps databases apart through rollbacks, a flush and a rolling checkpoint', 
   }
 })
 
+it('skips a checkpoint only after it has replayed a complete one', () => {
+  const [first, second] = ['a', 'b'].map((prefix) => {
+    const store = new LoggedStore()
+    setAll(store, names(prefix, 1_000))
+    return [...store.checkpoint()]
+  })
+  expect(replay([...first!, ...second!]).keyCount).toBe(1_000)
+  for (const partial of [first!.slice(1), first!.slice(0, -1)])
+    expect(replay([...partial, ...second!]).has('b0')).toBe(true)
+})
+
 it('keeps the event format stable', () => {
   const store = new LoggedStore()
   store.run(

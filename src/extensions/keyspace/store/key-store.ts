@@ -18,7 +18,7 @@ import {
 } from './limits.ts'
 import { type Entry, memoryBytesOf, NO_DEADLINE } from './record-slabs.ts'
 import { CHUNK_LENGTH_MAX } from './sequence.ts'
-import { EventReader, EventWriter } from './store-event.ts'
+import { CHECKPOINT_FLAGS, EventReader, EventWriter } from './store-event.ts'
 import {
   type Collection,
   Hash,
@@ -61,7 +61,7 @@ const SCAN_KEYS_MAX = 1_000
 /** Keeps a page within the work limit, even if another user has long keys. */
 const SCAN_BYTES_MAX = 128 * 1024
 const SCAN_BUCKET_WORK = 1 / 32
-const SWEEP_PAGE_WORK = 4
+const SWEEP_PAGE_WORK = 16
 /** The amortized cost of the copies that deletions cause in an `ElementMap`. */
 const HASH_DELETION_WORK = 0.5
 
@@ -83,6 +83,8 @@ export class KeyStore {
   #table!: EntryTable
   /** The database at which the next sweep starts. */
   #sweepStart = 0
+  /** After one complete checkpoint, no key is missing, and a replay skips further checkpoints. */
+  #appliedCheckpoint: 'none' | 'started' | 'complete' = 'none'
   #clockMs = 0
   #expiredCount = 0
   /** The bytes of changes that were logged since the last step of a checkpoint. */
@@ -412,6 +414,13 @@ export class KeyStore {
     const reader = new EventReader(event)
     if (this.#needsSecret) this.#createTables(reader.secret)
     this.#clockMs = Math.max(this.#clockMs, reader.clockMs)
+    const flags = reader.checkpointFlags
+    if (flags !== null) {
+      if (this.#appliedCheckpoint === 'complete') return
+      if (flags & CHECKPOINT_FLAGS.first) this.#appliedCheckpoint = 'started'
+      if (flags & CHECKPOINT_FLAGS.last && this.#appliedCheckpoint === 'started')
+        this.#appliedCheckpoint = 'complete'
+    }
     reader.applyTo(this.#tables, this.#memory)
     this.select(this.database)
   }
@@ -422,6 +431,8 @@ export class KeyStore {
    */
   *checkpoint(): Generator<Buffer, void, undefined> {
     const writer = new EventWriter()
+    writer.startCheckpointEvent()
+    let flags: number = CHECKPOINT_FLAGS.first
     let stepBytes = CHECKPOINT_EVENT_BYTES_MIN
     // The keys of a bucket that did not fit in the event. They are read again after the pause.
     const postponed: ByteString[] = []
@@ -436,7 +447,9 @@ export class KeyStore {
       cursor = this.#tables[database]!.keyCount === 0 ? 0 : this.#tables[database]!.scanBucket(cursor, write)
       while (postponed.length > 0) {
         this.#bytesSinceStep = 0
-        yield writer.take(this.#clockMs, this.#table.secret)
+        yield writer.takeCheckpointEvent(this.#clockMs, this.#table.secret, flags)
+        writer.startCheckpointEvent()
+        flags = 0
         stepBytes = Math.min(
           CHECKPOINT_EVENT_BYTES_MIN + this.#bytesSinceStep / 2,
           CHECKPOINT_EVENT_BYTES_MAX,
@@ -444,7 +457,7 @@ export class KeyStore {
         for (const key of postponed.splice(0)) write(key, this.#tables[database]!.get(key))
       }
     } while (cursor !== 0 || ++writer.database < this.#tables.length)
-    yield writer.take(this.#clockMs, this.#table.secret)
+    yield writer.takeCheckpointEvent(this.#clockMs, this.#table.secret, flags + CHECKPOINT_FLAGS.last)
   }
 
   get #needsSecret(): boolean {

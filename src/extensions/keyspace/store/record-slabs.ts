@@ -14,6 +14,19 @@ export interface Entry<Type extends Value = Value> {
   readonly owner: string
 }
 
+/** A key with a string for which `isInline` holds, as ranges of an event. A replay then creates no strings. */
+export interface EncodedEntry {
+  readonly source: Buffer
+  /** The bytes of `source`. */
+  readonly text: ByteString
+  readonly keyStart: number
+  readonly keyLength: number
+  readonly valueStart: number
+  readonly valueLength: number
+  readonly deadlineMs: number
+  readonly owner: string
+}
+
 /** The location of a record: `slot << 5 | size class`. The records of class N have 8 * N bytes. */
 export type Address = number
 export const NO_ADDRESS: Address = 0
@@ -33,7 +46,8 @@ const HEAP_CLASS = 2
 const CLASS_BITS = 5
 const CLASS_MASK = 2 ** CLASS_BITS - 1
 const INLINE_BYTES_MAX = 8 * CLASS_MASK - KEY
-const PAGE_BITS = 8
+/** With smaller pages, the page objects of a full keyspace do not fit in the CPU's cache. */
+const PAGE_BITS = 10
 const PAGE_SLOTS = 2 ** PAGE_BITS
 const INT64_LENGTH_MAX = 20
 /** The cost of comparing one key with a prefix, in µs. */
@@ -41,9 +55,20 @@ const SEARCH_WORK = { inlineRecord: 1 / 64, heapRecord: 1 / 16, prefixByte: 1 / 
 
 /** Estimates the memory of a key. All integers count the same, so INCR works in a full keyspace. */
 export function memoryBytesOf(key: ByteString, value: Value): number {
-  const bytes =
-    key.length + (typeof value === 'string' ? Math.max(INT64_LENGTH_MAX, value.length) : value.memoryBytes)
-  return bytes + (typeof value === 'string' && bytes <= INLINE_BYTES_MAX ? 32 : 112)
+  return typeof value === 'string'
+    ? stringMemoryBytes(key.length, value.length)
+    : key.length + value.memoryBytes + 112
+}
+
+/** Like `memoryBytesOf`, for a string of which only the lengths are known. */
+export function stringMemoryBytes(keyLength: number, valueLength: number): number {
+  const bytes = keyLength + Math.max(INT64_LENGTH_MAX, valueLength)
+  return bytes + (bytes <= INLINE_BYTES_MAX ? 32 : 112)
+}
+
+/** Returns whether a key and its string are stored outside the JavaScript heap. */
+export function isInline(keyLength: number, valueLength: number): boolean {
+  return keyLength + valueLength <= INLINE_BYTES_MAX
 }
 
 class Page {
@@ -64,6 +89,12 @@ class Page {
     return typeof this.#owners === 'string' ? this.#owners : this.#owners![index]!
   }
 
+  setAttributes(address: Address, deadlineMs: number, owner: string): void {
+    this.view.setFloat64(positionOf(address), deadlineMs, true)
+    if (deadlineMs < this.deadlineMsMin) this.deadlineMsMin = deadlineMs
+    this.setOwner(indexOf(address), owner)
+  }
+
   setOwner(index: number, owner: string): void {
     this.#owners ??= owner
     if (this.#owners === owner) return
@@ -82,18 +113,56 @@ export class RecordSlabs {
 
   /** Allocates a record with space for the key and value. Call `write` to complete it. */
   allocate(key: ByteString, hash: number, value: Value): Address {
-    const sizeClass = sizeClassOf(key, value)
+    const address = this.#allocate(sizeClassOf(key, value), hash)
+    if (!isOnHeap(address)) {
+      const { bytes } = this.#pageOf(address)
+      bytes[positionOf(address) + KEY_LENGTH] = key.length
+      writeByteString(bytes, positionOf(address) + KEY, key)
+    }
+    return address
+  }
+
+  /** Like `allocate`. Call `writeEncoded` to complete the record. */
+  allocateEncoded({ source, keyStart, keyLength, valueLength }: EncodedEntry, hash: number): Address {
+    const address = this.#allocate(inlineClassOf(keyLength + valueLength), hash)
+    const { bytes } = this.#pageOf(address)
+    const position = positionOf(address)
+    bytes[position + KEY_LENGTH] = keyLength
+    for (let index = 0; index < keyLength; index++) bytes[position + KEY + index] = source[keyStart + index]!
+    return address
+  }
+
+  #allocate(sizeClass: number, hash: number): Address {
     const slot = this.#counts[sizeClass]!++
     this.#pages[sizeClass]![slot >> PAGE_BITS] ??= new Page(sizeClass)
     const address = (slot << CLASS_BITS) | sizeClass
-    const page = this.#pageOf(address)
-    const position = positionOf(address)
-    page.view.setInt32(position + HASH, hash, true)
-    if (sizeClass !== HEAP_CLASS) {
-      page.bytes[position + KEY_LENGTH] = key.length
-      writeByteString(page.bytes, position + KEY, key)
-    }
+    this.#pageOf(address).view.setInt32(positionOf(address) + HASH, hash, true)
     return address
+  }
+
+  /** Returns the value length of a record that has the entry's key, owner and size class, or else -1. */
+  matchEncoded(address: Address, { source, keyStart, keyLength, valueLength, owner }: EncodedEntry): number {
+    if ((address & CLASS_MASK) !== inlineClassOf(keyLength + valueLength)) return -1
+    const page = this.#pageOf(address)
+    const { bytes } = page
+    const position = positionOf(address)
+    if (bytes[position + KEY_LENGTH] !== keyLength || page.ownerAt(indexOf(address)) !== owner) return -1
+    for (let index = 0; index < keyLength; index++)
+      if (bytes[position + KEY + index] !== source[keyStart + index]) return -1
+    return bytes[position + VALUE_LENGTH]!
+  }
+
+  writeEncoded(
+    address: Address,
+    { source, keyLength, valueStart, valueLength, deadlineMs, owner }: EncodedEntry,
+  ): void {
+    const page = this.#pageOf(address)
+    const { bytes } = page
+    const position = positionOf(address)
+    page.setAttributes(address, deadlineMs, owner)
+    bytes[position + VALUE_LENGTH] = valueLength
+    const start = position + KEY + keyLength
+    for (let index = 0; index < valueLength; index++) bytes[start + index] = source[valueStart + index]!
   }
 
   /** Returns the record that `free(address)` would move to `address`. */
@@ -111,7 +180,7 @@ export class RecordSlabs {
     for (let at = 0; at < sizeClass * 8; at += 4)
       target.view.setInt32(positionOf(address) + at, source.view.getInt32(positionOf(last) + at, true), true)
     target.setOwner(indexOf(address), source.ownerAt(indexOf(last)))
-    target.deadlineMsMin = Math.min(target.deadlineMsMin, this.#deadlineOf(address))
+    target.deadlineMsMin = Math.min(target.deadlineMsMin, this.deadlineOf(address))
     if (sizeClass === HEAP_CLASS) {
       target.heapParts[indexOf(address)] = source.heapParts[indexOf(last)]
       source.heapParts[indexOf(last)] = undefined
@@ -130,9 +199,7 @@ export class RecordSlabs {
     const page = this.#pageOf(address)
     const position = positionOf(address)
     const index = indexOf(address)
-    page.view.setFloat64(position, deadlineMs, true)
-    page.deadlineMsMin = Math.min(page.deadlineMsMin, deadlineMs)
-    page.setOwner(index, owner)
+    page.setAttributes(address, deadlineMs, owner)
     if (typeof value === 'string' && !isOnHeap(address)) {
       page.bytes[position + VALUE_LENGTH] = value.length
       writeByteString(page.bytes, position + KEY + key.length, value)
@@ -145,7 +212,7 @@ export class RecordSlabs {
 
   read(address: Address): Entry {
     const owner = this.#pageOf(address).ownerAt(indexOf(address))
-    return { value: this.#valueOf(address), deadlineMs: this.#deadlineOf(address), owner }
+    return { value: this.#valueOf(address), deadlineMs: this.deadlineOf(address), owner }
   }
 
   keyOf(address: Address): ByteString {
@@ -184,9 +251,9 @@ export class RecordSlabs {
         let deadlineMsMin = NO_DEADLINE
         for (let slot = end - 1; slot >= start; slot--) {
           const address = (slot << CLASS_BITS) | sizeClass
-          if (this.#deadlineOf(address) < nowMs) yield this.keyOf(address)
+          if (this.deadlineOf(address) < nowMs) yield this.keyOf(address)
           if (slot < this.#counts[sizeClass]!)
-            deadlineMsMin = Math.min(deadlineMsMin, this.#deadlineOf(address))
+            deadlineMsMin = Math.min(deadlineMsMin, this.deadlineOf(address))
         }
         page.deadlineMsMin = deadlineMsMin
         yield null
@@ -232,7 +299,7 @@ export class RecordSlabs {
     return bytes.latin1Slice(start, start + bytes[position + VALUE_LENGTH]!)
   }
 
-  #deadlineOf(address: Address): number {
+  deadlineOf(address: Address): number {
     return this.#pageOf(address).view.getFloat64(positionOf(address), true)
   }
 
@@ -242,8 +309,12 @@ export class RecordSlabs {
 }
 
 function sizeClassOf(key: ByteString, value: Value): number {
-  if (typeof value !== 'string' || key.length + value.length > INLINE_BYTES_MAX) return HEAP_CLASS
-  return Math.max(HEAP_CLASS + 1, (KEY + key.length + value.length + 7) >> 3)
+  if (typeof value !== 'string' || !isInline(key.length, value.length)) return HEAP_CLASS
+  return inlineClassOf(key.length + value.length)
+}
+
+function inlineClassOf(bytes: number): number {
+  return Math.max(HEAP_CLASS + 1, (KEY + bytes + 7) >> 3)
 }
 
 function isOnHeap(address: Address): boolean {

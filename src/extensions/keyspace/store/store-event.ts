@@ -2,9 +2,9 @@ import type { MemoryPool } from '../../../base/memory-pool.ts'
 import type { HashSecret } from '../../../base/rate/key-hash.ts'
 import type { ByteString } from '../../../endpoint/resp-reply.ts'
 import { Reader } from '../../../protocol/reader.ts'
-import { writeByteString } from './byte-strings.ts'
+import { SHARED_LENGTH_MIN, writeByteString } from './byte-strings.ts'
 import { EntryTable } from './entry-table.ts'
-import { type Entry, NO_DEADLINE } from './record-slabs.ts'
+import { type EncodedEntry, type Entry, isInline, NO_DEADLINE } from './record-slabs.ts'
 import type { Sequence } from './sequence.ts'
 import { Hash, List, type ScoredMembers, SortedSet, type Value } from './values.ts'
 
@@ -33,6 +33,9 @@ const SPLICE_LIST = 10
 const SPLICE_SORTED_SET = 11
 /** The key is one byte: the database of the following operations. An event starts in database 0. */
 const SELECT = 12
+/** Starts each event of a checkpoint. The key is one byte: the sum of the `CHECKPOINT_FLAGS` that apply. */
+const CHECKPOINT = 13
+export const CHECKPOINT_FLAGS = { first: 1, last: 2 } as const
 
 const BUFFER_BYTES_MIN = 64 * 1024
 
@@ -68,6 +71,18 @@ export class EventWriter {
       this.#buffer = Buffer.allocUnsafeSlow(BUFFER_BYTES_MIN)
     this.truncate(0)
     return event
+  }
+
+  /** Call it before the first operation of a checkpoint's event. */
+  startCheckpointEvent(): void {
+    this.#count(CHECKPOINT)
+    this.#string('\0')
+  }
+
+  /** Like `take`, for an event that began with `startCheckpointEvent`. */
+  takeCheckpointEvent(clockMs: number, secret: HashSecret, flags: number): Buffer {
+    this.#buffer[HEADER_BYTES + 2] = flags
+    return this.take(clockMs, secret)
   }
 
   flush(): void {
@@ -174,28 +189,46 @@ export class EventWriter {
   }
 }
 
-/** Replays one event of an `EventWriter`. */
-export class EventReader extends Reader {
+/** Replays one event of an `EventWriter`. Its `EncodedEntry` fields describe the current operation. */
+export class EventReader extends Reader implements EncodedEntry {
   readonly clockMs = this.float64()
   readonly secret: HashSecret = { low: this.int32(), high: this.int32() }
-  #owner = ''
+  /** Null if the event is not part of a checkpoint. */
+  readonly checkpointFlags = this.#checkpointFlags()
+  readonly source = this.buffer
+  keyStart = 0
+  keyLength = 0
+  valueStart = 0
+  valueLength = 0
+  deadlineMs = NO_DEADLINE
+  owner = ''
+  readonly text = this.buffer.latin1Slice(0, this.end)
 
   /** Applies the operations, without checking limits or deadlines. A flush replaces an entry of `tables`. */
   applyTo(tables: EntryTable[], memory: MemoryPool): void {
     let table = tables[0]!
     while (this.bytesLeft > 0) {
       const code = this.int8()
-      const key = this.#string()
+      this.keyStart = this.#skipString()
+      this.keyLength = this.position - this.keyStart
+      if (code >= PUT_STRING && code <= SET_ATTRIBUTES)
+        this.deadlineMs = this.bool() ? this.float64() : NO_DEADLINE
+      if (code === PUT_STRING) {
+        this.valueStart = this.#skipString()
+        this.valueLength = this.position - this.valueStart
+        if (isInline(this.keyLength, this.valueLength) && table.trySetEncoded(this)) continue
+      }
+      // The table copies the strings that it retains.
+      const key = this.text.slice(this.keyStart, this.keyStart + this.keyLength)
       // All keys of a user share the name string of the account.
-      if (code === OWNER) this.#owner = memory.of(Buffer.from(key, 'latin1').toString()).user
+      if (code === OWNER) this.owner = memory.of(Buffer.from(key, 'latin1').toString()).user
       else if (code === SELECT) table = tables[key.charCodeAt(0)]!
       else if (code === FLUSH)
         table = tables[tables.indexOf(table)] = table.replaceWith(new EntryTable(memory, table.secret))
       else if (code === DELETE) table.set(key, undefined)
       else if (code >= PUT_STRING && code <= SET_ATTRIBUTES) {
-        const deadlineMs = this.bool() ? this.float64() : NO_DEADLINE
         const value = code === SET_ATTRIBUTES ? table.get(key)?.value : this.#newValue(code)
-        if (value !== undefined) table.set(key, { value, deadlineMs, owner: this.#owner })
+        if (value !== undefined) table.set(key, { value, deadlineMs: this.deadlineMs, owner: this.owner })
       } else {
         const entry = table.get(key)
         if (typeof entry?.value !== 'object') this.#edit(code, undefined)
@@ -208,10 +241,23 @@ export class EventReader extends Reader {
     }
   }
 
+  #checkpointFlags(): number | null {
+    if (this.buffer[this.position] !== CHECKPOINT) return null
+    this.position += 2
+    return this.int8()
+  }
+
   #newValue(code: number): Value {
-    if (code === PUT_STRING) return this.#string()
+    if (code === PUT_STRING) return this.text.slice(this.valueStart, this.position)
     if (code === PUT_COLLECTION.hash) return new Hash()
     return code === PUT_COLLECTION.list ? new List() : new SortedSet()
+  }
+
+  /** Moves to the end of a string, and returns its start. */
+  #skipString(): number {
+    const length = this.unsignedVarint()
+    this.position += length
+    return this.position - length
   }
 
   #edit(code: number, target: Value | undefined): void {
@@ -232,9 +278,10 @@ export class EventReader extends Reader {
     } else throw new Error(`a keyspace event has the unknown operation ${code}`)
   }
 
+  /** Returns a string that does not keep the event in memory. */
   #string(): ByteString {
-    const length = this.unsignedVarint()
-    this.position += length
-    return this.buffer.latin1Slice(this.position - length, this.position)
+    const start = this.#skipString()
+    const end = this.position
+    return end - start < SHARED_LENGTH_MIN ? this.text.slice(start, end) : this.buffer.latin1Slice(start, end)
   }
 }
