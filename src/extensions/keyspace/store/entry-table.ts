@@ -14,6 +14,10 @@ import {
   stringMemoryBytes,
 } from './record-slabs.ts'
 
+/** The number of keys that `prefetch` accepts. */
+export const PREFETCH_COUNT_MAX = 64
+const addresses = new Int32Array(PREFETCH_COUNT_MAX)
+
 /** A hash table of keys, which charges their memory to their owners. */
 export class EntryTable {
   readonly secret: HashSecret
@@ -36,9 +40,31 @@ export class EntryTable {
     this.#index = new HashIndex(keyHash('\u0100', secret))
   }
 
+  /** Returns the hash of the key that is a part of `text`. */
+  hashOf(text: ByteString, start: number, length: number): number {
+    return keyHash(text, this.secret, start, length) >>> 2
+  }
+
+  /**
+   * Brings the keys with the first `count` hashes into the CPU's cache. A lookup waits for two cache misses, but
+   * the reads of these loops are independent and overlap. The result only keeps them from being optimized away.
+   */
+  prefetch(hashes: Int32Array, count: number): number {
+    const index = this.#index
+    const records = this.#records
+    let sum = 0
+    let foundCount = 0
+    for (let at = 0; at < count; at++) sum ^= index.touch(hashes[at]!)
+    for (let at = 0; at < count; at++) {
+      const address = index.findHash(hashes[at]!)
+      if (address !== NO_ADDRESS) addresses[foundCount++] = address
+    }
+    for (let at = 0; at < foundCount; at++) sum ^= records.touch(addresses[at]!)
+    return sum
+  }
+
   /** Like `set`, for a new key or one whose record can stay in place. Otherwise does nothing and returns false. */
-  trySetEncoded(entry: EncodedEntry): boolean {
-    const hash = keyHash(entry.text, this.secret, entry.keyStart, entry.keyLength) >>> 2
+  trySetEncoded(entry: EncodedEntry, hash: number): boolean {
     const records = this.#records
     let address = this.#index.findHash(hash)
     let addedBytes = stringMemoryBytes(entry.keyLength, entry.valueLength)
@@ -63,7 +89,7 @@ export class EntryTable {
   get(key: ByteString): Entry | undefined {
     if (key === this.#key) return this.#entry
     const records = this.#records
-    const hash = keyHash(key, this.secret) >>> 2
+    const hash = this.hashOf(key, 0, key.length)
     const address = this.#index.find(hash, key, records)
     this.#key = key
     this.#hash = hash

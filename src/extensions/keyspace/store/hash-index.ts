@@ -50,6 +50,12 @@ export class HashIndex {
     return segment[at]!
   }
 
+  /** Reads the home slot of a hash, to bring it into the CPU's cache. */
+  touch(hash: number): number {
+    const segment = this.#segments[hash & SEGMENT_MASK]!
+    return segment[this.#homeOf(segment, hash)]!
+  }
+
   add(hash: number, address: Address): void {
     this.#insert(this.#changeCount(hash & SEGMENT_MASK, 1), hash, address)
   }

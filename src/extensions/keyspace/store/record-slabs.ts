@@ -17,8 +17,6 @@ export interface Entry<Type extends Value = Value> {
 /** A key with a string for which `isInline` holds, as ranges of an event. A replay then creates no strings. */
 export interface EncodedEntry {
   readonly source: Buffer
-  /** The bytes of `source`. */
-  readonly text: ByteString
   readonly keyStart: number
   readonly keyLength: number
   readonly valueStart: number
@@ -163,6 +161,13 @@ export class RecordSlabs {
     bytes[position + VALUE_LENGTH] = valueLength
     const start = position + KEY + keyLength
     for (let index = 0; index < valueLength; index++) bytes[start + index] = source[valueStart + index]!
+  }
+
+  /** Reads both ends of a record, to bring it into the CPU's cache. */
+  touch(address: Address): number {
+    const { bytes } = this.#pageOf(address)
+    const position = positionOf(address)
+    return bytes[position]! ^ bytes[position + (address & CLASS_MASK) * 8 - 1]!
   }
 
   /** Returns the record that `free(address)` would move to `address`. */

@@ -3,7 +3,7 @@ import type { HashSecret } from '../../../base/rate/key-hash.ts'
 import type { ByteString } from '../../../endpoint/resp-reply.ts'
 import { Reader } from '../../../protocol/reader.ts'
 import { SHARED_LENGTH_MIN, writeByteString } from './byte-strings.ts'
-import { EntryTable } from './entry-table.ts'
+import { EntryTable, PREFETCH_COUNT_MAX } from './entry-table.ts'
 import { type EncodedEntry, type Entry, isInline, NO_DEADLINE } from './record-slabs.ts'
 import type { Sequence } from './sequence.ts'
 import { Hash, List, type ScoredMembers, SortedSet, type Value } from './values.ts'
@@ -189,6 +189,9 @@ export class EventWriter {
   }
 }
 
+/** The hashes of the keys that the current `EventReader` has prefetched. */
+const hashes = new Int32Array(PREFETCH_COUNT_MAX)
+
 /** Replays one event of an `EventWriter`. Its `EncodedEntry` fields describe the current operation. */
 export class EventReader extends Reader implements EncodedEntry {
   readonly clockMs = this.float64()
@@ -202,12 +205,16 @@ export class EventReader extends Reader implements EncodedEntry {
   valueLength = 0
   deadlineMs = NO_DEADLINE
   owner = ''
-  readonly text = this.buffer.latin1Slice(0, this.end)
+  readonly #text = this.buffer.latin1Slice(0, this.end)
 
   /** Applies the operations, without checking limits or deadlines. A flush replaces an entry of `tables`. */
   applyTo(tables: EntryTable[], memory: MemoryPool): void {
     let table = tables[0]!
-    while (this.bytesLeft > 0) {
+    for (let next = 0, count = 0; this.bytesLeft > 0; next++) {
+      if (next >= count) {
+        count = this.#prefetch(table)
+        next = 0
+      }
       const code = this.int8()
       this.keyStart = this.#skipString()
       this.keyLength = this.position - this.keyStart
@@ -216,10 +223,10 @@ export class EventReader extends Reader implements EncodedEntry {
       if (code === PUT_STRING) {
         this.valueStart = this.#skipString()
         this.valueLength = this.position - this.valueStart
-        if (isInline(this.keyLength, this.valueLength) && table.trySetEncoded(this)) continue
+        if (isInline(this.keyLength, this.valueLength) && table.trySetEncoded(this, hashes[next]!)) continue
       }
       // The table copies the strings that it retains.
-      const key = this.text.slice(this.keyStart, this.keyStart + this.keyLength)
+      const key = this.#text.slice(this.keyStart, this.keyStart + this.keyLength)
       // All keys of a user share the name string of the account.
       if (code === OWNER) this.owner = memory.of(Buffer.from(key, 'latin1').toString()).user
       else if (code === SELECT) table = tables[key.charCodeAt(0)]!
@@ -247,8 +254,25 @@ export class EventReader extends Reader implements EncodedEntry {
     return this.int8()
   }
 
+  /** Hashes and prefetches the keys of the next operations that change no elements. Returns their number. */
+  #prefetch(table: EntryTable): number {
+    const start = this.position
+    let count = 0
+    while (count < PREFETCH_COUNT_MAX && this.bytesLeft > 0) {
+      const code = this.int8()
+      if (code !== PUT_STRING && code !== DELETE && code !== SET_ATTRIBUTES) break
+      const keyStart = this.#skipString()
+      hashes[count++] = table.hashOf(this.#text, keyStart, this.position - keyStart)
+      if (code !== DELETE && this.bool()) this.position += 8
+      if (code === PUT_STRING) this.#skipString()
+    }
+    this.position = start
+    if (count > 1) table.prefetch(hashes, count)
+    return count
+  }
+
   #newValue(code: number): Value {
-    if (code === PUT_STRING) return this.text.slice(this.valueStart, this.position)
+    if (code === PUT_STRING) return this.#text.slice(this.valueStart, this.position)
     if (code === PUT_COLLECTION.hash) return new Hash()
     return code === PUT_COLLECTION.list ? new List() : new SortedSet()
   }
@@ -282,6 +306,8 @@ export class EventReader extends Reader implements EncodedEntry {
   #string(): ByteString {
     const start = this.#skipString()
     const end = this.position
-    return end - start < SHARED_LENGTH_MIN ? this.text.slice(start, end) : this.buffer.latin1Slice(start, end)
+    return end - start < SHARED_LENGTH_MIN
+      ? this.#text.slice(start, end)
+      : this.buffer.latin1Slice(start, end)
   }
 }
