@@ -10,8 +10,8 @@ const NOTES: Readonly<Record<keyof typeof GROUPS, string>> = {
   'Strings and numbers': `Integers have 64 bits. \`INCRBYFLOAT\` rounds as Redis does on x86-64. The \`GET\` option of \`SET\` also needs
 \`read\`.`,
   Keys: `\`SCAN\`, \`KEYS\` and \`DBSIZE\` cover only the keys that you can read. \`SCAN\` examines at most about 1,000 keys
-per call. \`KEYS\` exceeds the work limit above about 40,000 keys: use \`SCAN\`. If the pattern starts with a
-literal prefix that you can read, such as \`limits:*\`, the keyspace may hold about 400,000 other keys, unless
+per call. \`KEYS\` exceeds the work limit above about 250,000 keys: use \`SCAN\`. If the pattern starts with a
+literal prefix that you can read, such as \`limits:*\`, the keyspace may hold about 2,500,000 other keys, unless
 [deny ACLs apply to you](../operations/access-control.md#redis-keys-and-channels). \`DBSIZE\`
 has the limit of \`KEYS *\`, unless you have \`alter\` on the cluster. With that permission, \`DBSIZE\` returns the
 total number of keys. \`FLUSHDB\` and \`FLUSHALL\` need \`alter\` on the cluster.`,
