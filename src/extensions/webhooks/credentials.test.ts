@@ -102,3 +102,14 @@ it.each([
   const sender = redactingSender(inner as HttpSender, () => DEFINITION)
   expect(await sender.send({ responseBytesMax: 33 } as never)).toMatchObject({ body: expected })
 })
+
+it('does not redact its own placeholders, which would multiply the size of a response', async () => {
+  const inner: Partial<HttpSender> = {
+    send: async () => ({ status: 400, headers: {}, body: 'a-token a-token' }),
+  }
+  const url = 'https://shop.example/?a=a-token&b=redact&c=edacte&d=dacted'
+  const sender = redactingSender(inner as HttpSender, () => ({ url, topics: ['orders'] }))
+  expect(await sender.send({ responseBytesMax: 1_024 } as never)).toMatchObject({
+    body: `${REDACTED} ${REDACTED}`,
+  })
+})

@@ -196,11 +196,19 @@ function echoesOf(definition: WebhookDefinition): readonly string[] {
  * one character at a time.
  */
 function redactEchoes(body: string, echoes: readonly string[], bytesMax: number): string {
-  let end = Buffer.from(body).toString('utf8', 0, bytesMax).length
-  const limit = end
-  for (const echo of echoes) {
-    const at = body.lastIndexOf(echo, limit - 1)
-    if (at >= 0) end = Math.max(end, at + echo.length)
+  const limit = Buffer.from(body).toString('utf8', 0, bytesMax).length
+  // Search only the original text. A credential can be part of the placeholder, so repeated replacement would make
+  // the text grow exponentially.
+  const lengths = new Uint32Array(limit)
+  for (const echo of echoes)
+    for (let at = body.indexOf(echo); at >= 0 && at < limit; at = body.indexOf(echo, at + 1))
+      lengths[at] ||= echo.length
+  let text = ''
+  let copiedEnd = 0
+  for (const [at, length] of lengths.entries()) {
+    if (length === 0) continue
+    if (at >= copiedEnd) text += body.slice(copiedEnd, at) + REDACTED
+    copiedEnd = Math.max(copiedEnd, at + length)
   }
-  return echoes.reduce((text, echo) => text.replaceAll(echo, REDACTED), body.slice(0, end))
+  return text + body.slice(copiedEnd, limit)
 }

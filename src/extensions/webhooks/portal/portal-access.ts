@@ -1,14 +1,10 @@
-import { addTo } from '../../../base/collections.ts'
 import type { HttpRequest, HttpResponse } from '../../../endpoint/http-route.ts'
 import type { Authenticator, Principal } from '../../../model/security/access-control.ts'
-import { stateOf, WebhookError, webhookProblem } from '../http/problems.ts'
+import { stateOf, WebhookError } from '../http/problems.ts'
 import type { WebhookFacade } from '../http/webhook-facade.ts'
 import type { PortalLink, WebhookState } from '../state/commands.ts'
 import { parseLinkToken } from './link-token.ts'
-
-/** A tenant may send this many requests other than GET to one broker per `CHANGE_WINDOW_MS`. */
-const CHANGES_MAX = 60
-const CHANGE_WINDOW_MS = 60_000
+import { TenantQuotas } from './tenant-quotas.ts'
 
 const UNAVAILABLE = 'the endpoint is unavailable at the moment: try again later, or contact support'
 /** Replaces the error messages that are written for operators, and can name topics, users and broker options. */
@@ -26,10 +22,17 @@ const TENANT_MESSAGES: Partial<Record<WebhookError['type'], string>> = {
 export class TenantSession {
   readonly webhooks: WebhookFacade
   readonly link: PortalLink
+  readonly quotas: TenantQuotas
   /** Throws if the link is no longer valid. Call it before a change that follows a long wait. */
   readonly recheck: () => Promise<unknown>
 
-  constructor(webhooks: WebhookFacade, link: PortalLink, recheck: TenantSession['recheck']) {
+  constructor(
+    webhooks: WebhookFacade,
+    link: PortalLink,
+    quotas: TenantQuotas,
+    recheck: TenantSession['recheck'],
+  ) {
+    this.quotas = quotas
     this.webhooks = webhooks
     this.link = link
     this.recheck = recheck
@@ -38,6 +41,11 @@ export class TenantSession {
   /** The field that restricts a command to the tenant's webhooks. */
   get scope(): { readonly asTenant: string } {
     return { asTenant: this.link.template.tenant }
+  }
+
+  /** Runs work that reads the attempt log, within the tenant's quota. */
+  search<Result>(run: () => Promise<Result>): Promise<Result> {
+    return this.quotas.search(this.link.template.tenant, run)
   }
 
   /** Returns the webhooks that the link grants access to. */
@@ -62,8 +70,7 @@ export class TenantSession {
 /** Authenticates portal requests by their link token, and limits each tenant's changes. */
 export class PortalAccess implements Authenticator {
   readonly #webhooks: WebhookFacade
-  readonly #changeCounts = new Map<string, number>()
-  #windowEndMs = 0
+  #quotas: TenantQuotas | null = null
 
   constructor(webhooks: WebhookFacade) {
     this.#webhooks = webhooks
@@ -97,34 +104,21 @@ export class PortalAccess implements Authenticator {
     }
     try {
       const link = await requireLink()
-      if (isChange && !this.#admitChange(link.template.tenant))
-        return webhookProblem(
-          'too-many-changes',
-          `you can make ${CHANGES_MAX} changes per minute: wait, then try again`,
-        )
-      return await handle(new TenantSession(this.#webhooks, link, requireLink))
+      this.#quotas ??= new TenantQuotas(this.#webhooks.components.environment)
+      if (isChange) this.#quotas.spend(link.template.tenant, 'changes', 1)
+      return await handle(new TenantSession(this.#webhooks, link, this.#quotas, requireLink))
     } catch (error) {
       return rethrowForTenant(error)
     }
-  }
-
-  /** Changes are written to the log, and test events reach other people's servers. */
-  #admitChange(tenant: string): boolean {
-    const nowMs = this.#webhooks.components.environment.monotonicMs()
-    if (nowMs >= this.#windowEndMs) {
-      this.#changeCounts.clear()
-      this.#windowEndMs = nowMs + CHANGE_WINDOW_MS
-    }
-    addTo(this.#changeCounts, tenant, 1)
-    return this.#changeCounts.get(tenant)! <= CHANGES_MAX
   }
 }
 
 function rethrowForTenant(error: unknown): never {
   if (!(error instanceof WebhookError)) throw error
-  const isBlockedUrl = error.detail.startsWith('webhook URL blocked')
+  // One message for both, so that a tenant cannot test which internal host names exist.
+  const isBlockedUrl = /^(?:webhook URL blocked|the webhook host \S+ does not resolve)/.test(error.detail)
   const detail = isBlockedUrl
-    ? 'the URL must use HTTPS, port 443 and a public address'
+    ? 'the URL must use HTTPS, port 443 and a host that has a public address'
     : TENANT_MESSAGES[error.type]
   throw new WebhookError(error.type, detail ?? error.detail)
 }

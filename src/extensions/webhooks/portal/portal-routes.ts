@@ -1,10 +1,11 @@
+import { sumBy } from '../../../base/collections.ts'
 import { defineRoute, type UnboundRoute } from '../../../endpoint/define-route.ts'
 import { type HttpRoute, jsonResponse } from '../../../endpoint/http-route.ts'
 import { exactObject, type JsonOf } from '../../../endpoint/json-schemas.ts'
 import { formatEtag } from '../../../endpoint/version-condition.ts'
 import { partitionOfKey } from '../../../state-machine/partition-of-key.ts'
 import type { PortalApi } from '../../../state-machine/service/define-service.ts'
-import { mapCredentials, REDACTED, webhookOrigin } from '../credentials.ts'
+import { mapCredentials, REDACTED } from '../credentials.ts'
 import { TENANT_WEBHOOKS_MAX, WEBHOOK_FIELDS, type WebhookDefinition } from '../definition.ts'
 import type { AttemptLogEntry } from '../http/attempt-log.ts'
 import { getAttempt, listAttempts, rebuildRequest, requireOwnerAccess } from '../http/delivery-operations.ts'
@@ -27,6 +28,7 @@ import { webhookStatus } from '../state/webhook-store.ts'
 import { PortalAccess, type TenantSession } from './portal-access.ts'
 
 const ID_BYTES = 10
+const PAGE_ATTEMPTS_MAX = 100
 const TENANT_ROUTE = { requires: 'authentication' } as const
 const ENDPOINT_ROUTE = { ...TENANT_ROUTE, parameters: WEBHOOK_ID_PARAMETER } as const
 
@@ -97,9 +99,9 @@ const ROUTES: readonly UnboundRoute<TenantSession>[] = [
         (await session.get(request.parameters.id)).webhook,
       )
       const input = withTenantFields(definition, request.body)
-      // The application's credentials for the old host must not reach a host that the tenant chooses.
+      // The application's credentials must not reach a URL that the tenant chooses.
       const { headers: _headers, tls: _tls, ...withoutCredentials } = input
-      const kept = webhookOrigin(input) === webhookOrigin(definition) ? input : withoutCredentials
+      const kept = input.url === definition.url ? input : withoutCredentials
       const options = { owner, condition: { match: formatEtag(version) }, recheck, ...scope }
       const { state } = await saveWebhook(webhooks, id, kept, request, options)
       return jsonResponse(200, endpointJson(state, session))
@@ -160,13 +162,16 @@ const ROUTES: readonly UnboundRoute<TenantSession>[] = [
       // A range would read the events of all tenants.
       if (!needsAttemptSearch(request.body))
         throw badRequest('select the messages to send again: set status or messages')
-      const replays = await resolveReplays(
-        request.body,
-        state,
-        webhooks.components.sourceTopics,
-        webhooks.attemptLog,
+      const { components, attemptLog } = webhooks
+      const replays = await session.search(() =>
+        resolveReplays(request.body, state, components.sourceTopics, attemptLog),
       )
       if (replays.length === 0) return jsonResponse(200, { offsets: 0 })
+      session.quotas.spend(
+        scope.asTenant,
+        'replayed',
+        sumBy(replays, ({ offsets }) => offsets.length),
+      )
       await session.recheck()
       const reply = await webhooks.submit({ kind: 'replay', id, replays, ...scope }, request)
       return jsonResponse(200, { offsets: expectReply(reply, 'replayed').offsetCount })
@@ -174,12 +179,18 @@ const ROUTES: readonly UnboundRoute<TenantSession>[] = [
   }),
   defineRoute('GET', '/api/attempts', {
     ...TENANT_ROUTE,
-    query: { ...ATTEMPTS_QUERY, endpoint: WEBHOOK_ID_SCHEMA },
+    query: {
+      ...ATTEMPTS_QUERY,
+      limit: { ...ATTEMPTS_QUERY.limit, maximum: PAGE_ATTEMPTS_MAX },
+      endpoint: WEBHOOK_ID_SCHEMA,
+    },
     async handle(request, session: TenantSession) {
       const { endpoint } = request.query
       const states = endpoint === undefined ? await session.list(request) : [await session.get(endpoint)]
       const selected = states.map(({ webhook }) => webhook)
-      const { attempts, next } = await listAttempts(session.webhooks, selected, request.query)
+      const { attempts, next } = await session.search(() =>
+        listAttempts(session.webhooks, selected, request.query),
+      )
       return jsonResponse(200, { attempts: attempts.map(attemptJson), next })
     },
   }),
@@ -189,7 +200,7 @@ const ROUTES: readonly UnboundRoute<TenantSession>[] = [
     async handle({ parameters }, session: TenantSession) {
       const state = await session.get(parameters.id)
       const attempt = await getAttempt(session.webhooks, state.webhook, parameters.attempt)
-      const request = await rebuildRequest(session.webhooks, state, attempt)
+      const request = await session.search(() => rebuildRequest(session.webhooks, state, attempt))
       return jsonResponse(200, { attempt: attemptJson(attempt), request })
     },
   }),

@@ -125,18 +125,18 @@ describe('a tenant', () => {
     expect(await bodies('fay', 1)).toEqual(['"bad"'])
   })
 
-  it("cannot send the application's credentials to another host", async () => {
+  it("cannot send the application's credentials to another URL", async () => {
     const { url } = fixture.receiver
     await fixture.request('PUT', '/hal', {
-      url,
+      url: `${url}/same`,
       topics: [TOPIC],
       tenant: 'hal',
       headers: { authorization: 'private' },
     })
     const hal = await openPortal('hal')
-    await hal.call('PUT api/endpoints/hal', { url: `${url}/same` })
+    await hal.call('PUT api/endpoints/hal', { url: `${url}/same`, description: 'edited' })
     await hal.call('POST api/endpoints/hal/test')
-    await hal.call('PUT api/endpoints/hal', { url: `${url.replace('127.0.0.1', 'localhost')}/other` })
+    await hal.call('PUT api/endpoints/hal', { url: `${url}/other` })
     await hal.call('POST api/endpoints/hal/test')
     const sent = async (path: string) =>
       (await fixture.receiver.waitForRequests(path, 1))[0]!.headers.authorization
@@ -198,6 +198,6 @@ it('egress.allowed.networks does not apply to tenants', async () => {
   expect((await strict.request('PUT', '/of-tenant', { ...definition, tenant: 'oz' })).status).toBe(400)
   const { call } = await openPortal('oz', {}, strict)
   expect((await call('POST api/endpoints', { url: definition.url })).body).toMatchObject({
-    detail: 'the URL must use HTTPS, port 443 and a public address',
+    detail: 'the URL must use HTTPS, port 443 and a host that has a public address',
   })
 })

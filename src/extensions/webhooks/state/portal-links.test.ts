@@ -1,6 +1,8 @@
 import { expect, it } from 'vitest'
 import { fakeServiceContext } from '../../../../test/support/fakes/service-context.ts'
+import { fixedLimits, MemoryPool } from '../../../base/memory-pool.ts'
 import type { Uuid } from '../../../base/uuid.ts'
+import { unlimitedMemory } from '../../../state-machine/service/memory-budget.ts'
 import type { ServiceContext } from '../../../state-machine/service/service-machine.ts'
 import { WebhookMachine } from './webhook-machine.ts'
 
@@ -37,4 +39,12 @@ it('a new link removes expired links', () => {
   const machine = new WebhookMachine()
   for (const [index, id] of ['a', 'b', 'c'].entries()) createLink(machine, id, NOW_MS + (index * TTL_MS) / 2)
   expect([...machine.store.checkpoint()]).toMatchObject([{ link: { id: 'b' } }, { link: { id: 'c' } }])
+})
+
+it("one tenant's links leave most of the memory to others", () => {
+  const state = new MemoryPool(fixedLimits(20_000))
+  const machine = new WebhookMachine({ ...unlimitedMemory(), state })
+  for (let count = 0; count < 50; count++) createLink(machine, String(count), NOW_MS + count)
+  expect(state.usedBytes).toBeLessThan(10_000)
+  expect(isValid(machine, '49', at(NOW_MS))).toBe(true)
 })

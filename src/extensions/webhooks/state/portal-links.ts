@@ -8,6 +8,7 @@ import {
 import { StateMap } from '../../../state-machine/state-map.ts'
 import { webhookOwnerPermissions } from '../permissions.ts'
 import type { PortalLink, PortalLinkCommand, WebhookEvent, WebhookReply } from './commands.ts'
+import { isSpareMemory } from './spare-memory.ts'
 
 /** A new link beyond this number replaces the tenant's oldest link. */
 const TENANT_LINKS_MAX = 100
@@ -65,7 +66,7 @@ export class PortalLinks {
     }
     const link = { ...command.link, createdMs: wallMs, expiresMs: wallMs + command.ttlMs }
     const expired = this.#filter((stored) => isExpired(stored, wallMs)).slice(0, REMOVALS_MAX)
-    const replaced = this.find(link.template.tenant, undefined, context).slice(0, 1 - TENANT_LINKS_MAX)
+    const replaced = this.#replacedBy(link, context)
     return {
       events: [...expired, ...replaced].map(removalOf),
       // The removals free memory for the new link.
@@ -75,6 +76,19 @@ export class PortalLinks {
         return replyWith(requestId, { kind: 'links', links: [link] }, [{ kind: 'link', link }])
       },
     }
+  }
+
+  /** Returns a tenant's oldest links that must end, because it would have too many or they would use too much memory. */
+  #replacedBy(link: PortalLink, context: ServiceContext): readonly PortalLink[] {
+    const older = this.find(link.template.tenant, undefined, context)
+    const account = this.#memory.of(link.owner?.name)
+    let bytes = bytesOf(link)
+    for (let keptCount = 0; older.length > 0 && keptCount < TENANT_LINKS_MAX - 1; keptCount++) {
+      bytes += bytesOf(older.at(-1)!)
+      if (keptCount > 0 && !isSpareMemory(account, bytes)) break
+      older.pop()
+    }
+    return older
   }
 
   add(link: PortalLink): void {

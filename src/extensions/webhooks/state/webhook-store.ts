@@ -15,6 +15,7 @@ import {
   isCursorFinished,
 } from './delivery-cursor.ts'
 import { PortalLinks } from './portal-links.ts'
+import { isSpareMemory } from './spare-memory.ts'
 
 /** A webhook and its delivery cursors. Each cursor is named after its partition or its replay. */
 export interface StoredWebhook {
@@ -36,8 +37,6 @@ export const CURSOR_BYTES = 1_000
 export const UNFINISHED_DELIVERY_BYTES = 300
 /** This many of a webhook's unfinished deliveries may use the reserve, so that a few retries do not stop it. */
 const RESERVED_DELIVERIES_MAX = 100
-/** The part of an owner's memory that optional state leaves free. See `WebhookStore.hasSpareMemory`. */
-const FREE_SHARE_MIN = 1 / 4
 
 /** Returns the estimated memory use of a webhook, excluding its cursors. */
 export function webhookBytes({ definition, owner }: Pick<Webhook, 'definition' | 'owner'>): number {
@@ -227,14 +226,9 @@ export class WebhookStore {
     return account.rejection(UNFINISHED_DELIVERY_BYTES) === null
   }
 
-  /**
-   * Returns whether a webhook or tenant may hold `bytes` of optional state, such as deliveries that could also wait in
-   * their topic. Each may take half of the owner's free memory above `FREE_SHARE_MIN`, so that any number of them
-   * leave memory for new webhooks.
-   */
+  /** Applies `isSpareMemory` to the memory of a webhook's owner. */
   hasSpareMemory({ owner }: Pick<Webhook, 'owner'>, bytes: number): boolean {
-    const { freeBytes, usedBytes } = this.memory.state.of(owner?.name)
-    return bytes < freeBytes - (freeBytes + usedBytes) * FREE_SHARE_MIN
+    return isSpareMemory(this.memory.state.of(owner?.name), bytes)
   }
 
   #releaseMemory(id: string): void {

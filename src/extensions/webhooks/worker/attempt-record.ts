@@ -39,6 +39,9 @@ export interface DeliveryAttempt {
   readonly nextMs: number | null
 }
 
+/** Matches the characters that JSON would escape to six times their size. */
+const CONTROL_CHARACTERS = /[^\P{Cc}\t\n\r]/gu
+
 /** Builds the record that logs a delivery attempt in the webhook attempts topic. */
 export function attemptRecord({ progress, offset }: WebhookDelivery, attempt: DeliveryAttempt): EffectRecord {
   const { outcome, atMs, durationMs, nextMs } = attempt
@@ -50,7 +53,9 @@ export function attemptRecord({ progress, offset }: WebhookDelivery, attempt: De
     offset,
     attempt: attempt.number,
     state: attempt.state,
-    ...('error' in outcome ? { error: outcome.error } : { status: outcome.status, response: outcome.body }),
+    ...('error' in outcome
+      ? { error: outcome.error }
+      : { status: outcome.status, response: outcome.body.replace(CONTROL_CHARACTERS, ' ') }),
     at: new Date(atMs).toISOString(),
     duration_ms: Math.round(durationMs * 10) / 10,
     next: nextMs === null ? null : new Date(nextMs).toISOString(),

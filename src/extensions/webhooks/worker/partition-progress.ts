@@ -32,8 +32,8 @@ export interface WebhookDelivery {
   sequence: number
   /** Whether a replay, or the delivery that this one replays, has succeeded, so that no retry is needed. */
   isSuperseded: boolean
-  /** The user that is charged for `record`. The webhook's owner can change meanwhile. */
-  chargedUser?: string
+  /** Identifies the owner and tenant that are charged for `record`. The webhook's owner can change meanwhile. */
+  holderKey?: string
 }
 
 /** Creates a delivery that has had no attempt. Its record is not in memory yet. */

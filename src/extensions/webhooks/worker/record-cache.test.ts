@@ -36,3 +36,16 @@ it('charges memory once for a shared record, and frees it after the last deliver
   records.release(deliveries[0]!)
   expect(records.hasCapacity(webhook)).toBe(true)
 })
+
+it('limits a tenant whose requests hang before it limits the other tenants of its owner', () => {
+  const records = new DeliveryRecordCache(limitedMemory(12 * MEGABYTE).cache)
+  const [hanging, neighbour] = [
+    { definition: { tenant: 'hanging' } },
+    { definition: { tenant: 'neighbour' } },
+  ]
+  while (!records.isExhausted(hanging)) {
+    const delivery = { record: null, progress: { dispatcher: { webhook: hanging } } }
+    records.retain(delivery as unknown as WebhookDelivery, recordOf(1))
+  }
+  expect([records.isExhausted(neighbour), records.hasCapacity(neighbour)]).toEqual([false, true])
+})
