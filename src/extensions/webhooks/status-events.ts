@@ -2,6 +2,7 @@ import type { Uuid } from '../../base/uuid.ts'
 import { headerText, textHeader } from '../../protocol/record-fields.ts'
 import { partitionOfKey } from '../../state-machine/partition-of-key.ts'
 import type { Effect, EffectRecord, ServiceContext } from '../../state-machine/service/service-machine.ts'
+import { webhookOrigin } from './credentials.ts'
 import type { WebhookDefinition } from './definition.ts'
 import { TENANT_HEADER } from './filter/filter-schemas.ts'
 import type { StatusEvent, Webhook } from './state/commands.ts'
@@ -37,7 +38,13 @@ export function statusEffect(
   const timestamp = new Date(context.wallMs).toISOString()
   const record = {
     key: Buffer.from(id),
-    value: Buffer.from(JSON.stringify({ type, timestamp, data: { webhook: id, tenant, ...data } })),
+    value: Buffer.from(
+      JSON.stringify({
+        type,
+        timestamp,
+        data: { webhook: id, tenant, origin: webhookOrigin(definition), ...data },
+      }),
+    ),
     headers: [
       textHeader('event-type', type),
       textHeader(INSTANCE_HEADER, instance),

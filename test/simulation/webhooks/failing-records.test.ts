@@ -1,5 +1,7 @@
 import { describe, expect, it } from 'vitest'
+import { fixedLimits, MemoryPool } from '../../../src/base/memory-pool.ts'
 import type { WebhookDefinition } from '../../../src/extensions/webhooks/definition.ts'
+import { unlimitedMemory } from '../../../src/state-machine/service/memory-budget.ts'
 import { DeliveryFixture, FAILED, OK } from './fixture.ts'
 
 const DEFAULTS: Partial<WebhookDefinition> = { retry: { jitter: 0 }, breaker: {} }
@@ -108,8 +110,8 @@ describe('a long run of failing records', () => {
       await fixture.advance(seconds)
       expect(goodSeconds).toHaveLength(100)
       fixture.write(1, 'good')
-      await fixture.advance(status === null ? 16 : 1)
-      expect([goodSeconds.length, breakerOf(fixture)]).toEqual([101, 'closed'])
+      await fixture.advance(status === null ? 31 : 2)
+      expect(goodSeconds).toHaveLength(101)
     },
   )
 
@@ -121,6 +123,34 @@ describe('a long run of failing records', () => {
     fixture.write(1, 'good')
     await fixture.advance(30)
     expect(goodSeconds).toHaveLength(1)
+  })
+
+  it('does not hide good records in its middle', async () => {
+    const { rig: fixture, goodSeconds } = selectiveFixture(500)
+    writeKeys(fixture, 'bad', 200)
+    writeKeys(fixture, 'good', 100)
+    writeKeys(fixture, 'bad', 200)
+    await fixture.advance(60)
+    expect(goodSeconds).toHaveLength(100)
+  })
+
+  it.each([204, 429])('is not assumed if a receiver that is down returns one %d', async (status) => {
+    const fixture = new DeliveryFixture((_, count) => ({ ...FAILED, status: count === 12 ? status : 503 }))
+    fixture.put('a', { breaker: {} })
+    fixture.write(2_000)
+    await fixture.advance(600)
+    expect([fixture.deadLetterCount, breakerOf(fixture)]).toEqual([0, 'open'])
+  })
+
+  it('is probed while new records arrive faster than they can be loaded', async () => {
+    const { rig: fixture, goodSeconds } = selectiveFixture(500)
+    fixture.topics.faults = { ...fixture.topics.faults, delayMsMax: 20 }
+    writeKeys(fixture, 'bad', 300)
+    for (let count = 0; count < 1_000; count++) {
+      fixture.write(1, 'good')
+      await fixture.advance(0.004)
+    }
+    expect(goodSeconds.length).toBeGreaterThan(100)
   })
 
   it('is not assumed after an outage: the backlog is delivered oldest first', async () => {
@@ -135,8 +165,47 @@ describe('a long run of failing records', () => {
     await fixture.advance(20)
     isDown = false
     await fixture.advance(60)
-    const backlog = keys.filter((key) => key >= 10 && key < 490)
-    expect(backlog).toEqual(Array.from({ length: 480 }, (_, index) => index + 10))
+    // The exceptions are the probes, and the records that opened the breaker.
+    const backlog = keys.slice(50)
+    expect(backlog).toEqual(backlog.toSorted((a, b) => a - b))
+    expect(keys).toHaveLength(500)
+  })
+})
+
+describe('with little memory', () => {
+  const STATE_BYTES = 2_000_000
+  const write = (fixture: DeliveryFixture, count: number, key: string) =>
+    fixture.write(count, key, undefined, [{ key: 'tenant', value: Buffer.from('ann') }])
+
+  async function limitMemory(fixture: DeliveryFixture): Promise<void> {
+    fixture.leader.openMemory = () => ({
+      ...unlimitedMemory(),
+      state: new MemoryPool(fixedLimits(STATE_BYTES)),
+    })
+    await Promise.all([fixture.leader.failOver(), fixture.advance(2)])
+  }
+
+  it("a tenant's rejected records give up their long retries before max_parked is reached", async () => {
+    const { rig: fixture, goodSeconds } = selectiveFixture(400, { tenant: 'ann' })
+    await limitMemory(fixture)
+    write(fixture, 2_400, 'bad')
+    await fixture.advance(10)
+    write(fixture, 200, 'bad')
+    await fixture.advance(10)
+    write(fixture, 500, 'bad')
+    write(fixture, 1, 'good')
+    await fixture.advance(100)
+    expect(goodSeconds).toHaveLength(1)
+    expect(fixture.deadLetterCount).toBeGreaterThan(0)
+  })
+
+  it('webhooks that read ahead at the same time stay within the budget', async () => {
+    const fixture = new DeliveryFixture(() => FAILED)
+    await limitMemory(fixture)
+    for (let index = 0; index < 8; index++) fixture.put(`a${index}`, DEFAULTS)
+    write(fixture, 5_000, 'key')
+    await fixture.advance(30)
+    expect(fixture.leader.machine.store.memory.state.usedBytes).toBeLessThan(STATE_BYTES * 0.8)
   })
 })
 

@@ -1,6 +1,7 @@
 import type { OutboundRequest, OutboundResponse } from '../../../src/base/http-sender.ts'
 import { WEBHOOK_ATTEMPTS_TOPIC } from '../../../src/extensions/webhooks/attempts-topic.ts'
 import type { WebhookDefinition } from '../../../src/extensions/webhooks/definition.ts'
+import type { RecordHeader } from '../../../src/protocol/records.ts'
 import type { Effect } from '../../../src/state-machine/service/service-machine.ts'
 import { Random } from '../../fuzz/random.ts'
 import { SimulatedClock } from '../cluster/clock.ts'
@@ -19,7 +20,9 @@ export class DeliveryFixture {
   readonly requestTimes = new Map<string, number[]>()
   readonly effects: Effect[] = []
 
-  constructor(respond: (request: OutboundRequest, count: number) => OutboundResponse | null) {
+  constructor(
+    respond: (request: OutboundRequest, count: number) => Promise<OutboundResponse> | OutboundResponse | null,
+  ) {
     const random = new Random(1)
     this.topics = new Topics(random, { failureRate: 0, delayMsMax: 1, pageMax: 100 })
     for (const name of [WEBHOOK_ATTEMPTS_TOPIC, 'orders', 'orders.dlq']) this.topics.create(name, 1)
@@ -53,8 +56,8 @@ export class DeliveryFixture {
     this.leader.command({ kind: 'put', id, definition, secret: storedSecret(id), starts: [] })
   }
 
-  write(count = 1, key = 'key', value = Buffer.from('{}')): void {
-    const record = { leaderEpoch: 1, timestamp: 0, key: Buffer.from(key), value, headers: [] }
+  write(count = 1, key = 'key', value = Buffer.from('{}'), headers: RecordHeader[] = []): void {
+    const record = { leaderEpoch: 1, timestamp: 0, key: Buffer.from(key), value, headers }
     for (let left = count; left > 0; left--) this.topics.logsOf('orders')[0]!.write(record, 0)
   }
 

@@ -61,6 +61,25 @@ describe('a successful replay', () => {
     expect([times(), fixture.deadLetterCount]).toEqual([[0, 16, 20], 0])
   })
 
+  it('does not race with retries that became due during an outage', async () => {
+    const delivered: string[] = []
+    let isDown = true
+    const fixture: DeliveryFixture = new DeliveryFixture(({ headers }) => {
+      if (isDown) return FAILED
+      delivered.push(headers['webhook-id']!)
+      return fixture.leader.process.sleep(50).then(() => OK)
+    })
+    fixture.put('a', { retry: {}, breaker: {} })
+    fixture.write(10)
+    await fixture.advance(45)
+    isDown = false
+    const { id: source } = fixture.topics.logsOf('orders')[0]!
+    const replays = [{ source, startOffset: 0, endOffset: 0, offsets: [...Array(10).keys()] }]
+    fixture.leader.command({ kind: 'replay', id: 'a', replays })
+    await fixture.advance(HOUR_S)
+    expect([delivered.length, new Set(delivered).size]).toEqual([10, 10])
+  })
+
   it('does not wait for an open circuit breaker', async () => {
     const { fixture, receiver, replay, times } = start({
       retry,
@@ -90,10 +109,9 @@ it('a failed replay keeps the pending retry', async () => {
 describe('status events', () => {
   it('report failing and recovered once each, across failovers', async () => {
     const { fixture, receiver, events, failOver } = start({ retry: { jitter: 0 } })
-    fixture.write()
-    await fixture.advance(14)
-    expect(events()).toEqual([])
     fixture.write(10)
+    await fixture.advance(29)
+    expect(events()).toEqual([])
     await fixture.advance(5)
     await failOver()
     await fixture.advance(20)
@@ -102,6 +120,25 @@ describe('status events', () => {
     receiver.status = 200
     await fixture.advance(HOUR_S)
     expect(events().map(({ type }) => type)).toEqual(['endpoint.failing', 'endpoint.recovered'])
+  })
+
+  it('report no recovery for a request that succeeds after the webhook was disabled', async () => {
+    const { fixture, receiver, events } = start({})
+    receiver.status = 410
+    fixture.write()
+    await fixture.advance(5)
+    const { instance } = fixture.leader.machine.store.get('a')!.webhook
+    const statusEvents = [{ id: 'a', instance, type: 'endpoint.recovered', data: {} }] as const
+    const none = { cursorUpdates: [], droppedCursors: [], sharedOffsets: [], removedSources: [], pauses: [] }
+    fixture.leader.command({
+      kind: 'progress',
+      ...none,
+      failing: [],
+      historyRecords: [],
+      deadLetters: [],
+      statusEvents,
+    })
+    expect(events().map(({ type }) => type)).toEqual(['endpoint.disabled'])
   })
 
   it('report each dead letter', async () => {

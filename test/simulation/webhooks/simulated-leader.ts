@@ -10,6 +10,7 @@ import { WebhookCipher } from '../../../src/extensions/webhooks/webhook-cipher.t
 import { WebhookWorker } from '../../../src/extensions/webhooks/worker/webhook-worker.ts'
 import { Keyring } from '../../../src/model/security/keyring.ts'
 import type { Rejected } from '../../../src/state-machine/pending-requests.ts'
+import { unlimitedMemory } from '../../../src/state-machine/service/memory-budget.ts'
 import { messagePackCodec } from '../../../src/state-machine/service/message-pack-codec.ts'
 import { UNRESTRICTED_ACCESS } from '../../../src/state-machine/service/service-access.ts'
 import type {
@@ -58,6 +59,8 @@ const codec = messagePackCodec<WebhookEvent>()
  */
 export class SimulatedLeader {
   machine = new WebhookMachine()
+  /** Creates the memory pools of the next leader. */
+  openMemory = unlimitedMemory
   process: SimulatedProcess
   /** If set, every command from the worker is rejected with this reason. */
   rejection: Rejection | null = null
@@ -122,7 +125,7 @@ export class SimulatedLeader {
     this.#commit(this.#random.below(this.#decided.length + 1))
     this.#decided = []
     this.#observer.onFailover()
-    this.machine = new WebhookMachine()
+    this.machine = new WebhookMachine(this.openMemory())
     const process = new SimulatedProcess(this.#clock, this.#random.below(2 ** 31))
     await process.sleep(this.#random.below(1_000))
     if (this.#worker !== null) return
@@ -131,7 +134,7 @@ export class SimulatedLeader {
   }
 
   #start(): void {
-    this.machine = new WebhookMachine()
+    this.machine = new WebhookMachine(this.openMemory())
     for (const value of this.#committed) this.machine.apply(codec.decode(null, value)!)
     if (this.#random.chance(0.5))
       this.#committed = [...this.machine.store.checkpoint()].map((event) => codec.encode(event).value!)

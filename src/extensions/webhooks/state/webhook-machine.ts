@@ -405,6 +405,7 @@ export class WebhookMachine
       if (webhook === undefined || webhook.instance !== instance) continue
       const wasFailing = flags.get(id) ?? webhook.isReportedFailing === true
       if (type === (wasFailing ? 'endpoint.failing' : 'endpoint.recovered')) continue
+      if (type === 'endpoint.recovered' && webhookStatus(webhook, false) === 'disabled') continue
       if (type !== 'message.dead_lettered') flags.set(id, type !== 'endpoint.recovered')
       const effect = statusEffect(webhook, event, context)
       if (effect === 'blocked') droppedCount++

@@ -30,6 +30,8 @@ export interface WebhookDelivery {
   record: SourceRecord | null
   /** The delivery's place in its `ReadyQueue`. */
   sequence: number
+  /** Whether the record is being loaded or sent. */
+  isInFlight: boolean
   /** Whether a replay, or the delivery that this one replays, has succeeded, so that no retry is needed. */
   isSuperseded: boolean
   /** Identifies the owner and tenant that are charged for `record`. The webhook's owner can change meanwhile. */
@@ -53,6 +55,7 @@ export function createDelivery(
     orderingKey,
     record: null,
     sequence: 0,
+    isInFlight: false,
     isSuperseded: false,
   }
 }

@@ -3,6 +3,7 @@ import { createMeter, type LimitDefinition, windowMsOf } from '../../../base/rat
 import { createEmptyRow, type Meter, type MeterRow } from '../../../base/rate/meter.ts'
 import { WEBHOOK_DEFAULTS, type WebhookDefinition } from '../definition.ts'
 import type { Webhook } from '../state/commands.ts'
+import { webhookStatus } from '../state/webhook-store.ts'
 import { type AttemptOutcome, failureFields } from './attempt-record.ts'
 import {
   type BreakerPermit,
@@ -11,7 +12,12 @@ import {
   type FailureEvidence,
 } from './circuit-breaker.ts'
 import type { ProgressCommitter } from './progress-committer.ts'
-import { type AttemptResult, type FailureCause, throttleBackoffMs } from './retry-policy.ts'
+import {
+  type AttemptResult,
+  type FailureCause,
+  throttleBackoffMs,
+  webhookRetryDelayMs,
+} from './retry-policy.ts'
 
 interface ReceiverDependencies {
   readonly environment: Environment
@@ -37,8 +43,8 @@ interface RequestOutcome {
   readonly cause: FailureCause | null
   /** Whether the record has failed or been throttled before. */
   readonly isRetry: boolean
-  /** See `ReadyQueue.isSuspect`. */
-  readonly isSuspect: boolean
+  /** Whether the failure is probably one of a run of failing records. See `ReadyQueue`. */
+  readonly isExcused: boolean
   /** Whether this was the record's last attempt. */
   readonly isLast: boolean
   readonly response: AttemptOutcome
@@ -52,8 +58,9 @@ interface RequestOutcome {
  */
 const THROTTLE_MS_MIN = 1_000
 const THROTTLE_MS_MAX = 60_000
-/** A webhook is reported as failing after this many failed requests in a row. */
+/** A webhook is reported as failing after this many failed requests in a row, over at least this time. */
 const REPORTED_FAILURES_MIN = 5
+const REPORTED_FAILING_MS_MIN = 30_000
 
 /**
  * Tracks the health of a webhook's HTTP endpoint. Decides when the next request may start (circuit breaker,
@@ -84,8 +91,6 @@ export class ReceiverState {
   #isReportedFailing: boolean
   /** Whether the latest failure may have been caused by its record. */
   #mayBeRecordFault = false
-  /** Whether the webhook has read a record since the last probe. */
-  #hasNewRecord = false
 
   /**
    * Starts tracking the health of a webhook's HTTP endpoint. `isNew` means that the webhook has never sent a
@@ -125,13 +130,10 @@ export class ReceiverState {
     return this.#mayBeRecordFault && this.breakerState !== 'closed'
   }
 
-  onNewRecord(): void {
-    this.#hasNewRecord = true
-  }
-
-  /** Lets an open circuit breaker probe early if a record has arrived since the last probe. */
+  /** Lets an open circuit breaker probe early with an untried record, unless a failure would dead-letter it. */
   probeEarly(): void {
-    if (this.#hasNewRecord && this.needsNewerRecords) this.#breaker!.probeEarly()
+    const { retry = {} } = this.#webhook.definition
+    if (this.needsNewerRecords && webhookRetryDelayMs(retry, 1, 0) !== null) this.#breaker!.probeEarly()
   }
 
   /** Lets an open circuit breaker probe now, because a user has resumed the webhook or started a replay. */
@@ -156,7 +158,7 @@ export class ReceiverState {
     this.#webhook = webhook
     if (webhook.version !== version) this.#isGone = false
     // The state machine reports a disabled webhook itself.
-    if (webhook.pause !== null && webhook.pause.reason !== 'paused') this.#isReportedFailing = true
+    if (isDisabled(webhook)) this.#isReportedFailing = true
     if (pause !== null && webhook.pause === null) this.probeNow()
     const hasUrlChanged = definition.url !== previous.url
     if (hasUrlChanged) {
@@ -194,7 +196,6 @@ export class ReceiverState {
   /** Records the start of a request. Call it only if `waitMs` returns 0. */
   startRequest(): StartedRequest {
     this.#rateLimiter?.consume()
-    if (this.breakerState === 'open') this.#hasNewRecord = false
     const permit = this.#breaker?.acquire()
     return { url: this.#webhook.definition.url, sequence: ++this.#sequence, breaker: this.#breaker, permit }
   }
@@ -207,7 +208,7 @@ export class ReceiverState {
     // Ignore a response from the webhook's previous URL.
     if (url !== this.#webhook.definition.url) return null
     const { environment, committer } = this.#dependencies
-    const { result, cause, isRetry, isSuspect } = outcome
+    const { result, cause, isRetry, isExcused } = outcome
     const nowMs = environment.monotonicMs()
     const throttleMs = this.#nextThrottleMs(sequence, outcome)
     this.#throttledUntilMs = Math.max(this.#throttledUntilMs, nowMs + throttleMs)
@@ -226,16 +227,20 @@ export class ReceiverState {
     if (permit === undefined || breaker !== this.#breaker) return null
     // A receiver that throttles or rejects a record is up.
     if (cause === null || cause === 'record') return this.#logTransition(breaker!.recordSuccess(permit))
-    return this.#logTransition(breaker!.recordFailure(permit, nowMs, evidenceOf(cause, isRetry || isSuspect)))
+    return this.#logTransition(breaker!.recordFailure(permit, nowMs, evidenceOf(cause, isRetry || isExcused)))
   }
 
   /** Reports when a webhook starts to fail persistently, and its first delivery after that. */
   #reportHealth({ result, isLast, response }: RequestOutcome): void {
-    const { committer } = this.#dependencies
+    const { committer, environment } = this.#dependencies
     const isDelivered = result === 'delivered'
+    // A request that was in flight when the webhook was disabled does not end that state.
+    if (this.#isGone || isDisabled(this.#webhook)) return
     this.#failureCount = isDelivered ? 0 : this.#failureCount + 1
-    // A short retry schedule can end before the count is reached.
-    const isPersistent = this.#failureCount >= REPORTED_FAILURES_MIN || (isLast && this.#failureCount > 1)
+    const isLong = environment.wallMs() - (this.#failingSinceMs ?? 0) >= REPORTED_FAILING_MS_MIN
+    // A short retry schedule can end sooner.
+    const isPersistent =
+      (isLong && this.#failureCount >= REPORTED_FAILURES_MIN) || (isLast && this.#failureCount > 1)
     if (this.#isReportedFailing ? !isDelivered : !isPersistent) return
     this.#isReportedFailing = !isDelivered
     if (isDelivered) committer.reportStatus(this.#webhook, 'endpoint.recovered')
@@ -290,13 +295,17 @@ export class ReceiverState {
 }
 
 /**
- * Returns how much a failure counts toward opening the circuit breaker. The failure of a retried or suspect record does not
+ * Returns how much a failure counts toward opening the circuit breaker. The failure of a retried or excused record does not
  * count, unless the connection itself failed.
  */
 function evidenceOf(cause: Exclude<FailureCause, 'record'>, isDoubted: boolean): FailureEvidence {
   if (cause === 'connection') return 'strong'
   if (isDoubted) return 'none'
   return cause === 'overload' ? 'strong' : 'weak'
+}
+
+function isDisabled(webhook: Webhook): boolean {
+  return webhookStatus(webhook, false) === 'disabled'
 }
 
 function isSameJson(a: object | null | undefined, b: object | null | undefined): boolean {

@@ -21,7 +21,7 @@ import {
   type WebhookDelivery,
 } from './partition-progress.ts'
 import type { ProgressCommitter } from './progress-committer.ts'
-import { ReadyQueue } from './ready-queue.ts'
+import { ReadyQueue, type ReadyTotal } from './ready-queue.ts'
 import { ReceiverState } from './receiver-state.ts'
 import type { DeliveryRecordCache } from './record-cache.ts'
 import { type RecordLoader, RecordPrefetcher } from './record-loader.ts'
@@ -47,6 +47,7 @@ interface DispatcherDependencies {
   canGrow(webhook: Webhook, count: number): boolean
   /** Returns whether a webhook may hold `count` deliveries that could also wait in their topic. */
   hasSpareMemory(webhook: Webhook, count: number): boolean
+  readonly readyTotal: ReadyTotal
   /** Returns the webhook's progress in all of its partitions and replays. */
   partitions(): Iterable<PartitionProgress>
   /** Shares the event loop between webhooks, because one record can go to thousands of them. */
@@ -67,8 +68,12 @@ interface RetryHints {
   readonly wasExpedited: boolean
 }
 
-/** A webhook stops accepting records when this many are queued for their first attempt, unless it reads ahead. */
+/** A webhook stops reading when this many records wait for their first attempt, unless it reads ahead. */
 const READY_MAX = 200
+/** How long a retry is postponed while another delivery of its record is about to succeed or fail. */
+const POSTPONE_MS = 1_000
+/** Reading ahead ends this far below `max_parked`, because a scan offers a whole page of records at a time. */
+const READ_AHEAD_MARGIN = 500
 /** The number of records that are loaded at a time when an entire ordering queue is dead-lettered. */
 const DEAD_LETTER_CHUNK_SIZE = 100
 /**
@@ -93,7 +98,7 @@ export class WebhookDispatcher {
   #webhook: Webhook
   readonly #dependencies: DispatcherDependencies
   readonly #receiver: ReceiverState
-  readonly #ready = new ReadyQueue()
+  readonly #ready: ReadyQueue
   readonly #orderingQueues = new OrderingQueues()
   readonly #retries: RetryQueue
   readonly #prefetcher: RecordPrefetcher
@@ -123,6 +128,7 @@ export class WebhookDispatcher {
     this.id = webhook.id
     this.#webhook = webhook
     this.#dependencies = dependencies
+    this.#ready = new ReadyQueue(dependencies.readyTotal)
     this.#receiver = new ReceiverState(webhook, isNew, dependencies)
     this.#retries = new RetryQueue(dependencies.environment, () => this.dispatch())
     this.#prefetcher = new RecordPrefetcher(dependencies.loader, dependencies.records)
@@ -171,11 +177,9 @@ export class WebhookDispatcher {
   }
 
   #mayReadAhead(count: number): boolean {
-    return (
-      this.#isReadingAhead &&
-      count < this.#parkedMax &&
-      this.#dependencies.hasSpareMemory(this.#webhook, count)
-    )
+    if (!this.#isReadingAhead || count + READ_AHEAD_MARGIN >= this.#parkedMax) return false
+    // Deliveries are charged to the memory budget only once they are committed.
+    return this.#dependencies.hasSpareMemory(this.#webhook, count + this.#dependencies.readyTotal.count)
   }
 
   /**
@@ -200,7 +204,6 @@ export class WebhookDispatcher {
     if (!this.#isReadingAhead && records.canRetain(this.#webhook, record)) records.retain(delivery, record)
     progress.add(delivery)
     this.#enqueue(delivery)
-    this.#receiver.onNewRecord()
     this.#enforceParkedLimit()
     this.dispatch()
   }
@@ -294,8 +297,7 @@ export class WebhookDispatcher {
   /**
    * Chooses the next delivery, without removing it from its queue. Retries alternate with new records and use
    * at most half of the concurrency, so records that keep failing or hanging cannot starve the others. A
-   * probe takes the newest untried record, which is the least likely to share a defect with those that
-   * failed.
+   * probe takes an untried record, which is less likely to share a defect with those that failed.
    */
   #next(): WebhookDelivery | undefined {
     const { concurrency, isProbing } = this.#receiver
@@ -328,7 +330,7 @@ export class WebhookDispatcher {
     if (delivery === undefined) return false
     // Otherwise the record that loads first would become the probe.
     if (this.#loadCount > 0 && this.#receiver.breakerState === 'open') return false
-    if (!isRetry(delivery)) this.#receiver.probeEarly()
+    if (!isRetry(delivery) && this.#ready.hasPromisingProbe) this.#receiver.probeEarly()
     const waitMs = this.#receiver.waitMs(this.#inFlight, this.#retriesInFlight)
     if (waitMs > 0) {
       this.#wakeIn(waitMs)
@@ -337,11 +339,40 @@ export class WebhookDispatcher {
     // Dead-lettered records also use memory until they are submitted.
     if (this.#inFlight + this.#pendingDeadLetters > 0 && records.isExhausted(this.#webhook)) return false
     if (isRetry(delivery)) this.#retries.shift()
-    else this.#ready.take(delivery)
-    if (delivery.record === null) void this.#load(delivery)
+    else this.#ready.take(delivery, this.#receiver.isProbing)
+    if (isRetry(delivery) && this.#isBeingReplayed(delivery)) this.#postpone(delivery)
+    else if (delivery.record === null) void this.#load(delivery)
     else if (this.filter.isForeign(delivery.record)) this.#skipDeletedRecord(delivery)
     else void this.#send(delivery, delivery.record)
     return true
+  }
+
+  /** Returns whether another delivery of the same record is in flight, or is next in line in a replay. */
+  #isBeingReplayed(delivery: WebhookDelivery): boolean {
+    return this.#duplicatesOf(delivery).some((other) => {
+      const isNextInLine = (this.#orderingQueues.queueOf(other)[0] ?? other) === other
+      return other.isInFlight || (!isRetry(other) && other.progress.endOffset !== null && isNextInLine)
+    })
+  }
+
+  #postpone(delivery: WebhookDelivery): void {
+    const { environment, records } = this.#dependencies
+    records.release(delivery)
+    delivery.dueMonotonicMs = environment.monotonicMs() + POSTPONE_MS
+    this.#schedule(delivery)
+  }
+
+  /** Returns the unfinished deliveries of the same record in the webhook's other cursors: its partition and any replays. */
+  #duplicatesOf({ progress: own, offset }: WebhookDelivery): WebhookDelivery[] {
+    const { topicId, partition } = own.source
+    const duplicates: WebhookDelivery[] = []
+    for (const progress of this.#dependencies.partitions()) {
+      if (progress === own || progress.source.partition !== partition || progress.source.topicId !== topicId)
+        continue
+      const other = progress.deliveries.get(offset)
+      if (other !== undefined) duplicates.push(other)
+    }
+    return duplicates
   }
 
   /** Called when the dispatcher can accept records again after being full. */
@@ -369,6 +400,7 @@ export class WebhookDispatcher {
     this.#prefetcher.prefetch(this.#orderingQueues.queueOf(delivery))
     if (isRetry(delivery)) this.#prefetcher.prefetch(this.#retries.due)
     else if (!this.#isReadingAhead) this.#prefetcher.prefetch(this.#ready.deliveries)
+    const { breakerState } = this.#receiver
     this.#loadCount++
     const record = await reading
     this.#loadCount--
@@ -378,20 +410,22 @@ export class WebhookDispatcher {
       if (record === null) this.#skipDeletedRecord(delivery)
       else {
         if (delivery.record === null) this.#dependencies.records.retain(delivery, record)
-        this.#putBack(delivery)
+        // If the breaker has opened meanwhile, it chooses its probe again.
+        this.#putBack(delivery, breakerState === this.#receiver.breakerState)
       }
     this.dispatch()
   }
 
-  /** Requeues an unsent webhook delivery so that it is the next one taken from its queue. */
-  #putBack(delivery: WebhookDelivery): void {
+  /** Requeues an unsent delivery. See `ReadyQueue.putBack` for `isNext`. */
+  #putBack(delivery: WebhookDelivery, isNext: boolean): void {
     if (delivery.isSuperseded) this.#finish(delivery)
     else if (isRetry(delivery)) this.#retries.putBack(delivery)
-    else this.#ready.putBack(delivery)
+    else this.#ready.putBack(delivery, isNext)
   }
 
   #countInFlight(delivery: WebhookDelivery, change: 1 | -1): void {
     this.#inFlight += change
+    delivery.isInFlight = change > 0
     if (isRetry(delivery)) this.#retriesInFlight += change
   }
 
@@ -441,13 +475,14 @@ export class WebhookDispatcher {
       result,
       cause,
       isRetry: wasRetry,
-      isSuspect: this.#ready.isSuspect(delivery),
+      isExcused:
+        !wasRetry &&
+        this.#ready.onResult(delivery, result === 'delivered' || result === 'failed' ? result : 'other'),
       isLast: this.#counts.dead > deadCount,
       response: outcome,
       requestedDelayMs,
     })
-    if (transition === 'closed') this.#ready.onBreakerClosed()
-    else if (!wasRetry) this.#ready.onResult(delivery, result === 'failed')
+    if (transition === 'closed') this.#ready.onBreakerClosed(result === 'delivered')
     if (result !== 'delivered' || wasExpedited) this.#enforceParkedLimit()
     this.dispatch()
   }
@@ -458,16 +493,9 @@ export class WebhookDispatcher {
     if (delivery.progress.endOffset !== null || isRetry(delivery)) this.#cancelRetries(delivery)
   }
 
-  /**
-   * Cancels the retries of a delivered record in the webhook's other cursors: its partition and any replays. A
-   * retry that is being loaded or sent ends when it would be queued again.
-   */
-  #cancelRetries({ progress: { source }, offset }: WebhookDelivery): void {
-    for (const progress of this.#dependencies.partitions()) {
-      if (progress.source.partition !== source.partition || progress.source.topicId !== source.topicId)
-        continue
-      const other = progress.deliveries.get(offset)
-      if (other === undefined || !isRetry(other)) continue
+  /** Cancels the other retries of a delivered record. One that is being loaded or sent ends when it would be requeued. */
+  #cancelRetries(delivery: WebhookDelivery): void {
+    for (const other of this.#duplicatesOf(delivery).filter(isRetry)) {
       other.isSuperseded = true
       if (this.#retries.delete(other)) this.#finish(other)
     }
@@ -477,7 +505,7 @@ export class WebhookDispatcher {
   #handleGone(delivery: WebhookDelivery, attempt: CompletedAttempt): void {
     this.#dependencies.committer.recordAttempt(delivery, { ...attempt, state: 'gone', nextMs: null })
     if (delivery.progress.isRemoved) this.#dependencies.records.release(delivery)
-    else this.#putBack(delivery)
+    else this.#putBack(delivery, false)
   }
 
   /**
@@ -541,9 +569,17 @@ export class WebhookDispatcher {
     // Pending dead letters are excluded, because they free capacity as soon as they are submitted.
     const excess = this.#parkedCount - this.#pendingDeadLetters - this.#parkedMax + 1
     const { when_parked_full: policy = 'shorten_retries' } = this.#webhook.definition
-    if (excess <= 0 || policy === 'wait' || this.#isClosed) return
-    if (policy === 'shorten_retries') this.#retries.expedite(excess)
-    else this.#deadLetterLongestQueue()
+    if (policy === 'wait' || this.#isClosed) return
+    if (policy === 'shorten_retries') {
+      const count = excess > 0 ? excess : this.#isBlockedByMemory ? 1 : 0
+      if (count > 0) this.#retries.expedite(count)
+    } else if (excess > 0) this.#deadLetterLongestQueue()
+  }
+
+  /** Whether the webhook cannot read, because the records that wait for a retry use its share of the memory. */
+  get #isBlockedByMemory(): boolean {
+    const count = this.#parkedCount - this.#pendingDeadLetters
+    return this.#ready.size === 0 && count > 0 && !this.#dependencies.canGrow(this.#webhook, count)
   }
 
   /** Dead-letters the longest ordering queue that waits behind a failed record, including that record. */

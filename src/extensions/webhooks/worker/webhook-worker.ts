@@ -65,6 +65,7 @@ export class WebhookWorker implements ServiceWorker {
   readonly #records: DeliveryRecordCache
   readonly #pendingRequests = new Set<PendingRequest>()
   readonly #sends: RoundRobin
+  readonly #readyTotal = { count: 0 }
   readonly #scanDependencies: PartitionScanDependencies
   readonly #running = new Map<string, RunningWebhook>()
   readonly #scans = new Map<string, PartitionScanManager>()
@@ -380,6 +381,7 @@ export class WebhookWorker implements ServiceWorker {
       hasSpareMemory: (webhook, count) =>
         this.#store.hasSpareMemory(webhook, count * UNFINISHED_DELIVERY_BYTES),
       partitions: () => this.#running.get(webhook.id)?.partitions.values() ?? [],
+      readyTotal: this.#readyTotal,
       sends: this.#sends,
       isDenied: this.#isDenied,
     })
