@@ -106,6 +106,23 @@ describe('waiting', () => {
     expect(memory.state.usedBytes).toBe(0)
   })
 
+  it('spreads the returns to a full list over several decisions', async () => {
+    const { cluster, client, blockOnLostBroker } = setUp()
+    for (let id = 1; id <= 12; id++) blockOnLostBroker(id, 'blpop q 0')
+    for (let count = 0; count < 16; count++) await cluster.until(client.send('RPUSH q', 'x'.repeat(1e6)))
+    const rollback = vi.spyOn(cluster.machine.store, 'rollback')
+    cluster.deliver({ kind: 'lease-expire', sender: 'lost' })
+    expect(rollback).toHaveBeenCalledTimes(3)
+  })
+
+  it('charges the encoding of a waiter that proves too large', () => {
+    const keys = Array.from({ length: 400 }, (_, index) => `${index}`.padEnd(4_000, '\0'))
+    const { cluster, blockOnLostBroker } = setUp()
+    const deliver = vi.spyOn(cluster, 'deliver')
+    blockOnLostBroker(1, `blpop ${keys.join(' ')} 0`)
+    expect(deliver.mock.results[0]!.value.work[0]).toBeGreaterThan(40_000)
+  })
+
   it('limits the keys of a waiter', async () => {
     const keys = Array.from({ length: 1_025 }, (_, index) => index).join(' ')
     expect(await (await setUp().block(`blpop ${keys} 0`)).reply).toMatch(/^-ERR .* limit of 1024/)

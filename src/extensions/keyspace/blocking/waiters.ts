@@ -22,6 +22,7 @@ const QUEUE_ENTRY_BYTES = 250
 /** The cost of encoding, parsing and queueing a record, in µs, and the same for each of its keys. */
 const WAITER_WORK = 15
 const KEY_WORK = 1
+const BYTES_PER_WORK = 512
 /** The prefixes of a waiter's record, and of the list that holds its reserved element. */
 const RECORD = 'w'
 const ELEMENT = 'e'
@@ -96,9 +97,9 @@ export class Waiters {
     const keys = [...new Set(args.slice(1, -1))]
     checkLimit('the blocked command', keys.length, 'keys', WAITER_KEYS_MAX)
     for (const key of keys) checkLimit('the key', key.length, 'bytes', KEY_BYTES_MAX)
+    meter.spend(workOf(keys))
     const { database } = this.#store
     this.#write({ sender, id, user, order: this.#nextOrder, database, keys, isLeft: args[0] === 'blpop' })
-    meter.spend(workOf(keys))
     return BLOCKED
   }
 
@@ -147,6 +148,8 @@ export class Waiters {
     } catch (error) {
       // The list is full. The reservation stays, and its lease repeats the cancellation.
       if (!(error instanceof LimitError)) throw error
+      // The rollback hides these bytes from the batch's own limit.
+      work += store.pendingBytes / BYTES_PER_WORK
       store.rollback()
     }
     return work

@@ -1,5 +1,6 @@
 import { precondition } from '../../../base/assert.ts'
 import { sumBy } from '../../../base/collections.ts'
+import { sleep } from '../../../base/timing.ts'
 import { defineProblems, failWith, PERMISSION_DENIED } from '../../../endpoint/http-problem.ts'
 import type { HttpRequest } from '../../../endpoint/http-route.ts'
 import type { JsonOf } from '../../../endpoint/json-schemas.ts'
@@ -115,12 +116,16 @@ export class KeyBrowser {
     return replies
   }
 
-  async #submit(client: Client, commands: readonly Args[]): Promise<readonly Reply[]> {
+  async #submit(client: Client, commands: readonly Args[], isDeferred = false): Promise<readonly Reply[]> {
     const { principal, clientHost, aborted } = client
     if (aborted.aborted) failWith(keyspaceProblem('bad-request', 'the client disconnected'))
     const caller = callerOf(principal, clientHost)
-    const call = { kind: 'call', caller, database: client.query.database, commands } as const
+    const call = { kind: 'call', caller, database: client.query.database, commands, isDeferred } as const
     const reply = unwrap(await this.#port.submit(MACHINE_KEY, call, client))
+    if (reply.kind === 'call-deferred') {
+      await sleep(this.#port.environment!, reply.waitMs)
+      return this.#submit(client, commands, true)
+    }
     precondition(reply.kind === 'call', 'unexpected keyspace reply')
     const [first] = reply.replies
     if (isErrorReply(first))

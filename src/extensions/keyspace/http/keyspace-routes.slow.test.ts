@@ -95,6 +95,8 @@ it('shortens the largest string and hash', async () => {
   const hash = await inspect('h')
   expect(hash).toMatchObject({ size: ELEMENTS_MAX, truncated: true })
   expect(hash['elements']).toHaveLength(100)
+  // The second read waits for its turn.
+  expect(await inspect('h')).toEqual(hash)
 })
 
 it('lists every key with a literal prefix, in pages', async () => {

@@ -70,19 +70,23 @@ export interface BatchResult {
   readonly deferrals?: readonly Deferral[]
 }
 
+/** Runs commands atomically for an HTTP route. They must not be scripts. */
+export interface Call {
+  readonly kind: 'call'
+  readonly caller: Owner
+  readonly database: number
+  readonly commands: readonly Args[]
+  /** True if the leader has deferred this call before. */
+  readonly isDeferred: boolean
+}
+
 export type KeyspaceCommand =
   | Batch
   | PubSubCommand
   | LeaseCommand
   /** Continues to serve or cancel waiters, if that did not fit in one decision. */
   | { readonly kind: 'serve-waiters' }
-  /** Runs commands atomically for an HTTP route. They must not be scripts. */
-  | {
-      readonly kind: 'call'
-      readonly caller: Owner
-      readonly database: number
-      readonly commands: readonly Args[]
-    }
+  | Call
   | { readonly kind: 'tick' }
   | { readonly kind: 'yield' }
 
@@ -114,6 +118,8 @@ export type KeyspaceReply =
   | { readonly kind: 'replies-lost' }
   /** One reply per command, or a single error if a limit was exceeded. */
   | { readonly kind: 'call'; readonly replies: readonly Reply[] }
+  /** The call is long and did not run. Submit it again after `waitMs`. */
+  | { readonly kind: 'call-deferred'; readonly waitMs: number }
 
 export type KeyspacePort = ServicePort<KeyspaceCommand, KeyspaceReply, KeyspaceQuery>
 

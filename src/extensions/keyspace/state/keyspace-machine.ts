@@ -26,6 +26,7 @@ import { KeyspaceClock } from './keyspace-clock.ts'
 import {
   type Batch,
   type BatchResult,
+  type Call,
   commandsOf,
   type Deferral,
   type KeyspaceCommand,
@@ -35,7 +36,7 @@ import {
 } from './keyspace-command.ts'
 import type { BatchReceipt, KeyspaceEvent } from './keyspace-event.ts'
 import { LeaderTime } from './leader-time.ts'
-import { type KeyspaceState, RequestRunner, SHORT_WORK_MAX } from './request-runner.ts'
+import { type KeyspaceState, RequestRunner } from './request-runner.ts'
 import { Watches } from './watches.ts'
 
 type Context = DecisionContext & Pick<ServiceContext, 'denialOf' | 'clientAccess'>
@@ -59,6 +60,8 @@ const SWEEP_WORK_MAX = 1_000
  */
 const CLOCK_INTERVAL_MS_MIN = 500
 const CLOCK_INTERVAL_MS_MAX = 60_000
+/** A user's HTTP requests share one position in the queue for turns. */
+const HTTP_SENDER = 'http'
 const INTERNAL_ERROR = "-ERR internal error (see the leader's log): the command was not run\r\n"
 
 /** The state that a broker keeps when its state machine is rebuilt from the log. */
@@ -151,19 +154,21 @@ export class KeyspaceMachine
     this.store.seed(context)
     const runner = new RequestRunner(this, this.#clock, context)
     if (command.kind === 'batch') return this.#decideBatch(command, requestId, runner)
-    if (this.time.mustYield) return replyWith(requestId, { rejected: 'overloaded' })
-    runner.setCaller(command.caller, command.database)
-    // An HTTP route reads at most one collection, and does not wait for a turn.
-    const reply = runner.run(
-      { kind: 'exec', commands: command.commands, watch: null },
-      true,
-      (plain) => plain,
-    )!
-    const replies = Array.isArray(reply) ? reply : [reply]
-    return {
-      ...replyWith(requestId, { kind: 'call', replies }, this.#takeChanges()),
-      timers: this.#timersAfter(runner),
-    }
+    const reply = this.#runCall(command, runner)
+    return { ...replyWith(requestId, reply, this.#takeChanges()), timers: this.#timersAfter(runner) }
+  }
+
+  #runCall({ caller, database, commands, isDeferred }: Call, runner: RequestRunner): KeyspaceReply {
+    const { time } = this
+    if (time.mustYield) return { rejected: 'overloaded' }
+    runner.setCaller(caller, database)
+    const hasTurn = time.hasTurn(HTTP_SENDER, caller.name, runner.nowMs)
+    const request = { kind: 'exec', commands, watch: null } as const
+    const reply = isDeferred && !hasTurn ? undefined : runner.run(request, hasTurn, (plain) => plain)
+    if (reply === undefined)
+      return { kind: 'call-deferred', waitMs: time.enqueue(HTTP_SENDER, caller.name, runner.nowMs) }
+    if (hasTurn) runner.endTurn(HTTP_SENDER, 0, isDeferred)
+    return { kind: 'call', replies: Array.isArray(reply) ? reply : [reply] }
   }
 
   query(): KeyspaceReply {
@@ -268,10 +273,7 @@ export class KeyspaceMachine
         throw error
       }
       replies.push(encoded)
-      if (hasTurn && (isDeferred || runner.work - startWork > SHORT_WORK_MAX)) {
-        const durationMs = Math.max(time.readClockMs() - runner.startMs, (runner.work - startWork) / 1_000)
-        time.endTurn(sender, caller.name, runner.nowMs, durationMs)
-      }
+      if (hasTurn) runner.endTurn(sender, startWork, isDeferred === true)
       // Bytes delay other clients too, on the disk and the network.
       const bytesShare = (replyBytes + this.store.pendingBytes - startBytes) / BATCH_BYTES_MAX
       work.push(Math.ceil(Math.max(runner.work - startWork, bytesShare * BATCH_WORK_MAX)))

@@ -71,6 +71,30 @@ it('stops a long request by the clock if the machine is slow, but never a short 
   expect(await cluster.until(client.send('INCR n'))).toBe(':1')
 })
 
+it('paces a request that takes far longer than its estimated work', async () => {
+  const { cluster, environment, run } = await setUp()
+  const script = LONG_SCRIPT.replace('60', '10')
+  let nowMs = 0
+  cluster.readClockMs = () => (nowMs += 90)
+  expect(await run(script)).toBe(':1')
+  const startMs = environment.monotonicMs()
+  expect(await run(script, cluster.connect())).toBe(':2')
+  expect(environment.monotonicMs() - startMs).toBeGreaterThan(250)
+})
+
+it('makes a long call of an HTTP route wait for its turn', async () => {
+  const { cluster, environment } = await setUp()
+  const caller = { name: '', clientHost: '' }
+  const call = (count: number, isDeferred = false) => {
+    const commands = Array.from({ length: count }, () => ['GET', 'large'])
+    return cluster.deliver({ kind: 'call', caller, database: 0, commands, isDeferred })
+  }
+  const kindOf = (reply: object) => 'kind' in reply && reply.kind
+  expect([call(150), call(150), call(1)].map(kindOf)).toEqual(['call', 'call-deferred', 'call'])
+  environment.advance(250)
+  expect(kindOf(call(150, true))).toBe('call')
+})
+
 it('runs no further batch in an iteration of the event loop that has been slow', async () => {
   const { cluster, environment } = await setUp()
   let nowMs = 0

@@ -28,6 +28,8 @@ import type { Watches } from './watches.ts'
 export const REQUEST_WORK_MAX = 250_000
 /** With the rest of its batch, this work fits in 50 ms. A request that does more is long, and needs a turn. */
 export const SHORT_WORK_MAX = 40_000
+/** A request is also long if its decision takes this long, because some requests cost far more than estimated. */
+const SHORT_MS_MAX = 50
 /** Work is only an estimate. On an overloaded machine, this limit stops a long request before an election. */
 const LONG_REQUEST_MS_MAX = 500
 const WORK_PER_CLOCK_READ = 1_000
@@ -75,6 +77,7 @@ export class RequestRunner implements ScriptContext {
   #isAllowed: PermissionCheck = () => false
   #checkWork = 0
   #workMax = 0
+  #msMax = 0
   #nextCheckWork = 0
   #matchers: Matchers | null = null
   // The last command that ran. Most commands have the name of the previous one.
@@ -121,8 +124,9 @@ export class RequestRunner implements ScriptContext {
   ): Result | undefined {
     const { store, published } = this
     const publishedCount = published.length
-    this.#nextCheckWork = this.work + SHORT_WORK_MAX
-    this.#workMax = hasTurn ? this.work + REQUEST_WORK_MAX : this.#nextCheckWork
+    this.#nextCheckWork = this.work + (hasTurn ? SHORT_WORK_MAX : WORK_PER_CLOCK_READ)
+    this.#workMax = this.work + (hasTurn ? REQUEST_WORK_MAX : SHORT_WORK_MAX)
+    this.#msMax = hasTurn ? LONG_REQUEST_MS_MAX : SHORT_MS_MAX
     store.select(this.#database)
     store.begin(this.user, this.nowMs, this)
     try {
@@ -187,10 +191,22 @@ export class RequestRunner implements ScriptContext {
     if (this.work > this.#nextCheckWork) this.#checkLongRequest()
   }
 
+  /** Ends the caller's turn if it has waited for it, or if its requests since `startWork` were long. */
+  endTurn(sender: string, startWork: number, hasWaited: boolean): void {
+    const work = this.work - startWork
+    if (!hasWaited && work <= WORK_PER_CLOCK_READ) return
+    const elapsedMs = this.#elapsedMs
+    if (hasWaited || work > SHORT_WORK_MAX || elapsedMs > SHORT_MS_MAX)
+      this.#state.time.endTurn(sender, this.user, this.nowMs, Math.max(elapsedMs, work / 1_000))
+  }
+
+  get #elapsedMs(): number {
+    return this.#state.time.readClockMs() - this.startMs
+  }
+
   #checkLongRequest(): void {
     if (this.work > this.#workMax) throw workLimitError('about 250 ms')
-    if (this.#state.time.readClockMs() - this.startMs > LONG_REQUEST_MS_MAX)
-      throw workLimitError(`${LONG_REQUEST_MS_MAX} ms on an overloaded broker`)
+    if (this.#elapsedMs > this.#msMax) throw workLimitError(`${this.#msMax} ms on an overloaded broker`)
     this.#nextCheckWork = Math.min(this.#workMax, this.work + WORK_PER_CLOCK_READ)
   }
 
