@@ -114,7 +114,12 @@ describe('transactions', () => {
     ['NOPERM', 'SET other 1'],
     ['cannot run inside a transaction', 'SUBSCRIBE a'],
     ['ERR argument too large', `SET k ${LARGE}${LARGE}`],
-    ['ERR transaction too large', `SET k ${LARGE}; SET k ${LARGE}; SET k ${LARGE}`],
+    [
+      'ERR transaction too large',
+      Array(Math.ceil(2 ** 22 / LARGE.length))
+        .fill(`SET k ${LARGE}`)
+        .join('; '),
+    ],
   ])('aborts after "%s"', async (error, commands) => {
     const { client } = await start()
     const replies = await send(client, `MULTI; INCR k; ${commands}; INCR k; EXEC; EXISTS k`)

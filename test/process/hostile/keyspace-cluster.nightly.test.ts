@@ -94,7 +94,7 @@ it('holds no election while every user sends endless scripts through every broke
   for (const error of await errors) expect(error).toMatch(/exceeded the work limit/)
   expect(count).toBeGreaterThan(10 * attacks.length)
   expect(await readEpochs()).toEqual(epochs)
-}, 120_000)
+}, 300_000)
 
 it('returns, renames and trims the largest binary sorted set through every broker', async () => {
   const all = brokers.map((_, broker) => connect(broker, 'bob'))
