@@ -44,7 +44,7 @@ describe.skipIf(redisCli.missing)(redisCli.title, () => {
     const examples = [...guide.matchAll(/^```console\n(.*?)^```/gms)].flatMap(([, lines]) =>
       lines!.split('$ ').slice(1),
     )
-    expect(examples.length).toBe(22)
+    expect(examples.length).toBe(27)
     for (const example of examples) {
       const [command, ...lines] = example.trim().split('\n')
       const [program, ...words] = command!.match(/"[^"]*"|\S+/g)!.map((word) => word.replaceAll('"', ''))
