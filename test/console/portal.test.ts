@@ -70,6 +70,10 @@ test('a customer adds an endpoint, finds why it fails, replays the failures and 
   expect(rotated).not.toBe(secret)
   await ui.click('Done')
   await ui.see(rotated)
+  expect(await ui.page.getByText('The old secret also signs').count()).toBe(0)
+  await act(ui, 'Rotate')
+  await ui.click('Done')
+  await ui.see('The old secret also signs requests until')
 
   await act(ui, 'Edit', { 'user.created': true })
   await act(ui, 'Pause')
@@ -85,6 +89,33 @@ test('a customer adds an endpoint, finds why it fails, replays the failures and 
   ui.allowFailures(404)
   await act(ui, 'Delete')
   await ui.see('No endpoints yet')
+})
+
+test('shows an outage on a phone, and keeps the attempts while the search quota is used up', async () => {
+  const { fixture, receiver } = await start()
+  receiver.respond = () => ({ status: 500, body: 'database is down' })
+  const link = await fixture.createLink('acme', { endpoint_settings: { retry: { schedule_ms: [300_000] } } })
+  const ui = await open(fixture.url, null, { viewport: { width: 360, height: 740 } })
+  await ui.page.goto(link.url)
+  await act(ui, 'Add endpoint', { URL: receiver.url })
+  for (let invoice = 0; invoice < 12; invoice++) await fixture.sendEvent('acme', 'invoice.paid', { invoice })
+  await ui.see('At least 12 messages waiting')
+  const response = ui.row('database is down').getByRole('cell', { name: /^500/ })
+  const { x, width } = (await response.boundingBox())!
+  expect(x + width).toBeLessThan(360)
+  for (const offset of [0, 1]) await ui.see(new RegExp(`^msg_…\\w+_0_${offset}_\\w$`))
+
+  ui.allowFailures(429)
+  const json = { type: 'too-many-changes', title: 'Too many', status: 429, detail: 'wait, then try again' }
+  await ui.page.route('**/api/attempts?*', (route) =>
+    route.fulfill({ status: 429, contentType: 'application/problem+json', json }),
+  )
+  await ui.see(/wait, then try again/i)
+  await ui.see('database is down')
+  await ui.audit('portal-outage')
+  expect(await ui.page.getByText('Circuit breaker').count()).toBe(0)
+  await ui.page.unrouteAll()
+  await ui.page.getByText(/wait, then try again/i).waitFor({ state: 'detached' })
 })
 
 test('works behind a proxy, needs a valid link, and switches to a new link in the same tab', async () => {

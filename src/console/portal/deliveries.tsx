@@ -1,5 +1,7 @@
 import type { AttemptPage } from '../../../sdk/javascript/src/generated/paths.ts'
+import { formatCount } from '../lib/format.ts'
 import { href } from '../lib/router.ts'
+import { Badge } from '../ui/status.tsx'
 import { type AttemptRequest, AttemptsTable, attemptSearch } from '../webhooks/attempts-table.tsx'
 import { Resend } from './endpoint-actions.tsx'
 import { call, type Endpoint, usePortal } from './portal-api.ts'
@@ -15,20 +17,28 @@ export function Deliveries({ of }: { readonly of: Endpoint | Endpoint[] }) {
     { ...search, ...(!Array.isArray(of) && { endpoint: of.id }), limit: PAGE_SIZE },
     { debounceMs: search.message ? 300 : 0, ...(search.cursor && { refreshMs: null }) },
   )
+  const waiting = [of].flat().reduce((sum, endpoint) => sum + endpoint.waiting, 0)
   const endpointLink = (id: string) => {
     const url = all?.find((endpoint) => endpoint.id === id)?.url
     return url && <a href={href(['endpoints', id])}>{url.replace(/^https?:\/\//, '')}</a>
   }
   return (
     <>
-      <h2>Deliveries</h2>
+      <div class="row">
+        <h2>Deliveries</h2>
+        {waiting > 0 && <Badge tone="warning">At least {formatCount(waiting, 'message')} waiting</Badge>}
+      </div>
       <AttemptsTable
         audience="customer"
         query={query}
         hint="Each request appears here with its response. Test events are not listed."
         columns={[
           all !== null &&
-            all.length > 1 && { header: 'Endpoint', cell: ({ webhook }) => endpointLink(webhook) },
+            all.length > 1 && {
+              header: 'Endpoint',
+              kind: 'fill',
+              cell: ({ webhook }) => endpointLink(webhook),
+            },
         ]}
         loadRequest={({ webhook, id }, signal) =>
           call<AttemptRequest>('GET', ['endpoints', webhook, 'attempts', id], { signal })

@@ -180,7 +180,7 @@ export function SendTest({ endpoint, link }: { readonly endpoint: Endpoint; read
       submit={({ type }) =>
         call<WebhookTestResult>('POST', ['endpoints', endpoint.id, 'test'], { body: { event_type: type } })
       }
-      success="Test event sent"
+      success="Test finished"
       result={({ data }) => <TestResult of={data} audience="customer" />}
     />
   )
@@ -191,7 +191,7 @@ export function ReplayFailures({ id }: { readonly id: string }) {
   return (
     <Action
       label="Replay failures"
-      description="Sends each message whose last attempt failed again, with its original message ID."
+      description="Resends the messages whose last attempt failed. They keep their message IDs."
       permission={null}
       initial={{ since: '' }}
       fields={({ bind }) => (

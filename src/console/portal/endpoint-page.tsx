@@ -88,7 +88,7 @@ export function EndpointPage({ id, link }: { readonly id: string; readonly link:
                   ))}
                 </div>
               </Card>
-              <SigningSecret id={id} />
+              <SigningSecret endpoint={endpoint} />
             </div>
             <Deliveries of={endpoint} />
           </>
@@ -98,7 +98,7 @@ export function EndpointPage({ id, link }: { readonly id: string; readonly link:
   )
 }
 
-function LatestFailure({ endpoint: { id, failing_since } }: Props) {
+function LatestFailure({ endpoint: { id, failing_since, reason, waiting } }: Props) {
   const failure = usePortal<AttemptPage>(['attempts'], { endpoint: id, limit: 5 }).data?.attempts.find(
     isFailure,
   )
@@ -108,11 +108,14 @@ function LatestFailure({ endpoint: { id, failing_since } }: Props) {
   return (
     <Notice tone="bad" title={cause}>
       Failing since <Time value={failing_since!} />. {advice} After the fix, replay the failures.
+      {waiting > 0 && reason === null && (
+        <p>Waiting messages are sent automatically. Delivery slows down while requests keep failing.</p>
+      )}
     </Notice>
   )
 }
 
-function SigningSecret({ id }: { readonly id: string }) {
+function SigningSecret({ endpoint: { id, old_secret_expires } }: Props) {
   const [isShown, setShown] = useState(false)
   const query = usePortal<{ secret: string }>(
     isShown ? ['endpoints', id, 'secret'] : null,
@@ -135,6 +138,11 @@ function SigningSecret({ id }: { readonly id: string }) {
         <Loaded query={query}>{({ secret }) => <Code label="signing secret" text={secret} />}</Loaded>
       )}
       <p class="muted">Verify each request with this secret, for example with a Standard Webhooks library.</p>
+      {old_secret_expires && (
+        <p>
+          The old secret also signs requests until <Time value={old_secret_expires} />.
+        </p>
+      )}
     </Card>
   )
 }

@@ -46,8 +46,8 @@ function Portal() {
         ) : (
           <Page title={TOKEN === '' ? 'You need a link' : 'This link is no longer valid'}>
             <Notice>
-              Open the webhook settings in your application to get a new link. Links expire after a short
-              time, which does not affect your endpoints.
+              Go back to the application that sends you webhooks, and reopen this page from its webhook
+              settings. Links expire after a short time, which does not affect your endpoints.
             </Notice>
           </Page>
         )}

@@ -17,12 +17,14 @@ const RESULTS = {
   throttled: ['warning', 'Throttled'],
   gone: ['bad', 'Gone'],
   dead: ['bad', 'Dead-lettered', 'Out of retries'],
-  opened: ['warning', 'Circuit breaker opened', 'Slowed down'],
-  closed: ['info', 'Circuit breaker closed', 'Back to normal'],
+  opened: ['warning', 'Circuit breaker opened'],
+  closed: ['info', 'Circuit breaker closed'],
   missed: ['bad', 'Missed'],
   disabled: ['bad', 'Webhook disabled', 'Endpoint disabled'],
 } as const
 const FILTERS = ['failed', 'dead', 'delivered'] as const
+/** The characters of a long message ID that a row shows. Generated IDs differ at the end. */
+const [ID_HEAD, ID_TAIL] = [4, 12]
 
 /** The filters and position of a list of delivery attempts. */
 export interface AttemptSearch {
@@ -74,7 +76,8 @@ export function AttemptsTable(props: AttemptsProps) {
       <PagedTable
         label="Attempts"
         query={query}
-        rows={({ attempts }) => attempts}
+        // For a customer, the notice about a failing endpoint explains the circuit breaker.
+        rows={({ attempts }) => attempts.filter(({ type }) => audience === 'operator' || type !== 'breaker')}
         rowKey={({ id }) => id}
         empty={
           message || state || next ? (
@@ -95,6 +98,10 @@ export function AttemptsTable(props: AttemptsProps) {
             header: 'Event type',
             cell: (attempt) => attempt.event_type,
           },
+          audience === 'customer' && {
+            header: 'Message',
+            cell: ({ message }) => message && <code title={message}>{shortId(message)}</code>,
+          },
           { header: 'Response', kind: 'fill', cell: (attempt) => summaryOf(attempt, audience) },
           ...columns,
           { header: 'Attempt', kind: 'number', cell: ({ attempt }) => attempt },
@@ -103,6 +110,10 @@ export function AttemptsTable(props: AttemptsProps) {
       />
     </>
   )
+}
+
+function shortId(id: string): string {
+  return id.length > ID_HEAD + ID_TAIL + 1 ? `${id.slice(0, ID_HEAD)}…${id.slice(-ID_TAIL)}` : id
 }
 
 function labelOf(result: keyof typeof RESULTS, audience: Audience): string {
@@ -143,6 +154,7 @@ function AttemptDetails(props: AttemptsProps & { readonly attempt: WebhookAttemp
           Time: <Time value={at} withMs />,
           Problem: isFailure(attempt) && explainFailure(attempt, audience).join('. '),
           'Message ID': message && <a href={href(route.value.segments, search)}>{message}</a>,
+          Attempt: attempt.attempt,
           Duration: ifKnown(attempt.duration_ms, formatDuration),
           'Retry due': next && <Time value={next} isRelative />,
         }}

@@ -148,7 +148,7 @@ export function SendTest({ id }: { readonly id: string }) {
           body: { event_type: type, ...(body && { body }) },
         })
       }
-      success="Test event sent"
+      success="Test finished"
       result={({ data }) => <TestResult of={data} audience="operator" />}
     />
   )

@@ -115,8 +115,11 @@ export class PortalAccess implements Authenticator {
 
 function rethrowForTenant(error: unknown): never {
   if (!(error instanceof WebhookError)) throw error
-  // One message for both, so that a tenant cannot test which internal host names exist.
-  const isBlockedUrl = /^(?:webhook URL blocked|the webhook host \S+ does not resolve)/.test(error.detail)
+  // One message for all, so that a tenant cannot test which internal host names exist.
+  const isBlockedUrl =
+    /^(?:webhook URL blocked|the webhook URL must start|the webhook host \S+ does not resolve)/.test(
+      error.detail,
+    )
   const detail = isBlockedUrl
     ? 'the URL must use HTTPS, port 443 and a host that has a public address'
     : TENANT_MESSAGES[error.type]

@@ -240,13 +240,14 @@ function withTenantFields(
 }
 
 function endpointJson(
-  { webhook, denial, isUndecryptable = false }: WebhookState,
+  { webhook, status, denial, isUndecryptable = false }: WebhookState,
   { webhooks }: TenantSession,
 ) {
-  const { id, pause, failingSinceMs } = webhook
+  const { id, pause, failingSinceMs, secrets } = webhook
   const definition =
     webhooks.cipher.decrypt(webhook)?.definition ?? mapCredentials(webhook.definition, () => REDACTED)
   const isBlocked = denial !== undefined || isUndecryptable
+  const graceEndMs = Math.max(0, ...secrets.map(({ untilMs }) => untilMs ?? 0))
   return {
     id,
     url: definition.url,
@@ -255,6 +256,10 @@ function endpointJson(
     status: webhookStatus(webhook, isBlocked),
     reason: pause?.reason ?? (isBlocked ? 'unavailable' : null),
     failing_since: failingSinceMs === null ? null : new Date(failingSinceMs).toISOString(),
+    // Not the lag, which includes the events of other tenants.
+    waiting: status?.waiting ?? 0,
+    old_secret_expires:
+      graceEndMs > webhooks.components.environment.wallMs() ? new Date(graceEndMs).toISOString() : null,
   }
 }
 

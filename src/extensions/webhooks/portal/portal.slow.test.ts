@@ -197,7 +197,8 @@ it('egress.allowed.networks does not apply to tenants', async () => {
   expect((await strict.request('PUT', '/internal', definition)).status).toBe(201)
   expect((await strict.request('PUT', '/of-tenant', { ...definition, tenant: 'oz' })).status).toBe(400)
   const { call } = await openPortal('oz', {}, strict)
-  expect((await call('POST api/endpoints', { url: definition.url })).body).toMatchObject({
-    detail: 'the URL must use HTTPS, port 443 and a host that has a public address',
-  })
+  for (const url of [definition.url, 'ftp://oz.example/'])
+    expect((await call('POST api/endpoints', { url })).body).toMatchObject({
+      detail: 'the URL must use HTTPS, port 443 and a host that has a public address',
+    })
 })
