@@ -269,11 +269,13 @@ function secretJson(webhook: Webhook, { webhooks }: TenantSession) {
   return { secret: publicKeyOf(secret) ?? secret }
 }
 
+/** Omits the fields that describe the topic. The `count` of missed records includes those of other tenants. */
 function attemptJson(entry: AttemptLogEntry): object {
   const {
     topic: _topic,
     partition: _partition,
     offset: _offset,
+    count: _count,
     ...shown
   }: Record<string, unknown> = { ...entry }
   return shown
