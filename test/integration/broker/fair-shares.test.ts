@@ -82,7 +82,7 @@ const PER_RESOURCE: Record<string, () => Take> = {
   'webhook retries'() {
     const store = new WebhookStore(createMemory())
     return (name, id, index) => {
-      const webhook = { id, owner: { name } } as Webhook
+      const webhook = { id, owner: { name }, definition: {} } as Webhook
       const fits = store.canGrow(webhook, index)
       if (fits) store.memoryOf(webhook).add(UNFINISHED_DELIVERY_BYTES)
       return fits
