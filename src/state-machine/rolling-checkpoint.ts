@@ -12,9 +12,14 @@ export interface CheckpointSizes {
    */
   readonly intervalBytesMin: number
   readonly sliceBytesMin: number
+  /** The log must also grow by this multiple of the state's size. Less means a shorter replay. Default: 1. */
+  readonly intervalFactor?: number
 }
 
-const DEFAULT_SIZES: CheckpointSizes = { intervalBytesMin: 4 * 1024 * 1024, sliceBytesMin: 1024 }
+export const DEFAULT_CHECKPOINT_SIZES: CheckpointSizes = {
+  intervalBytesMin: 4 * 1024 * 1024,
+  sliceBytesMin: 1024,
+}
 /** The number of checkpoint bytes written for each byte of new events while a checkpoint is in progress. */
 const SLICE_FACTOR = 4
 /** Limits one checkpoint slice to a few milliseconds of work. */
@@ -68,7 +73,7 @@ export class RollingCheckpoint<Event> {
   constructor(
     iterateState: (startOffset: number) => Iterator<Event | null, void>,
     onError: (error: unknown) => void,
-    sizes: CheckpointSizes = DEFAULT_SIZES,
+    sizes: CheckpointSizes = DEFAULT_CHECKPOINT_SIZES,
     storedValueBytes: () => number | undefined = () => undefined,
   ) {
     this.#storedValueBytes = storedValueBytes
@@ -99,9 +104,9 @@ export class RollingCheckpoint<Event> {
     if (this.#endOffset !== null || this.#hasFailed) return endOffset
     const valueBytes = this.#storedValueBytes() ?? 0
     const garbageBytes = this.#bytesSinceCheckpoint - valueBytes
-    const isDue = garbageBytes > Math.max(this.#sizes.intervalBytesMin, this.#stateBytes + valueBytes)
+    const { intervalBytesMin, intervalFactor = 1, sliceBytesMin } = this.#sizes
+    const isDue = garbageBytes > Math.max(intervalBytesMin, intervalFactor * (this.#stateBytes + valueBytes))
     if (this.#events === null && !isDue) return endOffset
-    const { sliceBytesMin } = this.#sizes
     const pacedBytes = batches.isEmpty ? SLICE_BYTES_MAX : decidedBytes * SLICE_FACTOR
     const sliceBytes = Math.min(SLICE_BYTES_MAX, Math.max(sliceBytesMin, pacedBytes))
     let newEndOffset = endOffset

@@ -3,6 +3,7 @@ import { type Uuid, uuidToString } from '../../base/uuid.ts'
 import type { Owner } from '../../model/security/owner.ts'
 import type { SourceConfig } from '../../model/service-topic-option.ts'
 import type { RecordHeader, StoredRecord } from '../../protocol/records.ts'
+import type { CheckpointSizes } from '../rolling-checkpoint.ts'
 import type { Decision, DecisionContext, TimerChange } from '../state-machine.ts'
 import type { TimerQueue } from '../timers/timer-queue.ts'
 import type { PartitionMemory } from './memory-budget.ts'
@@ -256,6 +257,9 @@ export interface ServiceMachine<Command, Event, Reply, Query = never> {
   query?(query: Query, context: ServiceContext): Reply
   /** Called once after the log is replayed, to set the timers that the loaded state needs. */
   resume?(context: ServiceContext): ServiceDecision<Command, Event, Reply>
+
+  /** Overrides how often checkpoints are written. */
+  readonly checkpointSizes?: CheckpointSizes
 
   readonly timers?: TimerCapability<Command, Event, Reply>
   readonly values?: ValueCapability

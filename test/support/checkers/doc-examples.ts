@@ -139,7 +139,7 @@ function normalize(output: string): string {
       row
         .replace(/^20\S+/, 'TIME')
         .replace(/\bmsg_\w+/, 'ID')
-        .replace(/[\d.]+m?s$/, 'N')
+        .replace(/[\d.]+m?s +\d+$/, 'N ID')
         .replace(/ +/g, ' '),
     )
     .replace(/(?<=^|"id":")\d+-[\da-z]+(?=$|","duplicate")/, 'JOB')

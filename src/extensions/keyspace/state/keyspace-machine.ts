@@ -1,5 +1,6 @@
 import { setNewest, sumBy } from '../../../base/collections.ts'
 import { type ByteString, encodeReply, type Reply } from '../../../endpoint/resp-reply.ts'
+import { DEFAULT_CHECKPOINT_SIZES } from '../../../state-machine/rolling-checkpoint.ts'
 import type { PartitionMemory } from '../../../state-machine/service/memory-budget.ts'
 import {
   replyWith,
@@ -86,6 +87,8 @@ export class KeyspaceMachine
   readonly store: KeyStore
   readonly scripting: Scripting
   readonly time: LeaderTime
+  /** Redis clients resend a write after a few seconds, so the log that a new leader replays must be short. */
+  readonly checkpointSizes = { ...DEFAULT_CHECKPOINT_SIZES, intervalFactor: 1 / 2 }
   readonly watches = new Watches()
   /** Created by `resume`. */
   waiters!: Waiters

@@ -450,10 +450,7 @@ export class KeyStore {
         yield writer.takeCheckpointEvent(this.#clockMs, this.#table.secret, flags)
         writer.startCheckpointEvent()
         flags = 0
-        stepBytes = Math.min(
-          CHECKPOINT_EVENT_BYTES_MIN + this.#bytesSinceStep / 2,
-          CHECKPOINT_EVENT_BYTES_MAX,
-        )
+        stepBytes = Math.min(CHECKPOINT_EVENT_BYTES_MIN + this.#bytesSinceStep, CHECKPOINT_EVENT_BYTES_MAX)
         for (const key of postponed.splice(0)) write(key, this.#tables[database]!.get(key))
       }
     } while (cursor !== 0 || ++writer.database < this.#tables.length)

@@ -122,7 +122,7 @@ export class ServiceAdapter<Command, Event, Reply, Query = never>
       poisonPills,
       batchBytesMax,
     })
-    this.checkpointSizes = sizes.checkpoint
+    this.checkpointSizes = sizes.checkpoint ?? machine.checkpointSizes
   }
 
   get storedValueBytes(): number | undefined {
