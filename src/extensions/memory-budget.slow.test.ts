@@ -63,7 +63,7 @@ it('the pools of all partitions add up to the budget, and rejections are counted
     userPercent: () => 50,
     resourcePercent: () => 80,
   }
-  const budget = new MemoryBudget('counters', 4, config, { settings: 8 })
+  const budget = new MemoryBudget('counters', () => ({ perBroker: 4, perHost: 4 }), config, { settings: 8 })
   const { disk: _, ...memory } = budget.open()
   const capacities = Object.values(memory).map(({ limits }) => limits.capacityBytes())
   expect(4 * capacities.reduce((sum, bytes) => sum + bytes)).toBeCloseTo(2_000_000, -2)

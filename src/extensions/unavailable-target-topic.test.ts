@@ -8,7 +8,7 @@ import type { Owner } from '../model/security/owner.ts'
 import { decodeRecords } from '../protocol/records.ts'
 import { ServiceRouter } from '../state-machine/service/host/service-router.ts'
 import { DEFAULT_SERVICE_SIZES } from '../state-machine/service/host/service-size-limits.ts'
-import { MemoryBudget } from '../state-machine/service/memory-budget.ts'
+import { MemoryBudget, ONE_REPLICA } from '../state-machine/service/memory-budget.ts'
 import { messagePackCodec } from '../state-machine/service/message-pack-codec.ts'
 import { UNRESTRICTED_ACCESS } from '../state-machine/service/service-access.ts'
 import type { MachineFactory, ServiceMachine } from '../state-machine/service/service-machine.ts'
@@ -87,7 +87,7 @@ async function hostMachine<Command, Event, Reply, Query>(
     logger: silentLogger,
     batchBytesMax,
     sizes: { ...DEFAULT_SERVICE_SIZES, outboxBytesMax },
-    budget: new MemoryBudget('test', 1, config, { outbox: 50 }),
+    budget: new MemoryBudget('test', ONE_REPLICA, config, { outbox: 50 }),
   })
   await host.partitions.lead(0, new MemoryMachineLog())
   const advance = async (seconds: number) => {

@@ -8,8 +8,16 @@ import type { SourceOption } from './service-topic-option.ts'
 export interface ServiceManifest {
   /** Names the service in metrics and in its internal topic. */
   readonly name: string
-  /** The number of state machines, which is also the partition count of the service's internal topic. */
+  /**
+   * The service's entry in the default of `service.partitions`: the number of its state machines, each of which
+   * has one partition of the service's internal topic. Use `ServicePort.partitionCount` for the actual number.
+   */
   readonly partitionCount: number
+  /**
+   * The partitions for each process of a new cluster that starts with `--processes`. If omitted, the service
+   * always has `partitionCount` partitions, and `service.partitions` cannot name it.
+   */
+  readonly partitionsPerProcess?: number
   /** The service's entry in the default of `service.memory.weights`, from 1 to 100. Default: 10. */
   readonly memoryWeight?: number
   /**

@@ -7,7 +7,7 @@ import type { Caller, HostedMachine } from './hosted-machine.ts'
 import type { InternalTopic } from './internal-topic.ts'
 import type { MachineLog } from './machine-log.ts'
 import { type MachineInstance, MachineSupervisor, type ProcessorHandle } from './machine-supervisor.ts'
-import { partitionOfKey } from './partition-of-key.ts'
+import { partitionOfRoute, type Route } from './partition-of-key.ts'
 import { isRejected, type OverloadCounts, type Rejected } from './pending-requests.ts'
 import type { Rejection } from './state-machine.ts'
 
@@ -144,13 +144,13 @@ export class MachineHost<
   }
 
   /** Returns the partition that owns `key`, or null if the internal topic does not exist yet. */
-  partitionOf(key: string): number | null {
+  partitionOf(key: Route): number | null {
     const count = this.#options.topic.partitionCount()
-    return count === null ? null : partitionOfKey(key, count)
+    return count === null ? null : partitionOfRoute(key, count)
   }
 
   /** Returns true if this broker leads the partition that owns `key`. */
-  isLeaderFor(key: string): boolean {
+  isLeaderFor(key: Route): boolean {
     const partition = this.partitionOf(key)
     return partition !== null && this.#supervisors.has(partition)
   }
@@ -160,7 +160,7 @@ export class MachineHost<
    * `client` names its queue (see `InternalTopic.forward`).
    */
   submit(
-    key: string,
+    key: Route,
     command: Command,
     caller: Caller<Command> | null = null,
     client?: string,
@@ -183,7 +183,7 @@ export class MachineHost<
   }
 
   /** Runs a linearizable read on the state machine that owns `key`. */
-  query(key: string, query: Query, client?: string): Promise<Reply | Rejected> {
+  query(key: Route, query: Query, client?: string): Promise<Reply | Rejected> {
     return this.queryPartition(this.partitionOf(key), query, client)
   }
 

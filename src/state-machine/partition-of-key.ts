@@ -14,7 +14,10 @@ export function partitionOfKey(key: string, partitionCount: number): number {
   return (hash === -(2 ** 31) ? 0 : Math.abs(hash)) % partitionCount
 }
 
-/** Returns one key for each of up to 10 partitions. Consecutive digits have consecutive hashes. */
-export function keyPerPartition(partitionCount: number): readonly string[] {
-  return Array.from({ length: partitionCount }, (_, index) => String(index))
+/** Selects a state machine: either a routing key, which `partitionOfKey` hashes, or a partition number. */
+export type Route = string | number
+
+/** Returns the partition that a route selects. */
+export function partitionOfRoute(route: Route, partitionCount: number): number {
+  return typeof route === 'number' ? route : partitionOfKey(route, partitionCount)
 }

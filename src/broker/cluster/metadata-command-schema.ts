@@ -118,6 +118,8 @@ const COMMAND_SCHEMAS: { readonly [Kind in MetadataCommand['kind']]: PeerSchema<
     directoryId: isUuid,
     incarnation: isUuid,
     rack: nullOr(isKafkaString),
+    hostId: optional(isKafkaString),
+    servicePartitions: optional(listOf(tupleOf(isKafkaString, integerInRange(1)), 100)),
     endpoints: listOf(
       objectOf({ listener: isKafkaString, host: ADDRESS_FIELDS.host, port: integerInRange(0, 65_535) }),
       100,

@@ -24,6 +24,8 @@ export interface BrokerImage {
   /** The broker epoch. Increases with every registration in the cluster. */
   readonly epoch: number
   readonly rack: string | null
+  /** The value of `broker.host.id`, if the broker shares its machine. Use `hostOf`. */
+  readonly hostId?: string | undefined
   readonly endpoints: readonly BrokerEndpoint[]
   /** The id of the broker's data directory. */
   readonly directoryId: Uuid
@@ -74,4 +76,9 @@ export function hasLostVoter(broker: BrokerImage, voters: readonly ReplicaId[]):
 /** Returns the brokers that are in contact with the controller. */
 export function unfencedBrokers(brokers: ReadonlyMap<number, BrokerImage>): BrokerImage[] {
   return [...brokers.values()].filter(({ isFenced }) => !isFenced)
+}
+
+/** Identifies the machine of a broker. A broker without a host ID counts as a machine of its own. */
+export function hostOf({ id, hostId }: Pick<BrokerImage, 'id' | 'hostId'>): string | number {
+  return hostId ?? id
 }

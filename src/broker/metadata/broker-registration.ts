@@ -10,6 +10,7 @@ import { RELEASE_FEATURE, RELEASE_LEVEL_MAX, validateFeatureRanges } from './fea
 import { type CommandOf, type ItemRejection, reject } from './metadata-command.ts'
 import type { MetadataEvent } from './metadata-event.ts'
 import type { MetadataState } from './metadata-image.ts'
+import { planServicePartitions } from './service-partitions.ts'
 
 /** The largest broker id, which is an int32 in the Kafka protocol. */
 const BROKER_ID_MAX = 2 ** 31 - 1
@@ -53,6 +54,7 @@ export function planRegistration(
     incarnation,
     epoch,
     rack,
+    hostId: command.hostId,
     // Unknown fields in a peer's command must not reach the log.
     endpoints: endpoints.map(({ listener, host, port }) => ({ listener, host, port })),
     directoryId,
@@ -64,7 +66,14 @@ export function planRegistration(
     ...directoryHistoryOf(command, existing),
   }
   const bootstrapEvents = isBootstrapped(state) ? [] : [INITIAL_FEATURES_EVENT]
-  return { broker, events: [...bootstrapEvents, { kind: 'broker-registered', broker }] }
+  return {
+    broker,
+    events: [
+      ...bootstrapEvents,
+      ...planServicePartitions(command, state),
+      { kind: 'broker-registered', broker },
+    ],
+  }
 }
 
 /** The event that finalizes the feature levels of a new cluster. */
@@ -82,12 +91,21 @@ function isBootstrapped({ lastIssued, topics }: MetadataState): boolean {
 /** Whether the same broker incarnation is already registered with identical values. */
 function isDuplicateRegistration(command: CommandOf<'register-broker'>, existing: BrokerImage): boolean {
   type Registration = typeof command | BrokerImage
-  const fingerprint = ({ incarnation, rack, endpoints, peerAddress, features, isDiskLow }: Registration) =>
+  const fingerprint = ({
+    incarnation,
+    rack,
+    hostId,
+    endpoints,
+    peerAddress,
+    features,
+    isDiskLow,
+  }: Registration) =>
     JSON.stringify([
       features,
       isDiskLow === true,
       incarnation,
       rack,
+      hostId,
       endpoints.map(({ listener, host, port }) => [listener, host, port]),
       peerAddress && [peerAddress.host, peerAddress.port],
     ])

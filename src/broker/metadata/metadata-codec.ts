@@ -60,6 +60,7 @@ const SCHEMAS = {
       incarnation: isUuid,
       epoch: integer,
       rack: nullOr(text),
+      hostId: optional(text),
       endpoints: list(objectOf({ listener: text, host: text, port: integer })),
       directoryId: isUuid,
       peerAddress: nullOr(objectOf({ host: text, port: integer })),

@@ -129,6 +129,9 @@ export type MetadataCommand =
       readonly directoryId: Uuid
       readonly incarnation: Uuid
       readonly rack: string | null
+      readonly hostId?: string | undefined
+      /** The partition count of each service, which applies only if the cluster has stored none yet. */
+      readonly servicePartitions?: readonly (readonly [service: string, count: number])[] | undefined
       readonly endpoints: readonly BrokerEndpoint[]
       /** The address of the broker's inter-broker listener, or null if it has none. */
       readonly peerAddress: PeerAddress | null

@@ -9,6 +9,7 @@ import type { MachineLog } from '../../state-machine/machine-log.ts'
 import { MachineSupervisor } from '../../state-machine/machine-supervisor.ts'
 import type { Rejection } from '../../state-machine/state-machine.ts'
 import type { BrokerOptions } from '../options/broker-options.ts'
+import { servicePartitionCounts } from '../options/service-options.ts'
 import { type TopicConfig, topicConfigOf } from '../options/topic-config.ts'
 import { unfencedBrokers } from './broker-image.ts'
 import { SUPPORTED_FEATURE_RANGES } from './features.ts'
@@ -314,6 +315,8 @@ export class MetadataNode {
       directoryId,
       incarnation: this.#incarnation,
       rack: options.get('broker.rack'),
+      hostId: options.get('broker.host.id') ?? undefined,
+      servicePartitions: servicePartitionCounts(options.get('service.partitions')),
       endpoints,
       peerAddress,
       features: SUPPORTED_FEATURE_RANGES,

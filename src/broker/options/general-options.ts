@@ -1,4 +1,4 @@
-import { boolean, className, int, list, long, string } from '../../base/options.ts'
+import { boolean, className, int, list, long, millraceOnly, string } from '../../base/options.ts'
 import {
   ignored,
   NO_CLIENT_METRICS,
@@ -19,6 +19,12 @@ export const generalOptions = {
     'true',
     'Periodically moves partition leadership back to preferred replicas that are in sync.',
   ),
+  ...millraceOnly({
+    'broker.host.id': string(
+      null,
+      'Identifies the machine of this broker, if other brokers share it. Automatic placement puts at most one replica of a partition, and one metadata voter, on a machine. `millrace start --processes` sets it. If not set, the broker counts as a machine of its own.',
+    ),
+  }),
   'broker.id': int('-1', 'An older name for node.id.'),
   'broker.rack': string(null, 'The rack of this broker, reported to clients.'),
   'default.replication.factor': int(

@@ -27,7 +27,33 @@ const DEFAULT_WEIGHTS = SERVICE_MANIFESTS.map(({ name, memoryWeight }) => ({
   weight: memoryWeight ?? SERVICE_WEIGHT_DEFAULT,
 })).sort((a, b) => b.weight - a.weight || (a.name < b.name ? -1 : 1))
 
-/** The broker options for the built-in services: memory limits, and recovery from truncated logs. */
+const PARTITIONED_SERVICES = SERVICE_MANIFESTS.filter((service) => service.partitionsPerProcess !== undefined)
+const SERVICE_PARTITIONS_MAX = 512
+
+function validatePartitionCounts(text: string): string | null {
+  const names = PARTITIONED_SERVICES.map(({ name }) => name)
+  const isValid = splitList(text).every((entry) => {
+    const [, name = '', count] = /^(.+):([1-9]\d*)$/.exec(entry) ?? []
+    return names.includes(name) && Number(count) <= SERVICE_PARTITIONS_MAX
+  })
+  return isValid
+    ? null
+    : `Value must be a list of service:count pairs, with counts from 1 to ${SERVICE_PARTITIONS_MAX}. The services are ${names.join(', ')}`
+}
+
+/**
+ * Returns the partition count of each configurable service for a new cluster. A service that `entries` (the value
+ * of `service.partitions`) does not list gets a multiple of `processCount`, so that every process leads as many.
+ */
+export function servicePartitionCounts(entries: readonly string[], processCount = 1): [string, number][] {
+  const configured = new Map(entries.map((entry) => entry.split(':') as [string, string]))
+  return PARTITIONED_SERVICES.map(({ name, partitionCount, partitionsPerProcess }) => {
+    const perProcess = Math.max(partitionsPerProcess!, Math.ceil(partitionCount / processCount))
+    return [name, Number(configured.get(name) ?? Math.min(perProcess * processCount, SERVICE_PARTITIONS_MAX))]
+  })
+}
+
+/** The broker options for the built-in services: partition counts, memory limits, and recovery from truncated logs. */
 export const serviceOptions = millraceOnly({
   'service.accept.state.loss': list(
     '',
@@ -36,12 +62,21 @@ export const serviceOptions = millraceOnly({
   ),
   'service.memory.bytes': long(
     '650117120',
-    'Memory for the state of all built-in services (rate limits, counters, schedules, jobs, delayed records, webhooks, locks and Redis keys) in the whole cluster. One broker holds all of it after a failover, so use the same value on every broker. When it is used up, new state is rejected; existing state still loads and can be deleted. The default fits a broker with 1 GiB of memory, or 1.5 GiB if the job queues and the Redis keyspace fill up too.',
+    'Memory for the state of all built-in services (rate limits, counters, schedules, jobs, delayed records, webhooks, locks and Redis keys) on one broker. It is divided between the service partitions of which a broker has a replica, so more brokers add capacity. Use the same value on every broker. When it is used up, new state is rejected; existing state still loads and can be deleted. The default fits a broker with 1 GiB of memory, or 1.5 GiB if the job queues and the Redis keyspace fill up too.',
     { min: 1_048_576, dynamic: true },
+  ),
+  'service.partitions': list(
+    '',
+    `Number of partitions of each built-in service, as a list of service:count. A service uses at most one core per partition. The first broker of a new cluster stores the counts, and they never change afterwards. A service that is not listed gets its default (${servicePartitionCounts(
+      [],
+    )
+      .map((entry) => entry.join(':'))
+      .join(', ')}), which \`millrace start --processes\` raises.`,
+    { check: validatePartitionCounts },
   ),
   'service.storage.bytes': long(
     '4294967296',
-    'Disk space for the values that a built-in service keeps out of memory: the payloads, results and errors of jobs. Users share it by the same percentages as memory. When 90% is used, new jobs are rejected. The log can take about three times this size on each replica, and a new leader reads all of it.',
+    'Disk space on one broker for the values that a built-in service keeps out of memory: the payloads, results and errors of jobs. Users share it by the same percentages as memory. When 90% is used, new jobs are rejected. The log can take about three times this size on each replica, and a new leader reads all of it.',
     { min: 1_048_576, dynamic: true },
   ),
   'service.memory.weights': list(

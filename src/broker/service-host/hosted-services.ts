@@ -37,7 +37,9 @@ import {
   serviceTopicSpec,
 } from '../metadata/internal-topics.ts'
 import type { MetadataNode } from '../metadata/metadata-node.ts'
+import { storedPartitionCount } from '../metadata/service-partitions.ts'
 import type { BrokerOptions } from '../options/broker-options.ts'
+import { servicePartitionCounts } from '../options/service-options.ts'
 import { recordRulesFor } from '../options/service-record-rules.ts'
 import { enabledSourceOptions } from '../options/service-topic-configs.ts'
 import { recordsRejection } from '../partition/batch-validation.ts'
@@ -52,7 +54,7 @@ import type { LeaderRouting, SourceDependencies } from './partition-leader-query
 import { PausedDefinitionMonitor } from './paused-definition-monitor.ts'
 import { RecordLookup } from './record-lookup.ts'
 import { createSourceFinder, registerSourceQueries } from './remote-input-reads.ts'
-import { createServiceMemoryConfig } from './service-memory-config.ts'
+import { createServiceMemoryConfig, watchReplicaCounts } from './service-memory-config.ts'
 import { BrokerServiceAccess } from './service-topic-authorizer.ts'
 import { SourceReaderManager } from './source-reader-manager.ts'
 import { SourceRetentionGuard } from './source-retention-guard.ts'
@@ -136,9 +138,22 @@ export class HostedServices implements ServiceHooks {
       if (change.kind !== 'topic-deleted') return
       for (const host of this.hosts.values()) host.topicDeleted(change.topic.id)
     })
+    this.#warnAboutIgnoredPartitionCounts()
     const names = this.#services.map(({ name }) => name)
     for (const service of this.#services)
       await this.startService(service, createServiceMemoryConfig(service.name, names, options, metadata))
+  }
+
+  #warnAboutIgnoredPartitionCounts(): void {
+    const { options, metadata, logger } = this.#dependencies
+    const entries = options.get('service.partitions')
+    for (const [service, configured] of servicePartitionCounts(entries)) {
+      const actual = storedPartitionCount(metadata.image, service)
+      if (actual === configured || !entries.includes(`${service}:${configured}`)) continue
+      const message =
+        'ignored an entry of service.partitions: the count was fixed when the cluster was created'
+      logger.warn(message, { service, configured, actual })
+    }
   }
 
   /** Starts one service. The broker also calls this for internal services that have their own memory budget. */
@@ -146,11 +161,14 @@ export class HostedServices implements ServiceHooks {
     const dependencies = this.#dependencies
     const { metadata, registry, sender, environment, logger } = dependencies
     const name = serviceTopic(service.name)
-    const topic = new StateMachineTopic(name, dependencies, serviceTopicSpec(name, service.partitionCount))
+    const partitionCount = storedPartitionCount(metadata.image, service.name) ?? service.partitionCount
+    const topic = new StateMachineTopic(name, dependencies, serviceTopicSpec(name, partitionCount))
     const access = new BrokerServiceAccess(service, this.owners, metadata)
     const find = createSourceFinder(metadata, service.hasWorkers ? workerSources(service) : service.sources)
     const host = service.open({
       topic,
+      plannedPartitionCount: () => partitionCount,
+      replicaCounts: watchReplicaCounts(name, partitionCount, metadata),
       access,
       routeOf: createRecordRouter(metadata, registry, access.internalTopics),
       targets: dependencies.effects,
@@ -160,7 +178,7 @@ export class HostedServices implements ServiceHooks {
         this.#truncationMonitor.isLossAccepted(service.name, partition, startOffset),
       restoredTerm: () => metadata.image.lastIssued.restoredTerm,
       timerService: this.#timers,
-      lookups: this.#records.forService(service),
+      lookups: this.#records.forService(service, partitionCount),
       lockTokensOf: (lock) => this.tokensOf(lock),
       sender,
       keyring: dependencies.keyring,

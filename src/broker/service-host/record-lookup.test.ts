@@ -35,7 +35,7 @@ function findIn(topicId: Uuid, replica: { lastStableOffset: number; isConfirmed:
     batchThreads: {} as BatchWorkerPool,
     environment: new ManualEnvironment(),
     logger: silentLogger,
-  }).forService({ sources: null, partitionCount: 1 } as BuiltInService)
+  }).forService({ sources: null } as BuiltInService, 1)
   return lookups.find({ topicId: TOPIC_ID, partition: 0 }, [3])
 }
 
@@ -67,7 +67,7 @@ it('retries topic creation promptly only if the controller was unavailable', asy
     batchThreads: {} as BatchWorkerPool,
     environment,
     logger: silentLogger,
-  }).forService({ sources: null, partitionCount: 1 } as BuiltInService)
+  }).forService({ sources: null } as BuiltInService, 1)
   for (let second = 0; second < 10; second++) {
     for (const name of ['unreached', 'refused']) lookups.createTopic(name)
     await promisesSettled()

@@ -72,7 +72,7 @@ export class RecordLookup {
   }
 
   /** Returns the record lookup and topic creation functions for one service. */
-  forService({ sources, partitionCount }: BuiltInService): RecordLookups {
+  forService({ sources }: BuiltInService, partitionCount: number): RecordLookups {
     const recordBytesMax = sources?.recordBytesMax
     return {
       find: (source, offsets) => this.#recordsQuery(source, { offsets, recordBytesMax }),

@@ -1,6 +1,7 @@
-import type { MemoryConfig } from '../../state-machine/service/memory-budget.ts'
+import type { MemoryConfig, ReplicaCounts } from '../../state-machine/service/memory-budget.ts'
 import { dynamicOption } from '../metadata/dynamic-option.ts'
 import type { MetadataNode } from '../metadata/metadata-node.ts'
+import { countReplicas } from '../metadata/service-partitions.ts'
 import type { BrokerOptions } from '../options/broker-options.ts'
 import { parseNumbersByName, SERVICE_WEIGHT_DEFAULT } from '../options/service-options.ts'
 
@@ -43,6 +44,19 @@ export function createUserShareConfig(
     userPercent: (user) => (hasAuthorizer ? (overrides().get(user) ?? userPercent()) : 100),
     hasOverride: (user) => hasAuthorizer && overrides().has(user),
   }
+}
+
+/** Returns a live view of how many partitions of a service's topic share a broker and a host. */
+export function watchReplicaCounts(
+  topic: string,
+  plannedCount: number,
+  { image }: MetadataNode,
+): () => ReplicaCounts {
+  return memoize(
+    () => image.topics.get(topic),
+    (found) =>
+      found ? countReplicas(found, image.brokers) : { perBroker: plannedCount, perHost: plannedCount },
+  )
 }
 
 /** Returns a getter that calls `compute` again only when the result of `source` changes. */

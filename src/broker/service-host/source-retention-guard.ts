@@ -1,4 +1,5 @@
 import { calendarMs, type Environment } from '../../base/environment.ts'
+import type { Route } from '../../state-machine/partition-of-key.ts'
 import type { SourceStart } from '../../state-machine/service/adapter/adapter-command.ts'
 import type { ServiceSources } from '../../state-machine/service/define-service.ts'
 import type { InputClient } from '../../state-machine/service/input/input-client.ts'
@@ -178,7 +179,7 @@ export class SourceRetentionGuard {
    * Resolves to the first offset that the service needs, or to null if one of its state machines is
    * unavailable.
    */
-  async #query(routingKey: string | null, query: SourceStart): Promise<number | null> {
+  async #query(routingKey: Route | null, query: SourceStart): Promise<number | null> {
     // Followers and new leaders have no reader for a former source that is still being drained.
     const isFormer = query.isFormer === true && (await this.#service.isDrained(query.source))
     if (isFormer === null) return null

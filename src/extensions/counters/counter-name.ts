@@ -1,4 +1,3 @@
-import { keyPerPartition, partitionOfKey } from '../../state-machine/partition-of-key.ts'
 import { COUNTER_NAME } from './counter-increment.ts'
 
 /**
@@ -11,20 +10,9 @@ export const NAMESPACE_REQUIREMENT =
 export const COUNTER_NAME_REQUIREMENT =
   'have 1 to 200 valid Unicode characters, contain no control characters, and not be "." or ".."'
 
-/**
- * The number of partitions, each with one state machine, across which counters are sharded. Must never
- * change, or existing counters would map to other partitions.
- */
-export const COUNTER_PARTITION_COUNT = 4
-/** One routing key for each partition of the counter service. */
-export const COUNTER_MACHINE_KEYS = keyPerPartition(COUNTER_PARTITION_COUNT)
-
-/**
- * Returns the routing key of the state machine that owns a counter. Each counter has a single owner, so an
- * increment can return the exact new value.
- */
+/** Returns a counter's routing key. Each counter has a single owner, so an increment can return the exact new value. */
 export function counterMachineKey(namespace: string, name: string): string {
-  return COUNTER_MACHINE_KEYS[partitionOfKey(`${namespace}/${name}`, COUNTER_PARTITION_COUNT)]!
+  return `${namespace}/${name}`
 }
 
 /** Returns an error message if the namespace or counter name is invalid, or null if both are valid. */

@@ -1,12 +1,12 @@
 import type { HostingManifest } from '../../state-machine/service/define-service.ts'
 import { COUNTER_ENABLE } from './counter-enable-option.ts'
 import { COUNTER_METRICS } from './counter-metrics.ts'
-import { COUNTER_PARTITION_COUNT } from './counter-name.ts'
 
 /** The counter service. Counters are sharded across its partitions by namespace and name. */
 export const counterManifest = {
   name: 'counters',
-  partitionCount: COUNTER_PARTITION_COUNT,
+  partitionCount: 4,
+  partitionsPerProcess: 3,
   memoryWeight: 25,
   sourceOption: COUNTER_ENABLE,
   resourceTypes: [{ name: 'counter', description: 'counter namespace', order: 2 }],

@@ -25,6 +25,7 @@ export function delayQueueKey({ topicId, partition }: PartitionId): string {
 export const delayedManifest = {
   name: 'delayed',
   partitionCount: 4,
+  partitionsPerProcess: 1,
   memoryWeight: 18,
   sourceOption: DELAYED_TARGET,
   openApiTags: [
@@ -48,9 +49,7 @@ export const delayedManifest = {
       permissions: DELAYED_TARGET.permissions(topic, sourceValues[DELAYED_TARGET.name]),
     }),
     isIndexOnly: true,
-    // A single-digit key routes to the state machine with that partition number.
-    ownerOf: (source, topic) =>
-      topic === DELAYED_COPIES_TOPIC ? String(source.partition) : delayQueueKey(source),
+    ownerOf: (source, topic) => (topic === DELAYED_COPIES_TOPIC ? source.partition : delayQueueKey(source)),
     copiesTopic: DELAYED_COPIES_TOPIC,
     recordBytesMax: DELAYED_RECORD_BYTES_MAX + DELIVERY_HEADERS_BYTES_MAX,
   },

@@ -18,7 +18,8 @@ import { CopiesDigest } from './state/relocated-record.ts'
 export const delayedService = defineService<DelayedCommand, DelayedEvent, DelayedReply, PendingRecordsQuery>({
   ...delayedManifest,
   codec: delayedCodec,
-  createMachine: (timerQueue, _tokenMin, { state }) => new DelayedMachine(timerQueue, state),
+  createMachine: (timerQueue, _tokenMin, { state }, _timeline, { partition }) =>
+    new DelayedMachine(timerQueue, state, undefined, partition),
   routes: delayedRoutes,
   sources: {
     ...delayedManifest.sources,

@@ -5,20 +5,10 @@ import { ProblemError, recheckAccess } from '../../endpoint/http-problem.ts'
 import type { HttpRequest } from '../../endpoint/http-route.ts'
 import type { LockTokenRange } from '../../model/broker/fencing-token.ts'
 import type { Principal } from '../../model/security/access-control.ts'
-import { keyPerPartition, partitionOfKey } from '../../state-machine/partition-of-key.ts'
 import { isRejected, type Rejected } from '../../state-machine/pending-requests.ts'
 import type { CommandOrigin, RoutePort } from '../../state-machine/service/define-service.ts'
-import { lockManifest } from './manifest.ts'
 import type { AcquireRequest, LockCommand, LockQuery, LockReply, LockState } from './state/lock-command.ts'
 import { LockWithdrawalQueue } from './worker/abandoned-request-queue.ts'
-
-/**
- * The number of partitions, each with one state machine, across which locks are sharded. Must never change,
- * or existing locks would map to other partitions.
- */
-const LOCK_PARTITION_COUNT = lockManifest.partitionCount
-/** One routing key for each partition of the lock service, for queries that span all partitions. */
-const MACHINE_KEYS = keyPerPartition(LOCK_PARTITION_COUNT)
 
 /** The delay before a lock request is retried while its state machine is unavailable. */
 const RETRY_DELAY_MS = 100
@@ -115,7 +105,7 @@ export class LockRouter {
   }
 
   #withdrawalsOf(name: string): LockWithdrawalQueue {
-    const shard = partitionOfKey(name, LOCK_PARTITION_COUNT)
+    const shard = this.#port.partitionOf(name)
     this.#withdrawals[shard] ??= new LockWithdrawalQueue(
       (command, principal) => this.#port.submit(command.name, command, { principal }),
       this.#environment,
@@ -197,7 +187,9 @@ export class LockRouter {
   async list(page: PageRequest, request: HttpRequest): Promise<readonly LockState[] | Rejected> {
     if (await this.#port.isUnused()) return []
     const replies = await Promise.all(
-      MACHINE_KEYS.map((key) => this.#port.query(key, { kind: 'list', page }, request)),
+      this.#port.allPartitions.map((partition) =>
+        this.#port.query(partition, { kind: 'list', page }, request),
+      ),
     )
     const rejection = replies.find(isRejected)
     if (rejection !== undefined) return rejection

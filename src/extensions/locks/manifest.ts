@@ -5,6 +5,7 @@ import { LOCK_METRICS } from './lock-metrics.ts'
 export const lockManifest = {
   name: 'locks',
   partitionCount: 4,
+  partitionsPerProcess: 3,
   memoryWeight: 5,
   resourceTypes: [{ name: 'lock', description: 'lock name', order: 5 }],
   openApiTags: [

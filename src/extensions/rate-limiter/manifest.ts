@@ -5,6 +5,7 @@ import { LIMIT_METRICS } from './metrics.ts'
 export const rateLimiterManifest = {
   name: 'rate-limiter',
   partitionCount: 4,
+  partitionsPerProcess: 3,
   memoryWeight: 25,
   resourceTypes: [{ name: 'limit', description: 'rate limit domain', order: 1 }],
   openApiTags: [

@@ -7,6 +7,7 @@ import { WEBHOOK_METRICS } from './metrics.ts'
 export const webhookManifest = {
   name: 'webhooks',
   partitionCount: 6,
+  partitionsPerProcess: 1,
   memoryWeight: 12,
   historyTopic: WEBHOOK_ATTEMPTS_TOPIC,
   callsTopic: WEBHOOK_CALLS_TOPIC,

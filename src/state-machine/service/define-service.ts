@@ -12,6 +12,7 @@ import type { Owner } from '../../model/security/owner.ts'
 import type { Permission } from '../../model/security/permissions.ts'
 import type { ServiceManifest } from '../../model/service-manifest.ts'
 import type { SourceConfig } from '../../model/service-topic-option.ts'
+import { partitionOfKey, type Route } from '../partition-of-key.ts'
 import type { Rejected } from '../pending-requests.ts'
 import type { EventCodec } from '../state-machine.ts'
 import type { ServiceRouterOptions } from './host/service-router.ts'
@@ -19,7 +20,7 @@ import { ServiceRouter } from './host/service-router.ts'
 import { authorizedTopics } from './input/authorized-topics.ts'
 import type { DigestFactory } from './input/source-digest.ts'
 import type { SourceTopics } from './input/source-topics.ts'
-import { MemoryBudget, type MemoryConfig, type MemorySplit } from './memory-budget.ts'
+import { MemoryBudget, type MemoryConfig, type MemorySplit, type ReplicaCounts } from './memory-budget.ts'
 import { type DefinitionRequest, type ServiceAccess, UNRESTRICTED_ACCESS } from './service-access.ts'
 import type { EffectRecord, MachineFactory, PartitionId, ServiceMachine } from './service-machine.ts'
 import type { ServiceWorker, WorkerContext } from './service-worker.ts'
@@ -43,10 +44,10 @@ export interface ServiceSources {
   ): { readonly owner: Owner | undefined; readonly permissions: readonly Permission[] }
   readonly createDigest: DigestFactory
   /**
-   * Returns the key of the state machine that re-reads this partition's records through `recordFor`.
+   * Returns the route to the state machine that re-reads this partition's records through `recordFor`.
    * Retention preserves the records that this machine needs.
    */
-  ownerOf?(source: PartitionId, topic: string): string
+  ownerOf?(source: PartitionId, topic: string): Route
   /**
    * Set if the service only indexes input records, to re-read them later with `recordFor`. Indexing then
    * continues while a topic is paused, and the re-reads wait instead. Without this, a record that is due
@@ -171,7 +172,7 @@ export class ServicePort<Command, Reply, Query = never> {
    * has a fencing token, the command runs only if no later holder of the lock is known.
    * @throws ProblemError if the Idempotency-Key or the fencing token is rejected
    */
-  submit(key: string, command: Command, request: CommandOrigin | null = null): Promise<Reply | Rejected> {
+  submit(key: Route, command: Command, request: CommandOrigin | null = null): Promise<Reply | Rejected> {
     const principal = request?.principal.name
     const result = this.#router?.submit(key, command, request?.idempotency, request?.fence, principal)
     return result ?? Promise.resolve({ rejected: 'loading' })
@@ -191,7 +192,7 @@ export class ServicePort<Command, Reply, Query = never> {
    * Runs a linearizable read on the state machine that owns `key`. Pass `request` for an expensive query, so
    * that forwarding it delays only that user.
    */
-  query(key: string, query: Query, request: CommandOrigin | null = null): Promise<Reply | Rejected> {
+  query(key: Route, query: Query, request: CommandOrigin | null = null): Promise<Reply | Rejected> {
     return (
       this.#router?.query(key, query, request?.principal.name) ?? Promise.resolve({ rejected: 'loading' })
     )
@@ -205,13 +206,28 @@ export class ServicePort<Command, Reply, Query = never> {
     return this.#router?.isUnused() ?? Promise.resolve(false)
   }
 
+  /** The number of the service's partitions. It is the same on every broker, and never changes. */
+  get partitionCount(): number {
+    return this.#router?.partitionCount ?? 1
+  }
+
+  /** The numbers of all partitions, for a request that each of them must serve. */
+  get allPartitions(): readonly number[] {
+    return Array.from({ length: this.partitionCount }, (_, partition) => partition)
+  }
+
+  /** Returns the partition that owns a routing key. */
+  partitionOf(key: string): number {
+    return partitionOfKey(key, this.partitionCount)
+  }
+
   /** The topics that the service consumes, or null before the service starts. */
   get sourceTopics(): SourceTopics | null {
     return this.#sourceTopics
   }
 
   /** Returns true if this broker leads the partition that owns `key`. */
-  isLeaderFor(key: string): boolean {
+  isLeaderFor(key: Route): boolean {
     return this.#router?.isLeaderFor(key) ?? false
   }
 
@@ -284,6 +300,9 @@ export interface RoutePort<Command, Reply, Query = never>
     | 'authorize'
     | 'query'
     | 'isUnused'
+    | 'partitionCount'
+    | 'allPartitions'
+    | 'partitionOf'
     | 'sourceTopics'
     | 'environment'
     | 'sender'
@@ -295,19 +314,21 @@ export interface RoutePort<Command, Reply, Query = never>
    * Submits a command to the state machine that owns `key` (see `ServicePort.submit`). A request may submit
    * only one command per key. Pass null if no request caused the command.
    */
-  submit(key: string, command: Command, request: CommandOrigin | null): Promise<Reply | Rejected>
+  submit(key: Route, command: Command, request: CommandOrigin | null): Promise<Reply | Rejected>
 }
 
 /** The parts of `ServiceRouter` that a `ServicePort` uses. */
 type AttachedRouter<Command, Reply, Query> = Pick<
   ServiceRouter<Command, never, Reply, Query>,
   'environment' | 'isUnused' | 'isLeaderFor' | 'submit' | 'query'
-> & { readonly budget?: MemoryBudget }
+> & { readonly budget?: MemoryBudget; readonly partitionCount?: number }
 
 /** The dependencies that a broker provides when it starts a built-in service. */
 interface ServiceDependencies
   extends Omit<ServiceRouterOptions<never, never, never, never>, 'name' | 'codec' | 'createMachine'> {
   readonly memory: MemoryConfig
+  /** See `MemoryBudget`. Default: one broker holds every partition. */
+  readonly replicaCounts?: () => ReplicaCounts
   /** See `ServicePort.portalUrl`. */
   readonly portalUrl?: (() => string | null) | undefined
 }
@@ -413,12 +434,14 @@ function createService<Command, Event, Reply, Query>(
     load: () => (loading ??= load()),
     lockTokensOf: (lock) => code().lockTokensOf!(port, lock),
     open(dependencies) {
+      const { replicaCounts = () => ({ perBroker: partitionCount, perHost: partitionCount }) } = dependencies
       const router = new ServiceRouter<Command, Event, Reply, Query>({
+        plannedPartitionCount: () => partitionCount,
         ...dependencies,
         name,
         metrics,
         userPercent: dependencies.memory.userPercent,
-        budget: new MemoryBudget(name, partitionCount, dependencies.memory, manifest.memorySplit),
+        budget: new MemoryBudget(name, replicaCounts, dependencies.memory, manifest.memorySplit),
         codec: {
           encode: (event) => code().codec.encode(event),
           decode: (...args) => code().codec.decode(...args),

@@ -72,21 +72,36 @@ const UNLIMITED: MemoryConfig = {
   resourcePercent: () => 100,
 }
 
+/** The most partitions of one service of which any one broker, and any one host, has a replica. */
+export interface ReplicaCounts {
+  readonly perBroker: number
+  readonly perHost: number
+}
+
+/** The counts of a service that has one partition. */
+export const ONE_REPLICA = (): ReplicaCounts => ({ perBroker: 1, perHost: 1 })
+
 /**
- * The memory budget of one service. Each partition gets a fixed part, whichever broker leads it. The parts
- * add up to the budget, so it still holds after a failover moves every partition to one broker (ADR 49).
+ * The memory budget of one service on each broker. Every partition gets the same part, whichever broker leads it.
+ * The parts of a broker's replicas add up to at most the budget, so it still holds after a failover makes the
+ * broker lead them all (ADR 49). When the replicas spread over more brokers, each part grows (ADR 88).
  */
 export class MemoryBudget {
   /** The number of allocations that this broker has rejected, by limit. */
   readonly rejections: Record<MemoryLevel, number> = { budget: 0, user: 0, resource: 0 }
   readonly #service: string
-  readonly #partitionCount: number
+  readonly #replicaCounts: () => ReplicaCounts
   readonly #config: MemoryConfig
   readonly #percents: Readonly<Record<PoolName, number>>
 
-  constructor(service = '', partitionCount = 1, config = UNLIMITED, split: Partial<MemorySplit> = {}) {
+  constructor(
+    service = '',
+    replicaCounts = ONE_REPLICA,
+    config = UNLIMITED,
+    split: Partial<MemorySplit> = {},
+  ) {
     this.#service = service
-    this.#partitionCount = partitionCount
+    this.#replicaCounts = replicaCounts
     this.#config = config
     const others = { ...DEFAULT_SPLIT, ...split }
     const state = Object.values(others).reduce((remaining, percent) => remaining - percent, 100)
@@ -107,16 +122,17 @@ export class MemoryBudget {
     }
   }
 
-  /** The total cache memory of all partitions, for a service that keeps one cache per broker. */
+  /** The total cache memory of a broker's partitions, for a service that keeps one cache per broker. */
   get cacheBytes(): number {
-    return this.#limitsOf('cache').capacityBytes() * this.#partitionCount
+    return this.#limitsOf('cache').capacityBytes() * this.#replicaCounts().perBroker
   }
 
   #limitsOf(pool: PoolName): PoolLimits {
     const config = this.#config
-    const share = this.#percents[pool] / 100 / this.#partitionCount
+    const share = this.#percents[pool] / 100
     return {
-      capacityBytes: () => Math.floor(config.totalBytes() * config.fraction() * share),
+      capacityBytes: () =>
+        Math.floor((config.totalBytes() * config.fraction() * share) / this.#replicaCounts().perBroker),
       userPercent: (user) => config.userPercent(user),
       resourcePercent: () => config.resourcePercent(),
       reject: (level, user, resource) => this.#reject(level, user, resource),
@@ -125,13 +141,18 @@ export class MemoryBudget {
 
   #diskLimits(log: DiskState): PoolLimits {
     const { storageBytes = UNLIMITED.totalBytes } = this.#config
+    // The brokers of one host share its disk.
     const availableBytes = () =>
-      log.isLowOnSpace ? 0 : (log.capacityBytes ?? Number.POSITIVE_INFINITY) * LIVE_VALUES_SHARE
+      log.isLowOnSpace
+        ? 0
+        : ((log.capacityBytes ?? Number.POSITIVE_INFINITY) * LIVE_VALUES_SHARE) /
+          this.#replicaCounts().perHost
+    const allowedBytes = () => storageBytes() / this.#replicaCounts().perBroker
     return {
       ...this.#limitsOf('state'),
-      capacityBytes: () => Math.floor(Math.min(availableBytes(), storageBytes()) / this.#partitionCount),
+      capacityBytes: () => Math.floor(Math.min(availableBytes(), allowedBytes())),
       reject: (level, user, resource) =>
-        availableBytes() < storageBytes()
+        availableBytes() < allowedBytes()
           ? `the broker that leads the ${this.#service} service is low on disk space (stored data may use a quarter of the available space)`
           : this.#describe(level, user, resource, 'disk space', `service.storage.bytes=${storageBytes()}`),
     }
@@ -160,5 +181,5 @@ export class MemoryBudget {
 
 /** Creates memory pools without limits, for a state machine that runs outside a broker. */
 export function unlimitedMemory(): PartitionMemory {
-  return new MemoryBudget('', 1, UNLIMITED, { settings: 1, cache: 1, backlog: 1 }).open()
+  return new MemoryBudget('', ONE_REPLICA, UNLIMITED, { settings: 1, cache: 1, backlog: 1 }).open()
 }

@@ -280,7 +280,14 @@ export type MachineFactory<Machine> = (
   tokenFloor: number,
   memory: PartitionMemory,
   timeline: number,
+  shard: Shard,
 ) => Machine
+
+/** The position of a state machine among the partitions of its service. */
+export interface Shard {
+  readonly partition: number
+  readonly partitionCount: number
+}
 
 /** Handles the wall-clock timers that a state machine adds to its `TimerQueue`. */
 export interface TimerCapability<Command, Event, Reply> {

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { WEBHOOK_PARTITION_COUNT } from '../../../src/extensions/webhooks/http/webhook-facade.ts'
+import { webhookManifest } from '../../../src/extensions/webhooks/manifest.ts'
 import { ERROR_CODES } from '../../../src/protocol/error-codes.ts'
 import { partitionOfKey } from '../../../src/state-machine/partition-of-key.ts'
 import { createTopics } from '../../support/clients/kafka-request-helpers.ts'
@@ -52,7 +52,8 @@ async function webhookPause(fixture: OwnerFixture): Promise<void> {
   // A second webhook on the same state machine keeps the shared reader running.
   const id = Array.from({ length: 100 }, (_, index) => `wes-${index}`).find(
     (name) =>
-      partitionOfKey(name, WEBHOOK_PARTITION_COUNT) === partitionOfKey('wes', WEBHOOK_PARTITION_COUNT),
+      partitionOfKey(name, webhookManifest.partitionCount) ===
+      partitionOfKey('wes', webhookManifest.partitionCount),
   )
   const other = { url: `${fixture.receiver.url}/wes-other`, topics: ['wes-in'] }
   assert.equal((await fixture.http('admin', 'PUT', `/v1/webhooks/${id}`, other)).status, 201)

@@ -19,7 +19,7 @@ import {
 import { defaultFetchRequest } from '../../../src/protocol/generated/produce-fetch.ts'
 import { PendingRequests } from '../../../src/state-machine/pending-requests.ts'
 import { ServicePort } from '../../../src/state-machine/service/define-service.ts'
-import { MemoryBudget } from '../../../src/state-machine/service/memory-budget.ts'
+import { MemoryBudget, ONE_REPLICA } from '../../../src/state-machine/service/memory-budget.ts'
 import type { EventCodec } from '../../../src/state-machine/state-machine.ts'
 import { fakeServiceContext } from '../../support/fakes/service-context.ts'
 import { limitedMemory } from '../../support/fakes/service-memory-budget.ts'
@@ -42,7 +42,7 @@ function createMemory(bytes = BYTES) {
     userPercent: half,
     resourcePercent: () => 80,
   }
-  return new MemoryBudget('test', 1, config, { backlog: 30 }).open()
+  return new MemoryBudget('test', ONE_REPLICA, config, { backlog: 30 }).open()
 }
 
 function queues(take: (fixture: SchedulerFixture, queue: string) => boolean): () => Take {

@@ -1,7 +1,11 @@
 import { MemoryPool } from '../../../src/base/memory-pool.ts'
 import { MemoryReservations } from '../../../src/extensions/counters/state/memory-reservations.ts'
 import { NamespaceState } from '../../../src/extensions/counters/state/namespace-state.ts'
-import { MemoryBudget, type PartitionMemory } from '../../../src/state-machine/service/memory-budget.ts'
+import {
+  MemoryBudget,
+  ONE_REPLICA,
+  type PartitionMemory,
+} from '../../../src/state-machine/service/memory-budget.ts'
 
 /**
  * Returns the memory budget of one partition of a built-in service, in which every pool has a capacity of
@@ -14,7 +18,7 @@ export function limitedMemory(bytes: number, userPercent = 100, resourcePercent 
     userPercent: () => userPercent,
     resourcePercent: () => resourcePercent,
   }
-  const { limits } = new MemoryBudget('test', 1, config).open().state
+  const { limits } = new MemoryBudget('test', ONE_REPLICA, config).open().state
   const pool = () => new MemoryPool({ ...limits, capacityBytes: () => bytes })
   return {
     state: pool(),

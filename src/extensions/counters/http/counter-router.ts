@@ -5,7 +5,7 @@ import type { HttpRequest } from '../../../endpoint/http-route.ts'
 import { ownershipFields } from '../../../model/security/owner.ts'
 import { isRejected, type Rejected } from '../../../state-machine/pending-requests.ts'
 import type { SourceEnd, SourceTopic } from '../../../state-machine/service/input/source-topics.ts'
-import { COUNTER_MACHINE_KEYS, counterMachineKey } from '../counter-name.ts'
+import { counterMachineKey } from '../counter-name.ts'
 import type { CounterChange, CounterChangeResult } from '../state/counter-change-batch.ts'
 import type {
   CounterCommand,
@@ -39,7 +39,7 @@ export class CounterRouter {
     request: HttpRequest | null,
   ): Promise<readonly CounterChangeResult[] | Rejected> {
     const indexesByMachine = groupBy(changes.keys(), (index) =>
-      counterMachineKey(namespace, changes[index]!.name),
+      this.#port.partitionOf(counterMachineKey(namespace, changes[index]!.name)),
     )
     const results: CounterChangeResult[] = []
     const rejections = await Promise.all(
@@ -138,7 +138,9 @@ export class CounterRouter {
   ): Promise<readonly NamespaceSummary[] | Rejected> {
     if (await this.#port.isUnused()) return []
     const replies = await Promise.all(
-      COUNTER_MACHINE_KEYS.map((key) => this.#port.submit(key, { kind: 'namespaces', page }, { principal })),
+      this.#port.allPartitions.map((key) =>
+        this.#port.submit(key, { kind: 'namespaces', page }, { principal }),
+      ),
     )
     return replies.find(isRejected) ?? mergeNamespacePages(replies as ReplyWith<'namespaces'>[], page)
   }
@@ -156,7 +158,7 @@ export class CounterRouter {
     const page = { prefix, after, limit }
     const origin = request === undefined ? null : { principal: request.principal }
     // Query the state machines one at a time, because each scans all of its counter names.
-    for (const key of COUNTER_MACHINE_KEYS) {
+    for (const key of this.#port.allPartitions) {
       const reply = await this.#port.submit(key, { kind: 'page', namespace, page }, origin)
       if (isRejected(reply)) return reply
       found.push(...(reply as ReplyWith<'counts'>).counts)

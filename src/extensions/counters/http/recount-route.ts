@@ -5,7 +5,7 @@ import { failWith } from '../../../endpoint/http-problem.ts'
 import type { HttpRequest, HttpRoute } from '../../../endpoint/http-route.ts'
 import { eventStream, string } from '../../../endpoint/json-schemas.ts'
 import { eventStreamResponse, type ServerSentEvent } from '../../../endpoint/server-sent-events.ts'
-import { COUNTER_MACHINE_KEYS, counterMachineKey } from '../counter-name.ts'
+import { counterMachineKey } from '../counter-name.ts'
 import type { CounterPort, ReplyWith } from '../state/counter-command.ts'
 import { type RecountInput, type RecountResult, recount } from '../worker/recount.ts'
 import { CounterRouter } from './counter-router.ts'
@@ -100,10 +100,16 @@ async function listNames(counters: CounterRouter, request: RecountRequest): Prom
 async function fetchSnapshots(port: CounterPort, namespace: string, names: readonly string[]) {
   const snapshots: RecountInput[] = []
   for (const page of chunksOf(names, PAGE_SIZE_MAX)) {
-    for (const key of COUNTER_MACHINE_KEYS) {
-      const ownedNames = page.filter((name) => counterMachineKey(namespace, name) === key)
+    for (const partition of port.allPartitions) {
+      const ownedNames = page.filter(
+        (name) => port.partitionOf(counterMachineKey(namespace, name)) === partition,
+      )
       if (ownedNames.length === 0) continue
-      const reply = await port.submit(key, { kind: 'snapshot-counters', namespace, names: ownedNames }, null)
+      const reply = await port.submit(
+        partition,
+        { kind: 'snapshot-counters', namespace, names: ownedNames },
+        null,
+      )
       const { snapshots: fetched, until } = unwrap(reply) as ReplyWith<'snapshots'>
       for (const snapshot of fetched) snapshots.push({ ...snapshot, until })
     }

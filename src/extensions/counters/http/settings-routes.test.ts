@@ -7,7 +7,6 @@ import { fakeServiceContext } from '../../../../test/support/fakes/service-conte
 import { advanceUntilSettled } from '../../../../test/support/runtime/wait.ts'
 import { ManualEnvironment } from '../../../base/environment.ts'
 import type { RoutePort } from '../../../state-machine/service/define-service.ts'
-import { COUNTER_MACHINE_KEYS } from '../counter-name.ts'
 import { counterService } from '../service.ts'
 import type { CounterCommand, CounterQuery, CounterReply } from '../state/counter-command.ts'
 import { CounterMachine } from '../state/counter-machine.ts'
@@ -87,12 +86,14 @@ describe('counter namespace settings HTTP API', () => {
 })
 
 it('a retry completes a settings change that reached only some partitions', async () => {
-  const machines = new Map(COUNTER_MACHINE_KEYS.map((key) => [key, new CounterMachine()]))
-  let unavailableKey: string | null = '2'
+  const allPartitions = [0, 1, 2, 3]
+  const machines = new Map(allPartitions.map((key) => [key, new CounterMachine()]))
+  let unavailableKey: number | null = 2
   const port = {
     authorize: () => undefined,
     isUnused: async () => false,
-    async submit(key: string, command: CounterCommand) {
+    allPartitions,
+    async submit(key: number, command: CounterCommand) {
       if (key === unavailableKey) return { rejected: 'not-leader' }
       const machine = machines.get(key)!
       const { events, replies } = machine.decide(command, 0, fakeServiceContext())
@@ -106,7 +107,7 @@ it('a retry completes a settings change that reached only some partitions', asyn
   }
   const storedSettings = () =>
     Promise.all(
-      COUNTER_MACHINE_KEYS.map(async (key) => {
+      allPartitions.map(async (key) => {
         const reply = await port.submit(key, { kind: 'settings', namespace: 'web' }, null)
         return (reply as { settings: { before: { config: object } | null } }).settings.before?.config
       }),

@@ -6,7 +6,6 @@ import { documentedAs } from '../../../endpoint/json-schemas.ts'
 import { ownershipFields } from '../../../model/security/owner.ts'
 import { isRejected } from '../../../state-machine/pending-requests.ts'
 import { defineCrudRoutes } from '../../../state-machine/service/requests/crud-routes.ts'
-import { COUNTER_MACHINE_KEYS } from '../counter-name.ts'
 import type { CounterPort, CounterReply } from '../state/counter-command.ts'
 import {
   NAMESPACE_SETTINGS_SCHEMA,
@@ -22,11 +21,8 @@ import { COUNTER_ROUTE_DOCS } from './route-docs.ts'
 
 type SuccessReply = Extract<SettingsReply, { revision: number }>
 
-/**
- * The routing key of the state machine that orders changes to namespace settings. The other state machines
- * copy its settings.
- */
-const PRIMARY_MACHINE_KEY = COUNTER_MACHINE_KEYS[0]!
+/** The partition that orders changes to namespace settings. The others copy its settings. */
+const PRIMARY_PARTITION = 0
 
 /**
  * Returns the HTTP routes that read, replace and delete the settings of a counter namespace; see
@@ -51,7 +47,7 @@ const crud = defineCrudRoutes('/v1/counter-namespaces/:namespace', {
   async read(request, port: CounterPort) {
     const { namespace } = request.parameters
     if (await port.isUnused()) failNotFound(namespace)
-    const reply = unwrap(await port.submit(PRIMARY_MACHINE_KEY, { kind: 'settings', namespace }, request))
+    const reply = unwrap(await port.submit(PRIMARY_PARTITION, { kind: 'settings', namespace }, request))
     const { before, denial } = settingsReplyOf(reply) as SuccessReply
     if (before === null) failNotFound(namespace)
     const json = { ...before.config, ...ownershipFields(before.owner, denial) }
@@ -87,7 +83,7 @@ async function updateSettings(
   if (config === null && (await port.isUnused())) failNotFound(namespace)
   const owner = config === null ? undefined : port.authorize(request, settingsPermissions(namespace, config))
   const command = { kind: 'configure', namespace, config, owner, ...parseVersionCondition(request) } as const
-  const result = settingsReplyOf(unwrap(await port.submit(PRIMARY_MACHINE_KEY, command, request)))
+  const result = settingsReplyOf(unwrap(await port.submit(PRIMARY_PARTITION, command, request)))
   if ('versionConflict' in result) failWith(preconditionFailedResponse(result.versionConflict))
   if ('limitExceeded' in result)
     failWith(
@@ -97,9 +93,9 @@ async function updateSettings(
   // The change is already committed, so propagate it even if the client's fencing token has become stale.
   const { fence: _, ...unfenced } = request
   const adopted = await Promise.all(
-    COUNTER_MACHINE_KEYS.slice(1).map((key) =>
-      port.submit(key, { kind: 'adopt', namespace, config, owner, revision }, unfenced),
-    ),
+    port.allPartitions
+      .slice(1)
+      .map((key) => port.submit(key, { kind: 'adopt', namespace, config, owner, revision }, unfenced)),
   )
   const isAdoptedByAll = adopted.every(
     (adoption) => !isRejected(adoption) && (settingsReplyOf(adoption) as SuccessReply).revision === revision,

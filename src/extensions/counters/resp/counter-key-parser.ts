@@ -13,8 +13,8 @@ const CACHED_KEYS_MAX = 1_000
 export interface ParsedCounterKey {
   readonly namespace: string
   readonly name: string
-  /** The routing key of the state machine that owns the counter. */
-  readonly machineKey: string
+  /** The partition that owns the counter. */
+  readonly partition: number
 }
 
 /**
@@ -23,6 +23,11 @@ export interface ParsedCounterKey {
  */
 export class CounterKeyParser {
   #cache = new Map<string, ParsedCounterKey>()
+  readonly #partitionOf: (key: string) => number
+
+  constructor(partitionOf: (key: string) => number) {
+    this.#partitionOf = partitionOf
+  }
 
   /** Parses the argument at `index` as a counter key. Returns a Redis error if the key is invalid. */
   parse(call: RespCall, index: number): ParsedCounterKey | ErrorReply {
@@ -35,7 +40,7 @@ export class CounterKeyParser {
     if (error !== null)
       return respError(`ERR invalid counter key (expected namespace:name or name): ${error}`)
     if (this.#cache.size === CACHED_KEYS_MAX) this.#cache = new Map()
-    const counter = { namespace, name, machineKey: counterMachineKey(namespace, name) }
+    const counter = { namespace, name, partition: this.#partitionOf(counterMachineKey(namespace, name)) }
     this.#cache.set(key, counter)
     return counter
   }

@@ -17,7 +17,7 @@ it('submits grouped changes as one command and returns a result for each', async
     query: async () => ({ rejected: 'not-leader' }),
     submit: async () => ({ changed: [{ value: 7 }, { error: 'not-found' }] }),
   })
-  const group = new GroupCommitter(port, environment, '0')
+  const group = new GroupCommitter(port, environment, 0)
   const responses: unknown[] = []
   const enqueue = (change: CounterChange) =>
     group.enqueue({
@@ -57,7 +57,7 @@ function createFixture() {
       })
     },
   })
-  const group = new GroupCommitter(port, environment, '0')
+  const group = new GroupCommitter(port, environment, 0)
   let completedCount = 0
   const enqueue = (count: number): void =>
     environment.inOneIteration(() => {

@@ -28,13 +28,13 @@ const CREATING_KINDS: ReadonlySet<CounterChange['kind']> = new Set(['add', 'sket
  */
 export class GroupCommitter {
   readonly #port: CounterPort
-  readonly #machineKey: string
+  readonly #partition: number
   readonly #queue: PendingCounterChange[] = []
   readonly #trigger: GroupCommitTrigger
 
-  constructor(port: CounterPort, environment: Environment, machineKey: string) {
+  constructor(port: CounterPort, environment: Environment, partition: number) {
     this.#port = port
-    this.#machineKey = machineKey
+    this.#partition = partition
     this.#trigger = new GroupCommitTrigger(environment, {
       countMax: GROUP_WEIGHT_MAX,
       count: () => this.#queue.length,
@@ -73,7 +73,7 @@ export class GroupCommitter {
     // The principal only decides who is charged for a new namespace, so a reader must not be chosen.
     const { principal } = pending.find(({ change }) => CREATING_KINDS.has(change.kind)) ?? pending[0]!
     const command = { kind: 'change', namespace, changes } as const
-    const reply = await this.#port.submit(this.#machineKey, command, { principal })
+    const reply = await this.#port.submit(this.#partition, command, { principal })
     const results = isRejected(reply) ? changes.map(() => reply) : (reply as ReplyWith<'changed'>).changed
     for (const [index, { respond }] of pending.entries()) respond(results[index]!)
   }

@@ -26,8 +26,8 @@ type ReplyFormatter<Result> = (value: Int64, encoded?: Buffer) => Result
 export class RespCounters {
   readonly #port: CounterPort
   /** The batchers that group-commit Redis counter operations: one per partition, created on first use. */
-  readonly #committers = new Map<string, GroupCommitter>()
-  readonly #keys = new CounterKeyParser()
+  readonly #committers = new Map<number, GroupCommitter>()
+  readonly #keys = new CounterKeyParser((key) => this.#port.partitionOf(key))
 
   constructor(port: CounterPort) {
     this.#port = port
@@ -89,7 +89,7 @@ export class RespCounters {
   }
 
   #submit<Result>(
-    { namespace, machineKey }: ParsedCounterKey,
+    { namespace, partition }: ParsedCounterKey,
     principal: Principal,
     change: CounterChange,
     formatReply: ReplyFormatter<Result>,
@@ -101,9 +101,9 @@ export class RespCounters {
       }
       const { environment } = this.#port
       if (environment === null) return respond({ rejected: 'loading' })
-      if (!this.#committers.has(machineKey))
-        this.#committers.set(machineKey, new GroupCommitter(this.#port, environment, machineKey))
-      this.#committers.get(machineKey)!.enqueue({ namespace, change, principal, respond, fail: reject })
+      if (!this.#committers.has(partition))
+        this.#committers.set(partition, new GroupCommitter(this.#port, environment, partition))
+      this.#committers.get(partition)!.enqueue({ namespace, change, principal, respond, fail: reject })
     })
   }
 }

@@ -3,7 +3,7 @@ import { addInt64, type Int64 } from '../../../base/int64.ts'
 import { type RecordCursor, readRecord } from '../../../protocol/records.ts'
 import type { SourceDigest } from '../../../state-machine/service/input/source-digest.ts'
 import { type Increment, isCounterName, parseIncrement, tryParseSimpleAmount } from '../counter-increment.ts'
-import { COUNTER_MACHINE_KEYS, counterMachineKey } from '../counter-name.ts'
+import { counterMachineKey } from '../counter-name.ts'
 import { type AggregatedIncrements, type TopicIncrements, UNKNOWN_TIME_S } from './counter-change-batch.ts'
 import type { SketchUpdate } from './sketches/sketch-store.ts'
 
@@ -190,8 +190,8 @@ export class IncrementDigest implements SourceDigest {
   }
 
   partOf(partition: number): TopicIncrements {
-    // Invalid records belong to no counter, so an arbitrary state machine reports them.
-    const invalidCount = partition === this.#machineOf(COUNTER_MACHINE_KEYS[0]!) ? this.#invalidCount : 0
+    // Invalid records belong to no counter, so the first state machine reports them.
+    const invalidCount = partition === 0 ? this.#invalidCount : 0
     return { namespace: this.#topic, increments: this.#entriesByPartition.get(partition) ?? [], invalidCount }
   }
 }

@@ -1,6 +1,5 @@
 import { afterEach, expect, it, vi } from 'vitest'
 import { DelayTopicFixture } from '../../../../test/support/fixtures/delay-topic-fixture.ts'
-import { COUNTER_MACHINE_KEYS } from '../counter-name.ts'
 import { counterService } from '../service.ts'
 
 let fixture: DelayTopicFixture
@@ -23,7 +22,7 @@ it.each(['keeps running', 'restarts'])(
     const submit = port.submit.bind(port)
     const stored = (namespace: string) =>
       Promise.all(
-        COUNTER_MACHINE_KEYS.map(async (key) => {
+        port.allPartitions.map(async (key) => {
           const reply = await fixture.done(submit(key, { kind: 'settings', namespace }))
           return (
             (reply as { settings: { before: { config: object } | null } }).settings.before?.config ?? null
@@ -35,7 +34,7 @@ it.each(['keeps running', 'restarts'])(
     const outage = vi
       .spyOn(port, 'submit')
       .mockImplementation((key, ...rest) =>
-        key === '2' ? Promise.resolve({ rejected: 'not-leader' }) : submit(key, ...rest),
+        key === 2 ? Promise.resolve({ rejected: 'not-leader' }) : submit(key, ...rest),
       )
     expect(await change('PUT', 'added', { ttl: '2h' })).toBe(503)
     expect(await change('DELETE', 'deleted')).toBe(503)

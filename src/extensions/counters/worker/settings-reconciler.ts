@@ -1,7 +1,6 @@
 import type { Environment, Timer } from '../../../base/environment.ts'
 import { isRejected } from '../../../state-machine/pending-requests.ts'
 import type { ServiceWorker } from '../../../state-machine/service/service-worker.ts'
-import { COUNTER_MACHINE_KEYS } from '../counter-name.ts'
 import type { CounterPort } from '../state/counter-command.ts'
 import type { SettingsSnapshotCommand, SettingsSnapshotReply } from '../state/settings/settings-command.ts'
 import type { CounterSettingsStore } from '../state/settings/settings-store.ts'
@@ -40,7 +39,7 @@ export class SettingsReconciler implements ServiceWorker {
   }
 
   async #reconcile(): Promise<boolean> {
-    const [first, ...others] = COUNTER_MACHINE_KEYS
+    const [first, ...others] = this.#port.allPartitions
     const reply = await this.#submit(first!, { kind: 'snapshot-settings' })
     if (reply === null || !('snapshot' in reply)) return false
     const command = { kind: 'adopt-snapshot', snapshot: reply.snapshot } as const
@@ -48,7 +47,7 @@ export class SettingsReconciler implements ServiceWorker {
     return replies.every((result) => result !== null && 'isAdopted' in result && result.isAdopted)
   }
 
-  async #submit(key: string, command: SettingsSnapshotCommand): Promise<SettingsSnapshotReply | null> {
+  async #submit(key: number, command: SettingsSnapshotCommand): Promise<SettingsSnapshotReply | null> {
     const reply = await this.#port.submit(key, command, null)
     return isRejected(reply) || !('settings' in reply) ? null : (reply.settings as SettingsSnapshotReply)
   }

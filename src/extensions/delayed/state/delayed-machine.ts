@@ -101,12 +101,17 @@ export class DelayedMachine
   #leadMs = 0
   #cachedFiredAt: { readonly ms: number; readonly header: RecordHeader } | null = null
 
-  constructor(timerQueue: TimerQueue, memory = new MemoryPool(), queues = new DelayQueueRegistry()) {
+  constructor(
+    timerQueue: TimerQueue,
+    memory = new MemoryPool(),
+    queues = new DelayQueueRegistry(),
+    partition = 0,
+  ) {
     this.#queues = queues
     this.#timerQueue = timerQueue
     this.#memory = memory
     this.#blocked = new BlockedRecords(timerQueue, (id) => this.#queues.findByTimerId(id) !== null)
-    this.#relocator = new RecordRelocator(this.#queues, timerQueue)
+    this.#relocator = new RecordRelocator(this.#queues, timerQueue, partition)
     this.relocateRecords = this.#relocator.relocateRecords.bind(this.#relocator)
   }
 

@@ -1,4 +1,3 @@
-import { partitionOfKey } from '../../../state-machine/partition-of-key.ts'
 import { SERVICE_ACTOR } from '../../../state-machine/service/service-access.ts'
 import {
   type FoundRecord,
@@ -9,7 +8,7 @@ import {
 } from '../../../state-machine/service/service-machine.ts'
 import { calendarMsOf } from '../../../state-machine/state-machine.ts'
 import type { TimerQueue } from '../../../state-machine/timers/timer-queue.ts'
-import { DELAYED_COPIES_TOPIC, delayedManifest } from '../manifest.ts'
+import { DELAYED_COPIES_TOPIC } from '../manifest.ts'
 import type { DelayQueueRegistry } from './delay-queue.ts'
 import type { DelayedEvent } from './delayed-event.ts'
 import type { OffsetTable } from './offset-table.ts'
@@ -49,8 +48,11 @@ export class RecordRelocator {
   readonly #timerQueue: TimerQueue
   /** The due time of the last scheduled copy, keyed by the source partition's table of retained offsets. */
   readonly #busyUntilMs = new WeakMap<OffsetTable, number>()
+  readonly #partition: number
 
-  constructor(queues: DelayQueueRegistry, timerQueue: TimerQueue) {
+  /** @param partition The state machine's partition, which is also its partition of the copies topic. */
+  constructor(queues: DelayQueueRegistry, timerQueue: TimerQueue, partition: number) {
+    this.#partition = partition
     this.#queues = queues
     this.#timerQueue = timerQueue
   }
@@ -90,8 +92,7 @@ export class RecordRelocator {
     const copy = toCopiedRecord(record, queue.id, offset)
     const route = context.routeOf(DELAYED_COPIES_TOPIC, copy, SERVICE_ACTOR)
     if (typeof route === 'object') {
-      const partition = partitionOfKey(queue.key, delayedManifest.partitionCount)
-      const target = { topicId: route.topicId, partition }
+      const target = { topicId: route.topicId, partition: this.#partition }
       // The next retention pass reschedules a skipped copy.
       return context.isBlocked(target) ? NO_CHANGE : { events: [], effects: [{ target, records: [copy] }] }
     }

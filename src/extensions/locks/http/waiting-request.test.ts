@@ -13,6 +13,9 @@ function locksOf(
   submit: ConstructorParameters<typeof LockRouter>[0]['submit'],
 ) {
   return new LockRouter({
+    partitionCount: 1,
+    allPartitions: [0],
+    partitionOf: () => 0,
     environment,
     submit,
     isUnused: async () => false,

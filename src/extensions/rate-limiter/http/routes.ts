@@ -5,13 +5,11 @@ import { type HttpRoute, jsonResponse } from '../../../endpoint/http-route.ts'
 import { eventStreamResponse, type ServerSentEvent } from '../../../endpoint/server-sent-events.ts'
 import type { Operation } from '../../../model/security/access-control.ts'
 import { ownershipFields } from '../../../model/security/owner.ts'
-import { keyPerPartition } from '../../../state-machine/partition-of-key.ts'
 import type { Rejected } from '../../../state-machine/pending-requests.ts'
 import type { RoutePort } from '../../../state-machine/service/define-service.ts'
 import { trimPage } from '../../../state-machine/service/requests/acl-filtered-pagination.ts'
 import { defineCrudRoutes, defineListRoute } from '../../../state-machine/service/requests/crud-routes.ts'
 import type { LimitChecker } from '../local/limit-checker.ts'
-import { rateLimiterManifest } from '../manifest.ts'
 import { limitOwnerPermissions, parseLimitRule, ruleVersion } from '../rules/limit-rule.ts'
 import type { LimiterCommand, LimiterReply, LimitState } from '../state/limiter-machine.ts'
 import { limitCheckRoute } from './check-route.ts'
@@ -64,10 +62,13 @@ const listLimitDomains = defineListRoute('/v1/limit-domains', {
   schema: LIMIT_DOMAIN_PAGE_SCHEMA,
   async read(port: Port, requested) {
     const page = { ...requested, limit: requested.limit + 1 }
-    const keys = keyPerPartition(rateLimiterManifest.partitionCount)
     const replies = (await port.isUnused())
       ? []
-      : await Promise.all(keys.map((domain) => port.submit(domain, { kind: 'domains', domain, page }, null)))
+      : await Promise.all(
+          port.allPartitions.map((partition) =>
+            port.submit(partition, { kind: 'domains', domain: '', page }, null),
+          ),
+        )
     const names = replies.map(unwrap).flatMap((reply) => ('domains' in reply ? reply.domains : []))
     return trimPage(names.sort(), requested.limit, (name) => name)
   },

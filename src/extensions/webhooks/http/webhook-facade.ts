@@ -2,13 +2,11 @@ import { sumBy } from '../../../base/collections.ts'
 import { compareStrings, type PageRequest } from '../../../base/page-collector.ts'
 import type { HttpRequest } from '../../../endpoint/http-route.ts'
 import { WEBHOOK_CALLS_TOPIC } from '../../../model/formats/scheduled-webhook-records.ts'
-import { keyPerPartition } from '../../../state-machine/partition-of-key.ts'
 import type { Rejected } from '../../../state-machine/pending-requests.ts'
 import type { RoutePort } from '../../../state-machine/service/define-service.ts'
 import { KEY_SEARCH_KEYS_MAX } from '../../../state-machine/service/input/source-topics.ts'
 import type { ItemPage } from '../../../state-machine/service/requests/acl-filtered-pagination.ts'
 import { subscribedTopics, type WebhookDefinition } from '../definition.ts'
-import { webhookManifest } from '../manifest.ts'
 import type {
   PortalLink,
   PortalLinkCommand,
@@ -24,9 +22,6 @@ import type {
 import { WebhookCipher } from '../webhook-cipher.ts'
 import { AttemptLog } from './attempt-log.ts'
 import { badRequest, expectReply, notReady, WebhookError } from './problems.ts'
-
-/** The number of partitions of the webhook service. Webhooks are assigned to them by name. */
-export const WEBHOOK_PARTITION_COUNT = webhookManifest.partitionCount
 
 /** Lag is not reported for a webhook that reads more partitions than this. */
 const LAG_PARTITIONS_MAX = 1_000
@@ -114,9 +109,7 @@ export class WebhookFacade {
       page: { ...page, limit: page.limit + 1 },
       ...definedFields(subset),
     } as const
-    const queries = keyPerPartition(WEBHOOK_PARTITION_COUNT).map((key) =>
-      this.port.query(key, query, request),
-    )
+    const queries = this.port.allPartitions.map((key) => this.port.query(key, query, request))
     const states: WebhookState[] = []
     /**
      * The last name in each truncated reply. The merged list is complete only up to the smallest of these.

@@ -3,7 +3,6 @@ import { defineRoute, type UnboundRoute } from '../../../endpoint/define-route.t
 import { type HttpRoute, jsonResponse } from '../../../endpoint/http-route.ts'
 import { exactObject, type JsonOf } from '../../../endpoint/json-schemas.ts'
 import { formatEtag } from '../../../endpoint/version-condition.ts'
-import { partitionOfKey } from '../../../state-machine/partition-of-key.ts'
 import type { PortalApi } from '../../../state-machine/service/define-service.ts'
 import { mapCredentials, REDACTED } from '../credentials.ts'
 import { TENANT_WEBHOOKS_MAX, WEBHOOK_FIELDS, type WebhookDefinition } from '../definition.ts'
@@ -20,7 +19,7 @@ import { rotateSecret, saveWebhook } from '../http/put-webhook.ts'
 import { needsAttemptSearch, resolveReplays } from '../http/resolve-replays.ts'
 import { sendTestEvent } from '../http/send-test-event.ts'
 import { EVENT_TYPES_SCHEMA } from '../http/tenant-schemas.ts'
-import { WEBHOOK_PARTITION_COUNT, type WebhookFacade } from '../http/webhook-facade.ts'
+import type { WebhookFacade } from '../http/webhook-facade.ts'
 import { SECRET_ROTATION_SCHEMA, WEBHOOK_ID_PARAMETER, WEBHOOK_ID_SCHEMA } from '../http/webhook-schemas.ts'
 import { publicKeyOf } from '../message/signatures.ts'
 import type { Webhook, WebhookState } from '../state/commands.ts'
@@ -219,10 +218,10 @@ function commandRoute(method: HttpRoute['method'], suffix: string, kind: 'delete
 
 /** Returns a random webhook name in the partition of the tenant's links, which can then count the tenant's webhooks. */
 function newEndpointId({ webhooks, link }: TenantSession): string {
-  const partition = partitionOfKey(link.template.tenant, WEBHOOK_PARTITION_COUNT)
+  const partition = webhooks.port.partitionOf(link.template.tenant)
   for (;;) {
     const id = `ep_${webhooks.components.environment.randomBytes(ID_BYTES).toString('hex')}`
-    if (partitionOfKey(id, WEBHOOK_PARTITION_COUNT) === partition) return id
+    if (webhooks.port.partitionOf(id) === partition) return id
   }
 }
 

@@ -95,6 +95,7 @@ export type ServicePartitions<
 
 interface PartitionResources<Command> {
   readonly partition: number
+  readonly partitionCount: number
   readonly log: MachineLog
   readonly processor: ProcessorHandle<AdapterCommand<Command>, unknown>
   readonly memory: PartitionMemory
@@ -126,7 +127,7 @@ export class ServiceInstance<Command, Event, Reply, Query>
 
   constructor(
     options: ServiceInstanceOptions<Command, Event, Reply, Query>,
-    { partition, log, processor, memory, poisonPills }: PartitionResources<Command>,
+    { partition, partitionCount, log, processor, memory, poisonPills }: PartitionResources<Command>,
   ) {
     const { access, batchBytesMax, createMachine, environment, lookups, routeOf, sizes } = options
     this.#options = options
@@ -143,6 +144,7 @@ export class ServiceInstance<Command, Event, Reply, Query>
       tokenFloor,
       memory,
       timelineOf(log.leaderEpoch, restoredTerm),
+      { partition, partitionCount },
     )
     const reschedule = (id: number, delayMs = TIMER_RETRY_MS) =>
       this.#timerQueue.add(calendarMs(environment) + delayMs, id)

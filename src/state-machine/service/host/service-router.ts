@@ -7,6 +7,7 @@ import type { IdempotencyKey } from '../../../endpoint/idempotency-key.ts'
 import type { Fence, LockTokenLookup } from '../../../model/broker/fencing-token.ts'
 import type { InternalTopic } from '../../internal-topic.ts'
 import { MachineHost } from '../../machine-host.ts'
+import type { Route } from '../../partition-of-key.ts'
 import { isRejected, type Rejected } from '../../pending-requests.ts'
 import type { EventCodec } from '../../state-machine.ts'
 import { adapterCodec } from '../adapter/adapter-event.ts'
@@ -35,6 +36,8 @@ export interface ServiceRouterOptions<Command, Event, Reply, Query>
   /** The name of the service in log messages. */
   readonly name: string
   readonly topic: InternalTopic
+  /** Returns the number of partitions with which `topic` will be created, if it does not exist yet. */
+  readonly plannedPartitionCount?: () => number
   readonly codec: EventCodec<Event>
   readonly metrics?: readonly ServiceMetric[]
   /**
@@ -95,7 +98,15 @@ export class ServiceRouter<Command, Event, Reply, Query = never> {
           () => new PoisonPills(options.logger, partition),
         )
         const memory = this.budget.open(log)
-        return new ServiceInstance(options, { partition, log, processor, memory, poisonPills })
+        const { partitionCount } = this
+        return new ServiceInstance(options, {
+          partition,
+          partitionCount,
+          log,
+          processor,
+          memory,
+          poisonPills,
+        })
       },
     })
     this.input = new InputClient(this.partitions as ServicePartitions)
@@ -111,7 +122,7 @@ export class ServiceRouter<Command, Event, Reply, Query = never> {
    * @throws ProblemError if the Idempotency-Key or the fencing token is rejected
    */
   async submit(
-    key: string,
+    key: Route,
     command: Command,
     idempotency?: IdempotencyKey,
     fence?: Fence,
@@ -155,7 +166,7 @@ export class ServiceRouter<Command, Event, Reply, Query = never> {
    * Returns the partition that owns `key` if that partition is still waiting for its leader, or null
    * otherwise.
    */
-  #leaderlessPartitionOf(key: string): number | null {
+  #leaderlessPartitionOf(key: Route): number | null {
     const partition = this.partitions.partitionOf(key)
     return partition !== null && this.#options.topic.isLeaderPending?.(partition) === true ? partition : null
   }
@@ -171,7 +182,7 @@ export class ServiceRouter<Command, Event, Reply, Query = never> {
   }
 
   /** Runs a linearizable read on the state machine that owns `key`. */
-  async query(key: string, query: Query, principal?: string): Promise<Reply | Rejected> {
+  async query(key: Route, query: Query, principal?: string): Promise<Reply | Rejected> {
     const leaderless = this.#leaderlessPartitionOf(key)
     if (leaderless !== null) await this.#waitForLeader(leaderless)
     const request = { kind: 'query', query, ...(principal === undefined ? {} : { principal }) } as const
@@ -184,8 +195,13 @@ export class ServiceRouter<Command, Event, Reply, Query = never> {
   }
 
   /** Returns true if this broker leads the partition that owns `key`. */
-  isLeaderFor(key: string): boolean {
+  isLeaderFor(key: Route): boolean {
     return this.partitions.isLeaderFor(key)
+  }
+
+  /** The number of partitions, which is fixed when the cluster is created. */
+  get partitionCount(): number {
+    return this.#options.topic.partitionCount() ?? this.#options.plannedPartitionCount?.() ?? 1
   }
 
   get environment(): Environment {
@@ -225,6 +241,6 @@ export class ServiceRouter<Command, Event, Reply, Query = never> {
  * Returns the name of the queue in which a forwarded request waits. There is one queue per user, or per key
  * for requests without a user.
  */
-function queueOf(key: string, principal: string | undefined): string {
+function queueOf(key: Route, principal: string | undefined): string {
   return principal === undefined ? `key ${key}` : `user ${principal}`
 }

@@ -1,4 +1,5 @@
 import { boundedString, integerInRange, isUuid, listOf, objectOf } from '../../../base/peer-schemas.ts'
+import type { Route } from '../../partition-of-key.ts'
 import { isRejected, type Rejected } from '../../pending-requests.ts'
 import type { LimitsReply, PositionReply, RetentionReply, SourceStart } from '../adapter/adapter-command.ts'
 import type { ServicePartitions } from '../host/service-instance.ts'
@@ -31,7 +32,7 @@ export class InputClient implements SourceConsumers {
   }
 
   /** Returns the partition that owns `key`, or null if the service's topic does not exist yet. */
-  partitionOf(key: string): number | null {
+  partitionOf(key: Route): number | null {
     return this.#host.partitionOf(key)
   }
 
@@ -92,7 +93,7 @@ export class InputClient implements SourceConsumers {
    * Reports an input partition's log start offset to the state machine that owns `key`. Resolves to the first
    * offset that retention must preserve, or to null if the machine is unavailable.
    */
-  neededFrom(key: string, start: SourceStart): Promise<number | null> {
+  neededFrom(key: Route, start: SourceStart): Promise<number | null> {
     return this.#neededFrom(this.#host.partitionOf(key), start)
   }
 

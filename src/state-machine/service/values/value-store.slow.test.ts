@@ -12,7 +12,7 @@ import type { TimerQueue } from '../../timers/timer-queue.ts'
 import { TimerService } from '../../timers/timer-service.ts'
 import { ServiceRouter } from '../host/service-router.ts'
 import { DEFAULT_SERVICE_SIZES } from '../host/service-size-limits.ts'
-import { MemoryBudget } from '../memory-budget.ts'
+import { MemoryBudget, ONE_REPLICA } from '../memory-budget.ts'
 import { messagePackCodec } from '../message-pack-codec.ts'
 import type { EffectTargets } from '../outbox/outbox-sender.ts'
 import { UNRESTRICTED_ACCESS } from '../service-access.ts'
@@ -292,7 +292,7 @@ test("new values are rejected above a user's share, and while disk space is low"
     storageBytes: () => 1_000,
   }
   const log = new MemoryMachineLog()
-  const { disk } = new MemoryBudget('documents', 1, config).open(log)
+  const { disk } = new MemoryBudget('documents', ONE_REPLICA, config).open(log)
   disk.of('alice').add(450)
   expect(disk.of('alice').rejection(1)).toMatch(/user alice .* disk space .*service.storage.bytes=1000/)
   expect(disk.of('bob').rejection(1)).toBeNull()
