@@ -20,7 +20,7 @@ export const webhooks = defineService<
 >({
   ...webhookManifest,
   codec: messagePackCodec(),
-  createMachine: (_timerQueue, _tokenMin, memory) => new WebhookMachine(memory),
+  createMachine: (_timerQueue, _tokenMin, memory, timeline) => new WebhookMachine(memory, timeline),
   startWorker: ({ store }, context) => new WebhookWorker(store, context),
   endpoints(port) {
     const webhooks = new WebhookFacade(port)

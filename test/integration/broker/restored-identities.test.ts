@@ -20,14 +20,15 @@ import { MemoryBackups } from '../../support/fixtures/memory-backups.ts'
 
 const SETTINGS = {
   'http.listener': '127.0.0.1:0',
+  'webhook.portal.url': 'https://portal.example',
   'offsets.topic.num.partitions': '1',
   'transaction.state.log.num.partitions': '1',
 }
 const KEY_PATH = '/data/secrets.key'
 let clusterCount = 0
 
-/** Starts a cluster whose clock is 10 minutes behind that of its predecessor. */
-async function startCluster(fileSystem = new MemoryFileSystem()) {
+/** Starts a cluster whose clock is, by default, 10 minutes behind that of its predecessor. */
+async function startCluster(fileSystem = new MemoryFileSystem(), behindMs = clusterCount++ * 600_000) {
   const deliveries = new EventEmitter()
   const sender: HttpSender = {
     async send({ body, headers }) {
@@ -37,7 +38,6 @@ async function startCluster(fileSystem = new MemoryFileSystem()) {
     validateUrl: async () => null,
     close: async () => {},
   }
-  const behindMs = clusterCount++ * 600_000
   const environment = { ...systemEnvironment, wallMs: () => Date.now() - behindMs }
   const services = await Promise.all(SERVICES.map(async ({ load }) => (await load()).clone()))
   const broker = await MemoryBroker.start(SETTINGS, { fileSystem, environment, services, sender })
@@ -192,6 +192,21 @@ it('another cluster merges each increment once, before and after restores', asyn
     values.push((await http('POST', 'counters/web/home/parts', { ...part, origin: 'a' })).value)
   // The fifth part is from a backup without the counter, which counts as a reset.
   expect(values.map(Number)).toEqual([1, 2, 3, 4, 1, 2, 3, 3])
+})
+
+it('a restore does not bring back a portal link that was revoked after the backup', async () => {
+  const path = 'tenants/acme/portal-links'
+  const original = await startCluster(undefined, 0)
+  await original.http('POST', path, { topics: ['orders'] })
+  const ofOriginal = new MemoryBackups()
+  await ofOriginal.takeFrom(original.broker)
+  expect((await original.http('GET', path)).links).toHaveLength(1)
+  await original.broker.stop()
+  const { http, broker } = await startCluster(await ofOriginal.restore(), 0)
+  onTestFinished(() => broker.stop())
+  expect((await http('GET', path)).links).toEqual([])
+  await http('POST', path, { topics: ['orders'] })
+  expect((await http('GET', path)).links).toHaveLength(1)
 })
 
 it('restores from a read-only repository get different terms and a warning', async () => {

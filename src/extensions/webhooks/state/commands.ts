@@ -66,13 +66,15 @@ export interface PortalLink {
   readonly owner?: Owner | undefined
   readonly createdMs: number
   readonly expiresMs: number
+  /** The timeline of the log in which the link was created. A later timeline may have lost its revocation. */
+  readonly timeline: number
 }
 
 /** A command on portal links. It goes to the partition that the tenant's name selects. */
 export type PortalLinkCommand =
   | {
       readonly kind: 'create-link'
-      readonly link: Omit<PortalLink, 'createdMs' | 'expiresMs'>
+      readonly link: Omit<PortalLink, 'createdMs' | 'expiresMs' | 'timeline'>
       readonly ttlMs: number
     }
   /** Revokes one link of a tenant, or all if `linkId` is absent. */

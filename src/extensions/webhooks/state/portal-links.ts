@@ -23,8 +23,11 @@ const OVERHEAD_BYTES = 600
 export class PortalLinks {
   readonly #links = new StateMap<string, PortalLink>()
   readonly #memory: MemoryPool
+  readonly #timeline: number
 
-  constructor(memory: MemoryPool) {
+  /** @param timeline See `MachineFactory`. The links of other timelines count as expired. */
+  constructor(memory: MemoryPool, timeline: number) {
+    this.#timeline = timeline
     this.#memory = memory
   }
 
@@ -36,9 +39,13 @@ export class PortalLinks {
   find(tenant: string, linkId: string | undefined, { wallMs, denialOf }: ServiceContext): PortalLink[] {
     return this.#select(tenant, linkId).filter(
       (link) =>
-        !isExpired(link, wallMs) &&
+        !this.#isExpired(link, wallMs) &&
         (linkId === undefined || denialOf(link.owner, link.template, webhookOwnerPermissions) === null),
     )
+  }
+
+  #isExpired({ createdMs, expiresMs, timeline }: PortalLink, nowMs: number): boolean {
+    return timeline !== this.#timeline || nowMs >= expiresMs || nowMs < createdMs - CLOCK_SKEW_MS_MAX
   }
 
   #select(tenant: string, linkId: string | undefined): PortalLink[] {
@@ -61,11 +68,16 @@ export class PortalLinks {
     const { wallMs } = context
     if (command.kind === 'revoke-links') {
       const links = this.#select(command.tenant, command.linkId)
-      const valid = links.filter((link) => !isExpired(link, wallMs))
+      const valid = links.filter((link) => !this.#isExpired(link, wallMs))
       return replyWith(requestId, { kind: 'links', links: valid }, links.map(removalOf))
     }
-    const link = { ...command.link, createdMs: wallMs, expiresMs: wallMs + command.ttlMs }
-    const expired = this.#filter((stored) => isExpired(stored, wallMs)).slice(0, REMOVALS_MAX)
+    const link = {
+      ...command.link,
+      createdMs: wallMs,
+      expiresMs: wallMs + command.ttlMs,
+      timeline: this.#timeline,
+    }
+    const expired = this.#filter((stored) => this.#isExpired(stored, wallMs)).slice(0, REMOVALS_MAX)
     const replaced = this.#replacedBy(link, context)
     return {
       events: [...expired, ...replaced].map(removalOf),
@@ -107,10 +119,6 @@ export class PortalLinks {
   *checkpoint(): Generator<WebhookEvent, void, undefined> {
     for (const [, link] of this.#links.checkpointEntries()) yield { kind: 'link', link }
   }
-}
-
-function isExpired({ createdMs, expiresMs }: PortalLink, nowMs: number): boolean {
-  return nowMs >= expiresMs || nowMs < createdMs - CLOCK_SKEW_MS_MAX
 }
 
 function removalOf({ id }: PortalLink): WebhookEvent {

@@ -80,8 +80,8 @@ export class WebhookMachine
   readonly status: StatusCapability = this
   readonly store: WebhookStore
 
-  constructor(memory?: PartitionMemory) {
-    this.store = new WebhookStore(memory)
+  constructor(memory?: PartitionMemory, timeline = 0) {
+    this.store = new WebhookStore(memory, timeline)
   }
 
   decide(command: WebhookCommand, requestId: number, context: ServiceContext): Decision {

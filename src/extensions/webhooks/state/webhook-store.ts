@@ -76,9 +76,9 @@ export class WebhookStore {
   /** Returns a webhook's live delivery status, or null if it is not running. Set by the worker. */
   statusOf: (id: string) => WebhookLiveStatus | null = () => null
 
-  constructor(memory = unlimitedMemory()) {
+  constructor(memory = unlimitedMemory(), timeline = 0) {
     this.memory = memory
-    this.links = new PortalLinks(memory.state)
+    this.links = new PortalLinks(memory.state, timeline)
   }
 
   get(id: string): StoredWebhook | undefined {
