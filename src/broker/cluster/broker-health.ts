@@ -1,12 +1,16 @@
 import { filterInBackground, scanInBackground } from '../../base/background-scan.ts'
-import { isSameSet } from '../../base/collections.ts'
+import { isSameSet, sumBy } from '../../base/collections.ts'
+import { anyValue } from '../../base/peer-schemas.ts'
 import type { HealthProblem, HealthReport } from '../../model/broker/health-report.ts'
+import { onePerHost } from '../../model/broker/host.ts'
 import { nodeOfReplica, type ReplicaId } from '../../raft/model/replica-id.ts'
-import { placeableBrokers } from '../metadata/broker-states.ts'
+import { hostOfBroker } from '../metadata/broker-image.ts'
+import { brokerStatesOf, isBeingDrained, placeableHostCount } from '../metadata/broker-states.ts'
 import { METADATA_TOPIC } from '../metadata/internal-topics.ts'
 import { targetReplicationFactor } from '../metadata/replica-changes.ts'
 import type { Partition } from '../partition/partition.ts'
 import type { ServiceHooks } from '../partition/service-hooks.ts'
+import { tryRequest } from '../peers/peer-network.ts'
 import type { ClusterClock } from './cluster-clock.ts'
 import type { ClusterContext } from './cluster-context.ts'
 import type { ClusterMember } from './cluster-member.ts'
@@ -16,6 +20,8 @@ import { countUnreadyReplicas, isCorrupt, laggingReplicas, missingReplicas } fro
 
 /** The maximum number of items listed in one health message. */
 const LISTED_MAX = 5
+const UNREADY_REQUEST = 'unready-replicas'
+const UNREADY_REQUEST_MS_MAX = 500
 
 interface BrokerHealthDependencies extends Omit<ClusterContext, 'peers' | 'logger'> {
   readonly clock: ClusterClock
@@ -31,7 +37,7 @@ interface BrokerHealthDependencies extends Omit<ClusterContext, 'peers' | 'logge
 
 /**
  * Builds this broker's report for `millrace cluster health`, on request only. If no broker reports a problem,
- * the cluster can lose any one broker and still provide the availability that each replication factor
+ * the cluster can lose any one host and still provide the availability that each replication factor
  * promises.
  */
 export class BrokerHealth {
@@ -41,11 +47,28 @@ export class BrokerHealth {
   constructor(dependencies: BrokerHealthDependencies) {
     this.#dependencies = dependencies
     this.#hanging = new HangingTransactions({ ...dependencies, peers: dependencies.member?.peers ?? null })
+    const { member, registry, metadata } = dependencies
+    member?.peers.serve(UNREADY_REQUEST, anyValue, async () => countUnreadyReplicas(registry, metadata.image))
   }
 
-  /** Returns the number of replicas that `/health/caught-up` is still waiting for. */
-  countUnready(): number {
-    return countUnreadyReplicas(this.#dependencies.registry, this.#dependencies.metadata.image)
+  /**
+   * Returns the number of replicas that `/health/caught-up` is still waiting for. It covers all brokers of this
+   * host, because they restart together and share one probe. A broker that does not respond counts as one replica.
+   */
+  async countUnready(): Promise<number> {
+    const { registry, metadata, member } = this.#dependencies
+    const { brokers, nodeId } = metadata.image
+    const isSibling = (id: number): boolean =>
+      id !== nodeId &&
+      hostOfBroker(id, brokers) === hostOfBroker(nodeId, brokers) &&
+      !isBeingDrained(brokerStatesOf(metadata.image), id)
+    const counts = await Promise.all(
+      [...brokers.keys()]
+        .filter(isSibling)
+        .map((id) => member && tryRequest(member.peers, id, UNREADY_REQUEST, null, UNREADY_REQUEST_MS_MAX)),
+    )
+    const siblingCount = sumBy(counts, (count) => (typeof count === 'number' ? count : 1))
+    return countUnreadyReplicas(registry, metadata.image) + siblingCount
   }
 
   /** Runs all health checks. Takes up to a second if a replica is behind. */
@@ -73,7 +96,7 @@ export class BrokerHealth {
       ...problemIfAny('clock', clock.problem),
       ...problemIfAny('secrets-key', this.#dependencies.secretsKey.problem),
       ...problemIfAny('address-conflict', conflict && describeAddressConflict(conflict)),
-      ...(isController ? [...(await this.#replicaCountProblems()), ...this.#quorumProblems()] : []),
+      ...(isController ? [...(await this.#placementProblems()), ...this.#quorumProblems()] : []),
     ]
     return { isController, problems }
   }
@@ -115,23 +138,34 @@ export class BrokerHealth {
 
   /**
    * Reports partitions with too few replicas, including replicas that the controller has yet to assign to
-   * newly joined brokers.
+   * newly joined brokers, and partitions with several replicas on one host.
    */
-  async #replicaCountProblems(): Promise<HealthProblem[]> {
+  async #placementProblems(): Promise<HealthProblem[]> {
     const { metadata, options, environment } = this.#dependencies
-    const brokerCount = placeableBrokers(metadata.image).filter(({ isFenced }) => !isFenced).length
+    const hostCount = placeableHostCount(metadata.image)
+    const hostOfNode = (node: number) => hostOfBroker(node, metadata.image.brokers)
     const pending: string[] = []
+    const colocated: string[] = []
     await scanInBackground(environment, metadata.image.topics.values(), (topic) => {
-      const factor = targetReplicationFactor(topic, options, brokerCount)
-      for (const { index, replicas, voters } of topic.partitions)
+      const factor = targetReplicationFactor(topic, options, hostCount)
+      for (const { index, replicas, voters } of topic.partitions) {
         if (voters.length < Math.max(factor, replicas.length)) pending.push(`${topic.name} [${index}]`)
+        if (onePerHost(replicas, hostOfNode) !== replicas) colocated.push(`${topic.name} [${index}]`)
+      }
     })
-    return problemListing('replicas-pending', 'partitions that do not have all their replicas yet', pending)
+    return [
+      ...problemListing('replicas-pending', 'partitions that do not have all their replicas yet', pending),
+      ...problemListing(
+        'replicas-share-host',
+        "partitions with several replicas on one host (see 'millrace partition move')",
+        colocated,
+      ),
+    ]
   }
 
   /**
-   * Reports a metadata quorum that differs from the desired voters. The desired voters are spread over racks,
-   * so this also checks rack placement.
+   * Reports a metadata quorum that differs from the desired voters. The desired voters are spread over racks
+   * and hosts, so this also checks their placement.
    */
   #quorumProblems(): HealthProblem[] {
     const { registry, member } = this.#dependencies

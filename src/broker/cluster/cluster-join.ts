@@ -7,6 +7,7 @@ import {
   nullOr,
   objectOf,
   oneOf,
+  optional,
 } from '../../base/peer-schemas.ts'
 import { sleep } from '../../base/timing.ts'
 import { type Uuid, uuidFromRandom, uuidFromString, uuidToString } from '../../base/uuid.ts'
@@ -30,7 +31,7 @@ import {
 } from './cluster-bootstrap.ts'
 import type { ClusterContext } from './cluster-context.ts'
 import { memberMarkerOf } from './directory-records.ts'
-import { ADDRESS_FIELDS, isFeatureRangeList, isNodeId } from './metadata-command-schema.ts'
+import { ADDRESS_FIELDS, isFeatureRangeList, isKafkaString, isNodeId } from './metadata-command-schema.ts'
 import { AddressConflictError } from './peer-address-conflicts.ts'
 
 const REQUEST = 'join'
@@ -81,6 +82,9 @@ interface JoinContext extends BootstrapContext {
 const isRequest = objectOf({
   directoryId: isUuid,
   nodeId: nullOr(isNodeId),
+  /** The rack and the host are needed at once: a broker can receive replicas before it registers itself. */
+  rack: optional(isKafkaString),
+  hostId: optional(isKafkaString),
   features: isFeatureRangeList,
   seedOption: oneOf(...SEED_OPTIONS),
   /** The result of `missingProtections` on the joining broker. */
@@ -203,6 +207,8 @@ async function join(
   const body = {
     directoryId,
     nodeId,
+    rack: options.get('broker.rack') ?? undefined,
+    hostId: options.get('broker.host.id') ?? undefined,
     features: SUPPORTED_FEATURE_RANGES,
     seedOption: options.seedOption,
     unsecured: missingProtections(options),
@@ -249,7 +255,7 @@ function isPermanentError(error: unknown): boolean {
 export function serveJoinRequests(context: ClusterContext, selfAddress: PeerAddress): void {
   const { peers, metadata, environment } = context
   peers.serveNonMembers(REQUEST, isRequest, async (request): Promise<JoinResponse> => {
-    const { directoryId, nodeId, features, seedOption, unsecured } = request
+    const { directoryId, nodeId, rack = null, hostId, features, seedOption, unsecured } = request
     const securityError = validateProtections(unsecured, metadata.image.access.get(PROTECTIONS_ENTRY))
     if (securityError !== null) throw new PeerRequestRejection('rejected', securityError)
     const outcome = await metadata.submit({
@@ -257,7 +263,8 @@ export function serveJoinRequests(context: ClusterContext, selfAddress: PeerAddr
       brokerId: nodeId,
       directoryId,
       incarnation: uuidFromRandom(environment.randomBytes(16)),
-      rack: null,
+      rack,
+      hostId,
       endpoints: [],
       peerAddress: null,
       isJoining: true,

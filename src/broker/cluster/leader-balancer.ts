@@ -1,6 +1,7 @@
 import { TimeSlice } from '../../base/time-slice.ts'
 import { PeriodicTask } from '../../base/timing.ts'
 import { nodeOfReplica } from '../../raft/model/replica-id.ts'
+import { rebalancingBrokerIds } from '../metadata/automatic-rebalance.ts'
 import { brokerStatesOf } from '../metadata/broker-states.ts'
 import type { MetadataImage } from '../metadata/metadata-image.ts'
 import type { MetadataNode } from '../metadata/metadata-node.ts'
@@ -13,11 +14,14 @@ import type { LeadershipTransfer, LeadershipTransfers } from './leadership-trans
  * round.
  */
 const BALANCE_MS_MAX = 60_000
+/** The rounds that follow an automatic rebalance. There are several, because a transfer can fail under load. */
+const EXTRA_ROUNDS = 5
+const EXTRA_ROUND_INTERVAL_MS = 1000
 
 interface BalancerOptions extends Pick<ClusterContext, 'environment' | 'logger'> {
   readonly partitions: () => Iterable<Partition>
   readonly transfers: Pick<LeadershipTransfers, 'transferLocal'>
-  readonly metadata: Pick<MetadataNode, 'image'>
+  readonly metadata: Pick<MetadataNode, 'image' | 'subscribe'>
   readonly intervalMs: number
   /** Returns the given brokers whose disk is healthy. Other brokers would not accept a leadership. */
   readonly filterHealthyBrokers: (nodes: ReadonlySet<number>) => Promise<ReadonlySet<number>>
@@ -26,11 +30,13 @@ interface BalancerOptions extends Pick<ClusterContext, 'environment' | 'logger'>
 /**
  * Periodically moves leadership back to the preferred replicas (Kafka's `auto.leader.rebalance.enable`),
  * which restores an even leader distribution after broker outages. Each broker checks only the partitions
- * that it leads.
+ * that it leads. It also checks them when a new broker has received its replicas.
  */
-export function startLeaderBalancer(options: BalancerOptions): PeriodicTask {
+export function startLeaderBalancer(options: BalancerOptions): { close(): void } {
   const { metadata, environment, logger, partitions, filterHealthyBrokers } = options
-  const task = new PeriodicTask(environment, options.intervalMs, async () => {
+  let extraRoundCount = 0
+  const nextIntervalMs = () => (extraRoundCount-- > 0 ? EXTRA_ROUND_INTERVAL_MS : options.intervalMs)
+  const task: PeriodicTask = new PeriodicTask(environment, nextIntervalMs, async () => {
     if (metadata.image.brokers.size < 2) return
     const timeSlice = new TimeSlice(environment)
     const transfers: LeadershipTransfer[] = []
@@ -50,8 +56,22 @@ export function startLeaderBalancer(options: BalancerOptions): PeriodicTask {
       logger.info('moved partition leadership back to the preferred leaders', {
         partitions: transferredCount,
       })
+  }).start()
+  let rebalancingCount = rebalancingBrokerIds(metadata.image).length
+  const unsubscribe = metadata.subscribe(() => {
+    const previousCount = rebalancingCount
+    rebalancingCount = rebalancingBrokerIds(metadata.image).length
+    if (rebalancingCount >= previousCount) return
+    extraRoundCount = EXTRA_ROUNDS
+    task.stop()
+    task.start()
   })
-  return task.start()
+  return {
+    close() {
+      unsubscribe()
+      task.close()
+    },
+  }
 }
 
 /**

@@ -99,7 +99,7 @@ describe('leadership transfer', () => {
     const balancer = startLeaderBalancer({
       partitions: () => [leader.partition!],
       transfers,
-      metadata: { image: image as never },
+      metadata: { image: image as never, subscribe: () => () => {} },
       environment,
       logger: silentLogger,
       intervalMs: 1000,

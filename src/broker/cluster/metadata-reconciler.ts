@@ -1,4 +1,5 @@
 import { PeriodicTask } from '../../base/timing.ts'
+import { rebalancingBrokerIds } from '../metadata/automatic-rebalance.ts'
 import type { BrokerImage } from '../metadata/broker-image.ts'
 import { brokerStatesOf, isBeingDrained } from '../metadata/broker-states.ts'
 import type { MetadataImage } from '../metadata/metadata-image.ts'
@@ -14,7 +15,7 @@ const CHECK_INTERVAL_MS = 500
  * Runs the controller's periodic tasks:
  * - replicates the metadata log to every broker, and chooses its voters
  * - fences unreachable brokers (KIP-631)
- * - adds replicas as brokers join, and moves replicas off draining brokers
+ * - adds and rebalances replicas as brokers join, and moves replicas off draining brokers
  * - unregisters leaving brokers once they are empty and stopped
  */
 export class MetadataReconciler {
@@ -33,8 +34,10 @@ export class MetadataReconciler {
     this.#context = context
     this.#partition = partition
     this.#voterHandover = voterHandover
-    // Start replicating the metadata log to a new broker at once.
     this.#unsubscribe = this.#context.metadata.subscribe(({ kind }) => {
+      // Any change may be the one that a rebalance is waiting for.
+      if (rebalancingBrokerIds(context.metadata.image).length > 0) this.#reconciledKey = ''
+      // Start replicating the metadata log to a new broker at once.
       if (kind === 'broker-registered') this.#context.environment.setTimer(0, () => this.#reconcileQuorum())
     })
     this.#task = new PeriodicTask(context.environment, CHECK_INTERVAL_MS, () => this.#check()).start()
@@ -94,8 +97,8 @@ export class MetadataReconciler {
   }
 
   /**
-   * Adds or reassigns replicas, once per change of the unfenced brokers, and on every check while a draining
-   * broker still has replicas.
+   * Adds or reassigns replicas, once per change of the unfenced brokers, on every check while a draining
+   * broker still has replicas, and after every metadata change during a rebalance.
    */
   async #reconcileReplicas(): Promise<void> {
     const { image } = this.#context.metadata
@@ -109,7 +112,10 @@ export class MetadataReconciler {
     const stateKeys = [...brokerStates].map(([id, brokerState]) => `${id} ${brokerState}`)
     const key = [...unfenced.sort(), ...stateKeys, reportedCount(image)].join(' ')
     if (key === this.#reconciledKey) return
+    this.#reconciledKey = key
+    const rebalancingIds = rebalancingBrokerIds(image)
     const outcome = await this.#context.metadata.submit({ kind: 'reconcile-replicas' })
+    if ('rejected' in outcome || outcome.hasMore) this.#reconciledKey = ''
     if ('rejected' in outcome) return
     if (outcome.changedCount > 0)
       this.#context.logger.info(
@@ -118,7 +124,11 @@ export class MetadataReconciler {
           partitions: outcome.changedCount,
         },
       )
-    if (!outcome.hasMore) this.#reconciledKey = key
+    const finishedIds = rebalancingIds.filter((id) => !rebalancingBrokerIds(image).includes(id))
+    if (finishedIds.length > 0)
+      this.#context.logger.info('finished the automatic rebalance for new brokers', {
+        nodes: finishedIds.join(','),
+      })
   }
 }
 

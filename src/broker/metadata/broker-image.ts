@@ -1,4 +1,5 @@
 import type { Uuid } from '../../base/uuid.ts'
+import { type Host, type HostedBroker, hostOf } from '../../model/broker/host.ts'
 import { isReplicaInDirectory, nodeOfReplica, type ReplicaId } from '../../raft/model/replica-id.ts'
 import type { SeedOption } from '../options/peer-options.ts'
 import type { FeatureRange } from './features.ts'
@@ -17,15 +18,12 @@ export interface PeerAddress {
 }
 
 /** A registered broker in the metadata image. Immutable. */
-export interface BrokerImage {
-  readonly id: number
+export interface BrokerImage extends HostedBroker {
   /** Identifies one run of the broker process. */
   readonly incarnation: Uuid
   /** The broker epoch. Increases with every registration in the cluster. */
   readonly epoch: number
   readonly rack: string | null
-  /** The value of `broker.host.id`, if the broker shares its machine. Use `hostOf`. */
-  readonly hostId?: string | undefined
   readonly endpoints: readonly BrokerEndpoint[]
   /** The id of the broker's data directory. */
   readonly directoryId: Uuid
@@ -78,7 +76,7 @@ export function unfencedBrokers(brokers: ReadonlyMap<number, BrokerImage>): Brok
   return [...brokers.values()].filter(({ isFenced }) => !isFenced)
 }
 
-/** Identifies the machine of a broker. A broker without a host ID counts as a machine of its own. */
-export function hostOf({ id, hostId }: Pick<BrokerImage, 'id' | 'hostId'>): string | number {
-  return hostId ?? id
+/** Returns the host of the broker with this ID. An unregistered broker counts as a host of its own. */
+export function hostOfBroker(id: number, brokers: ReadonlyMap<number, BrokerImage>): Host {
+  return hostOf(brokers.get(id) ?? { id })
 }

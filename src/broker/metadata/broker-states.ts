@@ -1,5 +1,6 @@
 import { splitList } from '../../base/options.ts'
 import { BROKER_STATE_OPTIONS, type BrokerState } from '../../model/broker/broker-state.ts'
+import { countHosts } from '../../model/broker/host.ts'
 import { nodeOfReplica } from '../../raft/model/replica-id.ts'
 import type { BrokerImage } from './broker-image.ts'
 import type { MetadataEvent } from './metadata-event.ts'
@@ -66,6 +67,11 @@ export function placeableBrokers(
   return [...image.brokers.values()].map((broker) =>
     brokerStates.has(broker.id) ? { ...broker, isFenced: true } : broker,
   )
+}
+
+/** Counts the hosts that can receive new replicas. */
+export function placeableHostCount(image: Pick<MetadataImage, 'brokers' | 'brokerConfigs'>): number {
+  return countHosts(placeableBrokers(image).filter(({ isFenced }) => !isFenced))
 }
 
 /** Returns the events that remove a broker from the given cluster-wide lists, such as `draining.brokers`. */

@@ -58,7 +58,7 @@ export interface InternalTopicSpec {
 
 /**
  * Returns the configured replication factor of an internal topic, before it is capped at the number of
- * brokers.
+ * hosts.
  */
 export function internalReplicationFactor(name: string, options: BrokerOptions): number {
   switch (name) {
@@ -73,14 +73,14 @@ export function internalReplicationFactor(name: string, options: BrokerOptions):
 
 /**
  * Returns the creation settings of an internal topic, or null if this release defines none for the name. The
- * replication factor never exceeds `brokerCount`.
+ * replication factor never exceeds `hostCount`.
  */
 export function internalTopicSpec(
   name: string,
   options: BrokerOptions,
-  brokerCount: number,
+  hostCount: number,
 ): InternalTopicSpec | null {
-  if (name === TRANSACTION_TOPIC) return transactionTopicSpec(options, brokerCount)
+  if (name === TRANSACTION_TOPIC) return transactionTopicSpec(options, hostCount)
   if (name === AUDIT_TOPIC) return auditTopicSpec(options)
   // A single partition keeps the history totally ordered.
   if (HISTORY_TOPICS.has(name)) return serviceTopicSpec(name, 1)
@@ -88,7 +88,7 @@ export function internalTopicSpec(
   return {
     name,
     partitionCount: options.get('offsets.topic.num.partitions'),
-    replicationFactor: Math.min(internalReplicationFactor(name, options), brokerCount),
+    replicationFactor: Math.min(internalReplicationFactor(name, options), hostCount),
     configs: new Map([
       ['cleanup.policy', 'compact'],
       ['compression.type', 'producer'],
@@ -124,8 +124,8 @@ function auditTopicSpec(options: BrokerOptions): InternalTopicSpec {
  * Returns the creation settings of `__transaction_state`. `min.insync.replicas` is capped at the replication
  * factor.
  */
-function transactionTopicSpec(options: BrokerOptions, brokerCount: number): InternalTopicSpec {
-  const replicationFactor = Math.min(internalReplicationFactor(TRANSACTION_TOPIC, options), brokerCount)
+function transactionTopicSpec(options: BrokerOptions, hostCount: number): InternalTopicSpec {
+  const replicationFactor = Math.min(internalReplicationFactor(TRANSACTION_TOPIC, options), hostCount)
   return {
     name: TRANSACTION_TOPIC,
     partitionCount: options.get('transaction.state.log.num.partitions'),

@@ -188,7 +188,7 @@ export type MetadataCommand =
     }
   /**
    * Adds replicas to partitions below their default replication factor and replaces lost replicas, for
-   * example after brokers have joined.
+   * example after brokers have joined. If none need that, runs the next step of the automatic rebalance.
    */
   | { readonly kind: 'reconcile-replicas' }
   | { readonly kind: 'adopt-topics'; readonly brokerId: number; readonly topics: readonly DiscoveredTopic[] }

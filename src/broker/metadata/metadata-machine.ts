@@ -15,6 +15,7 @@ import {
 import type { BrokerOptions } from '../options/broker-options.ts'
 import { drainedConfigOf, sourceValueOf, undrainedRemovalsOf } from '../options/service-topic-configs.ts'
 import { requiresFence } from '../options/topic-config.ts'
+import { planRebalanceCancellation, planRebalanceStart, planRebalanceStep } from './automatic-rebalance.ts'
 import { planFencing, planRegistration, planUnregistration } from './broker-registration.ts'
 import { planRemovalFromLists } from './broker-states.ts'
 import {
@@ -46,7 +47,12 @@ import {
   type MetadataImage,
   MetadataState,
 } from './metadata-image.ts'
-import { planPartitionReports, planReassignment, planReplicaReconciliation } from './replica-changes.ts'
+import {
+  planPartitionReports,
+  planReassignment,
+  planReplicaChanges,
+  reconcilingMoves,
+} from './replica-changes.ts'
 import { planPartitionsAddition, planTopicCreation, planTopicDeletion } from './topic-changes.ts'
 import { TopicDeletions } from './topic-deletions.ts'
 import { collisionKey, validateTopicName } from './topic-name.ts'
@@ -184,21 +190,35 @@ export class MetadataMachine implements StateMachine<MetadataCommand, MetadataEv
       case 'report-partitions':
         return singleItemResult(command.kind, planPartitionReports(command, this.state))
       case 'change-replicas':
-        return singleItemResult(command.kind, planReassignment(command, this.state))
-      case 'reconcile-replicas': {
-        const { event, ...outcome } = planReplicaReconciliation(this.state, this.#options, context.random())
-        return { outcome: { kind: command.kind, ...outcome }, events: event === null ? [] : [event] }
-      }
+        return this.#reassign(command)
+      case 'reconcile-replicas':
+        return this.#reconcileReplicas(command, context)
       case 'adopt-topics':
         return this.#adoptTopics(command)
     }
+  }
+
+  #reassign(command: CommandOf<'change-replicas'>): CommandResult {
+    const result = singleItemResult(command.kind, planReassignment(command, this.state))
+    return withConsequences(result, planRebalanceCancellation(command, this.state))
+  }
+
+  #reconcileReplicas({ kind }: CommandOf<'reconcile-replicas'>, context: DecisionContext): CommandResult {
+    const repair = planReplicaChanges(
+      reconcilingMoves(this.state, this.#options, context.random()),
+      this.state,
+    )
+    const rebalance = repair.event === null ? planRebalanceStep(this.state, this.#options) : null
+    const { event, ...outcome } = rebalance ?? repair
+    return { outcome: { kind, ...outcome }, events: event === null ? [] : [event] }
   }
 
   #register(command: CommandOf<'register-broker'>): CommandResult {
     const { kind } = command
     const plan = planRegistration(command, this.state)
     if ('errorCode' in plan) return { outcome: { kind, ...plan, brokerId: -1, epoch: -1 }, events: [] }
-    const { broker, events } = plan
+    const { broker } = plan
+    const events = [...plan.events, ...planRebalanceStart(broker.id, this.state, this.#options)]
     const outcome = { kind, ...SUCCESS, brokerId: broker.id, epoch: broker.epoch }
     return this.#removeFromLists({ outcome, events }, broker.id, [REPLACING_OPTION])
   }
@@ -215,8 +235,7 @@ export class MetadataMachine implements StateMachine<MetadataCommand, MetadataEv
 
   /** Extends a command that changed a broker, so that it also removes the broker from cluster-wide lists. */
   #removeFromLists(result: CommandResult, brokerId: number, lists: readonly string[]): CommandResult {
-    if (result.events.length === 0) return result
-    return { ...result, events: [...result.events, ...planRemovalFromLists(brokerId, lists, this.state)] }
+    return withConsequences(result, planRemovalFromLists(brokerId, lists, this.state))
   }
 
   get #remainingPartitions(): number {
@@ -435,6 +454,11 @@ function lookUpConfigs(
       `The cluster has reached its limit of ${countMax} ${label} entries with configs`,
     )
   return configs ?? new Map()
+}
+
+/** Appends `events` to the result of a command, unless the command changed nothing. */
+function withConsequences(result: CommandResult, events: readonly MetadataEvent[]): CommandResult {
+  return result.events.length === 0 ? result : { ...result, events: [...result.events, ...events] }
 }
 
 /** Builds the result of a single-item command from an event, a rejection, or null for no change. */

@@ -3,6 +3,7 @@ import type { Environment } from '../../base/environment.ts'
 import type { Logger } from '../../base/logger.ts'
 import { sleep, withTimeout } from '../../base/timing.ts'
 import { type Uuid, uuidFromRandom, uuidToString } from '../../base/uuid.ts'
+import { countHosts } from '../../model/broker/host.ts'
 import { ERROR_CODES } from '../../protocol/error-codes.ts'
 import type { ReplicaId } from '../../raft/model/replica-id.ts'
 import type { MachineLog } from '../../state-machine/machine-log.ts'
@@ -509,7 +510,7 @@ export class MetadataNode {
    */
   async ensureInternalTopic(
     name: string,
-    spec = internalTopicSpec(name, this.#context.options, unfencedBrokers(this.#image.brokers).length),
+    spec = internalTopicSpec(name, this.#context.options, countHosts(unfencedBrokers(this.#image.brokers))),
   ): Promise<TopicImage | null> {
     const existing = this.#image.topics.get(name)
     if (existing !== undefined) return existing

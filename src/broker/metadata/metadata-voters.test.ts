@@ -93,6 +93,19 @@ describe('metadata voter selection', () => {
     expect(selectMetadataVoters({ brokers }, current, 5)).toBe(current)
   })
 
+  it('selects one voter per host, and replaces a fenced one within its host', () => {
+    const onHosts = (hosts: string, fencedIds: number[] = []) =>
+      [...hosts].map((hostId, index) =>
+        broker(index + 1, { hostId, isFenced: fencedIds.includes(index + 1) }),
+      )
+    const spread = [voter(1), voter(3), voter(5)]
+    expect(voters([voter(1)], ...onHosts('aaaa'))).toEqual([voter(1)])
+    expect(voters([voter(1)], ...onHosts('aabb'))).toEqual([voter(1)])
+    expect(voters([voter(1), voter(2), voter(3)], ...onHosts('aabbcc'))).toEqual(spread)
+    expect(voters(spread, ...onHosts('aabbcc', [5, 6]))).toBe(spread)
+    expect(voters(spread, ...onHosts('aabbcc', [5]))).toEqual([voter(1), voter(3), voter(6)])
+  })
+
   it('shrinks the quorum after a voter is unregistered', () => {
     expect(voters([voter(1), voter(2), voter(3)], broker(2), broker(3))).toEqual([voter(2)])
   })

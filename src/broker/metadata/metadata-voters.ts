@@ -1,6 +1,7 @@
 import { isSameSet } from '../../base/collections.ts'
+import { onePerHost } from '../../model/broker/host.ts'
 import { FIRST_GENERATION, nodeOfReplica, type ReplicaId, replicaIdOf } from '../../raft/model/replica-id.ts'
-import { type BrokerImage, isInCurrentDirectory, unfencedBrokers } from './broker-image.ts'
+import { type BrokerImage, hostOfBroker, isInCurrentDirectory, unfencedBrokers } from './broker-image.ts'
 import type { MetadataImage } from './metadata-image.ts'
 
 /** The smallest quorum that survives the loss of a voter. */
@@ -12,7 +13,7 @@ export const VOTERS_MIN = 3
  * The result is the largest odd number of voters, up to `votersMax`, of which no rack holds a majority. If
  * every size has such a rack, it is the largest size. Voters are spread evenly over racks, and a broker
  * without a rack counts as its own rack. Ties go to the current voters in their order, then to the lowest
- * broker id.
+ * broker id. A host has at most one voter.
  *
  * A voter that is fenced or has lost its directory is replaced if an unfenced broker is available. Otherwise
  * it stays until it is unregistered, because a quorum that shrinks with every failure ends with one replica.
@@ -32,11 +33,12 @@ export function selectMetadataVoters(
     .filter(({ id }) => !healthy.some((voter) => nodeOfReplica(voter) === id))
     .sort((a, b) => a.id - b.id)
     .map(metadataReplicaOf)
-  const available = spreadOverRacks([...healthy, ...candidates], rackOf)
+  const hostOfReplica = (id: ReplicaId) => hostOfBroker(nodeOfReplica(id), brokers)
+  const available = spreadOverRacks(onePerHost([...healthy, ...candidates], hostOfReplica), rackOf)
   const unavailable = current.filter((id) => !isHealthy(id) && brokers.has(nodeOfReplica(id)))
   // The quorum grows beyond three only with available brokers.
   const countMax = Math.min(votersMax, Math.max(VOTERS_MIN, current.length, available.length))
-  const best = [...available, ...unavailable].slice(0, countMax)
+  const best = onePerHost([...available, ...unavailable], hostOfReplica).slice(0, countMax)
   const largest = best.length % 2 === 0 ? best.slice(0, -1) : best
   let safe = largest
   while (safe.length >= VOTERS_MIN && hasRackMajority(safe, rackOf)) safe = safe.slice(0, -2)

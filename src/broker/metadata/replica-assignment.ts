@@ -1,3 +1,5 @@
+import { groupBy } from '../../base/collections.ts'
+import { countHosts, hostOf } from '../../model/broker/host.ts'
 import { balancePreferredLeaders } from './balance-preferred-leaders.ts'
 import {
   type BrokerAssignment,
@@ -8,9 +10,9 @@ import {
 import { type PlacementBroker, ReplicaPlacement } from './replica-placement.ts'
 
 /**
- * Assigns the replicas of new partitions to unfenced brokers (see `ReplicaPlacement`). If there are too few,
- * fenced brokers get the remaining replicas and catch up when they return. A topic can therefore be created
- * during a broker restart, provided that a majority of its replicas is online.
+ * Assigns the replicas of new partitions to unfenced brokers (see `ReplicaPlacement`). If they are on too
+ * few hosts, fenced brokers get the remaining replicas and catch up when they return. A topic can therefore be
+ * created during a restart, provided that a majority of its replicas is online.
  */
 export function assignReplicas(
   partitionCount: number,
@@ -20,22 +22,36 @@ export function assignReplicas(
 ): BrokerAssignment | ItemRejection {
   const allBrokers = [...brokers]
   const placement = new ReplicaPlacement(allBrokers, random)
-  const { brokerCount } = placement
-  const missingCount = Math.max(0, replicationFactor - brokerCount)
-  const fencedIds = allBrokers.filter(({ isFenced }) => isFenced).map(({ id }) => id)
-  if (missingCount > fencedIds.length || missingCount * 2 >= replicationFactor)
-    return reject(
-      'INVALID_REPLICATION_FACTOR',
-      `Replication factor ${replicationFactor} is larger than the number of available brokers (${brokerCount})`,
-    )
+  const unfenced = allBrokers.filter(({ isFenced }) => !isFenced)
+  const missingCount = Math.max(0, replicationFactor - countHosts(unfenced))
+  const fencedHosts = [...groupBy(allBrokers, hostOf).values()].filter((host) =>
+    host.every(({ isFenced }) => isFenced),
+  )
+  if (missingCount > fencedHosts.length || missingCount * 2 >= replicationFactor)
+    return tooFewHosts(replicationFactor, unfenced)
   const placed = Array.from({ length: partitionCount }, () =>
     placement.place([], replicationFactor - missingCount),
   )
   const assignment = balancePreferredLeaders(placed)
   if (missingCount === 0) return assignment
   const fencedReplicasFor = (partition: number): number[] =>
-    Array.from({ length: missingCount }, (_, index) => fencedIds[(partition + index) % fencedIds.length]!)
+    Array.from({ length: missingCount }, (_, index) => {
+      const host = fencedHosts[(partition + index) % fencedHosts.length]!
+      return host[Math.floor(partition / fencedHosts.length) % host.length]!.id
+    })
   return assignment.map((replicas, partition) => [...replicas, ...fencedReplicasFor(partition)])
+}
+
+function tooFewHosts(replicationFactor: number, unfenced: readonly PlacementBroker[]): ItemRejection {
+  const hostCount = countHosts(unfenced)
+  const limit =
+    hostCount === unfenced.length
+      ? `brokers (${hostCount})`
+      : `hosts (${hostCount}). Brokers with the same broker.host.id share a machine, which holds at most one replica of a partition: add a host or lower the replication factor`
+  return reject(
+    'INVALID_REPLICATION_FACTOR',
+    `Replication factor ${replicationFactor} is larger than the number of available ${limit}`,
+  )
 }
 
 /**

@@ -1,5 +1,6 @@
 import { getOrCreate, isSameList, isSameSet } from '../../base/collections.ts'
 import type { Uuid } from '../../base/uuid.ts'
+import { onePerHost } from '../../model/broker/host.ts'
 import {
   FIRST_GENERATION,
   isReplicaId,
@@ -8,9 +9,9 @@ import {
   replicaIdOf,
 } from '../../raft/model/replica-id.ts'
 import type { BrokerOptions } from '../options/broker-options.ts'
-import { type BrokerImage, isInCurrentDirectory } from './broker-image.ts'
+import { type BrokerImage, hostOfBroker, isInCurrentDirectory } from './broker-image.ts'
 import { validateBrokerEpoch } from './broker-registration.ts'
-import { brokerStatesOf, isBeingDrained, placeableBrokers } from './broker-states.ts'
+import { brokerStatesOf, isBeingDrained, placeableBrokers, placeableHostCount } from './broker-states.ts'
 import { internalReplicationFactor } from './internal-topics.ts'
 import {
   type BrokerAssignment,
@@ -170,7 +171,7 @@ export function planReassignment(
  * Whether a partition's first leader has reported. It cannot be reassigned earlier, because its replicas may
  * still initialize their logs with the original voter set.
  */
-function isReported({ minor }: PartitionImage): boolean {
+export function isReported({ minor }: PartitionImage): boolean {
   return minor !== -1
 }
 
@@ -193,67 +194,91 @@ function isLost(id: ReplicaId, { brokers }: MetadataState): boolean {
   return broker !== undefined && !isInCurrentDirectory(broker, id)
 }
 
-/**
- * Plans automatic reassignments: adds replicas if there are enough brokers, and replaces replicas that are
- * lost or on a draining broker. `event` is null if nothing changes. `hasMore` is true if the per-command
- * limit was reached.
- */
-export function planReplicaReconciliation(
-  state: MetadataState,
-  options: BrokerOptions,
-  random: number,
-): { readonly event: MetadataEvent | null; readonly changedCount: number; readonly hasMore: boolean } {
-  const placeable = placeableBrokers(state)
-  const placement = new ReplicaPlacement(placeable, random)
-  const candidates = findReassignmentCandidates(state, options, placement, availableRacksOf(placeable))
-  if (candidates.length === 0) return { event: null, changedCount: 0, hasMore: false }
+/** The new brokers of a partition, the preferred leader first. */
+export interface ReplicaMove {
+  readonly topicId: Uuid
+  readonly partition: PartitionImage
+  readonly replicas: readonly number[]
+}
+
+/** The result of planning automatic reassignments. */
+export interface ReplicaPlan {
+  /** Null if nothing changes. */
+  readonly event: MetadataEvent | null
+  readonly changedCount: number
+  /** Whether the per-command limit was reached. */
+  readonly hasMore: boolean
+}
+
+/** Returns the plan that starts automatic reassignments. Skips those that change nothing. */
+export function planReplicaChanges(moves: Iterable<ReplicaMove>, state: MetadataState): ReplicaPlan {
   const generation = state.lastIssued.generation + 1
   const changes = new ChangesByTopic<ReplicaChange>()
-  const brokerStates = brokerStatesOf(state)
-  const isStaying = (id: number): boolean => !isBeingDrained(brokerStates, id)
   let changedCount = 0
-  let position = 0
-  for (; position < candidates.length && changedCount < REASSIGNMENTS_MAX; position++) {
-    const { topicId, partition, factor, colocated } = candidates[position]!
-    const { index, replicas, replicaIds: previous } = partition
-    const staying = replicas.filter((id) => isStaying(id) && !colocated.includes(id))
-    const target = targetReplicas(replicas, staying, factor, placement)
-    const replicaIds = resolveReplicaIds(partition, target, generation, state)
-    if (isSameList(replicaIds, previous)) continue
-    changes.set(topicId, { index, replicaIds })
-    changedCount++
+  for (const { topicId, partition, replicas } of moves) {
+    const replicaIds = resolveReplicaIds(partition, replicas, generation, state)
+    if (isSameList(replicaIds, partition.replicaIds)) continue
+    changes.set(topicId, { index: partition.index, replicaIds })
+    if (++changedCount === REASSIGNMENTS_MAX) break
   }
-  const hasMore = position < candidates.length
   const event = {
     kind: 'replicas-changed',
     generation,
     isFactorExplicit: false,
     topics: changes.topics(),
   } as const
-  return { event: changes.isEmpty ? null : event, changedCount, hasMore }
+  return { event: changes.isEmpty ? null : event, changedCount, hasMore: changedCount === REASSIGNMENTS_MAX }
+}
+
+/**
+ * Yields the moves that add replicas if there are enough hosts, and that replace replicas that are lost, misplaced
+ * or on a draining broker.
+ */
+export function* reconcilingMoves(
+  state: MetadataState,
+  options: BrokerOptions,
+  random: number,
+): Generator<ReplicaMove> {
+  const placeable = placeableBrokers(state)
+  const placement = new ReplicaPlacement(placeable, random)
+  const candidates = findReassignmentCandidates(state, options, placement, availableRacksOf(placeable))
+  const brokerStates = brokerStatesOf(state)
+  for (const { topicId, partition, replicas, factor, colocated } of candidates) {
+    const staying = replicas.filter((id) => !isBeingDrained(brokerStates, id) && !colocated.includes(id))
+    yield { topicId, partition, replicas: targetReplicas(replicas, staying, factor, placement, state) }
+  }
 }
 
 /**
  * Returns `replicas` with the brokers outside `staying` replaced, and extended up to `factor`, as far as
- * brokers are available.
+ * hosts are available.
  */
 function targetReplicas(
   replicas: readonly number[],
   staying: readonly number[],
   factor: number,
   placement: ReplicaPlacement,
+  { brokers }: MetadataState,
 ): readonly number[] {
   const count = Math.max(replicas.length, factor)
   if (staying.length === count) return replicas
-  const placed = placement.place(staying, Math.min(count, staying.length + placement.brokerCount))
+  const placed = placement.place(staying, count)
   if (staying.length === replicas.length) return placed
   const added = placed.filter((id) => !staying.includes(id))
-  return [...replicas.map((id) => (staying.includes(id) ? id : (added.shift() ?? id))), ...added]
+  const takeSibling = (id: number): number | undefined => {
+    const position = added.findIndex((other) => hostOfBroker(other, brokers) === hostOfBroker(id, brokers))
+    return position === -1 ? undefined : added.splice(position, 1)[0]
+  }
+  // Replacements within a host come first. Otherwise a replica without one could stay beside a new replica.
+  const successors = replicas.map((id) => (staying.includes(id) ? id : takeSibling(id)))
+  return [...replicas.map((id, position) => successors[position] ?? added.shift() ?? id), ...added]
 }
 
 interface ReassignmentCandidate {
   readonly topicId: Uuid
   readonly partition: PartitionImage
+  /** The assigned brokers, without those whose replica must be removed because it shares a host. */
+  readonly replicas: readonly number[]
   readonly factor: number
   /** The brokers whose replica shares a rack with another and should move (see `colocatedReplicas`). */
   readonly colocated: readonly number[]
@@ -276,7 +301,7 @@ function availableRacksOf(brokers: readonly BrokerImage[]): ReadonlySet<string> 
  * otherwise depend on the join order.
  */
 function colocatedReplicas(
-  { replicas }: PartitionImage,
+  replicas: readonly number[],
   { brokers }: MetadataState,
   availableRacks: ReadonlySet<string>,
 ): readonly number[] {
@@ -292,7 +317,7 @@ function colocatedReplicas(
  * - fewer replicas than their target,
  * - a lost replica on an unfenced broker,
  * - a replica on a draining broker, or
- * - in an internal topic, a replica that can move to an unused rack.
+ * - in an internal topic, two replicas on one host, or a replica that can move to an unused rack.
  *
  * Also records the load of all partitions in `placement`, except those that will grow or move. Those may all
  * still be on one broker, which would skew the placement.
@@ -313,16 +338,20 @@ function findReassignmentCandidates(
   const candidates: ReassignmentCandidate[] = []
   const brokerStates = brokerStatesOf(state)
   const isDraining = (node: number): boolean => isBeingDrained(brokerStates, node)
+  const hostOfNode = (node: number) => hostOfBroker(node, state.brokers)
+  const hostCount = placeableHostCount(state)
   for (const topic of state.topics.values()) {
-    const factor = targetReplicationFactor(topic, options, placement.brokerCount)
-    const needsRackSpread = topic.internal && topic.hasDefaultReplication
+    const factor = targetReplicationFactor(topic, options, hostCount)
+    const needsSpread = topic.internal && topic.hasDefaultReplication
     for (const partition of topic.partitions) {
-      const colocated = needsRackSpread ? colocatedReplicas(partition, state, availableRacks) : NO_REPLICAS
-      const needsMove = colocated.length > 0 || (brokerStates.size > 0 && partition.replicas.some(isDraining))
-      const needsPlacement = isReported(partition) && (needsMove || partition.replicas.length < factor)
+      const replicas = needsSpread ? onePerHost(partition.replicas, hostOfNode) : partition.replicas
+      const colocated = needsSpread ? colocatedReplicas(replicas, state, availableRacks) : NO_REPLICAS
+      const isMisplaced = replicas !== partition.replicas || colocated.length > 0
+      const needsMove = isMisplaced || (brokerStates.size > 0 && replicas.some(isDraining))
+      const needsPlacement = isReported(partition) && (needsMove || replicas.length < factor)
       if (!needsPlacement) placement.recordExisting(partition.replicas)
       if (needsPlacement || (isReported(partition) && partition.replicaIds.some(needsReplacement)))
-        candidates.push({ topicId: topic.id, partition, factor, colocated })
+        candidates.push({ topicId: topic.id, partition, replicas, factor, colocated })
     }
   }
   return candidates
@@ -335,11 +364,11 @@ function findReassignmentCandidates(
 export function targetReplicationFactor(
   topic: TopicImage,
   options: BrokerOptions,
-  brokerCount: number,
+  hostCount: number,
 ): number {
   if (!topic.hasDefaultReplication) return 0
   const factor = topic.internal
     ? internalReplicationFactor(topic.name, options)
     : options.get('default.replication.factor')
-  return Math.min(factor, brokerCount)
+  return Math.min(factor, hostCount)
 }

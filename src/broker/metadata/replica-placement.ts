@@ -1,9 +1,8 @@
-import { assert } from '../../base/assert.ts'
 import { getOrCreate } from '../../base/collections.ts'
+import { type Host, type HostedBroker, hostOf } from '../../model/broker/host.ts'
 
 /** The properties of a broker that affect replica placement. */
-export interface PlacementBroker {
-  readonly id: number
+export interface PlacementBroker extends HostedBroker {
   readonly rack: string | null
   /** A fenced broker gets no new replicas, but its existing replicas count towards the load. */
   readonly isFenced: boolean
@@ -11,30 +10,34 @@ export interface PlacementBroker {
   readonly isDiskLow?: boolean | undefined
 }
 
-interface RackLoad {
+/** The load of a failure domain: a rack or a host. */
+interface DomainLoad {
   brokerCount: number
   replicaCount: number
-  /** The number of replicas that the partition being placed has in this rack. */
+  /** The number of replicas that the partition being placed has in this domain. */
   useCount: number
 }
 
 interface BrokerLoad {
   readonly id: number
-  readonly rack: RackLoad
+  readonly rack: DomainLoad
+  readonly host: DomainLoad
+  /** The position of the broker among the unfenced brokers of its host. */
+  readonly position: number
   readonly isFenced: boolean
   readonly isDiskLow: boolean
   replicaCount: number
   leaderCount: number
-  /** Whether the broker has a replica of the partition being placed. */
-  isChosen: boolean
 }
 
 /**
  * Rack-aware replica placement (KIP-36). Spreads each partition over as many racks as possible, and evens out
- * replicas and preferred leaders across brokers. A broker without a rack counts as its own rack.
+ * replicas and preferred leaders across brokers. Never adds a replica on a host that already has one. A host
+ * without a rack counts as its own rack.
  *
  * Ties are broken round-robin from a random start (`random` in [0, 1)). Each round pairs the brokers
- * differently, so that the load of a failed broker spreads over many others.
+ * differently, so that the load of a failed broker spreads over many others. Within a host, the broker at the
+ * same position as the first replica is preferred, so that few pairs of brokers exchange Raft messages.
  */
 export class ReplicaPlacement {
   readonly #loads = new Map<number, BrokerLoad>()
@@ -43,28 +46,29 @@ export class ReplicaPlacement {
   #placedCount = 0
 
   constructor(brokers: Iterable<PlacementBroker>, random: number) {
-    const racks = new Map<string | number, RackLoad>()
+    const racks = new Map<string | DomainLoad, DomainLoad>()
+    const hosts = new Map<Host, DomainLoad>()
+    const emptyLoad = (): DomainLoad => ({ brokerCount: 0, replicaCount: 0, useCount: 0 })
     const sorted = [...brokers].sort((a, b) => a.id - b.id)
-    for (const { id, rack: name, isFenced, isDiskLow = false } of sorted) {
-      const rack = getOrCreate(racks, name ?? id, () => ({ brokerCount: 0, replicaCount: 0, useCount: 0 }))
-      if (!isFenced) rack.brokerCount++
-      this.#loads.set(id, { id, rack, isFenced, isDiskLow, replicaCount: 0, leaderCount: 0, isChosen: false })
+    for (const broker of sorted) {
+      const { id, isFenced, isDiskLow = false } = broker
+      const host = getOrCreate(hosts, hostOf(broker), emptyLoad)
+      const rack = getOrCreate(racks, broker.rack ?? host, emptyLoad)
+      const position = host.brokerCount
+      this.#loads.set(id, { id, rack, host, position, isFenced, isDiskLow, replicaCount: 0, leaderCount: 0 })
+      if (!isFenced) for (const domain of [rack, host]) domain.brokerCount++
     }
     this.#candidates = [...this.#loads.values()].filter(({ isFenced }) => !isFenced)
     this.#start = Math.floor(random * sorted.length)
   }
 
-  /** The number of unfenced brokers, which is the highest replication factor that can be placed. */
-  get brokerCount(): number {
-    return this.#candidates.length
-  }
-
-  /** Adds a partition's replicas to the broker and rack loads. */
+  /** Adds a partition's replicas to the broker, host and rack loads. */
   recordExisting(replicas: readonly number[]): void {
     for (const id of replicas) {
       const load = this.#loads.get(id)
       if (load === undefined) continue
       load.replicaCount++
+      load.host.replicaCount++
       load.rack.replicaCount++
       if (id === replicas[0]) load.leaderCount++
     }
@@ -72,17 +76,13 @@ export class ReplicaPlacement {
 
   /**
    * Extends a partition's `current` replicas to `replicationFactor`, and adds them all to the loads. Returns
-   * the broker ids, the preferred leader first.
+   * the broker ids, the preferred leader first. The result is shorter if too few hosts are available.
    */
   place(current: readonly number[], replicationFactor: number): readonly number[] {
-    assert(
-      replicationFactor - current.length <= this.#candidates.length,
-      'there must be enough brokers to place all replicas',
-    )
     const chosen = [...current]
     for (const id of current) this.#setChosen(id, true)
     while (chosen.length < replicationFactor) {
-      const next = this.#nextBroker()
+      const next = this.#nextBroker(this.#loads.get(chosen[0] ?? -1))
       if (next === null) break
       this.#setChosen(next.id, true)
       chosen.push(next.id)
@@ -98,17 +98,18 @@ export class ReplicaPlacement {
   #setChosen(id: number, isChosen: boolean): void {
     const load = this.#loads.get(id)
     if (load === undefined) return
-    load.isChosen = isChosen
+    load.host.useCount += isChosen ? 1 : -1
     load.rack.useCount += isChosen ? 1 : -1
   }
 
-  #nextBroker(): BrokerLoad | null {
+  #nextBroker(first: BrokerLoad | undefined): BrokerLoad | null {
     const { length } = this.#candidates
     const rotation = this.#start + Math.floor(this.#placedCount / length)
     let best: BrokerLoad | null = null
     for (let step = 0; step < length; step++) {
       const candidate = this.#candidates[(rotation + step) % length]!
-      if (!candidate.isChosen && (best === null || compareLoads(candidate, best) < 0)) best = candidate
+      if (candidate.host.useCount > 0) continue
+      if (best === null || compareLoads(candidate, best, first?.position) < 0) best = candidate
     }
     return best
   }
@@ -130,13 +131,20 @@ export class ReplicaPlacement {
 /**
  * Orders brokers for placement. A negative result means that the first broker should get the next replica.
  */
-function compareLoads({ rack, replicaCount, isDiskLow }: BrokerLoad, other: BrokerLoad): number {
-  if (isDiskLow !== other.isDiskLow) return isDiskLow ? 1 : -1
-  if (rack !== other.rack) {
-    if (rack.useCount !== other.rack.useCount) return rack.useCount - other.rack.useCount
-    const rackLoadDifference =
-      rack.replicaCount * other.rack.brokerCount - other.rack.replicaCount * rack.brokerCount
-    if (rackLoadDifference !== 0) return rackLoadDifference
-  }
-  return replicaCount - other.replicaCount
+function compareLoads(one: BrokerLoad, other: BrokerLoad, preferredPosition: number | undefined): number {
+  return (
+    Number(one.isDiskLow) - Number(other.isDiskLow) ||
+    compareDomains(one.rack, other.rack) ||
+    compareDomains(one.host, other.host) ||
+    one.replicaCount - other.replicaCount ||
+    Number(other.position === preferredPosition) - Number(one.position === preferredPosition)
+  )
+}
+
+/** Orders racks or hosts by their replicas of the partition being placed, then by their replicas per broker. */
+function compareDomains(one: DomainLoad, other: DomainLoad): number {
+  return (
+    one.useCount - other.useCount ||
+    one.replicaCount * other.brokerCount - other.replicaCount * one.brokerCount
+  )
 }

@@ -1,6 +1,6 @@
 import { nodeOfReplica } from '../../raft/model/replica-id.ts'
 import type { ReplicaCounts } from '../../state-machine/service/memory-budget.ts'
-import { hostOf } from './broker-image.ts'
+import { hostOfBroker } from './broker-image.ts'
 import type { CommandOf } from './metadata-command.ts'
 import type { MetadataEvent } from './metadata-event.ts'
 import type { MetadataImage, TopicImage } from './metadata-image.ts'
@@ -36,7 +36,7 @@ export function countReplicas(topic: TopicImage, brokers: MetadataImage['brokers
   const byHost = new Map<string | number, number>()
   for (const { replicas, voters } of topic.partitions) {
     for (const id of new Set([...replicas, ...voters.map(nodeOfReplica)])) {
-      const host = hostOf(brokers.get(id) ?? { id })
+      const host = hostOfBroker(id, brokers)
       byBroker.set(id, (byBroker.get(id) ?? 0) + 1)
       byHost.set(host, (byHost.get(host) ?? 0) + 1)
     }

@@ -1,5 +1,6 @@
 import { assert } from '../../base/assert.ts'
 import { uuidFromString } from '../../base/uuid.ts'
+import { countHosts } from '../../model/broker/host.ts'
 import type { DecisionContext } from '../../state-machine/state-machine.ts'
 import type { BrokerOptions } from '../options/broker-options.ts'
 import { isHiddenTopicConfig, ownerChanges } from '../options/service-topic-configs.ts'
@@ -118,7 +119,7 @@ function planAssignment(
 
 /**
  * Returns the replication factor of a topic that is created without one: `default.replication.factor`, capped
- * at the number of brokers.
+ * at the number of hosts.
  */
 export function defaultReplicationFactor(
   state: Pick<MetadataImage, 'brokerConfigs' | 'brokers'>,
@@ -126,8 +127,7 @@ export function defaultReplicationFactor(
 ): number {
   const brokerStates = brokerStatesOf(state)
   const activeBrokers = unfencedBrokers(state.brokers).filter(({ id }) => !isBeingDrained(brokerStates, id))
-  const brokerCount = Math.max(1, activeBrokers.length)
-  return Math.min(options.get('default.replication.factor'), brokerCount)
+  return Math.min(options.get('default.replication.factor'), Math.max(1, countHosts(activeBrokers)))
 }
 
 function tooManyPartitions(options: BrokerOptions): ItemRejection {

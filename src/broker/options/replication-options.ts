@@ -1,4 +1,4 @@
-import { int, list, long } from '../../base/options.ts'
+import { boolean, int, list, long } from '../../base/options.ts'
 import { SINGLE_DATA_DIR } from './ignored-option-reasons.ts'
 import { validateBrokerIds } from './validators.ts'
 
@@ -42,6 +42,16 @@ export const replicationOptions = {
   'draining.brokers': list(
     '',
     'IDs of brokers whose replicas are being moved to other brokers. Set by `millrace broker drain`.',
+    { isMillraceOnly: true, dynamic: true, check: validateBrokerIds },
+  ),
+  'auto.replica.rebalance.enable': boolean(
+    'false',
+    'Moves a share of the replicas and leaders of every topic to each broker that joins the cluster, at the rate of replica.copy.bytes.per.second.',
+    { isMillraceOnly: true, dynamic: true },
+  ),
+  'rebalancing.brokers': list(
+    '',
+    'IDs of new brokers that have not received their share of replicas yet. The controller maintains this list if auto.replica.rebalance.enable is true.',
     { isMillraceOnly: true, dynamic: true, check: validateBrokerIds },
   ),
   'replacing.brokers': list(

@@ -38,12 +38,14 @@ interface BrokerSummary extends BrokerDescription {
 /** Implements `broker list`: prints one line per broker. */
 async function brokerList(session: CliSession): Promise<void> {
   const { output } = session
-  await output.list(await fetchBrokerSummaries(session), {
+  const brokers = await fetchBrokerSummaries(session)
+  await output.list(brokers, {
     toJson,
     columns: [
       { title: 'BROKER', numeric: true, value: (broker) => broker.brokerId },
       { title: 'ADDRESS', name: true, value: (broker) => `${broker.host}:${broker.port}` },
       { title: 'RACK', value: (broker) => broker.rack },
+      { title: 'HOST ID', isHidden: !brokers.some(({ hostId }) => hostId), value: (broker) => broker.hostId },
       { title: 'LEADERS', numeric: true, value: (broker) => broker.leaderCount },
       { title: 'REPLICAS', numeric: true, value: (broker) => broker.replicas },
       { title: 'IN SYNC', numeric: true, value: (broker) => broker.inSync },
@@ -72,7 +74,7 @@ async function brokerDescribe(session: CliSession, ids: readonly number[]): Prom
 }
 
 function formatBroker(broker: BrokerSummary, directories: readonly LogDirectory[] | null): string {
-  const { brokerId, host, port, rack, leaderCount, replicas, inSync } = broker
+  const { brokerId, host, port, rack, hostId, leaderCount, replicas, inSync } = broker
   const role = formatRoles(broker)
   const directoryLines = directories?.map(({ path, totalBytes, usableBytes }) => {
     if (totalBytes === null || usableBytes === null) return `  data      ${path}`
@@ -82,6 +84,7 @@ function formatBroker(broker: BrokerSummary, directories: readonly LogDirectory[
     `broker ${brokerId}${role === '' ? '' : ` (${role})`}`,
     `  address   ${host}:${port}`,
     `  rack      ${rack ?? '-'}`,
+    ...(hostId === undefined ? [] : [`  host ID   ${hostId}`]),
     `  replicas  ${replicas} (${inSync} in sync, leader of ${leaderCount})`,
     ...(directoryLines ?? ['  data      unknown (the broker did not respond)']),
   ]

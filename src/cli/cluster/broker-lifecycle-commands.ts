@@ -78,18 +78,25 @@ async function findSuccessors(session: CliSession, id: number) {
 async function checkDrainable(
   session: CliSession,
   broker: BrokerDescription,
+  brokers: readonly BrokerDescription[],
   successors: readonly number[],
 ): Promise<void> {
   const id = broker.brokerId
   const partitions = await replicasOn(session, id)
-  const { leaderless, stuck } = await findDrainObstacles(session.cluster, broker, successors, partitions)
+  const { leaderless, stuck } = await findDrainObstacles(
+    session.cluster,
+    broker,
+    brokers,
+    successors,
+    partitions,
+  )
   if (leaderless.length > 0)
     throw new CliError(
       `${formatPartitions(leaderless)} cannot move without a leader, so nothing was changed: start broker ${id}, delete the topics, or recover them with 'millrace unsafe-recover'`,
     )
   if (stuck.length > 0)
     throw new CliError(
-      `no other broker can take the replicas of ${formatPartitions(stuck)}, so nothing was changed: add a broker first, or lower the replication factor with 'millrace partition move'`,
+      `no other broker can take the replicas of ${formatPartitions(stuck)}, so nothing was changed: add a ${broker.hostId === undefined ? 'broker' : 'host'} first, or lower the replication factor with 'millrace partition move'`,
     )
 }
 
@@ -176,7 +183,7 @@ async function brokerDrain(
     )
   const { broker, brokers, successors } = await findSuccessors(session, id)
   const { fenced } = broker
-  await checkDrainable(session, broker, successors)
+  await checkDrainable(session, broker, brokers, successors)
   const warning = json ? null : rackWarning(id, brokers)
   if (warning !== null) session.io.log(`warning: ${warning}`)
   if (options.dryRun === true) return printDrainEstimate(session, id, fenced)
@@ -302,7 +309,7 @@ async function brokerAdd(session: CliSession, id: number, options: AddOptions): 
   if (shouldApply) await alterBrokerState(cluster, id, null)
   const { brokers, partitions } = await fetchBalanceInput(cluster, await listPlacements(cluster))
   const candidates = brokers.map((broker) => (broker.id === id ? { ...broker, isEligible: true } : broker))
-  const plan = planRebalance(candidates, partitions, id)
+  const plan = planRebalance(candidates, partitions, { targetIds: [id] })
   if (plan.length === 0)
     output.info(`nothing to move: broker ${id} already has, or is receiving, its share of replicas`)
   const exitCode = await applyBalancePlan(session, plan, shouldApply, options.throttle)

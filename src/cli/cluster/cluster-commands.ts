@@ -32,6 +32,7 @@ async function clusterDescribe(session: CliSession): Promise<void> {
     { title: 'HOST', value: (broker) => broker.host },
     { title: 'PORT', numeric: true, value: (broker) => broker.port },
     { title: 'RACK', value: (broker) => broker.rack },
+    { title: 'HOST ID', isHidden: !brokers.some(({ hostId }) => hostId), value: (broker) => broker.hostId },
     {
       title: 'ROLE',
       value: (broker) => (['controller', 'fenced'] as const).filter((role) => broker[role]).join(', '),

@@ -108,7 +108,7 @@ async function planMovesOffBroker(
   const isTarget = ({ brokerId, fenced }: BrokerDescription): boolean =>
     brokerId !== from && (to === undefined ? !fenced : to.includes(brokerId))
   const candidates = brokers.map((broker) => {
-    return { id: broker.brokerId, rack: broker.rack, isFenced: !isTarget(broker) }
+    return { id: broker.brokerId, rack: broker.rack, hostId: broker.hostId, isFenced: !isTarget(broker) }
   })
   const placement = new ReplicaPlacement(candidates, 0)
   const isSelected = (entry: TopicPartition) => selected?.some((one) => isSamePartition(one, entry)) ?? true
@@ -120,7 +120,7 @@ async function planMovesOffBroker(
   }
   return leaving.map(([entry, before]) => {
     const remaining = before.filter((id) => id !== from)
-    const assigned = placement.brokerCount === 0 ? remaining : placement.place(remaining, before.length)
+    const assigned = placement.place(remaining, before.length)
     const added = assigned.find((id) => !remaining.includes(id))
     if (added === undefined)
       throw new CliError(

@@ -11,6 +11,7 @@ import {
   type TopicPartition,
   topicsOf,
 } from '../../kafka-client/topic-partition.ts'
+import { hostOf, onePerHost } from '../../model/broker/host.ts'
 import { CliError, EXIT_FAILED, EXIT_NOT_FOUND, EXIT_OK, usageError } from '../common/cli-error.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import { type CliSession, printError } from '../common/connection/cli-session.ts'
@@ -166,19 +167,25 @@ async function generatePlan(
   const { brokers } = await describeBrokers(session.cluster)
   const unknown = ids.find((id) => !brokers.some(({ brokerId }) => brokerId === id))
   if (unknown !== undefined) throw new CliError(`broker ${unknown} does not exist`, EXIT_NOT_FOUND)
-  const placement = new ReplicaPlacement(
-    brokers.map(({ brokerId: id, rack }) => ({ id, rack, isFenced: !ids.includes(id) })),
-    0,
-  )
+  const candidates = brokers.map(({ brokerId: id, rack, hostId }) => {
+    return { id, rack, hostId, isFenced: !ids.includes(id) }
+  })
+  const placement = new ReplicaPlacement(candidates, 0)
   const partitions = (await Promise.all(topics.map((topic) => resolvePartitions(session, topic)))).flat()
   const current = await fetchCurrentAssignment(session, partitions)
   const plan = current.map((entry): ReassignmentEntry => {
-    const retained = entry.replicas.filter((id) => ids.includes(id))
+    const listed = entry.replicas.filter((id) => ids.includes(id))
+    const retained = onePerHost(listed, (id) => hostOf(candidates.find((broker) => broker.id === id)!))
     if (entry.replicas.length > ids.length)
       throw usageError(
         `cannot generate a plan: ${entry.topic} [${entry.partition}] has ${entry.replicas.length} replicas, but --brokers lists only ${ids.length}`,
       )
-    return { ...entry, replicas: placement.place(retained, entry.replicas.length) }
+    const replicas = placement.place(retained, entry.replicas.length)
+    if (replicas.length < entry.replicas.length)
+      throw usageError(
+        `cannot generate a plan: ${entry.topic} [${entry.partition}] has ${entry.replicas.length} replicas, but --brokers are on fewer hosts`,
+      )
+    return { ...entry, replicas }
   })
   await io.out(formatReassignmentFile(plan))
   return EXIT_OK

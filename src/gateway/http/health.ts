@@ -20,8 +20,8 @@ export class HealthProbes {
   failure: string | null = null
   /** Returns whether the broker rejects writes because it is out of disk space. */
   isDiskFull: () => boolean = () => false
-  /** Counts the replicas on this broker that have not caught up with their leaders. */
-  countLaggingReplicas: () => number = () => 0
+  /** Counts the replicas on this broker's host that have not caught up with their leaders. */
+  countLaggingReplicas: () => number | Promise<number> = () => 0
   #hasCaughtUp = false
 
   get isReady(): boolean {
@@ -49,10 +49,10 @@ export class HealthProbes {
    * Responds to the rolling restart probe. It passes if the broker is ready and all of its replicas have
    * caught up once since startup. Later replication lag does not fail the probe.
    */
-  caughtUp() {
+  async caughtUp() {
     const problem = this.#notReadyProblem()
     if (problem !== null) return problem
-    const laggingCount = this.#hasCaughtUp ? 0 : this.countLaggingReplicas()
+    const laggingCount = this.#hasCaughtUp ? 0 : await this.countLaggingReplicas()
     if (laggingCount > 0)
       return gatewayProblemResponse(
         'not-ready',
@@ -125,7 +125,7 @@ export function healthRoutes(health: HealthProbes): readonly HttpRoute[] {
       operation: 'getCaughtUp',
       summary: 'Check that replicas have caught up',
       description:
-        'Returns 200 once every replica assigned to this broker has caught up with its leader and votes, and 503 before that. It then stays 200 until the broker restarts. During a rolling restart, wait for 200 before you restart the next broker.',
+        'Returns 200 once every replica assigned to this broker has caught up with its leader and votes, and 503 before that. If brokers share a host, the probe covers all of them. It then stays 200 until the broker restarts. During a rolling restart, wait for 200 before you restart the next broker.',
       example: { response: { status: 'caught-up' } },
       responseSchemas: { 200: CAUGHT_UP },
       handle: () => health.caughtUp(),

@@ -14,6 +14,8 @@ export interface BrokerDescription {
   readonly host: string
   readonly port: number
   readonly rack: string | null
+  /** The value of `broker.host.id`, if the broker shares its machine. */
+  readonly hostId?: string | undefined
   readonly controller: boolean
   /**
    * Whether the cluster has lost contact with the broker, so it leads no partitions. False if the cluster is
@@ -43,8 +45,8 @@ async function listViaDescribeCluster(connection: Connection): Promise<BrokerLis
   const request = { includeFencedBrokers }
   const response = await connection.request('DescribeCluster', request)
   throwOnError(response.errorCode, 'describe the cluster', response.errorMessage)
-  const brokers = response.brokers.map(({ brokerId, host, port, rack, isFenced }) => {
-    return { brokerId, host, port, rack, fenced: isFenced }
+  const brokers = response.brokers.map(({ brokerId, host, port, rack, hostId, isFenced }) => {
+    return { brokerId, host, port, rack, hostId: hostId ?? undefined, fenced: isFenced }
   })
   return { ...response, brokers }
 }

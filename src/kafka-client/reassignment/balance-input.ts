@@ -49,9 +49,10 @@ export async function fetchBalanceInput(
     }
   }
   return {
-    brokers: brokers.map(({ brokerId: id, rack, fenced }) => ({
+    brokers: brokers.map(({ brokerId: id, rack, hostId, fenced }) => ({
       id,
       rack,
+      hostId,
       isEligible: !fenced && !brokerStates.has(id),
       headroomBytes: headroomByBroker.get(id),
     })),

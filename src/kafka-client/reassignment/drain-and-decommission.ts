@@ -1,4 +1,5 @@
 import type { BrokerState } from '../../model/broker/broker-state.ts'
+import { hostOf } from '../../model/broker/host.ts'
 import type { BrokerDescription } from '../admin/cluster-admin.ts'
 import { electLeaders } from '../admin/election-admin.ts'
 import { ignoreClientError } from '../client-error.ts'
@@ -23,22 +24,25 @@ export function successorsOf(
 
 /**
  * Returns those of a broker's `partitions` that make a drain impossible. The `leaderless` ones cannot be copied
- * while the broker is down. The `stuck` ones already have a replica on every successor.
+ * while the broker is down. The `stuck` ones already have another replica on the host of every successor.
  */
 export async function findDrainObstacles(
   cluster: Cluster,
   { brokerId, fenced }: BrokerDescription,
+  brokers: readonly BrokerDescription[],
   successors: readonly number[],
   partitions: readonly Placement[],
 ): Promise<Record<'leaderless' | 'stuck', Placement[]>> {
   const moves = await listOngoingReassignments(cluster)
   const removals = new Map(moves.map((move) => [partitionKey(move.topic, move.partition), move.removing]))
-  const ids = [brokerId, ...successors]
+  const hosts = new Map(brokers.map(({ brokerId: id, hostId }) => [id, hostOf({ id, hostId })]))
   return {
     leaderless: fenced ? partitions.filter(({ leaderId }) => leaderId < 0) : [],
     stuck: partitions.filter(({ topic, partition, replicas }) => {
       const removing = removals.get(partitionKey(topic, partition))
-      return ids.every((id) => replicas.includes(id) && !removing?.includes(id))
+      const assigned = replicas.filter((id) => !removing?.includes(id))
+      const usedHosts = assigned.filter((id) => id !== brokerId).map((id) => hosts.get(id))
+      return assigned.includes(brokerId) && successors.every((id) => usedHosts.includes(hosts.get(id)))
     }),
   }
 }

@@ -29,7 +29,7 @@ describe('rebalance planning', () => {
     const partitions = Array.from({ length: 12 }, (_, at) =>
       partition(at, [(at % 3) + 1, ((at + 1) % 3) + 1, ((at + 2) % 3) + 1]),
     )
-    const plan = planRebalance(brokersOf(null, null, null, null), partitions, 4)
+    const plan = planRebalance(brokersOf(null, null, null, null), partitions, { targetIds: [4] })
     const after = applyPlan(partitions, plan)
     expect(replicaCounts(after, [1, 2, 3, 4])).toEqual([9, 9, 9, 9])
     expect(plan.reduce((sum, { copiedBytes }) => sum + copiedBytes, 0)).toBe(9 * GB)
@@ -49,6 +49,13 @@ describe('rebalance planning', () => {
     const partitions = [partition(0, [1, 2])]
     const [move] = planRebalance(brokersOf('a', 'a', 'b'), partitions)
     expect(move!.replicas).toEqual([1, 3])
+  })
+
+  it('separates replicas that share a host, and never moves one to the host of another', () => {
+    const brokers = [...'aaaab'].map((hostId, at) => ({ id: at + 1, rack: 'r', hostId, isEligible: true }))
+    const partitions = [0, 1, 2, 3].map((at) => partition(at, at === 0 ? [1, 2] : [1, 5]))
+    const after = applyPlan(partitions, planRebalance(brokers, partitions))
+    expect(replicaCounts(after, [1, 2, 3, 4, 5])).toEqual([1, 1, 1, 1, 4])
   })
 
   it('skips partitions that are being reassigned and brokers that accept no replicas', () => {

@@ -1,11 +1,11 @@
-import { sumBy } from '../../base/collections.ts'
+import { addTo, groupBy, sumBy } from '../../base/collections.ts'
 import type { TimeSlice } from '../../base/time-slice.ts'
+import { type Host, type HostedBroker, hostOf } from '../../model/broker/host.ts'
 import type { TopicPartition } from '../topic-partition.ts'
 
 /** A broker as input to the rebalance planner. */
-export interface RebalanceBroker {
-  readonly id: number
-  /** A broker without a rack counts as its own rack. */
+export interface RebalanceBroker extends HostedBroker {
+  /** A host without a rack counts as its own rack. */
   readonly rack: string | null
   /**
    * Whether replicas may move to or from this broker. False if it is offline, draining, leaving or in
@@ -36,6 +36,19 @@ export interface RebalanceMove extends TopicPartition {
   readonly copiedBytes: number
 }
 
+/** Restrictions on a rebalance plan. */
+interface RebalanceOptions {
+  /** The only brokers to which replicas and leaderships may move. Default: all eligible brokers. */
+  readonly targetIds?: readonly number[]
+  /**
+   * Whether to even out the replica counts of each topic first, and to keep them even. Such a plan changes a
+   * preferred leader only by moving its replica.
+   */
+  readonly isPerTopic?: boolean
+  /** The maximum number of replica or leader moves. Default: unlimited. */
+  readonly stepsMax?: number
+}
+
 /**
  * The tolerated load difference between two brokers, as a fraction of the average. Avoids copying gigabytes
  * to gain a few percent.
@@ -46,6 +59,7 @@ const TOLERANCE = 0.1
 interface BrokerLoad {
   readonly id: number
   readonly rack: string
+  readonly host: Host
   bytes: number
   replicas: number
   leaders: number
@@ -55,6 +69,7 @@ interface BrokerLoad {
    */
   headroomBytes: number
   readonly partitions: Set<PlacedPartition>
+  readonly replicasByTopic: Map<string, number>
 }
 
 interface PlacedPartition {
@@ -67,18 +82,16 @@ interface PlacedPartition {
 /**
  * Plans the reassignments that even out bytes, replica counts and preferred leaders across brokers. To keep
  * the plan short, each move greedily reduces the sum of squared broker loads. No move leaves a partition on
- * fewer racks, and planning again on the result yields no moves.
- *
- * If `targetBrokerId` is given, replicas and leaderships move only to that broker.
+ * fewer racks or puts two of its replicas on one host. Planning again on the result yields no moves.
  */
 export function planRebalance(
   brokers: readonly RebalanceBroker[],
   partitions: readonly RebalancePartition[],
-  targetBrokerId: number | null = null,
+  options: RebalanceOptions = {},
 ): RebalanceMove[] {
-  const plan = new RebalancePlanner(brokers, partitions, targetBrokerId)
-  for (const _ of plan.steps()) {
-  }
+  const plan = new RebalancePlanner(brokers, partitions, options)
+  let count = 0
+  for (const _ of plan.steps()) if (++count === options.stepsMax) break
   return plan.moves()
 }
 
@@ -102,38 +115,49 @@ export async function planRebalanceTimeSliced(
   return { moves: plan.moves(), isComplete }
 }
 
-function fits({ partition }: PlacedPartition, { headroomBytes }: BrokerLoad): boolean {
-  return partition.bytes <= headroomBytes
+function totalLoad({ bytes, replicas }: BrokerLoad): number {
+  return bytes + replicas
+}
+
+function topicLoad({ replicasByTopic }: BrokerLoad, topic: string): number {
+  return replicasByTopic.get(topic) ?? 0
 }
 
 class RebalancePlanner {
   readonly #loads = new Map<number, BrokerLoad>()
   readonly #racks = new Map<number, string>()
+  readonly #hosts = new Map<number, Host>()
   readonly #placed: PlacedPartition[]
   /** One replica as a fraction of the replica count of an average broker. */
   readonly #replicaWeight: number
-  readonly #targetBrokerId: number | null
+  readonly #targets: readonly BrokerLoad[]
+  readonly #isPerTopic: boolean
 
   constructor(
     brokers: readonly RebalanceBroker[],
     partitions: readonly RebalancePartition[],
-    to: number | null,
+    { targetIds, isPerTopic = false }: RebalanceOptions,
   ) {
-    this.#targetBrokerId = to
-    for (const { id, rack, isEligible, headroomBytes = Number.POSITIVE_INFINITY } of brokers) {
-      const name = rack === null ? `broker ${id}` : `rack ${rack}`
+    this.#isPerTopic = isPerTopic
+    for (const { id, rack, hostId, isEligible, headroomBytes = Number.POSITIVE_INFINITY } of brokers) {
+      const host = hostOf({ id, hostId })
+      const name = JSON.stringify(rack === null ? { host } : { rack })
       this.#racks.set(id, name)
+      this.#hosts.set(id, host)
       if (isEligible)
         this.#loads.set(id, {
           id,
           rack: name,
+          host,
           bytes: 0,
           replicas: 0,
           leaders: 0,
           headroomBytes,
           partitions: new Set(),
+          replicasByTopic: new Map(),
         })
     }
+    this.#targets = [...this.#loads.values()].filter(({ id }) => targetIds?.includes(id) ?? true)
     const countEligible = (replicas: readonly number[]) => replicas.filter((id) => this.#loads.has(id)).length
     const replicaCount = sumBy(partitions, ({ replicas }) => countEligible(replicas))
     const totalBytes = sumBy(partitions, ({ bytes, replicas }) => bytes * countEligible(replicas))
@@ -154,9 +178,12 @@ class RebalancePlanner {
    * iteration.
    */
   *steps(): Generator<void> {
-    while (this.spreadOneReplica()) yield
+    while (this.spreadOneReplica(this.#racks) || this.spreadOneReplica(this.#hosts)) yield
+    if (this.#isPerTopic)
+      for (const [topic, partitions] of groupBy(this.#placed, ({ partition }) => partition.topic))
+        while (this.moveOneReplicaOf(topic, partitions)) yield
     while (this.moveOneReplica()) yield
-    while (this.moveOneLeader()) yield
+    if (!this.#isPerTopic) while (this.moveOneLeader()) yield
   }
 
   moves(): RebalanceMove[] {
@@ -168,23 +195,42 @@ class RebalancePlanner {
   }
 
   /**
-   * Moves one replica that shares a rack with another replica of its partition to an unused rack. Returns
-   * false if there is no such move.
+   * Moves one replica that shares a failure domain with another replica of its partition to an unused domain.
+   * `domains` has the rack or the host of each broker. Returns false if there is no such move.
    */
-  spreadOneReplica(): boolean {
+  spreadOneReplica(domains: ReadonlyMap<number, string | Host>): boolean {
     for (const placed of this.#placed) {
-      const { replicas } = placed
-      const racks = replicas.map((id) => this.#racks.get(id))
-      const isSharedRack = (rack: string | undefined): boolean =>
-        racks.indexOf(rack) !== racks.lastIndexOf(rack)
-      const from = replicas.findLast((id, position) => this.#loads.has(id) && isSharedRack(racks[position]))
-      if (placed.partition.isFixed || from === undefined) continue
-      const candidates = this.#targets().filter((to) => !racks.includes(to.rack) && fits(placed, to))
-      const leastLoaded = candidates.sort((a, b) => a.bytes + a.replicas - b.bytes - b.replicas)[0]
-      if (leastLoaded === undefined) continue
-      this.#move(placed, from, leastLoaded.id)
+      const used = placed.replicas.map((id) => domains.get(id))
+      const isShared = (id: number) => used.indexOf(domains.get(id)) !== used.lastIndexOf(domains.get(id))
+      const fromId = placed.replicas.findLast((id) => this.#loads.has(id) && isShared(id))
+      if (fromId === undefined) continue
+      const from = this.#loads.get(fromId)!
+      const [to] = this.#targets
+        .filter((load) => !used.includes(domains.get(load.id)) && this.#canMove(placed, from, load))
+        .sort((a, b) => totalLoad(a) - totalLoad(b))
+      if (to === undefined) continue
+      this.#move(placed, from.id, to.id)
       return true
     }
+    return false
+  }
+
+  /**
+   * Moves one replica of a topic to a broker that has at least two fewer of them. Returns false if there is no
+   * such move.
+   */
+  moveOneReplicaOf(topic: string, partitions: readonly PlacedPartition[]): boolean {
+    const compare = (a: BrokerLoad, b: BrokerLoad): number =>
+      topicLoad(a, topic) - topicLoad(b, topic) || totalLoad(a) - totalLoad(b)
+    const sources = [...this.#loads.values()].filter((load) => topicLoad(load, topic) >= 2)
+    for (const from of sources.sort((a, b) => compare(b, a)))
+      for (const to of [...this.#targets].sort(compare)) {
+        if (topicLoad(from, topic) - topicLoad(to, topic) < 2) break
+        const placed = partitions.find((one) => from.partitions.has(one) && this.#canMove(one, from, to))
+        if (placed === undefined) continue
+        this.#move(placed, from.id, to.id)
+        return true
+      }
     return false
   }
 
@@ -193,9 +239,8 @@ class RebalancePlanner {
    * balance.
    */
   moveOneReplica(): boolean {
-    const total = ({ bytes, replicas }: BrokerLoad): number => bytes + replicas
-    const sources = [...this.#loads.values()].sort((a, b) => total(b) - total(a))
-    const targets = this.#targets().sort((a, b) => total(a) - total(b))
+    const sources = [...this.#loads.values()].sort((a, b) => totalLoad(b) - totalLoad(a))
+    const targets = [...this.#targets].sort((a, b) => totalLoad(a) - totalLoad(b))
     for (const from of sources)
       for (const to of targets) {
         const isUneven = from.bytes - to.bytes > TOLERANCE || from.replicas - to.replicas > TOLERANCE
@@ -215,13 +260,10 @@ class RebalancePlanner {
     for (const placed of this.#placed) {
       const leader = this.#loads.get(placed.replicas[0]!)
       if (placed.partition.isFixed || leader === undefined) continue
-      const nextId = placed.replicas.find(
-        (id) =>
-          id === (this.#targetBrokerId ?? id) &&
-          (this.#loads.get(id) ?? leader).leaders <= leader.leaders - 2,
-      )
-      if (nextId === undefined) continue
-      const next = this.#loads.get(nextId)!
+      const next = placed.replicas
+        .map((id) => this.#loads.get(id) ?? leader)
+        .find((load) => load.leaders <= leader.leaders - 2 && this.#targets.includes(load))
+      if (next === undefined) continue
       leader.leaders--
       next.leaders++
       placed.replicas = [next.id, ...placed.replicas.filter((id) => id !== next.id)]
@@ -230,32 +272,30 @@ class RebalancePlanner {
     return false
   }
 
-  #targets(): BrokerLoad[] {
-    return [...this.#loads.values()].filter(
-      ({ id }) => this.#targetBrokerId === null || id === this.#targetBrokerId,
-    )
-  }
-
   #bestMoveBetween(from: BrokerLoad, to: BrokerLoad): PlacedPartition | null {
     let best: PlacedPartition | null = null
     // Ignore gains that are only floating-point rounding errors.
     let bestGain = 1e-9
     for (const placed of from.partitions) {
-      const { bytes } = placed
+      const { bytes, partition } = placed
       const gain =
         bytes * (from.bytes - to.bytes - bytes) +
         this.#replicaWeight * (from.replicas - to.replicas - this.#replicaWeight)
-      if (gain <= bestGain || placed.partition.isFixed || to.partitions.has(placed)) continue
-      if (!fits(placed, to) || !this.#preservesRackCount(placed, from, to)) continue
+      if (gain <= bestGain || !this.#canMove(placed, from, to)) continue
+      if (this.#isPerTopic && topicLoad(from, partition.topic) <= topicLoad(to, partition.topic)) continue
       best = placed
       bestGain = gain
     }
     return best
   }
 
-  #preservesRackCount({ replicas }: PlacedPartition, from: BrokerLoad, to: BrokerLoad): boolean {
-    if (from.rack === to.rack) return true
-    const otherRacks = replicas.filter((id) => id !== from.id).map((id) => this.#racks.get(id))
+  /** Whether a replica fits on `to`, has that host to itself, and leaves its partition on as many racks. */
+  #canMove(placed: PlacedPartition, from: BrokerLoad, to: BrokerLoad): boolean {
+    const { partition, replicas } = placed
+    if (partition.isFixed || to.partitions.has(placed) || partition.bytes > to.headroomBytes) return false
+    const others = replicas.filter((id) => id !== from.id)
+    if (others.some((id) => this.#hosts.get(id) === to.host)) return false
+    const otherRacks = others.map((id) => this.#racks.get(id))
     return otherRacks.includes(from.rack) || !otherRacks.includes(to.rack)
   }
 
@@ -275,6 +315,7 @@ class RebalancePlanner {
     if (load === undefined) return
     load.bytes += sign * placed.bytes
     load.replicas += sign * this.#replicaWeight
+    addTo(load.replicasByTopic, placed.partition.topic, sign)
     if (sign === 1) load.partitions.add(placed)
     else load.partitions.delete(placed)
   }

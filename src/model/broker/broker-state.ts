@@ -21,5 +21,12 @@ export type BrokerState = (typeof BROKER_STATE_OPTIONS)[keyof typeof BROKER_STAT
  */
 export const REPLACING_OPTION = 'replacing.brokers'
 
+/** The cluster-wide config that lists the new brokers to which the controller is moving replicas and leaders. */
+export const REBALANCING_OPTION = 'rebalancing.brokers'
+
 /** The cluster-wide configs that list broker IDs. */
-export const BROKER_LIST_OPTIONS: readonly string[] = [...Object.keys(BROKER_STATE_OPTIONS), REPLACING_OPTION]
+export const BROKER_LIST_OPTIONS: readonly string[] = [
+  ...Object.keys(BROKER_STATE_OPTIONS),
+  REPLACING_OPTION,
+  REBALANCING_OPTION,
+]

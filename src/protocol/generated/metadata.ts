@@ -99,17 +99,31 @@ export function defaultDescribeClusterResponseBroker(): DescribeClusterResponseB
     port: 0,
     rack: null,
     isFenced: false,
+    hostId: null,
   }
 }
 
 function readDescribeClusterResponseBroker(reader: Reader, version: number): DescribeClusterResponseBroker {
+  let hostId: string | null = null
   const brokerId = reader.int32()
   const host = reader.string(true)
   const port = reader.int32()
   const rack = reader.nullableString(true)
   const isFenced = version >= 2 ? reader.bool() : false
-  reader.skipTags()
-  return { brokerId, host, port, rack, isFenced }
+  for (let count = reader.tagCount(); count > 0; count--) {
+    const tag = reader.unsignedVarint()
+    const end = reader.tagEnd()
+    switch (tag) {
+      case 10000: {
+        hostId = reader.nullableString(true)
+        break
+      }
+      default:
+        reader.position = end
+    }
+    reader.leaveTag(end)
+  }
+  return { brokerId, host, port, rack, isFenced, hostId }
 }
 
 function writeDescribeClusterResponseBroker(writer: Writer, version: number, value: DescribeClusterResponseBroker): void {
@@ -119,7 +133,14 @@ function writeDescribeClusterResponseBroker(writer: Writer, version: number, val
   writer.string(value.rack, true)
   if (version >= 2) writer.bool(value.isFenced)
   else if (value.isFenced !== false) throw unwritable('DescribeClusterResponse', 'isFenced', version)
-  writer.unsignedVarint(0)
+  let tags = 0
+  if (value.hostId !== null) tags++
+  writer.unsignedVarint(tags)
+  if (value.hostId !== null) {
+    const mark = writer.beginTag(10000)
+    writer.string(value.hostId, true)
+    writer.endTag(mark)
+  }
 }
 
 // ── DescribeTopicPartitionsRequest (75) 0 ──

@@ -119,6 +119,8 @@ export const DescribeClusterResponse = responseTo(DescribeClusterRequest, {
     port: int32(),
     rack: string({ nullable: true, default: null }),
     isFenced: bool({ versions: '2+' }),
+    // A Millrace extension, far above Kafka's tags. Other clients skip a tagged field that they do not know.
+    hostId: string({ tag: 10_000, nullable: true, default: null }),
   }),
   clusterAuthorizedOperations: int32({ default: -2147483648 }),
 })

@@ -1104,6 +1104,8 @@ export type ClusterBroker = {
   "port": number
   /** The value of `broker.rack`, or null if it is not set. */
   "rack": string | null
+  /** The value of `broker.host.id`, or null if it is not set. Brokers with the same value share a machine. */
+  "host_id": string | null
   /** False if the broker is fenced or did not respond. */
   "online": boolean
   /** In `maintenance`, other brokers take over as leaders. `draining` moves all replicas to other brokers. `leaving` decommissions the broker: it is drained, and unregistered once it has stopped. */

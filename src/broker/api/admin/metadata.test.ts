@@ -286,7 +286,7 @@ describe('DescribeCluster', () => {
         errorMessage: null,
         clusterId: CLUSTER_ID,
         controllerId: 1,
-        brokers: [{ brokerId: 1, host: '127.0.0.1', port: 9092, rack: null, isFenced: false }],
+        brokers: [{ brokerId: 1, host: '127.0.0.1', port: 9092, rack: null, hostId: null, isFenced: false }],
         clusterAuthorizedOperations: OPERATIONS_OMITTED,
       })
     const requestWithOperations = { ...request, includeClusterAuthorizedOperations: true }

@@ -31,9 +31,10 @@ export function BrokerList() {
           >
             <Table
               label="Brokers"
-              rows={brokers}
+              rows={[...brokers].sort((a, b) => (a.host_id ?? '').localeCompare(b.host_id ?? ''))}
               rowKey={({ id }) => id}
               columns={[
+                brokers.some(({ host_id }) => host_id) && { header: 'Host', cell: ({ host_id }) => host_id },
                 { header: 'Broker', cell: ({ id }) => <BrokerLink id={id} /> },
                 { header: 'Status', cell: (broker) => <BrokerStatus broker={broker} /> },
                 { header: 'Address', cell: ({ host, port }) => `${host}:${port}` },
@@ -100,7 +101,7 @@ export function AddBrokers({ brokers }: { readonly brokers: readonly Broker[] })
       <Collapsible summary="Add a broker">
         <p>
           Start it with an empty data directory. When it appears above, select Rebalance to move replicas to
-          it.
+          it, unless <code>auto.replica.rebalance.enable</code> is on.
         </p>
         {join}
         {security}

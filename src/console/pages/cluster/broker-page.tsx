@@ -76,6 +76,7 @@ function Summary({ broker }: { readonly broker: Broker }) {
           of={{
             Address: `${broker.host}:${broker.port}`,
             Rack: broker.rack,
+            Host: broker.host_id,
             'Metadata quorum': voter !== null && (voter ? 'Voter' : 'Observer'),
             'Data directory': broker.disks[0]?.path,
             Disk: <DiskUsage broker={broker} />,

@@ -68,11 +68,17 @@ function MoveFields({ partitions, brokers, values: { ids }, set }: MoveProps & F
   return (
     <>
       <div class="field-row">
-        {brokers.map(({ id, rack, online, state, replicas }) => (
+        {brokers.map(({ id, rack, host_id, online, state, replicas }) => (
           <CheckField
             key={id}
             label={`Broker ${id}`}
-            hint={[formatCount(replicas, 'replica'), rack, !online && 'down', state !== 'active' && state]
+            hint={[
+              formatCount(replicas, 'replica'),
+              rack,
+              host_id,
+              !online && 'down',
+              state !== 'active' && state,
+            ]
               .filter(Boolean)
               .join(', ')}
             value={ids.includes(id)}

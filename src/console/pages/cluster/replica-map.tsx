@@ -60,8 +60,8 @@ export function ReplicaMap({ brokerId }: { readonly brokerId?: number }) {
               </>
             ),
           },
-          ...brokers.map(({ id, online, rack }) => ({
-            header: [`Broker ${id}`, rack, !online && 'down'].filter(Boolean).join(' · '),
+          ...brokers.map(({ id, online, rack, host_id }) => ({
+            header: [`Broker ${id}`, rack, host_id, !online && 'down'].filter(Boolean).join(' · '),
             cell: (row: Placement) =>
               row.replicas.includes(id) ? <Replica of={row} id={id} /> : <span class="replica" />,
           })),

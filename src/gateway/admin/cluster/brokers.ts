@@ -60,6 +60,9 @@ const BROKER = object('ClusterBroker', {
     host: string('The host name for Kafka clients.'),
     port: nonNegativeInteger('The port for Kafka clients.'),
     rack: nullableString('The value of `broker.rack`, or null if it is not set.'),
+    host_id: nullableString(
+      'The value of `broker.host.id`, or null if it is not set. Brokers with the same value share a machine.',
+    ),
     online: boolean('False if the broker is fenced or did not respond.'),
     state: STATE,
     controller: boolean('Whether the broker leads the metadata quorum.'),
@@ -89,6 +92,7 @@ const listBrokers = defineRoute('GET', '/v1/cluster/brokers', {
           host: 'a.example',
           port: 9092,
           rack: null,
+          host_id: null,
           online: true,
           state: 'active',
           controller: true,
@@ -124,13 +128,14 @@ const listBrokers = defineRoute('GET', '/v1/cluster/brokers', {
       ),
     ])
     const counts = getOrCreate(replicaCounts, placements, () => new Map())
-    const brokers = members.brokers.map(({ brokerId: id, host, port, rack }, index) => {
+    const brokers = members.brokers.map(({ brokerId: id, host, port, rack, hostId }, index) => {
       const { leaderCount, replicas, inSync } = getOrCreate(counts, id, () => countReplicas(placements, id))
       return {
         id,
         host,
         port,
         rack,
+        host_id: hostId ?? null,
         online: disks[index] !== null,
         state: members.states.get(id) ?? ('active' as const),
         controller: quorum?.leaderId === id,
@@ -276,12 +281,13 @@ async function blockedReason(
   const { leaderless, stuck } = await findDrainObstacles(
     cluster,
     findBroker(members, id),
+    members.brokers,
     successors,
     partitions,
   )
   if (leaderless.length > 0)
     return `Partitions without a leader cannot move: ${formatPartitions(leaderless)}. Start broker ${id}, delete the topics, or recover them with 'millrace unsafe-recover'.`
   if (stuck.length > 0)
-    return `Every other active broker already has a replica of ${formatPartitions(stuck)}. Add a broker first, or move these partitions to fewer brokers.`
+    return `Every other active broker already has a replica of ${formatPartitions(stuck)} on its host. Add a broker first, or move these partitions to fewer brokers.`
   return null
 }

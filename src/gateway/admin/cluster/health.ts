@@ -60,6 +60,10 @@ const ADVICE: Readonly<Record<string, readonly [Finding['severity'], string]>> =
   'under-replicated': ['warning', CATCH_UP],
   'replica-behind': ['warning', CATCH_UP],
   'replicas-pending': ['warning', CATCH_UP],
+  'replicas-share-host': [
+    'warning',
+    'Move the replicas to different hosts, or lower the replication factor.',
+  ],
   'quorum-incomplete': ['warning', CATCH_UP],
   'replica-corrupt': ['warning', CHECK_DISK],
   'failover-blocked': ['error', 'Add disk space, or delete a topic.'],

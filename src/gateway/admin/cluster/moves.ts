@@ -154,7 +154,7 @@ const rebalanceCluster = defineRoute('POST', '/v1/cluster/rebalance', {
       PARTITIONS_MAX,
       brokers,
       partitions,
-      broker,
+      broker === null ? {} : { targetIds: [broker] },
     )
     const moves = plan.moves.map(({ copiedBytes, ...move }) => ({ ...move, bytes: copiedBytes }))
     const changes = await reassignEach(cluster, dry_run ? [] : moves)
