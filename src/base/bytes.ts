@@ -122,3 +122,14 @@ export function isZero(bytes: Buffer, start: number, end: number): boolean {
 export function readInt32LE(bytes: Uint8Array, at: number): number {
   return bytes[at]! | (bytes[at + 1]! << 8) | (bytes[at + 2]! << 16) | (bytes[at + 3]! << 24)
 }
+
+/** A reusable array for each length at which `String.fromCharCode` is faster than a call into Node.js. */
+const CHAR_CODES = Array.from({ length: 13 }, (_, length) => Array.from({ length }, () => 0))
+
+/** Returns the bytes in `[start, end)` as a string with one character per byte. */
+export function readLatin1(bytes: Buffer, start: number, end: number): string {
+  if (end - start >= CHAR_CODES.length) return bytes.latin1Slice(start, end)
+  const codes = CHAR_CODES[end - start]!
+  for (let index = 0; index < codes.length; index++) codes[index] = bytes[start + index]!
+  return String.fromCharCode(...codes)
+}

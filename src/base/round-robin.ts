@@ -1,4 +1,7 @@
+import { getOrCreate } from './collections.ts'
 import type { Environment } from './environment.ts'
+
+type JobQueue = Readonly<Record<'urgent' | 'others', (() => void)[]>>
 
 /**
  * Runs jobs from several queues, one job of each queue in turn. A job runs at once if no other job is
@@ -9,7 +12,7 @@ export class RoundRobin {
   readonly #timeSliceMs: number
   readonly #isPaused: () => boolean
   /** The non-empty job queues, in the order in which they will be served. */
-  readonly #queues = new Map<string, { readonly urgent: (() => void)[]; readonly others: (() => void)[] }>()
+  readonly #queues = new Map<string, JobQueue>()
   #usedMs = 0
   #isScheduled = false
   #isRunning = false
@@ -29,26 +32,21 @@ export class RoundRobin {
    * throw.
    */
   add(name: string, job: () => void, isUrgent = false): void {
-    const queue = this.#queues.get(name) ?? { urgent: [], others: [] }
-    this.#queues.set(name, queue)
-    queue[isUrgent ? 'urgent' : 'others'].push(job)
+    if (this.#queues.size === 0 && !this.#isRunning && this.#hasTime) this.#runTimed(job)
+    else getOrCreate(this.#queues, name, createQueue)[isUrgent ? 'urgent' : 'others'].push(job)
     this.run()
   }
 
   run(): void {
     if (this.#isRunning) return
-    this.#isRunning = true
     // Map iteration revisits a queue that is deleted and inserted again.
     for (const [name, queue] of this.#queues) {
-      if (this.#usedMs >= this.#timeSliceMs || this.#isPaused()) break
+      if (!this.#hasTime) break
       const job = queue.urgent.shift() ?? queue.others.shift()!
       this.#queues.delete(name)
       if (queue.urgent.length + queue.others.length > 0) this.#queues.set(name, queue)
-      const startMs = this.#environment.monotonicMs()
-      job()
-      this.#usedMs += this.#environment.monotonicMs() - startMs
+      this.#runTimed(job)
     }
-    this.#isRunning = false
     if (this.#usedMs === 0 || this.#isScheduled) return
     this.#isScheduled = true
     this.#environment.defer(() => {
@@ -61,4 +59,20 @@ export class RoundRobin {
   clear(): void {
     this.#queues.clear()
   }
+
+  get #hasTime(): boolean {
+    return this.#usedMs < this.#timeSliceMs && !this.#isPaused()
+  }
+
+  #runTimed(job: () => void): void {
+    const startMs = this.#environment.monotonicMs()
+    this.#isRunning = true
+    job()
+    this.#isRunning = false
+    this.#usedMs += this.#environment.monotonicMs() - startMs
+  }
+}
+
+function createQueue(): JobQueue {
+  return { urgent: [], others: [] }
 }

@@ -78,8 +78,12 @@ function tamperWithFrames(random: Random, inputs: FuzzInputs): () => void {
   }
   FrameWriter.prototype.add = function (kind, header, pieces, onReleased) {
     const hasBody = kind === TRANSPORT_FRAME_KINDS.request || kind === TRANSPORT_FRAME_KINDS.response
-    const payload = hasBody && random.chance(0.2) ? [mutate(kind, Buffer.concat(pieces))] : pieces
-    add.call(this, kind, random.chance(0.01) ? mutate(kind, header) : header, payload, onReleased)
+    if (hasBody && random.chance(0.2)) {
+      const message = packr.unpack(pieces[0] ?? header) as unknown[]
+      const position = kind === TRANSPORT_FRAME_KINDS.request ? 2 : 1
+      message[position] = packr.unpack(mutate(kind, packr.pack(message[position])))
+      add.call(this, kind, packr.pack([]), [packr.pack(message)], onReleased)
+    } else add.call(this, kind, random.chance(0.01) ? mutate(kind, header) : header, pieces, onReleased)
   }
   return () => {
     FrameWriter.prototype.add = add

@@ -5,6 +5,7 @@ import {
   nullOr,
   objectOf,
   type PeerSchema,
+  tupleOf,
 } from '../../base/peer-schemas.ts'
 import type { Uuid } from '../../base/uuid.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
@@ -15,21 +16,15 @@ const REQUEST_MS_MAX = 35_000
 const TOPIC_LENGTH_MAX = 249
 
 const MACHINE_REQUEST = 'machine'
-const NOT_LEADER = { rejected: 'not-leader' } as const
+const NOT_LEADER = Promise.resolve({ rejected: 'not-leader' })
 
 /** The state machines of one internal topic's partitions that this broker leads. */
 export interface LocalMachines {
   handleForwarded(partition: number, request: unknown, connection: RequesterConnection): Promise<unknown>
 }
 
-/** The wire format of a request to a partition's leader. */
-interface PartitionRequest<Body> {
-  readonly topic: string
-  readonly index: number
-  /** The expected topic id, or null to match the topic by name only. */
-  readonly topicId: Uuid | null
-  readonly body: Body
-}
+/** The wire format of a request to a partition's leader. With a null `topicId`, only the name must match. */
+type PartitionRequest<Body> = readonly [topic: string, index: number, topicId: Uuid | null, body: Body]
 
 /**
  * Sends requests to the broker that leads a partition, and serves such requests. Request bodies and responses
@@ -62,7 +57,7 @@ export class PartitionLeaderRpc {
   ): Promise<unknown> | null {
     const node = this.#registry.leaderNode(topic, index)
     if (node === null || node === this.#registry.nodeId) return null
-    const request: PartitionRequest<unknown> = { topic, index, topicId, body }
+    const request: PartitionRequest<unknown> = [topic, index, topicId, body]
     return tryRequest(this.#peers, node, name, request, REQUEST_MS_MAX, client)
   }
 
@@ -72,7 +67,7 @@ export class PartitionLeaderRpc {
       this.serve(
         MACHINE_REQUEST,
         objectOf({}),
-        async (name, index, body, connection) =>
+        (name, index, body, connection) =>
           this.#hosts.get(name)?.handleForwarded(index, body, connection) ?? NOT_LEADER,
       )
     this.#hosts.set(topic, machines)
@@ -92,14 +87,10 @@ export class PartitionLeaderRpc {
     body: PeerSchema<Body>,
     handler: (topic: string, index: number, body: Body, connection: RequesterConnection) => Promise<unknown>,
   ): void {
-    const schema = objectOf<PartitionRequest<Body>>({
-      topic: boundedString(TOPIC_LENGTH_MAX),
-      index: integerInRange(0),
-      topicId: nullOr(isUuid),
-      body,
-    })
-    this.#peers.serve(name, schema, async ({ topic, index, topicId, body: requestBody }, _, connection) => {
-      if (topicId !== null && this.#registry.get(topic, index)?.topicId !== topicId) return null
+    const schema = tupleOf(boundedString(TOPIC_LENGTH_MAX), integerInRange(0), nullOr(isUuid), body)
+    this.#peers.serve(name, schema, ([topic, index, topicId, requestBody], _, connection) => {
+      if (topicId !== null && this.#registry.get(topic, index)?.topicId !== topicId)
+        return Promise.resolve(null)
       return handler(topic, index, requestBody, connection)
     })
   }

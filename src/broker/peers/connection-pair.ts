@@ -148,6 +148,7 @@ export class ConnectionPair {
 
   tick(): void {
     for (const connection of this.#allConnections()) if (!connection.isClosed) connection.tick()
+    this.#requests?.tick()
   }
 
   /** Closes both connections. Pending requests fail. */

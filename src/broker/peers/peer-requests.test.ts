@@ -104,6 +104,17 @@ describe('a request to another broker', () => {
     expect(broker1.peers.isConnected(2)).toBe(true)
   })
 
+  test('times out within a second of its deadline if it was forwarded for a client', async () => {
+    const fixture = new PeerFixture()
+    const [broker1, broker2] = await fixture.pair()
+    broker2.peers.serve('slow', anyValue, () => new Promise(() => {}))
+    const responses = [1_500, 60_000].map((ms) => track(broker1.peers.request(2, 'slow', null, ms, 'ann')))
+    await fixture.pass(1_490)
+    expect(responses[0]!.value).toBe('pending')
+    await fixture.pass(1_020)
+    expect(responses).toMatchObject([{ value: { failure: 'timed-out' } }, { value: 'pending' }])
+  })
+
   test('fails with the code and message of a rejection', async () => {
     const fixture = new PeerFixture()
     const [broker1, broker2] = await fixture.pair()

@@ -29,6 +29,9 @@ const UNREAD_BYTES_MAX = 16 * 1024 * 1024
 const NAME_LENGTH_MAX = 100
 const BODY_BYTES_MAX = 16 * 1024 * 1024
 const NON_MEMBER_BODY_BYTES_MAX = 1024 * 1024
+/** A message up to this size is its frame's header. A larger one is the payload, which is sent without a copy. */
+const INLINE_BYTES_MAX = 8 * 1024
+const EMPTY_HEADER = packr.pack([])
 
 /**
  * Why an inter-broker request failed:
@@ -104,11 +107,12 @@ export interface PeerRequestHandlers {
 
 interface PendingRequest {
   readonly name: string
-  /**
-   * The key under which this inter-broker request counts toward an in-flight limit. See `inFlightLimitOf`.
-   */
+  /** The client's queue, or else the name. Requests with the same key share an in-flight limit. */
   readonly limitKey: string
-  readonly timer: Timer
+  /** Null for a forwarded request, whose deadline `tick` checks. */
+  readonly timer: Timer | null
+  readonly timeoutMs: number
+  readonly sentMs: number
   readonly resolve: (response: unknown) => void
   readonly reject: (error: PeerRequestError) => void
 }
@@ -117,6 +121,12 @@ interface PendingRequest {
  * The request/response layer of one inter-broker connection, in both directions. A request forwarded for a
  * client waits in that client's queue before it is sent, before it is handled, and before its response is
  * sent (ADR 50).
+ *
+ * Each message is one MessagePack array, so it takes one call to encode and one to decode (ADR 94):
+ *
+ *     request    [id, name, body, client or null]
+ *     response   [id, body]
+ *     failure    [id, rejection, message]
  */
 export class PeerRequests implements RequesterConnection {
   readonly #connection: FrameConnection
@@ -152,37 +162,42 @@ export class PeerRequests implements RequesterConnection {
 
   /**
    * Sends a request and resolves with the response. Rejects with a PeerRequestError. Requests with the same
-   * `client` are handled in order.
+   * `client` are handled in order, and time out up to a second late.
    */
-  async request(name: string, body: unknown, timeoutMs: number, client?: string): Promise<unknown> {
-    const connection = this.#connection
-    if (connection.isClosed) throw peerUnreachableError(name)
-    const queue = client?.slice(0, CLIENT_LENGTH_MAX)
-    const [limitKey, countMax] = inFlightLimitOf(name, queue)
-    const isBackedUp = queue === undefined && connection.bufferedBytes >= REQUEST_BACKLOG_BYTES_MAX
-    if (isBackedUp || (this.#outgoingCounts.get(limitKey) ?? 0) >= countMax)
-      throw new PeerRequestError(
-        'overloaded',
-        `cannot send the ${name} request: too many inter-broker requests are in flight`,
-      )
-    const id = ++this.#lastId
-    const encoded = packr.pack(body)
-    if (encoded.length > this.#bodyBytesMax)
-      throw new PeerRequestError('too-large', `the inter-broker ${name} request is too large`)
-    return await new Promise((resolve, reject) => {
-      const timer = this.#environment.setTimer(timeoutMs, () =>
-        this.#fail(id, 'timed-out', `the inter-broker ${name} request timed out after ${timeoutMs} ms`),
-      )
-      this.#pending.set(id, { name, limitKey, timer, resolve, reject })
+  request(name: string, body: unknown, timeoutMs: number, client?: string): Promise<unknown> {
+    return new Promise((resolve, reject) => {
+      const connection = this.#connection
+      if (connection.isClosed) throw peerUnreachableError(name)
+      const queue = client?.slice(0, CLIENT_LENGTH_MAX) ?? null
+      const limitKey = queue ?? name
+      const isBackedUp = queue === null && connection.bufferedBytes >= REQUEST_BACKLOG_BYTES_MAX
+      if (isBackedUp || (this.#outgoingCounts.get(limitKey) ?? 0) >= inFlightMaxOf(queue))
+        throw new PeerRequestError(
+          'overloaded',
+          `cannot send the ${name} request: too many inter-broker requests are in flight`,
+        )
+      const id = ++this.#lastId
+      const message = packr.pack([id, name, body, queue])
+      if (message.length > this.#bodyBytesMax)
+        throw new PeerRequestError('too-large', `the inter-broker ${name} request is too large`)
+      const environment = this.#environment
+      const timer = queue === null ? environment.setTimer(timeoutMs, () => this.#timeOut(id)) : null
+      const sentMs = environment.monotonicMs()
+      this.#pending.set(id, { name, limitKey, timer, timeoutMs, sentMs, resolve, reject })
       addTo(this.#outgoingCounts, limitKey, 1)
-      if (queue === undefined)
-        connection.send(TRANSPORT_FRAME_KINDS.request, packr.pack([id, name]), [encoded])
+      if (queue === null) this.#send(TRANSPORT_FRAME_KINDS.request, message)
       else
         this.#forwarded.add(queue, () => {
-          if (this.#pending.has(id))
-            connection.send(TRANSPORT_FRAME_KINDS.request, packr.pack([id, name, queue]), [encoded])
+          if (this.#pending.has(id)) this.#send(TRANSPORT_FRAME_KINDS.request, message)
         })
     })
+  }
+
+  /** Fails the forwarded requests that have timed out. Call once per second. */
+  tick(): void {
+    const nowMs = this.#environment.monotonicMs()
+    for (const [id, { timer, sentMs, timeoutMs }] of this.#pending)
+      if (timer === null && nowMs - sentMs >= timeoutMs) this.#timeOut(id)
   }
 
   /** Call when the connection has sent some of its buffered bytes. */
@@ -192,21 +207,15 @@ export class PeerRequests implements RequesterConnection {
 
   /** Handles an incoming request, response or failure frame. */
   handleFrame({ kind, fields, bytes }: Frame): void {
-    const [id, second, third] = fields
+    const [id, second, third, client] = bytes.length === 0 ? fields : decodeMessage(bytes)
     if (!isIntegerAtLeast(id, 1)) throw new FrameError('an inter-broker request or response has no id')
     if (kind === TRANSPORT_FRAME_KINDS.request) {
       if (!isBoundedString(second, NAME_LENGTH_MAX))
         throw new FrameError('an inter-broker request has no name')
-      const body = decodeBody(bytes)
-      if (!isBoundedString(third, CLIENT_LENGTH_MAX)) void this.#serve(id, second, body)
-      else this.#forwarded.add(third, () => void this.#serve(id, second, body, third))
-    } else if (kind === TRANSPORT_FRAME_KINDS.response) {
-      if (!this.#pending.has(id)) return
-      // Decode first: a malformed body closes the connection, which fails only requests that are still
-      // pending.
-      const body = decodeBody(bytes)
-      this.#removePending(id)!.resolve(body)
-    } else if (second === 'overloaded' || second === 'too-large')
+      if (!isBoundedString(client, CLIENT_LENGTH_MAX)) void this.#serve(id, second, third, null)
+      else this.#forwarded.add(client, () => void this.#serve(id, second, third, client))
+    } else if (kind === TRANSPORT_FRAME_KINDS.response) this.#removePending(id)?.resolve(second)
+    else if (second === 'overloaded' || second === 'too-large')
       this.#fail(id, second, truncatePeerMessage(third))
     else this.#fail(id, 'rejected', truncatePeerMessage(third), truncatePeerMessage(second))
   }
@@ -230,9 +239,10 @@ export class PeerRequests implements RequesterConnection {
     return () => this.#closeCallbacks.delete(callback)
   }
 
-  async #serve(id: number, name: string, body: unknown, queue?: string): Promise<void> {
+  async #serve(id: number, name: string, body: unknown, queue: string | null): Promise<void> {
     const route = this.#handlers.byName.get(name)
-    const [limitKey, countMax] = inFlightLimitOf(name, queue)
+    const limitKey = queue ?? name
+    const countMax = inFlightMaxOf(queue)
     if ((this.#incomingCounts.get(limitKey) ?? 0) >= countMax)
       this.#reject(id, 'overloaded', `more than ${countMax} inter-broker requests are in flight`)
     else if (route === undefined)
@@ -247,7 +257,7 @@ export class PeerRequests implements RequesterConnection {
           )
         const result = await route.handler(body, this.#from, this)
         // A result shares its memory with the service's state until it is encoded.
-        if (queue === undefined) this.#respond(id, name, result)
+        if (queue === null) this.#respond(id, name, result)
         else this.#forwarded.add(queue, () => this.#respond(id, name, result), true)
       } catch (error) {
         this.#respondWithError(id, name, error)
@@ -258,10 +268,10 @@ export class PeerRequests implements RequesterConnection {
 
   #respond(id: number, name: string, result: unknown): void {
     try {
-      const response = packr.pack(result)
+      const response = packr.pack([id, result])
       if (response.length > this.#bodyBytesMax)
         this.#reject(id, 'too-large', `the response to the inter-broker ${name} request is too large`)
-      else this.#sendResponseFrame(TRANSPORT_FRAME_KINDS.response, packr.pack([id]), response)
+      else this.#sendResponseFrame(TRANSPORT_FRAME_KINDS.response, response)
     } catch (error) {
       this.#respondWithError(id, name, error)
     }
@@ -283,12 +293,22 @@ export class PeerRequests implements RequesterConnection {
     )
   }
 
-  #sendResponseFrame(kind: number, header: Buffer, body: Buffer | null = null): void {
+  #sendResponseFrame(kind: number, message: Buffer): void {
     const connection = this.#connection
     if (connection.isClosed) return
     if (connection.bufferedBytes > UNREAD_BYTES_MAX)
       connection.abort(new Error('the other broker keeps sending requests without reading the responses'))
-    else connection.send(kind, header, body === null ? undefined : [body])
+    else this.#send(kind, message)
+  }
+
+  #send(kind: number, message: Buffer): void {
+    if (message.length <= INLINE_BYTES_MAX) this.#connection.send(kind, message)
+    else this.#connection.send(kind, EMPTY_HEADER, [message])
+  }
+
+  #timeOut(id: number): void {
+    const { name, timeoutMs } = this.#pending.get(id)!
+    this.#fail(id, 'timed-out', `the inter-broker ${name} request timed out after ${timeoutMs} ms`)
   }
 
   #fail(id: number, failure: RequestFailure, message: string, rejection?: string): void {
@@ -300,23 +320,23 @@ export class PeerRequests implements RequesterConnection {
     if (pending === undefined) return null
     this.#pending.delete(id)
     addTo(this.#outgoingCounts, pending.limitKey, -1)
-    pending.timer.cancel()
+    pending.timer?.cancel()
     return pending
   }
 }
 
-/** Returns the key under which an in-flight request is counted, and the limit for that count. */
-function inFlightLimitOf(name: string, client?: string): readonly [key: string, countMax: number] {
-  return client === undefined ? [name, OUTSTANDING_MAX] : [`${name} ${client}`, FORWARDED_MAX]
+function inFlightMaxOf(client: string | null): number {
+  return client === null ? OUTSTANDING_MAX : FORWARDED_MAX
 }
 
 /**
- * Decodes the body of a request or response.
- * @throws FrameError if the body is malformed.
+ * Decodes a message that was sent as a frame's payload.
+ * @throws FrameError if the message is malformed.
  */
-function decodeBody(bytes: Buffer): unknown {
+function decodeMessage(bytes: Buffer): readonly unknown[] {
   try {
-    return packr.unpack(bytes)
+    const message: unknown = packr.unpack(bytes)
+    return Array.isArray(message) ? message : []
   } catch {
     throw new FrameError('an inter-broker request or response has a malformed body')
   }

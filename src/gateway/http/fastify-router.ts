@@ -10,7 +10,6 @@ import {
 import type { Environment } from '../../base/environment.ts'
 import type { ErrorBoundary } from '../../base/error-boundary.ts'
 import { parseJsonEnvelope } from '../../base/json-syntax.ts'
-import { normalizeAddress } from '../../base/normalize-address.ts'
 import { TimeSlice } from '../../base/time-slice.ts'
 import { ProblemError } from '../../endpoint/http-problem.ts'
 import type { HttpRequest, HttpResponse, HttpRoute } from '../../endpoint/http-route.ts'
@@ -113,17 +112,17 @@ export async function createFastifyRouter(options: FastifyRouterOptions): Promis
       exposeHeadRoute: route.longPolls !== true,
       schema: fastifySchemaOf(route),
       validatorCompiler,
-      config: { rawJsonFields: route.rawJsonFields },
+      // The hooks take callbacks, because Fastify's support for promises costs several microseconds per request.
       onRequest(request, _reply, done) {
         exchangeOf(request).route = route
         done()
       },
-      preValidation: async (request) => {
+      preValidation(request, _reply, done) {
         request.params = coerceParameters(request.params, route.parameters)
         request.query = coerceParameters(request.query, route.query)
         if (route.isBodyOptional === true) request.body ??= {}
-        if (route.body !== undefined && request.body === undefined)
-          throw httpProblemError('bad-request', 'this operation requires a JSON request body')
+        if (route.body === undefined || request.body !== undefined) done()
+        else done(httpProblemError('bad-request', 'this operation requires a JSON request body'))
       },
       handler: (request, reply) => handle(route, request, reply, options),
     })
@@ -146,16 +145,16 @@ export async function createFastifyRouter(options: FastifyRouterOptions): Promis
 function rejectUnknownRoutes(app: FastifyInstance, { routes, isPortal }: FastifyRouterOptions): void {
   const hint = isPortal ? '' : ': see /docs for the API reference'
   // Runs before body parsing, so that 404 and 405 are returned regardless of the content type.
-  app.addHook('onRequest', async (request, reply) => {
+  app.addHook('onRequest', (request, reply, done) => {
     // Many clients send Content-Type even if there is no body.
     if (request.method === 'DELETE' && hasEmptyBody(request.headers)) delete request.headers['content-type']
-    if (!request.is404) return
+    if (!request.is404) return done()
     const path = request.url.split('?', 1)[0]!
     const allowed = allowedMethods(path, routes).join(', ')
     if (allowed === '')
-      return send(reply, gatewayProblemResponse('not-found', `the path ${path} does not exist${hint}`))
+      return void send(reply, gatewayProblemResponse('not-found', `the path ${path} does not exist${hint}`))
     void reply.header('allow', allowed)
-    return send(reply, gatewayProblemResponse('method-not-allowed', `${path} only supports ${allowed}`))
+    void send(reply, gatewayProblemResponse('method-not-allowed', `${path} only supports ${allowed}`))
   })
 }
 
@@ -233,7 +232,7 @@ function createJsonParser(app: FastifyInstance) {
     body: Buffer,
     done: (error: Error | null, value?: unknown) => void,
   ): void => {
-    const { rawJsonFields } = request.routeOptions.config as Pick<HttpRoute, 'rawJsonFields'>
+    const { rawJsonFields } = exchangeOf(request).route!
     if (rawJsonFields !== undefined && body.length > RAW_BODY_BYTES_MAX) {
       const detail = `the request body exceeds this operation's limit of ${RAW_BODY_BYTES_MAX} bytes: send smaller batches`
       done(httpProblemError('body-too-large', detail))
@@ -298,7 +297,7 @@ async function handle(
   request: FastifyRequest<RouteTypes>,
   reply: FastifyReply,
   options: FastifyRouterOptions,
-): Promise<FastifyReply> {
+): Promise<FastifyReply | undefined> {
   const exchange = exchangeOf(request)
   const { connection, response, chargedBytes } = exchange
   const { slot } = connection
@@ -333,7 +332,8 @@ async function handle(
     if (typeof body === 'object' && 'pipe' in body && !body.closed) onStreamClosed(body, response, end)
     else end()
   }
-  return reply
+  // Returning the reply makes Fastify wait for the end of the response. That is slow, and only a stream needs it.
+  return reply.sent ? undefined : reply
 }
 
 /**
@@ -360,7 +360,7 @@ function invokeRoute(
   const exchange = exchangeOf(request)
   const caller = {
     principal: authentication.principalOf(request.raw),
-    clientHost: normalizeAddress(request.socket.remoteAddress),
+    clientHost: exchange.connection.slot.host,
   }
   const sent = { url: request.url, headers: request.headers, body: exchange.rawBody ?? request.body }
   const idempotency = parseIdempotencyKey(route, sent, caller.principal)

@@ -26,9 +26,9 @@ export function coerceParameters(
   values: Readonly<Record<string, unknown>>,
   schemas: Readonly<Record<string, JsonSchema>> = {},
 ): Record<string, unknown> {
-  return Object.fromEntries(
-    Object.entries(values).map(([name, value]) => [name, coerceValue(value, schemas[name]?.['type'])]),
-  )
+  const names = Object.keys(values)
+  if (names.length === 0) return {}
+  return Object.fromEntries(names.map((name) => [name, coerceValue(values[name], schemas[name]?.['type'])]))
 }
 
 function coerceValue(value: unknown, type: unknown): unknown {

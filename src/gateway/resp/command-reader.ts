@@ -1,3 +1,4 @@
+import { readLatin1 } from '../../base/bytes.ts'
 import type { RespCall } from '../../endpoint/resp-command.ts'
 import { ANONYMOUS } from '../../model/security/access-control.ts'
 import { splitInline } from './split-inline.ts'
@@ -127,7 +128,7 @@ export class CommandReader implements RespCall {
   }
 
   latin1(index: number): string {
-    return this.#bytes.latin1Slice(this.#starts[index + 1]!, this.#ends[index + 1]!)
+    return readLatin1(this.#bytes, this.#starts[index + 1]!, this.#ends[index + 1]!)
   }
 
   integer(index: number): number | null {

@@ -468,7 +468,13 @@ export class RespConnection implements RespClient, DirectReader {
     if (this.#isFlushing) return
     this.#isFlushing = true
     // Cheaper than `queueMicrotask`, which creates an async resource for each call.
-    void Promise.resolve().then(this.#runScheduledFlush)
+    void Promise.resolve().then(this.#flushIfComplete)
+  }
+
+  /** The other replies of a pipeline may come from other partitions or brokers in this event loop iteration. */
+  readonly #flushIfComplete = (): void => {
+    if (this.#replies.count === 0) this.#runScheduledFlush()
+    else this.#context.environment.defer(this.#runScheduledFlush)
   }
 
   readonly #runScheduledFlush = (): void => {

@@ -16,6 +16,7 @@ import type {
 } from '../state/counter-command.ts'
 import type { CounterEntry } from '../state/counter-event.ts'
 import { mergeNamespacePages, type NamespaceSummary } from '../state/namespace-pagination.ts'
+import { packChange, unpackResult } from '../state/packed-changes.ts'
 
 /**
  * Routes counter operations from the HTTP handlers to the state machines that own the counters, and combines
@@ -44,7 +45,7 @@ export class CounterRouter {
     const results: CounterChangeResult[] = []
     const rejections = await Promise.all(
       [...indexesByMachine].map(async ([key, indexes]) => {
-        const machineChanges = indexes.map((index) => changes[index]!)
+        const machineChanges = indexes.map((index) => packChange(changes[index]!))
         const reply = await this.#port.submit(
           key,
           { kind: 'change', namespace, changes: machineChanges },
@@ -52,7 +53,7 @@ export class CounterRouter {
         )
         if (isRejected(reply)) return reply
         const { changed } = reply as ReplyWith<'changed'>
-        for (const [position, index] of indexes.entries()) results[index] = changed[position]!
+        for (const [position, index] of indexes.entries()) results[index] = unpackResult(changed[position]!)
         return null
       }),
     )

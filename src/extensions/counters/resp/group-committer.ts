@@ -5,6 +5,7 @@ import type { Principal } from '../../../model/security/access-control.ts'
 import { isRejected, type Rejected } from '../../../state-machine/pending-requests.ts'
 import { type CounterChange, type CounterChangeResult, changeWeight } from '../state/counter-change-batch.ts'
 import type { CounterPort, ReplyWith } from '../state/counter-command.ts'
+import { packChange, unpackResult } from '../state/packed-changes.ts'
 
 /** A queued counter operation, with the callbacks that complete the client's request. */
 interface PendingCounterChange {
@@ -65,16 +66,19 @@ export class GroupCommitter {
   }
 
   async #submitToNamespace(namespace: string, pending: readonly PendingCounterChange[]): Promise<void> {
-    const changes = pending.map(({ change }) => change)
-    if (changes.every(({ kind }) => kind === 'get') && (await this.#port.isUnused())) {
+    if (pending.every(({ change }) => change.kind === 'get') && (await this.#port.isUnused())) {
       for (const { respond } of pending) respond({ error: 'not-found' })
       return
     }
     // The principal only decides who is charged for a new namespace, so a reader must not be chosen.
     const { principal } = pending.find(({ change }) => CREATING_KINDS.has(change.kind)) ?? pending[0]!
-    const command = { kind: 'change', namespace, changes } as const
-    const reply = await this.#port.submit(this.#partition, command, { principal })
-    const results = isRejected(reply) ? changes.map(() => reply) : (reply as ReplyWith<'changed'>).changed
-    for (const [index, { respond }] of pending.entries()) respond(results[index]!)
+    const changes = pending.map(({ change }) => packChange(change))
+    const reply = await this.#port.submit(
+      this.#partition,
+      { kind: 'change', namespace, changes },
+      { principal },
+    )
+    for (const [index, { respond }] of pending.entries())
+      respond(isRejected(reply) ? reply : unpackResult((reply as ReplyWith<'changed'>).changed[index]!))
   }
 }

@@ -5,11 +5,11 @@ import type { Uuid } from '../../../base/uuid.ts'
 import type { RoutePort } from '../../../state-machine/service/define-service.ts'
 import type { SourceTopic } from '../../../state-machine/service/input/source-topics.ts'
 import type { TopicPositions } from '../../../state-machine/service/service-machine.ts'
-import type { CounterChange, CounterChangeResult } from './counter-change-batch.ts'
 import type { CounterEntry } from './counter-event.ts'
 import type { CounterSnapshot } from './history/counter-history.ts'
 import type { Contributions } from './multi-cluster/contributions.ts'
 import type { NamespaceSummary } from './namespace-pagination.ts'
+import type { PackedChange, PackedResult } from './packed-changes.ts'
 import type {
   ExpireIdleCommand,
   SettingsCommand,
@@ -23,7 +23,7 @@ import type { WindowTotal } from './windows/window-sums.ts'
 
 /** A command for the counter state machine. */
 export type CounterCommand =
-  | { readonly kind: 'change'; readonly namespace: string; readonly changes: readonly CounterChange[] }
+  | { readonly kind: 'change'; readonly namespace: string; readonly changes: readonly PackedChange[] }
   /**
    * Waits one second, then returns the counter's value. The timer command carries the original request ID in
    * `replyTo`.
@@ -105,7 +105,7 @@ export interface CounterValue {
 
 export type CounterReply =
   /** Reply to `change`: one result per operation, in request order. */
-  | { readonly changed: readonly CounterChangeResult[] }
+  | { readonly changed: readonly PackedResult[] }
   /** Reply to a `CounterQuery` or a `watch` command. */
   | CounterValue
   /**

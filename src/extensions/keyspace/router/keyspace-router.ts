@@ -12,6 +12,7 @@ import {
   MACHINE_KEY,
   type Pipeline,
 } from '../state/keyspace-command.ts'
+import { packBatch } from '../state/packed-batch.ts'
 import { readEmptyKeyspace } from '../state/read-empty-keyspace.ts'
 import { BATCH_REQUESTS_MAX, type Identity, Lane, RequestScheduler } from './request-scheduler.ts'
 import { RouterConnection } from './router-connection.ts'
@@ -155,10 +156,9 @@ export class KeyspaceRouter {
         leaderId,
         pipelines,
       }
-      const attempt = port.submit(MACHINE_KEY, batch)
       const result = await (port.isLeaderFor(MACHINE_KEY)
-        ? attempt
-        : withTimeout(environment, ATTEMPT_MS, attempt, TIMED_OUT))
+        ? port.submit(MACHINE_KEY, batch)
+        : withTimeout(environment, ATTEMPT_MS, port.submit(MACHINE_KEY, packBatch(batch)), TIMED_OUT))
       this.#followsFailure = isRejected(result)
       if (isRejected(result)) {
         if (result.rejected === 'truncated' || environment.monotonicMs() >= deadlineMs)

@@ -51,6 +51,20 @@ export interface Batch {
   readonly pipelines: readonly Pipeline[]
 }
 
+/** A batch as it is forwarded. Without pipelining, the field names of a `Pipeline` outweigh its request. */
+export interface PackedBatch extends Omit<Batch, 'kind' | 'pipelines'> {
+  readonly kind: 'packed-batch'
+  /** The callers of the batch, each listed once for a run of consecutive pipelines. */
+  readonly callers: readonly Owner[]
+  readonly pipelines: readonly (readonly [
+    callerIndex: number,
+    database: number,
+    isResp3: boolean,
+    requests: readonly Request[],
+    isDeferred: boolean,
+  ])[]
+}
+
 /** The sender must submit the rest of the pipeline at `position` again after `waitMs`. */
 export interface Deferral {
   readonly position: number
@@ -82,6 +96,7 @@ export interface Call {
 
 export type KeyspaceCommand =
   | Batch
+  | PackedBatch
   | PubSubCommand
   | LeaseCommand
   /** Continues to serve or cancel waiters, if that did not fit in one decision. */

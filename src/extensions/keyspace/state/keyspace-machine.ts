@@ -37,6 +37,7 @@ import {
 } from './keyspace-command.ts'
 import type { BatchReceipt, KeyspaceEvent } from './keyspace-event.ts'
 import { LeaderTime } from './leader-time.ts'
+import { unpackBatch } from './packed-batch.ts'
 import { type KeyspaceState, RequestRunner } from './request-runner.ts'
 import { Watches } from './watches.ts'
 
@@ -53,6 +54,8 @@ const FORWARDED_REPLY_BYTES_MAX = 12 * 1024 * 1024
 /** Each start of a broker adds a sender. The receipt of the sender that has been idle longest is dropped. */
 const RECEIPTS_MAX = 256
 const RECEIPT_REPLY_BYTES_MAX = 32 * 1024
+/** Prefetching is not charged as work, so it skips long keys. */
+const PREFETCHED_KEY_BYTES_MAX = 128
 const SWEEP_INTERVAL_MS = 100
 const SWEEP_WORK_MAX = 1_000
 /**
@@ -157,6 +160,7 @@ export class KeyspaceMachine
     this.store.seed(context)
     const runner = new RequestRunner(this, this.#clock, context)
     if (command.kind === 'batch') return this.#decideBatch(command, requestId, runner)
+    if (command.kind === 'packed-batch') return this.#decideBatch(unpackBatch(command), requestId, runner)
     const reply = this.#runCall(command, runner)
     return { ...replyWith(requestId, reply, this.#takeChanges()), timers: this.#timersAfter(runner) }
   }
@@ -247,6 +251,7 @@ export class KeyspaceMachine
     const isFull = () =>
       runner.work >= BATCH_WORK_MAX || replyBytes + this.store.pendingBytes >= BATCH_BYTES_MAX
     this.#serveWaiters(runner)
+    this.store.expectLookups(batch.pipelines[0]?.database ?? 0, likelyKeysOf(batch))
     for (const { caller, database, isResp3, requests, isDeferred } of batch.pipelines) {
       if (isFull()) break
       const startWork = runner.work
@@ -344,6 +349,17 @@ export class KeyspaceMachine
     this.#isTicking = true
     return [{ key: 'tick', delayMs, command: { kind: 'tick' } }]
   }
+}
+
+/** Returns the first argument of each command, which is usually its only key. */
+function likelyKeysOf({ pipelines }: Batch): ByteString[] {
+  const keys: ByteString[] = []
+  for (const { requests } of pipelines)
+    for (const request of requests) {
+      const key = Array.isArray(request) ? request[1] : undefined
+      if (key !== undefined && key.length <= PREFETCHED_KEY_BYTES_MAX && key !== keys.at(-1)) keys.push(key)
+    }
+  return keys
 }
 
 function encodeWithinLimit(reply: Reply, isResp3: boolean): ByteString {

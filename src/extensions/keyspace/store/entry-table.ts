@@ -14,9 +14,8 @@ import {
   stringMemoryBytes,
 } from './record-slabs.ts'
 
-/** The number of keys that `prefetch` accepts. */
-export const PREFETCH_COUNT_MAX = 64
-const addresses = new Int32Array(PREFETCH_COUNT_MAX)
+/** Scratch space for `prefetch`. */
+const addresses: Address[] = []
 
 /** A hash table of keys, which charges their memory to their owners. */
 export class EntryTable {
@@ -32,6 +31,10 @@ export class EntryTable {
   #hash = 0
   #address = NO_ADDRESS
   #entry: Entry | undefined
+  // The arguments of `expectLookups`, their hashes, and the position of the next one.
+  #expectedKeys: readonly ByteString[] = []
+  #expectedHashes: readonly number[] = []
+  #expectedAt = 0
 
   constructor(memory: MemoryPool, secret: HashSecret) {
     this.#memory = memory
@@ -49,7 +52,7 @@ export class EntryTable {
    * Brings the keys with the first `count` hashes into the CPU's cache. A lookup waits for two cache misses, but
    * the reads of these loops are independent and overlap. The result only keeps them from being optimized away.
    */
-  prefetch(hashes: Int32Array, count: number): number {
+  prefetch(hashes: readonly number[], count: number): number {
     const index = this.#index
     const records = this.#records
     let sum = 0
@@ -61,6 +64,15 @@ export class EntryTable {
     }
     for (let at = 0; at < foundCount; at++) sum ^= records.touch(addresses[at]!)
     return sum
+  }
+
+  /** Prefetches the keys that `get` will probably receive next, and keeps their hashes for it. */
+  expectLookups(keys: readonly ByteString[]): void {
+    this.#key = null
+    this.#expectedKeys = keys
+    this.#expectedHashes = keys.map((key) => this.hashOf(key, 0, key.length))
+    this.#expectedAt = 0
+    this.prefetch(this.#expectedHashes, keys.length)
   }
 
   /** Like `set`, for a new key or one whose record can stay in place. Otherwise does nothing and returns false. */
@@ -89,7 +101,9 @@ export class EntryTable {
   get(key: ByteString): Entry | undefined {
     if (key === this.#key) return this.#entry
     const records = this.#records
-    const hash = this.hashOf(key, 0, key.length)
+    const isExpected =
+      this.#expectedAt < this.#expectedKeys.length && key === this.#expectedKeys[this.#expectedAt]
+    const hash = isExpected ? this.#expectedHashes[this.#expectedAt++]! : this.hashOf(key, 0, key.length)
     const address = this.#index.find(hash, key, records)
     this.#key = key
     this.#hash = hash

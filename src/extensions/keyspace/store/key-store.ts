@@ -194,6 +194,11 @@ export class KeyStore {
     this.#end()
   }
 
+  /** A hint that the next transactions look up these keys, in this order. Their cache misses then overlap. */
+  expectLookups(database: number, keys: readonly ByteString[]): void {
+    this.#tables[database]!.expectLookups(keys)
+  }
+
   get(key: ByteString): Value | undefined {
     return this.#find(key)?.value
   }

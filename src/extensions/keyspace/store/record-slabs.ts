@@ -1,3 +1,4 @@
+import { readLatin1 } from '../../../base/bytes.ts'
 import type { ByteString } from '../../../endpoint/resp-reply.ts'
 import { unsharedCopy, writeByteString } from './byte-strings.ts'
 import type { Value } from './values.ts'
@@ -301,7 +302,7 @@ export class RecordSlabs {
     if (isOnHeap(address)) return heapParts[indexOf(address)]!.value
     const position = positionOf(address)
     const start = position + KEY + bytes[position + KEY_LENGTH]!
-    return bytes.latin1Slice(start, start + bytes[position + VALUE_LENGTH]!)
+    return readLatin1(bytes, start, start + bytes[position + VALUE_LENGTH]!)
   }
 
   deadlineOf(address: Address): number {

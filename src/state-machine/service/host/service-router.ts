@@ -1,5 +1,6 @@
 import { getOrCreate } from '../../../base/collections.ts'
 import type { Environment } from '../../../base/environment.ts'
+import type { Mutable } from '../../../base/mutable.ts'
 import { sleep } from '../../../base/timing.ts'
 import type { Uuid } from '../../../base/uuid.ts'
 import { ProblemError } from '../../../endpoint/http-problem.ts'
@@ -10,6 +11,7 @@ import { MachineHost } from '../../machine-host.ts'
 import type { Route } from '../../partition-of-key.ts'
 import { isRejected, type Rejected } from '../../pending-requests.ts'
 import type { EventCodec } from '../../state-machine.ts'
+import type { AdapterCommand } from '../adapter/adapter-command.ts'
 import { adapterCodec } from '../adapter/adapter-event.ts'
 import { PoisonPills } from '../adapter/poison-pills.ts'
 import { InputClient } from '../input/input-client.ts'
@@ -135,17 +137,12 @@ export class ServiceRouter<Command, Event, Reply, Query = never> {
       return { rejected: 'loading' }
     const leaderless = this.#leaderlessPartitionOf(key)
     if (leaderless !== null) await this.#waitForLeader(leaderless)
-    const idempotencyField =
-      idempotency === undefined ? {} : { idempotency: { ...idempotency, key: `${idempotency.key}\n${key}` } }
-    const fenceField = fence === undefined ? {} : { fence: await this.#resolveFence(fence) }
-    const principalField = principal === undefined ? {} : { principal }
-    const adapterCommand = {
-      kind: 'command',
-      command,
-      ...principalField,
-      ...idempotencyField,
-      ...fenceField,
-    } as const
+    // Absent fields are not forwarded, but undefined ones would be.
+    const adapterCommand: Mutable<AdapterCommand<Command>> = { kind: 'command', command }
+    if (principal !== undefined) adapterCommand.principal = principal
+    if (idempotency !== undefined)
+      adapterCommand.idempotency = { ...idempotency, key: `${idempotency.key}\n${key}` }
+    if (fence !== undefined) adapterCommand.fence = await this.#resolveFence(fence)
     const reply = await this.partitions.submit(key, adapterCommand, null, queueOf(key, principal))
     if (isIdempotencyRejection(reply)) throw new ProblemError(idempotencyProblem(reply))
     if (fence !== undefined && isFenceRejection(reply)) throw new ProblemError(fenceProblem(reply))
