@@ -1,3 +1,4 @@
+import type { Principal } from '../model/security/access-control.ts'
 import type { Permission } from '../model/security/permissions.ts'
 
 /** A unary gRPC method that a service provides. */
@@ -13,5 +14,5 @@ export interface GrpcMethod {
    * Handles a protobuf request. Resolves to the encoded response, or to an error message if the request is
    * invalid.
    */
-  handle(request: Buffer): Promise<Buffer | string>
+  handle(request: Buffer, principal: Principal): Promise<Buffer | string>
 }

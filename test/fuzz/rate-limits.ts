@@ -3,7 +3,7 @@ import { Ajv } from 'ajv'
 import type { CheckResult } from '../../src/extensions/rate-limiter/checks/evaluate-check.ts'
 import { type LimitCheck, parseLimitCheck } from '../../src/extensions/rate-limiter/checks/limit-check.ts'
 import { CHECK_REQUEST_SCHEMA } from '../../src/extensions/rate-limiter/http/schemas.ts'
-import { parseLimitRule } from '../../src/extensions/rate-limiter/rules/limit-rule.ts'
+import { type LimitRule, parseLimitRule } from '../../src/extensions/rate-limiter/rules/limit-rule.ts'
 import {
   type LimiterCommand,
   type LimiterEvent,
@@ -193,7 +193,7 @@ function checkResult(result: CheckResult): void {
   if ('error' in result) return
   const { rule, remaining, resetMs, retryAfterMs, allowed } = result
   if (rule === null) return
-  const capacity = Math.max(rule.limit, rule.burst ?? 0)
+  const capacity = Math.max(rule.limit, (rule as LimitRule).burst ?? 0)
   invariant(remaining >= 0 && remaining <= capacity, `remaining is ${remaining}, outside 0 to ${capacity}`)
   invariant(resetMs >= 0 && Number.isFinite(resetMs), `invalid reset time: ${resetMs} ms`)
   invariant(

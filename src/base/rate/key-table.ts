@@ -65,6 +65,9 @@ export class KeyTable {
    */
   #redirects: Map<number, number> | null = null
   readonly #counts: Counts = { keys: 0, evictions: 0, changes: 0 }
+  /** The latest key and its hash, because one check looks its key up several times. */
+  #hashedKey: string | null = null
+  #hash = 0
 
   constructor(width: number, options: KeyTableOptions) {
     const shardCount = Math.ceil(options.keysMax / SHARD_KEYS_MAX)
@@ -149,8 +152,14 @@ export class KeyTable {
     }
   }
 
+  #hashOf(key: string): number {
+    if (key !== this.#hashedKey) this.#hash = keyHash(key, this.#options.secret)
+    this.#hashedKey = key
+    return this.#hash
+  }
+
   #find(key: string, flags: number): KeyRow | null {
-    const hash = keyHash(key, this.#options.secret)
+    const hash = this.#hashOf(key)
     const shard = this.#shards[this.#indexOf(hash)]
     const slot = shard?.find(key, hash) ?? -1
     if (slot < 0) return null
@@ -159,7 +168,7 @@ export class KeyTable {
   }
 
   #getOrCreate(key: string, flags: number): MeterRow {
-    const hash = keyHash(key, this.#options.secret)
+    const hash = this.#hashOf(key)
     const index = this.#indexOf(hash)
     const shard = this.#shards[index] ?? this.#addShard(index)
     const found = shard.find(key, hash)

@@ -164,7 +164,10 @@ export class HostedServices implements ServiceHooks {
     const partitionCount = storedPartitionCount(metadata.image, service.name) ?? service.partitionCount
     const topic = new StateMachineTopic(name, dependencies, serviceTopicSpec(name, partitionCount))
     const access = new BrokerServiceAccess(service, this.owners, metadata)
-    const find = createSourceFinder(metadata, service.hasWorkers ? workerSources(service) : service.sources)
+    const find = createSourceFinder(
+      metadata,
+      service.workersReadTopics ? workerSources(service) : service.sources,
+    )
     const host = service.open({
       topic,
       plannedPartitionCount: () => partitionCount,
@@ -193,7 +196,7 @@ export class HostedServices implements ServiceHooks {
     if (service.isLazy) await topic.attachHostOnFirstUse(host.partitions, () => this.#load(service))
     else await topic.attachHost(host.partitions)
     if (service.issuesFencingTokens) this.#locks = { service, topic }
-    if (service.hasWorkers)
+    if (service.workersReadTopics)
       this.#workerRetentionGuards.push(new WorkerRetentionGuard(host.input, environment, this.owners))
     const readers =
       service.sources &&

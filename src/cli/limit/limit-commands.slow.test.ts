@@ -27,6 +27,13 @@ describe('millrace limit', () => {
     expect(notes).toEqual([`created rate limit ${name}: algorithm ${name}, limit 2, window 1h`])
   })
 
+  it('partitions a domain by key', async () => {
+    const partitionBy = async (flags = '') => jsonOf(await cli(`domain wide --json${flags}`))
+    expect(await partitionBy()).toEqual([{ domain: 'wide', partition_by: 'domain' }])
+    await partitionBy(' --partition-by key')
+    expect(await partitionBy()).toEqual([{ domain: 'wide', partition_by: 'key' }])
+  })
+
   it('suggests NAME=KEY if a key is passed as a separate argument', async () => {
     await cli('set login --limit 3 --window 1h --domain hint')
     expect(await cli('check login alice --domain hint')).toMatchObject({

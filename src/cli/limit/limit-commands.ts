@@ -72,6 +72,16 @@ async function limitDelete(
   }
 }
 
+/** Implements `limit domain`: shows or changes how a domain is partitioned. */
+async function limitDomain(
+  { output, http }: HttpContext,
+  domain: string,
+  { partitionBy }: { readonly partitionBy?: 'domain' | 'key' },
+): Promise<void> {
+  const settings = await new LimitsClient(http, { domain }).domain(partitionBy)
+  await output.data(settings, `rate limit domain ${domain} is partitioned by ${settings.partition_by}`)
+}
+
 function formatLimit({ counts, owner, blocked_reason: reason, ...rule }: LimitWithCounts): string {
   const { allowed, near, rejected, shadow, keys, evicted, overrides } = counts
   const lines = [
@@ -160,6 +170,15 @@ export function addLimitCommands(program: CliCommand): void {
     .description('delete rate limits, their overrides and their recorded usage')
     .httpAction(limitDelete)
     .examples('millrace limit delete login')
+  withHttpOption(group.command('domain <name>'))
+    .description('show or change how a domain (namespace) of rate limits is partitioned')
+    .choiceOption(
+      '--partition-by <unit>',
+      'key spreads the checks over all cores and brokers; the domain must have no limits',
+      ['domain', 'key'],
+    )
+    .httpAction(limitDomain)
+    .examples('millrace limit domain api --partition-by key')
   defineLimitCheckCommand(command('check [name=key...]'))
   addLimitOverrideCommands(group, withOptions)
   defineLimitTopCommand(command('top <name>'))

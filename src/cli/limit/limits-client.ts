@@ -2,6 +2,7 @@ import type {
   Check,
   CheckResult,
   Limit,
+  LimitDomain,
   LimitOverride,
   LimitOverrideDefinition,
   LimitOverridePage,
@@ -38,6 +39,15 @@ export class LimitsClient {
 
   async list(): Promise<readonly LimitWithCounts[]> {
     return (await this.#http.GET('/v1/limits', { params: { query: this.#query } })).data.limits
+  }
+
+  /** Returns the domain's settings, after changing them if `partitionBy` is given. */
+  async domain(partitionBy?: LimitDomain['partition_by']): Promise<LimitDomain> {
+    const params = { path: { domain: this.#query.domain ?? 'default' } }
+    const { data } = await (partitionBy === undefined
+      ? this.#http.GET('/v1/limit-domains/{domain}', { params })
+      : this.#http.PUT('/v1/limit-domains/{domain}', { params, body: { partition_by: partitionBy } }))
+    return data
   }
 
   get(name: string): Promise<LimitWithCounts> {

@@ -1,7 +1,7 @@
 import type { HostingManifest } from '../../state-machine/service/define-service.ts'
 import { LIMIT_METRICS } from './metrics.ts'
 
-/** The rate limiter. All limits and usage of a domain (namespace) are stored in one partition. */
+/** The rate limiter. A domain (namespace) is stored in one partition, unless it is partitioned by key. */
 export const rateLimiterManifest = {
   name: 'rate-limiter',
   partitionCount: 4,
@@ -18,9 +18,11 @@ export const rateLimiterManifest = {
   metricsSection: {
     title: 'Rate limits',
     prefix: 'limit',
-    intro: 'The broker that leads a domain reports its limits.',
+    intro:
+      'The broker that leads a domain reports its limits. If the domain is partitioned by key, each broker reports the keys that it leads, so sum over the brokers.',
   },
   memorySplit: { responses: 10, outbox: 3, cache: 10 },
+  workersReadTopics: false,
   metrics: LIMIT_METRICS,
 } satisfies HostingManifest
 

@@ -12,15 +12,25 @@ import {
   LimiterMachine,
   type LimiterReply,
 } from './state/limiter-machine.ts'
+import { DefinitionCopier } from './worker/definition-copier.ts'
 
 /**
- * The rate limiter service, with HTTP, gRPC and RESP endpoints. All limits and usage of a domain (namespace)
- * are stored in one partition.
+ * The rate limiter service, with HTTP, gRPC and RESP endpoints. A domain (namespace) is stored in one
+ * partition, unless it is partitioned by key.
  */
-export const rateLimiterService = defineService<LimiterCommand, LimiterEvent, LimiterReply>({
+export const rateLimiterService = defineService<
+  LimiterCommand,
+  LimiterEvent,
+  LimiterReply,
+  never,
+  LimiterMachine
+>({
   ...rateLimiterManifest,
   codec: messagePackCodec(),
-  createMachine: (_timerQueue, _tokenMin, { state }) => new LimiterMachine(state),
+  createMachine: (_timerQueue, tokenFloor, { state }, _timeline, shard) =>
+    new LimiterMachine(state, shard, tokenFloor),
+  startWorker: ({ partitioning }, { environment }, port) =>
+    new DefinitionCopier(partitioning, port, environment),
   endpoints: (port) => {
     const limits = new LimitChecker(port)
     return {

@@ -29,7 +29,7 @@ export const webhookManifest = {
   },
   metrics: WEBHOOK_METRICS,
   memorySplit: { responses: 3, fences: 1, outbox: 10, cache: 30 },
-  hasWorkers: true,
+  workersReadTopics: true,
 } satisfies HostingManifest
 
 declare module '../../model/security/access-control.ts' {

@@ -272,7 +272,7 @@ export class RlsListener {
       isAllowed === ALLOW_ALL_CHECK ? null : findMissingPermission(isAllowed, method.requires(call.request))
     if (missing !== null)
       return { code: status.PERMISSION_DENIED, details: permissionDeniedMessage(caller, missing) }
-    const response = await method.handle(call.request)
+    const response = await method.handle(call.request, caller.principal)
     return typeof response === 'string' ? { code: status.INVALID_ARGUMENT, details: response } : response
   }
 

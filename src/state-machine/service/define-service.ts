@@ -77,9 +77,9 @@ export interface HostingManifest extends ServiceManifest {
   readonly metrics?: readonly ServiceMetric[]
   readonly sources?: Omit<ServiceSources, 'createDigest'>
   /**
-   * Set if the service has workers but no `sources`. The workers may read any topic, and delay its retention.
+   * Required if the service has workers but no `sources`. If true, they may read any topic and delay its retention.
    */
-  readonly hasWorkers?: true
+  readonly workersReadTopics?: boolean
   /** Set if the service implements `lockTokensOf`. */
   readonly issuesFencingTokens?: true
 }
@@ -370,13 +370,22 @@ export function defineService<
 >(
   definition: ServiceDefinition<Command, Event, Reply, Query, Machine>,
 ): TypedService<Command, Event, Reply, Query> {
-  const { startWorker, sources, hasWorkers } = definition
-  assert(!startWorker || sources !== undefined || hasWorkers === true, 'the manifest must set hasWorkers')
+  const { startWorker, sources, workersReadTopics } = definition
+  assert(
+    !startWorker || sources !== undefined || workersReadTopics !== undefined,
+    'the manifest must set workersReadTopics',
+  )
   return createService<Command, Event, Reply, Query>(definition, definition)
 }
 
 /** Fields that `defineService` accepts, but that the broker reads before it loads a lazy service's code. */
-const HOSTING_FIELDS = ['memorySplit', 'metrics', 'sources', 'hasWorkers', 'issuesFencingTokens'] as const
+const HOSTING_FIELDS = [
+  'memorySplit',
+  'metrics',
+  'sources',
+  'workersReadTopics',
+  'issuesFencingTokens',
+] as const
 
 /** Creates a built-in service that calls `load` on first use, to import the result of `defineService`. */
 export function lazyService(manifest: HostingManifest, load: () => Promise<BuiltInService>): BuiltInService {

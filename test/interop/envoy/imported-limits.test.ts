@@ -6,6 +6,7 @@ import { rlsJsonRoute } from '../../../src/extensions/rate-limiter/envoy/rls-jso
 import { limitCheckRoute } from '../../../src/extensions/rate-limiter/http/check-route.ts'
 import { LimitChecker } from '../../../src/extensions/rate-limiter/local/limit-checker.ts'
 import { parseLimitRule } from '../../../src/extensions/rate-limiter/rules/limit-rule.ts'
+import { ANONYMOUS } from '../../../src/model/security/access-control.ts'
 import { callRoute } from '../../support/clients/rate-limit-endpoints.ts'
 import { LimiterFixture } from '../../support/fixtures/limiter-fixture.ts'
 import { promisesSettled } from '../../support/runtime/wait.ts'
@@ -76,7 +77,7 @@ it('a limit override is read from gRPC, and needs a unit', async () => {
   const descriptor = encodeProtobuf([[2, override]])
   const request = Buffer.concat([encodeProtobuf([[1, 'default']]), encodeProtobuf([[2, descriptor]])])
   const code = async () =>
-    decodeProtobuf((await rlsGrpcMethod(limits).handle(request)) as Buffer, 2)![0]!.value
+    decodeProtobuf((await rlsGrpcMethod(limits).handle(request, ANONYMOUS)) as Buffer, 2)![0]!.value
   expect([await code(), await code()]).toEqual([1, 2])
   expect(await send({ a: '' }, { limit: { requests_per_unit: 1 } })).toBe(400)
 })

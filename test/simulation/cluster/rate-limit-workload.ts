@@ -1,25 +1,33 @@
+import { getOrCreate } from '../../../src/base/collections.ts'
 import { uuidToString, ZERO_UUID } from '../../../src/base/uuid.ts'
 import { serviceTopic } from '../../../src/broker/metadata/internal-topics.ts'
-import type { LimitCheck } from '../../../src/extensions/rate-limiter/checks/limit-check.ts'
+import type { CheckResult } from '../../../src/extensions/rate-limiter/checks/evaluate-check.ts'
+import { simpleCheck } from '../../../src/extensions/rate-limiter/checks/limit-check.ts'
+import { LimitChecker } from '../../../src/extensions/rate-limiter/local/limit-checker.ts'
 import { rateLimiterService } from '../../../src/extensions/rate-limiter/service.ts'
 import type {
   LimiterCommand,
   LimiterReply,
 } from '../../../src/extensions/rate-limiter/state/limiter-machine.ts'
-import { partitionOfKey } from '../../../src/state-machine/partition-of-key.ts'
+import { copyDefinitions } from '../../../src/extensions/rate-limiter/worker/definition-copier.ts'
+import { partitionOfKey, type Route } from '../../../src/state-machine/partition-of-key.ts'
 import { isRejected } from '../../../src/state-machine/pending-requests.ts'
 import { checkLimits } from '../../process/crash/limits/checker.ts'
-import type { LimitOperation } from '../../process/crash/limits/history.ts'
+import type { LimitClientHistory, LimitOperation } from '../../process/crash/limits/history.ts'
 import { isNoResponse } from './cluster-client.ts'
 import type { ClusterSimulation } from './cluster-simulation.ts'
 import { Violation } from './violation.ts'
 
 const DOMAIN = 'default'
+const KEYED_DOMAIN = 'spread'
 const BURST = 1_000_000
 /** A limit whose refill during a run is negligible. */
 const USAGE_RULE = { name: 'used', limit: 1, window: '366d', burst: BURST } as const
-const USERS = ['ann', 'bob']
-const SETTERS = ['x', 'y']
+/** The clients of `KEYED_DOMAIN`. Each uses its name as its key, and together they cover all partitions. */
+const KEYED_USERS = ['user-a', 'user-b']
+const KEYED_SETTERS = ['user-c', 'user-d']
+const USERS = ['ann', 'bob', ...KEYED_USERS]
+const SETTERS = ['x', 'y', ...KEYED_SETTERS]
 const READ_PROBABILITY = 0.2
 const DELETE_PROBABILITY = 0.2
 /** How long a replaced leader may keep responding, including after a process pause. */
@@ -30,7 +38,9 @@ export class LimitClients {
   readonly #simulation: ClusterSimulation
   readonly #operations = new Map<string, LimitOperation[]>()
   readonly #tasks: Promise<void>[] = []
-  #isSet = false
+  readonly #checkers = new Map<object, LimitChecker>()
+  /** The domains that are known to have `USAGE_RULE`. */
+  readonly #preparedDomains = new Set<string>()
 
   constructor(simulation: ClusterSimulation) {
     this.#simulation = simulation
@@ -45,6 +55,8 @@ export class LimitClients {
       const run = async (): Promise<void> => {
         while (!isFinished()) {
           await process.sleep(pauseMs * process.random())
+          await this.#prepare(domainOf(name))
+          if (!this.#preparedDomains.has(domainOf(name))) continue
           operations.push(USERS.includes(name) ? await this.#consume(name) : await this.#set(name))
         }
       }
@@ -59,13 +71,18 @@ export class LimitClients {
     const clients = [...this.#operations].map(([name, operations]) => ({ name, operations }))
     for (const { name, operations } of clients) {
       const isUser = USERS.includes(name)
+      while (!this.#preparedDomains.has(domainOf(name))) await this.#prepare(domainOf(name))
       let last: LimitOperation
       do {
         last = isUser ? await this.#readUsage(name) : await this.#get(name)
       } while (last.respondedMs === null)
       operations.push(last)
     }
-    const partition = await this.#partition()
+    const topicId = await this.#topicId()
+    for (const client of clients) this.#verify(client, `${topicId}-${partitionOf(client.name)}`)
+  }
+
+  #verify(client: LimitClientHistory, partition: string): void {
     const electedMs = this.#simulation.electedMs.get(partition) ?? []
     // A leader responds until it detects the loss of its quorum, and its successor may be elected much later.
     const deposedMs = this.#simulation.deposedMs.get(partition) ?? []
@@ -74,12 +91,11 @@ export class LimitClients {
       ...deposedMs,
       ...electedMs.flatMap((ms) => [ms, ms + STALE_MS_MAX]),
     ]
-    const [violation] = checkLimits(clients, possibleLossesMs, this.#simulation.hasClockJumped)
+    const [violation] = checkLimits([client], possibleLossesMs, this.#simulation.hasClockJumped)
     if (violation !== undefined) throw new Violation(`limits: ${violation.rule}: ${violation.detail}`)
   }
 
-  /** The partition that stores the limits, as `topicId-index`. */
-  async #partition(): Promise<string> {
+  async #topicId(): Promise<string> {
     const { admin } = this.#simulation
     for (;;) {
       try {
@@ -89,7 +105,7 @@ export class LimitClients {
           includeClusterAuthorizedOperations: false,
           includeTopicAuthorizedOperations: false,
         })
-        return `${uuidToString(topics[0]!.topicId)}-${partitionOfKey(DOMAIN, rateLimiterService.partitionCount)}`
+        return uuidToString(topics[0]!.topicId)
       } catch (error) {
         // The broker may still be starting.
         if (!isNoResponse(error)) throw error
@@ -98,15 +114,21 @@ export class LimitClients {
     }
   }
 
+  async #prepare(domain: string): Promise<void> {
+    if (this.#preparedDomains.has(domain)) return
+    const optIn = { kind: 'partition', domain, isByKey: true, copiedRevision: 0 } as const
+    const isReady = domain === DOMAIN || (await this.#change(optIn))
+    if (isReady && (await this.#change({ kind: 'set', domain, rule: USAGE_RULE })))
+      this.#preparedDomains.add(domain)
+    else await this.#simulation.admin.backOff()
+  }
+
   async #consume(name: string): Promise<LimitOperation> {
     const { clock, random } = this.#simulation
-    if (!this.#isSet) await this.#submit({ kind: 'set', domain: DOMAIN, rule: USAGE_RULE })
     if (random() < READ_PROBABILITY) return await this.#readUsage(name)
     const sentMs = clock.nowMs
     const cost = 1 + Math.floor(random() * 5)
-    const reply = await this.#submit(checkOf(name, cost))
-    const isCounted = reply !== null && 'results' in reply && 'remaining' in reply.results[0]!
-    if (isCounted) this.#isSet = true
+    const isCounted = 'remaining' in (await this.#check(name, cost))
     return {
       kind: 'use',
       cost,
@@ -117,8 +139,7 @@ export class LimitClients {
 
   async #readUsage(name: string): Promise<LimitOperation> {
     const sentMs = this.#simulation.clock.nowMs
-    const reply = await this.#submit(checkOf(name, 0))
-    const result = reply !== null && 'results' in reply ? reply.results[0]! : { error: 'nothing' }
+    const result = await this.#check(name, 0)
     const isValid = 'remaining' in result && Number.isFinite(result.remaining) && this.#hasNoRecentPause()
     const used = isValid ? BURST - result.remaining : null
     return {
@@ -134,25 +155,46 @@ export class LimitClients {
     if (random() < READ_PROBABILITY) return await this.#get(name)
     const sentMs = clock.nowMs
     const limit = random() < DELETE_PROBABILITY ? null : 1 + Math.floor(random() * 1_000)
-    const reply = await this.#submit(
+    const domain = domainOf(name)
+    const isDone = await this.#change(
       limit === null
-        ? { kind: 'delete', domain: DOMAIN, name }
-        : { kind: 'set', domain: DOMAIN, rule: { name, limit, window: '1m' } },
+        ? { kind: 'delete', domain, name }
+        : { kind: 'set', domain, rule: { name, limit, window: '1m' } },
     )
-    return { kind: 'set', limit, sentMs, respondedMs: reply === null ? null : clock.nowMs }
+    return { kind: 'set', limit, sentMs, respondedMs: isDone ? clock.nowMs : null }
   }
 
+  /** Reads a definition in the partition that evaluates the client's key. */
   async #get(name: string): Promise<LimitOperation> {
     const sentMs = this.#simulation.clock.nowMs
-    const reply = await this.#submit({ kind: 'list', domain: DOMAIN, name })
+    const reply = await this.#submit(partitionOf(name), { kind: 'list', domain: domainOf(name), name })
     const state = reply !== null && 'limits' in reply ? reply.limits[0] : undefined
     const respondedMs = reply === null ? null : this.#simulation.clock.nowMs
     return { kind: 'get', limit: state?.rule.limit ?? null, sentMs, respondedMs }
   }
 
+  async #check(key: string, cost: number): Promise<CheckResult> {
+    const reply = await this.#simulation.callRandomBroker(({ limiter: { port } }) => {
+      const checker = getOrCreate(this.#checkers, port, () => new LimitChecker(port))
+      return checker.check(domainOf(key), [simpleCheck(USAGE_RULE.name, key, cost)], null)
+    })
+    return reply === null || isRejected(reply) ? { error: 'no response' } : reply.results[0]!
+  }
+
+  /** Changes a domain as the HTTP routes do, and returns whether they would report success. */
+  async #change(command: LimiterCommand): Promise<boolean> {
+    const { domain } = command
+    const reply = await this.#submit(domain, command)
+    if (reply === null || reply.isByKey !== true) return reply !== null
+    const copied = await this.#simulation.callRandomBroker((host) =>
+      copyDefinitions(host.limiter.port, domain),
+    )
+    return typeof copied === 'number'
+  }
+
   /** Returns null if the command was rejected or got no reply. */
-  async #submit(command: LimiterCommand): Promise<LimiterReply | null> {
-    const reply = await this.#simulation.callRandomBroker((host) => host.limiter.port.submit(DOMAIN, command))
+  async #submit(route: Route, command: LimiterCommand): Promise<LimiterReply | null> {
+    const reply = await this.#simulation.callRandomBroker((host) => host.limiter.port.submit(route, command))
     return reply === null || isRejected(reply) ? null : reply
   }
 
@@ -165,8 +207,11 @@ export class LimitClients {
   }
 }
 
-function checkOf(key: string, cost: number): LimiterCommand {
-  const target = { kind: 'levels', levels: [{ name: USAGE_RULE.name, key }] } as const
-  const check: LimitCheck = { target, cost, priority: null, action: { kind: 'check' } }
-  return { kind: 'check', domain: DOMAIN, checks: [check] }
+function domainOf(client: string): string {
+  return [...KEYED_USERS, ...KEYED_SETTERS].includes(client) ? KEYED_DOMAIN : DOMAIN
+}
+
+function partitionOf(client: string): number {
+  const key = domainOf(client) === DOMAIN ? DOMAIN : `${KEYED_DOMAIN}/${client}`
+  return partitionOfKey(key, rateLimiterService.partitionCount)
 }

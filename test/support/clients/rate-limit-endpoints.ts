@@ -106,7 +106,7 @@ function envoyEndpoints(limits: LimitChecker): readonly LimitEndpoint[] {
       [2, descriptor],
       [3, hits],
     ])
-    const [code, status] = decodeProtobuf((await method.handle(request)) as Buffer, 2)!
+    const [code, status] = decodeProtobuf((await method.handle(request, ANONYMOUS)) as Buffer, 2)!
     const remaining = decodeProtobuf(status!.value as Buffer, 4)!.find(({ number }) => number === 3)!.value
     return { allowed: code!.value === 1, remaining: remaining as number }
   }

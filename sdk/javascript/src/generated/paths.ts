@@ -1812,6 +1812,20 @@ export type LimitDomainPage = {
   "next": string | null
 }
 
+/** A rate limit domain (namespace). */
+export type LimitDomain = {
+  /** The name of the domain. */
+  "domain": string
+  /** With `domain`, the default, one partition evaluates all checks of the domain. With `key`, the keys are spread over all partitions, and one check cannot use different keys. */
+  "partition_by": "domain" | "key"
+}
+
+/** The settings of a rate limit domain. */
+export type LimitDomainSettings = {
+  /** With `domain`, the default, one partition evaluates all checks of the domain. With `key`, the keys are spread over all partitions, and one check cannot use different keys. */
+  "partition_by": "domain" | "key"
+}
+
 /** The override of a rate limit for one key. */
 export type LimitOverride = {
   /** The key whose rate limit is overridden, such as a customer ID. */
@@ -5439,6 +5453,45 @@ export interface Paths {
       }
     }
     put?: never
+    post?: never
+    delete?: never
+  }
+  "/v1/limit-domains/{domain}": {
+    /** Get the settings of a rate limit domain */
+    get: {
+      parameters: { query?: never; header?: never; path: {
+        /** The domain (namespace) of rate limits. */
+        "domain": string
+      }; cookie?: never }
+      requestBody?: never
+      responses: {
+        200: { headers: { [name: string]: unknown }; content: { "application/json": LimitDomain } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
+    /** Partition a rate limit domain by key */
+    put: {
+      parameters: { query?: never; header?: {
+        /** A unique key that makes retries safe. A retry with the same key within 24 hours returns the first response without repeating the change. */
+        "Idempotency-Key"?: string
+        /** The name of a distributed lock that guards this change. The request is rejected with 409 if the fencing token in your `Fence-Token` header is stale. */
+        "Fence-Lock"?: string
+        /** The fencing token that you received when you acquired the lock named in the `Fence-Lock` header. */
+        "Fence-Token"?: number
+      }; path: {
+        /** The domain (namespace) of rate limits. */
+        "domain": string
+      }; cookie?: never }
+      requestBody: { content: { "application/json": LimitDomainSettings } }
+      responses: {
+        200: { headers: { [name: string]: unknown }; content: { "application/json": LimitDomain } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
     post?: never
     delete?: never
   }

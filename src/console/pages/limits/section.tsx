@@ -6,7 +6,7 @@ import type { Section } from '../../lib/section.ts'
 import { useGet, useQuery } from '../../lib/use-query.ts'
 import { SelectField } from '../../ui/fields.tsx'
 import { Page } from '../../ui/layout.tsx'
-import { Empty, Loaded } from '../../ui/status.tsx'
+import { Badge, Empty, Loaded } from '../../ui/status.tsx'
 import { EmptyList, Filter, Table } from '../../ui/table.tsx'
 import { ALGORITHMS, DEFAULT_DOMAIN, SaveLimit } from './limit-form.tsx'
 import { formatAllowance } from './limit-overrides.tsx'
@@ -65,6 +65,7 @@ function LimitList() {
                     onChange={(domain) => setParameters({ domain })}
                   />
                 )}
+                <PartitioningBadge domain={domain} />
               </div>
               <DomainLimits domain={domain} />
             </>
@@ -73,6 +74,11 @@ function LimitList() {
       </Loaded>
     </Page>
   )
+}
+
+function PartitioningBadge({ domain }: { readonly domain: string }) {
+  const { data } = useGet('/v1/limit-domains/{domain}', { path: { domain } })
+  return data?.partition_by === 'key' ? <Badge>Partitioned by key</Badge> : null
 }
 
 function DomainLimits({ domain }: { readonly domain: string }) {

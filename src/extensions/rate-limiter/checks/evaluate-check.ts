@@ -4,15 +4,32 @@ import type { LimitRule } from '../rules/limit-rule.ts'
 import { type ConcurrencyLease, LEVELS_MAX, type LimitCheck, type LimitCheckTarget } from './limit-check.ts'
 
 /** The result of one rate limit check, or an error if the check could not be evaluated. */
-export type CheckResult =
-  | (LimitResult & CheckDetails)
-  /** `allowed` is the fallback decision, present if the rate limiter was unavailable. */
-  | { readonly error: string; readonly allowed?: boolean }
+export type CheckResult = (LimitResult & CheckDetails) | CheckError
+
+interface CheckError {
+  readonly error: string
+  /** The fallback decision, present if the rate limiter was unavailable. */
+  readonly allowed?: boolean
+  /** Set if the domain can never evaluate the check, as opposed to a limit that does not exist. */
+  readonly isInvalid?: true
+  /** The partition to which the check must be sent instead. Clients never see such a result. */
+  readonly partition?: number
+}
+
+/** Returns the result of a check that another partition must evaluate. */
+export function redirectTo(partition: number): CheckResult {
+  return { error: 'wrong partition', partition }
+}
+
+/** The fields of a rule that responses show. `envoy` is present if the limit was imported from Envoy. */
+export type ReportedRule = Pick<LimitRule, 'name' | 'limit' | 'window' | 'algorithm'> & {
+  readonly envoy?: unknown
+}
 
 /** The limits involved in a check's result. If several apply, the result describes the most restrictive. */
 interface CheckDetails {
   /** The most restrictive limit, or null if no limit applied. */
-  readonly rule: LimitRule | null
+  readonly rule: ReportedRule | null
   /** The names of the limits that rejected the check. */
   readonly rejectedBy: readonly string[]
   /** The slots that the check acquired in `concurrency` limits. */
@@ -54,8 +71,8 @@ export interface LimitLevel<Limit> {
 /** A key's quota status, and the limit that it belongs to. */
 type LimitStatus = LimitResult & { readonly limit: CheckableLimit }
 
-const NO_NAMES: readonly string[] = []
-const NO_LEASES: readonly ConcurrencyLease[] = []
+export const NO_NAMES: readonly string[] = []
+export const NO_LEASES: readonly ConcurrencyLease[] = []
 
 /**
  * Budget for evaluating checks in one event loop iteration, in the units of `estimateCheckWork`. Amounts to a
@@ -208,6 +225,7 @@ export function resolveLevels<Limit extends MatchableLimit>(
     if (limit === undefined) return `rate limit ${name} does not exist`
     if (limit.rule.envoy !== undefined)
       return `rate limit ${name} was imported from Envoy and cannot be checked by name; send a descriptor`
+    if (target.levels.length === 1) return namedLevels(limits, limit, key)
     for (const found of namedLevels(limits, limit, key))
       if (!levels.some((level) => level.limit === found.limit && level.key === found.key)) levels.push(found)
   }

@@ -20,6 +20,8 @@ export type LimitCheckTarget =
       readonly envoy?: {
         readonly entries: readonly RlsEntry[]
         readonly override: { readonly limit: number; readonly window: string } | null
+        /** The index of the descriptor in its request. A batch can hold several requests. */
+        readonly position: number
       }
     }
 
@@ -43,6 +45,13 @@ export interface LimitCheck {
   readonly cost: number
   readonly priority: string | null
   readonly action: LimitAction
+}
+
+const CHECK_ACTION = { kind: 'check' } as const
+
+/** Returns the most common check: one key of one named limit. */
+export function simpleCheck(name: string, key: string, cost: number): LimitCheck {
+  return { target: { kind: 'levels', levels: [{ name, key }] }, cost, priority: null, action: CHECK_ACTION }
 }
 
 export const LEVELS_MAX = 16
@@ -71,14 +80,13 @@ export function parseLimitCheck(input: CheckBody): LimitCheck | string {
 }
 
 function parseTarget({ name, key = '', levels, descriptor }: CheckBody): LimitCheckTarget | string {
-  const selectors = [name, levels, descriptor].filter((selector) => selector !== undefined)
-  if (selectors.length !== 1)
+  if (Number(name !== undefined) + Number(levels !== undefined) + Number(descriptor !== undefined) !== 1)
     return 'a rate limit check must have exactly one of the fields name, levels or descriptor, which select one limit, several limits, or limits by request attributes'
   if (key !== '' && name === undefined)
     return 'in a rate limit check, the field "key" requires the field "name"; with "levels" (a list of limits), put the key inside each level'
   if (descriptor !== undefined) return { kind: 'descriptor', descriptor }
-  const selected = levels ?? [{ name: name!, key }]
-  return { kind: 'levels', levels: selected.map((level) => ({ name: level.name, key: level.key ?? '' })) }
+  if (levels === undefined) return { kind: 'levels', levels: [{ name: name!, key }] }
+  return { kind: 'levels', levels: levels.map((level) => ({ name: level.name, key: level.key ?? '' })) }
 }
 
 function parseAction({ action: kind = 'check', for: duration, lease }: CheckBody): LimitAction | string {

@@ -9,8 +9,8 @@ import { compositeKey, type DescriptorStep, ENVOY_COUNTERS_NAME } from './import
 import type { RlsEntry } from './rls-messages.ts'
 
 /**
- * The names of the imported limits that an Envoy request skips because of `replaces`, collected from its
- * first `checkCount` checks.
+ * The names of the imported limits that an Envoy request skips because of `replaces`. They are collected
+ * from the request's checks among the first `checkCount` of the batch.
  */
 export interface ReplacedLimits {
   readonly names: Set<string>
@@ -38,12 +38,19 @@ export class ImportedLimits {
 
   /**
    * Adds to `replaced` the rate limits that an Envoy request's next check disables through `replaces`. Call
-   * this until it returns false before calling `resolveLevel`. The checks of an HTTP batch are independent
-   * and replace nothing.
+   * this until it returns false before calling `resolveLevel` for the check at `index`. The checks of an HTTP
+   * batch are independent and replace nothing.
    */
-  collectReplaced(checks: readonly LimitCheck[], replaced: ReplacedLimits): boolean {
+  collectReplaced(checks: readonly LimitCheck[], index: number, replaced: ReplacedLimits): boolean {
+    if (!this.#tree.hasReplaces) return false
+    const isNextRequest = replaced.checkCount <= index
+    if (isNextRequest) {
+      replaced.names.clear()
+      replaced.checkCount = index
+    }
     const target = checks[replaced.checkCount]?.target
-    if (!this.#tree.hasReplaces || target?.kind !== 'descriptor' || target.envoy === undefined) return false
+    if (target?.kind !== 'descriptor' || target.envoy === undefined) return false
+    if (target.envoy.position === 0 && !isNextRequest) return false
     replaced.checkCount++
     const match = target.envoy.override === null ? this.#tree.match(target.envoy.entries) : null
     for (const name of match?.limit.rule.envoy?.replaces ?? []) replaced.names.add(name)

@@ -1,11 +1,11 @@
 import { AMOUNT_MAX, parseLimitDurationMs } from '../../../base/rate/limit-definition.ts'
 import type { GrpcMethod } from '../../../endpoint/grpc-method.ts'
-import type { HttpRequest } from '../../../endpoint/http-route.ts'
 import { isRejected } from '../../../state-machine/pending-requests.ts'
-import type { CheckResult } from '../checks/evaluate-check.ts'
+import type { CheckResult, ReportedRule } from '../checks/evaluate-check.ts'
 import type { LimitCheck } from '../checks/limit-check.ts'
+import type { CheckOrigin } from '../local/check-sender.ts'
 import type { LimitChecker } from '../local/limit-checker.ts'
-import { isLimitName, LIMIT_NAME_REQUIREMENT, type LimitRule, stableHashHex } from '../rules/limit-rule.ts'
+import { isLimitName, LIMIT_NAME_REQUIREMENT, stableHashHex } from '../rules/limit-rule.ts'
 import { IMPORTED_TEXT_MAX, REQUESTS_PER_UNIT_MAX, UNIT_WINDOWS } from './imported-rule.ts'
 import {
   decodeRlsRequest,
@@ -29,7 +29,7 @@ const VALUE_EDGE_LENGTH = 128
 export async function shouldRateLimit(
   limits: LimitChecker,
   { domain, descriptors, hitsAddend }: RlsRequest,
-  request: HttpRequest | null,
+  origin: CheckOrigin,
 ): Promise<readonly RlsStatus[] | string> {
   if (!isLimitName(domain)) return `the rate limit domain must ${LIMIT_NAME_REQUIREMENT}`
   if (descriptors.length === 0 || descriptors.length > DESCRIPTORS_MAX)
@@ -40,10 +40,11 @@ export async function shouldRateLimit(
     )
   )
     return `a limit override in an Envoy descriptor requires a unit such as MINUTE, and requests_per_unit of at most ${REQUESTS_PER_UNIT_MAX}`
-  const checks = descriptors.map((descriptor) => toLimitCheck(descriptor, hitsAddend === 0 ? 1 : hitsAddend))
+  const checks = descriptors.map((descriptor, index) => toLimitCheck(descriptor, index, hitsAddend || 1))
   if (checks.some(({ cost }) => cost > AMOUNT_MAX))
     return `the Envoy rate limit cost hits_addend must be at most ${AMOUNT_MAX}`
-  const reply = await limits.check(domain, checks, request)
+  const reply = await limits.check(domain, checks, origin)
+  for (const result of isRejected(reply) ? [] : reply.results) if ('isInvalid' in result) return result.error
   return checks.map((check, index) => {
     const result = isRejected(reply) ? null : reply.results[index]!
     if (result !== null && !('error' in result)) return toRlsStatus(result)
@@ -58,6 +59,7 @@ export async function shouldRateLimit(
  */
 function toLimitCheck(
   { entries, hitsAddend, isNegativeHits, override }: RlsDescriptor,
+  position: number,
   hits: number,
 ): LimitCheck {
   const validEntries = entries
@@ -70,6 +72,7 @@ function toLimitCheck(
   const envoy = {
     entries: entries.map(({ key, value }) => ({ key: hashMiddle(key), value: hashMiddle(value) })),
     override: override ? { limit: override.requestsPerUnit, window: UNIT_WINDOWS[override.unit!] } : null,
+    position,
   }
   const target = { kind: 'descriptor', descriptor, envoy } as const
   return { target, cost: hitsAddend ?? hits, priority: null, action: { kind } }
@@ -121,7 +124,7 @@ const IMPORTED_UNITS = new Map(
 /**
  * Converts a limit's window to Envoy's units, such as 10 × MINUTE for `10m`. Returns null if no unit fits.
  */
-function toRlsWindow({ window = '', envoy }: LimitRule): RlsLimit['window'] {
+function toRlsWindow({ window = '', envoy }: ReportedRule): RlsLimit['window'] {
   const named = envoy === undefined ? parseRlsUnit(window.toUpperCase()) : IMPORTED_UNITS.get(window)
   if (named) return { unit: named, multiplier: 1 }
   const ms = parseLimitDurationMs(window)
@@ -137,10 +140,10 @@ export function rlsGrpcMethod(limits: LimitChecker): GrpcMethod {
       const request = decodeRlsRequest(message)
       return request === null ? [] : [{ operation: 'write', type: 'limit', name: request.domain }]
     },
-    async handle(message) {
+    async handle(message, principal) {
       const request = decodeRlsRequest(message)
       if (request === null) return 'the gRPC message is not a valid Envoy RateLimitRequest'
-      const statuses = await shouldRateLimit(limits, request, null)
+      const statuses = await shouldRateLimit(limits, request, { principal })
       return typeof statuses === 'string' ? statuses : encodeRlsResponse(statuses)
     },
   }

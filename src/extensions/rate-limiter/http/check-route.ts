@@ -1,6 +1,6 @@
 import { bindRoutes, defineRoute } from '../../../endpoint/define-route.ts'
-import { type HttpRoute, jsonResponse } from '../../../endpoint/http-route.ts'
-import { isRejected } from '../../../state-machine/pending-requests.ts'
+import { type HttpResponse, type HttpRoute, jsonResponse } from '../../../endpoint/http-route.ts'
+import { isRejected, type Rejected } from '../../../state-machine/pending-requests.ts'
 import type { CheckResult } from '../checks/evaluate-check.ts'
 import {
   type CheckBody,
@@ -31,19 +31,20 @@ const checkLimits = defineRoute('POST', '/v1/limit-checks', {
   body: CHECK_REQUEST_SCHEMA,
   responseSchemas: { 200: CHECK_RESPONSE_SCHEMA, 429: LIMIT_EXCEEDED_SCHEMA },
   async handle(request, limits: LimitChecker) {
-    const { domain } = request.query
-    const isBatch = Array.isArray(request.body)
+    const { domain, headers: style } = request.query
     const checks = parseChecks(request.body)
-    if (typeof checks === 'string') return limiterProblem('bad-request', checks)
+    const respond = <Response extends HttpResponse<unknown>>(response: Response): Response =>
+      limits.isByKey(domain)
+        ? { ...response, headers: { ...response.headers, 'Millrace-Partition-By': 'key' } }
+        : response
+    if (typeof checks === 'string') return respond(limiterProblem('bad-request', checks))
     const reply = await limits.check(domain, checks, request)
-    if (isRejected(reply)) {
-      const allowed = checks.map((check) => limits.allowsOnError(domain, check))
-      return fallbackResponse(isBatch, limiterUnavailableMessage(reply), allowed)
-    }
-    const { results, nowMs } = reply
-    const { headers: style } = request.query
-    if (!isBatch) return singleCheckResponse(results[0]!, checks[0]!.action.kind, style ?? 'ratelimit', nowMs)
-    return jsonResponse(200, { results: results.map((result) => batchResultBody(result, style, nowMs)) })
+    const { results, nowMs } = isRejected(reply) ? fallbackResults(limits, domain, checks, reply) : reply
+    if (!Array.isArray(request.body))
+      return respond(singleCheckResponse(results[0]!, checks[0]!.action.kind, style ?? 'ratelimit', nowMs))
+    return respond(
+      jsonResponse(200, { results: results.map((result) => batchResultBody(result, style, nowMs)) }),
+    )
   },
 })
 
@@ -60,13 +61,20 @@ function parseChecks(body: CheckBody | readonly CheckBody[]): LimitCheck[] | str
 }
 
 /**
- * Builds the response for when the rate limiter is unavailable. `allowed` follows each limit's `on_error`
+ * Builds the results for when the rate limiter is unavailable. `allowed` follows each limit's `on_error`
  * setting, and is false for actions other than `check`.
  */
-function fallbackResponse(isBatch: boolean, error: string, allowed: readonly boolean[]) {
-  const results = allowed.map((isAllowed) => ({ allowed: isAllowed, error }))
-  if (isBatch) return jsonResponse(200, { results })
-  return allowed[0] ? jsonResponse(200, results[0]!) : limiterProblem('not-ready', `${error}; try again`)
+function fallbackResults(
+  limits: LimitChecker,
+  domain: string,
+  checks: readonly LimitCheck[],
+  rejection: Rejected,
+) {
+  const error = limiterUnavailableMessage(rejection)
+  return {
+    results: checks.map((check) => ({ allowed: limits.allowsOnError(domain, check), error })),
+    nowMs: 0,
+  }
 }
 
 /** Converts the result of a rate limit check to its JSON body. Infinite values become null. */
@@ -86,7 +94,7 @@ function checkResultBody(result: Exclude<CheckResult, { error: string }>) {
 }
 
 function batchResultBody(result: CheckResult, style: RateLimitHeaderStyle | undefined, nowMs: number) {
-  if ('error' in result) return result
+  if ('error' in result) return result.isInvalid ? { error: result.error } : result
   const body = checkResultBody(result)
   if (style === undefined || result.rule === null) return body
   return Object.assign(body, { headers: rateLimitHeaders(result, result.rule, style, nowMs) })
@@ -107,7 +115,13 @@ function singleCheckResponse(
   headerStyle: RateLimitHeaderStyle,
   nowMs: number,
 ) {
-  if ('error' in result) return limiterProblem('not-found', result.error)
+  if ('error' in result) {
+    const { allowed, error, isInvalid } = result
+    if (allowed === undefined) return limiterProblem(isInvalid ? 'bad-request' : 'not-found', error)
+    return allowed
+      ? jsonResponse(200, { allowed, error })
+      : limiterProblem('not-ready', `${error}; try again`)
+  }
   const headers = result.rule === null ? {} : rateLimitHeaders(result, result.rule, headerStyle, nowMs)
   const body = checkResultBody(result)
   if (result.allowed || action !== 'check') return jsonResponse(200, body, headers)

@@ -3,7 +3,7 @@ import {
   DURATION_REQUIREMENT,
   parseLimitDurationMs,
 } from '../../../base/rate/limit-definition.ts'
-import { defineRoute, type RequestOf, resourceAccess } from '../../../endpoint/define-route.ts'
+import { defineRoute, resourceAccess } from '../../../endpoint/define-route.ts'
 import { failWith } from '../../../endpoint/http-problem.ts'
 import { jsonResponse } from '../../../endpoint/http-route.ts'
 import {
@@ -16,16 +16,16 @@ import {
   pageQuery,
   string,
 } from '../../../endpoint/json-schemas.ts'
-import type { RoutePort } from '../../../state-machine/service/define-service.ts'
 import { trimPage } from '../../../state-machine/service/requests/acl-filtered-pagination.ts'
+import { submitToPartition } from '../local/check-sender.ts'
+import { partitionOfLimitKey } from '../rules/key-partitioning.ts'
 import type { LimitOverride } from '../rules/limit-override.ts'
 import { LIMIT_KEY_LENGTH_MAX } from '../rules/limit-rule.ts'
-import type { LimiterCommand, LimiterReply } from '../state/limiter-machine.ts'
+import type { LimiterReply } from '../state/limiter-machine.ts'
 import type { OverrideCommand } from '../state/override-commands.ts'
-import { failOnError, limiterProblem, unwrap } from './problems.ts'
+import { type DomainRequest, isPartitionedByKey, type Port, readAllPartitions } from './domain-requests.ts'
+import { failOnError, limiterProblem, limitNotFound, unwrap } from './problems.ts'
 import { LIMIT_DOMAIN_QUERY, LIMIT_DURATION_SCHEMA, LIMIT_NAME_PARAMETER } from './schemas.ts'
-
-type Port = RoutePort<LimiterCommand, LimiterReply>
 
 const KEY = string('The key whose rate limit is overridden, such as a customer ID.', {
   maxLength: LIMIT_KEY_LENGTH_MAX,
@@ -85,7 +85,14 @@ const listLimitOverrides = defineRoute('GET', '/v1/limits/:name/overrides', {
   async handle(request, port: Port) {
     const { prefix, cursor: after, limit } = request.query
     const page = { prefix, after, limit: limit + 1 }
-    const { overrides } = await submit(port, request, { kind: 'list-overrides', ...request.parameters, page })
+    const replies = await readAllPartitions(port, request, {
+      kind: 'list-overrides',
+      ...request.parameters,
+      page,
+    })
+    if (!('overrides' in replies[0]!)) return limitNotFound(request.parameters.name)
+    const overrides = replies.flatMap((reply) => ('overrides' in reply ? reply.overrides : []))
+    overrides.sort((a, b) => (a.key < b.key ? -1 : 1))
     const { items, next } = trimPage(overrides, limit, ({ key }) => key)
     return jsonResponse(200, { overrides: items.map(overrideBody), next })
   },
@@ -126,14 +133,17 @@ function overrideBody({ key, limit, burst, expiresAtMs }: LimitOverride) {
   return { key, limit, burst, expires_at_ms: expiresAtMs }
 }
 
+/** Submits a command to the partition that stores the usage of its key. */
 async function submit(
   port: Port,
-  request: RequestOf<unknown, typeof LIMIT_DOMAIN_QUERY>,
-  command: OverrideCommand,
+  request: DomainRequest,
+  command: Extract<OverrideCommand, { key: string }>,
 ) {
   const { domain } = request.query
-  if (await port.isUnused())
-    failWith(limiterProblem('not-found', `rate limit ${command.name} does not exist`))
-  const reply = failOnError(unwrap(await port.submit(domain, { ...command, domain }, request)))
+  if (await port.isUnused()) failWith(limitNotFound(command.name))
+  const partition = (await isPartitionedByKey(port, domain))
+    ? partitionOfLimitKey(domain, command.key, port.partitionCount)
+    : port.partitionOf(domain)
+  const reply = failOnError(unwrap(await submitToPartition(port, partition, { ...command, domain }, request)))
   return reply as Extract<LimiterReply, { overrides: unknown }>
 }

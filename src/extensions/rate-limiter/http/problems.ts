@@ -1,4 +1,4 @@
-import { defineProblems, failWith } from '../../../endpoint/http-problem.ts'
+import { defineProblems, failWith, type ProblemResponse } from '../../../endpoint/http-problem.ts'
 import type { Rejected } from '../../../state-machine/pending-requests.ts'
 import { replyUnwrapper } from '../../../state-machine/service/requests/crud-routes.ts'
 import { rejectionMessages } from '../../../state-machine/service/requests/rejection-messages.ts'
@@ -15,14 +15,20 @@ export function limiterUnavailableMessage({ rejected }: Rejected): string {
 export const limiterProblem = defineProblems({
   'not-found': { status: 404, title: 'Rate limit not found' },
   'not-ready': { status: 503, title: 'Rate limiter unavailable' },
+  'domain-not-empty': { status: 409, title: 'Rate limit domain is not empty' },
   'too-many-limits': { status: 409, title: 'Too many rate limits' },
 })
+
+export function limitNotFound(name: string): ProblemResponse {
+  return limiterProblem('not-found', `rate limit ${name} does not exist`)
+}
 
 /** Returns the rate limiter's reply to a change, or ends the HTTP request if the change was rejected. */
 export function failOnError(reply: LimiterReply): LimiterReply {
   if ('notFound' in reply) failWith(limiterProblem('not-found', reply.notFound))
   if ('invalid' in reply) failWith(limiterProblem('bad-request', reply.invalid))
   if ('capacityError' in reply) failWith(limiterProblem('too-many-limits', reply.capacityError))
+  if ('notEmpty' in reply) failWith(limiterProblem('domain-not-empty', reply.notEmpty))
   if ('busy' in reply) failWith(limiterProblem('not-ready', `${reply.busy}; try again`))
   return reply
 }

@@ -1,6 +1,6 @@
 import { windowMsOf } from '../../../base/rate/limit-definition.ts'
 import type { LimitResult } from '../../../base/rate/meter.ts'
-import type { LimitRule } from '../rules/limit-rule.ts'
+import type { ReportedRule } from '../checks/evaluate-check.ts'
 
 /**
  * The supported styles of rate limit response headers.
@@ -20,7 +20,7 @@ type Headers = Readonly<Record<string, string>>
  */
 export function rateLimitHeaders(
   status: LimitResult,
-  rule: LimitRule,
+  rule: ReportedRule,
   style: RateLimitHeaderStyle,
   nowMs: number,
 ): Headers {
@@ -31,7 +31,7 @@ export function rateLimitHeaders(
 }
 
 const FORMATTERS: Readonly<
-  Record<RateLimitHeaderStyle, (status: LimitResult, rule: LimitRule, nowMs: number) => Headers>
+  Record<RateLimitHeaderStyle, (status: LimitResult, rule: ReportedRule, nowMs: number) => Headers>
 > = {
   ratelimit: ({ remaining, resetMs }, rule) => {
     const seconds = windowSecondsOf(rule)
@@ -61,7 +61,7 @@ const FORMATTERS: Readonly<
  * Returns a limit's window in seconds, or null if the headers cannot express it: for concurrency limits,
  * calendar windows and fractional seconds.
  */
-function windowSecondsOf(rule: LimitRule): number | null {
+function windowSecondsOf(rule: ReportedRule): number | null {
   const windowMs = rule.algorithm === 'concurrency' ? null : windowMsOf(rule)
   return windowMs === null || windowMs % 1000 !== 0 ? null : windowMs / 1000
 }

@@ -8,6 +8,7 @@ const EXAMPLE_COUNTS = {
   evicted: 0,
   overrides: 2,
 }
+const EXAMPLE_DOMAIN = { domain: 'api', partition_by: 'key' }
 const EXAMPLE_NAME = { name: 'login' }
 const EXAMPLE_KEY = { ...EXAMPLE_NAME, key: 'ann' }
 const EXAMPLE_OVERRIDE = { key: 'ann', limit: 10, expires_at_ms: 1_798_113_610_052 }
@@ -30,6 +31,18 @@ export const LIMITER_ROUTE_DOCS = {
     description:
       'Returns a page of the domains (namespaces) that have rate limits. Lists only domains on which the caller has the `describe` permission.',
     example: { response: { domains: ['billing', 'default'], next: null } },
+  },
+  getLimitDomain: {
+    summary: 'Get the settings of a rate limit domain',
+    description:
+      'Returns how a domain (namespace) is partitioned. A domain that was never used has the default.',
+    example: { parameters: { domain: 'api' }, response: EXAMPLE_DOMAIN },
+  },
+  putLimitDomain: {
+    summary: 'Partition a rate limit domain by key',
+    description:
+      'Sets whether the keys of a domain (namespace) are spread over all partitions, so that its checks can use all cores and brokers. A change returns 409 if the domain has rate limits.',
+    example: { parameters: { domain: 'api' }, request: { partition_by: 'key' }, response: EXAMPLE_DOMAIN },
   },
   putLimit: {
     summary: 'Create or replace a rate limit',
@@ -93,7 +106,7 @@ export const LIMITER_ROUTE_DOCS = {
   checkLimits: {
     summary: 'Check a request against rate limits',
     description:
-      'Consumes quota if the rate limits allow the request. A single rejected check returns 429; a batch returns 200 with one result per check. Set `action` to refund, penalize, reset or block a key, or to release a slot of a concurrency limit.',
+      'Consumes quota if the rate limits allow the request. A single rejected check returns 429; a batch returns 200 with one result per check. Set `action` to refund, penalize, reset or block a key, or to release a slot of a concurrency limit. If the domain is partitioned by key, the response has the header `Millrace-Partition-By: key`.',
     example: {
       request: { ...EXAMPLE_NAME, key: 'ann' },
       response: {

@@ -1,20 +1,31 @@
-import { parseVersionCondition, preconditionFailedResponse } from '../../../endpoint/conditional-requests.ts'
-import { bindRoutes, defineRoute, type RequestOf, resourceAccess } from '../../../endpoint/define-route.ts'
-import { failWith, type ProblemResponse } from '../../../endpoint/http-problem.ts'
+import { parseVersionCondition } from '../../../endpoint/conditional-requests.ts'
+import { bindRoutes, defineRoute, resourceAccess } from '../../../endpoint/define-route.ts'
+import { failWith } from '../../../endpoint/http-problem.ts'
 import { type HttpRoute, jsonResponse } from '../../../endpoint/http-route.ts'
 import { eventStreamResponse, type ServerSentEvent } from '../../../endpoint/server-sent-events.ts'
 import type { Operation } from '../../../model/security/access-control.ts'
 import { ownershipFields } from '../../../model/security/owner.ts'
-import type { Rejected } from '../../../state-machine/pending-requests.ts'
-import type { RoutePort } from '../../../state-machine/service/define-service.ts'
+import { isRejected, type Rejected } from '../../../state-machine/pending-requests.ts'
 import { trimPage } from '../../../state-machine/service/requests/acl-filtered-pagination.ts'
 import { defineCrudRoutes, defineListRoute } from '../../../state-machine/service/requests/crud-routes.ts'
 import type { LimitChecker } from '../local/limit-checker.ts'
+import { THROTTLE_DOMAIN } from '../rules/key-partitioning.ts'
 import { limitOwnerPermissions, parseLimitRule, ruleVersion } from '../rules/limit-rule.ts'
-import type { LimiterCommand, LimiterReply, LimitState } from '../state/limiter-machine.ts'
+import type { LimiterReply, LimitState } from '../state/limiter-machine.ts'
+import { THROTTLE_RULE } from '../state/throttle-check.ts'
 import { limitCheckRoute } from './check-route.ts'
+import {
+  copyChange,
+  isByKey,
+  isPartitionedByKey,
+  type Port,
+  readAllPartitions,
+  submitToCopies,
+  submitToHome,
+} from './domain-requests.ts'
+import { DOMAIN_ROUTES } from './domain-routes.ts'
 import { OVERRIDE_ROUTES } from './override-routes.ts'
-import { failOnError, limiterProblem, unwrap } from './problems.ts'
+import { failOnError, limiterProblem, limitNotFound, unwrap } from './problems.ts'
 import { LIMITER_ROUTE_DOCS } from './route-docs.ts'
 import {
   LIMIT_DEFINITION_SCHEMA,
@@ -25,18 +36,19 @@ import {
   LIMIT_SCHEMA,
   LIMIT_STREAM_SCHEMA,
   LIMIT_WITH_COUNTS_SCHEMA,
+  type LimitCounts,
   TOP_KEYS_QUERY,
   TOP_KEYS_SCHEMA,
 } from './schemas.ts'
 
-type Port = RoutePort<LimiterCommand, LimiterReply>
+const TOP_KEYS_MAX = 400
 
 /** Returns the HTTP routes that manage and check rate limits. See docs/guides/rate-limiting.md. */
 export function limiterRoutes(port: Port, limits: LimitChecker): readonly HttpRoute[] {
   const { get: getLimit, put: putLimit, delete: deleteLimit } = crud
   const routes = { listLimits, getLimit, putLimit, deleteLimit, getTopKeys, watchLimits, listLimitDomains }
   return [
-    ...bindRoutes('Limits', LIMITER_ROUTE_DOCS, port, { ...routes, ...OVERRIDE_ROUTES }),
+    ...bindRoutes('Limits', LIMITER_ROUTE_DOCS, port, { ...routes, ...DOMAIN_ROUTES, ...OVERRIDE_ROUTES }),
     limitCheckRoute(limits),
   ]
 }
@@ -51,8 +63,8 @@ const listLimits = defineRoute('GET', '/v1/limits', {
   ...domainAccess('describe'),
   responseSchemas: { 200: LIMIT_LIST_SCHEMA },
   async handle(request, port: Port) {
-    const reply = await submit(port, request, { kind: 'list', name: null })
-    return jsonResponse(200, { limits: statesOf(reply).map(stateBody) })
+    const replies = await readAllPartitions(port, request, { kind: 'list', name: null })
+    return jsonResponse(200, { limits: statesOf(replies).map(stateBody) })
   },
 })
 
@@ -70,7 +82,7 @@ const listLimitDomains = defineListRoute('/v1/limit-domains', {
           ),
         )
     const names = replies.map(unwrap).flatMap((reply) => ('domains' in reply ? reply.domains : []))
-    return trimPage(names.sort(), requested.limit, (name) => name)
+    return trimPage([...new Set(names)].sort(), requested.limit, (name) => name)
   },
   nameOf: (name) => name,
   toJson: (name) => name,
@@ -83,20 +95,37 @@ const crud = defineCrudRoutes('/v1/limits/:name', {
   savedSchema: LIMIT_SCHEMA,
   async read(request, port: Port) {
     const { name } = request.parameters
-    const state = statesOf(await submit(port, request, { kind: 'list', name }))[0] ?? failWith(notFound(name))
+    const state =
+      statesOf(await readAllPartitions(port, request, { kind: 'list', name }))[0] ??
+      failWith(limitNotFound(name))
     return { json: stateBody(state), version: ruleVersion(state.rule) }
   },
   async save(request, port) {
     const rule = parseLimitRule(request.parameters.name, request.body)
     if (typeof rule === 'string') failWith(limiterProblem('bad-request', rule))
-    const owner = port.authorize(request, limitOwnerPermissions(request.query.domain, rule))
-    const reply = await submit(port, request, { kind: 'set', rule, owner, ...parseVersionCondition(request) })
-    return { json: rule, version: ruleVersion(rule), isNew: statesOf(reply).length === 0 }
+    const { domain } = request.query
+    const owner = port.authorize(request, limitOwnerPermissions(domain, rule))
+    const command = { kind: 'set', rule, owner } as const
+    // Other partitions have their own memory and overrides, so they may reject what the home partition accepts.
+    if (await isPartitionedByKey(port, domain))
+      for (const reply of await submitToCopies(port, domain, { ...command, isDryRun: true }))
+        if (!isRejected(reply)) failOnError(reply)
+    const reply = await submitToHome(port, request, { ...command, ...parseVersionCondition(request) })
+    if (isByKey(reply)) await copyChange(port, domain, rule.name)
+    return { json: rule, version: ruleVersion(rule), isNew: statesOf([reply]).length === 0 }
   },
   async remove(request, port) {
-    const { name } = request.parameters
-    const reply = await submit(port, request, { kind: 'delete', name, ...parseVersionCondition(request) })
-    return stateBody(statesOf(reply)[0] ?? failWith(notFound(name)))
+    const [{ name }, { domain }] = [request.parameters, request.query]
+    const reply = await submitToHome(port, request, {
+      kind: 'delete',
+      name,
+      ...parseVersionCondition(request),
+    })
+    // Each partition creates the limit for CL.THROTTLE by itself, so copying does not delete it.
+    const kind = domain === THROTTLE_DOMAIN && name === THROTTLE_RULE.name ? 'delete' : 'list'
+    const copies = isByKey(reply) ? await submitToCopies(port, domain, { kind, name }) : []
+    if (isByKey(reply)) await copyChange(port, domain, name)
+    return stateBody(statesOf([reply, ...copies])[0] ?? failWith(limitNotFound(name)))
   },
 })
 
@@ -108,39 +137,35 @@ const getTopKeys = defineRoute('GET', '/v1/limits/:name/top', {
   responseSchemas: { 200: TOP_KEYS_SCHEMA },
   async handle(request, port: Port) {
     const { name } = request.parameters
-    const reply = await submit(port, request, { kind: 'top', name, by: request.query.by })
-    if (!('top' in reply) || reply.top === null) return notFound(name)
-    return jsonResponse(200, { name, period_ms: reply.top.periodMs, keys: reply.top.keys })
+    const { by } = request.query
+    const replies = await readAllPartitions(port, request, { kind: 'top', name, by })
+    const lists = replies.flatMap((reply) => ('top' in reply ? (reply.top ?? []) : []))
+    if (lists.length === 0) return limitNotFound(name)
+    const keys = lists.flatMap((list) => list.keys).sort((a, b) => b[by] - a[by])
+    return jsonResponse(200, { name, period_ms: lists[0]!.periodMs, keys: keys.slice(0, TOP_KEYS_MAX) })
   },
 })
 
-function notFound(name: string): ProblemResponse {
-  return limiterProblem('not-found', `rate limit ${name} does not exist`)
+/** Returns the limits in the first reply, which is the home partition's, with the counts of all replies. */
+function statesOf(replies: readonly (LimiterReply | Rejected)[]): readonly LimitState[] {
+  const states = new Map<string, LimitState>()
+  for (const [index, reply] of replies.entries())
+    for (const state of 'limits' in reply ? reply.limits : []) {
+      const { name } = state.rule
+      const sum = states.get(name)
+      if (sum !== undefined) states.set(name, { ...sum, counts: addCounts(sum.counts, state.counts) })
+      else if (index === 0 || name === THROTTLE_RULE.name) states.set(name, state)
+    }
+  return [...states.values()]
 }
 
-function statesOf(reply: LimiterReply): readonly LimitState[] {
-  return 'limits' in reply ? reply.limits : []
+function addCounts(a: LimitCounts, b: LimitCounts): LimitCounts {
+  const fields = Object.keys(a) as (keyof LimitCounts)[]
+  return Object.fromEntries(fields.map((field) => [field, a[field] + b[field]])) as LimitCounts
 }
 
 function stateBody({ rule, counts, owner, denial }: LimitState) {
   return { ...rule, counts, ...ownershipFields(owner, denial) }
-}
-
-/** A command without its `domain` field, which comes from the request's query string. */
-type WithoutDomain<Command = LimiterCommand> = Command extends unknown ? Omit<Command, 'domain'> : never
-
-async function submit(
-  port: Port,
-  request: RequestOf<unknown, typeof LIMIT_DOMAIN_QUERY>,
-  command: WithoutDomain,
-): Promise<LimiterReply> {
-  const { domain } = request.query
-  // Only `set` may trigger the creation of the service's log.
-  if (command.kind !== 'set' && (await port.isUnused())) return { limits: [] }
-  const reply = unwrap(await port.submit(domain, { ...command, domain } as LimiterCommand, request))
-  return 'versionConflict' in reply
-    ? failWith(preconditionFailedResponse(reply.versionConflict))
-    : failOnError(reply)
 }
 
 const watchLimits = defineRoute('GET', '/v1/limits/watch', {
@@ -168,7 +193,9 @@ async function* streamCounts(
 ): AsyncGenerator<ServerSentEvent> {
   let reply: LimiterReply | Rejected = first
   for (let id = 0; !aborted.aborted && 'limits' in reply; id++) {
-    const limits = reply.limits.map(({ rule: { name }, counts }) => ({ name, counts }))
+    const copies = isByKey(reply) ? await submitToCopies(port, domain, { kind: 'list', name: null }) : []
+    if (copies.some(isRejected)) return
+    const limits = statesOf([reply, ...copies]).map(({ rule: { name }, counts }) => ({ name, counts }))
     yield { id: `${id}`, data: { limits } }
     reply = await port.submit(domain, { kind: 'watch', domain }, null)
   }

@@ -1,5 +1,6 @@
 import { ByteAccount } from '../../../base/byte-account.ts'
 import type { Environment, Timer } from '../../../base/environment.ts'
+import { withTimeout } from '../../../base/timing.ts'
 import { isRejected } from '../../../state-machine/pending-requests.ts'
 import type { ServicePort } from '../../../state-machine/service/define-service.ts'
 import {
@@ -14,6 +15,7 @@ import {
 import type { LimitCheck, LimitCheckTarget } from '../checks/limit-check.ts'
 import { ENVOY_COUNTERS_NAME } from '../envoy/imported-rule.ts'
 import { compileMatcher } from '../rules/descriptor-matcher.ts'
+import { THROTTLE_DOMAIN } from '../rules/key-partitioning.ts'
 import { overrideHash } from '../rules/limit-override.ts'
 import { type LimitRule, usageSyncIntervalMs } from '../rules/limit-rule.ts'
 import type { LimiterCommand, LimiterReply } from '../state/limiter-machine.ts'
@@ -55,6 +57,8 @@ const RULES_REFRESH_MS = 500
 const RULES_TTL_MS = 1_000
 /** Delay before retrying a failed sync with the leader. */
 const RETRY_MS = 100
+/** How long checks wait for another partition's copy of the rules. */
+const COPY_TIMEOUT_MS = 250
 /** Maximum keys per sync request, which keeps the leader's work to a few milliseconds. */
 const REPORTS_MAX = 1_000
 /** How long after the last check undelivered usage reports are retained. */
@@ -65,6 +69,8 @@ const IDLE_TIMEOUT_MS = 60_000
  * syncs rules and usage with the leader, one request at a time.
  */
 export class CachedDomain {
+  /** Whether the domain is partitioned by key. Only a hint, because each partition verifies its checks. */
+  isByKey: boolean
   readonly #name: string
   readonly #options: DomainOptions
   #limits: ReadonlyMap<string, CachedLimit> = new Map()
@@ -96,8 +102,11 @@ export class CachedDomain {
   #work = 0
   /** Whether the last sync with the leader failed. */
   #hasFailed = false
+  #hasReplaces = false
+  #copyFetch: { readonly sentMs: number; readonly done: Promise<unknown> } | null = null
 
   constructor(name: string, options: DomainOptions) {
+    this.isByKey = name === THROTTLE_DOMAIN
     this.#name = name
     this.#options = options
   }
@@ -138,6 +147,53 @@ export class CachedDomain {
     const work = this.#work
     this.#work = 0
     return work
+  }
+
+  /** Whether the domain has `leased` or `eventual` limits. */
+  get hasLocalLimits(): boolean {
+    return this.#evaluators.length > 0
+  }
+
+  /** Returns the key that a check uses according to the cached rules, or any of its values if they have none. */
+  keyOf(target: LimitCheckTarget): string {
+    if (target.kind === 'levels' && !this.#hasReplaces) return target.levels[0]!.key
+    const levels = resolveLevels(this.#limits, target)
+    this.#work += estimateCheckWork(target, levels, this.#limits.size)
+    if (typeof levels !== 'string' && levels.length > 0) return levels[0]!.key
+    return target.kind === 'levels' ? target.levels[0]!.key : (Object.values(target.descriptor)[0] ?? '')
+  }
+
+  /**
+   * Fetches the rules from the other partition that responds first, in case the domain is partitioned by key. Call
+   * it if the home partition is unavailable.
+   */
+  fetchCopy(): Promise<unknown> {
+    const { port, environment, sessionId } = this.#options
+    const sentMs = environment.monotonicMs()
+    if (this.#copyFetch !== null && sentMs - this.#copyFetch.sentMs < RULES_REFRESH_MS)
+      return this.#copyFetch.done
+    const command = {
+      kind: 'sync-usage',
+      domain: this.#name,
+      sessionId,
+      sequence: 0,
+      version: null,
+      keys: [],
+    } as const
+    const others = port.allPartitions.filter((partition) => partition !== port.partitionOf(this.#name))
+    const replies = others.map(async (partition) => {
+      const reply = await port.submit(partition, command)
+      if (!('keyResults' in reply)) return Promise.reject(reply)
+      if (reply.isByKey) this.#applyResponse(reply, [], sentMs)
+    })
+    const done = withTimeout(
+      environment,
+      COPY_TIMEOUT_MS,
+      Promise.any(replies).catch(() => {}),
+      null,
+    )
+    this.#copyFetch = { sentMs, done }
+    return done
   }
 
   /** Decides a check locally, or returns null if it must be forwarded to the leader. */
@@ -267,10 +323,11 @@ export class CachedDomain {
   }
 
   #applyResponse(
-    { nowMs, version, rules, keyResults }: UsageSyncResponse,
+    { nowMs, version, isByKey, rules, keyResults }: UsageSyncResponse,
     keys: readonly KeyUsageReport[],
     sentMs: number,
   ): void {
+    this.isByKey = isByKey
     this.#clockOffsetMs = nowMs - this.#options.environment.monotonicMs()
     // Apply the rules first, because the returned usage rows use the layout of the new rules.
     if (rules !== null) this.#applyRules(version, rules)
@@ -284,6 +341,7 @@ export class CachedDomain {
 
   #applyRules(version: string, rules: readonly SyncedRule[]): void {
     this.#version = version
+    this.#hasReplaces = rules.some(({ rule }) => rule.replaces !== undefined)
     const previous = this.#limits
     this.#limits = new Map(
       rules.map((synced) => [synced.rule.name, this.#createLimit(synced, previous.get(synced.rule.name))]),

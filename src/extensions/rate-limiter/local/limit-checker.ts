@@ -1,19 +1,43 @@
+import { getOrCreate } from '../../../base/collections.ts'
 import { fixedLimits, MemoryPool } from '../../../base/memory-pool.ts'
-import type { HttpRequest } from '../../../endpoint/http-route.ts'
 import { isRejected, type Rejected } from '../../../state-machine/pending-requests.ts'
 import type { ServicePort } from '../../../state-machine/service/define-service.ts'
 import { CHECK_WORK_PER_ITERATION_MAX, type CheckResult } from '../checks/evaluate-check.ts'
 import type { LimitCheck } from '../checks/limit-check.ts'
 import { limiterUnavailableMessage } from '../http/problems.ts'
+import { partitionOfLimitKey } from '../rules/key-partitioning.ts'
 import type { LimiterCommand, LimiterReply } from '../state/limiter-machine.ts'
 import { CachedDomain } from './cached-domain.ts'
+import {
+  type CheckBatchResult,
+  type CheckOrigin,
+  CheckSender,
+  needsLeader,
+  type PartitionResult,
+} from './check-sender.ts'
 
-/** The results of a batch of rate limit checks in request order, and the time of evaluation. */
-interface CheckBatchResult {
-  readonly results: readonly CheckResult[]
-  readonly nowMs: number
+/** A batch of checks whose results are being collected. */
+interface OpenBatch {
+  readonly domain: string
+  readonly cached: CachedDomain | null
+  readonly checks: readonly LimitCheck[]
+  readonly origin: CheckOrigin
+  readonly results: CheckResult[]
+  /**
+   * Each partition's reply, if the request has an Idempotency-Key. Every partition then gets the whole batch,
+   * once, so that its stored reply does not depend on how a broker has split the batch.
+   */
+  readonly replies: Map<number, Promise<PartitionResult>> | null
+  /** The time of evaluation, or null while no check has been decided. */
+  nowMs: number | null
+  rejection: Rejected | null
 }
 
+/** The indexes of a batch's checks, by the partition to send them to. */
+type Destinations = Map<number, number[]>
+
+/** Enough for a check to go from an outdated partition to the home partition, and then to its key's. */
+const ATTEMPTS_MAX = 3
 /** The percentage of the free cache memory that one domain may take. */
 const DOMAIN_PERCENT = 50
 /**
@@ -24,61 +48,124 @@ const DOMAINS_MAX = 4_000
 
 /**
  * Entry point for rate limit checks from HTTP, gRPC and RESP. Decides a check locally if it can and all its
- * limits are `leased` or `eventual`. Forwards other checks to the domain's leader.
+ * limits are `leased` or `eventual`. Forwards other checks to the leader of their domain or key.
  */
 export class LimitChecker {
   readonly #port: ServicePort<LimiterCommand, LimiterReply>
+  readonly #sender: CheckSender
   readonly #domains = new Map<string, CachedDomain>()
   readonly #usageMemory: MemoryPool
   readonly #reportMemory: MemoryPool
 
   constructor(port: ServicePort<LimiterCommand, LimiterReply>) {
     this.#port = port
+    this.#sender = new CheckSender(port)
     // A full cache rejects nothing: the check goes to the leader. Each domain counts as a user.
     const limits = { ...fixedLimits(0, () => DOMAIN_PERCENT), capacityBytes: () => port.cacheBytes / 2 }
     this.#usageMemory = new MemoryPool(limits)
     this.#reportMemory = new MemoryPool(limits)
   }
 
-  /**
-   * Evaluates a batch of checks. `request` is null if they did not arrive over HTTP. Returns a rejection only
-   * if none of the checks could be decided.
-   */
+  /** Evaluates a batch of checks. Returns a rejection only if none of the checks could be decided. */
   async check(
     domain: string,
     checks: readonly LimitCheck[],
-    request: HttpRequest | null,
+    origin: CheckOrigin,
   ): Promise<CheckBatchResult | Rejected> {
     const cached = this.#getOrCreateDomain(domain)
     cached?.markActive()
-    // Only the leader stores the responses for an Idempotency-Key and the fencing tokens of locks.
-    const canDecideLocally = request?.idempotency === undefined && request?.fence === undefined
-    const mustUseLeader = !canDecideLocally || this.#port.isLeaderFor(domain)
-    if (cached === null || mustUseLeader) return this.#forwardToLeader(domain, checks, request)
-    const decided: (CheckResult | null)[] = []
-    let work = 0
-    for (const check of checks) {
-      decided.push(cached.decide(check))
-      work += cached.takeWork()
+    const home = this.#port.partitionOf(domain)
+    const isLocal = cached?.hasLocalLimits === true && !needsLeader(origin) && !this.#port.isLeaderFor(home)
+    const replies = origin?.idempotency === undefined ? null : new Map()
+    const results = new Array<CheckResult>(checks.length)
+    const batch: OpenBatch = {
+      domain,
+      cached,
+      checks,
+      origin,
+      results,
+      replies,
+      nowMs: null,
+      rejection: null,
+    }
+    let destinations: Destinations = new Map()
+    for (let index = 0, work = 0; index < checks.length; index++) {
+      const result = isLocal ? cached.decide(checks[index]!) : null
+      if (result === null)
+        addIndex(destinations, this.#partitionOf(domain, cached, checks[index]!) ?? home, index)
+      else [results[index], batch.nowMs] = [result, cached!.nowMs]
+      work += cached?.takeWork() ?? 0
       if (work < CHECK_WORK_PER_ITERATION_MAX) continue
       work = 0
       await new Promise<void>((resolve) => this.#port.environment!.defer(resolve))
     }
-    const undecided = checks.filter((_, index) => decided[index] === null)
-    const reply =
-      undecided.length === 0
-        ? { results: [], nowMs: cached.nowMs }
-        : await this.#forwardToLeader(domain, undecided, request)
-    if (undecided.length === checks.length) return reply
-    const forwardedResults = isRejected(reply)
-      ? undecided.map((check) => ({
-          allowed: this.allowsOnError(domain, check),
-          error: limiterUnavailableMessage(reply),
-        }))
-      : reply.results
-    let next = 0
-    const results = decided.map((result) => result ?? forwardedResults[next++]!)
-    return { results, nowMs: isRejected(reply) ? cached.nowMs : reply.nowMs }
+    for (let attempt = 0; attempt < ATTEMPTS_MAX && destinations.size > 0; attempt++) {
+      const next: Destinations = new Map()
+      const sent: Promise<void>[] = []
+      for (const [partition, indexes] of destinations)
+        sent.push(this.#forward(batch, partition, indexes, next))
+      await (sent.length === 1 ? sent[0] : Promise.all(sent))
+      destinations = next
+    }
+    for (const indexes of destinations.values()) this.#fail(batch, indexes, { rejected: 'loading' })
+    return batch.nowMs === null ? batch.rejection! : { results, nowMs: batch.nowMs }
+  }
+
+  /** Returns whether a domain is partitioned by key, as of this broker's latest check in it. */
+  isByKey(domain: string): boolean {
+    return this.#domains.get(domain)?.isByKey === true
+  }
+
+  /** Returns the partition that probably owns a check's key, or null if the domain is not partitioned by key. */
+  partitionOf(domain: string, check: LimitCheck): number | null {
+    return this.#partitionOf(domain, this.#domains.get(domain) ?? null, check)
+  }
+
+  #partitionOf(domain: string, cached: CachedDomain | null, { target }: LimitCheck): number | null {
+    return cached?.isByKey
+      ? partitionOfLimitKey(domain, cached.keyOf(target), this.#port.partitionCount)
+      : null
+  }
+
+  /** Sends some checks of a batch to a partition. Adds those that belong to another partition to `next`. */
+  async #forward(
+    batch: OpenBatch,
+    partition: number,
+    indexes: readonly number[],
+    next: Destinations,
+  ): Promise<void> {
+    const { domain, cached, checks, origin, results, replies } = batch
+    const isWhole = replies !== null || indexes.length === checks.length
+    const wasByKey = cached?.isByKey
+    const send = () =>
+      this.#sender.send(domain, partition, isWhole ? checks : indexes.map((index) => checks[index]!), origin)
+    const reply = await (replies === null ? send() : getOrCreate(replies, partition, send))
+    if (isRejected(reply)) {
+      this.#fail(batch, indexes, reply)
+      if (wasByKey !== false) return
+      await cached!.fetchCopy()
+      for (const index of indexes) {
+        const owner = this.#partitionOf(domain, cached, checks[index]!) ?? partition
+        if (owner !== partition) addIndex(next, owner, index)
+      }
+      return
+    }
+    // A partition that has no copies cannot tell how the domain is partitioned.
+    if (cached !== null && (reply.isByKey || partition === this.#port.partitionOf(domain)))
+      cached.isByKey = reply.isByKey === true
+    for (let position = 0; position < indexes.length; position++) {
+      const index = indexes[position]!
+      const result = reply.results[isWhole ? index : position]!
+      if ('partition' in result) addIndex(next, result.partition, index)
+      else [results[index], batch.nowMs] = [result, reply.nowMs]
+    }
+  }
+
+  #fail(batch: OpenBatch, indexes: readonly number[], rejection: Rejected): void {
+    const error = limiterUnavailableMessage(rejection)
+    batch.rejection = rejection
+    for (const index of indexes)
+      batch.results[index] = { allowed: this.allowsOnError(batch.domain, batch.checks[index]!), error }
   }
 
   /**
@@ -92,15 +179,6 @@ export class LimitChecker {
   /** Returns whether any limit of the check has `on_error: deny`, according to this broker's cached rules. */
   deniesOnError(domain: string, { target }: LimitCheck): boolean {
     return this.#domains.get(domain)?.deniesOnError(target) ?? false
-  }
-
-  async #forwardToLeader(
-    domain: string,
-    checks: readonly LimitCheck[],
-    request: HttpRequest | null,
-  ): Promise<CheckBatchResult | Rejected> {
-    const reply = await this.#port.submit(domain, { kind: 'check', domain, checks }, request)
-    return isRejected(reply) || 'results' in reply ? reply : { rejected: 'unavailable' }
   }
 
   #getOrCreateDomain(name: string): CachedDomain | null {
@@ -127,4 +205,8 @@ export class LimitChecker {
     this.#domains.set(name, domain)
     return domain
   }
+}
+
+function addIndex(destinations: Destinations, partition: number, index: number): void {
+  if (destinations.get(partition)?.push(index) === undefined) destinations.set(partition, [index])
 }

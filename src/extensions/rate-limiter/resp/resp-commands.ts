@@ -1,4 +1,3 @@
-import { getOrCreate } from '../../../base/collections.ts'
 import { AMOUNT_MAX } from '../../../base/rate/limit-definition.ts'
 import type { LimitResult } from '../../../base/rate/meter.ts'
 import type { RespCall, RespCommand } from '../../../endpoint/resp-command.ts'
@@ -6,15 +5,17 @@ import { type ErrorReply, type Reply, respError } from '../../../endpoint/resp-r
 import { isRejected, type Rejected } from '../../../state-machine/pending-requests.ts'
 import type { ServicePort } from '../../../state-machine/service/define-service.ts'
 import type { CheckResult } from '../checks/evaluate-check.ts'
-import type { LimitCheck } from '../checks/limit-check.ts'
+import { type LimitCheck, simpleCheck } from '../checks/limit-check.ts'
 import { limiterUnavailableMessage } from '../http/problems.ts'
 import { ceilSeconds } from '../http/rate-limit-headers.ts'
 import type { LimitChecker } from '../local/limit-checker.ts'
+import { RequestBatcher } from '../local/request-batcher.ts'
+import { partitionOfLimitKey, THROTTLE_DOMAIN } from '../rules/key-partitioning.ts'
 import { isLimitKey, isLimitName, LIMIT_NAME_REQUIREMENT } from '../rules/limit-rule.ts'
 import type { LimiterCommand, LimiterReply } from '../state/limiter-machine.ts'
 import type { ThrottleCheck } from '../state/throttle-check.ts'
-import { RequestBatcher } from './request-batcher.ts'
 
+const BATCH_MAX = 1_000
 const INVALID_COST_ERROR = respError(`ERR the rate limit cost must be an integer from 0 to ${AMOUNT_MAX}`)
 
 /**
@@ -22,16 +23,7 @@ const INVALID_COST_ERROR = respError(`ERR the rate limit cost must be an integer
  * format of CL.THROTTLE.
  */
 export function limitCheckCommand(limits: LimitChecker): RespCommand {
-  /** The open batches of this event loop iteration, by domain. */
-  const batches = new Map<string, RequestBatcher<LimitCheck, Reply>>()
-  const createBatch = (domain: string) =>
-    new RequestBatcher<LimitCheck, Reply>(async (checks) => {
-      batches.delete(domain)
-      const reply = await limits.check(domain, checks, null)
-      if (isRejected(reply)) return (index) => noLimitReply(limits.allowsOnError(domain, checks[index]!))
-      return (index) => toReply(reply.results[index]!)
-    })
-
+  const batcher = new RequestBatcher<LimitCheck, Reply>(BATCH_MAX)
   return {
     name: 'LIMIT.CHECK',
     usage: 'name key [cost]',
@@ -47,9 +39,15 @@ export function limitCheckCommand(limits: LimitChecker): RespCommand {
       if (key === null) return INVALID_LIMIT_KEY_ERROR
       const cost = call.count === 3 ? call.integer(2) : 1
       if (cost === null || cost < 0 || cost > AMOUNT_MAX) return INVALID_COST_ERROR
-      const target = { kind: 'levels', levels: [{ name, key }] } as const
-      const batch = getOrCreate(batches, domain, () => createBatch(domain))
-      return batch.submit({ target, cost, priority: null, action: { kind: 'check' } }, call)
+      const check = simpleCheck(name, key, cost)
+      const { principal } = call
+      // With one batch per partition, a slow partition does not delay other clients' keys.
+      const group = `${limits.partitionOf(domain, check)} ${domain} ${principal.name}`
+      return batcher.submit(group, check, call, async (checks) => {
+        const reply = await limits.check(domain, checks, { principal, isBatched: true })
+        if (isRejected(reply)) return (index) => noLimitReply(limits.allowsOnError(domain, checks[index]!))
+        return (index) => toReply(reply.results[index]!)
+      })
     },
   }
 }
@@ -74,8 +72,6 @@ function noLimitReply(allowed: boolean): Reply {
   return limitReply(0, { allowed, remaining: 0, retryAfterMs: Number.POSITIVE_INFINITY, resetMs: 0 })
 }
 
-/** The rate limit domain that stores CL.THROTTLE usage. */
-const DOMAIN = 'resp'
 const PERIOD_SECONDS_MAX = 366 * 24 * 3600
 const INVALID_NUMBERS_ERROR = respError(
   `ERR CL.THROTTLE max_burst and quantity must be integers from 0 to ${AMOUNT_MAX - 1}, count from 1 to ${AMOUNT_MAX - 1}, and period from 1 to ${PERIOD_SECONDS_MAX} seconds`,
@@ -83,22 +79,33 @@ const INVALID_NUMBERS_ERROR = respError(
 
 /** Returns redis-cell's CL.THROTTLE command, a rate limit check whose arguments define the limit. */
 export function throttleCommand(port: ServicePort<LimiterCommand, LimiterReply>): RespCommand {
-  const batch = new RequestBatcher<ThrottleCheck, Reply>(async (checks) => {
-    const reply = await port.submit(DOMAIN, { kind: 'throttle', domain: DOMAIN, checks })
-    if (isRejected(reply)) return () => limiterUnavailableError(reply)
-    if ('capacityError' in reply) return () => respError(`ERR ${reply.capacityError}`)
-    if (!('throttleResults' in reply)) return () => limiterUnavailableError({ rejected: 'unavailable' })
-    return (index) => limitReply(checks[index]!.burst, reply.throttleResults[index]!)
-  })
+  const batcher = new RequestBatcher<ThrottleCheck, Reply>(BATCH_MAX)
   return {
     name: 'CL.THROTTLE',
     usage: 'key max_burst count period [quantity]',
     summary:
       'Rate-limits a key to count requests per period seconds, with bursts of max_burst extra requests',
-    requires: () => [{ operation: 'write', type: 'limit', name: DOMAIN }],
+    requires: () => [{ operation: 'write', type: 'limit', name: THROTTLE_DOMAIN }],
     handle(call) {
       const parsed = parseThrottleCheck(call)
-      return 'error' in parsed ? parsed : batch.submit(parsed, call)
+      if ('error' in parsed) return parsed
+      const { principal } = call
+      const partition = partitionOfLimitKey(THROTTLE_DOMAIN, parsed[0], port.partitionCount)
+      return batcher.submit(`${partition} ${principal.name}`, parsed, call, async (checks) => {
+        const reply = await port.submit(
+          partition,
+          { kind: 'throttle', domain: THROTTLE_DOMAIN, checks },
+          { principal },
+        )
+        if (isRejected(reply)) return () => limiterUnavailableError(reply)
+        if ('capacityError' in reply) return () => respError(`ERR ${reply.capacityError}`)
+        if (!('throttleResults' in reply)) return () => limiterUnavailableError({ rejected: 'unavailable' })
+        return (index) => {
+          const [allowed, remaining, retryAfterMs, resetMs] = reply.throttleResults[index]!
+          const [, , , burst] = checks[index]!
+          return limitReply(burst, { allowed, remaining, retryAfterMs, resetMs })
+        }
+      })
     },
   }
 }
@@ -111,7 +118,7 @@ function parseThrottleCheck(call: RespCall): ThrottleCheck | ErrorReply {
   if (!isAmount(maxBurst) || !isAmount(limit) || !isAmount(periodSeconds) || !isAmount(cost))
     return INVALID_NUMBERS_ERROR
   if (limit === 0 || periodSeconds === 0 || periodSeconds > PERIOD_SECONDS_MAX) return INVALID_NUMBERS_ERROR
-  return { key, limit, windowMs: 1000 * periodSeconds, burst: maxBurst + 1, cost }
+  return [key, limit, 1000 * periodSeconds, maxBurst + 1, cost]
 }
 
 function isAmount(value: number | null): value is number {

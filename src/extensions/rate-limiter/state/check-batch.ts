@@ -9,6 +9,7 @@ import {
 } from '../checks/evaluate-check.ts'
 import type { LimitCheck } from '../checks/limit-check.ts'
 import type { ImportedLimits, ReplacedLimits } from '../envoy/imported-limits.ts'
+import type { CheckGuard } from './domain-partitioning.ts'
 import type { LeaderLimit, LimitRow } from './leader-limit-state.ts'
 
 /** The progress of a batch of rate limit checks that spans several event loop iterations. */
@@ -19,6 +20,7 @@ export interface CheckBatchProgress {
   /** The keys whose usage is persisted with the reply; null if the reply is not stored. */
   readonly usedKeys: UsedKeys | null
   readonly replaced: ReplacedLimits
+  readonly isPacked: boolean
 }
 
 /**
@@ -28,20 +30,22 @@ export interface CheckBatchProgress {
 export function continueCheckBatch(
   limits: Pick<StateMap<string, LeaderLimit>, 'get' | 'entries' | 'size'>,
   imported: ImportedLimits | null,
+  guard: CheckGuard | null,
   checks: readonly LimitCheck[],
   { results, usedKeys, replaced }: CheckBatchProgress,
   nowMs: number,
 ): void {
   for (let work = 0; results.length < checks.length && work < CHECK_WORK_PER_ITERATION_MAX; ) {
     const check = checks[results.length]!
-    if (imported?.collectReplaced(checks, replaced) === true) {
+    if (imported?.collectReplaced(checks, results.length, replaced) === true) {
       work += estimateCheckWork(check.target, [], limits.size)
       continue
     }
     const resolved = resolveLevels(limits, check.target)
-    if (typeof resolved === 'string') {
+    const rejection = guard?.(resolved) ?? null
+    if (rejection !== null || typeof resolved === 'string') {
       work += estimateCheckWork(check.target, resolved, limits.size)
-      results.push({ error: resolved })
+      results.push(rejection ?? { error: resolved as string })
       continue
     }
     const levels = resolved.map(({ limit, key }) => {

@@ -50,6 +50,8 @@ export class LeaderLimit<Memory extends ByteAccount = ByteAccount> implements Ch
   changedAtMs = 0
   owner: Owner | undefined
   readonly secret: number
+  /** In a key-partitioned domain, identifies the version of the definition in all partitions. */
+  revision = 0
   /** The state machine's count of rule changes when this limit was created. */
   readonly createdRevision: number
   /**

@@ -315,7 +315,7 @@ describe('rate limit usage', () => {
     expect(decide({ kind: 'flush' }).timers).toMatchObject([{ key: 'flush', delayMs: 5 }])
     use(10_000)
     decide({ kind: 'flush' })
-    expect(events.slice(before).map(({ name }) => name)).toEqual(names)
+    expect(events.slice(before).map((event) => 'name' in event && event.name)).toEqual(names)
     let count = 0
     while (decide({ kind: 'flush' }).timers!.length > 0) count++
     expect(count).toBeGreaterThan(2)

@@ -2,7 +2,6 @@ import { getOrCreate } from '../../../base/collections.ts'
 import { MemoryPool } from '../../../base/memory-pool.ts'
 import { PageCollector, type PageRequest } from '../../../base/page-collector.ts'
 import type { StoredRow } from '../../../base/rate/keyed-limit.ts'
-import type { LimitResult } from '../../../base/rate/meter.ts'
 import { SteadyClock } from '../../../base/rate/steady-clock.ts'
 import { type VersionCondition, validateVersionCondition } from '../../../endpoint/version-condition.ts'
 import type { Owner } from '../../../model/security/owner.ts'
@@ -12,6 +11,7 @@ import {
   type ServiceContext,
   type ServiceDecision,
   type ServiceMachine,
+  type Shard,
   type StatusCapability,
   timerOnly,
 } from '../../../state-machine/service/service-machine.ts'
@@ -20,11 +20,20 @@ import type { TimerChange } from '../../../state-machine/state-machine.ts'
 import { StateMap } from '../../../state-machine/state-map.ts'
 import type { CheckResult } from '../checks/evaluate-check.ts'
 import type { LimitCheck } from '../checks/limit-check.ts'
+import { type PackedChecks, type PackedResults, packResults, unpackChecks } from '../checks/packed-checks.ts'
 import { ImportedLimits } from '../envoy/imported-limits.ts'
 import type { LimitCounts } from '../http/schemas.ts'
 import { LIMIT_METRICS } from '../metrics.ts'
+import { validateRuleByKey } from '../rules/key-partitioning.ts'
 import { type LimitRule, limitOwnerPermissions, ruleVersion } from '../rules/limit-rule.ts'
 import { type CheckBatchProgress, continueCheckBatch, estimateRowBytes, UsedKeys } from './check-batch.ts'
+import {
+  type AdoptionReply,
+  type DefinitionSnapshot,
+  DomainPartitioning,
+  type PartitioningEvent,
+  type StoredDefinition,
+} from './domain-partitioning.ts'
 import { LeaderLimit, type LimitEventEmitter, type LimitRow } from './leader-limit-state.ts'
 import { LimitEventBuffer } from './limit-event-buffer.ts'
 import { LimitMemory } from './limit-memory.ts'
@@ -42,6 +51,7 @@ import {
   evaluateThrottleChecks,
   THROTTLE_RULE,
   type ThrottleCheck,
+  type ThrottleResult,
 } from './throttle-check.ts'
 import type { KeyTotals, TopKeyList } from './top-keys.ts'
 import {
@@ -63,6 +73,11 @@ export type LimiterCommand = { readonly domain: string } & (
   /** Returns all limits after one second. `requestId` is set on the timer command that sends the reply. */
   | { readonly kind: 'watch'; readonly requestId?: number }
   | OverrideCommand
+  /** Sets whether the domain is partitioned by key. See `DomainPartitioning.decideSwitch`. */
+  | { readonly kind: 'partition'; readonly isByKey: boolean; readonly copiedRevision: number }
+  /** Reads the definitions in the home partition, for `adopt` in the other partitions. */
+  | { readonly kind: 'snapshot'; readonly names: readonly string[] }
+  | { readonly kind: 'adopt'; readonly snapshot: DefinitionSnapshot }
   /** Timer command that deletes expired overrides. */
   | { readonly kind: 'expire' }
   | CheckCommand
@@ -80,11 +95,13 @@ interface SetCommand {
   readonly rule: LimitRule
   readonly owner?: Owner | undefined
   readonly condition?: VersionCondition
+  /** Only reports whether the partition would accept the limit. */
+  readonly isDryRun?: true
 }
 
-interface CheckCommand {
+/** A batch of checks. If they are packed, so are their results. */
+type CheckCommand = ({ readonly checks: readonly LimitCheck[] } | { readonly packed: PackedChecks }) & {
   readonly kind: 'check'
-  readonly checks: readonly LimitCheck[]
   /**
    * Set when a batch continues in a later event loop iteration: its results so far, request ID and keys to
    * persist.
@@ -101,11 +118,11 @@ interface ThrottleCommand {
 }
 
 /** An event in the rate limiter's log. Each event sets an absolute value, never a delta. */
-export type LimiterEvent = { readonly domain: string; readonly name: string } & (
-  | {
+export type LimiterEvent = LimitEvent | PartitioningEvent
+
+type LimitEvent = { readonly domain: string; readonly name: string } & (
+  | (StoredDefinition & {
       readonly kind: 'rule'
-      readonly rule: LimitRule
-      readonly secret: number
       /**
        * The time at which usage is converted to the new rule. If absent, usage that needs a conversion is
        * dropped.
@@ -116,8 +133,7 @@ export type LimiterEvent = { readonly domain: string; readonly name: string } & 
        * checkpoints.
        */
       readonly slotCount?: number
-      readonly owner?: Owner | undefined
-    }
+    })
   | { readonly kind: 'deleted' }
   | OverrideEvent
   /** The usage of some keys at the time of the event. For `bytes`, see `LimitMemory.restoredBytes`. */
@@ -133,26 +149,32 @@ export interface LimitState {
   readonly denial?: string | undefined
 }
 
-export type LimiterReply =
-  /**
-   * Reply to `set`, `delete`, `list` and `watch`: the selected limits before the command. Empty if `set`
-   * created the limit.
-   */
+/** `isByKey` is set in the replies to checks and reads if the domain is partitioned by key. */
+export type LimiterReply = { readonly isByKey?: boolean } /**
+ * Reply to `set`, `delete`, `list` and `watch`: the selected limits before the command. Empty if `set`
+ * created the limit.
+ */ & (
   | { readonly limits: readonly LimitState[] }
   /** Reply to `check`. `nowMs` is the time of evaluation. */
   | { readonly results: readonly CheckResult[]; readonly nowMs: number }
+  | { readonly packed: PackedResults; readonly nowMs: number }
+  | { readonly snapshot: DefinitionSnapshot }
+  | AdoptionReply
+  /** Reply to `partition` if the domain has limits. */
+  | { readonly notEmpty: string }
   | { readonly domains: readonly string[] }
   | { readonly capacityError: string }
   | OverrideReply
   /** Reply to `set` if the limit cannot be changed for a few seconds. */
   | { readonly busy: string }
   /** Reply to `throttle`: the results of a batch of Redis CL.THROTTLE rate limit checks. */
-  | { readonly throttleResults: readonly LimitResult[] }
+  | { readonly throttleResults: readonly ThrottleResult[] }
   | UsageSyncResponse
   /** Reply to `set` and `delete` if the version precondition failed. */
   | { readonly versionConflict: string }
   /** Reply to `top`: a rate limit's busiest keys, or null if the limit does not exist. */
   | { readonly top: TopKeyList | null }
+)
 
 type Limit = LeaderLimit<LimitMemory>
 type Decision = ServiceDecision<LimiterCommand, LimiterEvent, LimiterReply>
@@ -196,6 +218,7 @@ const EXPIRY_DELAY_MS_MAX = 60_000
  */
 export class LimiterMachine implements ServiceMachine<LimiterCommand, LimiterEvent, LimiterReply> {
   readonly status: StatusCapability = this
+  readonly partitioning: DomainPartitioning
   readonly #domains = new StateMap<string, StateMap<string, Limit>>()
   /** Index of the limits imported from Envoy, by domain. Rebuilt on the first check after a rule change. */
   readonly #imported = new Map<string, ImportedLimits>()
@@ -220,8 +243,13 @@ export class LimiterMachine implements ServiceMachine<LimiterCommand, LimiterEve
   /** The monotonic time at which the expiry timer fires. */
   #expiryTimerMs = Number.POSITIVE_INFINITY
 
-  constructor(memory = new MemoryPool()) {
+  constructor(
+    memory = new MemoryPool(),
+    shard: Shard = { partition: 0, partitionCount: 1 },
+    revisionFloor = 0,
+  ) {
     this.#memory = memory
+    this.partitioning = new DomainPartitioning(shard, memory, revisionFloor)
   }
 
   decide(command: LimiterCommand, requestId: number, context: ServiceContext): Decision {
@@ -242,7 +270,7 @@ export class LimiterMachine implements ServiceMachine<LimiterCommand, LimiterEve
         this.#isPublishScheduled = false
         return { events: [], effects: this.#eventBuffer.drain(context) }
       case 'list':
-        return replyWith(requestId, { limits: this.#describeLimits(domain, command.name, context) })
+        return replyWith(requestId, this.#describeLimits(domain, command.name, context))
       case 'domains': {
         const names = new PageCollector(command.page)
         for (const [name] of this.#domains.entries()) names.add(name)
@@ -250,29 +278,32 @@ export class LimiterMachine implements ServiceMachine<LimiterCommand, LimiterEve
       }
       case 'watch': {
         if (command.requestId !== undefined)
-          return replyWith(command.requestId, { limits: this.#describeLimits(domain, null, context) })
+          return replyWith(command.requestId, this.#describeLimits(domain, null, context))
         const deferred = { ...command, requestId }
         return timerOnly({ key: `watch ${requestId}`, delayMs: WATCH_INTERVAL_MS, command: deferred })
       }
-      case 'top': {
-        const limit = this.#domains.get(domain)?.get(command.name)
-        if (limit === undefined) return replyWith(requestId, { top: null })
-        const { periodMs, keys } = limit.topKeys.list(command.by, this.#nowMs)
-        const listed = keys.map((entry) => ({
-          ...entry,
-          override: limit.overrideOf(entry.key)?.definition.limit,
-        }))
-        return replyWith(requestId, { top: { periodMs, keys: listed } })
-      }
-      case 'delete': {
-        const { name } = command
-        const limits = this.#describeLimits(domain, name, context)
-        return replyWith(
-          requestId,
-          { limits },
-          limits.length === 0 ? [] : [{ kind: 'deleted', domain, name }],
+      case 'top':
+        return replyWith(requestId, { top: this.#topKeys(domain, command), ...this.#byKeyField(domain) })
+      case 'delete':
+        return this.#delete(domain, command.name, requestId, context)
+      case 'partition': {
+        const { isByKey, copiedRevision } = command
+        const outcome = this.partitioning.decideSwitch(
+          domain,
+          this.#limitsOf(domain),
+          isByKey,
+          copiedRevision,
+          context.principal,
         )
+        if (outcome !== null && !('kind' in outcome)) return replyWith(requestId, outcome)
+        return replyWith(requestId, { limits: [] }, outcome === null ? [] : [outcome])
       }
+      case 'snapshot':
+        return replyWith(requestId, {
+          snapshot: this.partitioning.snapshot(domain, this.#limitsOf(domain), command.names),
+        })
+      case 'adopt':
+        return this.#adopt(domain, command.snapshot, requestId)
       case 'set':
         return this.#set(domain, command, requestId, context)
       case 'set-override':
@@ -284,21 +315,84 @@ export class LimiterMachine implements ServiceMachine<LimiterCommand, LimiterEve
     }
   }
 
-  #set(domain: string, { rule, owner }: SetCommand, requestId: number, context: ServiceContext): Decision {
-    const limits = this.#describeLimits(domain, rule.name, context)
+  #limitsOf(domain: string): StateMap<string, Limit> {
+    return this.#domains.get(domain) ?? NO_LIMITS
+  }
+
+  #byKeyField(domain: string): { readonly isByKey?: true } {
+    return this.partitioning.isByKey(domain, this.#limitsOf(domain)) ? { isByKey: true } : {}
+  }
+
+  #topKeys(domain: string, { name, by }: Extract<LimiterCommand, { kind: 'top' }>): TopKeyList | null {
+    const limit = this.#limitsOf(domain).get(name)
+    if (limit === undefined) return null
+    const { periodMs, keys } = limit.topKeys.list(by, this.#nowMs)
+    const overrideOf = (key: string) => limit.overrideOf(key)?.definition.limit
+    return { periodMs, keys: keys.map((entry) => ({ ...entry, override: overrideOf(entry.key) })) }
+  }
+
+  #delete(domain: string, name: string, requestId: number, context: ServiceContext): Decision {
+    const reply = this.#describeLimits(domain, name, context)
+    if (reply.limits.length === 0) return replyWith(requestId, reply)
+    const isCopied = reply.isByKey && this.partitioning.isHome(domain)
+    const events = isCopied ? this.partitioning.recordChange(domain).events : []
+    return replyWith(requestId, reply, [...events, { kind: 'deleted', domain, name }])
+  }
+
+  #set(
+    domain: string,
+    { rule, owner, isDryRun }: SetCommand,
+    requestId: number,
+    context: ServiceContext,
+  ): Decision {
+    const reply = this.#describeLimits(domain, rule.name, context)
+    const invalid = reply.isByKey ? validateRuleByKey(domain, rule) : null
+    const rejection = invalid === null ? this.#rejectRule(domain, rule, owner) : { invalid }
+    if (rejection !== null || isDryRun) return replyWith(requestId, rejection ?? reply)
+    const change = reply.isByKey ? this.partitioning.recordChange(domain) : null
+    const secret = this.#limitsOf(domain).get(rule.name)?.secret ?? context.random()
+    const { events, timers } = this.#save(domain, [{ rule, owner, secret, revision: change?.revision }])
+    return { events: [...(change?.events ?? []), ...events], replies: [{ requestId, reply }], timers }
+  }
+
+  #rejectRule(domain: string, rule: LimitRule, owner: Owner | undefined): LimiterReply | null {
     const capacityError = this.#checkCapacity(domain, rule, owner)
-    if (capacityError !== null) return replyWith(requestId, { capacityError })
-    const existing = this.#domains.get(domain)?.get(rule.name)
-    const rejection = existing === undefined ? null : rejectRuleForOverrides(existing, rule)
-    if (rejection !== null) return replyWith(requestId, rejection)
-    const needsConversion = existing?.needsConversion(rule) === true
-    if (needsConversion && !existing.usage.canConvert) return replyWith(requestId, STILL_CONVERTING)
-    const stored = { rule, secret: context.random(), ...(existing && { atMs: this.#nowMs }) }
-    return {
-      events: [{ kind: 'rule', domain, name: rule.name, owner, ...stored }],
-      replies: [{ requestId, reply: { limits } }],
-      timers: needsConversion ? this.#scheduleUsageTimers(domain) : [],
+    if (capacityError !== null) return { capacityError }
+    const existing = this.#limitsOf(domain).get(rule.name)
+    if (existing === undefined) return null
+    const isBusy = existing.needsConversion(rule) && !existing.usage.canConvert
+    return rejectRuleForOverrides(existing, rule) ?? (isBusy ? STILL_CONVERTING : null)
+  }
+
+  #save(domain: string, definitions: readonly StoredDefinition[]) {
+    const limits = this.#limitsOf(domain)
+    const events = definitions.map((definition): LimiterEvent => {
+      const { name } = definition.rule
+      return { kind: 'rule', domain, name, ...definition, ...(limits.has(name) && { atMs: this.#nowMs }) }
+    })
+    const needsConversion = definitions.some(({ rule }) => limits.get(rule.name)?.needsConversion(rule))
+    return { events, timers: needsConversion ? this.#scheduleUsageTimers(domain) : [] }
+  }
+
+  /** Moves this partition's copies one step toward a snapshot: deletes limits, or else saves definitions. */
+  #adopt(domain: string, snapshot: DefinitionSnapshot, requestId: number): Decision {
+    const { obsolete, missing, event } = this.partitioning.compare(domain, this.#limitsOf(domain), snapshot)
+    if (event === null)
+      return replyWith(requestId, { isComplete: obsolete.length + missing.length === 0, missing })
+    const deletions = obsolete.map((name) => ({ kind: 'deleted', domain, name }) as const)
+    const sent = snapshot.definitions.filter(
+      ({ rule }) => obsolete.length === 0 && missing.includes(rule.name),
+    )
+    const rejections = sent.map(({ rule, owner }) => this.#rejectRule(domain, rule, owner))
+    const { events, timers } = this.#save(
+      domain,
+      sent.filter((_, index) => rejections[index] === null),
+    )
+    const reply = rejections.find((rejection) => rejection !== null) ?? {
+      isComplete: sent.length === missing.length,
+      missing: missing.filter((name) => !sent.some(({ rule }) => rule.name === name)),
     }
+    return { events: [event, ...deletions, ...events], replies: [{ requestId, reply }], timers }
   }
 
   #decideOverride(
@@ -307,13 +401,13 @@ export class LimiterMachine implements ServiceMachine<LimiterCommand, LimiterEve
     requestId: number,
     context: ServiceContext,
   ): Decision {
-    const limits = this.#domains.get(domain) ?? NO_LIMITS
+    const limits = this.#limitsOf(domain)
     const { reply, event } = decideOverrideCommand(limits, command, context.wallMs, this.#nowMs)
     const durationMs =
       event?.kind === 'override' && command.kind === 'set-override' ? command.durationMs : null
     return {
       events: event === undefined ? [] : [{ ...event, domain, name: command.name }],
-      replies: [{ requestId, reply }],
+      replies: [{ requestId, reply: { ...reply, ...this.#byKeyField(domain) } }],
       timers: durationMs === null ? [] : this.#scheduleExpiry(durationMs, context),
     }
   }
@@ -362,7 +456,7 @@ export class LimiterMachine implements ServiceMachine<LimiterCommand, LimiterEve
    * otherwise null.
    */
   #checkCapacity(domain: string, rule: LimitRule, owner: Owner | undefined): string | null {
-    const limits = this.#domains.get(domain) ?? NO_LIMITS
+    const limits = this.#limitsOf(domain)
     const existing = limits.get(rule.name)?.memory
     const reason =
       existing === undefined && limits.size >= LIMITS_MAX
@@ -379,6 +473,11 @@ export class LimiterMachine implements ServiceMachine<LimiterCommand, LimiterEve
   }
 
   apply(event: LimiterEvent): void {
+    if (event.kind === 'partitioning' || event.kind === 'adopted') this.partitioning.apply(event)
+    else this.#applyToLimit(event)
+  }
+
+  #applyToLimit(event: LimitEvent): void {
     const { domain, name } = event
     const limits = this.#domains.get(domain)
     const limit = limits?.get(name)
@@ -405,10 +504,11 @@ export class LimiterMachine implements ServiceMachine<LimiterCommand, LimiterEve
         this.#domainRevisions.delete(domain)
         return
       case 'rule': {
-        const { rule, secret, atMs, slotCount } = event
+        const { rule, secret, atMs, slotCount, revision = 0 } = event
         if (limit !== undefined && (atMs !== undefined || !limit.needsConversion(rule))) {
           limit.updateRule(rule, atMs ?? 0, slotCount)
           limit.owner = event.owner
+          limit.revision = revision
           limit.memory.chargeDefinition(rule, event.owner)
           limit.memory.chargeOverrides(limit.overrides?.bytes ?? 0)
           return
@@ -421,16 +521,27 @@ export class LimiterMachine implements ServiceMachine<LimiterCommand, LimiterEve
         memory.isConverting = () => created.usage.isConverting
         const created = new LeaderLimit(rule, secret, memory, emit, this.#revision, slotCount)
         created.owner = event.owner
+        created.revision = revision
         getOrCreate(this.#domains, domain, () => new StateMap()).set(name, created)
       }
     }
   }
 
   *checkpoint(): Generator<LimiterEvent | null, void, undefined> {
+    yield* this.partitioning.checkpoint()
     for (const [domain, limits] of this.#domains.checkpointEntries())
       for (const [name, limit] of limits.checkpointEntries()) {
-        const { rule, secret, slotCount, owner } = limit
-        yield { kind: 'rule', domain, name, rule, secret, ...(slotCount > 0 && { slotCount }), owner }
+        const { rule, secret, slotCount, owner, revision } = limit
+        yield {
+          kind: 'rule',
+          domain,
+          name,
+          rule,
+          secret,
+          ...(slotCount > 0 && { slotCount }),
+          owner,
+          revision,
+        }
         // The limit may be deleted and recreated while the checkpoint is in progress.
         for (const rows of this.#usageChunks(limit, () => limits.get(name) === limit))
           yield rows === null ? null : { kind: 'usage', domain, name, rows, bytes: limit.memory.usedBytes }
@@ -477,7 +588,7 @@ export class LimiterMachine implements ServiceMachine<LimiterCommand, LimiterEve
 
   *statuses({ denialOf }: DenialChecks): Iterable<DefinitionStatus> {
     for (const [domain, limits] of this.#domains.entries())
-      for (const [name, { owner, rule }] of limits.entries())
+      for (const [name, { owner, rule }] of this.partitioning.isHome(domain) ? limits.entries() : [])
         yield [`${domain}/${name}`, denialOf(owner, rule, () => limitOwnerPermissions(domain, rule))]
   }
 
@@ -488,45 +599,57 @@ export class LimiterMachine implements ServiceMachine<LimiterCommand, LimiterEve
         yield { labels: { domain, limit }, value: counts[field] }
   }
 
-  #describeLimits(domain: string, name: string | null, context: ServiceContext): readonly LimitState[] {
-    const limits = this.#domains.get(domain) ?? NO_LIMITS
+  #describeLimits(domain: string, name: string | null, context: ServiceContext) {
+    const limits = this.#limitsOf(domain)
     const selected = name === null ? Array.from(limits.entries(), ([, limit]) => limit) : [limits.get(name)]
     const existing = selected.filter((limit) => limit !== undefined)
-    return existing.map(({ rule, counts, owner }) => ({
-      rule,
-      counts,
-      owner,
-      denial: context.denialOf(owner, rule, () => limitOwnerPermissions(domain, rule)) ?? undefined,
-    }))
+    const states = existing.map(
+      ({ rule, counts, owner }): LimitState => ({
+        rule,
+        counts,
+        owner,
+        denial: context.denialOf(owner, rule, () => limitOwnerPermissions(domain, rule)) ?? undefined,
+      }),
+    )
+    return { limits: states, ...this.#byKeyField(domain) }
   }
 
   /**
    * Evaluates a batch of checks. A large batch is spread over several event loop iterations, so that it does
    * not stall other requests.
    */
-  #check(
-    domain: string,
-    { checks, progress: savedProgress }: CheckCommand,
-    requestId: number,
-    context: ServiceContext,
-  ): Decision {
-    const limits = this.#domains.get(domain) ?? NO_LIMITS
-    const progress = savedProgress ?? {
+  #check(domain: string, batch: CheckCommand, requestId: number, context: ServiceContext): Decision {
+    const limits = this.#limitsOf(domain)
+    const checks = 'packed' in batch ? unpackChecks(batch.packed) : batch.checks
+    const progress = batch.progress ?? {
       results: [],
       requestId,
       usedKeys: context.storesReply(requestId) ? new UsedKeys() : null,
       replaced: { names: new Set<string>(), checkCount: 0 },
+      isPacked: 'packed' in batch,
     }
     const { results, requestId: batchRequestId, usedKeys } = progress
     const imported = this.#imported.get(domain) ?? ImportedLimits.of(limits)
     if (imported !== null) this.#imported.set(domain, imported)
-    continueCheckBatch(limits, imported, checks, progress, this.#nowMs)
+    continueCheckBatch(
+      limits,
+      imported,
+      this.partitioning.guardOf(domain, limits),
+      checks,
+      progress,
+      this.#nowMs,
+    )
     const timers = this.#scheduleUsageTimers(domain)
     if (results.length === checks.length) {
       const usages = [...(usedKeys?.rows(limits, this.#nowMs) ?? [])]
-      const reply = { results, nowMs: this.#nowMs }
+      const [nowMs, isByKey] = [this.#nowMs, this.partitioning.isByKey(domain, limits)]
+      const reply = progress.isPacked
+        ? { packed: packResults(results), nowMs, isByKey }
+        : { results, nowMs, isByKey }
+      // A retry must not get redirects again that are outdated by then.
+      const isInterim = usedKeys !== null && results.every((result) => 'partition' in result)
       const events = usages.map((usage): LimiterEvent => ({ kind: 'usage', domain, ...usage }))
-      return { events, replies: [{ requestId: batchRequestId, reply, isVolatile: true }], timers }
+      return { events, replies: [{ requestId: batchRequestId, reply, isVolatile: true, isInterim }], timers }
     }
     const command: LimiterCommand = { kind: 'check', domain, checks, progress }
     return {
@@ -564,7 +687,7 @@ export class LimiterMachine implements ServiceMachine<LimiterCommand, LimiterEve
     context: ServiceContext,
   ): Decision {
     const { domain, version: knownVersion } = command
-    const limits = this.#domains.get(domain) ?? NO_LIMITS
+    const limits = this.#limitsOf(domain)
     const nowMs = this.#nowMs
     this.#instanceId ??= context.uniqueId()
     const version = `${this.#instanceId} ${this.#domainRevisions.get(domain) ?? 0}`
@@ -574,9 +697,10 @@ export class LimiterMachine implements ServiceMachine<LimiterCommand, LimiterEve
     // The rules that a broker received from an earlier leader are in the log, so accept all of its reports.
     const knownRevision = instanceId === this.#instanceId ? Number(revision) : Number.POSITIVE_INFINITY
     const keyResults = this.#usageSync.handle(limits, command, knownRevision, nowMs, context.random)
+    const isByKey = this.partitioning.isByKey(domain, limits)
     return {
       events: [],
-      replies: [{ requestId, reply: { nowMs, version, rules, keyResults }, isVolatile: true }],
+      replies: [{ requestId, reply: { nowMs, version, isByKey, rules, keyResults }, isVolatile: true }],
       timers: command.keys.length === 0 ? [] : this.#scheduleUsageTimers(domain),
     }
   }

@@ -4,10 +4,10 @@ import { fakeServiceContext } from '../../../../test/support/fakes/service-conte
 import { createEmptyRow, type LimitResult } from '../../../base/rate/meter.ts'
 import { TokenBucketMeter } from '../../../base/rate/token-bucket-meter.ts'
 import { type LimiterCommand, type LimiterEvent, LimiterMachine } from './limiter-machine.ts'
-import type { ThrottleCheck } from './throttle-check.ts'
 
 const START_MS = 1_766_000_000_000
 const DOMAIN = 'resp'
+const DEFAULTS = { key: 'ann', limit: 1, windowMs: 1_000, burst: 1, cost: 1 }
 
 /** Creates a state machine from `log`, and helpers that run commands `afterMs` after `START_MS`. */
 function createFixture(log: readonly LimiterEvent[] = []) {
@@ -21,15 +21,17 @@ function createFixture(log: readonly LimiterEvent[] = []) {
     events.push(...decision.events)
     return decision
   }
-  const throttle = (overrides: Partial<ThrottleCheck>, afterMs = 0): LimitResult => {
-    const request = { key: 'ann', limit: 1, windowMs: 1_000, burst: 1, cost: 1, ...overrides }
+  const throttle = (overrides: Partial<typeof DEFAULTS>, afterMs = 0): LimitResult => {
+    const { key, limit, windowMs, burst, cost } = { ...DEFAULTS, ...overrides }
+    const request = [key, limit, windowMs, burst, cost] as const
     let decision = decide({ kind: 'throttle', domain: DOMAIN, checks: [request] }, afterMs)
     const retry = decision.timers?.find(({ key }) => key === 'throttle 7')
     if (retry?.delayMs === 0) decision = decide(retry.command, afterMs)
     const { requestId, reply } = decision.replies![0]!
     expect(requestId).toBe(7)
     if (!('throttleResults' in reply)) throw new Error(JSON.stringify(reply))
-    return reply.throttleResults[0]!
+    const [allowed, remaining, retryAfterMs, resetMs] = reply.throttleResults[0]!
+    return { allowed, remaining, retryAfterMs, resetMs }
   }
   return { machine, events, decide, throttle }
 }

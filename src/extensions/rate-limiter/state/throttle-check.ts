@@ -1,21 +1,26 @@
-import type { LimitResult } from '../../../base/rate/meter.ts'
 import { TokenBucketMeter } from '../../../base/rate/token-bucket-meter.ts'
 import type { LimitRule } from '../rules/limit-rule.ts'
 import type { LeaderLimit } from './leader-limit-state.ts'
 
 /**
- * A check that carries its own limit parameters, as in redis-cell's CL.THROTTLE. All numbers are positive
- * integers, except that `cost` may be 0.
+ * A check that carries its own limit parameters, as in redis-cell's CL.THROTTLE: `limit` units are refilled per
+ * window, and `burst` can be used at once. All numbers are positive integers, except that `cost` may be 0.
  */
-export interface ThrottleCheck {
-  readonly key: string
-  /** Units refilled per window, at a constant rate. */
-  readonly limit: number
-  readonly windowMs: number
-  /** Maximum units that can be used at once. */
-  readonly burst: number
-  readonly cost: number
-}
+export type ThrottleCheck = readonly [
+  key: string,
+  limit: number,
+  windowMs: number,
+  burst: number,
+  cost: number,
+]
+
+/** The result of a `ThrottleCheck`. `resetMs` is the time until the bucket is full again. */
+export type ThrottleResult = readonly [
+  allowed: boolean,
+  remaining: number,
+  retryAfterMs: number,
+  resetMs: number,
+]
 
 /**
  * The limit that stores the usage of all CL.THROTTLE checks. For each key, it stores the time at which the
@@ -40,21 +45,18 @@ export function canStoreThrottleUsage({ usage }: LeaderLimit): boolean {
   return usage.width === 1 && usage.limit === THROTTLE_RULE.burst
 }
 
-/**
- * Evaluates CL.THROTTLE checks in order, and records their usage in `limit`. A result's `resetMs` is the time
- * until the bucket is full again.
- */
+/** Evaluates CL.THROTTLE checks in order, and records their usage in `limit`. */
 export function evaluateThrottleChecks(
   limit: LeaderLimit,
   checks: readonly ThrottleCheck[],
   nowMs: number,
-): readonly LimitResult[] {
-  return checks.map(({ key, limit: perWindow, windowMs, burst, cost }) =>
-    limit.usage.withMeter(new TokenBucketMeter(perWindow, windowMs, burst), (usage): LimitResult => {
+): readonly ThrottleResult[] {
+  return checks.map(([key, perWindow, windowMs, burst, cost]) =>
+    limit.usage.withMeter(new TokenBucketMeter(perWindow, windowMs, burst), (usage): ThrottleResult => {
       const status = usage.check(key, cost, nowMs)
       if (cost > 0) limit.recordCheck(key, cost, status, nowMs)
       const { allowed, remaining, retryAfterMs } = status
-      return { allowed, remaining, retryAfterMs, resetMs: usage.waitMs(key, burst, 0, nowMs) }
+      return [allowed, remaining, retryAfterMs, usage.waitMs(key, burst, 0, nowMs)]
     }),
   )
 }

@@ -70,6 +70,8 @@ export interface UsageSyncResponse {
   /** The leader's current time, by which all limits are evaluated. */
   readonly nowMs: number
   readonly version: string
+  /** Whether the domain is partitioned by key. */
+  readonly isByKey: boolean
   /** All rules of the domain, or null if the requester's version is current. */
   readonly rules: readonly SyncedRule[] | null
   /**

@@ -309,6 +309,8 @@ export const EXPECTATIONS: readonly Expectation[] = [
   ...on(
     'limit',
     ['GET /v1/limit-domains', '', listOf('limit')],
+    ['GET /v1/limit-domains/$', 'describe limit $'],
+    ['PUT /v1/limit-domains/$', 'alter limit $', { body: { partition_by: 'domain' } }],
     ['GET /v1/limits?domain=$', 'describe limit $'],
     ['GET /v1/limits/api?domain=$', 'describe limit $'],
     ['GET /v1/limits/watch?domain=$', 'describe limit $'],

@@ -26,25 +26,33 @@ export class LimitClients {
   completed = 0
   readonly #http: readonly string[]
   readonly #random: () => number
+  readonly #domain: string
+  readonly #isByKey: boolean
   readonly #running: Promise<void>[] = []
   #isStopped = false
   #isAbandoned = false
 
   /** Each request goes to a random address in `http`. */
-  constructor(http: readonly string[], random: () => number) {
+  constructor(http: readonly string[], random: () => number, domain: string, isByKey: boolean) {
+    this.#domain = domain
+    this.#isByKey = isByKey
     this.#http = http
     this.#random = random
   }
 
   async start(): Promise<void> {
-    let response = await this.#request('PUT', 'limits/used', SLOW_REFILL_RULE)
-    for (; response === null; response = await this.#request('PUT', 'limits/used', SLOW_REFILL_RULE))
-      await sleep(RETRY_BACKOFF_MS)
-    if (response.status >= 300) throw new Error(`failed to create the limit: ${JSON.stringify(response)}`)
+    if (this.#isByKey) await this.#create(`limit-domains/${this.#domain}`, { partition_by: 'key' })
+    await this.#create('limits/used', SLOW_REFILL_RULE)
     for (let user = 0; user < USERS; user++) this.#run(`user${user}`, (name) => this.#user(name))
     for (let user = 0; user < RETRYING_USERS; user++)
       this.#run(`persistent${user}`, (name) => this.#retryingUser(name))
     for (let setter = 0; setter < SETTERS; setter++) this.#run(`limit${setter}`, (name) => this.#setter(name))
+  }
+
+  async #create(path: string, body: object): Promise<void> {
+    let response = await this.#request('PUT', path, body)
+    for (; response === null; response = await this.#request('PUT', path, body)) await sleep(RETRY_BACKOFF_MS)
+    if (response.status >= 300) throw new Error(`failed to create ${path}: ${JSON.stringify(response)}`)
   }
 
   async stop(): Promise<void> {
@@ -130,7 +138,10 @@ export class LimitClients {
 
   async #get(name: string): Promise<LimitOperation> {
     const sentMs = monotonicEpochMs()
-    const response = await this.#request('GET', `limits/${name}`)
+    // A check shows the copy of the definition in its key's partition.
+    const response = this.#isByKey
+      ? await this.#request('POST', 'limit-checks', { name, key: name, cost: 0 })
+      : await this.#request('GET', `limits/${name}`)
     const limit = response?.status === 200 ? (response.body['limit'] as number) : null
     return { kind: 'get', limit, sentMs, respondedMs: respondedMs(response) }
   }
@@ -146,7 +157,7 @@ export class LimitClients {
     const response = (await httpRequest(
       randomAddress(this.#http, this.#random),
       method,
-      path,
+      path.startsWith('limit-domains') ? path : `${path}?domain=${this.#domain}`,
       options,
     )) as Result
     return response === null || response.status >= 500 || 'error' in response.body ? null : response

@@ -6,46 +6,54 @@ import {
   type ServiceWorkload,
   type ServiceWorkloadContext,
 } from '../service-workload.ts'
-import type { Violation } from '../violations.ts'
 import { checkLimits } from './checker.ts'
 import { LimitClients } from './clients.ts'
+import type { LimitOperation } from './history.ts'
 
-/** The domain of requests that specify none. */
-const DOMAIN = 'default'
+/** Whether each domain is partitioned by key. */
+const DOMAINS = { default: false, spread: true }
 
 /**
  * Starts clients that check, set and delete limits. Acknowledged limits must survive, and a fault may lose
  * only the last second of usage.
  */
 export async function startLimitWorkload(brokers: ServiceWorkloadContext): Promise<ServiceWorkload> {
-  const clients = new LimitClients(brokers.http, brokers.random)
-  await clients.start()
+  const domains = Object.entries(DOMAINS).map(([domain, isByKey]) => ({
+    domain,
+    isByKey,
+    clients: new LimitClients(brokers.http, brokers.random, domain, isByKey),
+  }))
+  for (const { clients } of domains) await clients.start()
   return {
     get completed() {
-      return clients.completed
+      return Math.min(...domains.map(({ clients }) => clients.completed))
     },
     async settle() {
-      await clients.stop()
-      await clients.readFinalState()
+      await Promise.all(domains.map(({ clients }) => clients.stop()))
+      for (const { clients } of domains) await clients.readFinalState()
     },
-    check: () => check(clients, brokers),
-    abandon: () => clients.abandon(),
+    async check() {
+      const { timeline } = brokers
+      const { name, partitionCount } = rateLimiterService
+      const elections = await timeline.electionTimesMs(name, partitionCount)
+      return domains.flatMap(({ domain, isByKey, clients }) =>
+        clients.clients.flatMap(({ name: key, operations }) => {
+          const partition = partitionOfKey(isByKey ? `${domain}/${key}` : domain, partitionCount)
+          const changes = leaderChangeTimesMs(elections[partition] ?? [], timeline)
+          // A deposed leader may return stale results of checks.
+          const isCheck = ({ kind }: LimitOperation) => kind === 'read-usage' || (isByKey && kind === 'get')
+          const current = operations.filter(
+            (operation) => !isCheck(operation) || !mayBeStale(changes, operation),
+          )
+          return checkLimits(
+            [{ name: `${domain}/${key}`, operations: current }],
+            [...timeline.faultTimesMs, ...changes],
+          )
+        }),
+      )
+    },
+    abandon() {
+      for (const { clients } of domains) clients.abandon()
+    },
   }
-}
-
-async function check(
-  { clients }: LimitClients,
-  { timeline }: ServiceWorkloadContext,
-): Promise<readonly Violation[]> {
-  const { name, partitionCount } = rateLimiterService
-  const elections = await timeline.electionTimesMs(name, partitionCount)
-  const changes = leaderChangeTimesMs(elections[partitionOfKey(DOMAIN, partitionCount)] ?? [], timeline)
-  // A deposed leader may return stale usage.
-  const histories = clients.map(({ name: client, operations }) => ({
-    name: client,
-    operations: operations.filter(
-      (operation) => operation.kind !== 'read-usage' || !mayBeStale(changes, operation),
-    ),
-  }))
-  return checkLimits(histories, [...timeline.faultTimesMs, ...changes])
 }

@@ -1,0 +1,91 @@
+import { isRejected, type Rejected } from '../../../state-machine/pending-requests.ts'
+import type { CommandOrigin, ServicePort } from '../../../state-machine/service/define-service.ts'
+import type { CheckResult } from '../checks/evaluate-check.ts'
+import type { LimitCheck } from '../checks/limit-check.ts'
+import { packChecks, unpackResults } from '../checks/packed-checks.ts'
+import type { LimiterCommand, LimiterReply } from '../state/limiter-machine.ts'
+import { RequestBatcher } from './request-batcher.ts'
+
+/** The client behind some checks. `isBatched` is set if the endpoint has already combined concurrent checks. */
+export type CheckOrigin = (CommandOrigin & { readonly isBatched?: true }) | null
+
+/** The results of a batch of rate limit checks in request order, and the time of evaluation. */
+export interface CheckBatchResult {
+  readonly results: readonly CheckResult[]
+  readonly nowMs: number
+}
+
+/** One partition's response to a batch. */
+export type PartitionResult = (CheckBatchResult & { readonly isByKey?: boolean | undefined }) | Rejected
+
+/** Requests with at most this many checks share an inter-broker request, up to `SHARING_REQUESTS_MAX` of them. */
+const SHARING_CHECKS_MAX = 8
+const SHARING_REQUESTS_MAX = 128
+
+/** Sends checks to a partition's leader. If that is another broker, they are packed and batched per user. */
+export class CheckSender {
+  readonly #port: ServicePort<LimiterCommand, LimiterReply>
+  readonly #batcher = new RequestBatcher<readonly LimitCheck[], PartitionResult>(SHARING_REQUESTS_MAX)
+
+  constructor(port: ServicePort<LimiterCommand, LimiterReply>) {
+    this.#port = port
+  }
+
+  send(
+    domain: string,
+    partition: number,
+    checks: readonly LimitCheck[],
+    origin: CheckOrigin,
+  ): Promise<PartitionResult> {
+    const { environment } = this.#port
+    const isAlone = origin?.isBatched === true || needsLeader(origin) || checks.length > SHARING_CHECKS_MAX
+    if (isAlone || environment === null || this.#port.isLeaderFor(partition))
+      return this.#submit(domain, partition, checks, origin)
+    const group = `${partition} ${domain} ${origin?.principal.name}`
+    return this.#batcher.submit(group, checks, environment, async (requests) => {
+      const reply = await this.#submit(domain, partition, requests.flat(), origin)
+      if (isRejected(reply) || requests.length === 1) return () => reply
+      const { nowMs, isByKey } = reply
+      const results = [...reply.results]
+      const parts = requests.map(({ length }) => results.splice(0, length))
+      return (index) => ({ results: parts[index]!, nowMs, isByKey })
+    })
+  }
+
+  async #submit(
+    domain: string,
+    partition: number,
+    checks: readonly LimitCheck[],
+    origin: CheckOrigin,
+  ): Promise<PartitionResult> {
+    const port = this.#port
+    const command: LimiterCommand =
+      port.isLeaderFor(partition) && origin?.idempotency === undefined
+        ? { kind: 'check', domain, checks }
+        : { kind: 'check', domain, packed: packChecks(checks) }
+    const reply = await submitToPartition(port, partition, command, origin)
+    if (isRejected(reply) || 'results' in reply) return reply
+    if (!('packed' in reply)) return { rejected: 'unavailable' }
+    return { results: unpackResults(reply.packed), nowMs: reply.nowMs, isByKey: reply.isByKey }
+  }
+}
+
+/** Only a leader stores the responses for an Idempotency-Key and the fencing tokens of locks. */
+export function needsLeader(origin: CheckOrigin): boolean {
+  return origin?.idempotency !== undefined || origin?.fence !== undefined
+}
+
+/** Submits a client's command to one partition. Its Idempotency-Key is scoped to the command's domain. */
+export function submitToPartition(
+  port: Pick<ServicePort<LimiterCommand, LimiterReply>, 'submit' | 'partitionOf'>,
+  partition: number,
+  command: LimiterCommand,
+  origin: CheckOrigin,
+): Promise<LimiterReply | Rejected> {
+  const { domain } = command
+  if (partition === port.partitionOf(domain)) return port.submit(domain, command, origin)
+  if (origin?.idempotency === undefined) return port.submit(partition, command, origin)
+  const { principal, fence, idempotency } = origin
+  const scoped = { ...idempotency, key: `${idempotency.key}\n${domain}` }
+  return port.submit(partition, command, { principal, idempotency: scoped, ...(fence && { fence }) })
+}
