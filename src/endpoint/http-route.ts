@@ -184,6 +184,11 @@ export interface HttpRoute extends HttpRouteSchema {
    * `conditional-requests.ts`.
    */
   readonly isVersioned?: boolean
+  /**
+   * Counts the requests that the route's service has forwarded to other brokers. If the count grows while the
+   * handler runs, the response gets the header `Millrace-Forwarded`, which makes an SDK refresh its routing map.
+   */
+  readonly forwardedCount?: () => number
   handle(request: HttpRequest): HttpResponse | Promise<HttpResponse>
 }
 

@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest'
+import { ROUTING_VECTORS } from '../../test/support/data/routing-vectors.ts'
 import { javaStringHash, partitionOfKey } from './partition-of-key.ts'
 
 test.each([
@@ -14,4 +15,13 @@ test('wraps hashes at 32 bits as Java does, and maps Integer.MIN_VALUE to partit
   expect(javaStringHash('hello')).toBe(99162322)
   expect(javaStringHash('polygenelubricants')).toBe(-(2 ** 31))
   expect(partitionOfKey('polygenelubricants', 50)).toBe(0)
+})
+
+test('agrees with the test vectors of the SDKs', () => {
+  const { counts, vectors } = ROUTING_VECTORS
+  for (const { key, partitions } of vectors)
+    expect(
+      counts.map((count) => partitionOfKey(key, count)),
+      key,
+    ).toEqual(partitions)
 })

@@ -11,6 +11,7 @@ import { FaultProxy } from './fault-proxy.ts'
 import { FAILOVER_SCENARIOS } from './scenarios/failover.ts'
 import { LOCK_SCENARIOS } from './scenarios/locks.ts'
 import { MIDDLEWARE_SCENARIOS } from './scenarios/middleware.ts'
+import { ROUTING_SCENARIOS } from './scenarios/routing.ts'
 import type { Fixture, Scenarios } from './scenarios/scenario.ts'
 import { SECURITY_SCENARIOS } from './scenarios/security.ts'
 import { SERVICE_SCENARIOS } from './scenarios/services.ts'
@@ -97,6 +98,7 @@ function describeGroups(
   // Limit checks time out after 1 s, so they must not compete with other scenarios for the CPU.
   describe('services', define(SERVICE_SCENARIOS))
   describe('middleware', define(MIDDLEWARE_SCENARIOS))
+  describe('routing', define(ROUTING_SCENARIOS))
   // These two groups mostly wait for elections and leases, so they overlap.
   describe.concurrent('failover', define(FAILOVER_SCENARIOS))
   describe.concurrent(

@@ -1,5 +1,6 @@
 import { once } from 'node:events'
 import { createServer, type IncomingMessage, request, type ServerResponse } from 'node:http'
+import { createServer as createTlsServer } from 'node:https'
 import type { AddressInfo } from 'node:net'
 import { buffer } from 'node:stream/consumers'
 
@@ -7,7 +8,10 @@ interface ProxiedRequest {
   /** The method, the path and the body, separated by spaces. */
   readonly text: string
   readonly idempotencyKey: unknown
+  readonly authorization: string | undefined
   readonly receivedAtMs: number
+  /** Whether the broker has responded that it forwarded the request. */
+  wasForwarded?: boolean
 }
 
 /** `drop-response` lets the broker apply the request. The other faults do not forward it. */
@@ -23,25 +27,43 @@ export class FaultProxy {
   /** The fault for all new requests. */
   fault: Fault | undefined
   readonly #oneTimeFaults = new Map<RegExp, Fault>()
-  readonly #server = createServer()
+  readonly #lastingFaults = new Map<RegExp, Fault>()
+  readonly #server
+  #url = ''
 
-  static async open(targetUrl: string): Promise<FaultProxy> {
-    const proxy = new FaultProxy()
+  private constructor(pem?: Buffer) {
+    this.#server = pem === undefined ? createServer() : createTlsServer({ key: pem, cert: pem })
+  }
+
+  /** With `pem`, a key and its certificate, the proxy serves HTTPS. */
+  static async open(targetUrl: string, pem?: Buffer): Promise<FaultProxy> {
+    const proxy = new FaultProxy(pem)
     proxy.#server.keepAliveTimeout = 0
     proxy.#server.on('request', (incoming, outgoing) => {
       proxy.#handle(targetUrl, incoming, outgoing).catch(() => outgoing.destroy())
     })
     await once(proxy.#server.listen(0, '127.0.0.1'), 'listening')
+    proxy.#url = `${pem ? 'https' : 'http'}://127.0.0.1:${(proxy.#server.address() as AddressInfo).port}`
     return proxy
   }
 
   get url(): string {
-    return `http://127.0.0.1:${(this.#server.address() as AddressInfo).port}`
+    return this.#url
   }
 
   /** Injects a fault into the next request whose text matches. */
   failOnce(pattern: RegExp, fault: Fault): void {
     this.#oneTimeFaults.set(pattern, fault)
+  }
+
+  /** Injects a fault into all requests whose text matches. */
+  failAlways(pattern: RegExp, fault: Fault): void {
+    this.#lastingFaults.set(pattern, fault)
+  }
+
+  clearFaults(): void {
+    this.#oneTimeFaults.clear()
+    this.#lastingFaults.clear()
   }
 
   /** Returns the number of requests so far whose text matches. */
@@ -61,13 +83,16 @@ export class FaultProxy {
     const { method, url: path, headers } = incoming
     const body = await buffer(incoming)
     const text = `${method} ${path} ${body}`
-    this.requests.push({ text, idempotencyKey: headers['idempotency-key'], receivedAtMs: performance.now() })
+    const { authorization, 'idempotency-key': idempotencyKey } = headers
+    const received: ProxiedRequest = { text, idempotencyKey, authorization, receivedAtMs: performance.now() }
+    this.requests.push(received)
     const fault = this.#takeFault(text)
     if (fault === 'hang') return
     if (fault === 'disconnect') return void outgoing.destroy()
     if (typeof fault === 'object') return void outgoing.writeHead(fault.status, fault.headers).end(fault.body)
 
     const forwarded = request(targetUrl, { method, path, headers, agent: false }, (response) => {
+      received.wasForwarded = 'millrace-forwarded' in response.headers
       if (fault === 'drop-response') outgoing.destroy()
       else response.pipe(outgoing.writeHead(response.statusCode!, response.headers))
     })
@@ -81,6 +106,6 @@ export class FaultProxy {
         this.#oneTimeFaults.delete(pattern)
         return fault
       }
-    return this.fault
+    return [...this.#lastingFaults].find(([pattern]) => pattern.test(text))?.[1] ?? this.fault
   }
 }

@@ -389,12 +389,15 @@ export class ClusterMember {
    * Registers this broker's client and peer addresses in the metadata. A single broker defers this until a
    * second broker registers.
    */
-  async registerAddresses(endpoints: BrokerAddresses['endpoints']): Promise<void> {
+  async registerAddresses(advertised: Pick<BrokerAddresses, 'endpoints' | 'httpUrl'>): Promise<void> {
     const metadata = this.#metadata!
     const { logger, fileSystem } = this.#context
     const register = async (): Promise<void> => {
       const startCount = await recordStart(this.#clusterContext(), fileSystem)
-      await metadata.register({ endpoints, peerAddress: this.address, startCount }, this.logRegistrationWait)
+      await metadata.register(
+        { ...advertised, peerAddress: this.address, startCount },
+        this.logRegistrationWait,
+      )
     }
     if (metadata.image.brokers.size > 1) {
       await register()

@@ -119,6 +119,7 @@ const COMMAND_SCHEMAS: { readonly [Kind in MetadataCommand['kind']]: PeerSchema<
     incarnation: isUuid,
     rack: nullOr(isKafkaString),
     hostId: optional(isKafkaString),
+    httpUrl: optional(isKafkaString),
     servicePartitions: optional(listOf(tupleOf(isKafkaString, integerInRange(1)), 100)),
     endpoints: listOf(
       objectOf({ listener: isKafkaString, host: ADDRESS_FIELDS.host, port: integerInRange(0, 65_535) }),

@@ -25,6 +25,8 @@ export interface BrokerImage extends HostedBroker {
   readonly epoch: number
   readonly rack: string | null
   readonly endpoints: readonly BrokerEndpoint[]
+  /** The advertised base URL of the broker's HTTP API, if it has an HTTP listener. */
+  readonly httpUrl?: string | undefined
   /** The id of the broker's data directory. */
   readonly directoryId: Uuid
   /** The address of the broker's inter-broker listener, or null if it has none. */

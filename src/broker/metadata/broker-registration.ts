@@ -55,6 +55,7 @@ export function planRegistration(
     epoch,
     rack,
     hostId: command.hostId,
+    httpUrl: command.httpUrl,
     // Unknown fields in a peer's command must not reach the log.
     endpoints: endpoints.map(({ listener, host, port }) => ({ listener, host, port })),
     directoryId,
@@ -95,6 +96,7 @@ function isDuplicateRegistration(command: CommandOf<'register-broker'>, existing
     incarnation,
     rack,
     hostId,
+    httpUrl,
     endpoints,
     peerAddress,
     features,
@@ -106,6 +108,7 @@ function isDuplicateRegistration(command: CommandOf<'register-broker'>, existing
       incarnation,
       rack,
       hostId,
+      httpUrl,
       endpoints.map(({ listener, host, port }) => [listener, host, port]),
       peerAddress && [peerAddress.host, peerAddress.port],
     ])

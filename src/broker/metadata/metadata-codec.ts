@@ -61,6 +61,7 @@ const SCHEMAS = {
       epoch: integer,
       rack: nullOr(text),
       hostId: optional(text),
+      httpUrl: optional(text),
       endpoints: list(objectOf({ listener: text, host: text, port: integer })),
       directoryId: isUuid,
       peerAddress: nullOr(objectOf({ host: text, port: integer })),

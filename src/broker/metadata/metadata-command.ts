@@ -130,6 +130,7 @@ export type MetadataCommand =
       readonly incarnation: Uuid
       readonly rack: string | null
       readonly hostId?: string | undefined
+      readonly httpUrl?: string | undefined
       /** The partition count of each service, which applies only if the cluster has stored none yet. */
       readonly servicePartitions?: readonly (readonly [service: string, count: number])[] | undefined
       readonly endpoints: readonly BrokerEndpoint[]

@@ -98,7 +98,10 @@ interface MetadataNodeOptions {
 }
 
 /** The advertised client endpoints and peer address of a broker, and the start that they belong to. */
-export type BrokerAddresses = Pick<CommandOf<'register-broker'>, 'endpoints' | 'peerAddress' | 'startCount'>
+export type BrokerAddresses = Pick<
+  CommandOf<'register-broker'>,
+  'endpoints' | 'httpUrl' | 'peerAddress' | 'startCount'
+>
 
 const NO_ADDRESSES: BrokerAddresses = { endpoints: [], peerAddress: null }
 
@@ -136,7 +139,8 @@ export class MetadataNode {
   /** The log of the loaded state machine, while this broker is the controller. */
   #leaderLog: MetadataLeaderLog | null = null
   readonly #subscribers = new Set<(change: MetadataChange) => void>()
-  readonly #incarnation: Uuid
+  /** The random ID of this broker process. */
+  readonly incarnation: Uuid
   #brokerEpoch = -1
   #isDiskLow = false
   /** The addresses that this process has registered, or null before `register`. */
@@ -147,7 +151,7 @@ export class MetadataNode {
   constructor(options: MetadataNodeOptions) {
     this.#context = options
     this.#image = new MetadataState(options.clusterId, options.options.nodeId)
-    this.#incarnation = options.incarnation ?? uuidFromRandom(options.environment.randomBytes(16))
+    this.incarnation = options.incarnation ?? uuidFromRandom(options.environment.randomBytes(16))
     const catchUp = async () => !('rejected' in (await this.submit(NO_OP_COMMAND)))
     this.barrier = new ReadBarrier(
       this.#image,
@@ -255,7 +259,7 @@ export class MetadataNode {
   }
 
   #notify(change: MetadataChange): void {
-    if (change.kind === 'broker-registered' && change.broker.incarnation === this.#incarnation)
+    if (change.kind === 'broker-registered' && change.broker.incarnation === this.incarnation)
       this.#brokerEpoch = change.broker.epoch
     for (const subscriber of this.#subscribers) subscriber(change)
   }
@@ -288,7 +292,7 @@ export class MetadataNode {
     logger.debug('registered', {
       node: nodeId,
       epoch: registration.epoch,
-      incarnation: uuidToString(this.#incarnation),
+      incarnation: uuidToString(this.incarnation),
       topics: this.#image.topics.size,
       partitions: this.#image.partitionCount,
     })
@@ -306,6 +310,7 @@ export class MetadataNode {
 
   #registrationCommand({
     endpoints,
+    httpUrl,
     peerAddress,
     startCount,
   }: BrokerAddresses): CommandOf<'register-broker'> {
@@ -314,11 +319,12 @@ export class MetadataNode {
       kind: 'register-broker',
       brokerId: options.nodeId,
       directoryId,
-      incarnation: this.#incarnation,
+      incarnation: this.incarnation,
       rack: options.get('broker.rack'),
       hostId: options.get('broker.host.id') ?? undefined,
       servicePartitions: servicePartitionCounts(options.get('service.partitions')),
       endpoints,
+      httpUrl,
       peerAddress,
       features: SUPPORTED_FEATURE_RANGES,
       isDiskLow: this.#isDiskLow,

@@ -226,6 +226,8 @@ export class BrokerOptions {
     const hosts = [...this.listeners, ...this.#advertised.values(), ...nonKafkaListeners].map(
       (address) => address?.host ?? '',
     )
+    const httpUrl = this.get('http.advertised.url')
+    if (httpUrl !== null) hosts.push(new URL(httpUrl).hostname)
     return [...hosts.filter((host) => !isWildcard(host)), ...(this.get('http.allowed.hosts') ?? [])]
   }
 

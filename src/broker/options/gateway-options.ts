@@ -16,7 +16,7 @@ function validateOrigins(text: string): string | null {
 function validateBaseUrl(text: string): string | null {
   return /^https?:\/\/[^\s?#@]+$/.test(text) && URL.canParse(text)
     ? null
-    : 'expected a URL without credentials, a query or a fragment, such as https://example.com/webhooks'
+    : 'expected a URL without credentials, a query or a fragment, such as https://example.com/path'
 }
 
 /** The broker options for the HTTP, gRPC (Envoy RLS), Redis (RESP) and webhook portal listeners, and for metrics. */
@@ -25,6 +25,11 @@ export const gatewayOptions = {
     'HOST:PORT of the HTTP listener, which serves the API, health checks, metrics, and CPU and heap profiles. Port 0 picks a free port, :PORT binds all interfaces, and none disables the listener. `millrace start` defaults to 127.0.0.1:9644.',
   ),
   ...millraceOnly({
+    'http.advertised.url': string(
+      null,
+      "The URL at which the SDKs reach this broker's own HTTP listener, such as https://broker-1.example.com:9644. Port 0 stands for the bound port. Default: the address of http.listener. If that binds all interfaces or the same host as the first Kafka listener, the host is the one which that listener advertises.",
+      { check: validateBaseUrl },
+    ),
     'http.max.connections': int(
       '16384',
       'Maximum number of HTTP connections, not counting those that have yet to authenticate. At the limit, the broker closes a connection of the user who has the most, preferably the longest-idle one. If that user is the one who connects and has no idle connection, the new connection is rejected.',

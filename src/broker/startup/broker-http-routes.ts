@@ -19,6 +19,7 @@ import type { HttpEndpointAuth } from '../auth/http-endpoint-auth.ts'
 import type { BrokerMetrics } from '../metrics/broker-metrics.ts'
 import type { EventLoopDelayMonitor } from '../metrics/process-metrics.ts'
 import type { ResolvedSettings, ServingComponents } from './broker-components.ts'
+import { routingRoutes } from './routing-routes.ts'
 
 /** The parts of the broker that HTTP routes use. The functions return nothing until the broker is ready. */
 interface RouteDependencies {
@@ -41,7 +42,7 @@ export function brokerHttpRoutes(settings: ResolvedSettings, dependencies: Route
   const routes = new HttpRoutes()
   routes.add(...healthRoutes(health), metricsRoute(metrics, loopDelay))
   routes.add(...profileRoutes(settings.isHttpListenerOptional ? null : profiler))
-  routes.add(...recordRoutes(records))
+  routes.add(...recordRoutes(records), ...routingRoutes(components))
   routes.add(
     ...aclAndRoleRoutes(aclContext),
     ...apiKeyRoutes(() => auth.apiKeyContext),

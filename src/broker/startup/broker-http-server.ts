@@ -35,6 +35,7 @@ import { shareMetrics } from '../metrics/share-metrics.ts'
 import { directoryMetrics, diskMetrics, logMaintenanceMetrics } from '../metrics/storage-metrics.ts'
 import { idempotencyKeyMetrics, topicMetrics } from '../metrics/topic-metrics.ts'
 import type { KafkaListener } from '../net/kafka-listener.ts'
+import { formatHostAndPort } from '../options/host-and-port.ts'
 import { isWildcard } from '../options/listeners.ts'
 import type { Partition } from '../partition/partition.ts'
 import type { ResolvedSettings, ServingComponents } from './broker-components.ts'
@@ -154,6 +155,20 @@ export class BrokerHttpServer {
   /** The bound address of the HTTP listener. */
   get address(): BoundAddress {
     return { host: this.#settings.options.httpListener!.host, port: this.#listener?.port ?? 0 }
+  }
+
+  /**
+   * Returns the base URL at which clients reach this broker itself, without a final slash.
+   * @param kafkaHost the advertised host of the first Kafka listener
+   */
+  advertisedUrl(kafkaHost: string): string {
+    const { options } = this.#settings
+    const { host, port } = this.address
+    const scheme = options.protocolOf('HTTP').endsWith('SSL') ? 'https' : 'http'
+    const advertisedHost = isWildcard(host) || host === options.listeners[0]!.host ? kafkaHost : host
+    const url =
+      options.get('http.advertised.url') ?? `${scheme}://${formatHostAndPort({ host: advertisedHost, port })}`
+    return url.replace(/:0(?=\/|$)/, `:${port}`).replace(/\/+$/, '')
   }
 
   /** Reports that log recovery has finished, and registers the metrics of the data directory. */

@@ -316,7 +316,10 @@ async function startServing(
   await reportUnsafeRecoveries(settings, directory.path, security.audit)
   const throttles = createReplicationThrottleRules(settings.options, metadata, registry, settings.environment)
   member?.attachPartitions(directory.health, throttles)
-  await member?.registerAddresses(await resolveAdvertisedEndpoints(settings, opened.listeners))
+  if (member !== null) {
+    const endpoints = await resolveAdvertisedEndpoints(settings, opened.listeners)
+    await member.registerAddresses({ endpoints, httpUrl: httpServer?.advertisedUrl(endpoints[0]!.host) })
+  }
   add(opened, startMaintenanceTasks(settings, opened))
   httpServer?.onReady(opened, tcpListeners, loadAdminBackend)
   if (directory.health.failure !== null) throw directory.health.failure

@@ -23,7 +23,10 @@ export async function serveRoute(
   try {
     const rejection = authorizeRoute(route, request)
     if (rejection !== null) return rejection
-    const response = await route.handle(request)
+    const forwardedCount = route.forwardedCount?.()
+    let response = await route.handle(request)
+    if (route.forwardedCount?.() !== forwardedCount)
+      response = { ...response, headers: { ...response.headers, 'millrace-forwarded': 'true' } }
     // The result of a change is always returned, because it was applied.
     if (route.method !== 'GET' || typeof response.body !== 'string')
       return withStreamAuthorization(route, request, response)

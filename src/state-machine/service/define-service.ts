@@ -211,6 +211,11 @@ export class ServicePort<Command, Reply, Query = never> {
     return this.#router?.partitionCount ?? 1
   }
 
+  /** The number of commands and queries so far whose partition this broker did not lead. */
+  get forwardedCount(): number {
+    return this.#router?.forwardedCount ?? 0
+  }
+
   /** The numbers of all partitions, for a request that each of them must serve. */
   get allPartitions(): readonly number[] {
     return Array.from({ length: this.partitionCount }, (_, partition) => partition)
@@ -321,7 +326,7 @@ export interface RoutePort<Command, Reply, Query = never>
 type AttachedRouter<Command, Reply, Query> = Pick<
   ServiceRouter<Command, never, Reply, Query>,
   'environment' | 'isUnused' | 'isLeaderFor' | 'submit' | 'query'
-> & { readonly budget?: MemoryBudget; readonly partitionCount?: number }
+> & { readonly budget?: MemoryBudget; readonly partitionCount?: number; readonly forwardedCount?: number }
 
 /** The dependencies that a broker provides when it starts a built-in service. */
 interface ServiceDependencies
@@ -424,9 +429,10 @@ function createService<Command, Event, Reply, Query>(
       infoSources = [],
       portals = [],
     } = code().endpoints?.(port) ?? {}
+    const forwardedCount = () => port.forwardedCount
     const allRoutes = [...routes, ...(code().routes?.(port) ?? [])]
     return {
-      routes: allRoutes.map((route) => ({ isIdempotent: true, ...route })),
+      routes: allRoutes.map((route) => ({ isIdempotent: true, forwardedCount, ...route })),
       methods,
       commands,
       infoSources,

@@ -29,7 +29,7 @@ type Request = Fields<'id' | 'client' | 'target' | 'work' | 'limit' | 'attempts'
   Fields<'event_types', string[]> &
   Fields<'endpoint_settings', object> &
   Fields<'payload' | 'result', unknown> &
-  Fields<'fail_closed' | 'unserializable' | 'hangs', boolean> &
+  Fields<'fail_closed' | 'unserializable' | 'hangs' | 'routing', boolean> &
   Fields<'match' | 'descriptor', Record<string, string>> &
   Fields<'descriptor_header', string> &
   Fields<'state', Job['state']>
@@ -92,11 +92,12 @@ const OPERATIONS: Record<string, (client: Millrace, request: Request) => unknown
     const [ca, cert, key] = [request.ca_file, request.cert_file, request.key_file].map(
       (file) => file && readFileSync(file),
     )
-    const timeouts = {
+    const settings = {
+      routing: request.routing,
       requestTimeoutMs: request.request_timeout_ms,
       retryTimeoutMs: request.retry_timeout_ms,
     }
-    clients.set(id, new Millrace({ url, token, username, password, tls: { ca, cert, key }, ...timeouts }))
+    clients.set(id, new Millrace({ url, token, username, password, tls: { ca, cert, key }, ...settings }))
   },
   close: (client) => client.close(),
   stop: (_, { target }) => stoppers.get(target)!(),

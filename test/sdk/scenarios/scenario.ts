@@ -9,7 +9,7 @@ export interface Fixture {
   readonly name: string
   readonly broker: HttpBroker
   readonly secureBroker: SecureBroker
-  /** Only for the failover scenarios, which run one at a time. */
+  /** Only for the routing and failover scenarios, which run one at a time. */
   readonly sharedCluster: SharedCluster
   /** A client of `broker` with the default options. */
   readonly client: Client

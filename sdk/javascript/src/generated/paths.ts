@@ -114,6 +114,32 @@ export type RecordPage = {
   "next": string
 }
 
+/** A broker to which a client can send requests directly. */
+export type RoutingBroker = {
+  /** The broker ID. */
+  "id": number
+  /** The base URL of its HTTP API (`http.advertised.url`). */
+  "url": string
+  /** A random ID of the broker process, which changes with each restart. */
+  "instance_id": string
+}
+
+/** The leaders of the built-in services' partitions. */
+export type RoutingMap = {
+  /** The live brokers that have an HTTP listener. */
+  "brokers": (RoutingBroker)[]
+  /** The partition leaders of each service, by service name. */
+  "services": {
+    [name: string]: (number | null)[]
+  }
+}
+
+/** The broker process that received the request. */
+export type BrokerInstance = {
+  /** A random ID of the broker process, which changes with each restart. */
+  "instance_id": string
+}
+
 /** An ACL: allows or denies one operation on matching resources for a principal. */
 export type AccessRule = {
   /** The resource type of the ACL. */
@@ -3927,6 +3953,36 @@ export interface Paths {
         200: { headers: { [name: string]: unknown }; content: { "text/event-stream": string } }
         401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
         403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
+    put?: never
+    post?: never
+    delete?: never
+  }
+  "/v1/routing": {
+    /** Get the partition leaders of the services */
+    get: {
+      parameters: { query?: never; header?: never; path?: never; cookie?: never }
+      requestBody?: never
+      responses: {
+        200: { headers: { [name: string]: unknown }; content: { "application/json": RoutingMap } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
+    put?: never
+    post?: never
+    delete?: never
+  }
+  "/v1/routing/instance": {
+    /** Identify the broker process */
+    get: {
+      parameters: { query?: never; header?: never; path?: never; cookie?: never }
+      requestBody?: never
+      responses: {
+        200: { headers: { [name: string]: unknown }; content: { "application/json": BrokerInstance } }
         default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
       }
     }

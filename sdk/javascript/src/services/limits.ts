@@ -36,20 +36,29 @@ interface CheckOptions extends CostOptions {
   readonly headers?: boolean | undefined
 }
 
+interface EncodedCheck {
+  readonly json: string
+  readonly key: string | undefined
+}
+
 const POLICY = { resend: 'as-is', isUrgent: true, attemptTimeoutMs: 1_000, retryTimeoutMs: 1_000 } as const
 
 /**
  * Returns a batcher of rate limit checks, keyed by domain. Checks have no Idempotency-Key, which would cost a
- * disk write. A check whose connection breaks is sent again; one that times out is not.
+ * disk write, so a check that is sent again can count twice.
  */
-function checkBatcher(transport: Transport, headers?: 'ratelimit'): Batcher<BatchCheckResult> {
+function checkBatcher(transport: Transport, headers?: 'ratelimit'): Batcher<BatchCheckResult, EncodedCheck> {
+  const { runtime, router } = transport
+  const routeOf = (domain: string, { key }: EncodedCheck) => router.routeOfCheck(domain, key)
   return new Batcher({
-    runtime: transport.runtime,
+    runtime,
+    routing: { router, routeOf },
     inFlightMax: 2,
     queuedMax: 100_000,
-    async send(domain, body) {
+    async send(domain, body, checks) {
       const query = { domain, headers }
-      const response = await transport.call('post', '/v1/limit-checks', { query, body }, POLICY)
+      const policy = { ...POLICY, route: routeOf(domain, checks[0]!) }
+      const response = await transport.call('post', '/v1/limit-checks', { query, body }, policy)
       return (response as BatchCheckResponse).results
     },
   })
@@ -58,8 +67,8 @@ function checkBatcher(transport: Transport, headers?: 'ratelimit'): Batcher<Batc
 /** Manages and checks rate limits. Calls for an unknown limit throw `NotFoundError`. */
 export class Limits {
   readonly #transport: Transport
-  readonly #checks: Batcher<BatchCheckResult>
-  readonly #checksWithoutHeaders: Batcher<BatchCheckResult>
+  readonly #checks: Batcher<BatchCheckResult, EncodedCheck>
+  readonly #checksWithoutHeaders: Batcher<BatchCheckResult, EncodedCheck>
 
   constructor(transport: Transport) {
     this.#transport = transport
@@ -139,7 +148,7 @@ export class Limits {
     const { cost, domain = 'default', headers = true } = options
     const json = toJson('the rate limit check', { name, key, descriptor, cost })
     return rejectUnknownLimit(
-      await (headers ? this.#checks : this.#checksWithoutHeaders).add(domain, { json }),
+      await (headers ? this.#checks : this.#checksWithoutHeaders).add(domain, { json, key }),
     )
   }
 
@@ -177,7 +186,7 @@ export class Limits {
     rejectUnknownOptions(options, ['cost', 'domain'])
     const { cost, domain = 'default' } = options
     const json = toJson('the rate limit action', { ...action, cost })
-    const { error } = rejectUnknownLimit(await this.#checks.add(domain, { json }))
+    const { error } = rejectUnknownLimit(await this.#checks.add(domain, { json, key: action.key }))
     if (error !== undefined) throw new UnavailableError(error)
   }
 }

@@ -4,6 +4,7 @@ import type { Client } from 'undici'
 import { authorizationHeader, type HttpCredentials } from '../credentials.ts'
 import { AuthenticationError, MillraceError } from '../errors.ts'
 import { type ClientTime, onAbort } from '../time.ts'
+import { parseObject } from './encoding.ts'
 import type { MillraceOptions } from './options.ts'
 
 /** The part of a Writable that a streamed response needs. The published types must not need @types/node. */
@@ -37,6 +38,8 @@ type Outcome = WireResponse | { readonly error: Error; readonly wasSent: boolean
 /** Matches the Node.js and OpenSSL error codes of TLS failures that a retry cannot fix. */
 const TLS_ERROR_CODE = /CERT|_CA$|^UNABLE_TO_|^INVALID_PURPOSE|^ERR_SSL_.*(HANDSHAKE|VERSION|PACKET_LENGTH)/
 
+const PROBE_TIMEOUT_MS = 2_000
+
 /** The keep-alive connections to one broker. A connection carries one request at a time. */
 export class Endpoint {
   /** The broker's URL without credentials, for error messages. */
@@ -49,7 +52,8 @@ export class Endpoint {
   readonly #clientOptions: Client.Options
   readonly #idle: Client[] = []
 
-  constructor(url: URL, options: MillraceOptions, time: ClientTime) {
+  /** @param isAdvertised whether the URL is from the routing map, and may therefore drop all packets */
+  constructor(url: URL, options: MillraceOptions, time: ClientTime, isAdvertised = false) {
     const {
       token,
       tls,
@@ -64,16 +68,18 @@ export class Endpoint {
       url.protocol === 'https:'
         ? { ...tls, secureContext: createSecureContext(tls as SecureContextOptions) }
         : {}
+    // A socket that is still connecting outlives its attempt, and would delay the exit of the process.
+    const connectTimeout = isAdvertised ? PROBE_TIMEOUT_MS : 10_000
     // Each attempt has one overall timeout instead.
-    this.#clientOptions = { headersTimeout: 0, bodyTimeout: 0, connect }
+    this.#clientOptions = { headersTimeout: 0, bodyTimeout: 0, connectTimeout, connect }
   }
 
   /**
    * Sends one attempt. A timeout or an abort closes the connection, which withdraws a long poll.
    * @throws MillraceError if the TLS handshake fails
    */
-  async send(request: WireRequest, timeoutMs: number): Promise<Outcome> {
-    const headers = await this.#headersOf(request)
+  async send(request: WireRequest, timeoutMs: number, isAnonymous = false): Promise<Outcome> {
+    const headers = isAnonymous ? request.headers : await this.#headersOf(request)
     const client = this.#idle.pop() ?? (await this.#createClient())
     const timeOut = () => void client.destroy(new AttemptTimeout('the request to the broker timed out'))
     const timer = Number.isFinite(timeoutMs) ? this.#time.setTimer(timeoutMs, timeOut) : null
@@ -90,6 +96,21 @@ export class Endpoint {
         { cause: outcome.error },
       )
     return outcome
+  }
+
+  /** Resolves to whether this URL leads to the broker process with this ID. Sends no credentials. */
+  async isInstance(instanceId: string, closed: AbortSignal): Promise<boolean> {
+    const request = {
+      method: 'GET',
+      target: '/v1/routing/instance',
+      body: null,
+      headers: {},
+      signals: [closed],
+    }
+    const outcome = await this.send(request, PROBE_TIMEOUT_MS, true).catch(() => ({}))
+    return (
+      'text' in outcome && Reflect.get(parseObject(String(outcome.text)) ?? {}, 'instance_id') === instanceId
+    )
   }
 
   /** Closes the idle connections. The others close when their request's signal aborts. */

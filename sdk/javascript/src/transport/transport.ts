@@ -7,6 +7,7 @@ import { BODY_BYTES_MAX, errorOf, formatTarget, parseObject, toJson, withinSize 
 import { Endpoint, type WireRequest, type WireResponse } from './endpoint.ts'
 import { type ClientRuntime, uniqueId } from './node-runtime.ts'
 import { type MillraceOptions, parseUrls, validInteger } from './options.ts'
+import { type Leader, type Route, Router } from './router.ts'
 
 type Json<Body> = { content: { 'application/json': Body } }
 type ResponseOf<Operation> = Operation extends { responses: { 200: Json<infer Body> } }
@@ -38,6 +39,8 @@ export interface Fence {
 
 /** How one call is sent and retried. */
 interface CallPolicy {
+  /** Default: the lock, queue or counter in the request's path, if any. */
+  readonly route?: Route
   readonly fence?: Fence | undefined
   /** Replaces the Idempotency-Key that the transport generates. */
   readonly idempotencyKey?: string | undefined
@@ -82,11 +85,13 @@ const ACTIVE_CALLS_MAX = 64
 const ATTEMPT_MS_MIN = 20
 const RETRYABLE_STATUSES = [502, 503, 504]
 
-/** Sends typed requests to a cluster, with failover, retries and idempotency keys. */
+/** Sends typed requests to a cluster, with routing, failover, retries and idempotency keys. */
 export class Transport {
   readonly runtime: ClientRuntime
   /** One function for each running worker and election, which stops it before the client closes. */
   readonly stoppers = new Set<() => Promise<void>>()
+  readonly router: Router
+  readonly #isRouting: boolean
   readonly #endpoints: readonly Endpoint[]
   readonly #interpret: Interpreter<object>
   readonly #requestTimeoutMs: number
@@ -103,7 +108,25 @@ export class Transport {
   constructor(options: MillraceOptions, runtime: ClientRuntime, parse = parseObject) {
     this.#interpret = (response, origin) => interpretJson(response, origin, parse(response.text))
     this.runtime = runtime
-    this.#endpoints = parseUrls(options.url).map((url) => new Endpoint(url, options, runtime))
+    const urls = parseUrls(options.url)
+    this.#endpoints = urls.map((url) => new Endpoint(url, options, runtime))
+    this.#isRouting = options.routing ?? true
+    this.router = new Router({
+      time: runtime,
+      closed: this.closed,
+      fetchMap: () => this.call('get', '/v1/routing', {}, { isUrgent: true }),
+      endpointFor(advertised) {
+        const scheme = urls.some(({ protocol }) => protocol === 'https:') ? /^https:/ : /^https?:/
+        if (!scheme.test(advertised) || !URL.canParse(advertised)) return null
+        const { username, password } = urls[0]!
+        return new Endpoint(
+          Object.assign(new URL(advertised), { username, password }),
+          options,
+          runtime,
+          true,
+        )
+      },
+    })
     this.#requestTimeoutMs = validInteger('requestTimeoutMs', options.requestTimeoutMs ?? 5_000, 1)
     this.#retryTimeoutMs = validInteger('retryTimeoutMs', options.retryTimeoutMs ?? 15_000, 0)
     setMaxListeners(0, this.closed)
@@ -129,7 +152,7 @@ export class Transport {
   async call(
     method: Method,
     template: string,
-    input: { path?: object; query?: object; body?: unknown },
+    input: { path?: Record<string, string>; query?: object; body?: unknown },
     policy: CallPolicy = {},
   ): Promise<unknown> {
     const { path, query, body } = input
@@ -146,8 +169,9 @@ export class Transport {
       headers,
       signals: [signal, this.closed],
     }
+    const route = this.#isRouting ? (policy.route ?? routeOfPath(template, path)) : undefined
     const send = (startMs: number) => {
-      const sendAttempts = () => this.#send(request, policy, startMs, this.#interpret)
+      const sendAttempts = () => this.#send(request, policy, startMs, this.#interpret, route)
       if (policy.idempotencyKey !== undefined) headers['idempotency-key'] = policy.idempotencyKey
       const needsKey = resend === 'with-key' && policy.idempotencyKey === undefined
       return needsKey ? this.#withKey(headers, sendAttempts) : sendAttempts()
@@ -184,6 +208,7 @@ export class Transport {
   close(): void {
     this.#closed.abort(new MillraceError('the client was closed'))
     for (const endpoint of this.#endpoints) endpoint.close()
+    this.router.close()
   }
 
   /** Limits concurrent calls. Waiting counts against the retry timeout only while no broker responds. */
@@ -209,20 +234,32 @@ export class Transport {
     return send().finally(() => this.#slots.push(slot))
   }
 
-  /** Tries the brokers in turn, starting with the last one that worked, and backs off after each round. */
+  /**
+   * Tries the route's leader once. Then tries the configured brokers in turn, starting with the last one that
+   * worked, and backs off after each round.
+   */
   async #send<Body>(
     request: WireRequest,
     policy: CallPolicy,
     startMs: number,
     interpret: Interpreter<Body>,
+    route?: Route,
   ): Promise<Body> {
     const { resend, isUrgent, waitMs = 0, retryTimeoutMs = this.#retryTimeoutMs } = policy
     const { length: brokerCount } = this.#endpoints
     const deadlineMs = startMs + retryTimeoutMs + waitMs
     let timeoutMs =
       Math.min(policy.attemptTimeoutMs ?? Number.POSITIVE_INFINITY, this.#requestTimeoutMs) + waitMs
+    const leader = route && this.router.targetOf(route)
+    if (leader) {
+      // Half of the time remains for the configured URL, in case the leader's address drops all packets.
+      const halfMs = (timeoutMs + waitMs) / 2
+      const result = await this.#attemptLeader(leader, request, halfMs, interpret, route)
+      if (result !== null) return result.body
+      timeoutMs = Math.min(timeoutMs, Math.max(halfMs, deadlineMs - this.runtime.monotonicMs()))
+    }
     for (let attempt = 1, index = this.#currentIndex; ; attempt++, index = (index + 1) % brokerCount) {
-      const result = await this.#attempt(index, request, timeoutMs, interpret)
+      const result = await this.#attempt(index, request, timeoutMs, interpret, route)
       if ('body' in result) return result.body
       const mustBackOff = !isUrgent && attempt % brokerCount === 0
       const delayMs = mustBackOff ? result.retryAfterMs + backoffMs(attempt / brokerCount - 1) : 0
@@ -234,16 +271,41 @@ export class Transport {
     }
   }
 
-  /** Sends a request to one broker. Throws the errors that a retry cannot fix. */
+  /** Sends a request to its partition's leader. Returns null if a configured broker must get it instead. */
+  async #attemptLeader<Body>(
+    leader: Leader,
+    request: WireRequest,
+    timeoutMs: number,
+    interpret: Interpreter<Body>,
+    route: Route,
+  ): Promise<{ body: Body } | null> {
+    const outcome = await leader.endpoint.send(request, timeoutMs).catch((error: Error) => ({ error }))
+    if ('error' in outcome) throwIfAborted(request)
+    else {
+      this.router.observe(route, outcome)
+      const result = interpret(outcome, leader.endpoint.origin)
+      if ('body' in result || (result instanceof MillraceError && isFinalOnLeader(result))) {
+        this.#lastResponseMs = this.runtime.monotonicMs()
+        if (result instanceof MillraceError) throw result
+        return result
+      }
+    }
+    this.router.suspend(leader)
+    return null
+  }
+
+  /** Sends a request to one configured broker. Throws the errors that a retry cannot fix. */
   async #attempt<Body>(
     index: number,
     request: WireRequest,
     timeoutMs: number,
     interpret: Interpreter<Body>,
+    route: Route | undefined,
   ): Promise<{ body: Body } | Failure> {
     const endpoint = this.#endpoints[index]!
     const outcome = await endpoint.send(request, timeoutMs)
-    if ('error' in outcome) for (const signal of request.signals) signal?.throwIfAborted()
+    if ('error' in outcome) throwIfAborted(request)
+    else if (route !== undefined) this.router.observe(route, outcome)
     const result =
       'error' in outcome
         ? { cause: outcome.error, wasSent: outcome.wasSent, retryAfterMs: 0 }
@@ -269,6 +331,23 @@ export class Transport {
 export function isPermanent(error: unknown): boolean {
   if (error instanceof UnavailableError || error instanceof QuotaExceededError) return false
   return error instanceof MillraceError && (error.status ?? 0) < 500
+}
+
+function throwIfAborted({ signals }: WireRequest): void {
+  for (const signal of signals) signal?.throwIfAborted()
+}
+
+function routeOfPath(template: string, path: Record<string, string> = {}): Route | undefined {
+  const { queue, namespace, name } = path
+  if (queue !== undefined) return { service: 'jobs', key: queue }
+  if (name === undefined) return undefined
+  if (namespace !== undefined) return { service: 'counters', key: `${namespace}/${name}` }
+  return template.startsWith('/v1/locks/') ? { service: 'locks', key: name } : undefined
+}
+
+/** A denial is not final, because the configured URL may be a proxy that adds credentials. */
+function isFinalOnLeader({ status, type }: MillraceError): boolean {
+  return status !== 401 && status !== 403 && type !== 'about:blank'
 }
 
 function interpretJson(

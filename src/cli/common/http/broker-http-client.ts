@@ -101,7 +101,7 @@ export class BrokerHttpClient implements HttpClient {
     const scheme = this.#config.security.ssl === undefined ? 'http' : 'https'
     const brokers = [...new Set([this.#broker, ...this.#brokers])]
     const url = brokers.map((broker) => `${broker.scheme ?? scheme}://${formatAddress(broker)}`)
-    return { url, ...securityOptions(this.#config) }
+    return { url, routing: false, ...securityOptions(this.#config) }
   }
 
   get #broker(): BrokerHttpAddress {

@@ -71,6 +71,8 @@ export class ServiceRouter<Command, Event, Reply, Query = never> {
   readonly partitions: ServicePartitions<Command, Event, Reply, Query>
   readonly input: InputClient
   readonly status: ServiceStatus
+  /** The number of commands and queries so far whose partition this broker did not lead. */
+  forwardedCount = 0
   readonly #options: ServiceRouterOptions<Command, Event, Reply, Query>
   /**
    * The inputs on which each partition's state machine has thrown repeatedly (poison pills), by partition of
@@ -143,6 +145,7 @@ export class ServiceRouter<Command, Event, Reply, Query = never> {
     if (idempotency !== undefined)
       adapterCommand.idempotency = { ...idempotency, key: `${idempotency.key}\n${key}` }
     if (fence !== undefined) adapterCommand.fence = await this.#resolveFence(fence)
+    this.#countIfForwarded(key)
     const reply = await this.partitions.submit(key, adapterCommand, null, queueOf(key, principal))
     if (isIdempotencyRejection(reply)) throw new ProblemError(idempotencyProblem(reply))
     if (fence !== undefined && isFenceRejection(reply)) throw new ProblemError(fenceProblem(reply))
@@ -183,7 +186,13 @@ export class ServiceRouter<Command, Event, Reply, Query = never> {
     const leaderless = this.#leaderlessPartitionOf(key)
     if (leaderless !== null) await this.#waitForLeader(leaderless)
     const request = { kind: 'query', query, ...(principal === undefined ? {} : { principal }) } as const
+    this.#countIfForwarded(key)
     return (await this.partitions.query(key, request, queueOf(key, principal))) as Reply | Rejected
+  }
+
+  #countIfForwarded(key: Route): void {
+    const partition = this.partitions.partitionOf(key)
+    if (partition !== null && !this.partitions.isLeaderFor(partition)) this.forwardedCount++
   }
 
   close(): void {

@@ -73,6 +73,8 @@ export const EXPECTATIONS: readonly Expectation[] = [
     ['GET /health/live', '', PUBLIC],
     ['GET /health/ready', '', PUBLIC],
     ['GET /health/caught-up', '', PUBLIC],
+    ['GET /v1/routing/instance', '', PUBLIC],
+    ['GET /v1/routing', ''],
     ['GET /openapi.json', '', PUBLIC],
     ['GET /docs', '', PUBLIC],
     ['GET /docs/start.js', '', PUBLIC],
