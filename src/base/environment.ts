@@ -27,9 +27,10 @@ export interface Environment {
   monotonicMs(): number
   /**
    * Calls `callback` once, after at least `delayMs`. The timer keeps the process alive only if `delayMs` is
-   * 0, because the caller is then yielding in the middle of its work.
+   * 0, because the caller is then yielding in the middle of its work. If `isPeriodic`, the timer may fire up
+   * to 10% early, so that it shares a wake-up of the process with other periodic timers.
    */
-  setTimer(delayMs: number, callback: () => void): Timer
+  setTimer(delayMs: number, callback: () => void, isPeriodic?: boolean): Timer
   /** Calls `callback` after pending I/O events are handled, before the event loop waits for more. */
   defer(callback: () => void): void
   /** Returns `count` cryptographically secure random bytes. */
@@ -68,13 +69,31 @@ export function calendarMs(environment: Pick<Environment, 'wallMs' | 'leadMs'>):
 /** The longest delay that `setTimeout` supports. A longer delay fires immediately. */
 const TIMER_MS_MAX = 2 ** 31 - 1
 
+/** The interval between the wake-ups that periodic timers share. */
+const WAKEUP_INTERVAL_MS = 100
+
+/** Reads the clock of Node's timers, which counts whole milliseconds. */
+const timerClockMs = (): number => Number(process.hrtime.bigint() / 1_000_000n)
+/** Gives each process its own wake-ups, so that brokers on one host do not start elections simultaneously. */
+const FIRST_WAKEUP_MS = timerClockMs()
+
+/** Shortens a delay by up to 10%, toward the preceding shared wake-up. A periodic timer soon reaches it. */
+function alignedDelayMs(delayMs: number): number {
+  const excessMs = (timerClockMs() + delayMs - FIRST_WAKEUP_MS) % WAKEUP_INTERVAL_MS
+  return delayMs - Math.min(excessMs, Math.floor(delayMs / 10))
+}
+
 /** The real clocks, timers and random source of the operating system. */
 export const systemEnvironment: Environment = {
   wallMs: () => Date.now(),
   monotonicMs: () => performance.now(),
-  setTimer(delayMs, callback) {
+  setTimer(delayMs, callback, isPeriodic = false) {
     if (delayMs <= 0) {
       const handle = setTimeout(callback, 0)
+      return { cancel: () => clearTimeout(handle) }
+    }
+    if (isPeriodic && delayMs >= WAKEUP_INTERVAL_MS && delayMs <= TIMER_MS_MAX) {
+      const handle = setTimeout(callback, alignedDelayMs(delayMs)).unref()
       return { cancel: () => clearTimeout(handle) }
     }
     const dueMs = performance.now() + delayMs

@@ -79,7 +79,10 @@ export class PeriodicTask {
   #state: 'stopped' | 'started' | 'closed' = 'stopped'
   #isRunning = false
 
-  /** Creates a stopped task. If `intervalMs` is a function, it is called before each wait. */
+  /**
+   * Creates a stopped task. If `intervalMs` is a function, it is called before each wait. A constant interval
+   * may be shortened by up to 10%, so that an idle process runs all its tasks in few wake-ups.
+   */
   constructor(timers: Timers, intervalMs: number | (() => number), run: () => unknown) {
     this.#timers = timers
     this.#intervalMs = intervalMs
@@ -114,7 +117,7 @@ export class PeriodicTask {
     this.#isRunning = false
     if (this.#state !== 'started') return
     const delayMs = typeof this.#intervalMs === 'number' ? this.#intervalMs : this.#intervalMs()
-    this.#timer = this.#timers.setTimer(delayMs, this.#fire)
+    this.#timer = this.#timers.setTimer(delayMs, this.#fire, typeof this.#intervalMs === 'number')
   }
 
   readonly #fire = (): void => {

@@ -138,6 +138,7 @@ const HEARTBEAT = {
   sequence: 1,
   isReset: true,
   groupCount: 1,
+  intervalMs: 100,
   announced: [ANNOUNCED_GROUP],
   updated: [GROUP],
   ended: [4],

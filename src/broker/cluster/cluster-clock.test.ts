@@ -11,10 +11,13 @@ import { ClusterClock } from './cluster-clock.ts'
 const DAY_MS = 86_400_000
 const PAUSED = 'paused'
 
+type Handler = (body: unknown, from: number) => Promise<unknown>
+
 /** Brokers whose system clocks are wrong by the given number of days. null: registered, but not running. */
 async function startCluster(...skewDays: readonly (number | null)[]) {
   const time = new ManualEnvironment()
-  const handlers = new Map<number, () => Promise<unknown>>()
+  const handlers = new Map<number, Handler>()
+  let requestCount = 0
   const brokers: { clock: ClusterClock; system: SkewedEnvironment; lines: readonly string[] }[] = []
   const disk = new MemoryFileSystem()
   const start = async (node: number, days: number) => {
@@ -24,8 +27,13 @@ async function startCluster(...skewDays: readonly (number | null)[]) {
     await brokers[node]?.clock.close()
     brokers[node] = { clock, system, lines }
     clock.serve({
-      serve: (_name, _shape, handler) => void handlers.set(node, handler as () => Promise<unknown>),
-      request: (other, name) => handlers.get(other)?.() ?? Promise.reject(peerUnreachableError(name)),
+      serve: (_name, _shape, handler) => void handlers.set(node, handler as Handler),
+      request: async (other, name, body) => {
+        requestCount++
+        const handler = await handlers.get(other)
+        if (handler === undefined) throw peerUnreachableError(name)
+        return handler(body, node)
+      },
     })
     const others = [...skewDays.keys()].filter((other) => other !== node)
     for (const other of others) void clock.sample(other)
@@ -48,6 +56,7 @@ async function startCluster(...skewDays: readonly (number | null)[]) {
     brokers,
     start,
     poll,
+    requestCount: () => requestCount,
     /** Makes the next request to a broker time out. */
     stall: (node: number) => {
       const handler = handlers.get(node)!
@@ -90,6 +99,20 @@ it('follows a single broker whose clock steps forward and returns', async () => 
     set(0, days)
     expect(times()).toEqual([days])
   }
+})
+
+it('sends one request per poll while the clocks agree, and all brokers still see a step in one poll', async () => {
+  const { set, poll, requestCount, expiries } = await startCluster(0, 0, 0, 0, 0, 0)
+  await poll()
+  const countBefore = requestCount()
+  await poll()
+  expect(requestCount() - countBefore).toBe(6)
+  set(3, -2)
+  await poll()
+  expect(expiries()).toEqual([-2, -2, -2, PAUSED, -2, -2])
+  set(3, 0)
+  await poll()
+  expect(expiries()).toEqual([0, 0, 0, 0, 0, 0])
 })
 
 it('corrects and reports a clock that is ahead from the start, until it is fixed', async () => {

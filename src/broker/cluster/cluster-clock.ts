@@ -89,6 +89,9 @@ export class ClusterClock {
   #trackingSinceMs = 0
   #reportedMs: number | null = null
   #poller: PeriodicTask | null = null
+  #pollCount = 0
+  /** Whether a clock has stepped or a sample has failed since the last poll. */
+  #hasChanged = false
   /**
    * Delays the effect of a forward clock step on expiry. Null until `trackBrokers` has determined the cluster
    * time.
@@ -116,7 +119,7 @@ export class ClusterClock {
       leadMs: () => this.#leadMs,
       expiryMs: () => this.#expiryMs(),
       monotonicMs: () => system.monotonicMs(),
-      setTimer: (delayMs, callback) => system.setTimer(delayMs, callback),
+      setTimer: (delayMs, callback, isPeriodic) => system.setTimer(delayMs, callback, isPeriodic),
       defer: (callback) => system.defer(callback),
       randomBytes: (count) => system.randomBytes(count),
       random: () => system.random(),
@@ -137,16 +140,41 @@ export class ClusterClock {
   /** Responds to the clock requests of other brokers, and polls their clocks until `close`. */
   serve(peers: ClockPeers): void {
     this.#peers = peers
-    peers.serve(CLOCK_REQUEST, anyValue, async (): Promise<Infer<typeof isClockResponse>> => {
+    peers.serve(CLOCK_REQUEST, anyValue, async (sentMs, from): Promise<Infer<typeof isClockResponse>> => {
+      // A request carries the sender's system clock, so a broker announces a step by polling the others.
+      if (
+        typeof sentMs === 'number' &&
+        from !== null &&
+        this.#hasStepped(from, sentMs - this.#system.monotonicMs())
+      )
+        void this.sample(from)
       const clusterMs = this.environment.wallMs()
       return { systemMs: this.#system.wallMs(), clusterMs: this.#clusterOriginMs === null ? null : clusterMs }
     })
     this.#poller = new PeriodicTask(this.#system, POLL_MS, async () => {
-      await Promise.all((this.#otherBrokers?.() ?? []).map((node) => this.sample(node)))
+      await this.#poll()
       if (this.#poller!.isClosed) return
       this.#evaluate()
       this.#report()
     }).start()
+  }
+
+  /** Samples one broker in turn while all clocks agree and none has changed, and otherwise all (ADR 95). */
+  async #poll(): Promise<void> {
+    this.#readSystemClock()
+    const nodes = this.#otherBrokers?.() ?? []
+    const doAllAgree = this.#isSystemClockInSync && this.#earliestSkewMs === 0 && this.#latestSkewMs === 0
+    if (doAllAgree && !this.#hasChanged && nodes.length > 1) {
+      await this.sample(nodes[this.#pollCount++ % nodes.length]!)
+      if (!this.#hasChanged || this.#poller!.isClosed) return
+    }
+    this.#hasChanged = false
+    await Promise.all(nodes.map((node) => this.sample(node)))
+  }
+
+  /** Whether the system clock of `node` has stepped to `originMs` since its last sample. */
+  #hasStepped(node: number, originMs: number): boolean {
+    return Math.abs(originMs - (this.#samples.get(node)?.systemOriginMs ?? originMs)) >= STEP_MS_MIN
   }
 
   /**
@@ -290,6 +318,7 @@ export class ClusterClock {
     const clusterMs = heldMs ?? agreedMs ?? knownMs ?? reportedMs ?? null
     const isNoise = knownMs !== null && clusterMs !== null && Math.abs(clusterMs - knownMs) < STEP_MS_MIN
     if (!isNoise) this.#clusterOriginMs = clusterMs
+    if (Math.abs(localOriginMs - this.#systemOriginMs) >= STEP_MS_MIN) this.#hasChanged = true
     this.#systemOriginMs = localOriginMs
     this.#isSystemClockInSync = clusterMs !== null && Math.abs(localOriginMs - clusterMs) <= marginMs
     const skews = origins
@@ -351,10 +380,20 @@ export class ClusterClock {
 
   async #request(node: number): Promise<void> {
     const sentMs = this.#system.monotonicMs()
-    const response = await tryRequest(this.#peers!, node, CLOCK_REQUEST, null, ROUND_TRIP_MS_MAX)
+    const response = await tryRequest(
+      this.#peers!,
+      node,
+      CLOCK_REQUEST,
+      this.#system.wallMs(),
+      ROUND_TRIP_MS_MAX,
+    )
     const sampledMs = this.#system.monotonicMs()
-    if (!isClockResponse(response) || sampledMs - sentMs > ROUND_TRIP_MS_MAX) return
+    if (!isClockResponse(response) || sampledMs - sentMs > ROUND_TRIP_MS_MAX) {
+      this.#hasChanged = true
+      return
+    }
     const middleMs = (sentMs + sampledMs) / 2
+    if (this.#hasStepped(node, response.systemMs - middleMs)) this.#hasChanged = true
     this.#samples.set(node, {
       systemOriginMs: response.systemMs - middleMs,
       clusterOriginMs: response.clusterMs === null ? null : response.clusterMs - middleMs,

@@ -17,7 +17,7 @@ import type { PeerNetwork } from '../peers/peer-network.ts'
 import { ADDRESS_FIELDS, isNodeId } from './metadata-command-schema.ts'
 
 const REQUEST = 'address-claim'
-const SEND_INTERVAL_MS = 250
+const SEND_INTERVAL_MS = 200
 const SEND_TIMEOUT_MS = 600
 /**
  * How long a broker waits, before creating a cluster, for an existing cluster to claim its address. Longer

@@ -51,6 +51,8 @@ export class ConnectionPair {
   readonly #needsDrain = { control: false, data: false }
   #requests: PeerRequests | null = null
   #isEnded = false
+  /** Whether the last tick sent a keepalive on both connections. */
+  #hasSentKeepalives = false
 
   constructor(node: number, remote: Hello, owner: ConnectionPairOwner) {
     this.node = node
@@ -146,8 +148,13 @@ export class ConnectionPair {
     return this.isOpen ? this.#requests : null
   }
 
+  /** Call once per second. A pair that carries nothing else sends keepalives only in every second tick. */
   tick(): void {
-    for (const connection of this.#allConnections()) if (!connection.isClosed) connection.tick()
+    const connections = this.#allConnections()
+    const isIdle = connections.every((connection) => connection.isIdle)
+    const skipsKeepalive = isIdle && this.#hasSentKeepalives
+    this.#hasSentKeepalives = isIdle && !skipsKeepalive
+    for (const connection of connections) if (!connection.isClosed) connection.tick(skipsKeepalive)
     this.#requests?.tick()
   }
 

@@ -67,6 +67,11 @@ export class FrameConnection implements ConnectionReader {
     return this.#writer.pendingBytes + this.#wire.bufferedBytes
   }
 
+  /** Whether no frame was sent since the last `tick`. */
+  get isIdle(): boolean {
+    return !this.#hasSentSinceTick
+  }
+
   /** Raises the size limit for incoming frames. */
   raiseFrameLimit(frameBytesMax: number): void {
     this.#reader.raiseFrameLimit(frameBytesMax)
@@ -102,8 +107,8 @@ export class FrameConnection implements ConnectionReader {
    * Sends a keepalive if the connection was idle, and aborts if the peer has been silent for too long. Call
    * once per second.
    */
-  tick(): void {
-    if (!this.#hasSentSinceTick) this.send(TRANSPORT_FRAME_KINDS.keepalive, KEEPALIVE_HEADER)
+  tick(skipsKeepalive = false): void {
+    if (this.isIdle && !skipsKeepalive) this.send(TRANSPORT_FRAME_KINDS.keepalive, KEEPALIVE_HEADER)
     this.#hasSentSinceTick = false
     if (++this.#silentTicks > SILENT_TICKS_MAX)
       this.abort(new HeartbeatTimeoutError('no heartbeat from the other broker for 5 s'))

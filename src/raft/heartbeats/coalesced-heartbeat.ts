@@ -3,8 +3,11 @@ import type { LogPosition } from '../model/log-position.ts'
 import type { ReplicaId } from '../model/replica-id.ts'
 import type { RaftGroup } from '../raft-group.ts'
 
-/** The interval between Raft heartbeats. */
+/** The interval between Raft heartbeats, for brokers that vote in a common group. */
 export const HEARTBEAT_INTERVAL_MS = 100
+
+/** The interval between unchanged heartbeats to a broker that only has learners of the sender's groups. */
+export const LEARNER_HEARTBEAT_INTERVAL_MS = 500
 
 /**
  * The minimum election timeout. The randomized timeout is up to twice as long. A leader steps down if no
@@ -77,6 +80,8 @@ export interface CoalescedHeartbeat {
    * The number of groups that the receiver should be tracking after this heartbeat, as a consistency check.
    */
   readonly groupCount: number
+  /** The time until the next heartbeat is due, or Infinity if the sender pauses its heartbeats (ADR 95). */
+  readonly intervalMs: number
 }
 
 /**

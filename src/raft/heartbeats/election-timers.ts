@@ -37,6 +37,8 @@ const WRITE_ALLOWANCE_MS_MAX = 30_000
 /** A broker that may host the leaders of local replicas. */
 interface Peer {
   lastContactMs: number
+  /** How long after `lastContactMs` the peer's next heartbeat is due. */
+  intervalMs: number
   /** The extension of the election timeout because this peer's heartbeats have been late. */
   graceMs: number
   readonly followers: Set<Timeout>
@@ -160,15 +162,20 @@ export class ElectionTimers {
     if (timeout !== undefined) this.#detach(timeout)
   }
 
-  /** Records a heartbeat from `node`, and adapts that peer's grace period to how late the heartbeat was. */
-  recordHeartbeat(node: number, nowMs: number): void {
+  /**
+   * Records a heartbeat from `node`, and adapts that peer's grace period to how late the heartbeat was. The
+   * next one is due in `intervalMs`. The interval never extends an election timeout.
+   */
+  recordHeartbeat(node: number, nowMs: number, intervalMs = HEARTBEAT_INTERVAL_MS): void {
     const peer = this.#getOrCreatePeer(node)
     const clockMs = nowMs - this.#pausedMs
     const gapMs = clockMs - peer.lastContactMs
+    const lateMs = gapMs - peer.intervalMs
+    const isPausing = !Number.isFinite(intervalMs) || !Number.isFinite(peer.intervalMs)
     peer.lastContactMs = clockMs
-    if (gapMs === Number.POSITIVE_INFINITY) return
-    const neededGraceMs = Math.min(2 * (gapMs - 2 * HEARTBEAT_INTERVAL_MS), ELECTION_GRACE_MS_MAX)
-    peer.graceMs = Math.max(neededGraceMs, peer.graceMs - gapMs / GRACE_DECAY_DIVISOR, 0)
+    peer.intervalMs = intervalMs
+    const neededGraceMs = Math.min(2 * (lateMs - HEARTBEAT_INTERVAL_MS), ELECTION_GRACE_MS_MAX)
+    peer.graceMs = isPausing ? 0 : Math.max(neededGraceMs, peer.graceMs - gapMs / GRACE_DECAY_DIVISOR, 0)
   }
 
   /** The largest extension of the election timeout that any peer currently has for late heartbeats. */
@@ -265,8 +272,12 @@ export class ElectionTimers {
   }
 
   #getOrCreatePeer(node: number): Peer {
-    const create = (): Peer => ({ lastContactMs: Number.NEGATIVE_INFINITY, graceMs: 0, followers: new Set() })
-    return getOrCreate(this.#peers, node, create)
+    return getOrCreate(this.#peers, node, () => ({
+      lastContactMs: Number.NEGATIVE_INFINITY,
+      intervalMs: Number.POSITIVE_INFINITY,
+      graceMs: 0,
+      followers: new Set<Timeout>(),
+    }))
   }
 }
 

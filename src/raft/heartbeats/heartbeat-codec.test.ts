@@ -29,6 +29,7 @@ const heartbeats: fc.Arbitrary<CoalescedHeartbeat> = fc.record(
     updated: fc.array(fc.record({ handle: count, commit, startOffset: count }, { noNullPrototype: true })),
     ended: fc.array(count),
     groupCount: count,
+    intervalMs: fc.constantFrom(100, 500, Number.POSITIVE_INFINITY),
   },
   { noNullPrototype: true },
 )
@@ -72,7 +73,7 @@ describe('coalesced heartbeat codec', () => {
         expect(decodeHeartbeatResponse(value)).toBeNull()
       }),
     )
-    expect(decodeHeartbeat([1, 0, 0, [1, 2], [], []])).toBeNull()
+    expect(decodeHeartbeat([1, 0, 0, [1, 2], [], [], 100])).toBeNull()
     expect(decodeHeartbeatResponse([1, 0, [-1]])).toBeNull()
   })
 })

@@ -17,7 +17,7 @@ const isFlag = oneOf(0, 1)
 
 /**
  * Encodes a heartbeat as arrays of numbers and strings: [sequence, isReset (0 or 1), groupCount, announced,
- * updated, ended]. Two lists are flattened, with these fields per group:
+ * updated, ended, intervalMs (0 for Infinity)]. Two lists are flattened, with these fields per group:
  * - announced: handle, topicId, partition, from, to, term, commit (term, minor, offset), log start offset
  * - updated: handle, commit (term, minor, offset), log start offset
  */
@@ -31,16 +31,18 @@ export function encodeHeartbeat(heartbeat: CoalescedHeartbeat): unknown[] {
   const updatedFields: number[] = []
   for (const { handle, commit, startOffset } of updated)
     updatedFields.push(handle, commit.term, commit.minor, commit.offset, startOffset)
-  return [sequence, isReset ? 1 : 0, groupCount, announcedFields, updatedFields, ended]
+  const interval = Number.isFinite(heartbeat.intervalMs) ? heartbeat.intervalMs : 0
+  return [sequence, isReset ? 1 : 0, groupCount, announcedFields, updatedFields, ended, interval]
 }
 
 /** Decodes an untrusted heartbeat, or returns null if it is malformed. */
 export function decodeHeartbeat(fields: unknown): CoalescedHeartbeat | null {
-  if (!Array.isArray(fields) || fields.length !== 6) return null
-  const [sequence, isReset, groupCount, announcedFields, updatedFields, ended] = fields as unknown[]
+  if (!Array.isArray(fields) || fields.length !== 7) return null
+  const [sequence, isReset, groupCount, announcedFields, updatedFields, ended, interval] = fields as unknown[]
   if (!isNonNegativeInteger(sequence) || !isFlag(isReset) || !isNonNegativeInteger(groupCount)) return null
   if (!isListOf(announcedFields, ANNOUNCEMENT_FIELDS) || !isListOf(updatedFields, UPDATE_FIELDS)) return null
-  if (!isListOf(ended, 1) || !ended.every(isNonNegativeInteger)) return null
+  if (!isListOf(ended, 1) || !ended.every(isNonNegativeInteger) || !isNonNegativeInteger(interval))
+    return null
   const announced: GroupAnnouncement[] = []
   for (let index = 0; index < announcedFields.length; index += ANNOUNCEMENT_FIELDS) {
     const group = decodeAnnouncement(announcedFields, index)
@@ -55,7 +57,8 @@ export function decodeHeartbeat(fields: unknown): CoalescedHeartbeat | null {
     if (!isNonNegativeInteger(handle) || commit === null || !isNonNegativeInteger(startOffset)) return null
     updated.push({ handle, commit, startOffset })
   }
-  return { sequence, isReset: isReset === 1, groupCount, announced, updated, ended }
+  const intervalMs = interval === 0 ? Number.POSITIVE_INFINITY : interval
+  return { sequence, isReset: isReset === 1, groupCount, announced, updated, ended, intervalMs }
 }
 
 /** Encodes a heartbeat response as [sequence, needsReset (0 or 1), notFollowing]. */

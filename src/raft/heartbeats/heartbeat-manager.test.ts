@@ -156,6 +156,7 @@ describe('HeartbeatManager', () => {
       updated: [],
       ended: [],
       groupCount: 1,
+      intervalMs: 100,
     }
     heartbeats.handleHeartbeat(2, heartbeat, nowMs)
     nowMs = 3_600_000
@@ -218,6 +219,71 @@ describe('HeartbeatManager', () => {
       [true, 1],
     ])
   })
+
+  /** Like `advance` with all peers responding. Returns the announced intervals of the heartbeats to broker 2. */
+  const intervalsSent = (durationMs: number): number[] => {
+    const intervals: number[] = []
+    for (const endMs = nowMs + durationMs; nowMs < endMs; respondFrom(2, 3)) {
+      nowMs += 100
+      heartbeats.tick(nowMs)
+      for (const { node, heartbeat } of sentHeartbeats) if (node === 2) intervals.push(heartbeat.intervalMs)
+    }
+    return intervals
+  }
+
+  it('sends heartbeats in every tick only while both brokers vote in a group, even as followers', () => {
+    expect(intervalsSent(5_000)).toEqual([Number.POSITIVE_INFINITY])
+    const replica = addReplica(['2', '3'])
+    expect(intervalsSent(5_000)).toEqual([])
+    replica.set({ voters: { current: ['1', '3'], old: ['2', '3'] } })
+    expect(intervalsSent(300)).toEqual([100, 100, 100])
+    replica.set({ voters: { current: ['1', '3'], old: null } })
+    expect(intervalsSent(5_000)).toEqual([Number.POSITIVE_INFINITY])
+    const other = addReplica()
+    expect(intervalsSent(100)).toEqual([100])
+    heartbeats.removeReplica(other)
+    expect(intervalsSent(5_000)).toEqual([Number.POSITIVE_INFINITY])
+  })
+
+  it('sends a learner few heartbeats, but delays no commit, promotion or step-down', () => {
+    const replica = addReplica(['1'])
+    replica.set({ role: 'leader', leader: '1', followers: ['2'] })
+    expect(intervalsSent(1_100)).toEqual([500, 500, 500])
+    replica.commitTo(7)
+    expect(intervalsSent(100)).toEqual([500])
+    replica.set({ voters: { current: ['1', '2'], old: ['1'] } })
+    expect(intervalsSent(200)).toEqual([100, 100])
+    replica.set({ voters: { current: ['1'], old: null } })
+    expect(intervalsSent(200)).toEqual([500])
+    replica.set({ role: 'follower', leader: null, followers: [] })
+    expect(intervalsSent(100)).toEqual([Number.POSITIVE_INFINITY])
+  })
+
+  it('does not wait for the next regular heartbeat to a learner after a process pause', () => {
+    addReplica(['1']).set({ role: 'leader', leader: '1', followers: ['2'] })
+    advance(100, 2)
+    nowMs += 350
+    heartbeats.tick(nowMs)
+    respondFrom(2)
+    expect(heartbeats.isRecoveringFromPause(nowMs)).toBe(false)
+  })
+
+  it.each([500, Number.POSITIVE_INFINITY])(
+    'fails over on time after a heartbeat interval of %d ms',
+    (intervalMs) => {
+      const empty = { sequence: 1, isReset: false, announced: [], updated: [], ended: [], groupCount: 0 }
+      heartbeats.handleHeartbeat(2, { ...empty, intervalMs }, nowMs)
+      advance(Math.min(intervalMs, 60_000))
+      const replica = addReplica()
+      const { topicId, partition, group } = replica
+      const announced = [
+        { handle: 0, topicId, partition, from: '2', to: '1', term: 1, commit: group.commit, startOffset: 0 },
+      ]
+      heartbeats.handleHeartbeat(2, { ...empty, announced, groupCount: 1, intervalMs: 100 }, nowMs)
+      advance(1_300)
+      expect(replica.calls).toEqual(['heartbeat', 'campaign'])
+    },
+  )
 
   it('sends empty heartbeats for a thousand idle groups', () => {
     for (let index = 0; index < 1_000; index++) addReplica().lead()

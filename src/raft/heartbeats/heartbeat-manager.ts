@@ -2,6 +2,7 @@ import { assert } from '../../base/assert.ts'
 import { getOrCreate } from '../../base/collections.ts'
 import type { LogPosition } from '../model/log-position.ts'
 import type { ReplicaId } from '../model/replica-id.ts'
+import { allVoters, type Voters } from '../quorum.ts'
 import type { RoleName } from '../role.ts'
 import {
   type CoalescedHeartbeat,
@@ -40,6 +41,9 @@ interface ReplicaState {
   commit: LogPosition
   startOffset: number
   followers: readonly ReplicaId[]
+  voters: Voters
+  /** The senders to the brokers of the other voters. Empty if this replica is a learner. */
+  voterSenders: readonly HeartbeatSender[]
   quorum: LeaderQuorum | null
   /** The peer whose heartbeats cover this replica's leader. */
   leaderPeer: Peer | null
@@ -64,8 +68,8 @@ interface HeartbeatManagerOptions {
 
 /**
  * Runs heartbeats, election timeouts, CheckQuorum and ReadIndex for all Raft groups on a broker. Idle groups
- * cost nothing: each interval takes one message and one comparison per peer. All `nowMs` values must come
- * from one monotonic clock.
+ * cost nothing: each interval takes at most one message and one comparison per peer. All `nowMs` values must
+ * come from one monotonic clock.
  *
  * The caller's contract:
  * 1. Call `tick` every HEARTBEAT_INTERVAL_MS. Call `onReplicaChanged` after each call to a `RaftGroup`, once
@@ -99,11 +103,13 @@ export class HeartbeatManager {
 
   /** Registers a replica. The preferred replica campaigns immediately, so that it leads a new group. */
   addReplica(replica: LocalReplica, isPreferred: boolean, nowMs: number): void {
-    const { role, term, leader, commit, startOffset, followers } = replica.group
+    const { role, term, leader, commit, startOffset, followers, voters } = replica.group
     assert(role === 'follower' && leader === null, 'a replica must start as a follower with no leader')
     this.#detectPause(nowMs)
-    const state = { role, term, leader, commit, startOffset, followers, quorum: null, leaderPeer: null }
+    const status = { role, term, leader, commit, startOffset, followers, voters }
+    const state = { ...status, voterSenders: [], quorum: null, leaderPeer: null }
     this.#replicas.set(replica, state)
+    this.#shareGroup(state, otherVoters(replica))
     this.#electionTimers.add(replica, isPreferred, nowMs)
   }
 
@@ -112,19 +118,28 @@ export class HeartbeatManager {
     const state = this.#replicas.get(replica)
     if (state === undefined) return
     this.#replicas.delete(replica)
+    this.#shareGroup(state, [])
     this.#untrackLeader(state)
     state.leaderPeer?.receiver.stopFollowing(replica)
     this.#electionTimers.remove(replica)
   }
 
   /**
-   * Picks up changes to a replica's role, term, followers and commit position. Call after every call to its
-   * `RaftGroup`.
+   * Picks up changes to a replica's role, term, voters, followers and commit position. Call after every call
+   * to its `RaftGroup`.
    */
   onReplicaChanged(replica: LocalReplica, nowMs: number): void {
     const state = this.#replicas.get(replica)
     if (state === undefined) return
-    const { role, term, leader, commit, startOffset, followers, self } = replica.group
+    const { role, term, leader, commit, startOffset, followers, voters, self } = replica.group
+    if (
+      voters.current !== state.voters.current ||
+      voters.old !== state.voters.old ||
+      leader !== state.leader
+    ) {
+      state.voters = voters
+      this.#shareGroup(state, otherVoters(replica))
+    }
     if (commit !== state.commit || startOffset !== state.startOffset) {
       state.commit = commit
       state.startOffset = startOffset
@@ -182,7 +197,7 @@ export class HeartbeatManager {
   handleHeartbeat(node: number, heartbeat: CoalescedHeartbeat, nowMs: number): CoalescedHeartbeatResponse {
     this.#detectPause(nowMs)
     const peer = this.#getOrCreatePeer(node)
-    this.#electionTimers.recordHeartbeat(node, nowMs)
+    this.#electionTimers.recordHeartbeat(node, nowMs, heartbeat.intervalMs)
     const { heartbeats, leaderless, detached } = peer.receiver.receive(heartbeat)
     for (const replica of detached) this.#electionTimers.detach(replica)
     for (const replica of leaderless) replica.withGroup((group) => group.stepDown())
@@ -212,7 +227,10 @@ export class HeartbeatManager {
   tick(nowMs: number): void {
     this.#detectPause(nowMs)
     this.#lastTickMs = nowMs
-    for (const peer of this.#peers.values()) if (peer.isConnected) this.#sendHeartbeats(peer, nowMs)
+    for (const peer of this.#peers.values()) {
+      const mustConfirm = this.#resumedMs !== null && peer.sender.targetCount > 0
+      if (peer.isConnected && (mustConfirm || peer.sender.isDue(nowMs))) this.#sendHeartbeats(peer, nowMs)
+    }
     if (this.#resumedMs !== null) this.#maybeFinishRecovery(this.#resumedMs, nowMs)
     if (this.#resumedMs !== null) return
     this.#checkQuorums(nowMs)
@@ -242,6 +260,13 @@ export class HeartbeatManager {
     this.#isFlushScheduled = false
     for (const peer of this.#peers.values())
       if (this.#needsReadHeartbeat(peer)) this.#sendHeartbeats(peer, nowMs)
+  }
+
+  /** Replaces the voters whose brokers get a heartbeat in every tick because of this replica. */
+  #shareGroup(state: ReplicaState, voters: readonly ReplicaId[]): void {
+    for (const sender of state.voterSenders) sender.sharedGroupCount--
+    state.voterSenders = voters.map((voter) => this.#getOrCreatePeer(this.#options.nodeOf(voter)).sender)
+    for (const sender of state.voterSenders) sender.sharedGroupCount++
   }
 
   #trackLeader(replica: LocalReplica, state: ReplicaState, nowMs: number): void {
@@ -363,4 +388,10 @@ export class HeartbeatManager {
       return { node, sender: new HeartbeatSender(), receiver, isConnected: false }
     })
   }
+}
+
+/** Returns the other voters of a replica's group, or none if the replica neither votes nor leads. */
+function otherVoters({ group: { self, leader, voters } }: LocalReplica): ReplicaId[] {
+  const all = [...allVoters(voters)]
+  return leader === self || all.includes(self) ? all.filter((voter) => voter !== self) : []
 }

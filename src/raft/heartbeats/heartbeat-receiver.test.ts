@@ -28,6 +28,7 @@ describe('HeartbeatReceiver', () => {
       updated: [],
       ended: [],
       groupCount: 1,
+      intervalMs: 100,
       ...overrides,
     }
     const { heartbeats, leaderless } = receiver.receive(heartbeat)

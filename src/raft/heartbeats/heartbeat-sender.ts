@@ -1,10 +1,12 @@
 import type { ReplicaId } from '../model/replica-id.ts'
-import type {
-  CoalescedHeartbeat,
-  CoalescedHeartbeatResponse,
-  GroupAnnouncement,
-  GroupCommitUpdate,
-  LocalReplica,
+import {
+  type CoalescedHeartbeat,
+  type CoalescedHeartbeatResponse,
+  type GroupAnnouncement,
+  type GroupCommitUpdate,
+  HEARTBEAT_INTERVAL_MS,
+  LEARNER_HEARTBEAT_INTERVAL_MS,
+  type LocalReplica,
 } from './coalesced-heartbeat.ts'
 
 /** The maximum number of unacknowledged heartbeats. A peer at this limit gets no more until it responds. */
@@ -58,6 +60,8 @@ const NOT_ANNOUNCED = Number.POSITIVE_INFINITY
  * nothing.
  */
 export class HeartbeatSender {
+  /** The number of Raft groups in which the peer votes, and this broker votes or leads. */
+  sharedGroupCount = 0
   readonly #targets = new Map<number, HeartbeatTarget>()
   /** The targets that are not known to follow their leader. */
   readonly #unconfirmed = new Set<HeartbeatTarget>()
@@ -71,6 +75,9 @@ export class HeartbeatSender {
   #lastContactMs = Number.NEGATIVE_INFINITY
   #ackedReadSequence = 0
   #sentReadSequence = 0
+  #lastSentMs = 0
+  /** The interval that the last heartbeat announced. */
+  #sentIntervalMs = 0
 
   /** The send time of the last heartbeat that the peer acknowledged. */
   get lastContactMs(): number {
@@ -89,6 +96,19 @@ export class HeartbeatSender {
   /** Whether changes remain that did not fit in the last heartbeat. */
   get hasMore(): boolean {
     return this.#dirty.length > 0
+  }
+
+  get #intervalMs(): number {
+    if (this.sharedGroupCount > 0) return HEARTBEAT_INTERVAL_MS
+    return this.#targets.size > 0 ? LEARNER_HEARTBEAT_INTERVAL_MS : Number.POSITIVE_INFINITY
+  }
+
+  /** Returns whether to send a heartbeat in this tick: something has changed, or the next tick is too late. */
+  isDue(nowMs: number): boolean {
+    const intervalMs = this.#intervalMs
+    if (this.#isReset || this.hasMore || this.#ended.length > 0 || intervalMs !== this.#sentIntervalMs)
+      return true
+    return nowMs + HEARTBEAT_INTERVAL_MS >= this.#lastSentMs + intervalMs
   }
 
   /**
@@ -203,7 +223,10 @@ export class HeartbeatSender {
       updated,
       ended: this.#ended,
       groupCount: this.#announcedCount,
+      intervalMs: this.#intervalMs,
     }
+    this.#lastSentMs = nowMs
+    this.#sentIntervalMs = heartbeat.intervalMs
     this.#dirty = deferred
     this.#ended = []
     this.#isReset = false
