@@ -13,7 +13,7 @@ import {
   matches,
   OUTSIDE,
   PRODUCT,
-  SERVICE_HOSTS,
+  SERVICE_CALLERS,
   SERVICE_IMPORTERS,
   serviceFolderOf,
   TEST_SUPPORT,
@@ -104,7 +104,7 @@ function checkProjectImport(from: string, to: string, inTest: boolean): Violatio
   if (
     service !== null &&
     from.startsWith('src/') &&
-    !matches(from, [service, SERVICE_HOSTS[service] ?? service, ...SERVICE_IMPORTERS])
+    !matches(from, [service, SERVICE_CALLERS[service] ?? service, ...SERVICE_IMPORTERS])
   )
     return { rule: 'layering', message: `${to} is private to its service: use the service's manifest` }
   if (matches(to, DECLARATIONS) && matches(from, DECLARATION_READERS) && !matches(from, CONTRACTS))

@@ -54,8 +54,8 @@ export const DECLARATION_READERS = ['src/broker/', 'src/gateway/', 'src/security
 /** The code under src/ that may import the files of any service. */
 export const SERVICE_IMPORTERS = [SERVICE_LIST, 'src/cli/']
 
-/** The service that hosts a folder's state in its own partitions. It may import that folder (ADR 62). */
-export const SERVICE_HOSTS: Readonly<Record<string, string>> = {
+/** The service that passes work to another service, whose folder it may import (ADR 89). */
+export const SERVICE_CALLERS: Readonly<Record<string, string>> = {
   'src/extensions/jobs/': 'src/extensions/scheduler/',
 }
 

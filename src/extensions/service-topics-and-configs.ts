@@ -9,7 +9,7 @@ export const SOURCE_OPTIONS = SERVICE_MANIFESTS.flatMap(({ sourceOption }) => so
 export const SERVICE_HISTORY_TOPICS = SERVICE_MANIFESTS.flatMap(({ historyTopic }) => historyTopic ?? [])
 
 /** The internal topics through which built-in services pass work to each other. */
-export const SERVICE_CALLS_TOPICS = SERVICE_MANIFESTS.flatMap(({ callsTopic }) => callsTopic ?? [])
+export const SERVICE_CALLS_TOPICS = SERVICE_MANIFESTS.flatMap(({ callsTopics }) => callsTopics ?? [])
 
 /** The OpenAPI tags of the built-in services. */
 export const SERVICE_TAGS = SERVICE_MANIFESTS.flatMap(({ openApiTags }) => openApiTags ?? []).sort(byOrder)

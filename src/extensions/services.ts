@@ -2,6 +2,7 @@ import type { ServiceManifest } from '../model/service-manifest.ts'
 import type { BuiltInService, HostingManifest } from '../state-machine/service/define-service.ts'
 import { counterManifest } from './counters/manifest.ts'
 import { delayedManifest } from './delayed/manifest.ts'
+import { jobManifest } from './jobs/manifest.ts'
 import { keyspaceManifest } from './keyspace/manifest.ts'
 import { lockManifest } from './locks/manifest.ts'
 import { rateLimiterManifest } from './rate-limiter/manifest.ts'
@@ -27,6 +28,7 @@ export const SERVICES: readonly ServiceEntry[] = [
   { manifest: lockManifest, load: async () => (await import('./locks/service.ts')).lockService },
   { manifest: delayedManifest, load: async () => (await import('./delayed/service.ts')).delayedService },
   { manifest: schedulerManifest, load: async () => (await import('./scheduler/service.ts')).scheduler },
+  { manifest: jobManifest, load: async () => (await import('./jobs/service.ts')).jobService },
   { manifest: webhookManifest, load: async () => (await import('./webhooks/service.ts')).webhooks },
   { manifest: keyspaceManifest, load: async () => (await import('./keyspace/service.ts')).keyspaceService },
 ]

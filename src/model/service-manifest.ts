@@ -26,10 +26,10 @@ export interface ServiceManifest {
    */
   readonly historyTopic?: string
   /**
-   * A topic through which one built-in service passes work to another, such as the scheduler to webhooks. It
-   * is protected from wildcard ACLs, and its retention is fixed at 7 days.
+   * The topics through which built-in services pass work to each other, such as the scheduler to webhooks. They
+   * are protected from wildcard ACLs, and their retention is fixed at 7 days.
    */
-  readonly callsTopic?: string
+  readonly callsTopics?: readonly string[]
   /** The topic config that makes the service consume a topic. */
   readonly sourceOption?: SourceOption
   /** The service's ACL resource types. `description` is the CLI help for the name of such a resource. */

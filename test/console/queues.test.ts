@@ -1,6 +1,7 @@
 import { expect, onTestFinished, test } from 'vitest'
 import type { EnqueuedJob, LeasedJobs, Queue } from '../../sdk/javascript/src/generated/paths.ts'
 import { BUILT_IN_SERVICES } from '../../src/broker/service-host/hosted-services.ts'
+import { jobService } from '../../src/extensions/jobs/service.ts'
 import { scheduler } from '../../src/extensions/scheduler/service.ts'
 import { MARKUP, useBrowser } from '../support/browser/console-page.ts'
 import { runShownCommand } from '../support/browser/run-shown-command.ts'
@@ -9,7 +10,7 @@ import { AdminApi } from '../support/fixtures/admin-api.ts'
 const open = useBrowser()
 
 test('creates a queue, follows a job through a failure and a retry, cancels jobs and deletes the queue', async () => {
-  const api = await AdminApi.start({ services: [scheduler] })
+  const api = await AdminApi.start({ services: [scheduler, jobService] })
   onTestFinished(() => api.stop())
   async function work(report: object): Promise<void> {
     const { id, token } = (await api.call<LeasedJobs>('POST', '/v1/queues/emails/take', {})).body.jobs[0]!

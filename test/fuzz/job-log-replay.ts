@@ -2,12 +2,8 @@ import { isDeepStrictEqual } from 'node:util'
 import { AssertionError } from '../../src/base/assert.ts'
 import type { QueueSettings } from '../../src/extensions/jobs/queue-settings.ts'
 import { JOB_ACTIONS, JOB_STATES, type JobReport } from '../../src/extensions/jobs/state/job-commands.ts'
-import type {
-  SchedulerCommand,
-  SchedulerDecision,
-  SchedulerEvent,
-} from '../../src/extensions/scheduler/state/commands.ts'
-import { SchedulerMachine } from '../../src/extensions/scheduler/state/scheduler-machine.ts'
+import type { JobDecision, JobEvent } from '../../src/extensions/jobs/state/job-decision.ts'
+import { JobMachine } from '../../src/extensions/jobs/state/job-machine.ts'
 import { encodeBatch } from '../../src/protocol/records.ts'
 import { visitEventBatch } from '../../src/state-machine/log-replay.ts'
 import type { PartitionMemory } from '../../src/state-machine/service/memory-budget.ts'
@@ -18,11 +14,13 @@ import { mutated } from './mutate-bytes.ts'
 import type { Random } from './random.ts'
 import { type FuzzTarget, invariant } from './target.ts'
 
+type Command = Parameters<JobMachine['decide']>[0]
+
 const QUEUES = ['a', 'b']
 /** More events than a checkpoint of any generated log can contain. */
 const CHECKPOINT_EVENTS_MAX = 1_000
 
-const codec = messagePackCodec<SchedulerEvent>()
+const codec = messagePackCodec<JobEvent>()
 
 /**
  * Runs random job commands during a checkpoint, and replays the log from the checkpoint's start. An intact log
@@ -64,10 +62,10 @@ export const jobLogs: FuzzTarget = {
   },
 }
 
-/** A scheduler that receives random job commands. */
+/** A job machine that receives random job commands. */
 class RandomLeader {
   readonly replica = createReplica()
-  readonly log: SchedulerEvent[] = []
+  readonly log: JobEvent[] = []
   readonly #random: Random
   /** Every job so far, again for each of its leases. Many of the tokens are stale. */
   readonly #known = [{ queue: 'a', id: 'unknown', token: 0 }]
@@ -87,10 +85,10 @@ class RandomLeader {
     }
   }
 
-  #run(queue: string, command: SchedulerCommand): void {
+  #run(queue: string, command: Command): void {
     const { machine } = this.replica
     const context = { ...fakeServiceContext(this.#wallMs), monotonicMs: this.#wallMs }
-    let step: SchedulerDecision | undefined = machine.decide(command, 0, context)
+    let step: JobDecision | undefined = machine.decide(command, 0, context)
     for (; step !== undefined; step = step.next?.()) {
       for (const event of step.events) machine.apply(event)
       this.log.push(...step.events)
@@ -109,7 +107,7 @@ class RandomLeader {
     }
   }
 
-  #commandOf(queue: string, { id, token }: Pick<JobReport, 'id' | 'token'>): SchedulerCommand {
+  #commandOf(queue: string, { id, token }: Pick<JobReport, 'id' | 'token'>): Command {
     const random = this.#random
     if (random.chance(0.02)) return { kind: 'delete-queue', queue }
     if (random.chance(0.05)) return { kind: 'pause-queue', queue, isPaused: random.chance(0.4) }
@@ -131,7 +129,7 @@ class RandomLeader {
     const take = { id: owner, owner, retryId: `${random.below(5)}`, leaseMs: 1_000, countMax: 2, waitMs: 0 }
     const action = random.pick(JOB_ACTIONS)
     const ids = [...new Set(this.#known.slice(-5).map(({ id }) => id))]
-    return random.pick<SchedulerCommand>([
+    return random.pick<Command>([
       { kind: 'put-queue', queue, settings: this.#settings() },
       { kind: 'enqueue', queue, jobs },
       { kind: 'enqueue', queue, jobs },
@@ -170,18 +168,18 @@ class RandomLeader {
   }
 }
 
-/** A scheduler and the memory that it charges. */
+/** A job machine and the memory that it charges. */
 interface Replica {
-  readonly machine: SchedulerMachine
+  readonly machine: JobMachine
   readonly memory: PartitionMemory
 }
 
 function createReplica(): Replica {
   const memory = limitedMemory(2 ** 30)
-  return { machine: new SchedulerMachine({ add: () => {} }, 0, memory), memory }
+  return { machine: new JobMachine({ add: () => {} }, 0, memory), memory }
 }
 
-function* checkpointOf(machine: SchedulerMachine): Generator<SchedulerEvent, void, undefined> {
+function* checkpointOf(machine: JobMachine): Generator<JobEvent, void, undefined> {
   let eventCount = 0
   for (const event of machine.checkpoint()) {
     invariant(++eventCount < CHECKPOINT_EVENTS_MAX, 'a checkpoint must be finite')
@@ -198,5 +196,5 @@ function stateOf({ machine, memory }: Replica): unknown {
       fakeServiceContext(),
     ),
   ])
-  return { queues, memoryBytes: memory.backlog.usedBytes, diskBytes: memory.disk.usedBytes }
+  return { queues, memoryBytes: memory.state.usedBytes, diskBytes: memory.disk.usedBytes }
 }

@@ -1,9 +1,9 @@
 import { readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterAll, beforeAll, expect, it } from 'vitest'
+import { jobService } from '../../src/extensions/jobs/service.ts'
 import { lockService } from '../../src/extensions/locks/service.ts'
 import { rateLimiterService } from '../../src/extensions/rate-limiter/service.ts'
-import { scheduler } from '../../src/extensions/scheduler/service.ts'
 import { MemoryBroker } from '../support/brokers/memory-broker.ts'
 import { run } from '../support/runtime/child-process.ts'
 import { packageRoot } from '../support/runtime/package-root.ts'
@@ -27,7 +27,11 @@ beforeAll(async () => {
   const tarballs = stdout.trim().split('\n')
   tarball = tarballs[0]!
   await npm('install', '--no-audit', ...tarballs)
-  broker = await MemoryBroker.withServices(lockService.clone(), rateLimiterService.clone(), scheduler.clone())
+  broker = await MemoryBroker.withServices(
+    lockService.clone(),
+    rateLimiterService.clone(),
+    jobService.clone(),
+  )
 })
 afterAll(() => broker?.stop())
 

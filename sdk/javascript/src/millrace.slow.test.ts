@@ -8,6 +8,7 @@ import * as otel from '@opentelemetry/api'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { ManualEnvironment } from '../../../src/base/environment.ts'
 import { counterService } from '../../../src/extensions/counters/service.ts'
+import { jobService } from '../../../src/extensions/jobs/service.ts'
 import { lockService } from '../../../src/extensions/locks/service.ts'
 import { rateLimiterService } from '../../../src/extensions/rate-limiter/service.ts'
 import { scheduler } from '../../../src/extensions/scheduler/service.ts'
@@ -35,7 +36,7 @@ import { LONG_POLL_MS_MAX } from './transport/transport.ts'
 
 let broker: MemoryBroker
 beforeAll(async () => {
-  const services = [counterService, lockService, rateLimiterService, scheduler]
+  const services = [counterService, lockService, rateLimiterService, scheduler, jobService]
   broker = await MemoryBroker.withServices(...services.map((service) => service.clone()))
 })
 afterAll(() => broker.stop())

@@ -186,6 +186,7 @@ export class HostedServices implements ServiceHooks {
       sender,
       keyring: dependencies.keyring,
       portalUrl: dependencies.portalUrl,
+      peerOf: (peer) => this.#services.find((other) => other.name === peer)?.port,
       validateRecord: (topic, record) => validateServiceRules(metadata, topic, record),
       environment,
       logger,
@@ -265,10 +266,12 @@ export class HostedServices implements ServiceHooks {
 
 /**
  * Returns the topics that a service with workers can read: any non-internal topic, its history topic (read on
- * behalf of clients), and its topic of requested calls.
+ * behalf of clients), and its topics of requested calls.
  */
-function workerSources({ historyTopic, callsTopic }: BuiltInService): Pick<ServiceSources, 'reads'> {
-  return { reads: (topic) => !isInternalTopic(topic) || topic === historyTopic || topic === callsTopic }
+function workerSources({ historyTopic, callsTopics = [] }: BuiltInService): Pick<ServiceSources, 'reads'> {
+  return {
+    reads: (topic) => !isInternalTopic(topic) || topic === historyTopic || callsTopics.includes(topic),
+  }
 }
 
 function validateServiceRules(metadata: MetadataNode, name: string, record: EffectRecord): string | null {

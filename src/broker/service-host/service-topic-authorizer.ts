@@ -18,8 +18,8 @@ import type { MetadataNode } from '../metadata/metadata-node.ts'
 import { sourceConfigOf } from '../options/service-topic-configs.ts'
 
 type TopicOperation = 'read' | 'write' | 'create'
-type SourceDefinition = ReturnType<ServiceSources['definitionOf']>
-type Service = Pick<BuiltInService, 'sources' | 'historyTopic' | 'callsTopic'>
+type SourceDefinition = ReturnType<NonNullable<ServiceSources['definitionOf']>>
+type Service = Pick<BuiltInService, 'sources' | 'historyTopic' | 'callsTopics'>
 
 /**
  * The maximum number of topic permissions that a service caches per operation. Topic names come from clients,
@@ -60,8 +60,8 @@ export class BrokerServiceAccess implements ServiceAccess {
   readonly #definitions = new WeakMap<object, SourceDefinition>()
 
   constructor(service: Service, owners: OwnerAuthorizer, metadata: Pick<MetadataNode, 'image'>) {
-    const { sources, historyTopic, callsTopic } = service
-    this.internalTopics = [sources?.copiesTopic, historyTopic, callsTopic].filter(
+    const { sources, historyTopic, callsTopics = [] } = service
+    this.internalTopics = [sources?.copiesTopic, historyTopic, ...callsTopics].filter(
       (name) => typeof name === 'string',
     )
     this.denialOf = owners.denialOf
@@ -101,7 +101,8 @@ export class BrokerServiceAccess implements ServiceAccess {
 
   #definitionOf(topicId: Uuid): SourceDefinition | null {
     const topic = this.#metadata.image.topicsById.get(topicId)
-    if (this.#sources === null || topic === undefined || this.internalTopics.includes(topic.name)) return null
+    if (!this.#sources?.definitionOf || topic === undefined || this.internalTopics.includes(topic.name))
+      return null
     const cached = this.#definitions.get(topic)
     if (cached !== undefined) return cached
     const { name, configs } = topic

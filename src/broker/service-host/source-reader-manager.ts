@@ -131,7 +131,8 @@ export class SourceReaderManager {
 
   #onBecomeLeader(partition: Partition): void {
     this.#applyTopicConfig(partition)
-    if (!this.isReading(partition) && !isInternalTopic(partition.topic)) this.#limits.check(partition)
+    const mayHaveBeenSource = this.#sources.definitionOf !== undefined && !isInternalTopic(partition.topic)
+    if (mayHaveBeenSource && !this.isReading(partition)) this.#limits.check(partition)
   }
 
   #addReader(partition: Partition, untilOffset: number): void {

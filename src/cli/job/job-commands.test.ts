@@ -4,11 +4,12 @@ import { text } from 'node:stream/consumers'
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { MemoryBroker } from '../../../test/support/brokers/memory-broker.ts'
 import { jsonOf, runCli } from '../../../test/support/clients/run-cli.ts'
+import { jobService } from '../../extensions/jobs/service.ts'
 import { scheduler } from '../../extensions/scheduler/service.ts'
 
 let broker: MemoryBroker
 beforeAll(async () => {
-  broker = await MemoryBroker.withServices(scheduler.clone())
+  broker = await MemoryBroker.withServices(scheduler.clone(), jobService.clone())
 })
 afterAll(() => broker.stop())
 

@@ -12,12 +12,13 @@ import { FakeIo } from '../../../test/support/fakes/fake-cli-io.ts'
 import { testDirectory } from '../../../test/support/runtime/test-directory.ts'
 import { advanceUntilSettled, until } from '../../../test/support/runtime/wait.ts'
 import { ManualEnvironment } from '../../base/environment.ts'
+import { jobService } from '../../extensions/jobs/service.ts'
 import { scheduler } from '../../extensions/scheduler/service.ts'
 import { runCli } from '../program.ts'
 
 let broker: MemoryBroker
 beforeAll(async () => {
-  broker = await MemoryBroker.withServices(scheduler.clone())
+  broker = await MemoryBroker.withServices(scheduler.clone(), jobService.clone())
 })
 afterAll(() => broker.stop())
 

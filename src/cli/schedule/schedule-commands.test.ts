@@ -6,6 +6,7 @@ import { jsonOf, runCli } from '../../../test/support/clients/run-cli.ts'
 import { FakeIo } from '../../../test/support/fakes/fake-cli-io.ts'
 import { testDirectory } from '../../../test/support/runtime/test-directory.ts'
 import { ManualEnvironment } from '../../base/environment.ts'
+import { jobService } from '../../extensions/jobs/service.ts'
 import { scheduler } from '../../extensions/scheduler/service.ts'
 import { runCli as runProgram } from '../program.ts'
 
@@ -132,7 +133,7 @@ describe('schedule explain-dst', () => {
 describe('schedule management', () => {
   let broker: MemoryBroker
   beforeAll(async () => {
-    broker = await MemoryBroker.withServices(scheduler.clone())
+    broker = await MemoryBroker.withServices(scheduler.clone(), jobService.clone())
     await broker.createTopic(await broker.connect(), 'jobs')
   })
   afterAll(() => broker.stop())

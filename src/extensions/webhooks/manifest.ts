@@ -10,7 +10,7 @@ export const webhookManifest = {
   partitionsPerProcess: 1,
   memoryWeight: 12,
   historyTopic: WEBHOOK_ATTEMPTS_TOPIC,
-  callsTopic: WEBHOOK_CALLS_TOPIC,
+  callsTopics: [WEBHOOK_CALLS_TOPIC],
   resourceTypes: [
     { name: 'webhook', description: 'webhook name', order: 4 },
     { name: 'tenant', description: 'webhook tenant name', order: 4 },

@@ -1,16 +1,11 @@
-import type { Uuid } from '../../base/uuid.ts'
 import { headerText, textHeader } from '../../protocol/record-fields.ts'
-import { partitionOfKey } from '../../state-machine/partition-of-key.ts'
+import { routeOrWait } from '../../state-machine/service/outbox/placeholder-routes.ts'
 import type { Effect, EffectRecord, ServiceContext } from '../../state-machine/service/service-machine.ts'
 import { webhookOrigin } from './credentials.ts'
 import type { WebhookDefinition } from './definition.ts'
 import { TENANT_HEADER } from './filter/filter-schemas.ts'
 import type { StatusEvent, Webhook } from './state/commands.ts'
 
-/** A topic ID that no topic has. Events addressed to it wait in the outbox until their topic is created. */
-const PLACEHOLDER_ID = 'millrace-hookups' as Uuid
-/** Waiting events are hashed by topic into this many queues, so a topic that cannot be created blocks few others. */
-const PLACEHOLDER_PARTITION_COUNT = 1_000
 /** The header that holds `Webhook.instance` in the records of the attempts topic and in status events. */
 export const INSTANCE_HEADER = 'webhook-instance'
 
@@ -51,9 +46,7 @@ export function statusEffect(
       ...(tenant === undefined ? [] : [textHeader(TENANT_HEADER, tenant)]),
     ],
   }
-  const route = context.routeOf(topic, record, owner)
-  const partition = partitionOfKey(topic, PLACEHOLDER_PARTITION_COUNT)
-  const target = typeof route === 'object' ? route : { topicId: PLACEHOLDER_ID, partition }
+  const target = routeOrWait(topic, record, owner, context)
   return context.isBlocked(target, owner?.name) ? 'blocked' : { target, records: [record], user: owner?.name }
 }
 

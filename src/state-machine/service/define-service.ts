@@ -36,9 +36,9 @@ export interface ServiceSources {
   /**
    * Returns the user on whose behalf a topic is consumed, and the permissions that this user needs besides
    * `read` on the topic. The topic is paused while a permission is missing. Also called for a former source
-   * that still has records to process.
+   * that still has records to process. Omit it if the service reads only its `callsTopics`.
    */
-  definitionOf(
+  definitionOf?(
     topic: string,
     config: SourceConfig,
   ): { readonly owner: Owner | undefined; readonly permissions: readonly Permission[] }
@@ -164,6 +164,7 @@ export class ServicePort<Command, Reply, Query = never> {
   #keyring = new Keyring()
   #validateRecord: ServiceDependencies['validateRecord']
   #portalUrl: ServiceDependencies['portalUrl']
+  #peerOf: ServiceDependencies['peerOf']
 
   /**
    * Submits a command to the state machine that owns `key`, and resolves when the result is committed.
@@ -272,13 +273,18 @@ export class ServicePort<Command, Reply, Query = never> {
     return this.#portalUrl?.() ?? null
   }
 
+  /** Returns the port for queries to another service, or undefined if the broker does not host that service. */
+  peerOf<PeerReply, PeerQuery>(service: string): PeerPort<PeerReply, PeerQuery> | undefined {
+    return this.#peerOf?.(service) as PeerPort<PeerReply, PeerQuery> | undefined
+  }
+
   /** Connects the port to the router that handles its requests from now on. */
   attach(
     router: AttachedRouter<Command, Reply, Query>,
     dependencies: Partial<
       Pick<
         ServiceDependencies,
-        'access' | 'sourceTopics' | 'sender' | 'keyring' | 'validateRecord' | 'portalUrl'
+        'access' | 'sourceTopics' | 'sender' | 'keyring' | 'validateRecord' | 'portalUrl' | 'peerOf'
       >
     > = {},
   ): void {
@@ -292,6 +298,7 @@ export class ServicePort<Command, Reply, Query = never> {
     this.#keyring = dependencies.keyring ?? this.#keyring
     this.#validateRecord = dependencies.validateRecord
     this.#portalUrl = dependencies.portalUrl
+    this.#peerOf = dependencies.peerOf
   }
 }
 
@@ -314,6 +321,7 @@ export interface RoutePort<Command, Reply, Query = never>
     | 'keyring'
     | 'validateRecord'
     | 'portalUrl'
+    | 'peerOf'
   > {
   /**
    * Submits a command to the state machine that owns `key` (see `ServicePort.submit`). A request may submit
@@ -321,6 +329,12 @@ export interface RoutePort<Command, Reply, Query = never>
    */
   submit(key: Route, command: Command, request: CommandOrigin | null): Promise<Reply | Rejected>
 }
+
+/** The view of `ServicePort` for other services. They change its state only through the outbox. */
+type PeerPort<Reply = unknown, Query = never> = Pick<
+  ServicePort<never, Reply, Query>,
+  'query' | 'isUnused' | 'partitionOf'
+>
 
 /** The parts of `ServiceRouter` that a `ServicePort` uses. */
 type AttachedRouter<Command, Reply, Query> = Pick<
@@ -336,6 +350,7 @@ interface ServiceDependencies
   readonly replicaCounts?: () => ReplicaCounts
   /** See `ServicePort.portalUrl`. */
   readonly portalUrl?: (() => string | null) | undefined
+  readonly peerOf?: ((service: string) => PeerPort | undefined) | undefined
 }
 
 /**
@@ -344,6 +359,7 @@ interface ServiceDependencies
  */
 export interface BuiltInService extends Omit<HostingManifest, 'sources'> {
   readonly sources: ServiceSources | null
+  readonly port: PeerPort
   /** True if `load` must resolve before a state machine, a source reader or `lockTokensOf` runs. */
   readonly isLazy: boolean
   /** Loads the service's code if necessary, and resolves to its endpoints. */

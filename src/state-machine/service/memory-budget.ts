@@ -30,8 +30,6 @@ export interface MemorySplit {
   readonly settings: number
   /** The percentage of a service's memory for cached data that can be fetched again. */
   readonly cache: number
-  /** The percentage of a service's memory for queued work, which must not displace its other state. */
-  readonly backlog: number
 }
 
 type DiskState = Pick<MachineLog, 'isLowOnSpace' | 'capacityBytes'>
@@ -55,7 +53,7 @@ export interface MemoryUsage {
   readonly capacityBytes: number
 }
 
-const DEFAULT_SPLIT: MemorySplit = { responses: 15, fences: 2, outbox: 15, settings: 0, cache: 0, backlog: 0 }
+const DEFAULT_SPLIT: MemorySplit = { responses: 15, fences: 2, outbox: 15, settings: 0, cache: 0 }
 const STATE_RESERVE_PERCENT = 10
 
 /** The name of the broker config behind each kind of memory limit. */
@@ -118,7 +116,6 @@ export class MemoryBudget {
       settings: new MemoryPool(this.#limitsOf('settings')),
       cache: new MemoryPool(this.#limitsOf('cache')),
       disk: new MemoryPool(this.#diskLimits(log), STATE_RESERVE_PERCENT),
-      backlog: new MemoryPool(this.#limitsOf('backlog'), STATE_RESERVE_PERCENT),
     }
   }
 
@@ -181,5 +178,5 @@ export class MemoryBudget {
 
 /** Creates memory pools without limits, for a state machine that runs outside a broker. */
 export function unlimitedMemory(): PartitionMemory {
-  return new MemoryBudget('', ONE_REPLICA, UNLIMITED, { settings: 1, cache: 1, backlog: 1 }).open()
+  return new MemoryBudget('', ONE_REPLICA, UNLIMITED, { settings: 1, cache: 1 }).open()
 }

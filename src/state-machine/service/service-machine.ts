@@ -139,6 +139,8 @@ export interface ServiceContext extends DecisionContext, ValueReader {
   isBlocked(target: PartitionId, user?: string): boolean
   /** Returns true if a user has filled its share of the outbox, across all targets. */
   isOutboxFull(user: string | undefined): boolean
+  /** Returns true if the outbox holds records for a target partition. */
+  hasPendingEffects(target: PartitionId): boolean
   /**
    * Returns the next offset to consume from an input partition, or null if nothing has been consumed from it.
    */
@@ -175,7 +177,7 @@ export interface ServiceDecision<Command, Event, Reply>
   readonly missingTopic?: MissingTopic
   /**
    * Computes a further step after this decision's events are applied. All steps are committed atomically. Only
-   * `decide` may set this field.
+   * `decide` and `consumeDigest` may set this field.
    */
   readonly next?: () => ServiceDecision<Command, Event, Reply>
 }
@@ -263,7 +265,7 @@ export interface ServiceMachine<Command, Event, Reply, Query = never> {
 
   readonly timers?: TimerCapability<Command, Event, Reply>
   readonly values?: ValueCapability
-  readonly input?: InputCapability<Event>
+  readonly input?: InputCapability<Event, Command>
   readonly retention?: RetentionCapability<Event>
   readonly outbox?: OutboxCapability<Command, Event, Reply>
   readonly topics?: TopicCapability<Event>
@@ -316,15 +318,18 @@ export interface ValueCapability {
 }
 
 /** The result of consuming input records. It is committed in one batch with the new input position. */
-export type InputDecision<Event> = Pick<ServiceDecision<never, Event, never>, 'events' | 'effects'>
+export type InputDecision<Event, Command = never> = Pick<
+  ServiceDecision<Command, Event, never>,
+  'events' | 'effects' | 'timers' | 'next'
+>
 
 /** Consumes the topics that a service selects with `sources`: each record once, in partition order. */
-export interface InputCapability<Event> {
+export interface InputCapability<Event, Command = never> {
   /**
    * Processes a pre-aggregated summary of input records (see `SourceDigest`). Return null to
    * request a fine-grained digest with one entry per record, which must then be accepted.
    */
-  consumeDigest(digest: unknown, context: ServiceContext): InputDecision<Event> | null
+  consumeDigest(digest: unknown, context: ServiceContext): InputDecision<Event, Command> | null
   /**
    * Returns true if `user`, the owner of an input topic, has no memory left for `digest`, a pre-aggregated
    * summary of that topic's records. That input is then retried later, while other inputs continue.

@@ -1,4 +1,5 @@
 import { expect, it } from 'vitest'
+import { jobService } from '../../../src/extensions/jobs/service.ts'
 import { scheduler } from '../../../src/extensions/scheduler/service.ts'
 import { type Member, MemoryCluster } from '../../support/brokers/memory-cluster.ts'
 import { recordsOf } from '../../support/fixtures/delay-topic-fixture.ts'
@@ -19,7 +20,7 @@ function httpClientFor(cluster: MemoryCluster) {
 }
 
 it('a schedule fires exactly once per occurrence across a failover, and workers continue', async () => {
-  const cluster = await MemoryCluster.start({ 'http.listener': '127.0.0.1:0' }, 3, [scheduler])
+  const cluster = await MemoryCluster.start({ 'http.listener': '127.0.0.1:0' }, 3, [scheduler, jobService])
   const request = httpClientFor(cluster)
   await cluster.createTopic('ticks')
   const tick = {
@@ -36,12 +37,13 @@ it('a schedule fires exactly once per occurrence across a failover, and workers 
   const [first, second] = cluster.members.filter((member) => member !== lost) as [Member, Member]
   await request(first, 'POST', 'schedules/job/trigger')
   await request(first, 'POST', 'schedules/job/trigger')
-  const leased = (await request(second, 'POST', 'queues/w/take', { lease_ms: 600_000 })).jobs![0]!
+  const leased = (await request(second, 'POST', 'queues/w/take', { lease_ms: 600_000, wait_ms: 10_000 }))
+    .jobs![0]!
   await cluster.pass(3_000)
   cluster.members.splice(cluster.members.indexOf(lost), 1)
   await cluster.done(lost.broker.stop())
-  let next = await request(first, 'POST', 'queues/w/take', {})
-  while (next.jobs === undefined) next = await request(first, 'POST', 'queues/w/take', {})
+  let next = await request(first, 'POST', 'queues/w/take', { wait_ms: 10_000 })
+  while (next.jobs === undefined) next = await request(first, 'POST', 'queues/w/take', { wait_ms: 10_000 })
   expect(next.jobs![0]!.token).toBeGreaterThan(leased.token)
   await cluster.pass(5_000)
   // Only the topic's leader returns records.
@@ -58,13 +60,13 @@ it('a schedule fires exactly once per occurrence across a failover, and workers 
 })
 
 it('a run is not leased to a waiting worker whose broker has stopped', async () => {
-  const cluster = await MemoryCluster.start({ 'http.listener': '127.0.0.1:0' }, 3, [scheduler])
+  const cluster = await MemoryCluster.start({ 'http.listener': '127.0.0.1:0' }, 3, [scheduler, jobService])
   const request = httpClientFor(cluster)
   const { members } = cluster
   const job = { pattern: '@manually', target: { worker: 'w' } }
   await request(members[0]!, 'PUT', 'queues/w', {})
   expect((await request(members[0]!, 'PUT', 'schedules/job', job)).status).toBe(201)
-  const leader = await cluster.leaderOf('__millrace_scheduler')
+  const leader = await cluster.leaderOf('__millrace_jobs')
   const [lost, survivor] = members.filter((member) => member !== leader) as [Member, Member]
   const init = { method: 'POST', headers: { 'content-type': 'application/json' } }
   const body = JSON.stringify({ wait_ms: 10_000, lease_ms: 600_000 })

@@ -2,7 +2,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import type { Snapshot } from '../../../sdk/javascript/src/generated/paths.ts'
 import { uuidToString } from '../../../src/base/uuid.ts'
 import { METADATA_TOPIC, METADATA_TOPIC_ID } from '../../../src/broker/metadata/internal-topics.ts'
-import { scheduler } from '../../../src/extensions/scheduler/service.ts'
+import { jobService } from '../../../src/extensions/jobs/service.ts'
 import { ERROR_CODES } from '../../../src/protocol/error-codes.ts'
 import { MemoryBroker } from '../../support/brokers/memory-broker.ts'
 import { batchOf, createTopics, fetchOne, produce } from '../../support/clients/kafka-request-helpers.ts'
@@ -15,7 +15,8 @@ const validatedFetch = openApiFetch()
 
 beforeAll(async () => {
   const settings = { 'peer.listener': '127.0.0.1:0', 'http.listener': '127.0.0.1:0' }
-  const start = (more = {}) => MemoryBroker.start({ ...settings, ...more }, { services: [scheduler.clone()] })
+  const start = (more = {}) =>
+    MemoryBroker.start({ ...settings, ...more }, { services: [jobService.clone()] })
   const first = await start()
   brokers.push(first)
   while (brokers.length < 3) brokers.push(await start({ 'peer.join': `127.0.0.1:${first.peerPort}` }))
@@ -63,7 +64,7 @@ describe('a cluster snapshot', () => {
       const json = body && { headers: { 'content-type': 'application/json' }, body: JSON.stringify(body) }
       return (await validatedFetch(`${brokers[1]!.httpUrl}/v1/${path}`, { method, ...json })).ok
     }
-    const topic = '__millrace_scheduler'
+    const topic = '__millrace_jobs'
     const startOffset = async () =>
       (await takeSnapshot()).partitions.find((one) => one.topic === topic)!.start_offset
     const fetchErrors = () =>

@@ -42,12 +42,12 @@ function createMemory(bytes = BYTES) {
     userPercent: half,
     resourcePercent: () => 80,
   }
-  return new MemoryBudget('test', ONE_REPLICA, config, { backlog: 30 }).open()
+  return new MemoryBudget('test', ONE_REPLICA, config).open()
 }
 
 function queues(take: (fixture: SchedulerFixture, queue: string) => boolean): () => Take {
   return () => {
-    const fixture = new SchedulerFixture(0, createMemory())
+    const fixture = new SchedulerFixture(0, { jobs: createMemory() })
     return (name, queue) => {
       fixture.execute({ kind: 'put-queue', queue, settings: {}, owner: { name, clientHost: '' } })
       return take(fixture, queue)
@@ -111,7 +111,7 @@ const PER_USER: Record<string, () => Take> = {
       waiting.add({ queue: 'q', user, request: `${user} ${index}` } as Waiter)
   },
   'running jobs of a queue'() {
-    const fixture = new SchedulerFixture(0, createMemory(1_000 * BYTES))
+    const fixture = new SchedulerFixture(0, { jobs: createMemory(1_000 * BYTES) })
     const take = workersOf(fixture)
     return (user, _resource, index) => {
       enqueue(fixture, 'q', 1, 1_000)
@@ -194,7 +194,7 @@ it.each(Object.entries(PER_RESOURCE))(
 )
 
 it('offers a job to a worker that waits behind a user with no share of the running jobs left', () => {
-  const fixture = new SchedulerFixture(0, createMemory(1_000 * BYTES))
+  const fixture = new SchedulerFixture(0, { jobs: createMemory(1_000 * BYTES) })
   const take = workersOf(fixture)
   for (let index = 0; index < 5; index++) {
     enqueue(fixture, 'q', 1, 1_000)

@@ -1,12 +1,12 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import type { LeasedJobs } from '../../../sdk/javascript/src/generated/paths.ts'
-import { scheduler } from '../../../src/extensions/scheduler/service.ts'
+import { jobService } from '../../../src/extensions/jobs/service.ts'
 import { MemoryBroker } from '../../support/brokers/memory-broker.ts'
 import { Scrape } from '../../support/clients/metrics-scrape.ts'
 
 let broker: MemoryBroker
 beforeEach(async () => {
-  broker = await MemoryBroker.withServices(scheduler.clone())
+  broker = await MemoryBroker.withServices(jobService.clone())
 })
 afterEach(() => broker.stop())
 

@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import type { LeasedJob } from '../../../sdk/javascript/src/generated/paths.ts'
-import { scheduler } from '../../../src/extensions/scheduler/service.ts'
+import { jobService } from '../../../src/extensions/jobs/service.ts'
 import { openApiFetch } from '../../support/clients/openapi-fetch.ts'
 import { AdminApi } from '../../support/fixtures/admin-api.ts'
 
@@ -10,7 +10,7 @@ const fetch = openApiFetch()
 let api: AdminApi
 let requestCount = 0
 beforeAll(async () => {
-  api = await AdminApi.start({ brokerCount: 3, services: [scheduler] })
+  api = await AdminApi.start({ brokerCount: 3, services: [jobService] })
 })
 afterAll(() => api.stop())
 

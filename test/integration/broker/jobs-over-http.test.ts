@@ -1,5 +1,6 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import type { LeasedJob } from '../../../sdk/javascript/src/generated/paths.ts'
+import { jobService } from '../../../src/extensions/jobs/service.ts'
 import { scheduler } from '../../../src/extensions/scheduler/service.ts'
 import { passwordOf } from '../../support/brokers/multi-auth-broker.ts'
 import { openApiFetch } from '../../support/clients/openapi-fetch.ts'
@@ -19,7 +20,7 @@ describe.each([1, 3])('jobs on %i broker(s)', (brokerCount) => {
   let requestCount = 0
   beforeAll(async () => {
     const settings = { 'http.request.max.bytes': '16777216' }
-    api = await AdminApi.start({ brokerCount, isSecured: true, settings, services: [scheduler] })
+    api = await AdminApi.start({ brokerCount, isSecured: true, settings, services: [scheduler, jobService] })
   })
   afterAll(() => api.stop())
 

@@ -34,7 +34,7 @@ async function loadedCode(settings: Record<string, string>): Promise<string> {
 }
 
 it('an idle broker loads no service code, and no command other than start', async () => {
-  const machines = ['Limiter', 'Counter', 'Lock', 'Delayed', 'Scheduler', 'Webhook'].map(
+  const machines = ['Limiter', 'Counter', 'Lock', 'Delayed', 'Scheduler', 'Job', 'Webhook'].map(
     (name) => `${name}Machine`,
   )
   const names = [

@@ -1,6 +1,6 @@
 import { afterEach, describe, expect, it } from 'vitest'
 import { ZERO_UUID } from '../../../src/base/uuid.ts'
-import { scheduler } from '../../../src/extensions/scheduler/service.ts'
+import { jobService } from '../../../src/extensions/jobs/service.ts'
 import { ERROR_CODES } from '../../../src/protocol/error-codes.ts'
 import { defaultMetadataRequest } from '../../../src/protocol/generated/metadata.ts'
 import { type Member, MemoryCluster } from '../../support/brokers/memory-cluster.ts'
@@ -64,7 +64,7 @@ describe('low disk space', () => {
   })
 
   it('is not caused by a burst of jobs, whose space is freed with their queue', async () => {
-    cluster = await MemoryCluster.start({ 'http.listener': '127.0.0.1:0' }, 1, [scheduler])
+    cluster = await MemoryCluster.start({ 'http.listener': '127.0.0.1:0' }, 1, [jobService])
     const { fileSystem, httpUrl } = cluster.members[0]!.broker
     fileSystem.capacityBytes = 24 * MIB
     await cluster.pass(1000)

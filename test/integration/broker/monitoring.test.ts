@@ -2,6 +2,7 @@ import { readFileSync } from 'node:fs'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { parse } from 'yaml'
 import type { MetricFamily } from '../../../src/broker/metrics/metric-family.ts'
+import { jobService } from '../../../src/extensions/jobs/service.ts'
 import { JOB_STATES } from '../../../src/extensions/jobs/state/job-commands.ts'
 import { scheduler } from '../../../src/extensions/scheduler/service.ts'
 import { webhooks } from '../../../src/extensions/webhooks/service.ts'
@@ -59,7 +60,7 @@ let families: readonly MetricFamily[]
 beforeAll(async () => {
   broker = await MemoryBroker.start(
     { 'http.listener': '127.0.0.1:0' },
-    { services: [scheduler.clone(), webhooks.clone()] },
+    { services: [scheduler.clone(), jobService.clone(), webhooks.clone()] },
   )
   families = broker.broker.metrics!.families
 })

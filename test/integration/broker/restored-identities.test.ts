@@ -97,11 +97,13 @@ const IDENTITIES: Readonly<Record<string, Readonly<Record<string, Issue>>>> = {
       return token
     },
   },
-  scheduler: {
+  jobs: {
     'ETag of a queue': etagOf('queues/mail', (serial) => ({ retention_jobs: serial })),
     'Job ID': async ({ http }) => (await http('POST', 'queues/mail/jobs', { payload: 'x' })).id,
     'Fencing token of a job or run': async ({ http }) =>
       (await http('POST', 'queues/mail/take', { owner: 'ann' })).jobs[0].token,
+  },
+  scheduler: {
     'ETag of a schedule': etagOf('schedules/tick', (serial) => ({
       pattern: `@at ${2100 + serial}-01-01T00:00:00Z`,
       target: { topic: 'other' },

@@ -2,7 +2,7 @@ import { afterEach, expect, test, vi } from 'vitest'
 import { SOURCE_CONFIG_NAMES } from '../../../src/broker/options/service-topic-configs.ts'
 import { counterService } from '../../../src/extensions/counters/service.ts'
 import { delayedService } from '../../../src/extensions/delayed/service.ts'
-import { scheduler } from '../../../src/extensions/scheduler/service.ts'
+import { jobService } from '../../../src/extensions/jobs/service.ts'
 import { InputClient } from '../../../src/state-machine/service/input/input-client.ts'
 import { MemoryCluster } from '../../support/brokers/memory-cluster.ts'
 import { createTopics, offsetAt } from '../../support/clients/kafka-request-helpers.ts'
@@ -47,7 +47,7 @@ test.each(SOURCE_CONFIG_NAMES)(
 )
 
 test.each([1, 2])('a take of %i jobs skips a corrupt payload, which uses no attempt', async (count) => {
-  cluster = await MemoryCluster.start({ 'http.listener': '127.0.0.1:0' }, 1, [scheduler])
+  cluster = await MemoryCluster.start({ 'http.listener': '127.0.0.1:0' }, 1, [jobService])
   const { broker } = cluster.members[0]!
   async function call(method: string, path: string, body?: object): Promise<unknown> {
     const init = { method, headers: { 'content-type': 'application/json' }, body: JSON.stringify(body) }

@@ -22,7 +22,7 @@ type Period = (cluster: Cluster, name: string) => Promise<() => Promise<boolean>
 
 /** Everything that the services measure in time, by service. */
 const PERIODS: Readonly<Record<string, Readonly<Record<string, Period>>>> = {
-  scheduler: {
+  jobs: {
     async delay(cluster, name) {
       await cluster.http(`PUT queues/${name}`)
       await cluster.http(`POST queues/${name}/jobs`, { payload: 1, delay_ms: PERIOD_MS })
@@ -49,6 +49,8 @@ const PERIODS: Readonly<Record<string, Readonly<Record<string, Period>>>> = {
     },
     'queue-rate': jobRate('rate_limit'),
     'group-rate': jobRate('group_rate_limit'),
+  },
+  scheduler: {
     async cron(cluster, name) {
       await cluster.http(`PUT queues/${name}`)
       await cluster.http(`PUT schedules/${name}`, { pattern: '*/10 * * * *', target: { worker: name } })
@@ -251,7 +253,9 @@ class Cluster {
       ? 'rate-limiter'
       : path.startsWith('webhooks')
         ? 'webhooks'
-        : 'scheduler'
+        : path.startsWith('queues')
+          ? 'jobs'
+          : 'scheduler'
     const service = this.#first.services.find(({ name }) => name === owner)!
     const reply = await callRoute(service, { method, path, body, ...(idempotencyKey && { idempotencyKey }) })
     expect(reply.status, JSON.stringify(reply.body)).toBeOneOf([200, 201, 202, 429])
@@ -260,7 +264,7 @@ class Cluster {
 
   /** Takes the next job or run of a queue, and sends a report for it. */
   async work(queue: string, report: object): Promise<void> {
-    const { id, token } = (await this.http(`POST queues/${queue}/take`)).jobs[0]!
+    const { id, token } = (await this.http(`POST queues/${queue}/take`, { wait_ms: 10_000 })).jobs[0]!
     await this.http(`POST queues/${queue}/reports`, { reports: [{ id, token, ...report }] })
   }
 

@@ -59,10 +59,11 @@ export class CrashingBroker {
     directory: string,
     cluster: CrashServer | null = null,
     entry?: string,
+    settings: Readonly<Record<string, string>> = {},
   ): Promise<CrashingBroker> {
     const http = cluster?.http ?? [`${LOCALHOST}:${(await freePorts(1))[0]}`]
     const program = entry === undefined ? undefined : [process.execPath, entry]
-    const host = cluster ?? standaloneServer(directory, { 'http.listener': http[0]! }, program)
+    const host = cluster ?? standaloneServer(directory, { ...settings, 'http.listener': http[0]! }, program)
     const broker = new CrashingBroker(directory, host, http)
     broker.#server = await host.start()
     return broker

@@ -7,7 +7,7 @@ const LOOP_COUNT = 4
 const JOB_COUNT = 40
 
 /**
- * Fails the client's broker, which also leads the scheduler, while the client holds a lock and has increments,
+ * Fails the client's broker, which also leads the queue, while the client holds a lock and has increments,
  * enqueues, webhook events and jobs in flight.
  */
 async function expectFailover(
@@ -24,7 +24,7 @@ async function expectFailover(
   // The queue can exist before the metadata names the leader of its partition.
   const leader = await eventually(async () => {
     const { partitions } = await send<{ partitions: [{ leader: number }] }>(
-      'GET /v1/cluster/partitions?internal=true&prefix=__millrace_scheduler',
+      'GET /v1/cluster/partitions?internal=true&prefix=__millrace_jobs',
     )
     expect(partitions[0].leader).toBeGreaterThan(0)
     return partitions[0].leader

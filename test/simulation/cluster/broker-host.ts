@@ -14,6 +14,7 @@ import '../../../src/broker/service-host/hosted-services.ts'
 import { BrokerOptions } from '../../../src/broker/options/broker-options.ts'
 import { counterService } from '../../../src/extensions/counters/service.ts'
 import { delayedService } from '../../../src/extensions/delayed/service.ts'
+import { jobService } from '../../../src/extensions/jobs/service.ts'
 import { lockService } from '../../../src/extensions/locks/service.ts'
 import { rateLimiterService } from '../../../src/extensions/rate-limiter/service.ts'
 import { scheduler } from '../../../src/extensions/scheduler/service.ts'
@@ -44,6 +45,8 @@ const SYNC_MS = 0.3
 /** The delay before restarting a broker that the cluster has not readmitted yet. */
 const RESTART_DELAY_MS = 3_000
 const SYNC_JITTER_MS = 0.7
+
+export const JOB_PARTITIONS = 4
 
 /** The built-in services that the simulator can run. */
 export type HostedService = 'limits' | 'counters' | 'locks' | 'delayed' | 'schedules' | 'webhooks' | 'jobs'
@@ -102,6 +105,7 @@ export class BrokerHost {
   counters = counterService.clone()
   locks = lockService.clone()
   schedules = scheduler.clone()
+  jobs = jobService.clone()
   webhooks = webhooks.clone()
   state: 'down' | 'starting' | 'running' | 'stopping' = 'down'
   /** Extra latency of each sync. */
@@ -142,6 +146,7 @@ export class BrokerHost {
     this.counters = counterService.clone()
     this.locks = lockService.clone()
     this.schedules = scheduler.clone()
+    this.jobs = jobService.clone()
     this.webhooks = webhooks.clone()
     this.process = this.#newProcess()
     this.#context.network.powerOn(this.name)
@@ -173,6 +178,7 @@ export class BrokerHost {
         'peer.listener': this.address,
         ...(this.rack === null ? {} : { 'broker.rack': this.rack }),
         ...(this.#lostId === null ? {} : { 'node.id': `${this.#lostId}` }),
+        'service.partitions': `jobs:${JOB_PARTITIONS}`,
         ...this.lastOptions,
       }),
       environment: this.environment,
@@ -184,17 +190,15 @@ export class BrokerHost {
       services:
         hosts === null
           ? []
-          : [
-              {
-                limits: this.limiter,
-                counters: this.counters,
-                locks: this.locks,
-                delayed: delayedService.clone(),
-                schedules: this.schedules,
-                webhooks: this.webhooks,
-                jobs: withFrequentCheckpoints(this.schedules),
-              }[hosts],
-            ],
+          : {
+              limits: [this.limiter],
+              counters: [this.counters],
+              locks: [this.locks],
+              delayed: [delayedService.clone()],
+              schedules: [this.schedules, this.jobs],
+              webhooks: [this.webhooks],
+              jobs: [withFrequentCheckpoints(this.jobs)],
+            }[hosts],
       processId: 1,
       openClientListeners: async (dispatcher) => [await SimulatedPort.open(network, CLIENT_PORT, dispatcher)],
     }).then(

@@ -1,6 +1,7 @@
 import { serviceTopic } from '../../../src/broker/metadata/internal-topics.ts'
 import type { JobPayload } from '../../support/checkers/job-history.ts'
 import { DEAD_LETTER_TOPIC, type JobRequest, JobWorkload } from '../../support/checkers/job-workload.ts'
+import { JOB_PARTITIONS } from './broker-host.ts'
 import type { ClusterClient } from './cluster-client.ts'
 import type { ClusterSimulation } from './cluster-simulation.ts'
 import { COMMITTED, EARLIEST, offsetOf, readPartition } from './consumers.ts'
@@ -32,7 +33,7 @@ export class JobClients {
       random: () => process.random(),
       nowMs: () => simulation.clock.nowMs,
       sleep: (ms) => process.sleep(ms),
-      send: (request) => simulation.callRandomBroker(({ schedules }) => callRoute(schedules, request)),
+      send: (request) => simulation.callRandomBroker(({ jobs }) => callRoute(jobs, request)),
     })
   }
 
@@ -66,7 +67,7 @@ export class JobClients {
   /** Sends a request until it succeeds. */
   async #call(request: JobRequest): Promise<{ readonly jobs?: readonly unknown[] }> {
     for (; ; await this.#client.backOff()) {
-      const reply = await this.#simulation.callRandomBroker(({ schedules }) => callRoute(schedules, request))
+      const reply = await this.#simulation.callRandomBroker(({ jobs }) => callRoute(jobs, request))
       if (reply !== null && reply.status < 300) return reply.body as object
     }
   }
@@ -78,12 +79,14 @@ export class JobClients {
   }
 
   async #countTrims(isFinished: () => boolean): Promise<void> {
-    const log = { topic: serviceTopic('scheduler'), partition: 0 }
-    for (let lastStart = 0; !isFinished(); await this.#client.process.sleep(1_000)) {
-      const start = (await offsetOf(this.#client, log, EARLIEST)) ?? 0
-      if (start > lastStart) this.#simulation.countEvent('jobs: logTrims')
-      lastStart = Math.max(lastStart, start)
-    }
+    const topic = serviceTopic('jobs')
+    const lastStarts = Array.from({ length: JOB_PARTITIONS }, () => 0)
+    for (; !isFinished(); await this.#client.process.sleep(1_000))
+      for (const [partition, lastStart] of lastStarts.entries()) {
+        const start = (await offsetOf(this.#client, { topic, partition }, EARLIEST)) ?? 0
+        if (start > lastStart) this.#simulation.countEvent('jobs: logTrims')
+        lastStarts[partition] = Math.max(lastStart, start)
+      }
   }
 
   async #readDeadLetters(): Promise<readonly JobPayload[]> {

@@ -1,5 +1,7 @@
+import type { JobCommand, JobReply } from '../../../src/extensions/jobs/state/job-commands.ts'
 import type { SchedulerCommand, SchedulerReply } from '../../../src/extensions/scheduler/state/commands.ts'
 import type { StoredSchedule } from '../../../src/extensions/scheduler/state/schedules/schedule-store.ts'
+import { RUNS_TOPIC } from '../../../src/model/formats/runs-topic.ts'
 import { isRejected } from '../../../src/state-machine/pending-requests.ts'
 import type { ClusterClient } from './cluster-client.ts'
 import { type ClusterSimulation, PARTITIONS } from './cluster-simulation.ts'
@@ -8,19 +10,25 @@ import { Violation } from './violation.ts'
 
 const KEY = 'schedules'
 const TOPIC = 'ticks'
+/** The queues that workers serve. Each has a schedule of the same name, and a partition of its own. */
+const OVERLAP = { a: 'buffer_all', b: 'cancel_other', c: 'terminate_other' } as const
+const QUEUES = Object.keys(OVERLAP)
+/** How often the final check polls for the last reports of the queues. */
+const SETTLE_POLLS_MAX = 100
 const STEP_MS = 5_000
-const WORKERS = 3
+const WORKERS = 4
 const LEASE_MS = 3_000
 const COMPLETE_PROBABILITY = 0.7
 
 /**
- * The scheduler workload: one schedule writes to a topic, and workers execute the runs of another. Each
- * scheduled time must produce one record, no run may complete twice, and no token may be issued twice.
+ * The scheduler workload: one schedule writes to a topic, and workers execute the runs of others. Each
+ * scheduled time must produce one record, no run may complete twice, and no queue may issue a token twice. The
+ * history must end each run once, and agree with every completion that a queue has acknowledged.
  */
 export class ScheduleClients {
   readonly #simulation: ClusterSimulation
   readonly #tasks: Promise<void>[] = []
-  readonly #tokens = new Set<number>()
+  readonly #tokens = new Set<string>()
   readonly #completed = new Set<string>()
   #createdMs = 0
 
@@ -36,7 +44,8 @@ export class ScheduleClients {
       const client = this.#simulation.newClient(`w${index}`)
       const run = async (): Promise<void> => {
         await ready
-        for (let number = 0; !isFinished(); number++) await this.#work(client, `w${index}-${number}`)
+        for (let number = 0; !isFinished(); number++)
+          await this.#work(client, QUEUES[index % QUEUES.length]!, `w${index}-${number}`)
       }
       this.#tasks.push(run())
     }
@@ -67,6 +76,26 @@ export class ScheduleClients {
     if (ids.length !== progress.runs || lastMs !== progress.lastMs || distinctCount !== ids.length)
       throw new Violation(`schedules: found ${distinctCount} runs, but ${progress.runs} were reported`)
     this.#simulation.countEvent('a run of a schedule')
+    await this.#checkHistory(client)
+  }
+
+  async #checkHistory(client: ClusterClient): Promise<void> {
+    for (let poll = 0; ; poll++) {
+      const found = await readPartition(client, { topic: RUNS_TOPIC, partition: 0 }, COMMITTED)
+      const outcomes = new Map<string, string>()
+      for (const { value } of found?.records ?? []) {
+        const { run_id: id, state, ended_at: endedAt } = JSON.parse(value)
+        if (outcomes.has(id)) throw new Violation(`schedules: ${id} became ${state} after it had ended`)
+        if (endedAt !== null) outcomes.set(id, state)
+      }
+      const wrong = [...this.#completed].find((id) => outcomes.get(id) !== 'completed')
+      if (wrong === undefined) return
+      if (poll === SETTLE_POLLS_MAX)
+        throw new Violation(
+          `schedules: a worker completed ${wrong}, but it is ${outcomes.get(wrong) ?? 'unfinished'}`,
+        )
+      await client.process.sleep(1_000)
+    }
   }
 
   async #setUp(client: ClusterClient): Promise<void> {
@@ -75,14 +104,16 @@ export class ScheduleClients {
     const misfire = { policy: 'fire_all', max: 10_000 } as const
     const schedules = [
       { id: TOPIC, definition: { pattern, misfire, target: { topic: TOPIC } }, endMs: null },
-      {
-        id: 'job',
-        definition: { pattern, target: { worker: 'w' }, overlap: 'buffer_all' as const },
+      ...Object.entries(OVERLAP).map(([id, overlap]) => ({
+        id,
+        definition: { pattern, target: { worker: id }, overlap },
         endMs: null,
-      },
+      })),
     ]
+    for (const queue of QUEUES)
+      while ((await this.#submitToQueue({ kind: 'put-queue', queue, settings: {} })) === null)
+        await client.backOff()
     for (; ; await client.backOff()) {
-      await submitToScheduler(this.#simulation, client, { kind: 'put-queue', queue: 'w', settings: {} })
       const reply = await submitToScheduler(this.#simulation, client, { kind: 'put', schedules })
       if (reply.kind !== 'put') continue
       const { sinceMs, setBackFromMs } = reply.states[0]!.schedule.progress
@@ -92,22 +123,31 @@ export class ScheduleClients {
   }
 
   /** Leases a run, then completes or abandons it. */
-  async #work({ process }: ClusterClient, owner: string): Promise<void> {
+  async #work({ process }: ClusterClient, queue: string, owner: string): Promise<void> {
     const take = { id: owner, owner, leaseMs: LEASE_MS, countMax: 1, waitMs: 2_000 }
-    const leased = await submitOnce(this.#simulation, { kind: 'poll', queue: 'w', reports: [], take })
+    const leased = await this.#submitToQueue({ kind: 'poll', queue, reports: [], take })
     if (leased?.kind !== 'polled' || leased.jobs.length === 0)
       return process.sleep(this.#simulation.profile.pauseMs * process.random())
     const { id, token } = leased.jobs[0]!
-    if (this.#tokens.has(token)) throw new Violation(`schedules: token ${token} was issued twice`)
-    this.#tokens.add(token)
+    if (this.#tokens.has(`${queue} ${token}`))
+      throw new Violation(`schedules: token ${token} was issued twice`)
+    this.#tokens.add(`${queue} ${token}`)
     await process.sleep(process.random() * LEASE_MS * 1.2)
     if (process.random() > COMPLETE_PROBABILITY) return
     const reports = [{ id, token, action: 'complete' } as const]
-    const reply = await submitOnce(this.#simulation, { kind: 'poll', queue: 'w', reports })
+    const reply = await this.#submitToQueue({ kind: 'poll', queue, reports })
     if (reply?.kind !== 'polled' || reply.statuses[0] !== 'ok') return
     if (this.#completed.has(id)) throw new Violation(`schedules: ${id} completed twice`)
     this.#completed.add(id)
     this.#simulation.countEvent('a worker completes a run')
+  }
+
+  /** Returns null if the command was rejected or got no reply. */
+  async #submitToQueue(command: JobCommand): Promise<JobReply | null> {
+    const reply = await this.#simulation.callRandomBroker(({ jobs }) =>
+      jobs.port.submit(command.queue, command),
+    )
+    return reply === null || isRejected(reply) ? null : reply
   }
 
   /** Returns the run IDs of all records, or null if a partition cannot be read now. */
@@ -130,17 +170,8 @@ export async function submitToScheduler(
   command: SchedulerCommand,
 ): Promise<SchedulerReply> {
   for (;;) {
-    const reply = await submitOnce(simulation, command)
-    if (reply !== null) return reply
+    const reply = await simulation.callRandomBroker(({ schedules }) => schedules.port.submit(KEY, command))
+    if (reply !== null && !isRejected(reply)) return reply
     await client.backOff()
   }
-}
-
-/** Returns null if the command was rejected or got no reply. */
-async function submitOnce(
-  simulation: ClusterSimulation,
-  command: SchedulerCommand,
-): Promise<SchedulerReply | null> {
-  const reply = await simulation.callRandomBroker(({ schedules }) => schedules.port.submit(KEY, command))
-  return reply === null || isRejected(reply) ? null : reply
 }

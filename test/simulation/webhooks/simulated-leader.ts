@@ -209,6 +209,7 @@ export class SimulatedLeader {
       isBlocked: () => false,
       isOutboxFull: () => false,
       positionOf: () => null,
+      hasPendingEffects: () => false,
       positionsOf: () => null,
     }
   }

@@ -102,7 +102,7 @@ const SNOOZE_MS = 400
 /** A delay that outlasts the run and any step of all clocks. */
 const PARKED_MS = DAY_MS / 2
 const RETRY_BACKOFF_MS = 100
-/** The dead-letter topic is an invalid target until the scheduler's leader has its metadata. */
+/** The dead-letter topic is an invalid target until the queue's leader has its metadata. */
 const TRANSIENT_PROBLEMS = /idempotency-key-in-progress|invalid-target/
 
 /** Producers and unreliable workers for the simulator and the crash tests. They use the HTTP API. */

@@ -21,6 +21,7 @@ export function fakeServiceContext(wallMs = 0, target: PartitionId | null = null
     storesReply: () => false,
     isBlocked: () => false,
     isOutboxFull: () => false,
+    hasPendingEffects: () => false,
     positionOf: () => null,
     positionsOf: () => null,
     // V8 builds this object many times faster if the spread comes last.

@@ -27,7 +27,6 @@ export function limitedMemory(bytes: number, userPercent = 100, resourcePercent 
     outbox: pool(),
     settings: pool(),
     cache: pool(),
-    backlog: pool(),
     disk: pool(),
   }
 }

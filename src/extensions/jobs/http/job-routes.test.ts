@@ -3,19 +3,20 @@ import { describe, expect, it, vi } from 'vitest'
 import { httpRequest } from '../../../../test/support/fakes/http-request.ts'
 import { systemEnvironment } from '../../../base/environment.ts'
 import type { HttpRequest } from '../../../endpoint/http-route.ts'
-import { scheduler } from '../../scheduler/service.ts'
+import { jobService } from '../service.ts'
 
 const FLOOD_SIZE = 500
 const NO_JOBS = { kind: 'polled', statuses: [], jobs: [] }
 const newUser = () => ({ nextSlice: vi.fn(async () => {}) })
 
-/** Creates the routes of a scheduler that replies only when the test calls an entry of `pending`. */
+/** Creates the routes of a service that replies only when the test calls an entry of `pending`. */
 function setUp() {
   const pending: ((reply: object) => void)[] = []
   const send = () => new Promise((resolve) => pending.push(resolve))
-  const routes = scheduler.code().routes!({
+  const routes = jobService.code().routes!({
     submit: send,
     query: send,
+    allPartitions: [0],
     isUnused: async () => false,
     environment: systemEnvironment,
   } as never)
@@ -48,7 +49,7 @@ describe.each([
   ['POST /v1/queues/:queue/take', { max_jobs: 4, wait_ms: 10_000 }],
   ['POST /v1/queues/:queue/reports', { reports: [], take: { max_jobs: 4 } }],
 ])('a flood of %s with the body %j', (operation, body) => {
-  it('reaches the scheduler in parts, and delays no other user', async () => {
+  it('reaches the leader in parts, and delays no other user', async () => {
     const { pending, call, replyToAll } = setUp()
     await call(FLOOD_SIZE, operation, { body })
     const admittedCount = pending.length

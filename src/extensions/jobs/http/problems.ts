@@ -2,7 +2,7 @@ import { defineProblems, type ProblemResponse } from '../../../endpoint/http-pro
 import type { Rejected } from '../../../state-machine/pending-requests.ts'
 import { rejectionMessages } from '../../../state-machine/service/requests/rejection-messages.ts'
 
-const REJECTION_MESSAGES = rejectionMessages('jobs', 'the partition that stores jobs is overloaded')
+const REJECTION_MESSAGES = rejectionMessages('jobs', "the queue's partition is overloaded")
 
 /** Builds an RFC 9457 error response for the jobs API. */
 export const jobProblem = defineProblems({

@@ -1,9 +1,19 @@
+import { compareStrings } from '../../../base/page-collector.ts'
 import { preconditionFailedResponse } from '../../../endpoint/conditional-requests.ts'
 import { failWith } from '../../../endpoint/http-problem.ts'
 import type { HttpRequest } from '../../../endpoint/http-route.ts'
+import type { Route } from '../../../state-machine/partition-of-key.ts'
 import { isRejected, type Rejected } from '../../../state-machine/pending-requests.ts'
 import type { RoutePort } from '../../../state-machine/service/define-service.ts'
-import type { JobCommand, JobQuery, JobReply, JobReport, TakeRequest } from '../state/job-commands.ts'
+import type { ItemPage } from '../../../state-machine/service/requests/acl-filtered-pagination.ts'
+import type {
+  JobCommand,
+  JobQuery,
+  JobReply,
+  JobReport,
+  QueueState,
+  TakeRequest,
+} from '../state/job-commands.ts'
 import { queueNotFound } from '../state/job-rejections.ts'
 import { jobProblem, jobsUnavailableProblem } from './problems.ts'
 import { withReplyMemory } from './reply-memory.ts'
@@ -14,24 +24,20 @@ const UNREADABLE_DELAY_MS = 30_000
 const RETAKES_MAX = 100
 const TAKE_ID_BYTES = 12
 
-/** The port of the service that hosts the queues. It has more kinds of replies than `JobReply`. */
-type Port = RoutePort<JobCommand, unknown, JobQuery>
+type Port = RoutePort<JobCommand, JobReply, JobQuery>
 type ReplyOf<Kind> = Extract<JobReply, { readonly kind: Kind }>
 
 /**
- * The interface through which HTTP handlers reach the job queues in their state machine. Each method
+ * The interface through which HTTP handlers reach the job queues in their partitions. Each method
  * resolves to a reply of the `expected` kind, or ends the HTTP request with an error.
  */
 export class QueueFacade {
   readonly port: Port
-  /** The routing key of the state machine that holds all queues. */
-  readonly #key: string
   #takeIdPrefix: string | undefined
   #takeCount = 0
 
-  constructor(port: Port, key: string) {
+  constructor(port: Port) {
     this.port = port
-    this.#key = key
   }
 
   async submit<Kind extends JobReply['kind']>(
@@ -41,8 +47,8 @@ export class QueueFacade {
   ): Promise<ReplyOf<Kind>> {
     // A command for a missing queue must not create the service's topic.
     if (command.kind !== 'put-queue' && (await this.port.isUnused()))
-      return expectReply(emptyReply(command), expected)
-    const send = () => this.port.submit(this.#key, command, request)
+      return expectReply(queueNotFound(command.queue), expected)
+    const send = () => this.port.submit(command.queue, command, request)
     return expectReply(await withReplyMemory(command, request, send), expected)
   }
 
@@ -77,28 +83,40 @@ export class QueueFacade {
 
   /** Withdraws a worker's `take`. With the same principal, a forwarded command cannot overtake that `take`. */
   withdraw(queue: string, takeId: string, { principal }: HttpRequest): void {
-    void this.port.submit(this.#key, { kind: 'withdraw', queue, takeId }, { principal })
+    void this.port.submit(queue, { kind: 'withdraw', queue, takeId }, { principal })
   }
 
   async query<Kind extends JobReply['kind']>(
-    query: JobQuery,
+    query: Extract<JobQuery, { queue: string }>,
     expected: Kind,
     request: HttpRequest,
   ): Promise<ReplyOf<Kind>> {
-    if (await this.port.isUnused()) return expectReply(emptyReply(query), expected)
-    const send = () => this.port.query(this.#key, query, request)
-    return expectReply(await withReplyMemory(query, request, send), expected)
+    if (await this.port.isUnused()) return expectReply(queueNotFound(query.queue), expected)
+    return expectReply(await this.#query(query.queue, query, request), expected)
+  }
+
+  /** Merges the pages of all partitions. It fails if one is unavailable, so a list never silently lacks queues. */
+  async list(
+    query: Extract<JobQuery, { kind: 'list-queues' }>,
+    request: HttpRequest,
+  ): Promise<ItemPage<QueueState>> {
+    if (await this.port.isUnused()) return { items: [], next: null }
+    const replies = await Promise.all(
+      this.port.allPartitions.map((partition) => this.#query(partition, query, request)),
+    )
+    const pages = replies.map((reply) => expectReply(reply, 'queues' as const))
+    const states = pages.flatMap((page) => page.states).sort((a, b) => compareStrings(a.name, b.name))
+    const items = states.slice(0, query.page.limit)
+    const hasMore = states.length > items.length || pages.some((page) => page.hasMore)
+    return { items, next: hasMore ? items.at(-1)!.name : null }
+  }
+
+  #query(route: Route, query: JobQuery, request: HttpRequest): Promise<JobReply | Rejected> {
+    return withReplyMemory(query, request, () => this.port.query(route, query, request))
   }
 }
 
-/** Returns the reply of a service that has no queues. */
-function emptyReply(request: JobCommand | JobQuery): JobReply {
-  if (request.kind === 'list-queues') return { kind: 'queues', states: [], hasMore: false }
-  return queueNotFound(request.queue)
-}
-
-function expectReply<Kind>(result: unknown, expected: Kind): ReplyOf<Kind> {
-  const reply = result as JobReply | Rejected
+function expectReply<Kind>(reply: JobReply | Rejected, expected: Kind): ReplyOf<Kind> {
   if (isRejected(reply)) failWith(jobsUnavailableProblem(reply))
   if (reply.kind === 'version-conflict') failWith(preconditionFailedResponse(reply.error))
   if (reply.kind === 'job-rejected') failWith(jobProblem(reply.reason, reply.detail))

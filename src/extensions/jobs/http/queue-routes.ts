@@ -31,10 +31,8 @@ const listQueues = defineListRoute('/v1/queues', {
   resourceType: 'queue',
   schema: QUEUE_PAGE_SCHEMA,
   only: enumOf(['failing'], '`failing` returns only queues that have failed jobs or are stalled.'),
-  async read(queues: QueueFacade, page, request, only) {
-    const { states, hasMore } = await queues.query({ kind: 'list-queues', page, only }, 'queues', request)
-    return { items: states, next: hasMore ? states.at(-1)!.name : null }
-  },
+  read: (queues: QueueFacade, page, request, only) =>
+    queues.list({ kind: 'list-queues', page, only }, request),
   nameOf: ({ name }) => name,
   toJson: queueJson,
 })

@@ -17,7 +17,7 @@ const budgets = new WeakMap<object, ByteBudget>()
 
 /**
  * Calls `send` once the largest possible reply to `message` fits in the user's budget. The listener charges a
- * response only when it exists, so small requests could otherwise pile up gigabytes on the scheduler's leader.
+ * response only when it exists, so small requests could otherwise pile up gigabytes on a queue's leader.
  * @throws ProblemError if the client disconnected or lost its permission while the request waited
  */
 export async function withReplyMemory<Reply>(

@@ -4,6 +4,7 @@ import type { Owner } from '../../../model/security/owner.ts'
 import type { StoredValue } from '../../../state-machine/service/service-machine.ts'
 import type { TimerChange } from '../../../state-machine/state-machine.ts'
 import type { QueueSettings } from '../queue-settings.ts'
+import type { RunOffer } from '../run-messages.ts'
 import type { AttemptError, AttemptProgress, JobHeader } from './job-values.ts'
 
 /**
@@ -134,6 +135,12 @@ export type JobQuery =
   | { readonly kind: 'list-errors'; readonly queue: string }
   | JobScan
 
+/** The scheduler's query for those of these queues that exist. */
+export interface QueueLookup {
+  readonly kind: 'find-queues'
+  readonly names: readonly string[]
+}
+
 /** One bounded step of a scan over the jobs with a number from `after` to `before`, both exclusive. */
 export interface JobScan {
   readonly kind: 'list-jobs'
@@ -219,11 +226,7 @@ export interface LeasedJob {
   readonly payload: StoredValue
   readonly timeoutMs?: number | undefined
   /** Set for a schedule run. */
-  readonly schedule?: {
-    readonly id: string
-    readonly scheduledMs: number
-    readonly headers: Readonly<Record<string, string>>
-  }
+  readonly schedule?: RunOffer['schedule']
 }
 
 /** Why a command or query for a job queue was rejected. Each value is also an HTTP problem type. */
@@ -245,6 +248,7 @@ export type JobReply =
   /** The reply to a command or query for a queue. For `delete-queue`, it has the state before the deletion. */
   | { readonly kind: 'queue'; readonly state: QueueState; readonly isNew: boolean }
   | { readonly kind: 'queues'; readonly states: readonly QueueState[]; readonly hasMore: boolean }
+  | { readonly kind: 'queues-found'; readonly names: readonly string[] }
   /** One ID for each job of an `enqueue`. `duplicates` has the indexes of the jobs that already existed. */
   | { readonly kind: 'enqueued'; readonly ids: readonly string[]; readonly duplicates: readonly number[] }
   /** The reply to `change-job`. For `delete`, it has the state before the deletion. */

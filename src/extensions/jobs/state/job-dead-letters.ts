@@ -76,10 +76,7 @@ function deadLetter(
   return { key: Buffer.from(id), value: Buffer.from(payload), headers }
 }
 
-/**
- * Returns the queue name if a scheduler record is a job's dead letter. A schedule cannot imitate one, because
- * its custom headers never come last.
- */
+/** Returns the queue name if an outbox record is a job's dead letter. */
 export function queueOfDeadLetter({ headers = [] }: EffectRecord): string | undefined {
   const last = headers.at(-1)
   return last?.key === QUEUE_HEADER ? String(last.value) : undefined

@@ -1,9 +1,22 @@
-import type { ServiceDecision } from '../../../state-machine/service/service-machine.ts'
+import { NO_CHANGE, type ServiceDecision } from '../../../state-machine/service/service-machine.ts'
 import type { DispatchCommand, JobReply } from './job-commands.ts'
 import type { QueueEvent } from './queue-store.ts'
+import type { RunEvent } from './runs/offered-runs.ts'
 
-/** One step of a decision about a queue. `RunEvent` is the type of the events that change schedule runs. */
-export type JobDecision<RunEvent = never> = ServiceDecision<DispatchCommand, QueueEvent | RunEvent, JobReply>
+/** An event in the log of a partition of the job service. */
+export type JobEvent = QueueEvent | RunEvent
+
+/** One step of a decision about a queue. */
+export type JobDecision = ServiceDecision<DispatchCommand, JobEvent, JobReply>
 
 /** The steps of one atomic decision. The events of each step are applied before the generator continues. */
-export type Steps<Result = void, RunEvent = never> = Generator<JobDecision<RunEvent>, Result, undefined>
+export type Steps<Result = void> = Generator<JobDecision, Result, undefined>
+
+/** Returns the first of a generator's steps, with the others chained to it through `next`. */
+export function chainSteps<Command, Event, Reply>(
+  steps: Iterator<ServiceDecision<Command, Event, Reply>, void, undefined>,
+): ServiceDecision<Command, Event, Reply> {
+  const step = steps.next()
+  // V8 builds this object many times faster if the spread comes last.
+  return step.done === true ? NO_CHANGE : { next: () => chainSteps(steps), ...step.value }
+}

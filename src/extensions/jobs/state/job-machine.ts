@@ -1,61 +1,95 @@
-import type { DefinitionStatus, DenialOf } from '../../../state-machine/service/service-access.ts'
+import { RUN_MESSAGES_TOPIC } from '../../../model/formats/runs-topic.ts'
+import { unlimitedMemory } from '../../../state-machine/service/memory-budget.ts'
+import { routeOrCreateTopic } from '../../../state-machine/service/outbox/placeholder-routes.ts'
 import {
-  type EffectRecord,
+  type DefinitionStatus,
+  type DenialChecks,
+  SERVICE_ACTOR,
+} from '../../../state-machine/service/service-access.ts'
+import {
+  type Effect,
+  type InputCapability,
+  type InputDecision,
+  NO_CHANGE,
+  type OutboxCapability,
   replyWith,
   type ServiceContext,
+  type ServiceMachine,
+  type Shard,
+  type StatusCapability,
+  type TimerCapability,
+  type ValueCapability,
 } from '../../../state-machine/service/service-machine.ts'
 import type { ScrapeTime, ServiceSample } from '../../../state-machine/service/status/service-metric.ts'
-import type { NamedTimers } from '../../../state-machine/timers/named-timers.ts'
-import type { DispatchCommand, JobCommand, JobQuery, JobReply } from './job-commands.ts'
+import { NamedTimers } from '../../../state-machine/timers/named-timers.ts'
+import type { TimerQueue } from '../../../state-machine/timers/timer-queue.ts'
+import type { RunOffer, RunRecall } from '../run-messages.ts'
+import type { DispatchCommand, JobCommand, JobQuery, JobReply, QueueLookup } from './job-commands.ts'
 import { queueDenialReason, queueOfDeadLetter } from './job-dead-letters.ts'
-import type { JobDecision, Steps } from './job-decision.ts'
+import { chainSteps, type JobDecision, type JobEvent, type Steps } from './job-decision.ts'
 import { JobLeases } from './job-leases.ts'
 import { JobQueues } from './job-queues.ts'
-import type { LeaseIndex } from './leases/lease-index.ts'
-import type { WaitingWorkers } from './leases/waiting-workers.ts'
+import { LeaseIndex } from './leases/lease-index.ts'
+import { WaitingWorkers } from './leases/waiting-workers.ts'
 import { WorkDispatcher } from './leases/work-dispatcher.ts'
-import type { WorkSource } from './leases/work-source.ts'
 import { QueueMaintenance } from './queue-maintenance.ts'
 import { QueueMonitor } from './queue-monitor.ts'
-import type { QueueStore } from './queue-store.ts'
+import { QueueStore } from './queue-store.ts'
+import { OfferedRuns } from './runs/offered-runs.ts'
+import { RunLeases } from './runs/run-leases.ts'
 import { rerouteDeadLetter } from './topic-effects.ts'
 
-/** The state that the job queues share with the schedule runs in the same partition. */
-interface SharedState<RunEvent> {
-  readonly queues: QueueStore
-  readonly runs: WorkSource<RunEvent>
-  readonly timers: NamedTimers
-  readonly index: LeaseIndex
-  readonly waiting: WaitingWorkers
-}
+type Command = JobCommand | DispatchCommand
 
-/**
- * The job queues of one partition, as a part of the state machine that hosts them. Every command and timer
- * concerns one queue. `RunEvent` is the type of the events with which the host changes its schedule runs.
- */
-export class JobMachine<RunEvent> {
-  readonly maintenance: QueueMaintenance
+/** The state machine for the job queues of one partition. Every command and timer concerns one queue. */
+export class JobMachine implements ServiceMachine<Command, JobEvent, JobReply, JobQuery | QueueLookup> {
+  readonly timers: TimerCapability<Command, JobEvent, JobReply> = this
+  readonly values: ValueCapability
+  readonly input: InputCapability<JobEvent, Command> = this
+  readonly outbox: OutboxCapability<Command, JobEvent, JobReply> = this
+  readonly status: StatusCapability = this
   readonly #store: QueueStore
+  readonly #offered: OfferedRuns
+  readonly #runs: RunLeases
+  readonly #waiting: WaitingWorkers
+  readonly #wallTimers: NamedTimers
+  readonly #maintenance: QueueMaintenance
   readonly #monitor: QueueMonitor
   readonly #queues: JobQueues
-  readonly #dispatcher: WorkDispatcher<RunEvent>
+  readonly #dispatcher: WorkDispatcher
 
-  constructor(shared: SharedState<RunEvent>) {
-    const { queues, runs, timers, index, waiting } = shared
-    this.#store = queues
-    this.maintenance = new QueueMaintenance(queues, timers, index, runs)
-    this.#monitor = new QueueMonitor(queues, runs, waiting)
-    this.#queues = new JobQueues(queues, this.maintenance, this.#monitor)
-    const jobs = new JobLeases(queues, index)
-    this.#dispatcher = new WorkDispatcher({ ...shared, jobs, maintenance: this.maintenance })
+  constructor(
+    timerQueue: TimerQueue,
+    tokenFloor = 0,
+    memory = unlimitedMemory(),
+    shard: Shard = { partition: 0, partitionCount: 1 },
+  ) {
+    const index = new LeaseIndex(tokenFloor)
+    this.#store = new QueueStore(memory, index, shard)
+    this.values = this.#store
+    this.#offered = new OfferedRuns(index)
+    this.#runs = new RunLeases(this.#offered, this.#store, index)
+    this.#waiting = new WaitingWorkers(memory.state.limits.userPercent)
+    this.#wallTimers = new NamedTimers(timerQueue)
+    this.#maintenance = new QueueMaintenance(this.#store, this.#wallTimers, index, this.#runs)
+    this.#monitor = new QueueMonitor(this.#store, this.#runs, this.#waiting, shard.partitionCount)
+    this.#queues = new JobQueues(this.#store, this.#maintenance, this.#monitor)
+    this.#dispatcher = new WorkDispatcher({
+      runs: this.#runs,
+      jobs: new JobLeases(this.#store, index),
+      queues: this.#store,
+      maintenance: this.#maintenance,
+      waiting: this.#waiting,
+      index,
+    })
   }
 
-  *decide(
-    command: JobCommand | DispatchCommand,
-    requestId: number,
-    context: ServiceContext,
-  ): Steps<void, RunEvent> {
-    this.maintenance.detectOutage((command.kind === 'continue-poll' ? command.poll : command).queue, context)
+  decide(command: Command, requestId: number, context: ServiceContext): JobDecision {
+    return chainSteps(this.#decide(command, requestId, context))
+  }
+
+  *#decide(command: Command, requestId: number, context: ServiceContext): Steps {
+    this.#maintenance.detectOutage((command.kind === 'continue-poll' ? command.poll : command).queue, context)
     switch (command.kind) {
       case 'poll':
         return yield* this.#dispatcher.poll(
@@ -76,10 +110,10 @@ export class JobMachine<RunEvent> {
       case 'expire-receipts':
         return yield { events: [{ ...command, kind: 'receipts', added: null }] }
       case 'sweep':
-        this.maintenance.onSweepTimer(command.queue)
+        this.#maintenance.onSweepTimer(command.queue)
         break
       case 'recover':
-        yield this.maintenance.recover(command.queue, command.after, context)
+        yield this.#maintenance.recover(command.queue, command.after, context)
         break
       case 'offer':
         break
@@ -90,21 +124,60 @@ export class JobMachine<RunEvent> {
     yield* this.#dispatcher.offer(command.queue, context)
   }
 
-  query(query: JobQuery, context: ServiceContext): JobReply {
-    return this.#queues.query(query, context)
+  consumeDigest(digest: unknown, context: ServiceContext): InputDecision<JobEvent, Command> {
+    return chainSteps(this.#receive(digest as readonly (RunOffer | RunRecall)[], context))
   }
 
-  /** Reroutes a job's dead letter whose topic was deleted. Returns null for any other record. */
-  undeliverable(record: EffectRecord, context: ServiceContext): JobDecision | null {
+  *#receive(messages: readonly (RunOffer | RunRecall)[], context: ServiceContext) {
+    for (const message of messages) {
+      const { timers = [], ...decision } = this.#runs.receive(message, context)
+      yield { ...decision, timers: [...timers, ...this.#waiting.offerTimers(message.queue)] }
+    }
+  }
+
+  /** The scheduler has reserved the memory of its offers, so one queue never blocks the messages for others. */
+  isFull(): boolean {
+    return false
+  }
+
+  query(query: JobQuery | QueueLookup, context: ServiceContext): JobReply {
+    if (query.kind !== 'find-queues') return this.#queues.query(query, context)
+    return { kind: 'queues-found', names: query.names.filter((name) => this.#store.get(name) !== undefined) }
+  }
+
+  resume(context: ServiceContext): JobDecision {
+    return { events: [], timers: [...this.#runs.resume(context), ...this.#maintenance.resume(context)] }
+  }
+
+  apply(event: JobEvent): void {
+    if ('queue' in event || event.kind === 'job-counters') this.#store.apply(event)
+    else this.#offered.apply(event)
+  }
+
+  *checkpoint(): Generator<JobEvent, void, undefined> {
+    yield* this.#store.checkpoint()
+    yield* this.#offered.checkpoint()
+  }
+
+  timerName(timerId: number): string | undefined {
+    return this.#wallTimers.nameOf(timerId)
+  }
+
+  due(timerId: number, context: ServiceContext): JobDecision {
+    const queue = this.timerName(timerId)
+    return queue === undefined ? NO_CHANGE : this.#maintenance.handleTimer(queue, timerId, context)
+  }
+
+  undeliverable({ records }: Effect, context: ServiceContext): JobDecision {
+    const record = records[0]!
     const queue = queueOfDeadLetter(record)
-    if (queue === undefined) return null
+    if (queue === undefined) return routeOrCreateTopic(RUN_MESSAGES_TOPIC, record, SERVICE_ACTOR, context)
     const { settings, owner } = this.#store.get(queue)?.stored ?? {}
     return rerouteDeadLetter(settings?.dead_letter, record, owner, context)
   }
 
-  *statuses(denialOf: DenialOf): Iterable<DefinitionStatus> {
-    for (const { stored } of [...this.#store.from()])
-      yield [`queue ${stored.name}`, queueDenialReason(stored, denialOf)]
+  *statuses({ denialOf }: DenialChecks): Iterable<DefinitionStatus> {
+    for (const { stored } of [...this.#store.from()]) yield [stored.name, queueDenialReason(stored, denialOf)]
   }
 
   samples(metric: string, time: ScrapeTime): Iterable<ServiceSample> {

@@ -27,8 +27,8 @@ import {
   triggerRun,
 } from '../../../../test/support/fixtures/queue-fixture.ts'
 import { stepsOf } from '../../../../test/support/fixtures/scheduler-fixture.ts'
-import type { SchedulerEvent } from '../../scheduler/state/commands.ts'
-import { SchedulerMachine } from '../../scheduler/state/scheduler-machine.ts'
+import type { JobEvent } from './job-decision.ts'
+import { JobMachine } from './job-machine.ts'
 import { ROW_BYTES } from './job-row.ts'
 import { decodeValue, encodeValue } from './job-values.ts'
 
@@ -145,9 +145,9 @@ describe.each(WORK_KINDS)('the lease on a %s', (_kind, add) => {
     const jobs = take()
     expect(report(action, [...jobs, ...jobs])).toEqual(['ok', 'ok'])
     fixture.restart()
-    const { length } = fixture.events
+    const { length } = fixture.jobs.events
     expect([...report(action, jobs), ...report(other, jobs)]).toEqual(['ok', 'lease-lost'])
-    expect(fixture.events).toHaveLength(length)
+    expect(fixture.jobs.events).toHaveLength(length)
   })
 
   it('is renewed and returned to a retry by the same user, also after a failover', () => {
@@ -202,7 +202,7 @@ describe('a queue', () => {
 
   it('leases a job to an idle worker in the decision that enqueues it', () => {
     fixture.submit(takeCommand({ waitMs: 1_000 }))
-    const steps = stepsOf(fixture.machine, enqueueCommand({}), fakeServiceContext(NOON))
+    const steps = stepsOf(fixture.jobs.machine, enqueueCommand({}), fakeServiceContext(NOON))
     expect(steps.flatMap(({ replies = [] }) => replies.map(({ reply }) => reply.kind))).toEqual([
       'enqueued',
       'polled',
@@ -221,17 +221,10 @@ describe('a queue', () => {
     expect(take()).toHaveLength(4)
   })
 
-  it('must exist for a schedule, whose runs wait while it is deleted', () => {
+  it('keeps the runs of a schedule while it is deleted', () => {
     triggerRun()
     fixture.execute({ kind: 'delete-queue', queue })
-    const schedules = [
-      { id: 'new', definition: { pattern: '@daily', target: { worker: queue } }, endMs: null },
-    ]
-    expect(fixture.execute({ kind: 'put', schedules })).toMatchObject({ reason: 'invalid-target' })
     expect(fixture.execute(takeCommand())).toMatchObject({ reason: 'queue-not-found' })
-    expect(fixture.query({ kind: 'show', id: 'daily' })).toMatchObject({
-      state: { blockedReason: expect.stringContaining('queue mail does not exist') },
-    })
     put()
     expect(take()).toHaveLength(1)
   })
@@ -314,7 +307,7 @@ describe('a queue', () => {
     expect(report('complete', take())).toEqual(Array(1_000).fill('ok'))
     fixture.pass(MINUTE)
     expect(counts().completed).toBe(0)
-    const sizes = fixture.events.flatMap((event) =>
+    const sizes = fixture.jobs.events.flatMap((event) =>
       event.kind === 'jobs' ? event.rows.length / ROW_BYTES : [],
     )
     expect(sizes.filter((size) => size > 500)).toEqual([1_000, 1_000])
@@ -335,23 +328,23 @@ describe('a queue', () => {
   it.each([
     ['memory', '1'],
     ['disk space', '1'.repeat(1_000)],
-  ])('drains when its %s is used up, and leaves room for schedules', (_pool, payload) => {
+  ])('drains when its %s is used up', (_pool, payload) => {
     const memory = limitedMemory(30_000)
     startQueue(memory)
     put({ retention_jobs: 0 })
-    const emptyBytes = memory.backlog.usedBytes
+    const emptyBytes = memory.state.usedBytes
     while (fixture.execute(enqueueCommand({ payload })).kind === 'enqueued');
     expect(fixture.replies.at(-1)).toMatchObject({ reason: 'too-many-jobs' })
     expect(fixture.put('daily', {}).kind).toBe('put')
     for (let jobs = take(); jobs.length > 0; jobs = take()) {
       expect(report('complete', jobs, { result: '1'.repeat(30_000) })).toContain('result-dropped')
     }
-    expect([memory.backlog.usedBytes, memory.disk.usedBytes]).toEqual([emptyBytes, 0])
+    expect([memory.state.usedBytes, memory.disk.usedBytes]).toEqual([emptyBytes, 0])
   })
 })
 
 it.each([
-  ['backlog', '1'],
+  ['state', '1'],
   ['disk', '1'.repeat(1_000)],
 ] as const)('keeps a user who takes over queues within its share of the %s pool', (pool, payload) => {
   const memory = limitedMemory(100_000, 50)
@@ -430,7 +423,7 @@ describe('a job', () => {
     startQueue(memory)
     put({ retry: { attempts: 9, delay_ms: 0 } })
     const [id] = enqueue({})
-    memory.backlog.add(100_000)
+    memory.state.add(100_000)
     for (const error of ['a', 'b', 'c\0'])
       report('fail', take(), { error, errorStack: 's'.repeat(200), log: 'line' })
     expect(show(id).attempts).toMatchObject([{ attempt: 3, error: 'c?', error_stack: null, log: '' }])
@@ -439,7 +432,7 @@ describe('a job', () => {
   it('can be promoted while delayed, and deleted in any state', () => {
     const memory = limitedMemory(100_000)
     startQueue(memory)
-    const emptyBytes = memory.backlog.usedBytes
+    const emptyBytes = memory.state.usedBytes
     const ids = enqueue({ deduplicationId: 'd' }, { group: 'g' }, { delayMs: MINUTE })
     expect(change('promote', ids[0])).toMatchObject({ reason: 'job-state-conflict' })
     change('promote', ids[2])
@@ -447,7 +440,7 @@ describe('a job', () => {
     report('fail', jobs.slice(2), { log: 'line' })
     for (const id of ids) change('delete', id)
     expect(report('complete', jobs)).toEqual(Array(3).fill('lease-lost'))
-    expect([memory.backlog.usedBytes, memory.disk.usedBytes]).toEqual([emptyBytes, 0])
+    expect([memory.state.usedBytes, memory.disk.usedBytes]).toEqual([emptyBytes, 0])
   })
 
   it.each(['waiting', 'running'])('frees its deduplication ID if it is cancelled while %s', (state) => {
@@ -547,7 +540,7 @@ describe('a job', () => {
       ...fakeServiceContext(fixture.wallMs),
       tryReadValues: () => [encodeValue(null, '1'), ''],
     }
-    expect(fixture.machine.due(readers[0]!, loaded).effects).toHaveLength(1)
+    expect(fixture.jobs.machine.due(readers[0]!, loaded).effects).toHaveLength(1)
   })
 
   it.each([
@@ -577,9 +570,9 @@ describe('a job', () => {
 describe('after a log repair', () => {
   /** Runs `act`, and discards the first event that it logs. */
   function lose<Result>(act: () => Result): Result {
-    const { length } = fixture.events
+    const { length } = fixture.jobs.events
     const result = act()
-    fixture.events.splice(length, 1)
+    fixture.jobs.events.splice(length, 1)
     return result
   }
 
@@ -587,7 +580,7 @@ describe('after a log repair', () => {
     enqueue({})
     report('renew', lose(take))
     fixture.restart()
-    fixture.events.push(...fixture.machine.checkpoint())
+    fixture.jobs.events.push(...fixture.jobs.machine.checkpoint())
     fixture.restart()
     fixture.pass(MINUTE)
     expect(take()).toMatchObject([{ attempt: 1, payload: { text: encodeValue(null, '1') } }])
@@ -605,8 +598,8 @@ describe('after a log repair', () => {
 })
 
 describe('a checkpoint', () => {
-  const create = () => new SchedulerMachine({ add: () => {} })
-  const observe = (machine: SchedulerMachine) => {
+  const create = () => new JobMachine({ add: () => {} })
+  const observe = (machine: JobMachine) => {
     const context = fakeServiceContext(fixture.wallMs)
     const commands = [
       enqueueCommand({ deduplicationId: 'd' }, {}),
@@ -637,7 +630,7 @@ describe('a checkpoint', () => {
       change('cancel', ids[4])
       fixture.pass(1_000)
       if (isDeleted) fixture.execute({ kind: 'delete-queue', queue })
-      expectCheckpointEquivalence<SchedulerEvent, SchedulerMachine>(create, fixture.events, observe)
+      expectCheckpointEquivalence<JobEvent, JobMachine>(create, fixture.jobs.events, observe)
     }
   })
 
@@ -647,9 +640,9 @@ describe('a checkpoint', () => {
       enqueue(...many(1_000, { priority: round % 2 }))
       report('complete', take({ countMax: 300 }).slice(10))
     }
-    const { original, replayed } = replayFromCheckpoint<SchedulerEvent, SchedulerMachine>(
+    const { original, replayed } = replayFromCheckpoint<JobEvent, JobMachine>(
       create,
-      fixture.events,
+      fixture.jobs.events,
       6,
       1,
     )

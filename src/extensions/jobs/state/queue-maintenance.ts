@@ -27,9 +27,6 @@ const SWEEP_INTERVAL_MS_MAX = 10_000
 const CLOCK_SKEW_MS_MAX = 60_000
 const RETAINED_STAGES = ['completed', 'failed', 'cancelled'] as const
 
-/** Precedes the queue name in the name of a dead-letter timer. No schedule name or run ID starts with it. */
-export const DEAD_LETTER_TIMER_PREFIX = '@'
-
 /** The leader's timers for one queue. */
 interface QueueTimers {
   /** The monotonic time of the next sweep. */
@@ -121,7 +118,7 @@ export class QueueMaintenance {
       yield { events: [{ kind: 'rate-usage', queue: name, scope: 'group_rate_limit', ...expired.change }] }
     let delayMs = jobs.dependencies.hasWork ? 0 : Math.min(waitMs, expired?.waitMs ?? waitMs)
     if (jobs.count('dead-lettering') > 0) {
-      timers.deadLetterTimerId ??= this.#wallTimers.add(0, DEAD_LETTER_TIMER_PREFIX + name)
+      timers.deadLetterTimerId ??= this.#wallTimers.add(0, name)
       delayMs = Math.min(delayMs, BLOCKED_RETRY_MS)
     } else this.#cancelDeadLetterTimer(timers)
     if (queue.leases.size + this.#runs.leasesOf(name).size > 0) delayMs = Math.min(delayMs, LEASE_WATCH_MS)
@@ -137,9 +134,9 @@ export class QueueMaintenance {
     yield { events: [], timers: [sweepTimer(queue, delayMs)] }
   }
 
-  /** Handles a dead-letter timer. After any progress, a sweep applies retention and continues. */
-  handleTimer(timerName: string, timerId: number, context: ServiceContext): JobDecision {
-    const queue = this.#queues.get(timerName.slice(DEAD_LETTER_TIMER_PREFIX.length))!
+  /** Handles a queue's dead-letter timer. After any progress, a sweep applies retention and continues. */
+  handleTimer(name: string, timerId: number, context: ServiceContext): JobDecision {
+    const queue = this.#queues.get(name)!
     const decision = writeDeadLetters(queue, timerId, context)
     return decision.events.length === 0 ? decision : { ...decision, timers: [sweepTimer(queue, 0)] }
   }

@@ -5,7 +5,10 @@ import type { WaitingWorkers } from './leases/waiting-workers.ts'
 import type { WorkSource } from './leases/work-source.ts'
 import type { Queue, QueueStore } from './queue-store.ts'
 
-/** Further queues share the series `__other`, which bounds the time and size of a scrape. */
+/**
+ * Further queues share the series `__other`, which bounds the time and size of a scrape. The partitions divide these
+ * numbers, but each gets at least a tenth.
+ */
 const METRIC_QUEUES_MAX = 500
 const HISTOGRAM_QUEUES_MAX = 100
 /** How long jobs must wait without any start until a queue is stalled, if it has no workers or only busy ones. */
@@ -17,8 +20,15 @@ export class QueueMonitor {
   readonly #queues: QueueStore
   readonly #runs: Pick<WorkSource, 'leasesOf'>
   readonly #waiting: WaitingWorkers
+  readonly #seriesDivisor: number
 
-  constructor(queues: QueueStore, runs: Pick<WorkSource, 'leasesOf'>, waiting: WaitingWorkers) {
+  constructor(
+    queues: QueueStore,
+    runs: Pick<WorkSource, 'leasesOf'>,
+    waiting: WaitingWorkers,
+    partitionCount: number,
+  ) {
+    this.#seriesDivisor = Math.min(partitionCount, 10)
     this.#queues = queues
     this.#runs = runs
     this.#waiting = waiting
@@ -47,7 +57,7 @@ export class QueueMonitor {
       QUEUE_GAUGES.find(({ name }) => name === metric)?.field,
       JOB_HISTOGRAMS.find(({ name }) => name === metric)?.field,
     ]
-    let freeCount = histogram ? HISTOGRAM_QUEUES_MAX : METRIC_QUEUES_MAX
+    let freeCount = Math.floor((histogram ? HISTOGRAM_QUEUES_MAX : METRIC_QUEUES_MAX) / this.#seriesDivisor)
     let oldestOtherMs = 0
     for (const queue of this.#queues.from()) {
       const labels = { queue: freeCount-- > 0 ? queue.stored.name : '__other' }

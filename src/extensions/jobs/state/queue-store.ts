@@ -4,7 +4,7 @@ import { type MemoryAccount, SlotPool } from '../../../base/memory-pool.ts'
 import { SortedStringSet } from '../../../base/sorted-string-set.ts'
 import type { Owner } from '../../../model/security/owner.ts'
 import type { PartitionMemory } from '../../../state-machine/service/memory-budget.ts'
-import type { ValueCapability } from '../../../state-machine/service/service-machine.ts'
+import type { Shard, ValueCapability } from '../../../state-machine/service/service-machine.ts'
 import { StateMap } from '../../../state-machine/state-map.ts'
 import { isSameRate, type QueueSettings, RUNNING_JOBS_MAX } from '../queue-settings.ts'
 import { type AttemptValue, encodeAttemptValues } from './attempt-index.ts'
@@ -24,7 +24,10 @@ export const LEASE_BYTES = 1_500
 const QUEUE_BYTES = 10_000
 /** The memory of the largest usage of a queue's own rate limit. */
 const RATE_BYTES_MAX = 3_000
-/** Job numbers are given to queues in ranges of this size, so that a number alone identifies the queue. */
+/**
+ * Job numbers are given to queues in ranges of this size, so that a number alone identifies the queue. The
+ * partitions take turns at the ranges, so no two issue the same number.
+ */
 const RANGE_SIZE = 2 ** 16
 const CHECKPOINT_EVENT_JOBS = 500
 /** A checkpoint event ends with the job that takes it past this many attempt values and dependencies. */
@@ -110,9 +113,12 @@ export class QueueStore implements ValueCapability {
   readonly #queues = new StateMap<string, Queue>()
   readonly #names = new SortedStringSet()
   readonly #queueOfRange = new Map<number, Queue>()
-  #lastRange = 0
+  readonly #partitionCount: number
+  #lastRange: number
 
-  constructor(memory: PartitionMemory, leaseIndex: LeaseIndex) {
+  constructor(memory: PartitionMemory, leaseIndex: LeaseIndex, { partition, partitionCount }: Shard) {
+    this.#partitionCount = partitionCount
+    this.#lastRange = partition
     this.receipts = new ReportReceipts(memory.responses)
     this.#memory = memory
     this.#leaseIndex = leaseIndex
@@ -139,13 +145,14 @@ export class QueueStore implements ValueCapability {
   reserveNumbers(queue: Queue, count: number): number {
     const { lastNumber } = queue
     const fits = lastNumber > 0 && rangeOf(lastNumber + count) === rangeOf(lastNumber)
-    const first = fits ? lastNumber + 1 : ++this.#lastRange * RANGE_SIZE
+    if (!fits) this.#lastRange += this.#partitionCount
+    const first = fits ? lastNumber + 1 : this.#lastRange * RANGE_SIZE
     queue.lastNumber = first + count - 1
     return first
   }
 
   memoryOf({ name, owner }: StoredQueue): MemoryAccount {
-    return this.#memory.backlog.of(owner?.name).resource(`queue ${name}`)
+    return this.#memory.state.of(owner?.name).resource(`queue ${name}`)
   }
 
   diskOf({ name, owner }: StoredQueue): MemoryAccount {
@@ -185,7 +192,7 @@ export class QueueStore implements ValueCapability {
   #save(stored: StoredQueue): void {
     let queue = this.get(stored.name)
     if (queue === undefined) {
-      const leaseSlots = new SlotPool(RUNNING_JOBS_MAX, this.#memory.backlog.limits.userPercent)
+      const leaseSlots = new SlotPool(RUNNING_JOBS_MAX, this.#memory.state.limits.userPercent)
       queue = {
         stored,
         jobs: new JobTable(),

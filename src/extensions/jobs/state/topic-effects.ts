@@ -1,30 +1,17 @@
-import type { Uuid } from '../../../base/uuid.ts'
-import { RUNS_TOPIC } from '../../../model/formats/runs-topic.ts'
+import { RUN_MESSAGES_TOPIC, RUNS_TOPIC } from '../../../model/formats/runs-topic.ts'
 import { WEBHOOK_CALLS_TOPIC } from '../../../model/formats/scheduled-webhook-records.ts'
 import type { Owner } from '../../../model/security/owner.ts'
-import { partitionOfKey } from '../../../state-machine/partition-of-key.ts'
-import { type Actor, SERVICE_ACTOR } from '../../../state-machine/service/service-access.ts'
+import { routeOrCreateTopic, routeOrWait } from '../../../state-machine/service/outbox/placeholder-routes.ts'
 import {
   type Effect,
   type EffectRecord,
   NO_CHANGE,
   type ServiceContext,
+  type ServiceDecision,
 } from '../../../state-machine/service/service-machine.ts'
-import type { JobDecision } from './job-decision.ts'
 
 /** The header of a dead letter that holds the error message, as in Kafka Connect. */
 export const ERROR_HEADER = '__connect.errors.exception.message'
-
-/**
- * A placeholder ID that no topic has. Dead letters addressed to it wait in the outbox, and are rerouted once
- * their topic is created.
- */
-const PLACEHOLDER_ID = 'millrace-letters' as Uuid
-/**
- * Waiting dead letters are hashed by topic into this many outbox queues, so a topic that cannot be created
- * blocks few others.
- */
-const PLACEHOLDER_PARTITION_COUNT = 1_000
 
 /**
  * Returns the effect (outbox entry) that writes the dead letter of a job or schedule run on behalf of `owner`.
@@ -36,12 +23,7 @@ export function deadLetterEffect(
   owner: Owner | undefined,
   context: ServiceContext,
 ): Effect {
-  const route = context.routeOf(topic, record, owner)
-  const placeholder = {
-    topicId: PLACEHOLDER_ID,
-    partition: partitionOfKey(topic, PLACEHOLDER_PARTITION_COUNT),
-  }
-  return { target: typeof route === 'object' ? route : placeholder, records: [record], user: owner?.name }
+  return { target: routeOrWait(topic, record, owner, context), records: [record], user: owner?.name }
 }
 
 /**
@@ -54,7 +36,7 @@ export function topicEffect(
   owner: Owner | undefined,
   context: ServiceContext,
 ): Effect | string {
-  if (topic === RUNS_TOPIC || topic === WEBHOOK_CALLS_TOPIC)
+  if (topic === RUNS_TOPIC || topic === RUN_MESSAGES_TOPIC || topic === WEBHOOK_CALLS_TOPIC)
     return `target topic ${topic} is internal, so only brokers can write to it`
   const route = context.routeOf(topic, record, owner)
   if (typeof route === 'object') return { target: route, records: [record], user: owner?.name }
@@ -68,22 +50,8 @@ export function topicEffect(
 export function rerouteDeadLetter(
   topic: string | undefined,
   record: EffectRecord,
-  owner: Actor,
+  owner: Owner | undefined,
   context: ServiceContext,
-): JobDecision {
+): ServiceDecision<never, never, never> {
   return topic === undefined ? NO_CHANGE : routeOrCreateTopic(topic, record, owner, context)
-}
-
-/** Routes a record to a topic, or requests the topic's creation if it does not exist. */
-export function routeOrCreateTopic(
-  topic: string,
-  record: EffectRecord,
-  actor: Actor,
-  context: ServiceContext,
-): JobDecision {
-  const target = context.routeOf(topic, record, actor)
-  const user = actor === SERVICE_ACTOR ? undefined : actor?.name
-  return typeof target === 'object'
-    ? { events: [], effects: [{ target, records: [record], user }] }
-    : { events: [], missingTopic: { name: topic, actor } }
 }

@@ -16,6 +16,7 @@ function locksOf(
     partitionCount: 1,
     allPartitions: [0],
     partitionOf: () => 0,
+    peerOf: () => undefined,
     environment,
     submit,
     isUnused: async () => false,

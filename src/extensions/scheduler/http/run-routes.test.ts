@@ -3,6 +3,7 @@ import type { LeasedJob } from '../../../../sdk/javascript/src/generated/paths.t
 import { MemoryBroker } from '../../../../test/support/brokers/memory-broker.ts'
 import { openApiFetch } from '../../../../test/support/clients/openapi-fetch.ts'
 import type { HttpRequest } from '../../../endpoint/http-route.ts'
+import { jobService } from '../../jobs/service.ts'
 import { scheduler } from '../service.ts'
 import { runRoutes } from './run-routes.ts'
 import { SchedulerFacade } from './scheduler-facade.ts'
@@ -10,7 +11,7 @@ import { SchedulerFacade } from './scheduler-facade.ts'
 const service = scheduler.clone()
 let broker: MemoryBroker
 beforeAll(async () => {
-  broker = await MemoryBroker.withServices(service)
+  broker = await MemoryBroker.withServices(service, jobService.clone())
 })
 afterAll(() => broker.stop())
 
@@ -55,14 +56,15 @@ it('a worker takes a run, renews its lease and reports the outcome', async () =>
   })
   expect(await request('POST', '/schedules/report/trigger')).toMatchObject({ status: 409 })
   expect(await report(run, 'renew')).toEqual([{ status: 'ok' }])
-  expect(await runs('running')).toMatchObject([{ ...triggered, owner: 'ann', stopping: false }])
+  await expect.poll(() => runs('running')).toMatchObject([{ ...triggered, owner: 'ann', stopping: false }])
   expect(await runs('failed')).toEqual([])
   await report(run, 'fail', { error: 'no paper' })
-  expect(await runs('failed')).toMatchObject([{ error: 'no paper' }])
+  await expect.poll(() => runs('failed')).toMatchObject([{ error: 'no paper' }])
   expect(await report(run, 'complete')).toEqual([{ status: 'lease-lost' }])
 })
 
 it.each([
+  [{ topic: '__run_messages', key: 'reports' }, 409, 'only brokers can write to it'],
   [{ worker: 'typo' }, 409, 'queue typo does not exist'],
   [{ worker: 'reports', value: 'text' }, 400, 'use target.payload'],
   [{ topic: 'runs', payload: 1 }, 400, 'requires a worker target'],
@@ -73,6 +75,21 @@ it.each([
     status,
     body: { detail: expect.stringContaining(text) },
   })
+})
+
+it('a schedule is listed as failing while its queue is missing', async () => {
+  for (const queue of ['kept', 'gone']) await request('PUT', `/queues/${queue}`, {})
+  for (const [id, worker] of Object.entries({ q1: 'kept', q2: 'kept', q3: 'gone', q4: 'kept', q5: 'gone' }))
+    await request('PUT', `/schedules/${id}`, { pattern: '@manually', target: { worker } })
+  await request('DELETE', '/queues/gone')
+  const state = { blocked_reason: 'target queue gone does not exist: create it first' }
+  expect((await request('GET', '/schedules/q3')).body).toMatchObject({ state })
+  const page = async (query: string) =>
+    (await request('GET', `/schedules?prefix=q&only=failing${query}`)).body
+  expect(await page('&limit=1')).toMatchObject({ schedules: [{ id: 'q3', state }], next: 'q3' })
+  expect(await page('&limit=1&cursor=q3')).toMatchObject({ schedules: [{ id: 'q5' }], next: null })
+  await request('PUT', '/queues/gone', {})
+  expect(await page('')).toEqual({ schedules: [], next: null })
 })
 
 it('a run goes to the next worker if a waiting worker disconnects', async () => {
@@ -91,7 +108,7 @@ it('a worker cannot report on a run through another queue', async () => {
   await request('PUT', '/queues/other', {})
   await request('PUT', '/schedules/other', { pattern: '@manually', target: { worker: 'other' } })
   await request('POST', '/schedules/other/trigger')
-  const [run] = await take('other')
+  const [run] = await take('other', { wait_ms: 10_000 })
   for (const action of ['renew', 'complete', 'fail', 'release'])
     expect(await report(run!, action)).toEqual([{ status: 'lease-lost' }])
 })

@@ -7,6 +7,7 @@ import { type HttpRequest, type HttpRoute, jsonResponse } from '../../../endpoin
 import { enumOf, type JsonOf } from '../../../endpoint/json-schemas.ts'
 import { ownershipFields } from '../../../model/security/owner.ts'
 import { textHeader } from '../../../protocol/record-fields.ts'
+import { trimPage } from '../../../state-machine/service/requests/acl-filtered-pagination.ts'
 import { defineCrudRoutes, defineListRoute } from '../../../state-machine/service/requests/crud-routes.ts'
 import { dueTime } from '../cron/next-run.ts'
 import { ScheduleError } from '../cron/schedule-error.ts'
@@ -20,7 +21,7 @@ import {
 } from '../definition.ts'
 import { scheduleOwnerPermissions } from '../permissions.ts'
 import { runJson } from '../run-json.ts'
-import type { ScheduleState } from '../state/commands.ts'
+import { isFailing, type ScheduleState } from '../state/commands.ts'
 import { formatRunTime, runIdOf } from '../state/runs/run-record.ts'
 import { isInFiredRange } from '../state/schedules/fired-ranges.ts'
 import { schedulerProblem } from './problems.ts'
@@ -79,12 +80,17 @@ const listSchedules = defineListRoute('/v1/schedules', {
   async read(schedules: SchedulerFacade, page, request, only) {
     const items: ScheduleState[] = []
     for (let { after } = page; ; ) {
-      const rest = { ...page, after, limit: page.limit - items.length }
-      const query = { kind: 'list', page: rest, ...(only && { only }) } as const
+      const query = { kind: 'list', page: { ...page, after }, ...(only && { only }) } as const
       const { states, hasMore, scannedTo } = await schedules.query(query, 'schedules', request)
-      items.push(...states)
-      if (scannedTo === undefined) return { items, next: hasMore ? items.at(-1)!.schedule.id : null }
-      after = scannedTo
+      const checked = await schedules.withQueueStatus(states, request)
+      items.push(...(only === 'failing' ? checked.filter(isFailing) : checked))
+      if (!hasMore) return trimPage(items, page.limit, ({ schedule }) => schedule.id)
+      const hasReachedByteLimit = scannedTo === undefined && states.length < page.limit
+      if (items.length >= page.limit || (hasReachedByteLimit && items.length > 0)) {
+        const kept = items.slice(0, page.limit)
+        return { items: kept, next: kept.at(-1)!.schedule.id }
+      }
+      after = scannedTo ?? states.at(-1)!.schedule.id
       await new TimeSlice(schedules.port.environment!).next()
     }
   },
@@ -111,7 +117,8 @@ const crud = defineCrudRoutes('/v1/schedules/:id', {
   async read(request, schedules: SchedulerFacade) {
     const { id } = request.parameters
     const { state } = await schedules.query({ kind: 'show', id }, 'schedule', request)
-    return { json: scheduleBody(state), version: state.schedule.version }
+    const [checked] = await schedules.withQueueStatus([state], request)
+    return { json: scheduleBody(checked!), version: state.schedule.version }
   },
   async save(request, schedules) {
     const input = { ...request.body, id: request.parameters.id }
@@ -153,7 +160,7 @@ const triggerSchedule = defineRoute('POST', '/v1/schedules/:id/trigger', {
 })
 
 /** Validates schedules and saves them atomically, with the client as their owner. */
-function saveAll(
+async function saveAll(
   schedules: SchedulerFacade,
   request: HttpRequest,
   inputs: ScheduleInputs,
@@ -164,6 +171,7 @@ function saveAll(
     validateHeaders(schedules, schedule)
     return owner === undefined ? schedule : { ...schedule, owner }
   })
+  await schedules.requireQueues(owned, request)
   return schedules.submit({ kind: 'put', schedules: owned, ...condition }, 'put', request)
 }
 

@@ -2,25 +2,15 @@ import type { PageRequest } from '../../../base/page-collector.ts'
 import type { VersionCondition } from '../../../endpoint/version-condition.ts'
 import type { Owner } from '../../../model/security/owner.ts'
 import type { ServiceDecision } from '../../../state-machine/service/service-machine.ts'
-import type { DispatchCommand, JobCommand, JobQuery, JobReply } from '../../jobs/state/job-commands.ts'
-import type { QueueEvent } from '../../jobs/state/queue-store.ts'
 import type { NamedSchedule } from '../definition.ts'
 import type { Run, RunEvent, RunState } from './runs/run-store.ts'
 import type { ScheduleEvent, StoredSchedule } from './schedules/schedule-store.ts'
 
-/**
- * The log event that records whether run history records are waiting for the `__runs` topic to be created.
- */
-export interface RunHistoryEvent {
-  readonly kind: 'history'
-  readonly isWaitingForTopic: boolean
-}
-
 /** An event in the log of the scheduler's state machine. */
-export type SchedulerEvent = ScheduleEvent | RunEvent | RunHistoryEvent | QueueEvent
+export type SchedulerEvent = ScheduleEvent | RunEvent
 
 /** A command to the scheduler's state machine, from a client or a timer. */
-export type SchedulerCommand = ScheduleCommand | ClockCommand | JobCommand | DispatchCommand
+export type SchedulerCommand = ScheduleCommand | ClockCommand
 
 /** A command from a timer of `ClockRecovery`. */
 export type ClockCommand =
@@ -51,10 +41,9 @@ export type ScheduleCommand =
   /** Runs a schedule for its past times from `firstMs` up to but excluding `endMs`. */
   | { readonly kind: 'backfill'; readonly id: string; readonly firstMs: number; readonly endMs: number }
 
-export type SchedulerQuery = ScheduleQuery | JobQuery
-
 export type ScheduleQuery =
   | { readonly kind: 'show'; readonly id: string }
+  /** With `failing`, the reply also has the schedules that would be failing if their target queue were missing. */
   | { readonly kind: 'list'; readonly page: PageRequest; readonly only?: 'failing' | 'linked' }
   /**
    * Lists the runs of one schedule. If `schedule` is null, lists about `limit` runs of the schedules whose
@@ -87,7 +76,6 @@ export interface ScheduledRun {
 }
 
 export type SchedulerReply =
-  | JobReply
   /** The reply to `put`: how many schedules were created, and the state of every schedule in the command. */
   | { readonly kind: 'put'; readonly newCount: number; readonly states: readonly ScheduleState[] }
   /** A command or query was rejected. Each `reason` is also an HTTP problem type. */
@@ -137,4 +125,10 @@ export type SchedulerDecision = ServiceDecision<SchedulerCommand, SchedulerEvent
 
 export function scheduleNotFound(id: string): SchedulerReply {
   return { kind: 'rejected', reason: 'not-found', detail: `schedule ${id} does not exist` }
+}
+
+/** Returns whether a schedule that no user has paused is blocked, or its latest attempt failed. */
+export function isFailing({ schedule, blockedReason, lastRun }: ScheduleState): boolean {
+  const hasFailed = lastRun !== undefined && lastRun.state !== 'completed' && lastRun.state !== 'cancelled'
+  return !schedule.progress.isPaused && (blockedReason !== null || hasFailed)
 }

@@ -65,9 +65,9 @@ describe('a schedule', () => {
       for (const event of events) machine.apply(event)
       return timers.map((id) => machine.timerName(id)).filter((name) => name !== undefined)
     }
-    const names = namesOf(fixture.events)
+    const names = namesOf(fixture.scheduler.events)
     expect(new Set(names).size).toBe(2)
-    expect(namesOf(fixture.machine.checkpoint()).toSorted()).toEqual(names.toSorted())
+    expect(namesOf(fixture.scheduler.machine.checkpoint()).toSorted()).toEqual(names.toSorted())
   })
 
   it("uses the current leader's time zone rules", () => {
@@ -75,11 +75,11 @@ describe('a schedule', () => {
     for (let index = 0; index < 60; index++)
       fixture.put(`a${index}`, { pattern: '0 14 * * *', zone: 'Europe/Berlin' })
     // Simulate schedules created by a broker with different daylight saving rules.
-    for (const [index, event] of fixture.events.entries())
+    for (const [index, event] of fixture.scheduler.events.entries())
       if (event.kind === 'schedule-saved') {
         const { progress } = event.schedule
         const earlier = { ...progress, nextMs: NOON + MINUTE * 10, dueMs: NOON + MINUTE * 10 }
-        fixture.events[index] = { ...event, schedule: { ...event.schedule, progress: earlier } }
+        fixture.scheduler.events[index] = { ...event, schedule: { ...event.schedule, progress: earlier } }
       }
     fixture.restart()
     fixture.pass(HOUR)
@@ -298,7 +298,7 @@ describe('a schedule', () => {
       reason: 'invalid-target',
       detail: 'schedule a: target topic runs does not exist',
     })
-    expect(fixture.events).toEqual([])
+    expect(fixture.scheduler.events).toEqual([])
   })
 
   it('stops running when it is deleted', () => {
@@ -369,10 +369,10 @@ describe('missed runs', () => {
     fixture.wallMs += 100 * MINUTE
     fixture.restart()
     fixture.pass(0)
-    const fourthRunIndex = fixture.events.findIndex(
+    const fourthRunIndex = fixture.scheduler.events.findIndex(
       (event) => event.kind === 'progress-updated' && event.progress.runs === 4,
     )
-    fixture.events.splice(fourthRunIndex + 1)
+    fixture.scheduler.events.splice(fourthRunIndex + 1)
     fixture.newRuns('a')
     fixture.wallMs += 5 * MINUTE
     fixture.restart()
@@ -399,11 +399,15 @@ it('restores the same schedules from a checkpoint taken at any point', () => {
     return [machine.query({ kind: 'list', page }, context as never), machine.query(runs, context as never)]
   }
   const createMachine = () => new SchedulerMachine({ add: () => {} })
-  expectCheckpointEquivalence<SchedulerEvent, SchedulerMachine>(createMachine, fixture.events, observe)
+  expectCheckpointEquivalence<SchedulerEvent, SchedulerMachine>(
+    createMachine,
+    fixture.scheduler.events,
+    observe,
+  )
 })
 
 it('rejects new schedules when the memory budget is exhausted', () => {
-  const machine = new SchedulerMachine({ add: () => {} }, 0, limitedMemory(15_000))
+  const machine = new SchedulerMachine({ add: () => {} }, limitedMemory(15_000))
   const context = fakeServiceContext(NOON, { topicId: 'the topic of runs' as Uuid, partition: 0 })
   const definition = { pattern: '@manually', target: { topic: 'runs' } }
   const put = (...ids: readonly string[]) => {

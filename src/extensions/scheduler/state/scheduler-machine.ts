@@ -1,154 +1,138 @@
-import type { Uuid } from '../../../base/uuid.ts'
+import { sumBy } from '../../../base/collections.ts'
 import { unlimitedMemory } from '../../../state-machine/service/memory-budget.ts'
 import type { DefinitionStatus, DenialChecks } from '../../../state-machine/service/service-access.ts'
 import {
   type Effect,
+  type InputCapability,
+  type InputDecision,
   NO_CHANGE,
   type OutboxCapability,
   type ServiceContext,
   type ServiceMachine,
   type StatusCapability,
   type TimerCapability,
-  type TopicCapability,
-  type ValueCapability,
 } from '../../../state-machine/service/service-machine.ts'
-import type { ScrapeTime, ServiceSample } from '../../../state-machine/service/status/service-metric.ts'
+import type { ServiceSample } from '../../../state-machine/service/status/service-metric.ts'
 import { NamedTimers } from '../../../state-machine/timers/named-timers.ts'
 import type { TimerQueue } from '../../../state-machine/timers/timer-queue.ts'
-import type { Steps } from '../../jobs/state/job-decision.ts'
-import { JobMachine } from '../../jobs/state/job-machine.ts'
-import { LeaseIndex } from '../../jobs/state/leases/lease-index.ts'
-import { WaitingWorkers } from '../../jobs/state/leases/waiting-workers.ts'
-import { DEAD_LETTER_TIMER_PREFIX } from '../../jobs/state/queue-maintenance.ts'
+import type { RunReport } from '../../jobs/run-messages.ts'
+import { chainSteps } from '../../jobs/state/job-decision.ts'
 import { SCHEDULER_METRICS } from '../metrics.ts'
 import type {
+  ScheduleQuery,
   SchedulerCommand,
   SchedulerDecision,
   SchedulerEvent,
-  SchedulerQuery,
   SchedulerReply,
 } from './commands.ts'
-import { RunLeases } from './runs/run-leases.ts'
+import { RunDispatcher } from './runs/run-dispatcher.ts'
 import { scheduleDenialReason } from './runs/run-output.ts'
 import { RunStarter } from './runs/run-starter.ts'
-import type { RunEvent } from './runs/run-store.ts'
 import { handleUndeliverableRecord } from './runs/undeliverable-records.ts'
 import { SchedulerStores } from './scheduler-stores.ts'
 import { ClockRecovery } from './schedules/clock-recovery.ts'
 import { ScheduleEditor } from './schedules/schedule-editor.ts'
 import { querySchedules } from './schedules/schedule-queries.ts'
 
-/** The scheduler's state machine. It routes each input to the job queues or to a part of the scheduler. */
+/** The number of reports from job queues whose changes always fit in one batch of the log. */
+export const REPORTS_PER_COMMIT_MIN = 10
+/** More reports are handled together if their changes are at most this large. */
+const REPORTS_BYTES_MAX = 4 * 1024 * 1024
+
+/** The scheduler's state machine. It routes each input to a part of the scheduler. */
 export class SchedulerMachine
-  implements ServiceMachine<SchedulerCommand, SchedulerEvent, SchedulerReply, SchedulerQuery>
+  implements ServiceMachine<SchedulerCommand, SchedulerEvent, SchedulerReply, ScheduleQuery>
 {
   readonly timers: TimerCapability<SchedulerCommand, SchedulerEvent, SchedulerReply> = this
-  readonly values: ValueCapability
+  readonly input: InputCapability<SchedulerEvent, SchedulerCommand> = this
   readonly outbox: OutboxCapability<SchedulerCommand, SchedulerEvent, SchedulerReply> = this
-  readonly topics: TopicCapability<SchedulerEvent> = this
   readonly status: StatusCapability = this
   readonly #stores: SchedulerStores
-  readonly #leases: RunLeases
+  readonly #dispatcher: RunDispatcher
   readonly #starter: RunStarter
   readonly #editor: ScheduleEditor
   readonly #clock: ClockRecovery
-  readonly #jobs: JobMachine<RunEvent>
 
-  constructor(timerQueue: TimerQueue, tokenFloor = 0, memory = unlimitedMemory()) {
-    const timers = new NamedTimers(timerQueue)
-    const [index, waiting] = [
-      new LeaseIndex(tokenFloor),
-      new WaitingWorkers(memory.backlog.limits.userPercent),
-    ]
-    this.#stores = new SchedulerStores(timers, index, memory)
-    this.#leases = new RunLeases(this.#stores, index, waiting)
-    this.#starter = new RunStarter(this.#stores, this.#leases)
+  constructor(timerQueue: TimerQueue, memory = unlimitedMemory()) {
+    this.#stores = new SchedulerStores(new NamedTimers(timerQueue), memory)
+    this.#dispatcher = new RunDispatcher(this.#stores)
+    this.#starter = new RunStarter(this.#stores, this.#dispatcher)
     this.#editor = new ScheduleEditor(this.#stores, this.#starter)
-    this.#clock = new ClockRecovery(this.#stores, this.#leases)
-    this.#jobs = new JobMachine({ queues: this.#stores.queues, runs: this.#leases, timers, index, waiting })
-    this.values = this.#stores.queues
+    this.#clock = new ClockRecovery(this.#stores, this.#dispatcher)
   }
 
   decide(command: SchedulerCommand, requestId: number, context: ServiceContext): SchedulerDecision {
     this.#clock.observe(context)
-    if ('queue' in command || command.kind === 'continue-poll')
-      return this.#inSteps(this.#jobs.decide(command, requestId, context), context)
     if (command.kind === 'check-clock') return this.#clock.check()
     if (command.kind === 'recompute-times')
       return this.#clock.recomputeTimes(command.after, command.fromMs, context)
     return this.#stores.history.recordTransitions(this.#editor.decide(command, requestId, context), context)
   }
 
-  /** Chains the steps of a queue's decision. Any of them can change a schedule run. */
-  #inSteps(steps: Steps<void, RunEvent>, context: ServiceContext): SchedulerDecision {
-    const step = steps.next()
-    if (step.done === true) return NO_CHANGE
-    const marked = this.#starter.withNotifications(step.value)
-    const decision = this.#stores.history.recordTransitions(marked, context)
-    // V8 builds this object many times faster if the spread comes last.
-    return { next: () => this.#inSteps(steps, context), ...decision }
+  consumeDigest(
+    digest: unknown,
+    context: ServiceContext,
+  ): InputDecision<SchedulerEvent, SchedulerCommand> | null {
+    this.#clock.observe(context)
+    const reports = digest as readonly RunReport[]
+    const bytes = sumBy(reports, ({ runId }) => this.#dispatcher.reportBytesMax(runId))
+    if (reports.length > REPORTS_PER_COMMIT_MIN && bytes > REPORTS_BYTES_MAX) return null
+    return chainSteps(this.#receive(reports, context))
   }
 
-  query(query: SchedulerQuery, context: ServiceContext): SchedulerReply {
-    if ('queue' in query || query.kind === 'list-queues') return this.#jobs.query(query, context)
+  *#receive(reports: readonly RunReport[], context: ServiceContext) {
+    for (const report of reports) {
+      const decision = this.#starter.withNotifications(this.#dispatcher.receive(report, context))
+      const { events, effects = [] } = this.#stores.history.recordTransitions(decision, context)
+      yield { events, effects }
+    }
+  }
+
+  /** A report only changes a run that exists, so it is always accepted. */
+  isFull(): boolean {
+    return false
+  }
+
+  query(query: ScheduleQuery, context: ServiceContext): SchedulerReply {
     return querySchedules(this.#stores, query, context)
   }
 
   resume(context: ServiceContext): SchedulerDecision {
     this.#clock.observe(context)
-    const timers = [
-      ...this.#leases.resume(context),
-      ...this.#jobs.maintenance.resume(context),
-      ...this.#clock.resume(),
-    ]
-    return { events: [], timers }
+    return { events: [], timers: this.#clock.resume() }
   }
 
   apply(event: SchedulerEvent): void {
-    if ('queue' in event || event.kind === 'job-counters') this.#stores.queues.apply(event)
-    else this.#stores.apply(event)
+    this.#stores.apply(event)
   }
 
-  *checkpoint(): Generator<SchedulerEvent, void, undefined> {
-    yield* this.#stores.checkpoint()
-    yield* this.#stores.queues.checkpoint()
+  checkpoint(): Generator<SchedulerEvent, void, undefined> {
+    return this.#stores.checkpoint()
   }
 
   timerName(timerId: number): string | undefined {
     const name = this.#stores.timers.nameOf(timerId)
-    if (name === undefined || name.startsWith(DEAD_LETTER_TIMER_PREFIX)) return name
-    return this.#starter.timerName(name)
+    return name && this.#starter.timerName(name)
   }
 
   due(timerId: number, context: ServiceContext): SchedulerDecision {
     this.#clock.observe(context)
     const name = this.#stores.timers.nameOf(timerId)
     if (name === undefined) return NO_CHANGE
-    if (name.startsWith(DEAD_LETTER_TIMER_PREFIX))
-      return this.#jobs.maintenance.handleTimer(name, timerId, context)
     return this.#stores.history.recordTransitions(this.#starter.handleTimer(name, timerId, context), context)
   }
 
   undeliverable({ records }: Effect, context: ServiceContext): SchedulerDecision {
-    const record = records[0]!
-    return (
-      this.#jobs.undeliverable(record, context) ?? handleUndeliverableRecord(record, this.#stores, context)
-    )
-  }
-
-  topicDeleted(topicId: Uuid): readonly SchedulerEvent[] {
-    return this.#stores.history.onTopicDeleted(topicId)
+    return handleUndeliverableRecord(records[0]!, this.#stores, context)
   }
 
   *statuses({ denialOf }: DenialChecks): Iterable<DefinitionStatus> {
     for (const stored of this.#stores.schedules.all())
       yield [stored.id, scheduleDenialReason(stored, denialOf)]
-    yield* this.#jobs.statuses(denialOf)
   }
 
-  samples(metric: string, time: ScrapeTime): Iterable<ServiceSample> {
-    const field = SCHEDULER_METRICS.find(({ name }) => name === metric)?.field
-    if (field === undefined) return this.#jobs.samples(metric, time)
+  samples(metric: string): Iterable<ServiceSample> {
+    const { field } = SCHEDULER_METRICS.find(({ name }) => name === metric)!
     const counts = {
       ...this.#starter.counts,
       lateness: this.#starter.counts.latenessMs / 1_000,

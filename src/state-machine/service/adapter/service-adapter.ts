@@ -104,12 +104,13 @@ export class ServiceAdapter<Command, Event, Reply, Query = never>
     this.quotas = new OutboxQuotas(this.outbox, memory.outbox)
     this.#idempotency = new IdempotencyStore(memory.responses)
     this.#fencingTokens = new FencingTokenStore(memory.fences)
-    const { inbox, quotas } = this
+    const { inbox, outbox, quotas } = this
     const { storesReply } = this.#idempotency
     this.contextFactory = new ServiceContextFactory({
       routeOf,
       access,
       inbox,
+      outbox,
       quotas,
       storesReply,
       values: values ?? NO_VALUES,

@@ -1,6 +1,7 @@
 import { type Uuid, uuidToString } from '../../../base/uuid.ts'
 import type { DecisionContext } from '../../state-machine.ts'
 import type { Inbox } from '../input/inbox.ts'
+import type { Outbox } from '../outbox/outbox.ts'
 import type { OutboxQuotas } from '../outbox/outbox-quotas.ts'
 import type { ServiceAccess } from '../service-access.ts'
 import type {
@@ -25,6 +26,7 @@ interface ServiceContextFactoryOptions {
   readonly access: ServiceAccess
   readonly inbox: Inbox
   readonly values: ValueReader
+  readonly outbox: Outbox
   readonly quotas: OutboxQuotas
   readonly storesReply: ServiceContext['storesReply']
 }
@@ -86,6 +88,7 @@ export class ServiceContextFactory {
         (principal !== null && quotas.isBacklogged(target, user)) ||
         quotas.isBlocked(target, monotonicMs),
       isOutboxFull: this.#isOutboxFull,
+      hasPendingEffects: this.#hasPendingEffects,
       positionOf: this.#positionOf,
       routeOf: (topic, record, actor, origin) => {
         if (!access.mayWrite(actor, topic)) return 'denied'
@@ -107,6 +110,8 @@ export class ServiceContextFactory {
   }
 
   readonly #isOutboxFull = (user: string | undefined) => this.#options.quotas.isUserFull(user)
+
+  readonly #hasPendingEffects = (target: PartitionId) => this.#options.outbox.bytesOf(target) > 0
 
   readonly #sourceOwner = (topicId: Uuid) => this.#options.access.sourceOwner(topicId)
 

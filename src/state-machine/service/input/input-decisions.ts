@@ -50,14 +50,19 @@ export function consumeSlice<Command, Event, Reply>(
   const position: SourcePosition = { source, offset: endOffset, missed }
   const replies = [{ requestId, reply: { position } }]
   const outcome = adapter.decisions.build(decision, context)
-  const hasEvents = outcome.events.length > 0
-  if (hasEvents || current === null || missed > current.missed) {
-    const next = (byteLength: number) => {
+  const endWithPosition = (step: typeof outcome): typeof outcome => ({
+    ...step,
+    next(byteLength) {
       adapter.decisions.checkSize(byteLength)
-      return { ...internalDecision([{ kind: 'position', ...position }]), replies }
-    }
-    return { ...outcome, next }
-  }
+      const { next } = step
+      if (next === undefined) return { ...internalDecision([{ kind: 'position', ...position }]), replies }
+      return endWithPosition(
+        adapter.decisions.withInput({ source, offset: fromOffset }, () => next(byteLength)),
+      )
+    },
+  })
+  const hasChanges = outcome.events.length + outcome.timers.length > 0 || outcome.next !== undefined
+  if (hasChanges || current === null || missed > current.missed) return endWithPosition(outcome)
   adapter.inbox.advance(position)
   return { ...adapter.progress.scheduleCommit(), replies }
 }
@@ -70,7 +75,7 @@ function consumeDigest<Command, Event, Reply>(
   adapter: InputParts<Command, Event, Reply>,
   { source, fromOffset, digest }: SourceSlice,
   context: DecisionContext,
-): InputDecision<Event> | null {
+): InputDecision<Event, Command> | null {
   const serviceContext = adapter.contextFactory.create(context, adapter.contextFactory.userOf(source))
   const decide = () => adapter.machine.input!.consumeDigest(digest, serviceContext)
   return adapter.decisions.withInput({ source, offset: fromOffset }, decide)

@@ -1,7 +1,7 @@
+import { sumBy } from '../../../../src/base/collections.ts'
 import { serviceTopic } from '../../../../src/broker/metadata/internal-topics.ts'
 import type { Cluster } from '../../../../src/kafka-client/cluster.ts'
 import { resolveOffsets } from '../../../../src/kafka-client/consume/offset-lookup.ts'
-import { partitionKey } from '../../../../src/kafka-client/topic-partition.ts'
 import type { JobHistory, JobPayload } from '../../../support/checkers/job-history.ts'
 import { DEAD_LETTER_TOPIC, type JobWorkload } from '../../../support/checkers/job-workload.ts'
 import { openCluster } from '../../../support/clients/connect-kafka-client.ts'
@@ -28,14 +28,16 @@ interface JobRunReport {
   readonly violations: readonly Violation[]
 }
 
-const SERVICE_TOPIC = serviceTopic('scheduler')
+const SERVICE_TOPIC = serviceTopic('jobs')
+const PARTITION_COUNT = 4
+const SETTINGS = { 'service.partitions': `jobs:${PARTITION_COUNT}` }
 const LOAD_MS_MAX = 1_500
 const POLL_MS = 500
 const DEAD_LETTER_POLLS_MAX = 40
 
 /**
  * Kills a worker process and a broker in each of `rounds` rounds, under the job workload. In a cluster, the
- * broker is the leader of the scheduler or of the dead-letter topic.
+ * broker is the leader of a partition of the job service or of the dead-letter topic.
  */
 export async function runJobRounds(plan: JobPlan): Promise<JobRunReport> {
   const random = seededRandom(plan.seed)
@@ -85,8 +87,8 @@ interface Kills {
 
 async function startBrokers(plan: JobPlan, random: () => number, kills: Kills): Promise<CrashingBroker> {
   const { directory, brokers, seed, entry } = plan
-  if (brokers === 1) return await CrashingBroker.start(directory, null, entry)
-  const server = await clusterServer(directory, {}, brokers, seed, {
+  if (brokers === 1) return await CrashingBroker.start(directory, null, entry, SETTINGS)
+  const server = await clusterServer(directory, SETTINGS, brokers, seed, {
     async choose(bootstrap) {
       const leader = await randomLeader(bootstrap, [SERVICE_TOPIC], random)
       const victim = random() < 2 / 3 ? leader : await randomLeader(bootstrap, [DEAD_LETTER_TOPIC], random)
@@ -130,9 +132,15 @@ async function injectFaults(
   return logStarts.size
 }
 
+/** Returns the sum of the start offsets of the service's partitions. */
 async function logStartOffset(cluster: Cluster): Promise<number> {
-  const query = { topic: SERVICE_TOPIC, partition: 0, start: { kind: 'earliest' } } as const
-  return (await resolveOffsets(cluster, [query], 0)).get(partitionKey(SERVICE_TOPIC, 0))!
+  const start = { kind: 'earliest' } as const
+  const queries = Array.from({ length: PARTITION_COUNT }, (_, partition) => ({
+    topic: SERVICE_TOPIC,
+    partition,
+    start,
+  }))
+  return sumBy([...(await resolveOffsets(cluster, queries, 0)).values()], (offset) => offset)
 }
 
 /** Waits for the expected number of dead letters, then reads once more to catch duplicates. */

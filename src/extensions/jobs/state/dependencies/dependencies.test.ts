@@ -68,16 +68,16 @@ it('cancels many dependents in steps, although retention removes their dependenc
 
 it('continues a cascade after a failover', () => {
   const [first] = enqueue({}, ...many(900, { dependsOn: ['#0'] }))
-  const { length } = fixture.events
+  const { length } = fixture.jobs.events
   change('cancel', first)
-  fixture.events.length = length + 2
+  fixture.jobs.events.length = length + 2
   fixture.restart()
   expect(counts().cancelled).toBe(901)
 })
 
 it('takes several steps for the many finished jobs that a replay finds', () => {
-  const queues = new QueueStore(unlimitedMemory(), new LeaseIndex(0))
-  queues.apply(fixture.events[0] as QueueEvent)
+  const queues = new QueueStore(unlimitedMemory(), new LeaseIndex(0), { partition: 0, partitionCount: 1 })
+  queues.apply(fixture.jobs.events[0] as QueueEvent)
   const { dependencies } = queues.get(queue)!.jobs
   for (let number = 1; number <= 10_000; number++) dependencies.finished.set(number, 0)
   resolveDependencies(new JobChanges(queues.get(queue)!, fixture.wallMs))
@@ -106,7 +106,7 @@ it('keeps a result past its retention until the dependents have completed', () =
   const memory = limitedMemory(100_000)
   startQueue(memory)
   put({ retention_jobs: 0 })
-  const emptyBytes = memory.backlog.usedBytes
+  const emptyBytes = memory.state.usedBytes
   const ids = enqueueChain()
   report('complete', take(), { result: '7' })
   const jobs = take()
@@ -114,7 +114,7 @@ it('keeps a result past its retention until the dependents have completed', () =
   report('complete', jobs)
   expect(statesOf(ids)).toEqual([undefined, 'completed', 'waiting'])
   report('complete', take())
-  expect([memory.backlog.usedBytes, memory.disk.usedBytes]).toEqual([emptyBytes, 0])
+  expect([memory.state.usedBytes, memory.disk.usedBytes]).toEqual([emptyBytes, 0])
 })
 
 it.each([

@@ -23,13 +23,13 @@ describe.each([
         fixture.pass(31_000)
         return { lease, end }
       })
-      fixture.events.splice(0, fixture.events.length, ...fixture.machine.checkpoint())
+      fixture.jobs.events.splice(0, fixture.jobs.events.length, ...fixture.jobs.machine.checkpoint())
       fixture.restart()
-      const eventCount = fixture.events.length
+      const eventCount = fixture.jobs.events.length
       for (const { lease, end } of attempts)
         for (const action of ACTIONS)
           expect(fixture.report('w', action, lease)).toBe(action === end ? 'ok' : 'lease-lost')
-      expect(fixture.events).toHaveLength(eventCount)
+      expect(fixture.jobs.events).toHaveLength(eventCount)
       fixture.pass(RECEIPT_RETENTION_MS)
       expect(fixture.report('w', 'fail', attempts[0]!.lease)).toBe('lease-lost')
     },

@@ -31,8 +31,8 @@ export interface ReceiptsEvent extends Reporter {
 }
 
 /**
- * Remembers recent reports that ended a lease, so that their repetition gets the same status. A job or run stores
- * only its last result, and only until it is removed.
+ * Remembers recent reports that ended a lease, so that their repetition gets the same status. A job stores only
+ * its last result until it is removed, and a schedule run leaves its queue when the attempt ends.
  */
 export class ReportReceipts {
   readonly #memory: MemoryPool

@@ -27,8 +27,8 @@ const WAITER_COST = 10
 const RECONNECT_MS_MAX = 10_000
 
 /** The parts of a `JobMachine` that its dispatcher uses. */
-interface DispatcherParts<RunEvent> {
-  readonly runs: WorkSource<RunEvent>
+interface DispatcherParts {
+  readonly runs: WorkSource
   readonly jobs: WorkSource
   readonly queues: QueueStore
   readonly maintenance: QueueMaintenance
@@ -37,15 +37,15 @@ interface DispatcherParts<RunEvent> {
 }
 
 /** Connects workers with jobs and schedule runs. Runs are leased first, so a backlog cannot delay a schedule. */
-export class WorkDispatcher<RunEvent> {
-  readonly #runs: WorkSource<RunEvent>
+export class WorkDispatcher {
+  readonly #runs: WorkSource
   readonly #jobs: WorkSource
   readonly #queues: QueueStore
   readonly #maintenance: QueueMaintenance
   readonly #waiting: WaitingWorkers
   readonly #index: LeaseIndex
 
-  constructor({ runs, jobs, queues, maintenance, waiting, index }: DispatcherParts<RunEvent>) {
+  constructor({ runs, jobs, queues, maintenance, waiting, index }: DispatcherParts) {
     this.#runs = runs
     this.#jobs = jobs
     this.#queues = queues
@@ -55,7 +55,7 @@ export class WorkDispatcher<RunEvent> {
   }
 
   /** Leases available work to a queue's waiting workers, in arrival order. Call it after each change. */
-  *offer(queue: string, context: ServiceContext): Steps<void, RunEvent> {
+  *offer(queue: string, context: ServiceContext): Steps {
     yield* this.#maintenance.sweep(queue, context)
     let cost = 0
     const usersWithoutSlots = new Set<string | null>()
@@ -77,7 +77,7 @@ export class WorkDispatcher<RunEvent> {
   *poll(
     progress: Omit<Extract<DispatchCommand, { kind: 'continue-poll' }>, 'kind'>,
     context: ServiceContext,
-  ): Steps<void, RunEvent> {
+  ): Steps {
     const { poll, requestId, user } = progress
     const { queue, reports, take } = poll
     let cost = 0
@@ -104,7 +104,7 @@ export class WorkDispatcher<RunEvent> {
     yield* this.#take({ queue, user, take, requestId, request, statuses }, context)
   }
 
-  *#take(waiter: Waiter, context: ServiceContext): Steps<void, RunEvent> {
+  *#take(waiter: Waiter, context: ServiceContext): Steps {
     const { queue, take, request, requestId } = waiter
     // A retry replaces the attempt that its client has abandoned.
     yield* this.endWait(queue, request)
@@ -119,10 +119,7 @@ export class WorkDispatcher<RunEvent> {
   }
 
   /** Leases as much work to a worker as it has requested and the queue's limits allow. */
-  *#lease(
-    { queue: name, user, take, request }: Waiter,
-    context: ServiceContext,
-  ): Steps<LeasedJob[], RunEvent> {
+  *#lease({ queue: name, user, take, request }: Waiter, context: ServiceContext): Steps<LeasedJob[]> {
     const queue = this.#queues.get(name)
     if (queue === undefined || !(this.#jobs.hasWork(name) || this.#runs.hasWork(name))) return []
     const { wallMs: startedMs } = context
@@ -156,12 +153,12 @@ export class WorkDispatcher<RunEvent> {
   }
 
   /** Ends an attempt whose timer has fired, unless its worker has had no time to report since an outage. */
-  expire(command: ExpireCommand, context: ServiceContext): JobDecision<RunEvent> {
+  expire(command: ExpireCommand, context: ServiceContext): JobDecision {
     const { queue, id, token, leaseMs, isTimeout } = command
     const outageEndMs = this.#maintenance.outageEndMs(queue, token) ?? Number.NEGATIVE_INFINITY
     const leftMs = outageEndMs + Math.min(leaseMs, RECONNECT_MS_MAX) - context.monotonicMs
     if (leftMs > 0) return timerOnly(expiryTimer(command, leftMs))
-    return this.sourceOf(id).expire(command, isTimeout ? 'timeout' : this.#lossOf(queue, token), context)
+    return this.#sourceOf(id).expire(command, isTimeout ? 'timeout' : this.#lossOf(queue, token), context)
   }
 
   #lossOf(queue: string, token: number): Interruption {
@@ -169,17 +166,15 @@ export class WorkDispatcher<RunEvent> {
   }
 
   /** Renews and returns the leases that an earlier attempt at the same request took. */
-  *#repeat({ queue, user, request }: Waiter, context: ServiceContext): Steps<LeasedJob[], RunEvent> {
-    const leased = this.#index
-      .idsOf(request)
-      .flatMap((id) => this.sourceOf(id).describe(queue, id, context) ?? [])
+  *#repeat({ queue, user, request }: Waiter, context: ServiceContext): Steps<LeasedJob[]> {
+    const leased = this.#index.idsOf(request).map((id) => this.#sourceOf(id).describe(queue, id, context))
     const renewals = leased.map(({ id, token }): JobReport => ({ id, token, action: 'renew' }))
     yield* this.#report(queue, user, renewals, context)
     return leased
   }
 
   /** Ends the wait of a `take`, or releases the leases that its worker has not received. */
-  *withdraw(queue: string, takeId: string, context: ServiceContext): Steps<void, RunEvent> {
+  *withdraw(queue: string, takeId: string, context: ServiceContext): Steps {
     const waiter = [...this.#waiting.of(queue)].find(({ take }) => take.id === takeId)
     if (waiter !== undefined) yield this.#reply(waiter, [])
     const releases = this.#index
@@ -194,10 +189,10 @@ export class WorkDispatcher<RunEvent> {
     user: string | null,
     reports: readonly JobReport[],
     context: ServiceContext,
-  ): Steps<ReportStatus[], RunEvent> {
+  ): Steps<ReportStatus[]> {
     const statuses = yield* this.#report(queue, user, reports, context)
     const needsReceipt = ({ id, action }: JobReport) =>
-      action === 'complete' ? !this.sourceOf(id).retainsCompleted(queue) : action !== 'renew'
+      action === 'complete' ? !this.#sourceOf(id).retainsCompleted(queue) : action !== 'renew'
     const earlierStatusOf = (report: JobReport) => this.#queues.receipts.statusOf({ queue, user }, report)
     const accepted = reports
       .map((report, index) => [report, statuses[index]!] as const)
@@ -215,10 +210,10 @@ export class WorkDispatcher<RunEvent> {
     user: string | null,
     reports: readonly JobReport[],
     context: ServiceContext,
-  ): Steps<ReportStatus[], RunEvent> {
+  ): Steps<ReportStatus[]> {
     const statuses: ReportStatus[] = []
     const lossOf = (token: number) => this.#lossOf(queue, token)
-    for (const [source, indexes] of groupBy(reports.keys(), (index) => this.sourceOf(reports[index]!.id))) {
+    for (const [source, indexes] of groupBy(reports.keys(), (index) => this.#sourceOf(reports[index]!.id))) {
       const own = indexes.map((index) => reports[index]!)
       for (const [at, status] of (yield* source.report(queue, user, own, lossOf, context)).entries())
         statuses[indexes[at]!] = status
@@ -242,7 +237,7 @@ export class WorkDispatcher<RunEvent> {
     }
   }
 
-  sourceOf(id: string): WorkSource<RunEvent> {
+  #sourceOf(id: string): WorkSource {
     return isRunId(id) ? this.#runs : this.#jobs
   }
 }

@@ -31,19 +31,14 @@ export class Allowance {
  * One kind of work that workers lease: jobs or schedule runs. The client is authorized only for `queue`,
  * so no method may touch the work of another.
  */
-export interface WorkSource<RunEvent = never> {
+export interface WorkSource {
   /** Returns the live leases on a queue's work, by job or run ID. */
   leasesOf(queue: string): ReadonlyMap<string, Lease>
   hasWork(queue: string): boolean
   /** Leases the next available work. Requires `hasWork`. */
-  lease(
-    queue: string,
-    lease: Lease,
-    allowance: Allowance,
-    context: ServiceContext,
-  ): Steps<LeasedJob[], RunEvent>
-  /** Returns leased work for its worker again, or undefined if the worker may no longer see it. */
-  describe(queue: string, id: string, context: ServiceContext): LeasedJob | undefined
+  lease(queue: string, lease: Lease, allowance: Allowance, context: ServiceContext): Steps<LeasedJob[]>
+  /** Returns leased work for its worker again. */
+  describe(queue: string, id: string, context: ServiceContext): LeasedJob
   /** Returns whether completed work stays long enough to confirm a repeated report without a receipt. */
   retainsCompleted(queue: string): boolean
   /** Applies a user's reports in order, and returns one status for each. `lossOf` classifies an `abandon`. */
@@ -53,7 +48,7 @@ export interface WorkSource<RunEvent = never> {
     reports: readonly JobReport[],
     lossOf: (token: number) => Interruption,
     context: ServiceContext,
-  ): Steps<ReportStatus[], RunEvent>
+  ): Steps<ReportStatus[]>
   /** Ends the current attempt, if the command's token still holds the lease. */
-  expire(command: ExpireCommand, cause: Interruption, context: ServiceContext): JobDecision<RunEvent>
+  expire(command: ExpireCommand, cause: Interruption, context: ServiceContext): JobDecision
 }

@@ -127,7 +127,7 @@ describe('groups', () => {
     const memory = limitedMemory(1_000_000)
     startQueue(memory)
     put({ group_rate_limit: { limit: 1, window: '5s' }, retention_jobs: 0 })
-    const emptyBytes = memory.backlog.usedBytes
+    const emptyBytes = memory.state.usedBytes
     enqueue({ group: 'a' })
     report('complete', take())
     fixture.pass(1_000)
@@ -141,7 +141,7 @@ describe('groups', () => {
     expect(reply()).toMatchObject({ jobs: { length: 1 } })
     change('delete', idsOf((reply() as { jobs: readonly LeasedJob[] }).jobs)[0])
     fixture.pass(MINUTE)
-    expect(memory.backlog.usedBytes).toBe(emptyBytes)
+    expect(memory.state.usedBytes).toBe(emptyBytes)
   })
 
   it('reach a waiting worker although thousands of other groups are at their limit', () => {
@@ -163,7 +163,7 @@ describe('groups', () => {
       return id
     })
     const replies = ids.map((id) => change('retry', id))
-    expect(memory.backlog.usedBytes).toBeLessThan(20_500)
+    expect(memory.state.usedBytes).toBeLessThan(20_500)
     expect(replies.at(-1)).toMatchObject({ reason: 'job-state-conflict' })
   })
 

@@ -165,5 +165,9 @@ it('restores the same dependencies from a checkpoint taken at any point', () => 
     ...['a', 'b', 'c'].map((id) => machine.decide({ kind: 'delete', id }, 1, context).events),
   ]
   const createMachine = () => new SchedulerMachine({ add: () => {} })
-  expectCheckpointEquivalence<SchedulerEvent, SchedulerMachine>(createMachine, fixture.events, observe)
+  expectCheckpointEquivalence<SchedulerEvent, SchedulerMachine>(
+    createMachine,
+    fixture.scheduler.events,
+    observe,
+  )
 })

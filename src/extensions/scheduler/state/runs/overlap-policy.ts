@@ -1,5 +1,5 @@
 import type { OverlapPolicy } from '../../definition.ts'
-import { isActiveRun, type Run, type WorkerRun } from './run-store.ts'
+import { isActiveRun, isOffered, type Run, type WorkerRun } from './run-store.ts'
 
 /** The maximum number of unfinished runs per schedule. */
 const ACTIVE_RUNS_MAX = 100
@@ -26,18 +26,26 @@ export function applyOverlapPolicy(
     case 'buffer_all':
       return hasCapacity ? [buffered] : null
     case 'cancel_other': {
-      const earlierRuns = active.map((earlier) =>
-        earlier.state === 'running'
-          ? { ...earlier, work: { ...earlier.work, isCancelled: true } }
-          : cancelRun(earlier, nowMs),
-      )
-      return [...earlierRuns, earlierRuns.some(isActiveRun) ? buffered : run]
+      const earlierRuns = stopRuns(active, false, nowMs)
+      return [...earlierRuns, active.some(isOffered) ? buffered : run]
     }
     case 'terminate_other':
-      return [...active.map((earlier) => cancelRun(earlier, nowMs)), run]
+      return active.filter(isOffered).length < ACTIVE_RUNS_MAX
+        ? [...stopRuns(active, true, nowMs), run]
+        : null
     case 'allow_all':
       return hasCapacity ? [run] : null
   }
+}
+
+/** Cancels runs, and returns those that change. A run that is in its queue ends only when the queue has reported. */
+function stopRuns(runs: readonly WorkerRun[], isRevoked: boolean, nowMs: number): WorkerRun[] {
+  return runs.flatMap((run) => {
+    const { work } = run
+    if (!isOffered(run)) return cancelRun(run, nowMs)
+    if (work.isRevoked || (work.isCancelled && !isRevoked)) return []
+    return { ...run, work: { ...work, isCancelled: true, isRevoked } }
+  })
 }
 
 /**
@@ -51,5 +59,5 @@ export function nextBufferedRun(runs: readonly Run[]): WorkerRun | undefined {
 
 /** Returns the run in state `cancelled`, even if a worker holds its lease. */
 export function cancelRun(run: WorkerRun, nowMs: number): WorkerRun {
-  return { ...run, state: 'cancelled', work: { ...run.work, endedMs: nowMs, retryMs: null } }
+  return { ...run, state: 'cancelled', work: { ...run.work, endedMs: nowMs, retryMs: null, offerId: null } }
 }

@@ -1,6 +1,7 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { DelayTopicFixture, recordsOf } from '../../../../../test/support/fixtures/delay-topic-fixture.ts'
 import { SchedulerFixture } from '../../../../../test/support/fixtures/scheduler-fixture.ts'
+import { jobService } from '../../../jobs/service.ts'
 import { scheduler } from '../../service.ts'
 
 const NOON = Date.UTC(2026, 11, 24, 12)
@@ -57,11 +58,12 @@ describe('run history', () => {
     fixture.hasTopic = false
     fixture.execute({ kind: 'trigger', id: 'a' })
     fixture.hasTopic = true
+    fixture.context = { hasPendingEffects: () => true }
     const run = fixture.take('w')!
     const [first, second] = fixture.effects
     expect(second!.target).toEqual(first!.target)
     fixture.restart()
-    for (const event of fixture.machine.topicDeleted(first!.target.topicId)) fixture.machine.apply(event)
+    fixture.context = {}
     fixture.report('w', 'complete', run)
     expect(fixture.effects[2]!.target).not.toEqual(first!.target)
   })
@@ -94,7 +96,7 @@ describe('a run whose target topic is deleted before its record is written', () 
 describe('run history on a broker', () => {
   let fixture: DelayTopicFixture
   beforeEach(async () => {
-    fixture = await DelayTopicFixture.start({}, scheduler.clone())
+    fixture = await DelayTopicFixture.start({}, scheduler.clone(), jobService.clone())
     for (const topic of ['jobs', 'dead'])
       await fixture.done(fixture.broker.createTopic(fixture.client, topic))
   })
@@ -140,7 +142,9 @@ describe('run history on a broker', () => {
     const definition = { target: { worker: 'w' }, retry: { attempts: 1 }, dead_letter: 'dead' }
     await request('PUT', 'schedules/report', { pattern: '@manually', ...definition })
     await request('POST', 'schedules/report/trigger')
-    const { jobs } = (await request('POST', 'queues/w/take')) as { jobs: { id: string; token: number }[] }
+    const { jobs } = (await request('POST', 'queues/w/take', { wait_ms: 10_000 })) as {
+      jobs: { id: string; token: number }[]
+    }
     const deletion = { topics: [], topicNames: ['dead'], timeoutMs: 60_000 }
     await fixture.done(fixture.client.call('DeleteTopics', 5, deletion))
     const reports = jobs.map(({ id, token }) => ({ id, token, action: 'fail', error: 'no paper' }))

@@ -1,5 +1,5 @@
-import type { Uuid } from '../../../../base/uuid.ts'
 import { WEBHOOK_CALLS_TOPIC } from '../../../../model/formats/scheduled-webhook-records.ts'
+import { routeOrWait } from '../../../../state-machine/service/outbox/placeholder-routes.ts'
 import { type DenialOf, SERVICE_ACTOR } from '../../../../state-machine/service/service-access.ts'
 import type {
   Effect,
@@ -16,11 +16,6 @@ import type { StoredSchedule } from '../schedules/schedule-store.ts'
 import { runDeadLetter, runRecord } from './run-record.ts'
 import type { WorkerRun } from './run-store.ts'
 
-/**
- * A placeholder partition under which records for webhooks wait in the outbox until the webhook calls topic
- * is created.
- */
-const WEBHOOK_CALLS_PLACEHOLDER = { topicId: 'millrace-calls-1' as Uuid, partition: 0 }
 /** Stands in for a run when a schedule's target is only checked. */
 const PROBE_RUN = { id: '', scheduledMs: 0, firedMs: 0 }
 
@@ -51,16 +46,11 @@ export function runEffect(
   const { topic } = definition.target
   let effect: Effect | string
   if (topic === undefined) {
-    const route = context.routeOf(WEBHOOK_CALLS_TOPIC, record, SERVICE_ACTOR)
-    const target = typeof route === 'object' ? route : WEBHOOK_CALLS_PLACEHOLDER
+    const target = routeOrWait(WEBHOOK_CALLS_TOPIC, record, SERVICE_ACTOR, context)
     effect = { target, records: [record], user: owner?.name }
   } else effect = topicEffect(topic, record, owner, context)
   const isBlocked = typeof effect === 'object' && context.isBlocked(effect.target, effect.user)
   return isBlocked ? OUTBOX_FULL_REASON : effect
-}
-
-export function missingQueueReason(queue: string): string {
-  return `target queue ${queue} does not exist: create it first`
 }
 
 /** Returns why a schedule cannot write to its target topic or dead-letter topic, or null if it can. */

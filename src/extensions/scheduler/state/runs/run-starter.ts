@@ -20,7 +20,7 @@ import {
   type StoredSchedule,
   withPendingRun,
 } from '../schedules/schedule-store.ts'
-import type { RunLeases } from './run-leases.ts'
+import type { RunDispatcher } from './run-dispatcher.ts'
 import { isDeadLetterOutboxFull, OUTBOX_FULL_REASON, runEffect, scheduleDenialReason } from './run-output.ts'
 import { runIdOf, runRecord } from './run-record.ts'
 import { isActiveRun, type Run, scheduleIdOfRun } from './run-store.ts'
@@ -32,14 +32,14 @@ import { isActiveRun, type Run, scheduleIdOfRun } from './run-store.ts'
  */
 export class RunStarter {
   readonly #stores: SchedulerStores
-  readonly #leases: RunLeases
+  readonly #dispatcher: RunDispatcher
   readonly #misfires = new MisfireResolver()
   /** The totals since this broker became the leader. */
   readonly counts = { runs: 0, missed: 0, latenessMs: 0 }
 
-  constructor(stores: SchedulerStores, leases: RunLeases) {
+  constructor(stores: SchedulerStores, dispatcher: RunDispatcher) {
     this.#stores = stores
-    this.#leases = leases
+    this.#dispatcher = dispatcher
   }
 
   /**
@@ -63,7 +63,7 @@ export class RunStarter {
     if (stored === undefined) {
       const run = this.#stores.runs.get(name)!
       return run.lastNotified === undefined
-        ? this.withNotifications(this.#leases.handleTimer(name, timerId, context))
+        ? this.withNotifications(this.#dispatcher.handleTimer(name, timerId, context))
         : this.#notifyNextDependent(run, timerId, context)
     }
     const { progress } = stored
@@ -146,7 +146,7 @@ export class RunStarter {
     const { target } = stored.definition
     if (target.worker !== undefined) {
       if (isDeadLetterOutboxFull(stored, context)) return OUTBOX_FULL_REASON
-      const decision = this.#leases.startRun(stored, run, context, overlap)
+      const decision = this.#dispatcher.startRun(stored, run, context, overlap)
       return decision === null ? null : this.withNotifications(decision)
     }
     const effect = runEffect(stored, runRecord(target, stored.id, run, {}, this.#stores.formatTime), context)

@@ -1,8 +1,6 @@
-import { getOrCreate, sumBy } from '../../../../base/collections.ts'
-import { SortedStringSet } from '../../../../base/sorted-string-set.ts'
+import { sumBy } from '../../../../base/collections.ts'
 import { StateMap } from '../../../../state-machine/state-map.ts'
 import type { NamedTimers } from '../../../../state-machine/timers/named-timers.ts'
-import type { Lease, LeaseIndex } from '../../../jobs/state/leases/lease-index.ts'
 
 /**
  * The states of a schedule run. A run that only writes a record is `completed` immediately. A run that a
@@ -40,10 +38,16 @@ export interface Run extends FiredRun {
   readonly work?: WorkState
 }
 
-/** The lease and retry state of a run that a worker executes. `token` is 0 if it was never leased. */
-interface WorkState extends Lease {
-  /** The name of the worker group that can lease the run. */
+/** The state of the attempts at a run that a worker executes. */
+interface WorkState {
+  /** The queue to which the run was last offered. */
   readonly worker: string
+  /** Identifies the attempt that the queue holds. Null unless the run is `available` or `running`. */
+  readonly offerId: string | null
+  /** The memory that is reserved for the queue's copy of the run, until the run ends. */
+  readonly offerBytes: number
+  /** The worker that holds, or last held, the lease. */
+  readonly owner: string
   readonly priority: number
   /** The number of attempts started so far. */
   readonly attempt: number
@@ -51,24 +55,25 @@ interface WorkState extends Lease {
   readonly stallCount?: number
   /** The duration of the latest snooze. */
   readonly delayMs?: number
-  /** The token of the last accepted `complete` or `fail`. */
-  readonly reportedToken?: number
   /** Whether the worker has been signalled to stop. */
   readonly isCancelled: boolean
+  /** Whether the queue has been asked to end the attempt at once. No other attempt follows. */
+  readonly isRevoked?: boolean
   readonly deadlineMs: number | null
+  /** When the next attempt is offered, or the current offer is recalled. */
   readonly retryMs: number | null
   readonly endedMs: number | null
   readonly error: string | null
 }
 
-/** The lease and retry state of a run that has never been leased. */
+/** The state of a run that has never been offered. */
 export const INITIAL_WORK_STATE = {
   worker: '',
   priority: 0,
   attempt: 0,
-  token: 0,
+  offerId: null,
+  offerBytes: 0,
   owner: '',
-  leaseMs: 0,
   isCancelled: false,
   deadlineMs: null,
   retryMs: null,
@@ -76,7 +81,7 @@ export const INITIAL_WORK_STATE = {
   error: null,
 }
 
-/** A schedule run with lease and retry state, as needed when a worker executes it. */
+/** A schedule run that a worker executes. */
 export type WorkerRun = Run & { readonly work: WorkState }
 
 /** The log events that change schedule runs. */
@@ -104,25 +109,18 @@ interface RunList {
   readonly byteLength: number
 }
 
-const NO_LEASES: ReadonlyMap<string, Lease> = new Map()
 const EMPTY_RUN_LIST: RunList = createRunList([])
 
 /** The in-memory store of each schedule's unfinished runs and most recently finished runs. */
 export class RunStore {
   readonly #timers: NamedTimers
   readonly #runs = new StateMap<string, RunList>()
-  /** The queue of runs that can be leased, for each worker group. The entries come from `queueKeyOf`. */
-  readonly #available = new Map<string, SortedStringSet>()
-  /** The leases of the running runs, by worker group and run ID. */
-  readonly #leases = new Map<string, Map<string, Lease>>()
   /** The pending timer of each run, by run ID. */
   readonly #timerIds = new Map<string, number>()
-  readonly #leaseIndex: LeaseIndex
   /** The latest `DecisionContext.leadMs`. It converts retry times and deadlines to the time of the timers. */
   leadMs = 0
 
-  constructor(timers: NamedTimers, leaseIndex: LeaseIndex) {
-    this.#leaseIndex = leaseIndex
+  constructor(timers: NamedTimers) {
     this.#timers = timers
   }
 
@@ -153,44 +151,25 @@ export class RunStore {
     return list.runs[indexIn(list, run)]
   }
 
-  /** Returns the run with this ID, or undefined if it does not exist or has no lease and retry state. */
+  /** Returns the run with this ID, or undefined if it does not exist or has no `work`. */
   getWorkerRun(id: string): WorkerRun | undefined {
     const run = this.get(id)
     return run?.work === undefined ? undefined : (run as WorkerRun)
-  }
-
-  leasesOf(worker: string): ReadonlyMap<string, Lease> {
-    return this.#leases.get(worker) ?? NO_LEASES
-  }
-
-  hasAvailable(worker: string): boolean {
-    return this.#available.has(worker)
-  }
-
-  /** Yields the runs that a worker group can lease, highest priority first and then oldest first. */
-  *availableTo(worker: string): Generator<WorkerRun, void, undefined> {
-    for (const key of this.#available.get(worker)?.from('') ?? [])
-      yield this.getWorkerRun(key.slice(QUEUE_KEY_PREFIX_LENGTH))!
-  }
-
-  *running(): Generator<WorkerRun, void, undefined> {
-    for (const [, { runs }] of this.#runs.entries())
-      for (const run of runs) if (run.state === 'running') yield run as WorkerRun
   }
 
   apply(event: RunEvent): void {
     const { schedule } = event
     const list = this.#listOf(schedule)
     if (event.kind === 'runs') {
-      for (const run of list.runs) this.#updateIndexes(run, null)
-      for (const run of event.runs) this.#updateIndexes(null, run)
+      for (const run of list.runs) this.#updateTimer(run, null)
+      for (const run of event.runs) this.#updateTimer(null, run)
       this.#runs.set(schedule, createRunList(event.runs))
       return
     }
     const { run } = event
     const index = indexIn(list, run)
     const before = list.runs[index] ?? null
-    this.#updateIndexes(before, run)
+    this.#updateTimer(before, run)
     this.#runs.set(schedule, {
       runs: index < 0 ? [...list.runs, run] : list.runs.with(index, run),
       latestMs: Math.max(list.latestMs, run.scheduledMs),
@@ -200,16 +179,12 @@ export class RunStore {
     this.#evictFinished(schedule)
   }
 
-  /**
-   * Removes a schedule's runs from the queue of any worker group but `worker`, and makes them due to be
-   * offered again. A worker receives the current payload with its run, and only the current target is
-   * authorized for that.
-   */
-  retarget(schedule: string, worker = ''): void {
+  /** Makes a schedule's available runs due for a recall, so that they are offered again with a new definition. */
+  recallAvailable(schedule: string): void {
     for (const run of this.runsOf(schedule)) {
-      if (run.state !== 'available' || run.work!.worker === worker) continue
+      if (run.state !== 'available') continue
       const work = { ...run.work!, retryMs: run.firedMs }
-      this.apply({ kind: 'run-updated', schedule, run: { ...run, state: 'retrying', work } })
+      this.apply({ kind: 'run-updated', schedule, run: { ...run, work } })
     }
   }
 
@@ -227,7 +202,7 @@ export class RunStore {
 
   /** Removes the runs of a deleted schedule. */
   deleteRunsOf(schedule: string): void {
-    for (const run of this.runsOf(schedule)) this.#updateIndexes(run, null)
+    for (const run of this.runsOf(schedule)) this.#updateTimer(run, null)
     this.#runs.delete(schedule)
   }
 
@@ -235,44 +210,11 @@ export class RunStore {
     for (const [schedule, { runs }] of this.#runs.checkpointEntries()) yield { kind: 'runs', schedule, runs }
   }
 
-  /**
-   * Updates the worker queues, timers and lease index for a changed run. `before` is null for a new run,
-   * and `after` for a removed run.
-   */
-  #updateIndexes(before: Run | null, after: Run | null): void {
-    if (isUnindexed(before) && isUnindexed(after)) return
-    const [activeBefore, activeAfter] = [before, after].map((run) =>
-      run !== null && isActiveRun(run) ? run : null,
-    )
-    this.#leaseIndex.observeToken(after?.work?.token ?? 0)
-    const [leased, stillLeased] = [activeBefore, activeAfter].map((run) =>
-      run?.state === 'running' ? run : null,
-    )
-    // A renewal keeps its entries, and with them the start of its timeout.
-    if (leased?.work.token !== stillLeased?.work.token) this.#replaceLease(leased, stillLeased)
-    if (activeBefore?.state === 'available') {
-      const queue = this.#available.get(activeBefore.work.worker)!
-      queue.delete(queueKeyOf(activeBefore))
-      if (queue.isEmpty) this.#available.delete(activeBefore.work.worker)
-    }
-    if (activeAfter?.state === 'available') {
-      const queue = getOrCreate(this.#available, activeAfter.work.worker, () => new SortedStringSet())
-      queue.add(queueKeyOf(activeAfter))
-    }
+  /** Updates the timer of a changed run. `before` is null for a new run, and `after` for a removed run. */
+  #updateTimer(before: Run | null, after: Run | null): void {
+    if (needsNoTimer(before) && needsNoTimer(after)) return
     const [oldMs, wakeMs] = [before, after].map((run) => (run ? runWakeTimeMs(run) : null))
     if (oldMs !== wakeMs) this.#setTimer((after ?? before)!.id, wakeMs ?? null)
-  }
-
-  #replaceLease(before?: WorkerRun | null, after?: WorkerRun | null): void {
-    if (before) {
-      this.#leaseIndex.remove(before.id, before.work)
-      const leases = this.#leases.get(before.work.worker)!
-      if (leases.delete(before.id) && leases.size === 0) this.#leases.delete(before.work.worker)
-    }
-    if (after) {
-      this.#leaseIndex.add(after.id, after.work)
-      getOrCreate(this.#leases, after.work.worker, () => new Map()).set(after.id, after.work)
-    }
   }
 
   /** Sets the timers of a schedule's unfinished runs again, because `leadMs` may have grown. */
@@ -291,9 +233,9 @@ export class RunStore {
 
 /** Returns the estimated memory of a worker run including its timers, or 0 for any other run. */
 export function runBytes({ id, work }: Run): number {
-  return work === undefined
-    ? 0
-    : 700 + 2 * (id.length + work.owner.length + (work.request?.length ?? 0) + (work.error?.length ?? 0))
+  if (work === undefined) return 0
+  const offerBytes = work.endedMs === null ? work.offerBytes : 0
+  return 700 + 2 * (id.length + work.owner.length + (work.error?.length ?? 0)) + offerBytes
 }
 
 /** Returns whether a run is unfinished. */
@@ -301,9 +243,14 @@ export function isActiveRun(run: Run): run is WorkerRun {
   return run.work !== undefined && run.work.endedMs === null
 }
 
+/** Returns whether a run's queue holds an attempt at it. */
+export function isOffered({ work }: Run): boolean {
+  return work !== undefined && work.offerId !== null
+}
+
 /**
- * Returns when a run's timer must fire, for a retry, its deadline or notifying dependent schedules. Returns
- * null if it needs no timer.
+ * Returns when a run's timer must fire, for a retry, a recall, its deadline or notifying dependent schedules.
+ * Returns null if it needs no timer.
  */
 export function runWakeTimeMs({ work, lastNotified }: Run): number | null {
   // Dependent schedules are notified immediately.
@@ -319,14 +266,6 @@ export function scheduleIdOfRun(runId: string): string {
   return runId.slice(0, runId.indexOf('@'))
 }
 
-/** The length of a queue key before the run ID: one digit for the priority and 15 for the fire time. */
-const QUEUE_KEY_PREFIX_LENGTH = 16
-
-/** Returns a key that sorts runs by descending priority and then by fire time. */
-function queueKeyOf({ id, firedMs, work: { priority } }: WorkerRun): string {
-  return `${9 - priority}${String(firedMs).padStart(QUEUE_KEY_PREFIX_LENGTH - 1, '0')}${id}`
-}
-
 /**
  * Returns whether a run is exempt from eviction, because it is unfinished or dependent schedules still have
  * to be notified.
@@ -335,10 +274,8 @@ function isPinned(run: Run): boolean {
   return isActiveRun(run) || run.lastNotified !== undefined
 }
 
-/**
- * Returns whether a run can have neither a queue entry nor a timer, such as a run that only wrote a record.
- */
-function isUnindexed(run: Run | null): boolean {
+/** Returns whether a run cannot have a timer, such as a run that only wrote a record. */
+function needsNoTimer(run: Run | null): boolean {
   return run === null || (run.work === undefined && run.lastNotified === undefined)
 }
 

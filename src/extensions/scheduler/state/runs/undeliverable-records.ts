@@ -1,12 +1,14 @@
-import { RUNS_TOPIC } from '../../../../model/formats/runs-topic.ts'
+import { RUN_MESSAGES_TOPIC, RUNS_TOPIC } from '../../../../model/formats/runs-topic.ts'
 import { WEBHOOK_CALLS_TOPIC } from '../../../../model/formats/scheduled-webhook-records.ts'
+import { routeOrCreateTopic } from '../../../../state-machine/service/outbox/placeholder-routes.ts'
 import { SERVICE_ACTOR } from '../../../../state-machine/service/service-access.ts'
 import {
   type EffectRecord,
   NO_CHANGE,
   type ServiceContext,
 } from '../../../../state-machine/service/service-machine.ts'
-import { rerouteDeadLetter, routeOrCreateTopic, topicEffect } from '../../../jobs/state/topic-effects.ts'
+import { isRunMessage } from '../../../jobs/run-messages.ts'
+import { rerouteDeadLetter, topicEffect } from '../../../jobs/state/topic-effects.ts'
 import type { SchedulerDecision } from '../commands.ts'
 import type { SchedulerStores } from '../scheduler-stores.ts'
 import { isRunHistoryRecord } from './run-history.ts'
@@ -25,6 +27,7 @@ export function handleUndeliverableRecord(
 ): SchedulerDecision {
   if (isRunHistoryRecord(record)) return routeOrCreateTopic(RUNS_TOPIC, record, SERVICE_ACTOR, context)
   if (isWebhookCall(record)) return routeOrCreateTopic(WEBHOOK_CALLS_TOPIC, record, SERVICE_ACTOR, context)
+  if (isRunMessage(record)) return routeOrCreateTopic(RUN_MESSAGES_TOPIC, record, SERVICE_ACTOR, context)
   const run = parseRunRecord(record)
   const schedule = scheduleIdOfRun(run.id)
   const stored = stores.schedules.get(schedule)

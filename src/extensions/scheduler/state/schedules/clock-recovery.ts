@@ -2,7 +2,7 @@ import { NO_CHANGE, type ServiceContext } from '../../../../state-machine/servic
 import { calendarMsOf, type TimerChange } from '../../../../state-machine/state-machine.ts'
 import { ClockJumpDetector } from '../../../../state-machine/timers/clock-jump-detector.ts'
 import type { ClockCommand, SchedulerDecision, SchedulerEvent } from '../commands.ts'
-import type { RunLeases } from '../runs/run-leases.ts'
+import type { RunDispatcher } from '../runs/run-dispatcher.ts'
 import type { SchedulerStores } from '../scheduler-stores.ts'
 import { advanceAfter, progressEvent, rewindProgress } from './schedule-store.ts'
 
@@ -26,7 +26,7 @@ export const CLOCK_CHECK_TIMER: TimerChange<ClockCommand> = {
 /** Corrects the stored times of schedules and runs after a failover, and after the wall clock was set back. */
 export class ClockRecovery {
   readonly #stores: SchedulerStores
-  readonly #leases: RunLeases
+  readonly #dispatcher: RunDispatcher
   readonly #clock = new ClockJumpDetector()
   /**
    * The time from which schedules continue after the clock was set back, or null if no such jump is waiting
@@ -39,9 +39,9 @@ export class ClockRecovery {
   /** The number of backward jumps since this broker became the leader. */
   setBackCount = 0
 
-  constructor(stores: SchedulerStores, leases: RunLeases) {
+  constructor(stores: SchedulerStores, dispatcher: RunDispatcher) {
     this.#stores = stores
-    this.#leases = leases
+    this.#dispatcher = dispatcher
   }
 
   /** Returns the timers of a new leader, whose time zone rules may differ from the previous leader's. */
@@ -83,7 +83,7 @@ export class ClockRecovery {
       if (id === after) continue
       const stored = this.#stores.schedules.get(id)!
       this.#stores.runs.resetTimers(id)
-      events.push(...this.#leases.clampWaitTimes(stored, context))
+      events.push(...this.#dispatcher.clampWaitTimes(stored, context))
       const { nextMs, isPaused } = stored.progress
       if (!isPaused && (nextMs === null || nextMs > nowMs)) {
         const parsed = this.#stores.parsedSchedules.get(stored)

@@ -11,12 +11,8 @@ import {
   scheduleNotFound,
 } from '../commands.ts'
 import { validateDependencyGraph } from '../dag/dependencies.ts'
-import {
-  checkTargetTopics,
-  describeSchedule,
-  missingQueueReason,
-  scheduleDenialReason,
-} from '../runs/run-output.ts'
+import { revokeOffers } from '../runs/run-dispatcher.ts'
+import { checkTargetTopics, describeSchedule, scheduleDenialReason } from '../runs/run-output.ts'
 import { formatRunTime, runIdOf } from '../runs/run-record.ts'
 import type { RunStarter } from '../runs/run-starter.ts'
 import type { SchedulerStores } from '../scheduler-stores.ts'
@@ -60,7 +56,10 @@ export class ScheduleEditor {
           return replyWith(requestId, { kind: 'rejected', reason: 'dependency-conflict', detail, dependent })
         }
         const reply = { kind: 'schedule', state: describeSchedule(existing, context) } as const
-        return { events: [{ kind: 'schedule-deleted', id: existing.id }], replies: [{ requestId, reply }] }
+        return {
+          ...replyWith(requestId, reply, [{ kind: 'schedule-deleted', id: existing.id }]),
+          effects: revokeOffers(existing, this.#stores.runs.runsOf(existing.id), context),
+        }
       }
       case 'trigger':
         return this.#trigger(existing, requestId, context)
@@ -90,9 +89,6 @@ export class ScheduleEditor {
         scheduleDenialReason(named, context.denialOf) === null ? checkTargetTopics(named, context) : null
       if (targetError !== null)
         return reject(requestId, 'invalid-target', `schedule ${named.id}: ${targetError}`)
-      const { worker } = named.definition.target
-      if (worker !== undefined && this.#stores.queues.get(worker) === undefined)
-        return reject(requestId, 'invalid-target', `schedule ${named.id}: ${missingQueueReason(worker)}`)
       const stored = this.#toStoredSchedule(named, existing, context)
       const schedule = resolvePastRun(stored, existing, this.#stores.parsedSchedules, calendarMsOf(context))
       if (typeof schedule === 'string') return reject(requestId, 'bad-request', schedule)

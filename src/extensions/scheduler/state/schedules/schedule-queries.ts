@@ -1,12 +1,13 @@
 import type { ServiceContext } from '../../../../state-machine/service/service-machine.ts'
 import {
+  isFailing,
   type ScheduledRun,
   type ScheduleQuery,
   type SchedulerReply,
   type ScheduleState,
   scheduleNotFound,
 } from '../commands.ts'
-import { describeSchedule, missingQueueReason } from '../runs/run-output.ts'
+import { describeSchedule } from '../runs/run-output.ts'
 import { isActiveRun } from '../runs/run-store.ts'
 import type { SchedulerStores } from '../scheduler-stores.ts'
 import type { StoredSchedule } from './schedule-store.ts'
@@ -30,25 +31,18 @@ export function querySchedules(
   const { found, ...position } = stores.schedules.page(query.page, (item) => {
     if (query.only === 'linked')
       return item.definition.depends_on !== undefined || stores.schedules.dependents.has(item.id)
-    return query.only === undefined || isFailing(describe(stores, item, context))
+    if (query.only === undefined) return true
+    return item.definition.target.worker !== undefined || isFailing(describe(stores, item, context))
   })
   return { kind: 'schedules', states: found.map((item) => describe(stores, item, context)), ...position }
 }
 
 function describe(stores: SchedulerStores, schedule: StoredSchedule, context: ServiceContext): ScheduleState {
-  let state = describeSchedule(schedule, context, stores.dependencyChecker)
-  const { worker } = schedule.definition.target
-  if (state.blockedReason === null && worker !== undefined && stores.queues.get(worker) === undefined)
-    state = { ...state, blockedReason: missingQueueReason(worker) }
+  const state = describeSchedule(schedule, context, stores.dependencyChecker)
   const lastRun = stores.runs
     .runsOf(schedule.id)
     .findLast((run) => !isActiveRun(run) || run.work?.error != null)
   return lastRun === undefined ? state : { ...state, lastRun }
-}
-
-function isFailing({ schedule, blockedReason, lastRun }: ScheduleState): boolean {
-  const hasFailed = lastRun !== undefined && lastRun.state !== 'completed' && lastRun.state !== 'cancelled'
-  return !schedule.progress.isPaused && (blockedReason !== null || hasFailed)
 }
 
 /** Returns one page of the runs that match a query. The runs of one schedule are never split across pages. */

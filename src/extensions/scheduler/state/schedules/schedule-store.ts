@@ -205,6 +205,11 @@ export class ScheduleStore {
     return this.#entries.get(id)?.schedule
   }
 
+  /** Returns the estimated memory of a schedule without its worker runs, or 0 if it does not exist. */
+  bytesOf(id: string): number {
+    return this.#entries.get(id)?.byteLength ?? 0
+  }
+
   /**
    * Returns one page of schedules and whether more follow. A page of large schedules can have fewer than
    * `limit` entries. After too many schedules that do not match, the scan pauses at the name `scannedTo`.

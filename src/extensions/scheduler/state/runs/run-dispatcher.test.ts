@@ -4,9 +4,11 @@ import { fakeServiceContext } from '../../../../../test/support/fakes/service-co
 import { limitedMemory } from '../../../../../test/support/fakes/service-memory-budget.ts'
 import { SchedulerFixture, stepsOf } from '../../../../../test/support/fixtures/scheduler-fixture.ts'
 import type { LeasedJob } from '../../../jobs/state/job-commands.ts'
+import type { JobEvent } from '../../../jobs/state/job-decision.ts'
+import { JobMachine } from '../../../jobs/state/job-machine.ts'
 import type { OverlapPolicy, ScheduleDefinition } from '../../definition.ts'
 import type { SchedulerEvent } from '../commands.ts'
-import { SchedulerMachine } from '../scheduler-machine.ts'
+import { REPORTS_PER_COMMIT_MIN, SchedulerMachine } from '../scheduler-machine.ts'
 import type { Run } from './run-store.ts'
 
 const NOON = Date.UTC(2026, 11, 24, 12)
@@ -82,9 +84,10 @@ describe('a worker run', () => {
   it('is leased to a waiting worker if another worker polls before the offer timer fires', () => {
     put('a', { pattern: '@manually' })
     const waiting = take('ann', MINUTE)
-    const context = fakeServiceContext(NOON, null)
-    const { events } = fixture.machine.decide({ kind: 'trigger', id: 'a' }, -1, context)
-    for (const event of events) fixture.machine.apply(event)
+    fixture.jobs.isReachable = false
+    fixture.execute({ kind: 'trigger', id: 'a' })
+    const { machine, inbox } = fixture.jobs
+    for (const event of machine.consumeDigest(inbox, fakeServiceContext(NOON)).events) machine.apply(event)
     const polling = take('bob')
     expect([waiting, polling].map(leaseOf)).toMatchObject([{ token: 1 }, null])
   })
@@ -230,12 +233,121 @@ it('restores the same runs from a checkpoint taken at any point', () => {
   fixture.pass(MINUTE)
   const context = { ...fakeServiceContext(fixture.wallMs), uniqueId: () => '' }
   const request = { id: 'x', owner: 'x', leaseMs: 1_000, countMax: 1, waitMs: 0 }
-  const observe = (machine: SchedulerMachine) => [
-    machine.query({ kind: 'runs', schedule: null, state: null, after: '', limit: 100 }, context),
-    stepsOf(machine, { kind: 'poll', queue: 'w', reports: [], take: request }, context),
-  ]
-  const createMachine = () => new SchedulerMachine({ add: () => {} })
-  expectCheckpointEquivalence<SchedulerEvent, SchedulerMachine>(createMachine, fixture.events, observe)
+  const query = { kind: 'runs', schedule: null, state: null, after: '', limit: 100 } as const
+  expectCheckpointEquivalence<SchedulerEvent, SchedulerMachine>(
+    () => new SchedulerMachine({ add: () => {} }),
+    fixture.scheduler.events,
+    (machine) => machine.query(query, context),
+  )
+  expectCheckpointEquivalence<JobEvent, JobMachine>(
+    () => new JobMachine({ add: () => {} }),
+    fixture.jobs.events,
+    (machine) => [
+      machine.resume(context).timers,
+      stepsOf(machine, { kind: 'poll', queue: 'w', reports: [], take: request }, context),
+    ],
+  )
+})
+
+describe('a run whose messages are delayed or lost', () => {
+  const trigger = () => fixture.execute({ kind: 'trigger', id: 'a' })
+  function reconnect(): void {
+    fixture.scheduler.isReachable = fixture.jobs.isReachable = true
+    fixture.pass(0)
+  }
+
+  it('keeps an outcome that its queue accepted before the deadline', () => {
+    put('a', { pattern: '@manually', deadline_ms: 10_000, dead_letter: 'dead' })
+    trigger()
+    fixture.scheduler.isReachable = false
+    expect(fixture.report('w', 'complete', fixture.take('w')!)).toBe('ok')
+    fixture.pass(MINUTE)
+    fixture.restart()
+    reconnect()
+    expect([runsOf('a'), fixture.fired]).toEqual([['0 completed'], []])
+    expect(fixture.history.map(({ state }) => state)).toEqual(['available', 'running', 'completed'])
+  })
+
+  it('is awaited by cancel_other if a worker has leased it meanwhile', () => {
+    put('a', { pattern: '@manually', overlap: 'cancel_other' })
+    trigger()
+    fixture.scheduler.isReachable = false
+    const run = fixture.take('w')!
+    trigger()
+    reconnect()
+    expect(fixture.take('w')).toBeUndefined()
+    expect(fixture.report('w', 'renew', run)).toBe('stopping')
+    fixture.report('w', 'fail', run)
+    expect(runsOf('a')).toEqual(['0 cancelled', '0 available'])
+  })
+
+  it('does not pile up under terminate_other while its queue is unreachable', () => {
+    put('a', { overlap: 'terminate_other' })
+    fixture.jobs.isReachable = false
+    fixture.pass(150 * MINUTE)
+    expect(runsOf('a')).toHaveLength(100)
+    reconnect()
+    expect(runsOf('a').filter((run) => !run.endsWith('cancelled'))).toEqual(['100 available'])
+  })
+
+  it.each(['offered', 'leased'])('starts again if its queue loses it after it was %s', (step) => {
+    put('a', { pattern: '@manually' })
+    const { length } = fixture.jobs.events
+    trigger()
+    if (step === 'leased') fixture.take('w')
+    fixture.jobs.events.length = length
+    fixture.restart([fixture.jobs])
+    expect(fixture.take('w')).toBeUndefined()
+    fixture.pass(60 * MINUTE)
+    expect(fixture.take('w')).toMatchObject({ attempt: 1 })
+  })
+
+  it('keeps its lease through the hourly recall, and gets no history record from it', () => {
+    put('a', { pattern: '@manually' })
+    trigger()
+    fixture.pass(90 * MINUTE)
+    const run = leaseOf(take('ann', 0, 120 * MINUTE))!
+    fixture.pass(90 * MINUTE)
+    expect(fixture.report('w', 'complete', run)).toBe('ok')
+    expect(fixture.history.map(({ state }) => state)).toEqual(['available', 'running', 'completed'])
+  })
+
+  it('ignores reports on an offer of a deleted schedule with the same name', () => {
+    put('a')
+    fixture.pass(MINUTE)
+    fixture.scheduler.isReachable = false
+    fixture.report('w', 'complete', fixture.take('w')!)
+    fixture.execute({ kind: 'delete', id: 'a' })
+    fixture.wallMs -= 1_000
+    put('a')
+    fixture.pass(1_000)
+    reconnect()
+    expect(runsOf('a')).toEqual(['1 available'])
+  })
+
+  it('waits while the outbox is full', () => {
+    put('a', { pattern: '@manually' })
+    fixture.context = { isBlocked: () => true }
+    trigger()
+    expect(runsOf('a')).toEqual(['0 retrying'])
+    fixture.context = {}
+    fixture.pass(1_000)
+    expect(fixture.take('w')).toMatchObject({ attempt: 1 })
+  })
+})
+
+it('requests smaller digests if the reports could exceed a batch', () => {
+  put('a', { pattern: '@manually', overlap: 'allow_all', target: { worker: 'w', value: '1'.repeat(90_000) } })
+  fixture.scheduler.isReachable = false
+  for (let count = 0; count < 30; count++) {
+    fixture.execute({ kind: 'trigger', id: 'a' })
+    fixture.take('w')
+  }
+  const { machine, inbox } = fixture.scheduler
+  expect(machine.consumeDigest(inbox, fakeServiceContext(NOON))).toBeNull()
+  expect(
+    machine.consumeDigest(inbox.slice(0, REPORTS_PER_COMMIT_MIN), fakeServiceContext(NOON)),
+  ).not.toBeNull()
 })
 
 describe('a run that is queued when the target changes', () => {
@@ -250,10 +362,18 @@ describe('a run that is queued when the target changes', () => {
     if (history === 'requeued') fixture.take('w')
     put('a', { ...manual, target: { worker: 'payroll', value: 'private' } })
     if (history === 'requeued') withdraw('w')
+    fixture.pass(0)
     expect(fixture.take('w')).toBeUndefined()
     fixture.pass(1_000)
     expect(fixture.take('w')).toBeUndefined()
     expect(fixture.take('payroll')).toMatchObject({ attempt: 1, payload: { text: '\nprivate' } })
+  })
+
+  it('has the old payload if a worker of the old queue leases it before the recall arrives', () => {
+    put('a', { ...manual, target: { worker: 'payroll', value: 'private' } })
+    expect(fixture.take('w')).toMatchObject({ payload: { text: '\na' } })
+    fixture.pass(1_000)
+    expect(fixture.take('payroll')).toBeUndefined()
   })
 
   it.each(['retrying', 'fail', 'release', 'expire'] as const)(
@@ -274,9 +394,9 @@ describe('a run that is queued when the target changes', () => {
   it.each([{ topic: 'jobs' }, { webhook: 'shop' }])('is written once to %j, if its owner may', (target) => {
     for (let count = 0; count < 2; count++) fixture.execute({ kind: 'trigger', id: 'a' })
     put('a', { ...manual, target })
-    expect(fixture.take('w')).toBeUndefined()
     fixture.context = { denialOf: () => 'denied' }
     fixture.pass(5_000)
+    expect(fixture.take('w')).toBeUndefined()
     expect(fixture.fired).toEqual([])
     fixture.context = {}
     fixture.pass(1_000)
@@ -287,7 +407,7 @@ describe('a run that is queued when the target changes', () => {
 
 it('starts runs although another queue of the same owner has no workers', () => {
   const memory = limitedMemory(50_000, 100, 80)
-  fixture = new SchedulerFixture(NOON, memory)
+  fixture = new SchedulerFixture(NOON, { scheduler: memory })
   put('a', { pattern: '@manually' })
   put('b', { overlap: 'allow_all', target: { worker: 'idle' } })
   fixture.pass(100 * MINUTE)

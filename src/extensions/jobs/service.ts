@@ -1,0 +1,36 @@
+import { defineService } from '../../state-machine/service/define-service.ts'
+import { messagePackCodec } from '../../state-machine/service/message-pack-codec.ts'
+import { jobRoutes } from './http/job-routes.ts'
+import { QueueFacade } from './http/queue-facade.ts'
+import { queueRoutes } from './http/queue-routes.ts'
+import { jobManifest } from './manifest.ts'
+import { runMessageDigest } from './run-messages.ts'
+import type { DispatchCommand, JobCommand, JobQuery, JobReply, QueueLookup } from './state/job-commands.ts'
+import type { JobEvent } from './state/job-decision.ts'
+import { JobMachine } from './state/job-machine.ts'
+
+/** The job queue service. The routing key of a request is the name of its queue. See docs/guides/jobs.md. */
+export const jobService = defineService<
+  JobCommand | DispatchCommand,
+  JobEvent,
+  JobReply,
+  JobQuery | QueueLookup
+>({
+  ...jobManifest,
+  codec: messagePackCodec(),
+  sources: {
+    ...jobManifest.sources,
+    createDigest: (_topic, partitionOf) =>
+      runMessageDigest((queue) => (queue === null ? null : partitionOf(queue))),
+  },
+  createMachine: (timerQueue, tokenFloor, memory, _timeline, shard) =>
+    new JobMachine(timerQueue, tokenFloor, memory, shard),
+  cancellationOf: (command) =>
+    command.kind === 'poll' && command.take !== undefined
+      ? { kind: 'withdraw', queue: command.queue, takeId: command.take.id }
+      : null,
+  routes(port) {
+    const queues = new QueueFacade(port)
+    return [...queueRoutes(queues), ...jobRoutes(queues)]
+  },
+})
