@@ -32,6 +32,7 @@ export async function bundleProgram(buildDirectory: string): Promise<readonly Ou
       // Workers are loaded by file name, relative to the module that starts them.
       'batch-worker': join(buildDirectory, 'src/broker/partition/batch-worker.js'),
       'password-worker': join(buildDirectory, 'src/security/users/password-worker.js'),
+      'supervised-broker': join(buildDirectory, 'src/cli/start/supervisor/supervised-broker.js'),
     },
     outdir: join(buildDirectory, 'bundle'),
     bundle: true,

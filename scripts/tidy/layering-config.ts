@@ -307,7 +307,7 @@ export const EDGES: readonly Edge[] = [
     calls: ['clock', 'random', 'timer'],
   },
   {
-    files: ['src/base/socket-direct-read.ts', 'src/base/node-network.ts'],
+    files: ['src/base/socket-direct-read.ts', 'src/base/socket-hand-off.ts', 'src/base/node-network.ts'],
     modules: ['node:net'],
     calls: ['next-tick'],
   },

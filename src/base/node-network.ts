@@ -8,6 +8,7 @@ import {
 } from 'node:net'
 import type { ConnectionReader, Network, NetworkConnection, NetworkListener } from './network.ts'
 import { type DirectReader, enableDirectRead, onreadOption } from './socket-direct-read.ts'
+import { registerServer } from './socket-hand-off.ts'
 import type { MutualEncryption } from './tls-termination-types.ts'
 
 /**
@@ -196,6 +197,7 @@ export function listenOn(server: Server, options: ListenOptions, onAcceptError: 
     server.once('error', reject)
     server.listen(options, () => {
       server.off('error', reject).on('error', onAcceptError)
+      registerServer(server)
       resolve()
     })
   })

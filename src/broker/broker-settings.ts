@@ -56,6 +56,21 @@ export interface BrokerSettings {
   readonly sender?: HttpSender
   /** The process ID that is reported to another process that finds the data directory locked. */
   readonly processId?: number
+  /** Set if the broker is one of several processes under a supervisor. */
+  readonly supervision?: Supervision
+}
+
+/** A broker's link to the supervisor of its host (ADR 92). */
+export interface Supervision {
+  /** Returns the ports of the supervisor and all its processes. */
+  hostPorts(): readonly number[]
+  /** Returns the health and metrics routes so that they cover the whole host on the shared address. */
+  shareRoutes(routes: readonly HttpRoute[]): readonly HttpRoute[]
+  onHttpListening(address: BoundAddress): void
+  /** Called when other brokers can connect, which may be before the cluster has a controller. */
+  onPeerListening(nodeId: number, advertised: BoundAddress): void
+  /** Resolves when the broker may open its client listeners. */
+  waitToServe(): Promise<unknown>
 }
 
 /** The broker's handle to an open listener for Kafka clients. */

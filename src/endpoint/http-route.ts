@@ -45,6 +45,8 @@ export interface HttpRequest<Path = ParameterValues, Query = ParameterValues, Bo
    * the route has `isPlain`.
    */
   readonly flushed?: () => Promise<void>
+  /** The port that the client connected to. Set only if the route has `isPlain`. */
+  readonly localPort?: number | undefined
   /** Fires if the client disconnects before the response is sent. */
   readonly aborted: AbortSignal
 }

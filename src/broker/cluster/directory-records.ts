@@ -8,6 +8,7 @@ import {
   writeFileAndSync,
 } from '../../storage/files/file-system.ts'
 import { asStorageError } from '../../storage/files/storage-error.ts'
+import { isLoopback } from '../options/host-and-port.ts'
 import type { ClusterContext } from './cluster-context.ts'
 
 const START_COUNT_NAME = 'start-count'
@@ -52,7 +53,9 @@ export async function recordStart(
 ): Promise<number | undefined> {
   const { dataDirectory, nodeId, seedOption, peerListener } = options
   const fieldsOf = (error: unknown) => ({ reason: asStorageError(error, dataDirectory).message })
-  if (peerListener?.port !== 0)
+  // The processes of a host that no other machine can reach lose their data directory together.
+  const isSingleHost = options.processCount > 1 && isLoopback(peerListener!.host)
+  if (peerListener?.port !== 0 && !isSingleHost)
     await writeMemberMarker(fileSystem, dataDirectory).catch((error: unknown) => {
       if (seedOption === 'none')
         logger.warn(

@@ -322,7 +322,7 @@ export class MetadataNode {
       incarnation: this.incarnation,
       rack: options.get('broker.rack'),
       hostId: options.get('broker.host.id') ?? undefined,
-      servicePartitions: servicePartitionCounts(options.get('service.partitions')),
+      servicePartitions: servicePartitionCounts(options.get('service.partitions'), options.processCount),
       endpoints,
       httpUrl,
       peerAddress,

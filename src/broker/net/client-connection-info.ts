@@ -13,7 +13,7 @@ export class ClientConnectionInfo implements ConnectionInfo {
   readonly clientHost: string
   readonly clientPort: number
   readonly localHost: string
-  readonly localPort: number
+  localPort: number
   readonly listenerName: string
   principal: Principal = ANONYMOUS
   /** Whether the client authenticated with a delegation token. */

@@ -365,6 +365,8 @@ export class KafkaListener {
       this.#releaseConnection(host)
       if (this.#connections.size === 0) for (const resolve of this.#drainWaiters.splice(0)) resolve()
     })
+    // A connection from the supervisor arrived at the shared port, which this broker must not advertise as its own.
+    connection.info.localPort = this.port
     if (user !== null) connection.info.principal = certificatePrincipal(user, socket)
     const slot = this.#connections.add(connection)
     const firstByteSlot = this.#firstByteTimeouts.add(connection)

@@ -111,6 +111,11 @@ export class BrokerOptions {
     return this.#texts.has('node.id') || brokerId < 0 ? this.get('node.id') : brokerId
   }
 
+  /** The number of broker processes on this host. The supervisor replaces `auto` before it starts them. */
+  get processCount(): number {
+    return Number(this.get('processes')) || 1
+  }
+
   get dataDirectory(): string {
     return this.get('log.dirs')?.[0] ?? this.get('log.dir')[0]!
   }

@@ -9,6 +9,14 @@ import {
   TOKEN_BUCKET_QUOTAS,
 } from './ignored-option-reasons.ts'
 
+/** The limit of `processes`. It keeps the default Kafka ports of a host below its default peer ports. */
+export const PROCESSES_MAX = 64
+
+function validateProcessCount(text: string): string | null {
+  const isValid = text.trim() === 'auto' || (/^\s*[1-9]\d*\s*$/.test(text) && Number(text) <= PROCESSES_MAX)
+  return isValid ? null : `Value must be auto, or a number from 1 to ${PROCESSES_MAX}`
+}
+
 /** The general broker options: identity, topic creation, response limits, metrics and quotas. */
 export const generalOptions = {
   'auto.create.topics.enable': boolean(
@@ -23,6 +31,11 @@ export const generalOptions = {
     'broker.host.id': string(
       null,
       'Identifies the machine of this broker, if other brokers share it. Automatic placement puts at most one replica of a partition, and one metadata voter, on a machine. `millrace start --processes` sets it. If not set, the broker counts as a machine of its own.',
+    ),
+    processes: string(
+      '1',
+      `Number of broker processes that \`millrace start\` runs on this host, from 1 to ${PROCESSES_MAX}. The value auto runs one per core, but at most one per GiB of memory. The processes share the configured addresses and the data directory.`,
+      { check: validateProcessCount },
     ),
   }),
   'broker.id': int('-1', 'An older name for node.id.'),

@@ -40,7 +40,8 @@ export function brokerHttpRoutes(settings: ResolvedSettings, dependencies: Route
   const { health, metrics, loopDelay, profiler, records, auth, aclContext, components, adminBackend } =
     dependencies
   const routes = new HttpRoutes()
-  routes.add(...healthRoutes(health), metricsRoute(metrics, loopDelay))
+  const probes = [...healthRoutes(health), metricsRoute(metrics, loopDelay)]
+  routes.add(...(settings.supervision?.shareRoutes(probes) ?? probes))
   routes.add(...profileRoutes(settings.isHttpListenerOptional ? null : profiler))
   routes.add(...recordRoutes(records), ...routingRoutes(components))
   routes.add(

@@ -127,12 +127,13 @@ export class BrokerHttpServer {
       return HttpListener.open({ ...listenerOptions, routes }, socketServer)
     }
     server.#listener =
-      isExplicitlyConfigured || listenerOptions.encryption !== null
+      isExplicitlyConfigured || listenerOptions.encryption !== null || settings.supervision
         ? await openListener()
         : await LazyHttpListener.open(listenerOptions, openListener)
     // On the default listener, event loop sampling starts only with the first scrape.
     if (isExplicitlyConfigured) server.#loopDelay.task.start()
     server.#recoveryStartedMs = environment.monotonicMs()
+    settings.supervision?.onHttpListening(server.address)
     logger.info('serving HTTP', { ...server.address })
     return server
   }

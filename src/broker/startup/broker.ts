@@ -118,13 +118,14 @@ export class Broker {
     const clock = new ClusterClock(input.environment, input.logger)
     const descriptors = input.descriptors ?? processDescriptorBudget()
     const withClock = { ...input, descriptors, clock, environment: clock.environment }
+    const hostPorts = () => broker && [...broker.ports, ...(input.supervision?.hostPorts() ?? [])]
     const settings = {
       fileSystem: nodeFileSystem,
       network: nodeNetwork,
       errorBoundary: ErrorBoundary.of(input),
       admission: createEndpointAdmission(withClock),
       services: BUILT_IN_SERVICES.map((service) => service.clone()),
-      sender: createEgressSender(withClock, () => broker?.ports ?? null, startupSettled),
+      sender: createEgressSender(withClock, hostPorts, startupSettled),
       ...withClock,
     }
     const opened: Partial<OpenComponents> = {}
@@ -296,6 +297,7 @@ async function openComponents(
   await opened.shareState.start()
   await opened.shareState.importFromKafka()
   serveLogRanges(opened)
+  await settings.supervision?.waitToServe()
   return startServing(settings, opened)
 }
 
@@ -379,7 +381,8 @@ async function openHttpServer(settings: ResolvedSettings): Promise<BrokerHttpSer
   try {
     return await BrokerHttpServer.open(settings)
   } catch (error) {
-    if (settings.isHttpListenerOptional !== true || !isSyscallError(error)) throw error
+    if (settings.isHttpListenerOptional !== true || settings.supervision || !isSyscallError(error))
+      throw error
     const address = settings.options.get('http.listener')
     settings.logger.warn(
       'failed to open the HTTP listener, continuing without HTTP; choose another address with --http HOST:PORT',

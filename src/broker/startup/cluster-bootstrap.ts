@@ -188,7 +188,8 @@ export async function openClusterMember(
     return member
   } catch (error) {
     const isOnlyVoter = directory.get(METADATA_TOPIC, 0)?.replica.hasOtherVoters !== true
-    if (settings.isPeerListenerOptional !== true || identity.hasJoined || !isOnlyVoter) throw error
+    const isOptional = settings.isPeerListenerOptional === true && settings.supervision === undefined
+    if (!isOptional || identity.hasJoined || !isOnlyVoter) throw error
     const reason = messageOf(error)
     logger.warn(
       'failed to open the inter-broker listener; running standalone, and other brokers cannot join',

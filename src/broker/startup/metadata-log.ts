@@ -93,6 +93,7 @@ export async function openMetadata(
       checkProtections(options, protections)
       await member!.discoverPeers(brokers)
       member!.attachMetadata(partition, metadata, controllerClient)
+      settings.supervision?.onPeerListening(options.nodeId, member!.address)
     }
     const registered = metadata.register(
       { endpoints: [], peerAddress: member?.address ?? null },

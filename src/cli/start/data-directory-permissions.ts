@@ -1,6 +1,6 @@
 import { chmodSync, readdirSync, statSync } from 'node:fs'
 import type { Logger } from '../../base/logger.ts'
-import { JOURNAL_NAME, parsePartitionName } from '../../storage/files/file-names.ts'
+import { JOURNAL_NAME, PROCESSES_NAME, parsePartitionName } from '../../storage/files/file-names.ts'
 
 const OWNER_ONLY_MODE = 0o700
 /** File mode bits for users who are neither the owner nor in the file's group. */
@@ -40,7 +40,10 @@ function hasOnlyBrokerData(path: string): boolean {
   const entries = readdirSync(path, { withFileTypes: true })
   const hasUnrelatedDirectory = entries.some(
     (entry) =>
-      entry.isDirectory() && parsePartitionName(entry.name) === null && !entry.name.endsWith('-delete'),
+      entry.isDirectory() &&
+      parsePartitionName(entry.name) === null &&
+      !entry.name.endsWith('-delete') &&
+      entry.name !== PROCESSES_NAME,
   )
   return !hasUnrelatedDirectory && (entries.length === 0 || entries.some(({ name }) => name === JOURNAL_NAME))
 }

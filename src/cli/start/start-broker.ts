@@ -1,15 +1,20 @@
+import { existsSync } from 'node:fs'
 import type { Environment } from '../../base/environment.ts'
 import type { Logger } from '../../base/logger.ts'
 import type { BrokerSettings } from '../../broker/broker-settings.ts'
 import type { BrokerOptions } from '../../broker/options/broker-options.ts'
 import { Broker } from '../../broker/startup/broker.ts'
+import { PROCESSES_NAME } from '../../storage/files/file-names.ts'
+import { nodeFileSystem } from '../../storage/files/node-file-system.ts'
 import { restrictDataDirectory } from './data-directory-permissions.ts'
+import type { ProcessStatus } from './supervisor/protocol.ts'
 
-/** The part of a running broker that the `start` command uses. */
+/** The part of a running broker, or of a supervisor with its shared addresses, that the `start` command uses. */
 export type RunningBroker = Pick<
   Broker,
   'nodeId' | 'clusterId' | 'dataDirectory' | 'listeners' | 'http' | 'portal' | 'onFailure' | 'close'
->
+> &
+  Partial<Pick<Broker, 'resp' | 'rls'>> & { readonly processes?: readonly ProcessStatus[] }
 
 /**
  * Marks the peer and HTTP listeners as optional if the user did not configure them. The broker starts without
@@ -28,7 +33,11 @@ export type StartBroker = (
 ) => Promise<RunningBroker>
 
 /** Restricts the data directory's permissions and starts a broker in this process. */
-export const startBroker: StartBroker = (options, defaults, environment, logger) => {
+export const startBroker: StartBroker = async (options, defaults, environment, logger) => {
+  if (existsSync(`${options.dataDirectory}/${PROCESSES_NAME}`)) {
+    const { checkProcessCount } = await import('./supervisor/process-directories.ts')
+    await checkProcessCount(nodeFileSystem, options.dataDirectory, 1)
+  }
   restrictDataDirectory(options.dataDirectory, logger)
   return Broker.start({ options, ...defaults, environment, logger, processId: process.pid })
 }

@@ -64,10 +64,17 @@ export async function runStartCommand(
     logger.error('unexpected internal error, shutting down', { reason: message, stack })
     io.exitImmediately(EXIT_FAILED)
   })
+  const start = async (): Promise<RunningBroker> => {
+    const startSingle = () => startBroker(brokerOptions, settings.defaults, io.environment, logger)
+    if (brokerOptions.get('processes') === '1') return startSingle()
+    const { Supervisor, resolveProcessCount } = await import('./supervisor/supervisor.ts')
+    const count = await resolveProcessCount(brokerOptions)
+    if (count === 1) return startSingle()
+    const { logLevel } = options
+    return Supervisor.start({ ...settings, options: brokerOptions, count, io, json, logger, logLevel })
+  }
   try {
-    await runBroker(io, json, brokerOptions, logger, () =>
-      startBroker(brokerOptions, settings.defaults, io.environment, logger),
-    )
+    await runBroker(io, json, brokerOptions, logger, start)
     return EXIT_OK
   } catch (error) {
     // With JSON logs, write the fatal error as a log entry too, so that log collectors can parse it.
@@ -126,7 +133,8 @@ function waitForShutdown(io: Io, broker: RunningBroker): Promise<Error | null> {
   })
 }
 
-function readyJson({ listeners, http, nodeId, clusterId, dataDirectory }: RunningBroker): object {
+function readyJson(broker: RunningBroker): object {
+  const { listeners, http, resp, rls, portal, nodeId, clusterId, dataDirectory, processes } = broker
   const [first] = listeners
   return {
     ready: true,
@@ -138,16 +146,19 @@ function readyJson({ listeners, http, nodeId, clusterId, dataDirectory }: Runnin
     clusterId,
     dataDirectory,
     version: VERSION,
+    ...(processes && { resp, rls, portal, processes }),
   }
 }
 
-function readyLogFields({ listeners, http, nodeId, clusterId, dataDirectory }: RunningBroker): LogFields {
+function readyLogFields(broker: RunningBroker): LogFields {
+  const { listeners, http, nodeId, clusterId, dataDirectory, processes } = broker
   return {
     listeners: listeners.map(formatAddress).join(','),
     http: http === null ? undefined : formatAddress(http),
     nodeId,
     clusterId,
     dataDirectory,
+    processes: processes?.length,
     version: VERSION,
   }
 }
@@ -158,6 +169,8 @@ const START_DETAILS = [
   'If the default HTTP or peer port is in use, the broker logs a warning and starts without ' +
     'that listener. If you chose the address, startup fails instead. To disable either listener, ' +
     'use --set http.listener=none or --set peer.listener=none.',
+  'With --processes, each process also has its own Kafka and HTTP port, counting up from the next port, ' +
+    'and its own peer port. Kafka clients must be able to reach these Kafka ports.',
   'SIGINT or SIGTERM starts a graceful shutdown, and a second signal exits immediately. With ' +
     '--json, the broker prints one object with "ready":true and its addresses on stdout when ' +
     'clients can connect.',
@@ -166,6 +179,7 @@ const START_DETAILS = [
 const START_EXAMPLES = [
   'millrace start --data /var/lib/millrace --listen 0.0.0.0:9092 --advertise broker.example:9092 --insecure',
   'millrace start --http :9644 --insecure',
+  'millrace start --processes auto',
   'millrace start --data ./second --listen 127.0.0.1:9093 --peer 127.0.0.1:9193 --join 127.0.0.1:9192',
   'millrace start --set auto.create.topics.enable=false --set num.partitions=4',
 ]
@@ -189,6 +203,10 @@ export function addStartCommand(program: CliCommand): void {
       '--advertise <host:port>',
       'address to advertise to clients, if it differs from --listen (NAT, containers)',
       parseAdvertisedAddress,
+    )
+    .option(
+      '--processes <count>',
+      'number of broker processes to run behind these addresses, or auto for one per core (default: 1)',
     )
     .option('--config <file>', "broker config file in Kafka's server.properties format")
     .option(
@@ -231,8 +249,10 @@ export function addStartCommand(program: CliCommand): void {
       LOG_FORMATS,
     )
     .localAction(async ({ io, json }, options: StartOptions) => {
-      const { startBroker } = await import('./start-broker.ts')
-      return runStartCommand(io, json, options, startBroker)
+      // A supervisor does not load the broker's code.
+      return runStartCommand(io, json, options, async (...args) =>
+        (await import('./start-broker.ts')).startBroker(...args),
+      )
     })
     .details(...START_DETAILS)
     .examples(...START_EXAMPLES)

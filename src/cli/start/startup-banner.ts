@@ -26,7 +26,7 @@ export function formatStartupBanner(io: Io, broker: RunningBroker, options: Brok
     ['portal', options.portalListener && options.portalUrl(broker.portal?.port)],
     ['data', broker.dataDirectory],
     ['durability', describeDurability(options)],
-    ['broker', `node ${broker.nodeId} of cluster ${broker.clusterId}`],
+    ['broker', `${describeNodes(broker)} of cluster ${broker.clusterId}`],
   ]
   const enabled = rows.filter(([, value]) => value !== null)
   return `${bold(`Millrace ${VERSION} is ready`)}
@@ -74,6 +74,11 @@ function describeHttp(
   if (http === null) return `off ${dim('(enable it with --http HOST:PORT)')}`
   const url = httpUrlOf(http, options)
   return `${url}/docs, ${url}/health/ready, ${url}/metrics`
+}
+
+function describeNodes({ nodeId, processes }: RunningBroker): string {
+  if (processes === undefined) return `node ${nodeId}`
+  return `${processes.length} processes, nodes ${processes.map((each) => each.nodeId).join(', ')}`
 }
 
 function describeDurability(options: BrokerOptions): string {

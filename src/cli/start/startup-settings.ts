@@ -24,6 +24,7 @@ export interface BrokerConfigFlags {
   readonly advertise?: Address
   readonly config?: string
   readonly set?: Readonly<Record<string, string>>
+  readonly processes?: string
   readonly http?: Address
   readonly insecure?: boolean
   readonly allowUnsecured?: string
@@ -137,6 +138,7 @@ function commandLineSettings(
   if (options.advertise !== undefined)
     settings.set('advertised.listeners', `${LISTENER}://${formatAddress(options.advertise)}`)
   if (options.http !== undefined) settings.set('http.listener', formatAddress(options.http))
+  if (options.processes !== undefined) settings.set('processes', options.processes)
   if (options.insecure === true) settings.set('listeners.remote', 'true')
   if (options.allowUnsecured !== undefined) settings.set('security.allow.unsecured', options.allowUnsecured)
   if (options.peer !== undefined || !has('peer.listener'))

@@ -2,6 +2,7 @@ import { createServer, type IncomingMessage, type Server, type ServerResponse } 
 import type { Server as NetServer, Socket } from 'node:net'
 import { boundPort } from '../../base/node-network.ts'
 import { normalizeAddress } from '../../base/normalize-address.ts'
+import { registerServer } from '../../base/socket-hand-off.ts'
 import { ProblemError } from '../../endpoint/http-problem.ts'
 import type { HttpResponse, HttpRoute } from '../../endpoint/http-route.ts'
 import { ANONYMOUS } from '../../model/security/access-control.ts'
@@ -139,6 +140,7 @@ export class HttpListener {
       this.#server.once('error', reject)
       this.#server.listen(boundServer ?? { host, port }, LISTEN_BACKLOG, () => {
         this.#server.off('error', reject)
+        registerServer(this.#server)
         resolve()
       })
     })
@@ -310,6 +312,7 @@ export class HttpListener {
       isVisible: createVisibilityCheck(authorizer, caller),
       parameters: route.path.endsWith(':file') ? { file: pathOf(request).split('/').at(-1) } : {},
       headers: request.headers as Record<string, string>,
+      localPort: request.socket.localPort,
       query: {},
       body: undefined,
       aborted: abortController.signal,

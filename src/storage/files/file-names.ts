@@ -18,6 +18,9 @@ export const CLOCK_FILE_NAME = '.clock'
 /** The placeholder file that reserves emergency disk space. See `DiskSpaceMonitor`. */
 export const RESERVE_FILE_NAME = '.reserve'
 
+/** The folder with the data directories of the other processes that `millrace start --processes` runs. */
+export const PROCESSES_NAME = 'processes'
+
 export const DELETED_SUFFIX = '.deleted'
 export const SNAPSHOT_SUFFIX = '.snapshot'
 /** The suffix of a segment file that compaction is still writing. */

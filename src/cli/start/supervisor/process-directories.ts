@@ -1,0 +1,108 @@
+/**
+ * The layout of a data directory that several processes share. Process 0 uses the directory itself, and process N
+ * uses `processes/N` in it. A single broker's directory therefore grows without moving a file.
+ */
+
+import { hostname } from 'node:os'
+import type { Environment } from '../../../base/environment.ts'
+import { sleep } from '../../../base/timing.ts'
+import { METADATA_TOPIC } from '../../../broker/metadata/internal-topics.ts'
+import { checkDirectoryFormat } from '../../../storage/directory/directory-format.ts'
+import { PROCESSES_NAME } from '../../../storage/files/file-names.ts'
+import {
+  type FileLock,
+  type FileSystem,
+  readFileIfExists,
+  replaceFileAtomically,
+} from '../../../storage/files/file-system.ts'
+import { isStorageError } from '../../../storage/files/storage-error.ts'
+import { isVoter } from '../../../storage/inspection/force-single-voter.ts'
+import { loadJournal } from '../../../storage/journal/journal-loader.ts'
+import { usageError } from '../../common/cli-error.ts'
+
+const HOST_ID_NAME = 'host-id'
+/** How long a new supervisor waits for the processes of a killed one to exit. */
+const ORPHAN_EXIT_MS_MAX = 5000
+const LOCK_RETRY_MS = 50
+
+/** Returns the data directory of one process. */
+export function processDirectory(root: string, index: number): string {
+  return index === 0 ? root : `${root}/${PROCESSES_NAME}/${index}`
+}
+
+/** Returns the numbers of the processes that have a directory in `root`, in ascending order. Always includes 0. */
+export async function listProcesses(fileSystem: FileSystem, root: string): Promise<number[]> {
+  const path = `${root}/${PROCESSES_NAME}`
+  const isShared = (await fileSystem.stat(root))?.isDirectory && (await fileSystem.stat(path))?.isDirectory
+  const names = isShared ? await fileSystem.list(path) : []
+  return [0, ...names.filter((name) => /^[1-9]\d*$/.test(name)).map(Number)].sort((a, b) => a - b)
+}
+
+/** Returns the lowest process count that includes every process with a replica or a vote in the metadata quorum. */
+export async function requiredProcessCount(
+  fileSystem: FileSystem,
+  root: string,
+  plannedCount: number,
+): Promise<number> {
+  const omitted = (await listProcesses(fileSystem, root)).filter((index) => index >= plannedCount)
+  for (const index of omitted.reverse()) {
+    const { groups } = await loadJournal(fileSystem, processDirectory(root, index))
+    if ([...groups.values()].some((group) => group.topic !== METADATA_TOPIC || isVoter(group)))
+      return index + 1
+  }
+  return plannedCount
+}
+
+/** @throws CliError if a process that `count` leaves out still has data */
+export async function checkProcessCount(fileSystem: FileSystem, root: string, count: number): Promise<void> {
+  const required = await requiredProcessCount(fileSystem, root, count)
+  if (required > count)
+    throw usageError(
+      `${root} holds the data of ${required} processes, but only ${count} would start: pass --processes ${required}. ` +
+        "To run fewer, first move the replicas off the last processes with 'millrace broker decommission'",
+    )
+}
+
+/**
+ * Locks a data directory against other supervisors, and waits until no broker uses it.
+ * @throws StorageError `locked` if another supervisor or a broker keeps running
+ */
+export async function lockHostDirectory(
+  fileSystem: FileSystem,
+  environment: Environment,
+  root: string,
+): Promise<FileLock> {
+  await checkDirectoryFormat(fileSystem, root)
+  await fileSystem.makeDirectory(root)
+  await fileSystem.makeDirectory(`${root}/${PROCESSES_NAME}`)
+  await fileSystem.syncDirectory(root)
+  const lock = (directory: string) => fileSystem.lock(`${directory}/.lock`, `process ${process.pid}\n`)
+  const hostLock = await lock(`${root}/${PROCESSES_NAME}`)
+  const deadlineMs = environment.monotonicMs() + ORPHAN_EXIT_MS_MAX
+  for (const pending = await listProcesses(fileSystem, root); pending.length > 0; ) {
+    try {
+      const brokerLock = await lock(processDirectory(root, pending.at(-1)!))
+      brokerLock.release()
+      pending.pop()
+    } catch (error) {
+      if (isStorageError(error, 'locked') && environment.monotonicMs() < deadlineMs)
+        await sleep(environment, LOCK_RETRY_MS)
+      else {
+        hostLock.release()
+        throw error
+      }
+    }
+  }
+  return hostLock
+}
+
+/** Returns the default of `broker.host.id`, which is stored on first use. The caller must hold the lock. */
+export async function loadHostId(fileSystem: FileSystem, environment: Environment, root: string) {
+  const directory = `${root}/${PROCESSES_NAME}`
+  const stored = (await readFileIfExists(fileSystem, `${directory}/${HOST_ID_NAME}`))?.toString().trim()
+  if (stored) return stored
+  // Containers on different machines can have the same host name.
+  const hostId = `${hostname()}-${environment.randomBytes(4).toString('hex')}`
+  await replaceFileAtomically(fileSystem, directory, HOST_ID_NAME, Buffer.from(`${hostId}\n`))
+  return hostId
+}

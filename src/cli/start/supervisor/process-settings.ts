@@ -1,0 +1,110 @@
+import type { BrokerOptions } from '../../../broker/options/broker-options.ts'
+import { formatHostAndPort, type HostAndPort, isLoopback } from '../../../broker/options/host-and-port.ts'
+import { protectionsThatAre } from '../../../broker/options/protections.ts'
+import { usageError } from '../../common/cli-error.ts'
+import { processDirectory } from './process-directories.ts'
+
+/** The distance between the broker IDs of a host's processes, if `node.id` is set. Hosts then never collide. */
+const NODE_ID_STEP = 1000
+const PORT_MAX = 65_535
+const PRIVATE_ADDRESS = '127.0.0.1:0'
+
+/** The values that the supervisor adds to the operator's configuration. */
+export interface HostSettings {
+  readonly count: number
+  readonly hostId: string
+  /** A secret for this run, with which the processes can authenticate each other. */
+  readonly secret: string
+  /** The base URL of portal links on the shared address, or null if there is no portal. */
+  readonly portalUrl: string | null
+}
+
+/** What the supervisor knows about a process when it starts it. */
+interface ProcessStart {
+  readonly index: number
+  /** Whether the process has no data directory yet. */
+  readonly isNew: boolean
+  /** The peer address of process 0, through which the others find the cluster. Null for process 0. */
+  readonly seed: HostAndPort | null
+}
+
+/**
+ * Returns the broker config of one process. The configured Kafka and HTTP ports belong to the supervisor, and
+ * process N takes the port N + 1 above each. Its peer port is N above the configured one, so that `--join` and
+ * `--peers` name process 0.
+ */
+export function processSettings(
+  configured: ReadonlyMap<string, string>,
+  options: BrokerOptions,
+  host: HostSettings,
+  { index, isNew, seed }: ProcessStart,
+): Map<string, string> {
+  const values = new Map([['broker.host.id', host.hostId], ['quota.scope', 'cluster'], ...configured])
+  values.set('processes', String(host.count)).set('log.dirs', processDirectory(options.dataDirectory, index))
+  const shift = (name: string, distance: number): void => {
+    const addresses = values.get(name)?.split(',')
+    const shiftPort = (_: string, port: string) => `:${shifted(Number(port), distance)}`
+    if (addresses) values.set(name, addresses.map((text) => text.replace(/:(\d+)\s*$/, shiftPort)).join())
+  }
+  for (const name of ['listeners', 'advertised.listeners', 'http.listener']) shift(name, index + 1)
+  for (const name of ['peer.listener', 'peer.advertised.listener']) shift(name, index)
+  const httpUrl = values.get('http.advertised.url')
+  if (httpUrl !== undefined) values.set('http.advertised.url', shiftedUrl(httpUrl, index + 1))
+  // Clients reach these listeners only through the shared addresses.
+  if (options.respListener !== null) values.set('resp.listener', PRIVATE_ADDRESS)
+  if (options.rlsListener !== null) values.set('rls.listener', PRIVATE_ADDRESS)
+  if (host.portalUrl !== null) values.set('webhook.portal.url', host.portalUrl)
+  if (options.portalListener !== null) values.set('webhook.portal.listener', PRIVATE_ADDRESS)
+  if (options.peerListener === null) values.set('peer.listener', PRIVATE_ADDRESS)
+  if (needsPeerSecret(options)) values.set('peer.secret', host.secret)
+  if (seed === null) return values
+  for (const name of ['peer.initial.brokers', 'node.id', 'broker.id']) values.delete(name)
+  if (isNew && options.configuredText('node.id') !== null)
+    values.set('node.id', String(options.nodeId + index * NODE_ID_STEP))
+  return values.set('peer.join', formatHostAndPort(seed))
+}
+
+/** Whether the peer ports serve only this host's processes, and must not be open to its other users. */
+function needsPeerSecret(options: BrokerOptions): boolean {
+  if (options.isPeerPortAuthenticated || options.seedOption !== 'none') return false
+  if (options.peerListener === null) return true
+  return isLoopback(options.peerListener.host) && protectionsThatAre(true, options).length > 0
+}
+
+function shifted(port: number, distance: number): number {
+  return port === 0 ? 0 : port + distance
+}
+
+function shiftedUrl(text: string, distance: number): string {
+  const url = new URL(text)
+  url.port = String(Number(url.port || (url.protocol === 'https:' ? 443 : 80)) + distance)
+  return url.href.replace(/\/$/, '')
+}
+
+/**
+ * Returns the fixed ports that the supervisor and `count` processes bind.
+ * @throws CliError if the ports of two listeners overlap, or exceed the highest port
+ */
+export function plannedPorts(options: BrokerOptions, count: number): number[] {
+  const { HTTP, PEER, ...sharedOnly } = options.nonKafkaListeners
+  const ranges = [
+    ...options.listeners.map((address) => ({ name: address.name, address, length: count + 1 })),
+    { name: 'HTTP', address: HTTP, length: count + 1 },
+    { name: 'PEER', address: PEER, length: count },
+    ...Object.entries(sharedOnly).map(([name, address]) => ({ name, address, length: 1 })),
+  ]
+  const owners = new Map<number, string>()
+  for (const { name, address, length } of ranges) {
+    if (!address?.port) continue
+    const end = address.port + length
+    for (let port = address.port; port < end; port++) {
+      const conflict = port > PORT_MAX ? 'does not exist' : owners.get(port)
+      if (conflict !== undefined)
+        throw usageError(
+          `with ${count} processes, listener ${name} needs ${length > 1 ? `the ports ${address.port} to ${end - 1}` : `the port ${port}`}, but port ${port} ${conflict}: choose another port`,
+        )
+      owners.set(port, `belongs to listener ${name}`)
+    }
+  }
+  return [...owners.keys()]
+}

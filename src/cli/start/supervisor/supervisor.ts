@@ -1,0 +1,224 @@
+import { availableParallelism, totalmem } from 'node:os'
+import type { Logger, LogLevel } from '../../../base/logger.ts'
+import type { BoundAddress } from '../../../broker/broker-settings.ts'
+import type { BrokerOptions } from '../../../broker/options/broker-options.ts'
+import { PROCESSES_MAX } from '../../../broker/options/general-options.ts'
+import { readMetaProperties } from '../../../storage/directory/directory-identity.ts'
+import type { FileLock } from '../../../storage/files/file-system.ts'
+import { nodeFileSystem } from '../../../storage/files/node-file-system.ts'
+import type { Io } from '../../common/io/io.ts'
+import { restrictDataDirectory } from '../data-directory-permissions.ts'
+import type { OptionalListeners, RunningBroker } from '../start-broker.ts'
+import { BrokerProcess, type ProcessOwner } from './broker-process.ts'
+import {
+  checkProcessCount,
+  listProcesses,
+  loadHostId,
+  lockHostDirectory,
+  processDirectory,
+  requiredProcessCount,
+} from './process-directories.ts'
+import { type HostSettings, plannedPorts, processSettings } from './process-settings.ts'
+import type { ProcessStatus } from './protocol.ts'
+import { SharedListeners } from './shared-listeners.ts'
+
+/** The memory that `auto` requires for each process. The default memory limits of a broker fit in it. */
+const PROCESS_MEMORY_BYTES = 1024 ** 3
+
+export interface SupervisorOptions {
+  readonly count: number
+  /** The operator's configuration as text, and in `options` parsed. */
+  readonly values: ReadonlyMap<string, string>
+  readonly options: BrokerOptions
+  readonly defaults: OptionalListeners
+  readonly io: Io
+  readonly logger: Logger
+  readonly logLevel: LogLevel
+  /** Whether to print a JSON line when a restarted process is ready again. */
+  readonly json: boolean
+}
+
+/** Returns the number of processes for the `processes` option. `auto` never leaves out a process that has data. */
+export async function resolveProcessCount(options: BrokerOptions): Promise<number> {
+  if (options.get('processes') !== 'auto') return options.processCount
+  const memoryBytes = Math.min(totalmem(), process.constrainedMemory() || Number.POSITIVE_INFINITY)
+  const count = Math.min(
+    availableParallelism(),
+    Math.floor(memoryBytes / PROCESS_MEMORY_BYTES),
+    PROCESSES_MAX,
+  )
+  return requiredProcessCount(nodeFileSystem, options.dataDirectory, Math.max(1, count))
+}
+
+/** Runs several brokers as child processes, and looks like one broker to the `start` command (ADR 92). */
+export class Supervisor {
+  readonly #context: SupervisorOptions
+  readonly #processes: readonly BrokerProcess[]
+  readonly #listeners: SharedListeners
+  readonly #plannedPorts: readonly number[]
+  #lock: FileLock | null = null
+  #host!: HostSettings
+  /** The processes that had no data directory when the supervisor started. */
+  readonly #newProcesses = new Set<number>()
+  /** The processes that have registered with the cluster and wait to serve clients. */
+  readonly #registered = new Set<number>()
+  /** The peer address of process 0, or null until that process listens. */
+  #seed: BoundAddress | null = null
+  #hasStarted = false
+  #failure: Error | null = null
+  readonly #waiters: (() => void)[] = []
+
+  private constructor(context: SupervisorOptions) {
+    const { count, options, io, logger } = context
+    this.#context = context
+    this.#plannedPorts = plannedPorts(options, count)
+    this.#processes = Array.from(
+      { length: count },
+      (_, index) => new BrokerProcess(index, io, logger, this.#ownerOf(index)),
+    )
+    this.#listeners = new SharedListeners(this.#processes, logger)
+  }
+
+  /** Starts all processes, and resolves when they are ready. Nothing is left running if one of them fails. */
+  static async start(context: SupervisorOptions): Promise<RunningBroker> {
+    const supervisor = new Supervisor(context)
+    try {
+      return await supervisor.#start()
+    } catch (error) {
+      await supervisor.#close().catch(() => {})
+      throw error
+    }
+  }
+
+  async #start(): Promise<RunningBroker> {
+    const { count, options, io, logger } = this.#context
+    const root = options.dataDirectory
+    restrictDataDirectory(root, logger)
+    this.#lock = await lockHostDirectory(nodeFileSystem, io.environment, root)
+    await checkProcessCount(nodeFileSystem, root, count)
+    for (const index of await listProcesses(nodeFileSystem, root))
+      if (index >= count)
+        logger.warn(
+          'skipped a process that has no replicas; if you decommissioned it, delete its directory',
+          {
+            path: processDirectory(root, index),
+          },
+        )
+    for (const { index } of this.#processes) if (await this.#isNew(index)) this.#newProcesses.add(index)
+    const addresses = await this.#openListeners()
+    this.#host = {
+      count,
+      hostId: options.get('broker.host.id') ?? (await loadHostId(nodeFileSystem, io.environment, root)),
+      secret: io.environment.randomBytes(32).toString('base64'),
+      portalUrl: options.portalUrl(addresses.portal?.port),
+    }
+    // A process notices by itself that the supervisor is gone, unless it hangs.
+    process.once('exit', () => {
+      for (const child of this.#processes) void child.stop('SIGKILL')
+    })
+    for (const child of this.#processes) child.start()
+    await this.#until(() => this.#hasStarted || this.#failure !== null)
+    if (this.#failure !== null) throw this.#failure
+    const processes = this.#processes.map(statusOf)
+    return {
+      ...processes[0]!,
+      ...addresses,
+      processes,
+      onFailure: (callback) =>
+        void this.#until(() => this.#failure !== null).then(() => callback(this.#failure!)),
+      close: () => this.#close(),
+    }
+  }
+
+  async #isNew(index: number): Promise<boolean> {
+    const directory = processDirectory(this.#context.options.dataDirectory, index)
+    return (await readMetaProperties(nodeFileSystem, directory)) === null
+  }
+
+  async #openListeners() {
+    const { options } = this.#context
+    const shared = this.#listeners
+    const listeners: BoundAddress[] = []
+    for (const [index, address] of options.listeners.entries())
+      listeners.push(await shared.open(address, ({ addresses }) => addresses?.listeners[index]))
+    const open = (address: BoundAddress | null, name: 'resp' | 'rls' | 'portal') =>
+      address && shared.open(address, ({ addresses }) => addresses?.[name])
+    return {
+      listeners,
+      http: options.httpListener && (await shared.open(options.httpListener, ({ http }) => http)),
+      resp: await open(options.respListener, 'resp'),
+      rls: await open(options.rlsListener, 'rls'),
+      portal: await open(options.portalListener, 'portal'),
+    }
+  }
+
+  #ownerOf(index: number): ProcessOwner {
+    const { values, options, defaults, logLevel, io, json } = this.#context
+    return {
+      configure: async () => {
+        // An existing process must not wait for more than the address, since process 0 may need its vote. A new
+        // one waits until process 0 has created or joined the cluster.
+        const isNew = this.#newProcesses.has(index)
+        if (index > 0) await this.#until(() => this.#seed !== null && (!isNew || this.#registered.has(0)))
+        this.#announcePorts()
+        const start = { index, isNew, seed: index === 0 ? null : this.#seed }
+        return { values: [...processSettings(values, options, this.#host, start)], defaults, logLevel }
+      },
+      onPeerListening: (advertised) => {
+        if (index === 0) this.#seed = advertised
+        this.#wake()
+      },
+      waitToServe: () => {
+        this.#registered.add(index)
+        this.#wake()
+        // Otherwise, the first request could create a topic on only some of the brokers.
+        return this.#until(() => [...this.#newProcesses].every((other) => this.#registered.has(other)))
+      },
+      onReady: () => {
+        this.#announcePorts()
+        const restarted = statusOf(this.#processes[index]!)
+        if (this.#hasStarted && json) io.out(`${JSON.stringify({ restarted })}\n`).catch(() => {})
+        this.#hasStarted ||= this.#processes.every(({ addresses }) => addresses !== null)
+        this.#wake()
+      },
+      hasStarted: () => this.#hasStarted,
+      onFatal: (error) => {
+        this.#failure ??= error
+        this.#wake()
+      },
+      probeAll: (path) => Promise.all(this.#processes.map((child) => child.probe(path))),
+    }
+  }
+
+  /** Sends every process the ports of the whole host, which webhooks must not reach. */
+  #announcePorts(): void {
+    const bound = this.#processes
+      .flatMap(
+        ({ addresses: own }) => own && [...own.listeners, own.http, own.resp, own.rls, own.portal, own.peer],
+      )
+      .flatMap((address) => address?.port ?? [])
+    const ports = [...new Set([...this.#plannedPorts, ...this.#listeners.ports, ...bound])]
+    for (const child of this.#processes) child.setHostPorts(ports)
+  }
+
+  async #until(condition: () => boolean): Promise<void> {
+    while (!condition()) await new Promise<void>((resolve) => this.#waiters.push(resolve))
+  }
+
+  #wake(): void {
+    for (const resolve of this.#waiters.splice(0)) resolve()
+  }
+
+  /** Stops all processes at once, so that none hands its leaderships to another that is about to stop. */
+  async #close(): Promise<void> {
+    const errors = await Promise.all(this.#processes.map((child) => child.stop('SIGTERM')))
+    this.#listeners.close()
+    this.#lock?.release()
+    const error = errors.find((each) => each !== null)
+    if (error !== undefined) throw error
+  }
+}
+
+function statusOf({ index, pid, addresses }: BrokerProcess): ProcessStatus {
+  return { index, pid: pid!, ...addresses! }
+}
