@@ -36,6 +36,7 @@ const NOTES: { readonly [Name in ApiName]?: string } = {
     'Supports topics, brokers, groups and client metrics subscriptions. Replaces all configs of the resource. A duplicate resource is rejected; Kafka does not respond.',
   IncrementalAlterConfigs:
     'Supports topics, brokers, groups and client metrics subscriptions (stored, but unused). Unknown names return INVALID_CONFIG; Kafka stores them for plugins. Secrets, listeners, Java classes, logger levels and per-listener configs (except key store and trust store locations and types) cannot be changed at runtime and return INVALID_REQUEST, as does an unknown operation. Replication throttles are supported.',
+  DescribeCluster: 'Each broker has its `broker.host.id` in the tagged field 10000, if that option is set.',
   DescribeConfigs: 'The only broker logger is `root`.',
   DescribeLogDirs:
     'Reports one data directory. Usable bytes is 0 while writes are rejected because disk space is low.',

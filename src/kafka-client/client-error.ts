@@ -187,7 +187,7 @@ const ERROR_HELP: Readonly<Record<string, ErrorHelp>> = {
   INVALID_PARTITIONS: { reason: 'the partition count must be at least 1 and cannot be reduced' },
   INVALID_REPLICATION_FACTOR: {
     reason: 'the replication factor is invalid',
-    hint: 'use a replication factor between 1 and the number of brokers',
+    hint: 'use a replication factor between 1 and the number of brokers on different hosts',
   },
   INVALID_CONFIG: { reason: 'a config name or value is invalid' },
   OFFSET_OUT_OF_RANGE: {

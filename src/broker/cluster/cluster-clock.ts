@@ -54,7 +54,8 @@ type ClockPeers = Pick<PeerNetwork, 'request' | 'serve'>
  *
  * The cluster time is the time on which a majority of the registered brokers agree. Without a majority, the
  * last cluster time continues on the monotonic clock. A broker that is alone is its own majority, except
- * that it ignores a backward step for a while, also across restarts. This is called a hold (ADR 75).
+ * that it ignores a backward step for a while, also across restarts. This is called a hold (ADR 75). The
+ * brokers of one host share a system clock, so they count as one broker here.
  */
 export class ClusterClock {
   /**
@@ -178,8 +179,8 @@ export class ClusterClock {
   }
 
   /**
-   * Sets the source of the other registered brokers. If the cluster time is not known yet, samples their
-   * clocks, so that coordinators and services do not start on an unchecked clock.
+   * Sets the source of the other registered brokers, one per host. If the cluster time is not known yet,
+   * samples their clocks, so that coordinators and services do not start on an unchecked clock.
    */
   async trackBrokers(
     otherBrokers: () => readonly number[],

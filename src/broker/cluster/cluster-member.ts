@@ -4,10 +4,11 @@ import { LogThrottle } from '../../base/log-throttle.ts'
 import { anyValue } from '../../base/peer-schemas.ts'
 import { withTimeout } from '../../base/timing.ts'
 import type { Uuid } from '../../base/uuid.ts'
+import { onePerHost } from '../../model/broker/host.ts'
 import type { ReplicaId } from '../../raft/model/replica-id.ts'
 import type { DirectoryHealth } from '../../storage/files/directory-health.ts'
 import type { FileSystem } from '../../storage/files/file-system.ts'
-import type { BrokerImage, PeerAddress } from '../metadata/broker-image.ts'
+import { type BrokerImage, hostOfBroker, type PeerAddress } from '../metadata/broker-image.ts'
 import { obsolescenceOf } from '../metadata/broker-replacement.ts'
 import { brokerStatesOf } from '../metadata/broker-states.ts'
 import { HANDSHAKE_FEATURES, validateHandshakeFeatures } from '../metadata/features.ts'
@@ -316,6 +317,14 @@ export class ClusterMember {
     this.#own(startLeadershipDrainer(context, this.#canLead))
     this.#own(new DiskHealthReconciler(context, health))
     this.#own(startDiskSpaceReporter(context, health))
+  }
+
+  /** Returns one registered broker of each other host, if possible a connected one. */
+  brokersOfOtherHosts(): number[] {
+    const { brokers, nodeId } = this.#metadata!.image
+    const ids = [...brokers.keys()]
+    const preferredFirst = [nodeId, ...ids.filter((id) => this.peers.isConnected(id)), ...ids]
+    return onePerHost(preferredFirst, (id) => hostOfBroker(id, brokers)).slice(1)
   }
 
   /** Returns the replicas on other brokers from which a corrupt local replica can be repaired. */

@@ -4,8 +4,8 @@
  */
 
 import { splitList } from '../../base/options.ts'
-import { planRebalance } from '../../kafka-client/reassignment/rebalance-plan.ts'
 import { REBALANCING_OPTION } from '../../model/broker/broker-state.ts'
+import { planRebalance } from '../../model/broker/rebalance-plan.ts'
 import type { BrokerOptions } from '../options/broker-options.ts'
 import { brokerOptionValue } from '../options/resolved-option.ts'
 import { balancePreferredLeaders } from './balance-preferred-leaders.ts'

@@ -47,7 +47,7 @@ function tooFewHosts(replicationFactor: number, unfenced: readonly PlacementBrok
   const limit =
     hostCount === unfenced.length
       ? `brokers (${hostCount})`
-      : `hosts (${hostCount}). Brokers with the same broker.host.id share a machine, which holds at most one replica of a partition: add a host or lower the replication factor`
+      : `hosts (${hostCount}): brokers with the same broker.host.id hold at most one replica of a partition`
   return reject(
     'INVALID_REPLICATION_FACTOR',
     `Replication factor ${replicationFactor} is larger than the number of available ${limit}`,

@@ -216,7 +216,7 @@ export const coordinatorOptions = {
   ),
   'offsets.topic.replication.factor': short(
     '3',
-    'Replication factor of the offsets topic, capped at the number of brokers.',
+    'Replication factor of the offsets topic, capped at the number of hosts.',
     {
       min: 1,
       kafkaDifference:
@@ -274,7 +274,7 @@ export const coordinatorOptions = {
   }),
   'transaction.state.log.replication.factor': short(
     '3',
-    'Replication factor of the transaction topic, at most as many as there are brokers.',
+    'Replication factor of the transaction topic, capped at the number of hosts.',
     {
       min: 1,
       kafkaDifference:

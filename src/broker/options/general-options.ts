@@ -42,7 +42,7 @@ export const generalOptions = {
   'broker.rack': string(null, 'The rack of this broker, reported to clients.'),
   'default.replication.factor': int(
     '3',
-    'Replication factor of topics created without one, capped at the number of brokers. Such topics gain replicas when brokers join. If this option is not set, DescribeConfigs returns the capped value.',
+    'Replication factor of topics created without one, capped at the number of hosts (see broker.host.id). Such topics gain replicas when hosts join. If this option is not set, DescribeConfigs returns the capped value.',
     { kafkaDifference: "Kafka's default is 1, and Kafka never adds replicas automatically" },
   ),
   'delete.topic.enable': boolean('true', 'Lets clients delete topics.'),

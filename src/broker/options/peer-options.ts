@@ -27,7 +27,7 @@ export const peerOptions = millraceOnly({
   ),
   'metadata.voters.max': int(
     '5',
-    'Maximum number of brokers that vote in the metadata quorum. The controller chooses an odd number of voters, spread over racks. It chooses fewer than the maximum if one rack would otherwise hold a majority.',
+    'Maximum number of brokers that vote in the metadata quorum. The controller chooses an odd number of voters, spread over racks and at most one per host. It chooses fewer than the maximum if one rack would otherwise hold a majority.',
     { dynamic: true, min: 3, max: 9 },
   ),
   'features.auto.activation': boolean(

@@ -102,11 +102,10 @@ export async function openMetadata(
     await (member === null
       ? registered
       : repairWhileWaiting(settings, components, Promise.race([registered, member.membershipEnded])))
-    const otherBrokerIds = () => [...metadata.image.brokers.keys()].filter((id) => id !== options.nodeId)
     const isFenced = (id: number) => metadata.image.brokers.get(id)?.isFenced === true
     const holdMsMax = dynamicOption('clock.hold.ms', options, metadata)
     await clock.open(new ClockFile(settings.fileSystem, directory.path), holdMsMax)
-    await clock.trackBrokers(member === null ? () => [] : otherBrokerIds, isFenced)
+    await clock.trackBrokers(() => member?.brokersOfOtherHosts() ?? [], isFenced)
     // After a disk failure the image may be arbitrarily stale, so it must not be used to open or delete logs.
     if (directory.health.failure !== null) throw directory.health.failure
     member?.removeUnregisteredPeers()

@@ -3,12 +3,12 @@ import { listTopics } from '../../kafka-client/admin/topic-admin.ts'
 import { ignoreClientError } from '../../kafka-client/client-error.ts'
 import { fetchBalanceInput } from '../../kafka-client/reassignment/balance-input.ts'
 import { listPlacements } from '../../kafka-client/reassignment/partition-placement.ts'
-import { planRebalance, type RebalanceMove } from '../../kafka-client/reassignment/rebalance-plan.ts'
 import {
   clearReplicationThrottle,
   setReplicationThrottle,
 } from '../../kafka-client/reassignment/replication-throttle.ts'
 import { topicsOf } from '../../kafka-client/topic-partition.ts'
+import { planRebalance, type RebalanceMove } from '../../model/broker/rebalance-plan.ts'
 import { EXIT_OK, usageError } from '../common/cli-error.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'
@@ -107,7 +107,7 @@ export function addClusterRebalanceCommand(cluster: CliCommand): void {
     .option('--cancel', 'cancel all reassignments in the cluster and remove replication throttles')
     .kafkaAction(clusterRebalance)
     .details(
-      'The rebalance plan never reduces the number of racks that a partition spans. It skips brokers that are fenced, draining or in maintenance mode.',
+      'The rebalance plan never reduces the number of racks that a partition spans, and never puts two of its replicas on one host. It skips brokers that are fenced, draining or in maintenance mode.',
     )
     .examples('millrace cluster rebalance', 'millrace cluster rebalance --yes --wait 1h')
 }

@@ -1,5 +1,6 @@
 import { chunksOf } from '../../base/collections.ts'
 import { LOW_SPACE_BYTES_MAX } from '../../base/disk-space.ts'
+import type { RebalanceBroker, RebalancePartition } from '../../model/broker/rebalance-plan.ts'
 import { describeBrokerStates } from '../admin/broker-state-admin.ts'
 import { describeBrokers, describeLogDirectories, type LogDirectory } from '../admin/cluster-admin.ts'
 import { describeConfigs } from '../admin/config-admin.ts'
@@ -7,7 +8,6 @@ import type { Cluster } from '../cluster.ts'
 import { partitionKey } from '../topic-partition.ts'
 import { PARTITIONS_PER_REQUEST, type Placement } from './partition-placement.ts'
 import { listOngoingReassignments } from './reassignments.ts'
-import type { RebalanceBroker, RebalancePartition } from './rebalance-plan.ts'
 
 /**
  * Fetches the brokers and partitions that the rebalance planner needs. A partition's size is the size of its

@@ -72,6 +72,17 @@ test('new brokers of a single host take their share, and the only voter can then
   expect((await cli('consume t --exit-at-end')).out).toBe('kept\n')
 })
 
+test('the brokers of one host have one vote on the time', async () => {
+  cluster = await MemoryCluster.start({}, 0)
+  await join('aaabc')
+  const [first, , , fourth] = cluster.members
+  for (const { system } of cluster.members.slice(0, 3)) system.skewMs = 3_600_000
+  const hasClockProblem = ({ lines }: Member) =>
+    lines.some((line) => line.includes('detected a clock problem'))
+  await cluster.until(() => hasClockProblem(first!) || hasClockProblem(fourth!))
+  expect([first!, fourth!].map(hasClockProblem)).toEqual([true, false])
+})
+
 test('the next controller finishes a rebalance, and the new broker becomes a leader', async () => {
   cluster = await MemoryCluster.start({ 'auto.replica.rebalance.enable': 'true' })
   await cli('topic create t --partitions 8')

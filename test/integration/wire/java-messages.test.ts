@@ -63,10 +63,14 @@ function scalar(field: AnyField, name: string, index: number): unknown {
   }
 }
 
+/** Tagged fields from this number on are Millrace's own. */
+const MILLRACE_TAG_MIN = 10_000
+
 function expectFields(fields: Fields, version: number, full: boolean, index: number, actual: Values): void {
   for (const [name, field] of fieldsAt(fields, version)) {
     const value = actual[name]
-    if (!full && isNullable(field, version)) {
+    const isUnknownToKafka = (field.tag ?? 0) >= MILLRACE_TAG_MIN
+    if (isUnknownToKafka || (!full && isNullable(field, version))) {
       expect(value, name).toBeNull()
     } else if (field.type === 'array') {
       const element = field.element!

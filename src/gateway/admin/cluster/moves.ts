@@ -17,8 +17,8 @@ import type { Cluster } from '../../../kafka-client/cluster.ts'
 import { fetchBalanceInput } from '../../../kafka-client/reassignment/balance-input.ts'
 import { scanPlacements } from '../../../kafka-client/reassignment/partition-placement.ts'
 import { listOngoingReassignments, reassign } from '../../../kafka-client/reassignment/reassignments.ts'
-import { planRebalanceTimeSliced } from '../../../kafka-client/reassignment/rebalance-plan.ts'
 import type { TopicPartition } from '../../../kafka-client/topic-partition.ts'
+import { RebalancePlanner } from '../../../model/broker/rebalance-plan.ts'
 import type { AdminContext } from '../admin-route.ts'
 import { describeMembers, findBroker, ifAvailable } from './cluster-view.ts'
 import { alsoOnCluster, brokerId, brokerIds, onCluster, PARTITION } from './schemas.ts'
@@ -149,21 +149,18 @@ const rebalanceCluster = defineRoute('POST', '/v1/cluster/rebalance', {
   async handle({ body: { broker = null, dry_run } }, { cluster }: AdminContext) {
     if (broker !== null) findBroker(await describeMembers(cluster), broker)
     const { brokers, partitions } = await fetchBalanceInput(cluster, await scanPlacements(cluster))
-    const plan = await planRebalanceTimeSliced(
-      new TimeSlice(cluster.environment),
-      PARTITIONS_MAX,
-      brokers,
-      partitions,
-      broker === null ? {} : { targetIds: [broker] },
-    )
-    const moves = plan.moves.map(({ copiedBytes, ...move }) => ({ ...move, bytes: copiedBytes }))
+    const timeSlice = new TimeSlice(cluster.environment)
+    await timeSlice.next()
+    const planner = new RebalancePlanner(brokers, partitions, broker === null ? {} : { targetIds: [broker] })
+    const complete = await runPlanner(planner, timeSlice)
+    const moves = planner.moves().map(({ copiedBytes, ...move }) => ({ ...move, bytes: copiedBytes }))
     const changes = await reassignEach(cluster, dry_run ? [] : moves)
     // Automatic leader rebalancing later elects the replicas that are still being copied.
     if (changes.changed > 0) await ifAvailable(cluster, electEach(cluster, moves))
     return jsonResponse(200, {
       moves,
       bytes: sumBy(moves, ({ bytes }) => bytes),
-      complete: plan.isComplete,
+      complete,
       ...changes,
     })
   },
@@ -214,6 +211,16 @@ export const MOVE_ROUTES = {
   rebalanceCluster,
   getReplicationThrottle,
   setReplicationThrottle,
+}
+
+/** Plans at most `PARTITIONS_MAX` moves, and yields to the event loop. Returns whether the plan is complete. */
+async function runPlanner(planner: RebalancePlanner, timeSlice: TimeSlice): Promise<boolean> {
+  const steps = planner.steps()
+  for (let count = 0; count < PARTITIONS_MAX; count++) {
+    if (timeSlice.isExpired) await timeSlice.next()
+    if (steps.next().done) return true
+  }
+  return false
 }
 
 async function throttleOf(cluster: Cluster) {

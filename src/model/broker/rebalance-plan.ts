@@ -1,7 +1,10 @@
 import { addTo, groupBy, sumBy } from '../../base/collections.ts'
-import type { TimeSlice } from '../../base/time-slice.ts'
-import { type Host, type HostedBroker, hostOf } from '../../model/broker/host.ts'
-import type { TopicPartition } from '../topic-partition.ts'
+import { type Host, type HostedBroker, hostOf } from './host.ts'
+
+interface TopicPartition {
+  readonly topic: string
+  readonly partition: number
+}
 
 /** A broker as input to the rebalance planner. */
 export interface RebalanceBroker extends HostedBroker {
@@ -95,26 +98,6 @@ export function planRebalance(
   return plan.moves()
 }
 
-/**
- * Plans reassignments that even out broker load, like `planRebalance`. Yields to the event loop, and stops
- * after `stepsMax` replica or leader moves.
- */
-export async function planRebalanceTimeSliced(
-  timeSlice: TimeSlice,
-  stepsMax: number,
-  ...input: ConstructorParameters<typeof RebalancePlanner>
-): Promise<{ readonly moves: RebalanceMove[]; readonly isComplete: boolean }> {
-  await timeSlice.next()
-  const plan = new RebalancePlanner(...input)
-  const steps = plan.steps()
-  let isComplete = false
-  for (let count = 0; count < stepsMax && !isComplete; count++) {
-    if (timeSlice.isExpired) await timeSlice.next()
-    isComplete = steps.next().done === true
-  }
-  return { moves: plan.moves(), isComplete }
-}
-
 function totalLoad({ bytes, replicas }: BrokerLoad): number {
   return bytes + replicas
 }
@@ -123,7 +106,8 @@ function topicLoad({ replicasByTopic }: BrokerLoad, topic: string): number {
   return replicasByTopic.get(topic) ?? 0
 }
 
-class RebalancePlanner {
+/** Builds the plan of `planRebalance` step by step, so that a caller can yield to the event loop in between. */
+export class RebalancePlanner {
   readonly #loads = new Map<number, BrokerLoad>()
   readonly #racks = new Map<number, string>()
   readonly #hosts = new Map<number, Host>()
