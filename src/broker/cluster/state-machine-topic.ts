@@ -128,7 +128,8 @@ export class StateMachineTopic implements InternalTopic {
     // A topic appears in the metadata before its local logs are created.
     if (partitionImage.leader === this.#components.registry.nodeId)
       return this.#components.registry.get(this.#topic, partition)?.replica.isReadyLeader !== true
-    return partitionImage.leader === -1 && partitionImage.minor === -1
+    // A sole replica is the leader from the start, but it serves only once it has reported.
+    return partitionImage.minor === -1
   }
 
   async #ensure(): Promise<boolean> {

@@ -38,3 +38,19 @@ it('a broker with stale metadata returns 503 for the first lock or counter inste
   expect(await readStatuses()).toEqual([503, 503])
   follower.resume()
 })
+
+it('the first requests wait for a sole replica on a broker that has not seen the new topic', async () => {
+  const settings = { 'http.listener': '127.0.0.1:0', 'default.replication.factor': '1' }
+  const cluster = await MemoryCluster.start(settings, 1, [lockService])
+  onTestFinished(() => cluster.stop())
+  const { follower } = await startWithFollower(() => cluster.join())
+  follower.pause()
+  const body = JSON.stringify({ owner: 'ann', ttl_ms: 600_000 })
+  const init = { method: 'PUT', headers: { 'content-type': 'application/json' }, body }
+  const { httpUrl } = cluster.members[0]!.broker
+  const requests = [...'abcd'].map((name) => fetch(`${httpUrl}/v1/locks/${name}`, init))
+  await cluster.done(Promise.race(requests))
+  await cluster.pass(200)
+  follower.resume()
+  for (const { status } of await cluster.done(Promise.all(requests))) expect(status).toBe(200)
+})

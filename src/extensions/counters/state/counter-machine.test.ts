@@ -42,6 +42,13 @@ function listPage(machine: CounterMachine, prefix = '', after = '', limit = 100)
 }
 
 describe('CounterMachine', () => {
+  it('replies to packed increments with bare values or errors, in order with other operations', () => {
+    const max = '9223372036854775807'
+    const changes = [['a', 2], { kind: 'get', name: 'a' }, ['b', max], ['b', 1]] as const
+    const { replies } = runIteration(new CounterMachine(), { kind: 'change', namespace: 'web', changes })
+    expect(replies).toEqual([[2, { value: 2 }, max, { error: 'overflow' }]])
+  })
+
   it('coalesces concurrent increments into one event and returns each intermediate value', () => {
     const machine = new CounterMachine()
     const { events, replies } = runIteration(
