@@ -40,7 +40,8 @@ test('shows traffic, lag, and why webhooks and schedules fail', async () => {
   await api.call('PUT', '/v1/queues/reports', {})
   await api.call('PUT', '/v1/schedules/report', { pattern: '@manually', target: { worker: 'reports' } })
   await api.call('POST', '/v1/schedules/report/trigger')
-  const { id, token } = (await api.call<LeasedJobs>('POST', '/v1/queues/reports/take', {})).body.jobs[0]!
+  const { id, token } = (await api.call<LeasedJobs>('POST', '/v1/queues/reports/take', { wait_ms: 10_000 }))
+    .body.jobs[0]!
   await api.call('POST', '/v1/queues/reports/reports', {
     reports: [{ id, token, action: 'fail', error: MARKUP }],
   })

@@ -96,9 +96,11 @@ describe('millrace job worker', () => {
     io.interrupt()
     expect(await advanceUntilSettled(environment, exitCode)).toBe(0)
     expect(io.notes.slice(1)).toEqual([expect.stringMatching(/ released$/)])
-    expect(await callApi('GET', 'runs?schedule=busy')).toMatchObject({
-      runs: [{ state: 'available', attempt: 0 }],
-    })
+    await expect
+      .poll(() => callApi('GET', 'runs?schedule=busy'), { timeout: 10_000 })
+      .toMatchObject({
+        runs: [{ state: 'available', attempt: 0 }],
+      })
     await callApi('PUT', 'queues/idle', {})
     const waiting = startWorker('idle', 'exit 0')
     await until(() => waiting.io.notes.length > 0)

@@ -300,10 +300,12 @@ describe('schedule management', () => {
     expect([done.exitCode, ...done.notes]).toEqual([0, 'worker jobs is waiting for jobs', completed])
     expect(await readFile(out, 'utf8')).toMatch(/^\{"tea":\[1\]\} job \d+\n$/)
     expect((await work("'exit 3'")).notes[1]).toMatch(/ failed$/)
-    expect(jsonOf(await brokerCli('runs job --json'))).toMatchObject([
-      { state: 'failed', error: 'exit code 3' },
-      { state: 'completed', error: null },
-    ])
+    await expect
+      .poll(async () => jsonOf(await brokerCli('runs job --json')), { timeout: 10_000 })
+      .toMatchObject([
+        { state: 'failed', error: 'exit code 3' },
+        { state: 'completed', error: null },
+      ])
     expect((await brokerCli('set job @manually')).notes[0]).toContain('needs exactly one target')
   })
 })

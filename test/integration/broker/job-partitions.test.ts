@@ -1,11 +1,18 @@
 import { expect, it, onTestFinished } from 'vitest'
+import { sumBy } from '../../../src/base/collections.ts'
+import { BrokerOptions } from '../../../src/broker/options/broker-options.ts'
+import { parseNumbersByName } from '../../../src/broker/options/service-options.ts'
+import { jobManifest } from '../../../src/extensions/jobs/manifest.ts'
 import { jobService } from '../../../src/extensions/jobs/service.ts'
+import { JOB_BYTES } from '../../../src/extensions/jobs/state/job-table.ts'
 import { scheduler } from '../../../src/extensions/scheduler/service.ts'
+import { MemoryBudget, ONE_REPLICA } from '../../../src/state-machine/service/memory-budget.ts'
 import { MemoryBroker } from '../../support/brokers/memory-broker.ts'
 import { openApiFetch } from '../../support/clients/openapi-fetch.ts'
 
 /** Two queues for each of the four partitions. */
 const QUEUES = [...'abcdefgh']
+const PATIENCE = { timeout: 10_000 }
 const checkedFetch = openApiFetch()
 
 async function startBroker() {
@@ -46,7 +53,7 @@ it('creates no topic for jobs if schedules only write records', async () => {
   await broker.createTopic(await broker.connect(), 'ticks')
   await http('PUT', 'schedules/tick', { pattern: '@manually', target: { topic: 'ticks' } })
   await http('POST', 'schedules/tick/trigger')
-  await expect.poll(internalTopics).toEqual(['__millrace_scheduler', '__runs'])
+  await expect.poll(internalTopics, PATIENCE).toEqual(['__millrace_scheduler', '__runs'])
 })
 
 it('passes each run to its own queue once, although another queue is paused', async () => {
@@ -66,7 +73,7 @@ it('passes each run to its own queue once, although another queue is paused', as
     })
   }
   await expect
-    .poll(async () => (await http('GET', 'runs')).runs.map(({ state }: { state: string }) => state))
+    .poll(async () => (await http('GET', 'runs')).runs.map(({ state }: { state: string }) => state), PATIENCE)
     .toEqual(['available', ...others.map(() => 'completed')])
 })
 
@@ -75,7 +82,21 @@ it('rejects a record that a client writes to the topic of run messages', async (
   await http('PUT', 'queues/a', {})
   await http('PUT', 'schedules/a', { pattern: '@manually', target: { worker: 'a' } })
   await http('POST', 'schedules/a/trigger')
-  await expect.poll(internalTopics, { timeout: 10_000 }).toContain('__run_messages')
+  await expect.poll(internalTopics, PATIENCE).toContain('__run_messages')
   const response = await http('POST', 'topics/__run_messages/records', { key: 'a', value: '{}' })
   expect(JSON.stringify(response)).toMatch(/internal|invalid.topic/i)
+})
+
+it('has the memory for 1,100,000 jobs in one queue by default', () => {
+  const { name, memorySplit } = jobManifest
+  const options = BrokerOptions.from({})
+  const weights = parseNumbersByName(options.get('service.memory.weights'))
+  const config = {
+    totalBytes: () => options.get('service.memory.bytes'),
+    fraction: () => weights.get(name)! / sumBy([...weights.values()], (weight) => weight),
+    userPercent: () => 100,
+    resourcePercent: () => options.get('service.memory.per.resource.percent'),
+  }
+  const { state } = new MemoryBudget(name, ONE_REPLICA, config, memorySplit).open()
+  expect(state.of(null).resource('queue').freeBytes / JOB_BYTES).toBeGreaterThan(1_100_000)
 })

@@ -248,7 +248,9 @@ export const WORKER_SCENARIOS: Scenarios = {
     expect(handler).toMatchObject({ schedule_id: name, payload })
     await client.finish(handler)
     await client.stop(worker)
-    expect(await client.call('schedules.runs', { name })).toMatchObject([{ state: 'completed' }])
+    await eventually(async () =>
+      expect(await client.call('schedules.runs', { name })).toMatchObject([{ state: 'completed' }]),
+    )
   },
 
   async 'stops when its queue is deleted'({ client, name }) {

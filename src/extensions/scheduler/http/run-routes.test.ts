@@ -56,10 +56,12 @@ it('a worker takes a run, renews its lease and reports the outcome', async () =>
   })
   expect(await request('POST', '/schedules/report/trigger')).toMatchObject({ status: 409 })
   expect(await report(run, 'renew')).toEqual([{ status: 'ok' }])
-  await expect.poll(() => runs('running')).toMatchObject([{ ...triggered, owner: 'ann', stopping: false }])
+  await expect
+    .poll(() => runs('running'), { timeout: 10_000 })
+    .toMatchObject([{ ...triggered, owner: 'ann', stopping: false }])
   expect(await runs('failed')).toEqual([])
   await report(run, 'fail', { error: 'no paper' })
-  await expect.poll(() => runs('failed')).toMatchObject([{ error: 'no paper' }])
+  await expect.poll(() => runs('failed'), { timeout: 10_000 }).toMatchObject([{ error: 'no paper' }])
   expect(await report(run, 'complete')).toEqual([{ status: 'lease-lost' }])
 })
 

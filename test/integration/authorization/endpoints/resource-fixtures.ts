@@ -119,9 +119,15 @@ export const FIXTURES = {
         target: { worker: name, payload: PRIVATE },
       })
       // One run is leased, and one waits for a worker.
-      for (let count = 0; count < 2; count++) await fixture.admin(`POST ${path}/trigger`)
-      const { jobs } = await fixture.admin<LeasedJobs>(`POST /v1/queues/${name}/take`, { lease_ms: HOUR_MS })
-      return { run: jobs[0]!.id, token: jobs[0]!.token }
+      const { run_id: run } = await fixture.admin<{ run_id: string }>(`POST ${path}/trigger`)
+      await fixture.admin(`POST ${path}/trigger`)
+      const take = { lease_ms: HOUR_MS, wait_ms: 1_000 }
+      let leased: LeasedJobs['jobs'][number] | undefined
+      // The queue can still hold a run of the deleted schedule.
+      while (leased?.id !== run)
+        [leased] = (await fixture.admin<LeasedJobs>(`POST /v1/queues/${name}/take`, take)).jobs
+      while (!JSON.stringify(await fixture.admin(`GET /v1/runs?schedule=${name}`)).includes('running'));
+      return { run, token: leased.token }
     },
   },
   queue: {
