@@ -9,6 +9,7 @@ import type { SourceDigest } from '../../state-machine/service/input/source-dige
 import { routeOrWait } from '../../state-machine/service/outbox/placeholder-routes.ts'
 import { SERVICE_ACTOR } from '../../state-machine/service/service-access.ts'
 import type { Effect, EffectRecord, ServiceContext } from '../../state-machine/service/service-machine.ts'
+import type { RunOrigin } from './state/job-commands.ts'
 import type { Interruption } from './state/leases/attempts.ts'
 
 const KIND_HEADER = 'run-message'
@@ -26,11 +27,7 @@ export interface OfferKey {
 export interface RunOffer extends OfferKey {
   readonly kind: 'offer'
   readonly queue: string
-  readonly schedule: {
-    readonly id: string
-    readonly scheduledMs: number
-    readonly headers: Readonly<Record<string, string>>
-  }
+  readonly schedule: RunOrigin
   /** JSON text. */
   readonly payload: string
   readonly attempt: number
@@ -48,7 +45,7 @@ export interface RunRecall extends OfferKey {
   readonly lease: 'keep' | 'stop' | 'revoke'
 }
 
-/** What became of an offer. Every kind but `started` ends it. `released` means that the attempt has no result. */
+/** The new status of an offer. Every kind but `started` ends it. `released` means that the attempt has no result. */
 export type OfferStatus =
   | { readonly kind: 'started'; readonly owner: string }
   | { readonly kind: 'completed' }

@@ -59,7 +59,7 @@ test.each([1, 2])('a take of %i jobs skips a corrupt payload, which uses no atte
   await cluster.done(broker.restart())
   await call('GET', '')
   const disk = broker.fileSystem
-  const folder = (await disk.list('/data')).find((name) => name.includes('schedule'))
+  const folder = (await disk.list('/data')).find((name) => name.includes('jobs'))
   const path = `/data/${folder}/00000000000000000000.log`
   const position = disk.peek(path).indexOf('damaged')
   disk.poke(path, position, Buffer.from('D'))

@@ -4,7 +4,6 @@ import type { Owner } from '../../../model/security/owner.ts'
 import type { StoredValue } from '../../../state-machine/service/service-machine.ts'
 import type { TimerChange } from '../../../state-machine/state-machine.ts'
 import type { QueueSettings } from '../queue-settings.ts'
-import type { RunOffer } from '../run-messages.ts'
 import type { AttemptError, AttemptProgress, JobHeader } from './job-values.ts'
 
 /**
@@ -226,7 +225,14 @@ export interface LeasedJob {
   readonly payload: StoredValue
   readonly timeoutMs?: number | undefined
   /** Set for a schedule run. */
-  readonly schedule?: RunOffer['schedule']
+  readonly schedule?: RunOrigin
+}
+
+/** The schedule of a run, as its worker sees it. */
+export interface RunOrigin {
+  readonly id: string
+  readonly scheduledMs: number
+  readonly headers: Readonly<Record<string, string>>
 }
 
 /** Why a command or query for a job queue was rejected. Each value is also an HTTP problem type. */

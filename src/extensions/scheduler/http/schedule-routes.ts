@@ -85,8 +85,8 @@ const listSchedules = defineListRoute('/v1/schedules', {
       const checked = await schedules.withQueueStatus(states, request)
       items.push(...(only === 'failing' ? checked.filter(isFailing) : checked))
       if (!hasMore) return trimPage(items, page.limit, ({ schedule }) => schedule.id)
-      const hasReachedByteLimit = scannedTo === undefined && states.length < page.limit
-      if (items.length >= page.limit || (hasReachedByteLimit && items.length > 0)) {
+      const isCutShort = scannedTo === undefined && states.length < page.limit
+      if (items.length >= page.limit || (isCutShort && items.length > 0)) {
         const kept = items.slice(0, page.limit)
         return { items: kept, next: kept.at(-1)!.schedule.id }
       }

@@ -5,7 +5,7 @@ import type { RunOffer } from '../../run-messages.ts'
 import type { Lease, LeaseIndex } from '../leases/lease-index.ts'
 
 /** An attempt at a schedule run that waits for a worker, or that a worker has leased. */
-export interface OfferedRun {
+interface OfferedRun {
   readonly offer: RunOffer
   readonly lease?: Lease
   /** Whether the worker has been signalled to stop. */
