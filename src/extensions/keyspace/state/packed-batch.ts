@@ -1,6 +1,7 @@
 import type { Owner } from '../../../model/security/owner.ts'
 import type { Batch, PackedBatch, Pipeline } from './keyspace-command.ts'
 
+/** Converts a batch to the form in which it is forwarded. */
 export function packBatch(batch: Batch): PackedBatch {
   const callers: Owner[] = []
   const pipelines = batch.pipelines.map(({ caller, database, isResp3, requests, isDeferred = false }) => {
@@ -10,6 +11,7 @@ export function packBatch(batch: Batch): PackedBatch {
   return { ...batch, kind: 'packed-batch', callers, pipelines }
 }
 
+/** Restores a forwarded batch on the leader. */
 export function unpackBatch({ callers, ...batch }: PackedBatch): Batch {
   const pipelines = batch.pipelines.map(([index, database, isResp3, requests, isDeferred]): Pipeline => {
     const pipeline = { caller: callers[index]!, database, isResp3, requests }
