@@ -137,6 +137,7 @@ async def test_call_matches_its_operation(
     method = getattr(getattr(client, service), name)
     arguments = dict(REQUIRED_SETTINGS.get(service, {})) if name == "set" else {}
     samples: dict[Any, object] = {
+        Literal["domain", "key"]: "key",
         int: 1,
         int | None: 1,
         Mapping[str, str]: {"a": "b"},

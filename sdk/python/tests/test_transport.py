@@ -4,6 +4,7 @@ import socket
 import time
 from decimal import Decimal
 from typing import Any
+from unittest.mock import patch
 
 import httpx
 import pytest
@@ -40,8 +41,9 @@ async def test_an_unsafe_request_is_repeated_only_if_unsent(
 
 
 async def test_a_burst_of_checks_waits_instead_of_failing(client: AsyncMillrace, broker: FakeBroker) -> None:
-    broker.latency, broker.always["checkLimits"] = 0.3, {"results": [{"allowed": True}]}
-    assert all(await asyncio.gather(*(client.limits.check("api") for _ in range(200))))
+    broker.latency, broker.always["checkLimits"] = 0.3, {"results": [{"allowed": True}] * 10}
+    with patch("millrace._batcher.BATCH_ITEMS_MAX", 10):
+        assert all(await asyncio.gather(*(client.limits.check("api") for _ in range(200))))
     assert time.monotonic() > 1
 
 

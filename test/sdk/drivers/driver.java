@@ -14,6 +14,7 @@ import io.millrace.JobState;
 import io.millrace.Jobs;
 import io.millrace.LimitDefinition;
 import io.millrace.LimitResult;
+import io.millrace.Limits;
 import io.millrace.LockOptions;
 import io.millrace.Millrace;
 import io.millrace.MillraceException;
@@ -106,6 +107,12 @@ final class Driver {
       case "finish" -> FINISHES.get(number("work")).complete(request);
       case "serve" -> serve();
       case "limits.set" -> run(() -> client.limits().set(name, limitDefinition()));
+      case "limits.partition_by" ->
+          run(
+              () ->
+                  client
+                      .limits()
+                      .partitionBy(Limits.PartitionBy.valueOf(text("unit").toUpperCase())));
       case "limits.get" -> client.limits().get(name);
       case "limits.list" -> client.limits().list();
       case "limits.delete" -> run(() -> client.limits().delete(name));
@@ -190,6 +197,7 @@ final class Driver {
         .ifPresent(file -> builder.clientCertificate(Path.of(file), Path.of(text("key_file"))));
     duration("request_timeout_ms").ifPresent(builder::requestTimeout);
     duration("retry_timeout_ms").ifPresent(builder::retryTimeout);
+    optional("routing").map(Boolean::valueOf).ifPresent(builder::routing);
     CLIENTS.put(number("id"), builder.build());
   }
 

@@ -32,6 +32,7 @@ type Request = Fields<'id' | 'client' | 'target' | 'work' | 'limit' | 'attempts'
   Fields<'fail_closed' | 'unserializable' | 'hangs' | 'routing', boolean> &
   Fields<'match' | 'descriptor', Record<string, string>> &
   Fields<'descriptor_header', string> &
+  Fields<'unit', 'domain' | 'key'> &
   Fields<'state', Job['state']>
 
 const clients = new Map<number, Millrace>()
@@ -129,6 +130,7 @@ const OPERATIONS: Record<string, (client: Millrace, request: Request) => unknown
       match,
       ...(window_ms ? { window: `${window_ms}ms` } : { algorithm: 'concurrency', lease: '1h' }),
     }),
+  'limits.partition_by': ({ limits }, { unit }) => limits.partitionBy(unit),
   'limits.set_override': ({ limits }, { name, key, limit, expires_in_ms: ms }) =>
     limits.setOverride(name, key, { limit, expires_in: ms ? `${ms}ms` : undefined }),
   'limits.list_overrides': ({ limits }, { name }) => all(limits.listOverrides(name)),

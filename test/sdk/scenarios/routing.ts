@@ -8,6 +8,7 @@ import { DEAD_URLS, eventually, type Fixture, HOUR_MS, type Scenarios } from './
 const MAP_REQUEST = /^GET \/v1\/routing $/
 const PROBE = /^GET \/v1\/routing\/instance $/
 const CALL = /^\w+ \/v1\/(?!routing)/
+const ROUNDS_MAX = 2_000
 /** Consecutive digits have consecutive hashes, so these keys are in four partitions. */
 const KEYS = ['0', '1', '2', '3']
 
@@ -75,30 +76,34 @@ async function untilRouted({ entry, useServices }: Awaited<ReturnType<typeof con
 
 /** Unlike `eventually`, fails as soon as a call fails. */
 async function repeatUntil(round: () => Promise<boolean>): Promise<void> {
-  while (!(await round()));
+  for (let count = 1; !(await round()); count++) expect(count).toBeLessThan(ROUNDS_MAX)
 }
 
 const urlsOf = (proxies: readonly FaultProxy[]) => proxies.map(({ url }) => url)
 const countOf = (proxies: readonly FaultProxy[], pattern: RegExp) =>
   proxies.reduce((sum, proxy) => sum + proxy.count(pattern), 0)
 
+/** Returns the forwarded requests since the last call. */
+const takeForwarded = (proxies: readonly FaultProxy[]) =>
+  proxies.flatMap(({ requests }) => requests.splice(0)).filter(({ wasForwarded }) => wasForwarded)
+
 export const ROUTING_SCENARIOS: Scenarios = {
   async 'replaces a stale map, and then sends batches that no broker forwards'(fixture) {
     const { name } = fixture
     const setup = await connectToCluster(fixture)
     const { client, entry, leaders, map, advertise, useServices } = setup
+    await client.call('limits.partition_by', { unit: 'key' })
+    fixture.defer(() => client.call('limits.partition_by', { unit: 'domain' }))
     const rotated = Object.entries(map.services).map(([service, ids]) => [
       service,
       ids.map((id) => (id! % leaders.length) + 1),
     ])
     advertise(urlsOf(leaders), Object.fromEntries(rotated))
     await untilRouted(setup)
-    expect(leaders.flatMap(({ requests }) => requests).some(({ wasForwarded }) => wasForwarded)).toBe(true)
+    expect(takeForwarded(leaders)).not.toEqual([])
 
     advertise(urlsOf(leaders))
-    const takeForwarded = () =>
-      leaders.flatMap(({ requests }) => requests.splice(0)).filter(({ wasForwarded }) => wasForwarded)
-    await repeatUntil(() => useServices().then(() => takeForwarded().length === 0))
+    await repeatUntil(() => useServices().then(() => takeForwarded(leaders).length === 0))
     const entryCallCount = entry.count(CALL)
     const keys = Array.from({ length: 200 }, (_, index) => `burst-${index}`)
     const increment = (key: string, by: number) =>
@@ -111,7 +116,7 @@ export const ROUTING_SCENARIOS: Scenarios = {
     await client.finish(await worker.next('started'))
     await client.finish(await worker.next('started'))
     expect(countOf(leaders, /\/reports/)).toBeGreaterThan(0)
-    expect(takeForwarded()).toEqual([])
+    expect(takeForwarded(leaders)).toEqual([])
     expect(entry.count(CALL)).toBe(entryCallCount)
   },
 
@@ -121,6 +126,7 @@ export const ROUTING_SCENARIOS: Scenarios = {
     const { client, entry, leaders, advertise, useServices } = setup
     advertise(urlsOf(leaders))
     await untilRouted(setup)
+    expect(takeForwarded(leaders)).toEqual([])
     for (const leader of leaders) {
       leader.failOnce(/limit-checks/, 'hang')
       leader.failOnce(/^POST \/v1\/counters/, 'drop-response')

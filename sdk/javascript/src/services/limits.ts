@@ -99,6 +99,15 @@ export class Limits {
     await this.#transport.call('delete', '/v1/limits/{name}', { path: { name }, query: options })
   }
 
+  /**
+   * Sets how a domain is partitioned. With `key`, all brokers share its checks, but one check cannot use
+   * different keys.
+   */
+  async partitionBy(unit: 'domain' | 'key', { domain = 'default' }: DomainOption = {}): Promise<void> {
+    const input = { path: { domain }, body: { partition_by: unit } }
+    await this.#transport.call('put', '/v1/limit-domains/{domain}', input)
+  }
+
   /** Raises or lowers the limit of one key, such as `{ limit: 5000, expires_in: '7d' }`. */
   setOverride(
     name: string,

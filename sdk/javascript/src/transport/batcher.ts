@@ -16,7 +16,7 @@ interface BatcherOptions<Item, Result> {
   readonly inFlightMax: number
   /** The number of unsent items per key and leader at which `add` rejects. Default: no limit. */
   readonly queuedMax?: number
-  /** Sends one atomic request, and returns one result per item. `json` is the array of the items. */
+  /** Sends one request, and returns one result per item. `json` is the array of the items. */
   send(key: string, json: string, items: readonly Item[]): Promise<readonly Result[]>
 }
 

@@ -8,18 +8,21 @@ import time
 from collections.abc import AsyncIterator, Mapping, Sequence
 from datetime import datetime, timezone
 from functools import partial
+from typing import Literal
 
 from typing_extensions import Self, Unpack
 
 from ._attempt import AsyncHandler
+from ._batcher import Send
 from ._codec import PAYLOAD_BYTES_MAX, JsonObject, decode, encode, milliseconds, present
 from ._lease import HeldLock
 from ._options import WorkerOptions
-from ._request import Policy, backoff, path
+from ._request import Policy, backoff, error_for, path
+from ._router import Route
 from ._tracing import send_span
 from ._transport import Transport
 from ._worker import AsyncWorker
-from .errors import InvalidRequestError, MillraceError, NotFoundError, UnavailableError
+from .errors import InvalidRequestError, MillraceError, NotFoundError, QuotaExceededError, UnavailableError
 from .models import (
     Counter,
     EnqueuedJob,
@@ -61,13 +64,21 @@ class Service:
         self._transport = transport
         self._call = transport.call
 
+    async def _batched(self, route: Route, target: str, item: JsonObject, send: Send) -> JsonObject:
+        """Lets an item share a request with the concurrent ones that have the same target and leader."""
+        leader = self._transport.router.leader_of(route)
+        return await self._transport.session.batcher.add((target, leader), item, send)
+
 
 class FenceableService(Service):
+    _is_fenced = False
+
     def fenced_by(self, lock: HeldLock) -> Self:
         """Returns these calls with a lock's fencing token. A change raises `ConflictError` if it is stale."""
         fenced = type(self)(self._transport)
         headers = ("Fence-Lock", lock.name), ("Fence-Token", str(lock.token))
         fenced._call = partial(self._transport.call, policy=Policy(headers=headers))
+        fenced._is_fenced = True
         return fenced
 
 
@@ -89,6 +100,10 @@ class AsyncLimits(Service):
     async def delete(self, name: str, *, domain: str | None = None) -> None:
         """Deletes a rate limit, or raises `NotFoundError`."""
         await self._call("DELETE", path("/v1/limits/{}", name, domain=domain))
+
+    async def partition_by(self, unit: Literal["domain", "key"], *, domain: str | None = None) -> None:
+        """Partitions a domain. With "key", all brokers share its checks, but a check can use only one key."""
+        await self._call("PUT", path("/v1/limit-domains/{}", domain or "default"), {"partition_by": unit})
 
     async def set_override(
         self,
@@ -179,11 +194,16 @@ class AsyncLimits(Service):
 
     async def _submit(self, domain: str | None, check: JsonObject) -> JsonObject:
         target = path("/v1/limit-checks", domain=domain, headers="ratelimit")
-        # Only the response to a batch distinguishes `on_error: deny` from an unavailable broker.
-        match await self._call("POST", target, [check], _CHECK_POLICY):
-            case {"results": [{"allowed": _} as result]}:
+        route = self._transport.router.route_of_check(str(domain or "default"), check.get("key", ""))
+
+        async def send(checks: list[JsonObject]) -> list[JsonObject]:
+            # Only the response to a batch distinguishes `on_error: deny` from an unavailable broker.
+            return [*(await self._call("POST", target, checks, _CHECK_POLICY, route)).get("results", ())]
+
+        match await self._batched(route, target, check, send):
+            case {"allowed": _} as result:
                 return dict(result)
-            case {"results": [{"error": detail}]}:
+            case {"error": detail}:
                 raise NotFoundError(detail, 404, "not-found")
         raise MillraceError("the response has no result: check that the URL is that of a broker")
 
@@ -195,7 +215,26 @@ class AsyncCounters(FenceableService):
         """Adds to a counter, creating it if needed, and returns the new value. Retries never count twice."""
         # The broker requires a string for numbers that a double might round.
         body = {"name": name, "by": by if abs(by) < 10**15 else str(by), "get": True}
-        return await self._value("POST", path("/v1/counters/{}", namespace), body)
+        target, route = path("/v1/counters/{}", namespace), Route("counters", f"{namespace}/{name}")
+
+        async def send(increments: list[JsonObject]) -> list[JsonObject]:
+            if len(increments) == 1:
+                return [await self._call("POST", target, increments[0], route=route)]
+            try:
+                return [*(await self._call("POST", target, increments, route=route)).get("results", ())]
+            except QuotaExceededError as error:
+                if error.type != "idempotency-key-too-many":
+                    raise
+                # One partition had no memory for the key, but the others may have applied their increments.
+                raise UnavailableError(error.detail, error.status, error.type) from error
+
+        # Each partition checks a fencing token by itself, so a rejected batch could be applied in part.
+        result = (
+            (await send([body]))[0] if self._is_fenced else await self._batched(route, target, body, send)
+        )
+        if "error" in result:
+            raise error_for(409, {"type": "not-counted", "detail": result["error"]})
+        return int(result["value"])
 
     async def get(self, namespace: str, name: str) -> int:
         """Returns a counter's value, or raises `NotFoundError`."""
@@ -213,8 +252,8 @@ class AsyncCounters(FenceableService):
         """Deletes a counter and returns its last value, or raises `NotFoundError`."""
         return await self._value("DELETE", path("/v1/counters/{}/{}", namespace, name))
 
-    async def _value(self, method: str, target: str, body: object = None) -> int:
-        return decode(Counter, await self._call(method, target, body)).value
+    async def _value(self, method: str, target: str) -> int:
+        return decode(Counter, await self._call(method, target)).value
 
 
 class AsyncQueues(Service):

@@ -10,6 +10,7 @@ from typing import Any, TypeVar
 
 import httpx
 
+from ._batcher import Batcher
 from ._lease import Lease
 from .errors import MillraceError
 
@@ -34,6 +35,7 @@ class Session:
         self.runners: dict[asyncio.Task[None], Callable[[float], None]] = {}
         """The task and `stop` method of each running worker and election."""
         self.lock_leases: set[Lease] = set()
+        self.batcher = Batcher(self.spawn)
         self._tls = tls
         # httpx's own pool scans all connections for each request, so each of these has only one.
         self._idle: dict[bytes, list[httpx.AsyncHTTPTransport]] = defaultdict(list)
@@ -111,6 +113,7 @@ class Session:
     async def close(self) -> None:
         for lease in self.lock_leases:
             lease.lose("the client was closed")
+        self.batcher.close()
         for task in self._tasks:
             task.cancel()
         await asyncio.gather(*self._tasks, return_exceptions=True)

@@ -142,6 +142,7 @@ class Limits(_Blocking[AsyncLimits]):
     get = _blocking(AsyncLimits.get)
     list = _iterating(AsyncLimits.list)
     delete = _blocking(AsyncLimits.delete)
+    partition_by = _blocking(AsyncLimits.partition_by)
     set_override = _blocking(AsyncLimits.set_override)
     list_overrides = _iterating(AsyncLimits.list_overrides)
     delete_override = _blocking(AsyncLimits.delete_override)

@@ -1,4 +1,4 @@
-"""Failover between brokers, with retries and idempotency keys."""
+"""Routing and failover between brokers, with retries and idempotency keys."""
 
 import asyncio
 import math
@@ -15,6 +15,7 @@ import httpx
 from ._codec import BODY_BYTES_MAX, JsonObject, decode, encode, parse
 from ._options import ClientOptions, authorization_headers, broker_urls, check_names, tls_context
 from ._request import Policy, backoff, error_for, path
+from ._router import Leader, Route, Router, route_of
 from ._session import Session
 from .errors import InvalidRequestError, MillraceError, UnavailableError
 
@@ -22,6 +23,7 @@ T = TypeVar("T")
 _DEFAULT_POLICY = Policy()
 # A shorter last attempt would only replace the real cause of the failure with a timeout.
 _RETRY_SECONDS_MIN = 0.1
+_PROBE_SECONDS = 2
 
 
 @dataclass
@@ -34,7 +36,7 @@ class _Failure:
 
 
 class Transport:
-    """Sends requests to one broker until an attempt fails, and then to the next."""
+    """Tries a request's leader once. Otherwise uses one URL until an attempt fails, and then the next."""
 
     def __init__(self, urls: str | Sequence[str] | None, options: ClientOptions) -> None:
         check_names(options, ClientOptions)
@@ -50,6 +52,12 @@ class Transport:
         self._responded_at = -math.inf
         self._sessions: dict[tuple[int, asyncio.AbstractEventLoop], Session] = {}
         self._is_closed = False
+        self._is_routing = options.get("routing", True)
+        self.router = Router(
+            spawn=lambda refresh: self.session.spawn(refresh),
+            fetch_map=lambda: self.call("GET", "/v1/routing", policy=Policy(lane="leases", retry_timeout=0)),
+            instance_at=self._instance_at,
+        )
 
     @property
     def session(self) -> Session:
@@ -82,8 +90,14 @@ class Transport:
                 return
 
     async def call(
-        self, method: str, target: str, body: object = None, policy: Policy = _DEFAULT_POLICY
+        self,
+        method: str,
+        target: str,
+        body: object = None,
+        policy: Policy = _DEFAULT_POLICY,
+        route: Route | None = None,
     ) -> JsonObject:
+        route = (route or route_of(target)) if self._is_routing else None
         headers = self._headers.copy()
         headers.update(policy.headers)
         content = None
@@ -105,17 +119,25 @@ class Transport:
                     request = httpx.Request(method, target, headers=headers, content=content)
                 except httpx.InvalidURL as error:
                     raise InvalidRequestError(f"invalid name or ID: {error}") from None
-                return await self._retry(request, policy, deadline)
+                return await self._retry(request, policy, deadline, route)
 
-    async def _retry(self, request: httpx.Request, policy: Policy, deadline: float) -> JsonObject:
+    async def _retry(
+        self, request: httpx.Request, policy: Policy, deadline: float, route: Route | None
+    ) -> JsonObject:
         timeout = min(self._request_timeout, policy.attempt_timeout or math.inf) + policy.wait
+        if route and (leader := self.router.leader_of(route)):
+            # Half of the time remains for the configured URL, in case the leader's address drops all packets.
+            half = (timeout + policy.wait) / 2
+            if body := await self._attempt_leader(leader, request, half, route):
+                return body
+            timeout = min(timeout, max(half, deadline - time.monotonic()))
         delays = backoff()
         index = self._current
         attempt = 0
         while True:
             attempt += 1
             url = self._urls[index]
-            outcome = await self._attempt(url, request, timeout)
+            outcome = await self._attempt(url, request, timeout, route)
             if not isinstance(outcome, _Failure):
                 self._current = index
                 self._causes.pop(url, None)
@@ -133,14 +155,44 @@ class Transport:
                 raise UnavailableError(self._describe_outage(), outcome.error.status, outcome.error.type)
             await asyncio.sleep(delay)
 
-    async def _attempt(self, url: str, template: httpx.Request, timeout: float) -> JsonObject | _Failure:
+    async def _attempt_leader(
+        self, leader: Leader, request: httpx.Request, timeout: float, route: Route
+    ) -> JsonObject | None:
+        """Returns None if a configured URL must get the request instead. Any routed request can be repeated."""
+        try:
+            if not isinstance(outcome := await self._attempt(leader.url, request, timeout, route), _Failure):
+                self._responded_at = time.monotonic()
+                return outcome
+        except MillraceError as error:
+            # A denial is not final, because the configured URL may be a proxy that adds credentials.
+            if error.type is not None and error.status not in (401, 403):
+                raise
+        leader.suspend()
+        return None
+
+    async def _instance_at(self, url: str) -> object:
+        """Returns the ID of the broker process at an advertised URL, or None. Sends no credentials."""
+        if url.startswith("https:") or not any(each.lower().startswith("https:") for each in self._urls):
+            with suppress(MillraceError, httpx.InvalidURL):
+                outcome = await self._attempt(
+                    url, httpx.Request("GET", "/v1/routing/instance"), _PROBE_SECONDS
+                )
+                return None if isinstance(outcome, _Failure) else outcome.get("instance_id")
+        return None
+
+    async def _attempt(
+        self, url: str, template: httpx.Request, timeout: float, route: Route | None = None
+    ) -> JsonObject | _Failure:
         if self._is_closed:
             raise MillraceError("the client is closed")
         request = httpx.Request(
             template.method, f"{url}{template.url}", headers=template.headers, content=template.content
         )
         try:
-            return _read(await self.session.send(request, timeout))
+            response = await self.session.send(request, timeout)
+            if route is not None:
+                self.router.observe(route, response)
+            return _read(response)
         except (httpx.RequestError, OSError) as error:
             cause = _system_error(error)
             if isinstance(cause, ssl.SSLError) and any(

@@ -37,6 +37,7 @@ final class Call {
   boolean isSinglePass;
   HeldLock fence;
   String idempotencyKey;
+  Router.Route route;
 
   /** Creates a call. Each {@code %s} in the path is replaced with an escaped name. */
   Call(Transport transport, String method, String path, String... names) {
@@ -48,6 +49,7 @@ final class Call {
     this.transport = transport;
     this.method = method;
     this.path = path.formatted(Arrays.stream(names).map(Call::escape).toArray());
+    route = Router.routeOf(this.path);
     repeat = method.equals("GET") ? Repeat.FREELY : Repeat.WITH_KEY;
     attemptTimeout = transport.requestTimeout;
     retryTimeout = transport.retryTimeout;
@@ -75,6 +77,12 @@ final class Call {
   /** Replaces the generated Idempotency-Key, unless the key is null. */
   Call withKey(String key) {
     idempotencyKey = key;
+    return this;
+  }
+
+  /** Replaces the route that the path implies. */
+  Call routedBy(Router.Route route) {
+    this.route = route;
     return this;
   }
 

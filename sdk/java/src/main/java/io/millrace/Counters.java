@@ -1,5 +1,7 @@
 package io.millrace;
 
+import com.fasterxml.jackson.databind.JsonNode;
+import java.util.List;
 import java.util.Map;
 import java.util.Objects;
 import java.util.stream.Stream;
@@ -33,9 +35,19 @@ public final class Counters {
    * @throws ConflictException if the counter would overflow
    */
   public long increment(String namespace, String name, long amount) {
-    return valueOf(
-        call("POST", "/v1/counters/%s", namespace)
-            .body(Map.of("name", name, "by", Long.toString(amount), "get", true)));
+    Object increment = Map.of("name", name, "by", Long.toString(amount), "get", true);
+    var route = new Router.Route("counters", namespace + "/" + name, null);
+    Batcher.Sender sender = increments -> send(namespace, route, increments);
+    // Each partition checks a fencing token by itself, so a rejected batch could apply in part.
+    JsonNode result =
+        fence == null
+            ? transport.batched(route, namespace, increment, sender)
+            : sender.apply(List.of(increment)).get(0);
+    if (!result.has("value")) {
+      String detail = result.path("error").asText("the response has no value for counter " + name);
+      throw new Problem(409, "not-counted", detail).toException();
+    }
+    return result.get("value").asLong();
   }
 
   /**
@@ -60,6 +72,21 @@ public final class Counters {
   /** Deletes a counter and returns its last value. */
   public long delete(String namespace, String name) {
     return valueOf(call("DELETE", "/v1/counters/%s/%s", namespace, name));
+  }
+
+  private JsonNode send(String namespace, Router.Route route, List<Object> increments) {
+    Call call = call("POST", "/v1/counters/%s", namespace).routedBy(route);
+    if (increments.size() == 1) {
+      return Codec.API.createArrayNode().add(call.body(increments.get(0)).read(JsonNode.class));
+    }
+    try {
+      return call.body(increments).read(JsonNode.class).path("results");
+    } catch (QuotaExceededException failure) {
+      // If one partition had no memory for the key, the others may have applied their increments.
+      throw "idempotency-key-too-many".equals(failure.type())
+          ? new UnavailableException(new Problem(503, failure.type(), failure.detail()))
+          : failure;
+    }
   }
 
   private static long valueOf(Call call) {

@@ -4,6 +4,7 @@ import com.fasterxml.jackson.databind.JsonNode;
 import java.time.Duration;
 import java.util.List;
 import java.util.Map;
+import java.util.Objects;
 import java.util.stream.Stream;
 
 /**
@@ -11,6 +12,12 @@ import java.util.stream.Stream;
  * NotFoundException}.
  */
 public final class Limits {
+  /** Whether one partition evaluates all checks of a domain, or each key has its partition. */
+  public enum PartitionBy {
+    DOMAIN,
+    KEY
+  }
+
   private static final Duration CHECK_TIMEOUT = Duration.ofSeconds(1);
 
   private final Transport transport;
@@ -18,7 +25,7 @@ public final class Limits {
 
   Limits(Transport transport, String domain) {
     this.transport = transport;
-    this.domain = domain;
+    this.domain = Objects.requireNonNullElse(domain, "default");
   }
 
   /** Creates or replaces a limit. The quota that each key has used still counts. */
@@ -39,6 +46,15 @@ public final class Limits {
   /** Deletes a limit and its recorded usage. */
   public void delete(String name) {
     call("DELETE", "/v1/limits/%s", name).send();
+  }
+
+  /**
+   * Sets how the domain is partitioned. By key, all brokers share its checks, but one check cannot
+   * use different keys.
+   */
+  public void partitionBy(PartitionBy unit) {
+    var settings = Map.of("partition_by", Fields.toApiValue(unit));
+    transport.call("PUT", "/v1/limit-domains/%s", domain).body(settings).send();
   }
 
   /** Raises or lowers the limit of one key. The quota that the key has used still counts. */
@@ -137,8 +153,8 @@ public final class Limits {
   }
 
   private JsonNode resultOf(Map<String, ?> check) {
-    // Only the response to a batch distinguishes on_error: deny from an unavailable broker.
-    JsonNode result = submit(List.of(check)).as(JsonNode.class).at("/results/0");
+    var route = transport.router.routeOfCheck(domain, Objects.toString(check.get("key"), ""));
+    JsonNode result = transport.batched(route, domain, check, checks -> submit(route, checks));
     if (!result.has("allowed")) {
       String missing = "the response has no result for limit " + check.get("name");
       throw new Problem(404, "not-found", result.path("error").asText(missing)).toException();
@@ -147,7 +163,8 @@ public final class Limits {
   }
 
   /** An idempotency key would cost a disk write, so a check that fails over can count twice. */
-  private Transport.Response submit(Object checks) {
+  private JsonNode submit(Router.Route route, List<Object> checks) {
+    // Only the response to a batch distinguishes on_error: deny from an unavailable broker.
     return call("POST", "/v1/limit-checks")
         .query("headers", "ratelimit")
         .body(checks)
@@ -155,7 +172,9 @@ public final class Limits {
         .attemptWithin(CHECK_TIMEOUT)
         .retryFor(CHECK_TIMEOUT)
         .singlePass()
-        .send();
+        .routedBy(route)
+        .read(JsonNode.class)
+        .path("results");
   }
 
   private Call call(String method, String path, String... names) {

@@ -116,6 +116,7 @@ public final class Millrace implements AutoCloseable {
     private Duration requestTimeout = Duration.ofSeconds(5);
     private Duration retryTimeout = Duration.ofSeconds(15);
     private Codec codec = Codec.DEFAULT;
+    private boolean isRouting = true;
 
     private Builder() {}
 
@@ -180,6 +181,12 @@ public final class Millrace implements AutoCloseable {
       return this;
     }
 
+    /** Sets whether calls go directly to the leader of their partition. Default: true. */
+    public Builder routing(boolean isEnabled) {
+      isRouting = isEnabled;
+      return this;
+    }
+
     /**
      * Sets the mapper for job payloads and results. The default supports {@code java.time} and
      * ignores unknown fields.
@@ -206,7 +213,14 @@ public final class Millrace implements AutoCloseable {
         http.sslContext(Tls.context(ca, certificate, key));
       }
       return new Millrace(
-          new Transport(http.build(), brokers, authorization, requestTimeout, retryTimeout, codec));
+          new Transport(
+              http.build(),
+              brokers,
+              authorization,
+              requestTimeout,
+              retryTimeout,
+              codec,
+              isRouting));
     }
 
     /** Validates a URL. The error omits the URL, because it may contain a password. */

@@ -1,5 +1,6 @@
 package io.millrace;
 
+import com.fasterxml.jackson.databind.JsonNode;
 import java.io.IOException;
 import java.net.ConnectException;
 import java.net.URI;
@@ -12,6 +13,8 @@ import java.net.http.HttpResponse;
 import java.net.http.HttpTimeoutException;
 import java.nio.channels.UnresolvedAddressException;
 import java.time.Duration;
+import java.util.Arrays;
+import java.util.Collections;
 import java.util.Deque;
 import java.util.LinkedHashMap;
 import java.util.List;
@@ -27,7 +30,7 @@ import java.util.concurrent.ExecutionException;
 import java.util.concurrent.Future;
 import java.util.concurrent.atomic.AtomicInteger;
 
-/** Sends calls to a cluster, with failover, retries and idempotency keys. */
+/** Sends calls to a cluster, with routing, failover, retries and idempotency keys. */
 final class Transport {
   /** A response, and the {@link System#nanoTime} at which its attempt was sent. */
   record Response(HttpResponse<String> http, long sentNanos, Codec codec) {
@@ -39,6 +42,9 @@ final class Transport {
   /** A reusable idempotency key. The broker stores only the latest response of each slot. */
   private record Slot(UUID id, long sequence) {}
 
+  private static final Duration PROBE_TIMEOUT = Duration.ofSeconds(2);
+
+  final Router router = new Router(this::fetchRoutingMap, this::instanceAt);
   final Duration requestTimeout;
   final Duration retryTimeout;
   final Codec codec;
@@ -49,6 +55,8 @@ final class Transport {
   /** The leases of held locks, which are lost when the transport closes. */
   final Set<Lease> leases = ConcurrentHashMap.newKeySet();
 
+  private final Batcher batcher = new Batcher();
+  private final boolean isRouting;
   private final List<String> urls;
   private final String authorization;
   private final AtomicInteger preferredIndex = new AtomicInteger();
@@ -62,7 +70,9 @@ final class Transport {
       String authorization,
       Duration requestTimeout,
       Duration retryTimeout,
-      Codec codec) {
+      Codec codec,
+      boolean isRouting) {
+    this.isRouting = isRouting;
     this.http = http;
     this.urls = urls;
     this.authorization = authorization;
@@ -106,6 +116,12 @@ final class Transport {
     }
   }
 
+  /** Lets an item share a request with the concurrent ones that have the same group and leader. */
+  JsonNode batched(Router.Route route, String group, Object item, Batcher.Sender sender) {
+    var key = Arrays.asList(route.service(), group, router.leaderOf(route));
+    return batcher.submit(key, item, sender);
+  }
+
   void close() {
     tasks.forEach(BackgroundTask::stopNow);
     tasks.forEach(BackgroundTask::close);
@@ -120,6 +136,17 @@ final class Transport {
     var backoff = new Backoff();
     Map<String, Problem> failures = new LinkedHashMap<>();
     Duration timeout = call.attemptTimeout.plus(call.pollWait);
+    Router.Broker leader = call.route == null ? null : router.leaderOf(call.route);
+    if (leader != null) {
+      // Half of the time remains for the configured URL, in case the leader drops all packets.
+      Duration half = timeout.plus(call.pollWait).dividedBy(2);
+      Response response = attemptLeader(call, request, leader.url(), half);
+      if (response != null) {
+        return response;
+      }
+      router.suspend(leader);
+      timeout = Deadline.min(timeout, Collections.max(List.of(half, deadline.remaining())));
+    }
     Deadline retryAt = Deadline.after(Duration.ZERO);
     int firstIndex = preferredIndex.get();
     for (int attempt = 0; ; attempt++) {
@@ -165,6 +192,44 @@ final class Transport {
     }
   }
 
+  /** Returns null if a configured URL must get the request. Any routed request can be repeated. */
+  private Response attemptLeader(
+      Call call, HttpRequest.Builder request, String url, Duration timeout) {
+    try {
+      Response response = exchange(call, request.uri(URI.create(url + call.target())), timeout);
+      int status = response.http().statusCode();
+      if (status < 300) {
+        return response.http().body().startsWith("{") ? response : null;
+      }
+      Problem problem = Problem.parse(status, response.http().body());
+      // A denial is not final, because the configured URL may be a proxy that adds credentials.
+      if (problem.isRetriable() || problem.type() == null || status == 401 || status == 403) {
+        return null;
+      }
+      throw problem.toException();
+    } catch (IOException failure) {
+      return null;
+    }
+  }
+
+  private Router.RoutingMap fetchRoutingMap() {
+    return call("GET", "/v1/routing").singlePass().read(Router.RoutingMap.class);
+  }
+
+  /** Returns the ID of the broker process at an advertised URL, or null. Sends no credentials. */
+  private String instanceAt(String url) {
+    if (!url.startsWith("https:") && urls.stream().anyMatch(each -> each.startsWith("https:"))) {
+      return null;
+    }
+    Call probe = call("GET", "/v1/routing/instance");
+    try {
+      var request = HttpRequest.newBuilder(URI.create(url + probe.target()));
+      return exchange(probe, request, PROBE_TIMEOUT).as(Router.Broker.class).instanceId();
+    } catch (IOException | RuntimeException notThatBroker) {
+      return null;
+    }
+  }
+
   private Response exchange(Call call, HttpRequest.Builder request, Duration timeout)
       throws IOException {
     HttpClient client = http;
@@ -180,6 +245,9 @@ final class Transport {
           call.pollWait.isZero()
               ? client.send(timed, body)
               : awaitLongPoll(client.sendAsync(timed, body));
+      if (isRouting && call.route != null) {
+        router.observe(call.route, response);
+      }
       return new Response(response, sentNanos, codec);
     } catch (InterruptedException interrupt) {
       throw Threads.interrupted(interrupt);
