@@ -80,10 +80,10 @@ function describeGroups(
   createFixture: (variant: Variant, defer: Fixture['defer']) => Promise<Fixture>,
 ): void {
   const define =
-    (scenarios: Scenarios, { concurrent = false } = {}) =>
+    (scenarios: Scenarios, { concurrent = false, tested = variants } = {}) =>
     () => {
       for (const [behaviour, scenario] of Object.entries(scenarios))
-        for (const variant of variants)
+        for (const variant of tested)
           it(`${variant.title}: ${behaviour}`, {
             concurrent,
             sequential: !concurrent,
@@ -98,7 +98,8 @@ function describeGroups(
   // Limit checks time out after 1 s, so they must not compete with other scenarios for the CPU.
   describe('services', define(SERVICE_SCENARIOS))
   describe('middleware', define(MIDDLEWARE_SCENARIOS))
-  describe('routing', define(ROUTING_SCENARIOS))
+  // The variants of an SDK share one transport.
+  describe('routing', define(ROUTING_SCENARIOS, { tested: variants.slice(0, 1) }))
   // These two groups mostly wait for elections and leases, so they overlap.
   describe.concurrent('failover', define(FAILOVER_SCENARIOS))
   describe.concurrent(

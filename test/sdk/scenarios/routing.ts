@@ -12,11 +12,19 @@ const ROUNDS_MAX = 2_000
 /** Consecutive digits have consecutive hashes, so these keys are in four partitions. */
 const KEYS = ['0', '1', '2', '3']
 
+interface ClusterOptions {
+  /** How the default rate limit domain is partitioned. */
+  readonly unit?: 'domain' | 'key'
+  /** The certificate with which `entry` serves HTTPS. */
+  readonly pem?: Buffer
+  readonly options?: Fields
+}
+
 /**
  * Puts a proxy in front of each broker of the cluster, and connects a client to a further proxy, `entry`. Like a
  * load balancer, `entry` receives all requests that the client does not route.
  */
-async function connectToCluster(fixture: Fixture, options: Fields = {}, pem?: Buffer) {
+async function connectToCluster(fixture: Fixture, { unit = 'domain', pem, options }: ClusterOptions = {}) {
   const { name, sharedCluster, connect, defer } = fixture
   const { urls, send } = await sharedCluster.restore()
   const openProxy = async (url: string, certificate?: Buffer) => {
@@ -24,7 +32,11 @@ async function connectToCluster(fixture: Fixture, options: Fields = {}, pem?: Bu
     defer(() => proxy.close())
     return proxy
   }
+  const entry = await openProxy(urls[0]!, pem)
+  const client = await connect({ urls: [entry.url], token: 'secret', ...options })
+  await eventually(() => client.call('limits.partition_by', { unit }))
   await eventually(() => send(`PUT /v1/limits/${name}`, { limit: 1e6, window: `${HOUR_MS}ms` }))
+  defer(() => send(`DELETE /v1/limits/${name}`))
   await eventually(() => send(`PUT /v1/queues/${name}`, {}))
   await eventually(() =>
     send(
@@ -39,8 +51,6 @@ async function connectToCluster(fixture: Fixture, options: Fields = {}, pem?: Bu
     expect(Object.values(found.services).flat()).not.toContain(null)
     return found
   })
-  const entry = await openProxy(urls[0]!, pem)
-  const client = await connect({ urls: [entry.url], token: 'secret', ...options })
   /** Makes `entry` return a map with other URLs, in the order of the broker IDs. */
   const advertise = (advertised: readonly string[], services = map.services) => {
     const brokers = map.brokers.map((broker) => ({ ...broker, url: advertised[broker.id - 1] }))
@@ -90,10 +100,8 @@ const takeForwarded = (proxies: readonly FaultProxy[]) =>
 export const ROUTING_SCENARIOS: Scenarios = {
   async 'replaces a stale map, and then sends batches that no broker forwards'(fixture) {
     const { name } = fixture
-    const setup = await connectToCluster(fixture)
+    const setup = await connectToCluster(fixture, { unit: 'key' })
     const { client, entry, leaders, map, advertise, useServices } = setup
-    await client.call('limits.partition_by', { unit: 'key' })
-    fixture.defer(() => client.call('limits.partition_by', { unit: 'domain' }))
     const rotated = Object.entries(map.services).map(([service, ids]) => [
       service,
       ids.map((id) => (id! % leaders.length) + 1),
@@ -164,7 +172,7 @@ export const ROUTING_SCENARIOS: Scenarios = {
   async "verifies a leader's certificate, and never goes from HTTPS to HTTP"(fixture) {
     const { file } = fixture.secureBroker
     const [pem, otherName] = [readFileSync(file('server.pem')), readFileSync(file('bob.pem'))]
-    const setup = await connectToCluster(fixture, { ca_file: file('ca.pem') }, pem)
+    const setup = await connectToCluster(fixture, { pem, options: { ca_file: file('ca.pem') } })
     const { leaders, urls, openProxy, advertise, useServices } = setup
     const [impostor, trusted] = [await openProxy(urls[1]!, otherName), await openProxy(urls[2]!, pem)]
     advertise([leaders[0]!.url, impostor.url, trusted.url])

@@ -102,6 +102,7 @@ export class Limits {
   /**
    * Sets how a domain is partitioned. With `key`, all brokers share its checks, but one check cannot use
    * different keys.
+   * @throws ConflictError if this changes a domain that already has limits
    */
   async partitionBy(unit: 'domain' | 'key', { domain = 'default' }: DomainOption = {}): Promise<void> {
     const input = { path: { domain }, body: { partition_by: unit } }

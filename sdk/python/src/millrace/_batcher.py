@@ -22,7 +22,7 @@ class _Queue:
 
 
 class Batcher:
-    """Batches the items that are added in one event loop iteration, or while earlier requests are in flight."""
+    """Batches the items that are added in one event loop iteration, or while requests are in flight."""
 
     def __init__(self, spawn: Callable[[Coroutine[None, None, None]], asyncio.Task[None]]) -> None:
         self._spawn = spawn

@@ -60,7 +60,7 @@ def route_of(target: str) -> Route | None:
 
 
 class Router:
-    """Fetches the map and verifies addresses in the background, and only after a broker forwarded a request."""
+    """Fetches the map and verifies addresses in the background, once a broker has forwarded a request."""
 
     def __init__(
         self,

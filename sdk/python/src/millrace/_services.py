@@ -102,7 +102,7 @@ class AsyncLimits(Service):
         await self._call("DELETE", path("/v1/limits/{}", name, domain=domain))
 
     async def partition_by(self, unit: Literal["domain", "key"], *, domain: str | None = None) -> None:
-        """Partitions a domain. With "key", all brokers share its checks, but a check can use only one key."""
+        """Partitions a domain that has no limits yet. With "key", all brokers share its checks."""
         await self._call("PUT", path("/v1/limit-domains/{}", domain or "default"), {"partition_by": unit})
 
     async def set_override(
@@ -232,8 +232,8 @@ class AsyncCounters(FenceableService):
         result = (
             (await send([body]))[0] if self._is_fenced else await self._batched(route, target, body, send)
         )
-        if "error" in result:
-            raise error_for(409, {"type": "not-counted", "detail": result["error"]})
+        if "value" not in result:
+            raise error_for(409, {"type": "not-counted", "detail": result.get("error")})
         return int(result["value"])
 
     async def get(self, namespace: str, name: str) -> int:

@@ -158,7 +158,7 @@ class Transport:
     async def _attempt_leader(
         self, leader: Leader, request: httpx.Request, timeout: float, route: Route
     ) -> JsonObject | None:
-        """Returns None if a configured URL must get the request instead. Any routed request can be repeated."""
+        """Returns None if a configured URL must get the request. Any routed request can be repeated."""
         try:
             if not isinstance(outcome := await self._attempt(leader.url, request, timeout, route), _Failure):
                 self._responded_at = time.monotonic()

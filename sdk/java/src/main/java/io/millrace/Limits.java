@@ -51,6 +51,8 @@ public final class Limits {
   /**
    * Sets how the domain is partitioned. By key, all brokers share its checks, but one check cannot
    * use different keys.
+   *
+   * @throws ConflictException if this changes a domain that already has limits
    */
   public void partitionBy(PartitionBy unit) {
     var settings = Map.of("partition_by", Fields.toApiValue(unit));
