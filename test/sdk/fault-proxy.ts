@@ -61,11 +61,6 @@ export class FaultProxy {
     this.#lastingFaults.set(pattern, fault)
   }
 
-  clearFaults(): void {
-    this.#oneTimeFaults.clear()
-    this.#lastingFaults.clear()
-  }
-
   /** Returns the number of requests so far whose text matches. */
   count(pattern: RegExp): number {
     return this.requests.filter(({ text }) => pattern.test(text)).length

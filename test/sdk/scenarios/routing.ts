@@ -97,6 +97,11 @@ const countOf = (proxies: readonly FaultProxy[], pattern: RegExp) =>
 const takeForwarded = (proxies: readonly FaultProxy[]) =>
   proxies.flatMap(({ requests }) => requests.splice(0)).filter(({ wasForwarded }) => wasForwarded)
 
+/** Repeats calls until none is forwarded. A broker forwards its first check in a domain, to learn the limits. */
+function untilNotForwarded(leaders: readonly FaultProxy[], round: () => Promise<void>): Promise<void> {
+  return repeatUntil(() => round().then(() => takeForwarded(leaders).length === 0))
+}
+
 export const ROUTING_SCENARIOS: Scenarios = {
   async 'replaces a stale map, and then sends batches that no broker forwards'(fixture) {
     const { name } = fixture
@@ -111,20 +116,22 @@ export const ROUTING_SCENARIOS: Scenarios = {
     expect(takeForwarded(leaders)).not.toEqual([])
 
     advertise(urlsOf(leaders))
-    await repeatUntil(() => useServices().then(() => takeForwarded(leaders).length === 0))
+    await untilNotForwarded(leaders, useServices)
     const entryCallCount = entry.count(CALL)
     const keys = Array.from({ length: 200 }, (_, index) => `burst-${index}`)
     const increment = (key: string, by: number) =>
       client.call('counters.increment', { namespace: name, name: key, by: String(by) })
     expect(await Promise.all(keys.map(increment))).toEqual(keys.map((_, index) => String(index)))
-    await Promise.all(keys.map((key) => client.call('limits.check', { name, key })))
     expect(countOf(leaders, /counters/)).toBeLessThan(keys.length)
-    expect(countOf(leaders, /limit-checks/)).toBeLessThan(keys.length)
     const worker = client.start('jobs.work', { queue: name })
     await client.finish(await worker.next('started'))
     await client.finish(await worker.next('started'))
     expect(countOf(leaders, /\/reports/)).toBeGreaterThan(0)
     expect(takeForwarded(leaders)).toEqual([])
+    await untilNotForwarded(leaders, async () => {
+      await Promise.all(keys.map((key) => client.call('limits.check', { name, key })))
+      expect(countOf(leaders, /limit-checks/)).toBeLessThan(keys.length)
+    })
     expect(entry.count(CALL)).toBe(entryCallCount)
   },
 
@@ -134,7 +141,7 @@ export const ROUTING_SCENARIOS: Scenarios = {
     const { client, entry, leaders, advertise, useServices } = setup
     advertise(urlsOf(leaders))
     await untilRouted(setup)
-    expect(takeForwarded(leaders)).toEqual([])
+    await untilNotForwarded(leaders, useServices)
     for (const leader of leaders) {
       leader.failOnce(/limit-checks/, 'hang')
       leader.failOnce(/^POST \/v1\/counters/, 'drop-response')
@@ -148,8 +155,12 @@ export const ROUTING_SCENARIOS: Scenarios = {
       .flatMap(({ requests }) => requests.filter(({ text }) => text.includes('"lost"')))
       .map(({ text, idempotencyKey }) => ({ text, idempotencyKey }))
     expect(attempts).toEqual([attempts[0], attempts[0]])
+  },
 
-    for (const leader of leaders) leader.clearFaults()
+  async "falls back to its URL if a leader's address passes to another program"(fixture) {
+    const setup = await connectToCluster(fixture)
+    const { leaders, advertise, useServices } = setup
+    advertise(urlsOf(leaders))
     await untilRouted(setup)
     leaders[0]!.fault = { status: 404, body: 'another program' }
     leaders[1]!.fault = { status: 401, body: '{"type":"urn:millrace:problem:unauthenticated"}' }
