@@ -104,6 +104,7 @@ spec:
               path: /health/caught-up
               port: http
             periodSeconds: 5
+          # If you set processes in broker.properties, multiply these values by it.
           resources:
             requests:
               cpu: "1"

@@ -19,7 +19,7 @@ groups:
           summary: "Broker {{ $labels.instance }} has not been ready for 5 minutes"
           description: "GET /health/ready returns the current phase. During a long recovery, the broker log shows which file is being read."
       - alert: MillraceFrequentRestarts
-        expr: changes(process_start_time_seconds[1h]) > 2 and on (job, instance) millrace_build_info
+        expr: changes(process_start_time_seconds[1h]) > 2 and on (job, instance, process) millrace_build_info
         labels: { severity: warning }
         annotations:
           summary: "Broker {{ $labels.instance }} restarted {{ $value }} times in the last hour"
@@ -43,21 +43,21 @@ groups:
           description: "The main thread of the broker is nearly saturated. Run millrace profile cpu to find the cause. Larger batches and fewer fetches reduce the load."
       - alert: MillraceEventLoopDelayHigh
         expr: |
-          histogram_quantile(0.99, sum by (job, instance, le) (rate(millrace_event_loop_delay_seconds_bucket[5m]))) > 0.1
+          histogram_quantile(0.99, sum by (job, instance, process, le) (rate(millrace_event_loop_delay_seconds_bucket[5m]))) > 0.1
         for: 10m
         labels: { severity: warning }
         annotations:
           summary: "p99 event loop delay on {{ $labels.instance }} is above 100 ms"
           description: "All requests are delayed. Something is blocking the event loop, or the host does not have enough CPU."
       - alert: MillraceMemoryHigh
-        expr: process_resident_memory_bytes > 1e9 and on (job, instance) millrace_build_info
+        expr: process_resident_memory_bytes > 1e9 and on (job, instance, process) millrace_build_info
         for: 15m
         labels: { severity: warning }
         annotations:
           summary: "Broker {{ $labels.instance }} is using {{ $value | humanize1024 }}B of memory"
           description: "A few hundred MB is normal under load. Check millrace_request_memory_bytes and nodejs_external_memory_bytes, or run millrace profile heap."
       - alert: MillraceFileDescriptorsLow
-        expr: process_open_fds / process_max_fds > 0.9 and on (job, instance) millrace_build_info
+        expr: process_open_fds / process_max_fds > 0.9 and on (job, instance, process) millrace_build_info
         for: 5m
         labels: { severity: warning }
         annotations:
@@ -137,7 +137,7 @@ groups:
       - alert: MillraceFsyncLatencyHigh
         expr: |
           histogram_quantile(
-            0.99, sum by (job, instance, le) (rate(millrace_disk_sync_duration_seconds_bucket{file="log"}[5m]))
+            0.99, sum by (job, instance, process, le) (rate(millrace_disk_sync_duration_seconds_bucket{file="log"}[5m]))
           ) > 0.05
         for: 10m
         labels: { severity: warning }
@@ -145,7 +145,7 @@ groups:
           summary: "p99 fsync latency on {{ $labels.instance }} is above 50 ms"
           description: "The broker acknowledges acks=all writes only after an fsync, so producers see at least this latency."
       - alert: MillracePartitionsUnwritable
-        expr: sum by (job, instance, reason) (millrace_partitions_unwritable) > 0
+        expr: sum by (job, instance, process, reason) (millrace_partitions_unwritable) > 0
         for: 1m
         labels: { severity: critical }
         annotations:
@@ -159,15 +159,15 @@ groups:
           description: "The broker log names the file and offsets. If the segment is not repaired from another replica, restore the file from a backup or have consumers skip those offsets."
       - alert: MillraceRecordsNotDurable
         expr: |
-          sum by (job, instance) (millrace_partition_end_offset - millrace_partition_high_watermark) > 0
-            and on (job, instance) rate(millrace_disk_written_bytes_total{file="log"}[2m]) == 0
+          sum by (job, instance, process) (millrace_partition_end_offset - millrace_partition_high_watermark) > 0
+            and on (job, instance, process) rate(millrace_disk_written_bytes_total{file="log"}[2m]) == 0
         for: 2m
         labels: { severity: critical }
         annotations:
           summary: "{{ $value }} records on {{ $labels.instance }} are uncommitted and nothing is being written to disk"
           description: "The disk may be full, stalled or failed, or a partition may have lost its quorum. Run millrace cluster health."
       - alert: MillraceRetentionHeld
-        expr: millrace_retention_held_partitions > 0 and on (job, instance) millrace_disk_space_low > 0
+        expr: millrace_retention_held_partitions > 0 and on (job, instance, process) millrace_disk_space_low > 0
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} is low on disk space, but keeps expired records for a built-in service"
@@ -184,7 +184,7 @@ groups:
       - alert: MillraceProduceLatencyHigh
         expr: |
           histogram_quantile(
-            0.99, sum by (job, instance, le) (rate(millrace_request_duration_seconds_bucket{api="Produce"}[5m]))
+            0.99, sum by (job, instance, process, le) (rate(millrace_request_duration_seconds_bucket{api="Produce"}[5m]))
           ) > 0.5
         for: 10m
         labels: { severity: warning }
@@ -213,13 +213,13 @@ groups:
           summary: "Broker {{ $labels.instance }} holds {{ $value | humanizePercentage }} of its idempotency keys"
           description: "At 75%, a single user's record writes and webhook events are rejected. Raise http.idempotency.keys.max."
       - alert: MillraceConnectionsRejected
-        expr: sum by (job, instance, reason) (increase(millrace_connections_rejected_total[5m])) > 10
+        expr: sum by (job, instance, process, reason) (increase(millrace_connections_rejected_total[5m])) > 10
         labels: { severity: warning }
         annotations:
           summary: "Broker {{ $labels.instance }} is rejecting connections ({{ $labels.reason }})"
           description: "Look for a client that leaks connections, or raise the limit that was reached."
       - alert: MillraceRequestFailures
-        expr: sum by (job, instance, api) (increase(millrace_request_failures_total[10m])) > 10
+        expr: sum by (job, instance, process, api) (increase(millrace_request_failures_total[10m])) > 10
         labels: { severity: warning }
         annotations:
           summary: "Broker {{ $labels.instance }} is closing connections because of invalid {{ $labels.api }} requests"
@@ -231,7 +231,7 @@ groups:
           summary: "Broker {{ $labels.instance }} failed a request or closed a connection because of a bug"
           description: "Report the stack trace from the broker log. Other connections are not affected."
       - alert: MillraceStorageErrors
-        expr: sum by (job, instance) (increase(millrace_request_errors_total{error="KAFKA_STORAGE_ERROR"}[5m])) > 0
+        expr: sum by (job, instance, process) (increase(millrace_request_errors_total{error="KAFKA_STORAGE_ERROR"}[5m])) > 0
         labels: { severity: critical }
         annotations:
           summary: "Broker {{ $labels.instance }} is returning KAFKA_STORAGE_ERROR to clients"
@@ -269,12 +269,12 @@ groups:
       - alert: MillraceHttpServerErrors
         # The health checks return 503 by design.
         expr: |
-          sum by (job, instance, method, route) (rate(millrace_http_requests_total{status=~"5..", route!~"/health/.*"}[5m]))
-            / sum by (job, instance, method, route) (rate(millrace_http_requests_total[5m]))
+          sum by (job, instance, process, method, route) (rate(millrace_http_requests_total{status=~"5..", route!~"/health/.*"}[5m]))
+            / sum by (job, instance, process, method, route) (rate(millrace_http_requests_total[5m]))
           > 0.05
           or
-          sum by (job, instance, method, route) (rate(millrace_portal_requests_total{status=~"5.."}[5m]))
-            / sum by (job, instance, method, route) (rate(millrace_portal_requests_total[5m]))
+          sum by (job, instance, process, method, route) (rate(millrace_portal_requests_total{status=~"5.."}[5m]))
+            / sum by (job, instance, process, method, route) (rate(millrace_portal_requests_total[5m]))
           > 0.05
         for: 10m
         labels: { severity: warning }
@@ -282,7 +282,7 @@ groups:
           summary: "{{ $value | humanizePercentage }} of {{ $labels.method }} {{ $labels.route }} requests on {{ $labels.instance }} get a server error"
           description: "For status 503, run millrace cluster health and check millrace_endpoint_rejections_total. For status 500, read the broker log."
       - alert: MillraceCoordinatorUnavailable
-        expr: sum by (job, instance, coordinator, state) (millrace_coordinator_partitions{state!="serving"}) > 0
+        expr: sum by (job, instance, process, coordinator, state) (millrace_coordinator_partitions{state!="serving"}) > 0
         for: 5m
         labels: { severity: critical }
         annotations:

@@ -25,6 +25,7 @@ import { formatBytes, formatCount } from '../common/io/format-quantities.ts'
 import type { Io } from '../common/io/io.ts'
 import { ProgressBar } from '../common/io/progress-bar.ts'
 import { parseCount, parseOffset } from '../common/option-parsers.ts'
+import { listBrokerDirectories } from '../start/supervisor/process-directories.ts'
 import { type DumpOptions, type LogContext, logDump } from './log-dump.ts'
 import { readLeaderEpochs } from './read-leader-epochs.ts'
 import { reportTransaction } from './transaction-report.ts'
@@ -430,6 +431,28 @@ const CHECK_FINDINGS_HELP = `  damaged   stored data is corrupt or missing; rest
   note      information only`
 const PATH_HELP = 'data directory, partition directory or .log file'
 
+/** Runs a command on `path`, and on each other process's directory in it. Returns the highest exit code. */
+export async function forEachProcess<Options extends CheckCommandOptions | RepairOptions>(
+  context: LogContext,
+  path: string,
+  command: (context: LogContext, path: string, options: Options) => Promise<number>,
+  options: Options,
+): Promise<number> {
+  const directories = await listBrokerDirectories(context.fileSystem, path)
+  const { removeOtherReplicas, lost } = options as RepairOptions
+  // Each process would take the others for lost, and continue the metadata log alone.
+  if (directories.length > 1 && removeOtherReplicas && lost === undefined)
+    throw usageError(
+      `${path} holds several brokers: specify the lost ones with 'millrace unsafe-recover --lost-brokers'`,
+    )
+  let exitCode = EXIT_OK
+  for (const directory of directories) {
+    if (directories.length > 1 && !context.json) context.io.log(`${directory}:`)
+    exitCode = Math.max(exitCode, await command(context, directory, options))
+  }
+  return exitCode
+}
+
 /** Adds the machine's file system to a command's context. */
 export async function withLocalFiles({ io, json }: CommandContext): Promise<LogContext> {
   const { nodeFileSystem } = await import('../../storage/files/node-file-system.ts')
@@ -469,7 +492,7 @@ export function addLogCommands(program: CliCommand): void {
     .argument('<path>', PATH_HELP)
     .option('--quick', 'check batch framing, CRCs and offsets without decoding records')
     .localAction(async (context, path: string, options: CheckCommandOptions) =>
-      logCheck(await withLocalFiles(context), path, options),
+      forEachProcess(await withLocalFiles(context), path, logCheck, options),
     )
     .details(
       "Stop the broker first. The exit code is 1 if the check reports any finding other than 'note':",
@@ -491,7 +514,7 @@ function addLogRepairCommand(log: CliCommand): void {
     )
     .option('--yes', 'apply the repairs to the log files (default: dry run)')
     .localAction(async (context, path: string, options: RepairOptions) =>
-      logRepair(await withLocalFiles(context), path, options),
+      forEachProcess(await withLocalFiles(context), path, logRepair, options),
     )
     .details(
       'Stop the broker first. Truncated bytes are saved in a .torn file next to the segment. The ' +

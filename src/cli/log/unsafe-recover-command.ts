@@ -1,7 +1,7 @@
 import { CliError, EXIT_NOT_FOUND, EXIT_OK, usageError } from '../common/cli-error.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import { collectIntegers, parseDirectory } from '../common/option-parsers.ts'
-import { logRepair, withLocalFiles } from './log-commands.ts'
+import { forEachProcess, logRepair, withLocalFiles } from './log-commands.ts'
 import type { LogContext } from './log-dump.ts'
 
 interface RecoverOptions {
@@ -41,7 +41,7 @@ export async function unsafeRecover(
       )
   let exitCode = EXIT_OK
   for (const path of paths.length === 0 ? [root] : paths) {
-    const repairExitCode = await logRepair(context, path, {
+    const repairExitCode = await forEachProcess(context, path, logRepair, {
       removeOtherReplicas: true,
       yes: shouldApply,
       lost: lostBrokers,

@@ -6,6 +6,7 @@ import { parse, parseAllDocuments } from 'yaml'
 import type { BrokerOptions } from '../../broker/options/broker-options.ts'
 import { parseAddress } from '../../kafka-client/connection/address.ts'
 import { buildBrokerOptions, resolveStartupSettings } from './startup-settings.ts'
+import { plannedPorts } from './supervisor/process-settings.ts'
 
 const readDeployFile = (name: string): string =>
   readFileSync(new URL(`../../../deploy/${name}`, import.meta.url), 'utf8')
@@ -46,11 +47,13 @@ describe('deployment files', () => {
     }
     const names = Object.keys(services)
     for (const [index, name] of names.entries()) {
-      const options = optionsOf(services[name]!.command)
+      const options = optionsOf(services[name]!.command.map((arg) => arg.replace(/\$\{PROCESSES.*/, '4')))
       expect(options.nodeId).toBe(index + 1)
       expect(options.get(INITIAL_BROKERS)).toEqual(names.map((one) => `${one}:9192`))
-      const ports = options.listeners.map(({ port }) => port)
-      expect(services[name]!.ports).toContain(`127.0.0.1:${ports[1]}:${ports[1]}`)
+      const { port } = options.listeners[1]!
+      const range = `${port}-${port + options.processCount}`
+      expect(services[name]!.ports).toContain(`127.0.0.1:${range}:${range}`)
+      expect(plannedPorts(options, options.processCount)).toContain(port + 4)
     }
     expect(names).toHaveLength(3)
   })

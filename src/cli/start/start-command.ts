@@ -64,9 +64,8 @@ export async function runStartCommand(
     logger.error('unexpected internal error, shutting down', { reason: message, stack })
     io.exitImmediately(EXIT_FAILED)
   })
-  const start = async (): Promise<RunningBroker> => {
-    const startSingle = () => startBroker(brokerOptions, settings.defaults, io.environment, logger)
-    if (brokerOptions.get('processes') === '1') return startSingle()
+  const startSingle = () => startBroker(brokerOptions, settings.defaults, io.environment, logger)
+  const startSeveral = async (): Promise<RunningBroker> => {
     const { Supervisor, resolveProcessCount } = await import('./supervisor/supervisor.ts')
     const count = await resolveProcessCount(brokerOptions)
     if (count === 1) return startSingle()
@@ -74,6 +73,7 @@ export async function runStartCommand(
     return Supervisor.start({ ...settings, options: brokerOptions, count, io, json, logger, logLevel })
   }
   try {
+    const start = brokerOptions.get('processes') === '1' ? startSingle : startSeveral
     await runBroker(io, json, brokerOptions, logger, start)
     return EXIT_OK
   } catch (error) {

@@ -1,8 +1,8 @@
 import { parser } from '@prometheus-io/lezer-promql'
 import type { MetricFamily } from '../../../src/broker/metrics/metric-family.ts'
 
-/** The labels that Prometheus adds to every series it scrapes. */
-const TARGET_LABELS = ['job', 'instance']
+/** The labels that Prometheus, or the shared address of several processes, adds to every series. */
+const TARGET_LABELS = ['job', 'instance', 'process']
 /** Series that Prometheus generates itself. */
 const BUILT_IN_SERIES: ReadonlyMap<string, Series> = new Map([
   ['up', { labels: TARGET_LABELS, isCounter: false }],

@@ -55,7 +55,7 @@ function mergeMetrics(outcomes: readonly ProbeOutcome[]): HttpResponse {
         const name = line.split(' ', 3)[2]!
         lines = families.get(name) ?? []
         families.set(name, lines)
-        if (!lines.slice(0, 2).includes(line)) lines.unshift(line)
+        if (!lines.slice(0, 2).includes(line)) lines.splice(line.startsWith('# HELP') ? 0 : 1, 0, line)
       } else if (line !== '')
         lines.push(line.replace(/[{ ]/, (end) => `{process="${index}"${end === '{' ? ',' : '} '}`))
     }

@@ -38,6 +38,11 @@ export async function listProcesses(fileSystem: FileSystem, root: string): Promi
   return [0, ...names.filter((name) => /^[1-9]\d*$/.test(name)).map(Number)].sort((a, b) => a - b)
 }
 
+/** Returns the data directories of all brokers in `root`, which is only `root` for a single broker. */
+export async function listBrokerDirectories(fileSystem: FileSystem, root: string): Promise<string[]> {
+  return (await listProcesses(fileSystem, root)).map((index) => processDirectory(root, index))
+}
+
 /** Returns the lowest process count that includes every process with a replica or a vote in the metadata quorum. */
 export async function requiredProcessCount(
   fileSystem: FileSystem,

@@ -8,6 +8,7 @@ import { processDirectory } from './process-directories.ts'
 const NODE_ID_STEP = 1000
 const PORT_MAX = 65_535
 const PRIVATE_ADDRESS = '127.0.0.1:0'
+const DEFAULTS = { 'quota.scope': 'cluster', 'auto.replica.rebalance.enable': 'true' }
 
 /** The values that the supervisor adds to the operator's configuration. */
 export interface HostSettings {
@@ -39,7 +40,7 @@ export function processSettings(
   host: HostSettings,
   { index, isNew, seed }: ProcessStart,
 ): Map<string, string> {
-  const values = new Map([['broker.host.id', host.hostId], ['quota.scope', 'cluster'], ...configured])
+  const values = new Map([...Object.entries(DEFAULTS), ['broker.host.id', host.hostId], ...configured])
   values.set('processes', String(host.count)).set('log.dirs', processDirectory(options.dataDirectory, index))
   const shift = (name: string, distance: number): void => {
     const addresses = values.get(name)?.split(',')
@@ -77,7 +78,7 @@ function shifted(port: number, distance: number): number {
 
 function shiftedUrl(text: string, distance: number): string {
   const url = new URL(text)
-  url.port = String(Number(url.port || (url.protocol === 'https:' ? 443 : 80)) + distance)
+  url.port = String(shifted(Number(url.port || (url.protocol === 'https:' ? 443 : 80)), distance))
   return url.href.replace(/\/$/, '')
 }
 

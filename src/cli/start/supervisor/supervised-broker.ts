@@ -1,7 +1,7 @@
-/** The entry point of a process that the supervisor starts. It runs one broker. */
+/** The entry point of each process that the supervisor starts. It runs one broker. */
 
+import { rethrowAssertion } from '../../../base/assert.ts'
 import { systemEnvironment } from '../../../base/environment.ts'
-import { asError } from '../../../base/errors.ts'
 import { errorFields, type LogFields, type Logger, type LogLevel } from '../../../base/logger.ts'
 import { acceptHandle } from '../../../base/socket-hand-off.ts'
 import type { Supervision } from '../../../broker/broker-settings.ts'
@@ -23,9 +23,15 @@ const supervisor = new Channel<SupervisorApi>(process, {
   accept: acceptHandle,
   ping() {},
   async probe(path) {
-    // These routes use nothing of the request. The process that received it has checked the permission.
-    const response = await ownRoutes.find((route) => route.path === path)?.handle({} as HttpRequest)
-    return response === undefined ? null : { ...response, body: String(response.body) }
+    try {
+      // These routes use nothing of the request. The process that received it has checked the permission.
+      const response = await ownRoutes.find((route) => route.path === path)?.handle({} as HttpRequest)
+      return response === undefined ? null : { ...response, body: String(response.body) }
+    } catch (error) {
+      rethrowAssertion(error)
+      logger.error('HTTP request failed with an internal error', { path, ...errorFields(error) })
+      return null
+    }
   },
   setHostPorts(ports) {
     hostPorts = ports
@@ -101,11 +107,12 @@ try {
   await serve(
     await Broker.start({ options, ...defaults, environment, logger, processId: process.pid, supervision }),
   )
+  // The response shows that the supervisor has received all log lines.
   await supervisor.call('onStopping')
   process.exit(EXIT_OK)
 } catch (cause) {
   const error = translateBrokerError(cause, options)
-  if (!(error instanceof CliError)) throw asError(error)
+  if (!(error instanceof CliError)) throw error
   await supervisor.call('onFailed', error.message)
   process.exit(error.exitCode)
 }

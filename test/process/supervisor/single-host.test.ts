@@ -1,0 +1,115 @@
+import { once } from 'node:events'
+import { readFileSync } from 'node:fs'
+import { type AddressInfo, connect, createServer } from 'node:net'
+import { join } from 'node:path'
+import { expect, it } from 'vitest'
+import { RespSocket } from '../../support/clients/resp-socket.ts'
+import { runCli } from '../../support/clients/run-cli.ts'
+import { runUnchecked } from '../../support/runtime/child-process.ts'
+import { testDirectory } from '../../support/runtime/test-directory.ts'
+import { LAUNCHER, readyHost, spawnLocalHost } from './host.ts'
+
+const PATIENTLY = { timeout: 60_000, interval: 100 }
+
+/** Whether a process exists, and is not just waiting for its parent to collect it. */
+function isRunning(pid: number): boolean {
+  try {
+    return !readFileSync(`/proc/${pid}/stat`, 'utf8').includes(') Z ')
+  } catch {
+    return false
+  }
+}
+
+async function succeed(port: number, command: string, input: string[] = []): Promise<string[]> {
+  const { exitCode, notes, lines } = await runCli(port, command, { input })
+  expect(exitCode, notes.join('\n')).toBe(0)
+  return lines
+}
+
+it('shares its addresses, restarts a dead process, and survives being killed', async () => {
+  const directory = join(testDirectory(), 'data')
+  const host = await readyHost(spawnLocalHost(directory, 2))
+  const [first, second] = host.processes
+  const get = (path: string) => fetch(`http://127.0.0.1:${host.http.port}${path}`)
+
+  const brokers = (await succeed(host.port, 'broker list')).join('\n')
+  for (const { listeners } of host.processes) expect(brokers).toContain(`:${listeners[0]!.port}`)
+  const redis = await Promise.all([0, 1].map(() => RespSocket.open('127.0.0.1', host.resp.port)))
+  const infos = JSON.stringify(await Promise.all(redis.map((socket) => socket.call('INFO', 'server'))))
+  for (const { resp } of host.processes) expect(infos).toContain(`tcp_port:${resp!.port}`)
+  for (const socket of redis) socket.close()
+  expect(await (await get('/metrics')).text()).toContain(
+    'millrace_ready{process="0"} 1\nmillrace_ready{process="1"} 1\n',
+  )
+  await succeed(host.port, 'topic create orders --partitions 4')
+  await succeed(host.port, 'produce orders', ['kept\n'])
+
+  const rival = await spawnLocalHost(directory, 2).exited
+  expect(rival.code).toBe(1)
+  expect(rival.stderr).toContain(`is in use by process ${host.child.process.pid}`)
+
+  // One of these connections is on its way to the paused process when that dies.
+  process.kill(second!.pid, 'SIGSTOP')
+  const sockets = [0, 1].map(() => connect(host.resp.port, '127.0.0.1').on('error', () => {}))
+  const ends = sockets.map((socket) => new Promise((resolve) => socket.on('close', resolve).resume()))
+  for (const socket of sockets) socket.write('QUIT\r\n')
+  await Promise.race(ends)
+  process.kill(second!.pid, 'SIGKILL')
+  await Promise.all(ends)
+  const { restarted } = JSON.parse(await host.child.nextLine())
+  expect(restarted).toMatchObject({ index: 1, nodeId: second!.nodeId })
+  expect((await get('/health/ready')).status).toBe(200)
+
+  await host.child.kill('SIGKILL')
+  const next = await readyHost(spawnLocalHost(directory, 2))
+  expect([first!.pid, restarted.pid].filter(isRunning)).toEqual([])
+  expect(await succeed(next.port, 'consume orders --from beginning --count 1')).toEqual(['kept'])
+  expect((await next.child.kill('SIGTERM')).code).toBe(0)
+  expect(next.processes.map(({ pid }) => pid).filter(isRunning)).toEqual([])
+})
+
+it("grows a single broker's directory, and shrinks it only after a drain", async () => {
+  const directory = join(testDirectory(), 'data')
+  const single = await readyHost(spawnLocalHost(directory, 1))
+  await succeed(single.port, 'topic create orders --partitions 4')
+  await succeed(single.port, 'produce orders', ['kept\n'])
+  await single.child.kill()
+
+  const grown = await readyHost(spawnLocalHost(directory, 2))
+  await succeed(grown.port, 'topic create later --partitions 4')
+  await succeed(grown.port, 'produce later --partition 0', ['a\n'])
+  await succeed(grown.port, 'produce later --partition 1', ['b\n'])
+  await grown.child.kill()
+  expect(grown.child.stderr).not.toContain('service.partitions')
+  const check = await runUnchecked(process.execPath, [LAUNCHER, 'log', 'check', directory])
+  expect([check.code, check.stderr]).toEqual([0, expect.stringContaining(`${directory}/processes/1`)])
+  const tooFew = await spawnLocalHost(directory, 1).exited
+  expect([tooFew.code, tooFew.stderr]).toEqual([2, expect.stringContaining('pass --processes 2')])
+
+  const draining = await readyHost(spawnLocalHost(directory, 2))
+  await succeed(draining.port, `broker decommission ${draining.processes[1]!.nodeId} --wait 1m`)
+  await draining.child.kill()
+  const shrunk = await readyHost(spawnLocalHost(directory, 1))
+  expect(await succeed(shrunk.port, 'consume orders --from beginning --count 1')).toEqual(['kept'])
+  expect((await succeed(shrunk.port, 'consume later --from beginning --count 2')).sort()).toEqual(['a', 'b'])
+})
+
+it('reports one error if a process cannot start', async () => {
+  const server = createServer().listen(0, '127.0.0.1')
+  await once(server, 'listening')
+  const address = `127.0.0.1:${(server.address() as AddressInfo).port}`
+  const { code, stderr } = await spawnLocalHost(testDirectory(), 2, '--peer', address).exited
+  server.close()
+  expect(code).toBe(1)
+  expect(stderr.match(/process 0: .* is already in use/g)).toHaveLength(1)
+})
+
+it('leaves no orphans if it is killed while its processes wait for a cluster', async () => {
+  const child = spawnLocalHost(testDirectory(), 2, '--join', '127.0.0.1:1')
+  await child.waitFor('stderr', /serving HTTP/)
+  const { pid } = child.process
+  const pids = readFileSync(`/proc/${pid}/task/${pid}/children`, 'utf8').trim().split(' ').map(Number)
+  expect(pids).toHaveLength(2)
+  await child.kill('SIGKILL')
+  await expect.poll(() => pids.filter(isRunning), PATIENTLY).toEqual([])
+})
