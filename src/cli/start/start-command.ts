@@ -184,6 +184,9 @@ const START_EXAMPLES = [
   'millrace start --set auto.create.topics.enable=false --set num.partitions=4',
 ]
 
+/** Loads the broker's code only to start one, which a supervisor never does. */
+const loadAndStart: StartBroker = async (...args) => (await import('./start-broker.ts')).startBroker(...args)
+
 /** Registers the `start` command. */
 export function addStartCommand(program: CliCommand): void {
   program
@@ -248,12 +251,7 @@ export function addStartCommand(program: CliCommand): void {
       'log format (default: pretty on a terminal, otherwise json)',
       LOG_FORMATS,
     )
-    .localAction(async ({ io, json }, options: StartOptions) => {
-      // A supervisor does not load the broker's code.
-      return runStartCommand(io, json, options, async (...args) =>
-        (await import('./start-broker.ts')).startBroker(...args),
-      )
-    })
+    .localAction(({ io, json }, options: StartOptions) => runStartCommand(io, json, options, loadAndStart))
     .details(...START_DETAILS)
     .examples(...START_EXAMPLES)
 }

@@ -20,7 +20,7 @@ export interface HostSettings {
   readonly portalUrl: string | null
 }
 
-/** What the supervisor knows about a process when it starts it. */
+/** The state of a process when the supervisor starts it. */
 interface ProcessStart {
   readonly index: number
   /** Whether the process has no data directory yet. */

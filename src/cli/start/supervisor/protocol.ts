@@ -1,12 +1,11 @@
 import type { LogFields, LogLevel } from '../../../base/logger.ts'
-import type { BoundAddress } from '../../../broker/broker-settings.ts'
+import type { BoundAddress, BrokerSettings } from '../../../broker/broker-settings.ts'
 import type { Broker } from '../../../broker/startup/broker.ts'
-import type { OptionalListeners } from '../start-broker.ts'
 
-/** What a process needs to start its broker. */
-export interface ProcessConfig {
+/** The settings with which a process starts its broker. */
+interface ProcessConfig {
   readonly values: readonly (readonly [name: string, value: string])[]
-  readonly defaults: OptionalListeners
+  readonly defaults: Pick<BrokerSettings, 'isPeerListenerOptional' | 'isHttpListenerOptional'>
   readonly logLevel: LogLevel
 }
 
