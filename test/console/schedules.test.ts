@@ -116,7 +116,10 @@ test('explains a failed run, links its dependents, and deletes them in order', a
   await ui.act('Run now')
   await ui.see('A run is waiting for a worker')
   const params = { path: { queue: 'etl' } }
-  const { data } = await api.POST('/v1/queues/{queue}/take', { params, body: { owner: MARKUP } })
+  const { data } = await api.POST('/v1/queues/{queue}/take', {
+    params,
+    body: { owner: MARKUP, wait_ms: 10_000 },
+  })
   const { id, token, payload } = data.jobs[0]!
   expect(payload).toEqual({ table: 'orders' })
   await api.POST('/v1/queues/{queue}/reports', {

@@ -38,17 +38,19 @@ test('finds failing and linked schedules among more than one scan covers', async
     (await fixture.request<SchedulePage>('GET', `/v1/schedules?${query}`)).body
   async function run(action: string, fields = {}): Promise<void> {
     await fixture.request('POST', '/v1/schedules/z/trigger')
-    const { id, token } = (await fixture.request<LeasedJobs>('POST', '/v1/queues/etl/take', {})).body.jobs[0]!
+    const { id, token } = (
+      await fixture.request<LeasedJobs>('POST', '/v1/queues/etl/take', { wait_ms: 10_000 })
+    ).body.jobs[0]!
     await fixture.request('POST', '/v1/queues/etl/reports', { reports: [{ id, token, action, ...fields }] })
   }
   expect(await list('only=linked')).toMatchObject({ schedules: [{ id: 'a' }, { id: 'z' }], next: null })
   expect(await list('only=linked&limit=1')).toMatchObject({ schedules: [{ id: 'a' }], next: 'a' })
   await run('fail', { error: 'timeout' })
-  expect((await list('only=failing')).schedules).toMatchObject([
-    { id: 'z', state: { last_run: { error: 'timeout' } } },
-  ])
+  await expect
+    .poll(async () => (await list('only=failing')).schedules, { timeout: 20_000 })
+    .toMatchObject([{ id: 'z', state: { last_run: { error: 'timeout' } } }])
   await run('complete')
-  expect(await list('only=failing')).toEqual({ schedules: [], next: null })
+  await expect.poll(() => list('only=failing'), { timeout: 20_000 }).toEqual({ schedules: [], next: null })
 })
 
 test('previews an unsaved pattern, or returns why it is invalid', async () => {

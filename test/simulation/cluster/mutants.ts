@@ -101,8 +101,8 @@ export const SIM_MUTANTS: readonly SimMutant[] = [
     { seed: 1, options: { only: 'kill', hosts: 'counters' } },
     edit(
       'src/state-machine/service/input/input-decisions.js',
-      'const hasEvents = outcome.events.length > 0',
-      'const hasEvents = false',
+      'const hasChanges = outcome.events.length + outcome.timers.length > 0',
+      'const hasChanges = false',
     ),
   ),
   mutant(

@@ -107,8 +107,8 @@ export const MUTANTS: readonly Mutant[] = [
   mutant(
     'the source position is not persisted with the events',
     INPUT,
-    'const hasEvents = outcome.events.length > 0',
-    'const hasEvents = false',
+    'const hasChanges = outcome.events.length + outcome.timers.length > 0',
+    'const hasChanges = false',
   ),
   mutant(
     'timers and undeliverable records are not split when their output is too large',
