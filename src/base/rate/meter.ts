@@ -102,7 +102,11 @@ export function withBlock(result: LimitResult, blockedMs: number): LimitResult {
 
 /** Returns a row's values for storage, in the meter's compact form if it has one. */
 export function encodeRow(meter: Meter, row: MeterRow, nowMs: number): readonly number[] {
-  return meter.encode?.(row, nowMs) ?? [...row.cells.subarray(row.at, row.at + meter.width)]
+  if (meter.encode !== undefined) return meter.encode(row, nowMs)
+  // A loop is several times faster than spreading a subarray.
+  const cells: number[] = []
+  for (let index = 0; index < meter.width; index++) cells.push(row.cells[row.at + index]!)
+  return cells
 }
 
 /** Overwrites a row with the result of `encodeRow`. Returns false, and changes nothing, if it does not fit. */

@@ -71,6 +71,16 @@ it('replaces applies across a request that takes several time slices', async () 
   expect([await status, await send({ a: '' })]).toEqual([200, 429])
 })
 
+it('replaces does not apply to another request in the same forwarded batch', async () => {
+  const { fixture, send } = brokerOf(`{ key: a, rate_limit: { unit: day, name: none } },
+    { key: b, rate_limit: { unlimited: true, replaces: [{ name: none }] } }`)
+  const statuses: Promise<number>[] = []
+  fixture.environment.inOneIteration(() => {
+    statuses.push(send({ a: '' }), send({ a: '', b: '' }), send({ b: '' }), send({ a: '' }))
+  })
+  expect(await Promise.all(statuses)).toEqual([429, 200, 200, 429])
+})
+
 it('a limit override is read from gRPC, and needs a unit', async () => {
   const { limits, send } = brokerOf('')
   const override = Buffer.concat([encodeProtobuf([[1, 1]]), encodeProtobuf([[2, 4]])])

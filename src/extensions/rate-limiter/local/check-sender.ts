@@ -6,8 +6,8 @@ import { packChecks, unpackResults } from '../checks/packed-checks.ts'
 import type { LimiterCommand, LimiterReply } from '../state/limiter-machine.ts'
 import { RequestBatcher } from './request-batcher.ts'
 
-/** The client behind some checks. `isBatched` is set if the endpoint has already combined concurrent checks. */
-export type CheckOrigin = (CommandOrigin & { readonly isBatched?: true }) | null
+/** The client behind some checks. `partition` is set if the endpoint has already batched the checks for it. */
+export type CheckOrigin = (CommandOrigin & { readonly partition?: number }) | null
 
 /** The results of a batch of rate limit checks in request order, and the time of evaluation. */
 export interface CheckBatchResult {
@@ -38,11 +38,12 @@ export class CheckSender {
     origin: CheckOrigin,
   ): Promise<PartitionResult> {
     const { environment } = this.#port
-    const isAlone = origin?.isBatched === true || needsLeader(origin) || checks.length > SHARING_CHECKS_MAX
+    const isAlone =
+      origin?.partition !== undefined || needsLeader(origin) || checks.length > SHARING_CHECKS_MAX
     if (isAlone || environment === null || this.#port.isLeaderFor(partition))
       return this.#submit(domain, partition, checks, origin)
-    const group = `${partition} ${domain} ${origin?.principal.name}`
-    return this.#batcher.submit(group, checks, environment, async (requests) => {
+    const group = `${domain} ${origin?.principal.name}`
+    return this.#batcher.submit(group, partition, checks, environment, async (requests) => {
       const reply = await this.#submit(domain, partition, requests.flat(), origin)
       if (isRejected(reply) || requests.length === 1) return () => reply
       const { nowMs, isByKey } = reply

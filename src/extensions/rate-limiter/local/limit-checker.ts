@@ -74,8 +74,7 @@ export class LimitChecker {
   ): Promise<CheckBatchResult | Rejected> {
     const cached = this.#getOrCreateDomain(domain)
     cached?.markActive()
-    const home = this.#port.partitionOf(domain)
-    const isLocal = cached?.hasLocalLimits === true && !needsLeader(origin) && !this.#port.isLeaderFor(home)
+    const isLocal = cached?.hasLocalLimits === true && !needsLeader(origin) && !this.#port.isLeaderFor(domain)
     const replies = origin?.idempotency === undefined ? null : new Map()
     const results = new Array<CheckResult>(checks.length)
     const batch: OpenBatch = {
@@ -90,10 +89,14 @@ export class LimitChecker {
     }
     let destinations: Destinations = new Map()
     for (let index = 0, work = 0; index < checks.length; index++) {
-      const result = isLocal ? cached.decide(checks[index]!) : null
+      const check = checks[index]!
+      const result = isLocal ? cached.decide(check) : null
       if (result === null)
-        addIndex(destinations, this.#partitionOf(domain, cached, checks[index]!) ?? home, index)
-      else [results[index], batch.nowMs] = [result, cached!.nowMs]
+        addIndex(destinations, origin?.partition ?? this.#partitionOf(domain, cached, check), index)
+      else {
+        results[index] = result
+        batch.nowMs = cached!.nowMs
+      }
       work += cached?.takeWork() ?? 0
       if (work < CHECK_WORK_PER_ITERATION_MAX) continue
       work = 0
@@ -116,15 +119,14 @@ export class LimitChecker {
     return this.#domains.get(domain)?.isByKey === true
   }
 
-  /** Returns the partition that probably owns a check's key, or null if the domain is not partitioned by key. */
-  partitionOf(domain: string, check: LimitCheck): number | null {
+  /** Returns the partition that evaluates a check, according to this broker's cache. */
+  partitionOf(domain: string, check: LimitCheck): number {
     return this.#partitionOf(domain, this.#domains.get(domain) ?? null, check)
   }
 
-  #partitionOf(domain: string, cached: CachedDomain | null, { target }: LimitCheck): number | null {
-    return cached?.isByKey
-      ? partitionOfLimitKey(domain, cached.keyOf(target), this.#port.partitionCount)
-      : null
+  #partitionOf(domain: string, cached: CachedDomain | null, { target }: LimitCheck): number {
+    if (cached?.isByKey !== true) return this.#port.partitionOf(domain)
+    return partitionOfLimitKey(domain, cached.keyOf(target), this.#port.partitionCount)
   }
 
   /** Sends some checks of a batch to a partition. Adds those that belong to another partition to `next`. */
@@ -145,7 +147,7 @@ export class LimitChecker {
       if (wasByKey !== false) return
       await cached!.fetchCopy()
       for (const index of indexes) {
-        const owner = this.#partitionOf(domain, cached, checks[index]!) ?? partition
+        const owner = this.#partitionOf(domain, cached, checks[index]!)
         if (owner !== partition) addIndex(next, owner, index)
       }
       return
@@ -157,7 +159,10 @@ export class LimitChecker {
       const index = indexes[position]!
       const result = reply.results[isWhole ? index : position]!
       if ('partition' in result) addIndex(next, result.partition, index)
-      else [results[index], batch.nowMs] = [result, reply.nowMs]
+      else {
+        results[index] = result
+        batch.nowMs = reply.nowMs
+      }
     }
   }
 

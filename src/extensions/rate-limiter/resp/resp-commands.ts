@@ -24,14 +24,21 @@ const INVALID_COST_ERROR = respError(`ERR the rate limit cost must be an integer
  */
 export function limitCheckCommand(limits: LimitChecker): RespCommand {
   const batcher = new RequestBatcher<LimitCheck, Reply>(BATCH_MAX)
+  // Consecutive calls usually name the same limit.
+  let latest: NamedLimit | null = null
+  const limitOf = (call: RespCall) => {
+    const [text, user] = [call.text(0), call.principal.name]
+    if (latest?.text !== text || latest.user !== user) latest = parseLimitName(text, user)
+    return latest
+  }
   return {
     name: 'LIMIT.CHECK',
     usage: 'name key [cost]',
     summary: 'Checks a key against a stored rate limit (name or domain/name) and consumes quota if allowed',
-    requires: (call) => [{ operation: 'write', type: 'limit', name: splitLimitName(call)[0]! }],
+    requires: (call) => [{ operation: 'write', type: 'limit', name: limitOf(call).domain }],
     handle(call) {
-      const [domain, name, ...rest] = splitLimitName(call)
-      if (rest.length > 0 || !isLimitName(domain) || !isLimitName(name))
+      const { domain, name, isValid, group } = limitOf(call)
+      if (!isValid)
         return respError(
           `ERR invalid rate limit name: use name or domain/name, where each part must ${LIMIT_NAME_REQUIREMENT}`,
         )
@@ -41,10 +48,9 @@ export function limitCheckCommand(limits: LimitChecker): RespCommand {
       if (cost === null || cost < 0 || cost > AMOUNT_MAX) return INVALID_COST_ERROR
       const check = simpleCheck(name, key, cost)
       const { principal } = call
-      // With one batch per partition, a slow partition does not delay other clients' keys.
-      const group = `${limits.partitionOf(domain, check)} ${domain} ${principal.name}`
-      return batcher.submit(group, check, call, async (checks) => {
-        const reply = await limits.check(domain, checks, { principal, isBatched: true })
+      const partition = limits.partitionOf(domain, check)
+      return batcher.submit(group, partition, check, call, async (checks) => {
+        const reply = await limits.check(domain, checks, { principal, partition })
         if (isRejected(reply)) return (index) => noLimitReply(limits.allowsOnError(domain, checks[index]!))
         return (index) => toReply(reply.results[index]!)
       })
@@ -52,13 +58,14 @@ export function limitCheckCommand(limits: LimitChecker): RespCommand {
   }
 }
 
-/**
- * Splits the first argument into domain and limit name. A third element means that the argument has too many
- * slashes.
- */
-function splitLimitName(call: RespCall): readonly string[] {
-  const parts = call.text(0).split('/', 3)
-  return parts.length === 1 ? ['default', ...parts] : parts
+type NamedLimit = ReturnType<typeof parseLimitName>
+
+/** Parses `name` or `domain/name`. The checks of one `group` may share a batch. */
+function parseLimitName(text: string, user: string) {
+  const parts = text.split('/', 3)
+  const [domain, name] = parts.length === 1 ? ['default', text] : [parts[0]!, parts[1]!]
+  const isValid = parts.length < 3 && isLimitName(domain) && isLimitName(name)
+  return { text, user, domain, name, isValid, group: `${domain} ${user}` }
 }
 
 function toReply(result: CheckResult): Reply {
@@ -91,7 +98,7 @@ export function throttleCommand(port: ServicePort<LimiterCommand, LimiterReply>)
       if ('error' in parsed) return parsed
       const { principal } = call
       const partition = partitionOfLimitKey(THROTTLE_DOMAIN, parsed[0], port.partitionCount)
-      return batcher.submit(`${partition} ${principal.name}`, parsed, call, async (checks) => {
+      return batcher.submit(principal.name, partition, parsed, call, async (checks) => {
         const reply = await port.submit(
           partition,
           { kind: 'throttle', domain: THROTTLE_DOMAIN, checks },

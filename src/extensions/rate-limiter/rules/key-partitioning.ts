@@ -1,4 +1,4 @@
-import { partitionOfKey } from '../../../state-machine/partition-of-key.ts'
+import { javaStringHash, partitionOfKey } from '../../../state-machine/partition-of-key.ts'
 import type { LimitRule } from './limit-rule.ts'
 
 /** The domain that stores CL.THROTTLE usage. It is always partitioned by key. */
@@ -6,7 +6,8 @@ export const THROTTLE_DOMAIN = 'resp'
 
 /** Returns the partition that stores a key's usage and overrides in a domain that is partitioned by key. */
 export function partitionOfLimitKey(domain: string, key: string, partitionCount: number): number {
-  return partitionCount === 1 ? 0 : partitionOfKey(`${domain}/${key}`, partitionCount)
+  // The routing key is `domain/key`. Hashing it in parts saves a string per check.
+  return partitionOfKey(key, partitionCount, javaStringHash('/', javaStringHash(domain)))
 }
 
 /** Returns an error message if a domain that is partitioned by key cannot have this limit, otherwise null. */

@@ -82,9 +82,11 @@ const ENTRY_BYTES = 128
  * with batched eviction.
  */
 class FrequentKeys {
-  readonly #keys = new Map<string, Entry>()
+  #keys = new Map<string, Entry>()
   readonly #account: ByteAccount
   #byteLength = 0
+  /** The peak of `#byteLength`. Charging only that spares most new keys the accounting. */
+  #chargedBytes = 0
 
   constructor(account: ByteAccount) {
     this.#account = account
@@ -103,14 +105,21 @@ class FrequentKeys {
 
   clear(): void {
     this.#keys.clear()
-    this.#chargeMemory(-this.#byteLength)
+    this.#account.add(-this.#chargedBytes)
+    this.#byteLength = 0
+    this.#chargedBytes = 0
   }
 
   /** Adds an empty entry for a key. Returns null if the memory quota is exhausted. */
   #insert(key: string): Entry | null {
     if (this.#keys.size >= KEYS_MAX) this.#evictLightest()
-    if (!this.#account.fits(entryBytes(key))) return null
-    this.#chargeMemory(entryBytes(key))
+    const missingBytes = this.#byteLength + entryBytes(key) - this.#chargedBytes
+    if (missingBytes > 0) {
+      if (!this.#account.fits(missingBytes)) return null
+      this.#account.add(missingBytes)
+      this.#chargedBytes += missingBytes
+    }
+    this.#byteLength += entryBytes(key)
     const entry = { used: 0, rejected: 0, weight: 0 }
     this.#keys.set(key, entry)
     return entry
@@ -121,19 +130,14 @@ class FrequentKeys {
     let count = 0
     for (const { weight } of this.#keys.values()) WEIGHTS[count++] = weight
     const median = WEIGHTS.sort()[KEYS_MAX / 2]!
-    let freedBytes = 0
-    for (const [key, entry] of this.#keys) {
+    // With many keys, few entries survive, so a new map is faster than deleting the others.
+    const previous = this.#keys
+    this.#keys = new Map()
+    previous.forEach((entry, key) => {
       entry.weight -= median
-      if (entry.weight > 0) continue
-      this.#keys.delete(key)
-      freedBytes += entryBytes(key)
-    }
-    this.#chargeMemory(-freedBytes)
-  }
-
-  #chargeMemory(bytes: number): void {
-    this.#byteLength += bytes
-    this.#account.add(bytes)
+      if (entry.weight > 0) this.#keys.set(key, entry)
+      else this.#byteLength -= entryBytes(key)
+    })
   }
 }
 
