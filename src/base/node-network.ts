@@ -7,7 +7,12 @@ import {
   type Socket,
 } from 'node:net'
 import type { ConnectionReader, Network, NetworkConnection, NetworkListener } from './network.ts'
-import { type DirectReader, enableDirectRead, onreadOption } from './socket-direct-read.ts'
+import {
+  type DirectReader,
+  enableDirectRead,
+  enableTlsDirectRead,
+  onreadOption,
+} from './socket-direct-read.ts'
 import { registerServer } from './socket-hand-off.ts'
 import type { MutualEncryption } from './tls-termination-types.ts'
 
@@ -117,6 +122,7 @@ class SocketConnection implements NetworkConnection, DirectReader {
     this.socket = socket
     socket.pause()
     socket.on('data', (chunk: Buffer) => this.#copyToReader(chunk))
+    if ('encrypted' in socket) socket.on('data', this.#switchToDirectRead)
     socket.on('error', (error) => {
       this.#error = error
     })
@@ -182,6 +188,16 @@ class SocketConnection implements NetworkConnection, DirectReader {
       this.#reader!.onRead(count)
       position += count
     }
+  }
+
+  /**
+   * Ends the allocation of a buffer per TLS record. TLS can deliver data before the reader is attached, so the
+   * switch waits until the reader has received all of that.
+   */
+  readonly #switchToDirectRead = (): void => {
+    if (this.socket.readableLength > 0) return
+    this.socket.off('data', this.#switchToDirectRead)
+    enableTlsDirectRead(this.socket, this)
   }
 
   #close(): void {

@@ -61,7 +61,8 @@ export function enableDirectRead(accepted: Socket, reader: DirectReader): Socket
   return socket
 }
 
-function enableTlsDirectRead(socket: Socket, reader: DirectReader): Socket | null {
+/** Like `enableDirectRead`, for a TLS socket in either direction that has no unread data. */
+export function enableTlsDirectRead(socket: Socket, reader: DirectReader): Socket | null {
   const symbols = Object.getOwnPropertySymbols(socket)
   const [bufferSymbol, callbackSymbol, generatorSymbol] = BUFFER_KEYS.map((key) =>
     symbols.find(({ description }) => description === key),
