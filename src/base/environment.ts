@@ -73,6 +73,7 @@ const TIMER_MS_MAX = 2 ** 31 - 1
 const WAKEUP_INTERVAL_MS = 100
 
 /** Reads the clock of Node's timers, which counts whole milliseconds. */
+// tidy: allow process: no other API reads this clock with the origin that the timers use
 const timerClockMs = (): number => Number(process.hrtime.bigint() / 1_000_000n)
 /** Gives each process its own wake-ups, so that brokers on one host do not start elections simultaneously. */
 const FIRST_WAKEUP_MS = timerClockMs()
