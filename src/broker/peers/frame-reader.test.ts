@@ -32,22 +32,7 @@ describe('inter-broker frame reader', () => {
     expect(second.bytes.equals(Buffer.alloc(300_000, 2))).toBe(true)
   })
 
-  it('reuses a block of small frames only after all of them are released', () => {
-    const reader = new FrameReader(1000)
-    reader.raiseFrameLimit(1_000_000)
-    const blocks = new Set<ArrayBufferLike>()
-    const kept = read(reader, Buffer.alloc(16_000, 255))
-    const pending: Frame[] = []
-    for (let index = 0; index < 200; index++) {
-      const byteLength = index % 50 === 49 ? 300_000 : 16_000
-      const frame = read(reader, Buffer.alloc(byteLength, index))
-      if (byteLength === 16_000) blocks.add(frame.bytes.buffer)
-      if (pending.push(frame) <= 10) continue
-      const { bytes, release } = pending.shift()!
-      expect(bytes.equals(Buffer.alloc(bytes.length, index - 10))).toBe(true)
-      release!()
-    }
-    expect(kept.bytes.equals(Buffer.alloc(16_000, 255))).toBe(true)
-    expect(blocks.size).toBeLessThanOrEqual(4)
+  it('has no release callback for small frames, which share a buffer', () => {
+    expect(read(new FrameReader(10_000), Buffer.alloc(100)).release).toBeNull()
   })
 })

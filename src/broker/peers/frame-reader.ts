@@ -18,40 +18,12 @@ const SHARED_FRAME_BYTES_MAX = 32 * 1024
 /** The smallest free space that is worth a read. */
 const READ_BYTES_MIN = 4 * 1024
 
-/** The size limit of the pool of released blocks and large-frame buffers, which all connections share. */
+/** The size limit of the pool of released large-frame buffers, which all connections share. */
 const POOLED_BYTES_MAX = 16 * 1024 * 1024
 const pool = new BufferPool(POOLED_BYTES_MAX)
 
 const NO_BYTES = Buffer.alloc(0)
 const range = { start: 0, end: 0 }
-
-/**
- * The memory of consecutive small frames. It returns to the pool once the reader and all its frames have
- * released it. Leaving blocks to the garbage collector would cause frequent full collections on followers.
- */
-class Block {
-  readonly memory: Buffer
-  #referenceCount = 1
-
-  constructor(byteLength: number) {
-    this.memory = byteLength === BLOCK_BYTES ? pool.acquire(byteLength) : Buffer.allocUnsafeSlow(byteLength)
-  }
-
-  /** Whether a frame may still reference the memory. */
-  get isShared(): boolean {
-    return this.#referenceCount > 1
-  }
-
-  /** Adds a reference, and returns the function that releases it. */
-  retain(): () => void {
-    this.#referenceCount++
-    return this.release
-  }
-
-  readonly release = (): void => {
-    if (--this.#referenceCount === 0 && this.memory.length === BLOCK_BYTES) pool.release(this.memory)
-  }
-}
 
 /**
  * Splits an inter-broker byte stream into frames in place, without doing I/O. Read into `target()`, call
@@ -61,13 +33,14 @@ class Block {
 export class FrameReader {
   #frameBytesMax: number
   #blockBytes: number
-  #block: Block
-  /** The memory that is being filled: the block, or the dedicated buffer of a large frame. */
   #buffer: Buffer
   /** The bytes from here to `#end` have not been returned as frames yet. */
   #start = 0
   #end = 0
-  /** The position in the block at which to resume once the frame in the dedicated buffer is complete. */
+  /** Whether returned frames may still reference the buffer before `#start`. */
+  #isShared = false
+  /** The shared block and position to resume once the frame in the dedicated buffer is complete. */
+  #savedBlock: Buffer | null = null
   #savedBlockStart = 0
   /** The pooled buffer of the large frame that is being read. */
   #dedicatedBuffer: Buffer | null = null
@@ -79,8 +52,7 @@ export class FrameReader {
   constructor(frameBytesMax: number) {
     this.#frameBytesMax = frameBytesMax
     this.#blockBytes = frameBytesMax
-    this.#block = new Block(frameBytesMax)
-    this.#buffer = this.#block.memory
+    this.#buffer = Buffer.allocUnsafeSlow(frameBytesMax)
   }
 
   /** Raises the size limit for frames. */
@@ -91,11 +63,11 @@ export class FrameReader {
 
   /** Returns the buffer for the next read. Call only after `next` has returned null. */
   target(): Buffer {
-    if (this.#dedicatedBuffer === null) {
+    if (this.#savedBlock === null) {
       const pendingBytes = this.#end - this.#start
       const frameBytes = pendingBytes < LENGTH_BYTES ? 0 : LENGTH_BYTES + readInt32(this.#buffer, this.#start)
       if (frameBytes > SHARED_FRAME_BYTES_MAX) this.#moveToDedicatedBuffer(frameBytes)
-      else if (!this.#hasCapacity(frameBytes)) this.#moveToNewBlock()
+      else if (!this.#hasCapacity(frameBytes)) this.#moveTo(Buffer.allocUnsafeSlow(this.#blockBytes))
     }
     return this.#buffer.subarray(this.#end)
   }
@@ -136,35 +108,36 @@ export class FrameReader {
     const fields = decodeHeader(buffer, start + FRAME_PREFIX_BYTES, payloadStart)
     const bytes = payloadStart === end ? NO_BYTES : buffer.subarray(payloadStart, end)
     const dedicated = this.#dedicatedBuffer
-    let release: (() => void) | null = null
-    if (dedicated !== null) release = () => pool.release(dedicated)
-    else if (payloadStart < end) release = this.#block.retain()
+    const release = dedicated === null ? null : () => pool.release(dedicated)
+    this.#dedicatedBuffer = null
     this.#start = end
+    if (payloadStart < end) this.#isShared = true
     if (this.#start === this.#end) this.#rewind()
     return { kind, fields, bytes, release }
   }
 
   /** Returns to the shared block between frames, and reuses it from the start if no frame references it. */
   #rewind(): void {
-    const position = this.#dedicatedBuffer === null ? this.#end : this.#savedBlockStart
-    this.#dedicatedBuffer = null
-    this.#buffer = this.#block.memory
-    this.#start = this.#block.isShared ? position : 0
-    this.#end = this.#start
-  }
-
-  #moveToNewBlock(): void {
-    const previous = this.#block
-    this.#block = new Block(this.#blockBytes)
-    this.#moveTo(this.#block.memory)
-    previous.release()
+    if (this.#savedBlock !== null) {
+      this.#buffer = this.#savedBlock
+      this.#savedBlock = null
+      this.#start = this.#savedBlockStart
+      this.#end = this.#savedBlockStart
+      this.#isShared = this.#savedBlockStart > 0
+    } else if (!this.#isShared) {
+      this.#start = 0
+      this.#end = 0
+    }
   }
 
   /** Moves the partly read frame to a buffer from the pool. */
   #moveToDedicatedBuffer(frameBytes: number): void {
-    this.#savedBlockStart = this.#start
+    const block = this.#buffer
+    const blockStart = this.#isShared ? this.#start : 0
     this.#dedicatedBuffer = pool.acquire(frameBytes)
     this.#moveTo(this.#dedicatedBuffer.subarray(0, frameBytes))
+    this.#savedBlock = block
+    this.#savedBlockStart = blockStart
   }
 
   #moveTo(buffer: Buffer): void {
@@ -172,6 +145,7 @@ export class FrameReader {
     this.#buffer = buffer
     this.#end -= this.#start
     this.#start = 0
+    this.#isShared = false
   }
 }
 

@@ -36,8 +36,8 @@ export interface Frame {
   readonly fields: readonly unknown[]
   readonly bytes: Buffer
   /**
-   * Recycles the memory of `bytes`. Call at most once, after their last use. Null if there is nothing to
-   * recycle.
+   * Recycles the memory of `bytes`. Call at most once, after their last use. Null if the memory is shared
+   * with other frames.
    */
   readonly release: (() => void) | null
 }
