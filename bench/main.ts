@@ -38,6 +38,7 @@ import { recordsSuite } from './suites/record-validation.ts'
 import { recoverySuite } from './suites/recovery.ts'
 import { schedulesSuite } from './suites/schedules.ts'
 import { securitySuite } from './suites/security.ts'
+import { serviceScalingSuite } from './suites/service-scaling.ts'
 import { shareGroupsSuite } from './suites/share-groups.ts'
 import { smallRequestsSuite } from './suites/small-requests.ts'
 import { sizeSuite } from './suites/startup-and-memory.ts'
@@ -78,6 +79,7 @@ const SUITES: readonly Suite[] = [
   webhookTenantsSuite,
   schedulesSuite,
   jobsSuite,
+  serviceScalingSuite,
   jobBacklogSuite,
   clusterSuite,
   movesSuite,

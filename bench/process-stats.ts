@@ -29,3 +29,8 @@ export function threadSeconds(pid: number): number {
   }
   return nanoseconds / 1e9
 }
+
+/** Returns the CPU seconds used by a process's main thread, which in Node.js runs the event loop. */
+export function eventLoopSeconds(pid: number): number {
+  return Number(readFileSync(`/proc/${pid}/task/${pid}/schedstat`, 'utf8').split(' ', 1)[0]) / 1e9
+}

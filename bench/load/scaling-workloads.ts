@@ -1,0 +1,186 @@
+import assert from 'node:assert/strict'
+import type { Millrace } from '../../sdk/javascript/src/node-client.ts'
+import { sumBy } from '../../src/base/collections.ts'
+import { run } from '../../test/support/runtime/child-process.ts'
+
+/** The brokers of one host, as a client sees them. */
+export interface ScalingTarget {
+  readonly client: Millrace
+  readonly url: string
+  readonly bootstrap: string
+  readonly processCount: number
+}
+
+/** Work whose cost is compared between process counts. The load grows with the number of processes. */
+export interface ScalingWorkload {
+  readonly name: string
+  /** The operations of one round for each process. */
+  readonly operationCount: number
+  /** Prepares the brokers. Returns a function that runs `count` operations, and throws if a result is wrong. */
+  prepare(target: ScalingTarget): Promise<(count: number) => Promise<void>>
+}
+
+export const KEYED_DOMAIN = 'keyed'
+export const KEY_COUNT = 20_000
+/** A limit that allows every check of a benchmark, and refills too slowly to hide a lost one. */
+export const LARGE_LIMIT = { limit: 1_000_000, window: '1d' } as const
+const QUEUES = Array.from({ length: 32 }, (_, index) => `queue-${index}`)
+const TOPIC_PARTITION_COUNT = 32
+const RECORD = `${'x'.repeat(100)}\n`
+const KCAT_TIMEOUT_MS = 300_000
+
+/** Runs operations 0 to `count` - 1, of which `concurrency` are in progress at a time. */
+export async function runConcurrently(
+  count: number,
+  concurrency: number,
+  operation: (index: number, caller: number) => Promise<unknown>,
+): Promise<void> {
+  let next = 0
+  const callers = Array.from({ length: concurrency }, async (_, caller) => {
+    while (next < count) await operation(next++, caller)
+  })
+  await Promise.all(callers)
+}
+
+/** Sends a JSON request that the SDK has no method for, and returns the response body. */
+export async function request<Body>(method: string, url: string, body?: object): Promise<Body> {
+  const content = body && { headers: { 'content-type': 'application/json' }, body: JSON.stringify(body) }
+  const response = await fetch(url, { method, ...content })
+  const text = await response.text()
+  assert(response.ok, `${method} ${url}: ${text}`)
+  return JSON.parse(text)
+}
+
+/** Creates the limit `api` in a domain that is partitioned by key. */
+export async function createKeyedLimit({ client, url }: ScalingTarget): Promise<void> {
+  await request('PUT', `${url}/v1/limit-domains/${KEYED_DOMAIN}`, { partition_by: 'key' })
+  await client.limits.set('api', LARGE_LIMIT, { domain: KEYED_DOMAIN })
+}
+
+const locks: ScalingWorkload = {
+  name: 'locks',
+  operationCount: 6_000,
+  async prepare({ client, processCount }) {
+    const tokens = new Map<string, number>()
+    const callerCount = 16 * processCount
+    return (count) =>
+      runConcurrently(count, callerCount, async (index, caller) => {
+        const name = `lock-${(index % 50) * callerCount + caller}`
+        const { token, release } = await client.locks.acquire(name)
+        assert(token > (tokens.get(name) ?? 0), `the fencing token of ${name} did not increase`)
+        tokens.set(name, token)
+        await release()
+      })
+  },
+}
+
+const limit: ScalingWorkload = {
+  name: 'one limit',
+  operationCount: 160_000,
+  async prepare(target) {
+    await createKeyedLimit(target)
+    const { limits } = target.client
+    let total = 0
+    return async (count) => {
+      await runConcurrently(count, 256 * target.processCount, async (index) => {
+        const options = { domain: KEYED_DOMAIN, headers: false }
+        const { allowed, error } = await limits.check('api', `user-${index % KEY_COUNT}`, options)
+        assert(allowed && error === undefined, `a check failed: ${error}`)
+      })
+      total += count
+      assert.equal((await limits.get('api', { domain: KEYED_DOMAIN })).counts.allowed, total)
+    }
+  },
+}
+
+const counters: ScalingWorkload = {
+  name: 'counters',
+  operationCount: 40_000,
+  async prepare({ client, processCount }) {
+    const values = new Array<number>(2_000).fill(0)
+    let total = 0
+    return async (count) => {
+      await runConcurrently(count, 128 * processCount, async (index) => {
+        const page = index % values.length
+        const value = Number(await client.counters.increment('views', `page-${page}`))
+        values[page] = Math.max(values[page]!, value)
+      })
+      total += count
+      assert.equal(
+        sumBy(values, (value) => value),
+        total,
+      )
+    }
+  },
+}
+
+const jobs: ScalingWorkload = {
+  name: '32 queues',
+  operationCount: 16_000,
+  async prepare({ client, processCount }) {
+    for (const queue of QUEUES) await client.queues.set(queue, { retention_jobs: 0 })
+    const unfinished = new Map<number, () => void>()
+    let total = 0
+    return async (count) => {
+      const workers = QUEUES.map((queue) =>
+        client.jobs.worker<number>(queue, () => {}, {
+          concurrency: 16,
+          onOutcome({ payload }) {
+            assert(unfinished.has(payload), `job ${payload} ran twice`)
+            unfinished.get(payload)!()
+            unfinished.delete(payload)
+          },
+        }),
+      )
+      // Each queue keeps 16 jobs in progress, whatever the number of processes.
+      await runConcurrently(count, 16 * QUEUES.length, async (_, caller) => {
+        const payload = total++
+        const finished = new Promise<void>((resolve) => unfinished.set(payload, resolve))
+        await Promise.all([client.jobs.enqueue(QUEUES[caller % QUEUES.length]!, payload), finished])
+      })
+      await Promise.all(workers.map((worker) => worker.stop()))
+      assert.equal(unfinished.size, 0, `jobs were lost with ${processCount} processes`)
+    }
+  },
+}
+
+function kcat({ bootstrap }: ScalingTarget, args: readonly string[], input = Buffer.alloc(0)) {
+  return run('kcat', ['-b', bootstrap, '-t', 'events', ...args], { input, timeoutMs: KCAT_TIMEOUT_MS })
+}
+
+const produce: ScalingWorkload = {
+  name: 'Kafka produce',
+  operationCount: 400_000,
+  async prepare(target) {
+    await request('POST', `${target.url}/v1/topics`, { name: 'events', partitions: TOPIC_PARTITION_COUNT })
+    const settings = [
+      '-X',
+      'acks=all',
+      '-X',
+      'sticky.partitioning.linger.ms=0',
+      '-X',
+      'batch.num.messages=200',
+    ]
+    return async (count) => {
+      await kcat(
+        target,
+        ['-P', '-X', 'linger.ms=100', ...settings],
+        Buffer.alloc(count * RECORD.length, RECORD),
+      )
+    }
+  },
+}
+
+/** Reads the records that `produce` wrote, and thereby checks them. */
+const consume: ScalingWorkload = {
+  name: 'Kafka consume',
+  operationCount: 2 * produce.operationCount,
+  prepare: async (target) => async (count) => {
+    const settings = ['-X', 'max.partition.fetch.bytes=32768', '-X', 'fetch.queue.backoff.ms=10']
+    const { stdout } = await kcat(target, ['-C', '-e', '-q', '-o', 'beginning', '-f', '.', ...settings])
+    assert.equal(stdout.length, count)
+  },
+}
+
+/** The workloads, in the order in which they must run. Each runs twice: once to warm up, once to be measured. */
+export const SCALING_WORKLOADS = [locks, limit, counters, jobs, produce, consume]
