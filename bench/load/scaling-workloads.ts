@@ -152,7 +152,7 @@ const produce: ScalingWorkload = {
   name: 'Kafka produce',
   operationCount: 400_000,
   async prepare(target) {
-    await request('POST', `${target.url}/v1/topics`, { name: 'events', partitions: TOPIC_PARTITION_COUNT })
+    await request('POST', `${target.url}/v1/topics`, { name: 'events', partition_count: TOPIC_PARTITION_COUNT })
     const settings = [
       '-X',
       'acks=all',
@@ -176,7 +176,7 @@ const consume: ScalingWorkload = {
   name: 'Kafka consume',
   operationCount: 2 * produce.operationCount,
   prepare: async (target) => async (count) => {
-    const settings = ['-X', 'max.partition.fetch.bytes=32768', '-X', 'fetch.queue.backoff.ms=10']
+    const settings = ['-X', 'max.partition.fetch.bytes=32768', '-X', 'queued.min.messages=1000000', '-X', 'queued.max.messages.kbytes=500000']
     const { stdout } = await kcat(target, ['-C', '-e', '-q', '-o', 'beginning', '-f', '.', ...settings])
     assert.equal(stdout.length, count)
   },
