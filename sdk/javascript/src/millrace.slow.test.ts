@@ -132,9 +132,10 @@ describe('batching', () => {
 describe('the transport', () => {
   it('uses at most 64 idempotency slots for any number of concurrent calls', async () => {
     const { counters, requests, name } = connect()
-    await Promise.all(range(200).map(() => counters.increment(name, 'views')))
+    // Increments in one namespace would share a request.
+    const increments = range(200).map((_, index) => counters.increment(`${name}-${index}`, 'views'))
+    expect(await Promise.all(increments)).toEqual(Array(200).fill(1n))
     expect(new Set(requests.map(({ headers }) => /slot:(.*):/.exec(headers.join())![1])).size).toBe(64)
-    expect(await counters.get(name, 'views')).toBe(200n)
   })
 
   it('fails waiting calls within the same retry timeout in an outage', async () => {
