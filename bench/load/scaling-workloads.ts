@@ -24,6 +24,8 @@ export const KEYED_DOMAIN = 'keyed'
 export const KEY_COUNT = 20_000
 /** A limit that allows every check of a benchmark, and refills too slowly to hide a lost one. */
 export const LARGE_LIMIT = { limit: 1_000_000, window: '1d' } as const
+/** The concurrent callers of the operations that the SDK batches. */
+const CALLERS_PER_PROCESS = 512
 const QUEUES = Array.from({ length: 32 }, (_, index) => `queue-${index}`)
 const TOPIC_PARTITION_COUNT = 32
 const RECORD = `${'x'.repeat(100)}\n`
@@ -52,14 +54,14 @@ export async function request<Body>(method: string, url: string, body?: object):
 }
 
 /** Creates the limit `api` in a domain that is partitioned by key. */
-export async function createKeyedLimit({ client, url }: ScalingTarget): Promise<void> {
-  await request('PUT', `${url}/v1/limit-domains/${KEYED_DOMAIN}`, { partition_by: 'key' })
+export async function createKeyedLimit({ client }: ScalingTarget): Promise<void> {
+  await client.limits.partitionBy('key', { domain: KEYED_DOMAIN })
   await client.limits.set('api', LARGE_LIMIT, { domain: KEYED_DOMAIN })
 }
 
 const locks: ScalingWorkload = {
   name: 'locks',
-  operationCount: 6_000,
+  operationCount: 2_500,
   async prepare({ client, processCount }) {
     const tokens = new Map<string, number>()
     const callerCount = 16 * processCount
@@ -76,31 +78,36 @@ const locks: ScalingWorkload = {
 
 const limit: ScalingWorkload = {
   name: 'one limit',
-  operationCount: 160_000,
+  operationCount: 100_000,
   async prepare(target) {
     await createKeyedLimit(target)
     const { limits } = target.client
-    let total = 0
+    const options = { domain: KEYED_DOMAIN, headers: false }
+    const check = (index: number) => limits.check('api', `user-${index % KEY_COUNT}`, options)
+    const allowedCount = async () => (await limits.get('api', { domain: KEYED_DOMAIN })).counts.allowed
+    // A check times out after 1 s. On shared cores, a burst can take longer while the code is still cold.
+    await runConcurrently(5_000 * target.processCount, 256, (index) => check(index).catch(() => {}))
     return async (count) => {
-      await runConcurrently(count, 256 * target.processCount, async (index) => {
-        const options = { domain: KEYED_DOMAIN, headers: false }
-        const { allowed, error } = await limits.check('api', `user-${index % KEY_COUNT}`, options)
+      const countBefore = await allowedCount()
+      await runConcurrently(count, CALLERS_PER_PROCESS * target.processCount, async (index) => {
+        const { allowed, error } = await check(index)
         assert(allowed && error === undefined, `a check failed: ${error}`)
       })
-      total += count
-      assert.equal((await limits.get('api', { domain: KEYED_DOMAIN })).counts.allowed, total)
+      // A check that the SDK sends again can count twice.
+      const counted = (await allowedCount()) - countBefore
+      assert(counted >= count && counted < 1.02 * count, `the limit counted ${counted} of ${count} checks`)
     }
   },
 }
 
 const counters: ScalingWorkload = {
   name: 'counters',
-  operationCount: 40_000,
+  operationCount: 50_000,
   async prepare({ client, processCount }) {
     const values = new Array<number>(2_000).fill(0)
     let total = 0
     return async (count) => {
-      await runConcurrently(count, 128 * processCount, async (index) => {
+      await runConcurrently(count, CALLERS_PER_PROCESS * processCount, async (index) => {
         const page = index % values.length
         const value = Number(await client.counters.increment('views', `page-${page}`))
         values[page] = Math.max(values[page]!, value)
@@ -116,7 +123,7 @@ const counters: ScalingWorkload = {
 
 const jobs: ScalingWorkload = {
   name: '32 queues',
-  operationCount: 16_000,
+  operationCount: 6_000,
   async prepare({ client, processCount }) {
     for (const queue of QUEUES) await client.queues.set(queue, { retention_jobs: 0 })
     const unfinished = new Map<number, () => void>()

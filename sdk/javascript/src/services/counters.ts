@@ -26,7 +26,8 @@ export class Counters {
     this.#increments = new Batcher({
       runtime: transport.runtime,
       routing: { router: transport.router, routeOf },
-      inFlightMax: 4,
+      // One request is being synced while the next is decided. More would only make the batches smaller.
+      inFlightMax: 2,
       send: (namespace, json, increments) => this.#sendIncrements(namespace, json, increments),
     })
   }
