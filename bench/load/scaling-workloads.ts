@@ -12,7 +12,7 @@ export interface ScalingTarget {
 }
 
 /** Work whose cost is compared between process counts. The load grows with the number of processes. */
-export interface ScalingWorkload {
+interface ScalingWorkload {
   readonly name: string
   /** The operations of one round for each process. */
   readonly operationCount: number
@@ -23,7 +23,7 @@ export interface ScalingWorkload {
 export const KEYED_DOMAIN = 'keyed'
 export const KEY_COUNT = 20_000
 /** A limit that allows every check of a benchmark, and refills too slowly to hide a lost one. */
-export const LARGE_LIMIT = { limit: 1_000_000, window: '1d' } as const
+export const GENEROUS_RULE = { limit: 1_000_000, window: '1d' } as const
 /** The concurrent callers of the operations that the SDK batches. */
 const CALLERS_PER_PROCESS = 512
 const QUEUES = Array.from({ length: 32 }, (_, index) => `queue-${index}`)
@@ -56,7 +56,7 @@ export async function request<Body>(method: string, url: string, body?: object):
 /** Creates the limit `api` in a domain that is partitioned by key. */
 export async function createKeyedLimit({ client }: ScalingTarget): Promise<void> {
   await client.limits.partitionBy('key', { domain: KEYED_DOMAIN })
-  await client.limits.set('api', LARGE_LIMIT, { domain: KEYED_DOMAIN })
+  await client.limits.set('api', GENEROUS_RULE, { domain: KEYED_DOMAIN })
 }
 
 const locks: ScalingWorkload = {
@@ -124,7 +124,7 @@ const counters: ScalingWorkload = {
 const jobs: ScalingWorkload = {
   name: '32 queues',
   operationCount: 6_000,
-  async prepare({ client, processCount }) {
+  async prepare({ client }) {
     for (const queue of QUEUES) await client.queues.set(queue, { retention_jobs: 0 })
     const unfinished = new Map<number, () => void>()
     let total = 0
@@ -146,34 +146,35 @@ const jobs: ScalingWorkload = {
         await Promise.all([client.jobs.enqueue(QUEUES[caller % QUEUES.length]!, payload), finished])
       })
       await Promise.all(workers.map((worker) => worker.stop()))
-      assert.equal(unfinished.size, 0, `jobs were lost with ${processCount} processes`)
+      assert.equal(unfinished.size, 0, 'jobs were lost')
     }
   },
 }
 
-function kcat({ bootstrap }: ScalingTarget, args: readonly string[], input = Buffer.alloc(0)) {
-  return run('kcat', ['-b', bootstrap, '-t', 'events', ...args], { input, timeoutMs: KCAT_TIMEOUT_MS })
+/** Runs kcat on the benchmark's topic with the given librdkafka settings. */
+function kcat({ bootstrap }: ScalingTarget, flags: string, settings: object, input = Buffer.alloc(0)) {
+  const configs = Object.entries(settings).flatMap(([name, value]) => ['-X', `${name}=${value}`])
+  const args = ['-b', bootstrap, '-t', 'events', ...flags.split(' '), ...configs]
+  return run('kcat', args, { input, timeoutMs: KCAT_TIMEOUT_MS })
 }
 
 const produce: ScalingWorkload = {
   name: 'Kafka produce',
   operationCount: 400_000,
   async prepare(target) {
-    await request('POST', `${target.url}/v1/topics`, { name: 'events', partition_count: TOPIC_PARTITION_COUNT })
-    const settings = [
-      '-X',
-      'acks=all',
-      '-X',
-      'sticky.partitioning.linger.ms=0',
-      '-X',
-      'batch.num.messages=200',
-    ]
+    await request('POST', `${target.url}/v1/topics`, {
+      name: 'events',
+      partition_count: TOPIC_PARTITION_COUNT,
+    })
+    // Full batches and random partitions give every process count the same requests.
+    const settings = {
+      acks: 'all',
+      'linger.ms': 100,
+      'batch.num.messages': 200,
+      'sticky.partitioning.linger.ms': 0,
+    }
     return async (count) => {
-      await kcat(
-        target,
-        ['-P', '-X', 'linger.ms=100', ...settings],
-        Buffer.alloc(count * RECORD.length, RECORD),
-      )
+      await kcat(target, '-P', settings, Buffer.alloc(count * RECORD.length, RECORD))
     }
   },
 }
@@ -183,8 +184,12 @@ const consume: ScalingWorkload = {
   name: 'Kafka consume',
   operationCount: 2 * produce.operationCount,
   prepare: async (target) => async (count) => {
-    const settings = ['-X', 'max.partition.fetch.bytes=32768', '-X', 'queued.min.messages=1000000', '-X', 'queued.max.messages.kbytes=500000']
-    const { stdout } = await kcat(target, ['-C', '-e', '-q', '-o', 'beginning', '-f', '.', ...settings])
+    const settings = {
+      'queued.min.messages': 1_000_000,
+      'queued.max.messages.kbytes': 500_000,
+      'max.partition.fetch.bytes': 32_768,
+    }
+    const { stdout } = await kcat(target, '-C -e -q -o beginning -f .', settings)
     assert.equal(stdout.length, count)
   },
 }

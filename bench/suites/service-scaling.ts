@@ -14,9 +14,9 @@ import { sleep } from '../../test/support/runtime/wait.ts'
 import { httpLength, openConnection } from '../load/closed-loop.ts'
 import {
   createKeyedLimit,
+  GENEROUS_RULE,
   KEY_COUNT,
   KEYED_DOMAIN,
-  LARGE_LIMIT,
   request,
   runConcurrently,
   SCALING_WORKLOADS,
@@ -88,7 +88,7 @@ async function measureHost(plan: Plan, host: Host, record: (name: string, value:
 /** Returns the total CPU time per check, in µs, of Redis clients whose connections reach any process. */
 async function measureUnroutedChecks(plan: Plan, host: Host): Promise<number> {
   const domains = ['a', 'b', 'c', 'd']
-  for (const domain of domains) await host.client.limits.set('api', LARGE_LIMIT, { domain })
+  for (const domain of domains) await host.client.limits.set('api', GENEROUS_RULE, { domain })
   const clients = Array.from({ length: 8 * host.processCount }, () => new Redis(host.respPort, '127.0.0.1'))
   const count = Math.ceil(PIPELINES_PER_PROCESS * plan.scale) * host.processCount
   const round = () =>
