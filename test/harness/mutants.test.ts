@@ -3,6 +3,7 @@ import { describe, expect, it } from 'vitest'
 import { REDIS_MUTANTS } from '../fuzz/redis/mutants.ts'
 import { MUTANT_HINTS as SESSION_HINTS, MUTANTS as SESSION_MUTANTS } from '../fuzz/sessions/mutants.ts'
 import { OWNER_MUTANTS } from '../integration/authorization/owner-permissions-mutants.ts'
+import { HOST_MUTANTS } from '../process/chaos/hosts/mutants.ts'
 import { FAILOVER_MUTANTS } from '../process/chaos/keyspace/mutants.ts'
 import { CHAOS_MUTANTS } from '../process/chaos/mutants.ts'
 import { NEXT_RELEASE, UNGATED_MUTANTS } from '../process/crash/rolling/simulated-next-release.ts'
@@ -23,6 +24,7 @@ const MUTANTS_BY_LIST: Readonly<Record<string, readonly Mutant[]>> = {
   chaos: CHAOS_MUTANTS,
   cluster: SIM_MUTANTS,
   effects: EFFECT_MUTANTS,
+  hosts: HOST_MUTANTS,
   owners: OWNER_MUTANTS,
   raft: [...CORE_MUTANTS, ...ELECTION_MUTANTS, ...HEARTBEAT_MUTANTS, ...DISK_MUTANTS],
   redis: [...REDIS_MUTANTS, ...FAILOVER_MUTANTS],

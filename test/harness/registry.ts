@@ -104,6 +104,11 @@ export const HARNESSES: Readonly<Record<string, Entry>> = {
     load: () => import('../process/chaos/harness.ts'),
     long: ['--minutes 10', '--secure', '--power', '--mutants'],
   },
+  hosts: {
+    summary: 'run three hosts of two processes with routed clients under faults, and then destroy one host',
+    load: () => import('../process/chaos/hosts/harness.ts'),
+    long: ['--runs 45', '--mutants'],
+  },
   'redis-failover': {
     summary: 'check Redis locks and counters for linearizability under leader kills and network partitions',
     load: () => import('../process/chaos/keyspace/harness.ts'),

@@ -3,6 +3,7 @@ import { openCluster } from '../../support/clients/connect-kafka-client.ts'
 import { seededRandom } from '../../support/data/seeded-random.ts'
 import { sleep } from '../../support/runtime/wait.ts'
 import { ClusterLoad, type LoadReport } from '../crash/cluster-load.ts'
+import { toAnyBroker } from '../crash/http-request.ts'
 import { webhookSettings } from '../crash/webhooks/workload.ts'
 import type { Clocks } from './clocks/clock-skew-injector.ts'
 import { compareReplicas } from './compare-replicas.ts'
@@ -58,7 +59,7 @@ const PARTITIONS = 6
 const CLIENT_PORT = 9092
 const PEER_PORT = 9192
 const HTTP_PORT = 9644
-const SETTINGS = {
+export const SETTINGS = {
   'log.segment.bytes': '1048576',
   'log.cleaner.backoff.ms': '1000',
   'log.retention.check.interval.ms': '1000',
@@ -70,22 +71,22 @@ const SETTINGS = {
   'group.min.session.timeout.ms': '500',
 }
 /** Clients of the services log in, so that the runs cover authentication too. */
-const HTTP_LOGIN = 'chaos:chaos'
-const HTTP_SETTINGS = {
+export const HTTP_LOGIN = 'chaos:chaos'
+export const HTTP_SETTINGS = {
   // Long runs store more responses for idempotency keys than the default budget holds.
   'service.memory.bytes': String(4 * 1024 ** 3),
   'listener.security.protocol.map': 'PLAINTEXT:PLAINTEXT,HTTP:SASL_PLAINTEXT',
   'listener.name.http.plain.sasl.jaas.config': 'x required user_chaos="chaos";',
 }
 /** How long to wait for a broker to become ready. Startup is slow on an overloaded host. */
-const READY_MS_MAX = 120_000
+export const READY_MS_MAX = 120_000
 const LOAD_MS_MAX = 1500
 const FAULT_MS_MAX = 5000
 /**
  * The duration of a fault that must outlast `broker.session.timeout.ms` (9 s), `replica.lag.time.max.ms` and
  * `delete.retention.ms`.
  */
-const LASTING_FAULT_MS = 12_000
+export const LASTING_FAULT_MS = 12_000
 const REPAIR_MS_MAX = 90_000
 
 /** Injects a series of faults into a cluster under load, then checks all guarantees. */
@@ -164,12 +165,15 @@ class ChaosRun {
 
   async start(): Promise<void> {
     const { network, directory, services } = this.#plan
+    const http = this.#cluster.ids.map((id) => `${HTTP_LOGIN}@${network.hostOf(id)}:${HTTP_PORT}`)
+    const random = seededRandom(this.#plan.seed)
     this.#services = await ServiceWorkloads.start(services, {
       bootstrap: this.#cluster.bootstrap,
-      http: this.#cluster.ids.map((id) => `${HTTP_LOGIN}@${network.hostOf(id)}:${HTTP_PORT}`),
+      http,
+      send: toAnyBroker(http, random),
       clientHost: network.clientHost,
       directory,
-      random: seededRandom(this.#plan.seed),
+      random,
       timeline: this.#timeline,
     })
     await this.#load.start()

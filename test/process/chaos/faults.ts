@@ -96,7 +96,7 @@ const bothDirections = (one: number, others: readonly number[]): Link[] =>
     [other, one],
   ])
 
-const blockPair: FaultFactory = (context, victim) => {
+export const blockPair: FaultFactory<BasicFaultContext> = (context, victim) => {
   const [other = 0] = othersOf(context, victim).sort(() => context.random() - 0.5)
   return networkPartition(
     `no link between ${victim} and ${other}`,
@@ -129,7 +129,7 @@ export const isolate: FaultFactory<BasicFaultContext> = (context, victim) =>
     [victim],
   )
 
-const isolateFully: FaultFactory = (context, victim) => {
+export const isolateFully: FaultFactory<BasicFaultContext> = (context, victim) => {
   const others = [CLIENTS, ...othersOf(context, victim)]
   return networkPartition(
     `${victim} apart from brokers and clients`,

@@ -10,7 +10,9 @@ import { startWebhookWorkload } from '../crash/webhooks/workload.ts'
 import { KeyspaceWorkload } from './keyspace/workload.ts'
 
 /** The workload of each service. `scheduling` covers delayed records and schedules. */
-const SERVICES: Readonly<Record<string, (brokers: ServiceWorkloadContext) => Promise<ServiceWorkload>>> = {
+export const SERVICES: Readonly<
+  Record<string, (brokers: ServiceWorkloadContext) => Promise<ServiceWorkload>>
+> = {
   limits: startLimitWorkload,
   counters: startCounterWorkload,
   scheduling: startSchedulingWorkload,
@@ -39,9 +41,13 @@ export class ServiceWorkloads {
     this.#services = services
   }
 
-  static async start(names: readonly string[], brokers: ServiceWorkloadContext): Promise<ServiceWorkloads> {
+  static async start(
+    names: readonly string[],
+    brokers: ServiceWorkloadContext,
+    starters = SERVICES,
+  ): Promise<ServiceWorkloads> {
     const services = new Map<string, ServiceWorkload>()
-    for (const name of names) services.set(name, await SERVICES[name]!(brokers))
+    for (const name of names) services.set(name, await starters[name]!(brokers))
     return new ServiceWorkloads(services)
   }
 

@@ -24,7 +24,7 @@ import {
   type WorkloadTarget,
 } from './workload.ts'
 
-interface LoadOptions {
+interface LoadOptions extends Pick<WorkloadTarget, 'recordsPerTick' | 'tickMs'> {
   readonly cluster: BrokerCluster
   readonly topic: string
   readonly partitions: number
@@ -32,8 +32,6 @@ interface LoadOptions {
   readonly directory: string
   /** A Python interpreter with confluent_kafka, or null to run without librdkafka clients. */
   readonly python: string | null
-  /** Records per 20 ms, for producers with an adjustable rate. Default: 20. */
-  readonly recordsPerTick?: number
 }
 
 /** The counts and violations of a `ClusterLoad` run. */
@@ -80,14 +78,13 @@ export class ClusterLoad {
 
   /** Creates the topic and starts the clients. Resolves when all replicas are in sync. */
   async start(): Promise<void> {
-    const { cluster, topic, partitions, python, directory, recordsPerTick } = this.#options
+    const { cluster, topic, partitions, python, directory, ...rate } = this.#options
     const { bootstrap } = cluster
     const topics = [{ topic, numPartitions: partitions, replicationFactor: cluster.ids.length }]
     await this.asAdmin((admin) =>
       admin.createTopics({ waitForLeaders: true, timeout: CREATION_MS_MAX, topics }),
     )
     const base = { bootstrap, topic, partitions, logs: directory }
-    const rate = recordsPerTick === undefined ? {} : { recordsPerTick }
     const target: WorkloadTarget = { ...base, ...rate, record: this.#record }
     this.#producers = [
       await millraceProducer(target),
@@ -134,6 +131,11 @@ export class ClusterLoad {
     if (this.#finalLog === null) await this.settle()
     await this.inSync()
     for (const id of cluster.ids) await cluster.stop(id)
+    return this.report()
+  }
+
+  /** Checks the history against the final log. Call it after `settle`. */
+  report(): LoadReport {
     return {
       acknowledged: this.acknowledged,
       consumed: this.#history.count('consumed'),

@@ -3,6 +3,7 @@ import { sleep } from '../../support/runtime/wait.ts'
 import { standaloneServer } from './brokers-under-test.ts'
 import type { CrashPlan, CrashServer } from './crash-runner.ts'
 import { readElectionTimes } from './election-times.ts'
+import { toAnyBroker } from './http-request.ts'
 import { monotonicEpochMs, type ServiceWorkloadContext } from './service-workload.ts'
 import type { Violation } from './violations.ts'
 
@@ -88,7 +89,8 @@ export class CrashingBroker {
       clockSkews: [],
       electionTimesMs,
     }
-    return { bootstrap, http, random, timeline, clientHost: LOCALHOST, directory: this.#directory }
+    const send = toAnyBroker(http, random)
+    return { bootstrap, http, send, random, timeline, clientHost: LOCALHOST, directory: this.#directory }
   }
 
   /**

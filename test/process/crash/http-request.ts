@@ -5,7 +5,19 @@ export interface HttpReply {
   readonly body: unknown
 }
 
-const RESPONSE_TIMEOUT_MS = 10_000
+interface RequestOptions {
+  readonly body?: object
+  readonly headers?: Readonly<Record<string, string>>
+}
+
+/** Sends one request for a path under /v1 to a broker of its choice. Resolves to null if no valid response arrives. */
+export type SendRequest = (
+  method: string,
+  path: string,
+  options?: RequestOptions,
+) => Promise<HttpReply | null>
+
+export const RESPONSE_TIMEOUT_MS = 10_000
 
 /**
  * Requests a path under /v1 from `address` (host:port or USER:PASSWORD@host:port). Resolves to null if no
@@ -15,10 +27,7 @@ export async function httpRequest(
   address: string,
   method: string,
   path: string,
-  {
-    body,
-    headers = {},
-  }: { readonly body?: object; readonly headers?: Readonly<Record<string, string>> } = {},
+  { body, headers = {} }: RequestOptions = {},
 ): Promise<HttpReply | null> {
   const [host, user] = address.split('@').reverse()
   const login = user === undefined ? {} : { authorization: `Basic ${Buffer.from(user).toString('base64')}` }
@@ -35,6 +44,11 @@ export async function httpRequest(
   } catch {
     return null
   }
+}
+
+/** Returns a sender that picks a random address for each request. */
+export function toAnyBroker(addresses: readonly string[], random = Math.random): SendRequest {
+  return (method, path, options) => httpRequest(randomAddress(addresses, random), method, path, options)
 }
 
 export function randomAddress(addresses: readonly string[], random: () => number): string {

@@ -1,3 +1,4 @@
+import type { SendRequest } from './http-request.ts'
 import type { Violation } from './violations.ts'
 
 /** The brokers that a service workload runs against. */
@@ -5,6 +6,7 @@ export interface ServiceWorkloadContext {
   readonly bootstrap: string
   /** The HTTP address of each broker, in the format that `httpRequest` accepts. */
   readonly http: readonly string[]
+  readonly send: SendRequest
   /** The address at which brokers reach the test process. */
   readonly clientHost: string
   /** The directory for diagnostic files. */

@@ -22,8 +22,10 @@ export interface WorkloadTarget {
   readonly topic: string
   readonly partitions: number
   readonly record: (event: CrashEvent) => void
-  /** Records per 20 ms, for producers with an adjustable rate. Default: 20. */
+  /** Records per tick, for producers with an adjustable rate. Default: 20. */
   readonly recordsPerTick?: number
+  /** The pause between a producer's batches. Default: 20 ms, or 5 ms for kafkajs. */
+  readonly tickMs?: number
   /** The directory for the librdkafka client logs. */
   readonly logs?: string
 }
@@ -37,8 +39,8 @@ const COORDINATOR_WAIT_MS = 50
 /** librdkafka's idempotent producer, run through Python. */
 export function librdkafkaProducer(target: WorkloadTarget, python: string): Workload {
   const producer = 'librdkafka'
-  const { bootstrap, topic, partitions, record, recordsPerTick = RECORDS_PER_TICK } = target
-  const rate = String((1000 / TICK_MS) * recordsPerTick)
+  const { bootstrap, topic, partitions, record, recordsPerTick = RECORDS_PER_TICK, tickMs = TICK_MS } = target
+  const rate = String((1000 / tickMs) * recordsPerTick)
   const program = clientProgram('idempotent-producer.py', 'process/crash')
   const child = new Child(
     python,
@@ -59,7 +61,7 @@ export function librdkafkaProducer(target: WorkloadTarget, python: string): Work
 /** The idempotent producer of src/kafka-client. */
 export async function millraceProducer(target: WorkloadTarget): Promise<Workload> {
   const producer = 'own'
-  const { bootstrap, topic, partitions, record, recordsPerTick = RECORDS_PER_TICK } = target
+  const { bootstrap, topic, partitions, record, recordsPerTick = RECORDS_PER_TICK, tickMs = TICK_MS } = target
   const cluster = await openCluster(bootstrap)
   const client = new Producer(cluster, { idempotent: true, deliveryTimeoutMs: 600_000, compression: 'gzip' })
   const sequences = new Array<number>(partitions).fill(0)
@@ -83,7 +85,7 @@ export async function millraceProducer(target: WorkloadTarget): Promise<Workload
   }
   const ticker = setInterval(() => {
     for (let index = 0; index < recordsPerTick && outstanding < OUTSTANDING_MAX; index++) void send()
-  }, TICK_MS)
+  }, tickMs)
   return {
     name: producer,
     async stop() {
@@ -155,7 +157,7 @@ export async function kafkajsProducer(target: WorkloadTarget): Promise<Workload>
   const loop = (async () => {
     for (let turn = 0; !stopped; turn++) {
       await sendBatch(turn % partitions)
-      await sleep(5)
+      await sleep(target.tickMs ?? 5)
     }
   })()
   return {

@@ -12,6 +12,8 @@ interface BrokerHost {
   readonly httpPort?: number
   readonly commandPrefix?: readonly string[]
   readonly rack?: string
+  /** The value of `node.id`. Default: the host's ID in the `BrokerCluster`. */
+  readonly nodeId?: number
 }
 
 interface BrokerClusterOptions {
@@ -105,7 +107,7 @@ export class BrokerCluster {
 
   #optionsOf(id: number) {
     const { settings, configOf = null, environmentOf, hosts, logLevel, entryOf, readyMs } = this.#options
-    const { host, port, httpPort, rack, commandPrefix = [] } = hosts[id - 1]!
+    const { host, port, httpPort, rack, nodeId = id, commandPrefix = [] } = hosts[id - 1]!
     const peerPort = hosts[id - 1]!.peerPort + this.#peerPortShift
     // Broker 1 bootstraps the cluster. On later starts it joins the others, in case it has lost its disk.
     const seedHost = id > 1 ? hosts[0] : this.#isBootstrapped ? hosts[1] : undefined
@@ -118,7 +120,7 @@ export class BrokerCluster {
         ...(seedHost !== undefined && {
           'peer.join': `${seedHost.host}:${seedHost.peerPort + this.#peerPortShift}`,
         }),
-        'node.id': `${id}`,
+        'node.id': `${nodeId}`,
         ...(rack !== undefined && { 'broker.rack': rack }),
         // Some harnesses run brokers on non-loopback addresses.
         ...(configOf === null && { 'listeners.remote': 'true' }),

@@ -12,6 +12,7 @@ import type { AcknowledgedJob } from '../../../support/checkers/job-history.ts'
 import { sleep } from '../../../support/runtime/wait.ts'
 import { CounterClients } from '../counters/clients.ts'
 import { TransactionalWriter } from '../exactly-once/transactional-writer.ts'
+import { toAnyBroker } from '../http-request.ts'
 import { httpJobWorkload } from '../jobs/http-workload.ts'
 import { type Violation, Violations } from '../violations.ts'
 import { type Acknowledged, NAMES, PARTITIONS, sourcePositions } from './load.ts'
@@ -145,7 +146,7 @@ export async function checkJobs(
   jobs: readonly AcknowledgedJob[],
 ): Promise<readonly Violation<Rule>[]> {
   const violations = new Violations<Rule>()
-  const workload = httpJobWorkload([http])
+  const workload = httpJobWorkload(toAnyBroker([http]))
   await mapConcurrently(jobs, async (job) => {
     if (job.finalState === 'deleted') return
     const stored = await workload.lookUp(job)
@@ -159,7 +160,7 @@ export async function checkJobs(
 
 /** Checks that the counters match the sums in the counter topic, allowing time to catch up. */
 export async function checkCounters(http: string): Promise<readonly Violation<Rule>[]> {
-  const clients = new CounterClients([http], Math.random)
+  const clients = new CounterClients(toAnyBroker([http]), Math.random)
   const endMs = performance.now() + COUNTED_MS_MAX
   for (;;) {
     const written = await clients.written()

@@ -18,6 +18,7 @@ import { builtFile } from '../../../support/runtime/package-root.ts'
 import { sleep } from '../../../support/runtime/wait.ts'
 import { CounterClients } from '../counters/clients.ts'
 import type { MillraceCrashPlan } from '../crashing-broker.ts'
+import { toAnyBroker } from '../http-request.ts'
 import { httpJobWorkload } from '../jobs/http-workload.ts'
 import type { Violation } from '../violations.ts'
 import { type Acknowledged, CopyLoad, NAMES, PARTITIONS } from './load.ts'
@@ -167,11 +168,11 @@ async function startLoad(
   await createTopic(bootstrap, 'votes', 2, { 'counter.enable': 'true' })
   for (const topic of [NAMES.source, NAMES.target, DEAD_LETTER_TOPIC])
     await createTopic(bootstrap, topic, PARTITIONS)
-  const jobs = httpJobWorkload(addresses, signal)
+  const jobs = httpJobWorkload(toAnyBroker(addresses), signal)
   await jobs.createQueues()
   void jobs.run(() => signal.aborted)
   const copies = await CopyLoad.start(bootstrap, random)
-  const counters = new CounterClients(addresses, random)
+  const counters = new CounterClients(toAnyBroker(addresses, random), random)
   counters.start()
   signal.addEventListener('abort', () => {
     copies.abandon()

@@ -56,7 +56,7 @@ def reporter(partition, sequence):
 
 sequences = [0] * partitions
 iteration = 0
-while not select.select([sys.stdin], [], [], TICK_S)[0]:
+while not select.select([sys.stdin], [], [], max(TICK_S, 1 / rate))[0]:
     for _ in range(max(1, int(rate * TICK_S))):
         if len(producer) >= OUTSTANDING_MAX:
             break

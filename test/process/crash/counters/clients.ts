@@ -1,10 +1,12 @@
 import { isDeepStrictEqual } from 'node:util'
 import { sleep } from '../../../support/runtime/wait.ts'
-import { httpRequest, randomAddress } from '../http-request.ts'
+import type { SendRequest } from '../http-request.ts'
 import type { Violation } from '../violations.ts'
 
 const NAMES = ['a', 'b', 'c', 'd', 'e', 'f']
 const ADDERS = 6
+/** The adders that change one counter per request, which therefore has a single leader. */
+const SINGLE_ADDERS = 2
 const PRODUCERS = 3
 /**
  * The most records that a test producer sends at once. It exceeds what the counter service reads from a topic
@@ -43,16 +45,15 @@ export class CounterClients {
   repeated = 0
   /** Replayed requests whose response differed from the original. */
   readonly replayViolations: Violation<'replay-mismatch'>[] = []
-  readonly #http: readonly string[]
+  readonly #send: SendRequest
   readonly #random: () => number
   readonly #running: Promise<void>[] = []
   #isStopped = false
   /** Stops retries, because the brokers will not return. */
   #isAbandoned = false
 
-  /** Each request goes to a random address in `http`. */
-  constructor(http: readonly string[], random: () => number) {
-    this.#http = http
+  constructor(send: SendRequest, random: () => number) {
+    this.#send = send
     this.#random = random
   }
 
@@ -74,7 +75,8 @@ export class CounterClients {
   async #add(adder: number): Promise<void> {
     const recent: CompletedRequest[] = []
     for (let number = 0; !this.#isStopped; number++) {
-      const additions = NAMES.map((name) => ({ name, by: Math.floor(this.#random() * 100) - 20, get: true }))
+      const names = adder < SINGLE_ADDERS ? [NAMES[number % NAMES.length]!] : NAMES
+      const additions = names.map((name) => ({ name, by: Math.floor(this.#random() * 100) - 20, get: true }))
       const key = `${adder} ${number}`
       let response = await this.#request('counters/asked', additions, key)
       while (response === null) {
@@ -146,12 +148,9 @@ export class CounterClients {
 
   /** Resolves to the response body, or null if the request failed. */
   async #request(path: string, body?: object, key?: string): Promise<object | null> {
-    const address = randomAddress(this.#http, this.#random)
     const headers: Record<string, string> = key === undefined ? {} : { 'idempotency-key': key }
     const reply =
-      body === undefined
-        ? await httpRequest(address, 'GET', path)
-        : await httpRequest(address, 'POST', path, { body, headers })
+      body === undefined ? await this.#send('GET', path) : await this.#send('POST', path, { body, headers })
     return reply !== null && reply.status < 300 ? (reply.body as object) : null
   }
 }

@@ -14,10 +14,10 @@ interface CounterWorkload extends ServiceWorkload {
  */
 export async function startCounterWorkload({
   bootstrap,
-  http,
+  send,
   random,
 }: ServiceWorkloadContext): Promise<CounterWorkload> {
-  const clients = new CounterClients(http, random)
+  const clients = new CounterClients(send, random)
   await createTopic(bootstrap, 'votes', 2, { 'counter.enable': 'true' })
   clients.start()
   let miscounted: readonly Violation[] = []

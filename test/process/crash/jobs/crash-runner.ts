@@ -2,7 +2,6 @@ import { sumBy } from '../../../../src/base/collections.ts'
 import { serviceTopic } from '../../../../src/broker/metadata/internal-topics.ts'
 import type { Cluster } from '../../../../src/kafka-client/cluster.ts'
 import { resolveOffsets } from '../../../../src/kafka-client/consume/offset-lookup.ts'
-import type { JobHistory, JobPayload } from '../../../support/checkers/job-history.ts'
 import { DEAD_LETTER_TOPIC, type JobWorkload } from '../../../support/checkers/job-workload.ts'
 import { openCluster } from '../../../support/clients/connect-kafka-client.ts'
 import { createTopic } from '../../../support/clients/create-topic.ts'
@@ -10,11 +9,11 @@ import { seededRandom } from '../../../support/data/seeded-random.ts'
 import { sleep } from '../../../support/runtime/wait.ts'
 import { clusterServer } from '../brokers-under-test.ts'
 import { withStepTimeout } from '../cluster-load.ts'
-import { readCommittedRecords } from '../committed-records.ts'
 import { CrashingBroker, type MillraceCrashPlan, progress } from '../crashing-broker.ts'
+import { toAnyBroker } from '../http-request.ts'
 import { randomLeader } from '../random-leader.ts'
 import type { Violation } from '../violations.ts'
-import { httpJobWorkload } from './http-workload.ts'
+import { httpJobWorkload, readDeadLetters } from './http-workload.ts'
 import { WorkerProcesses } from './worker-processes.ts'
 
 interface JobPlan extends MillraceCrashPlan {
@@ -33,7 +32,6 @@ const PARTITION_COUNT = 4
 const SETTINGS = { 'service.partitions': `jobs:${PARTITION_COUNT}` }
 const LOAD_MS_MAX = 1_500
 const POLL_MS = 500
-const DEAD_LETTER_POLLS_MAX = 40
 
 /**
  * Kills a worker process and a broker in each of `rounds` rounds, under the job workload. In a cluster, the
@@ -44,7 +42,7 @@ export async function runJobRounds(plan: JobPlan): Promise<JobRunReport> {
   const kills = { leaderKills: 0, isLeaderSpared: false }
   const broker = await startBrokers(plan, random, kills)
   const abandonment = new AbortController()
-  const workload = httpJobWorkload(broker.http, abandonment.signal)
+  const workload = httpJobWorkload(toAnyBroker(broker.http), abandonment.signal)
   const workers = new WorkerProcesses(workload, random)
   const cluster = await openCluster(broker.bootstrap)
   try {
@@ -141,18 +139,4 @@ async function logStartOffset(cluster: Cluster): Promise<number> {
     start,
   }))
   return sumBy([...(await resolveOffsets(cluster, queries, 0)).values()], (offset) => offset)
-}
-
-/** Waits for the expected number of dead letters, then reads once more to catch duplicates. */
-async function readDeadLetters(cluster: Cluster, history: JobHistory): Promise<readonly JobPayload[]> {
-  const expected = history.acknowledgedJobs().filter(({ finalState }) => finalState === 'failed').length
-  const read = async (): Promise<readonly JobPayload[]> => {
-    await sleep(POLL_MS)
-    const records = await readCommittedRecords(cluster, DEAD_LETTER_TOPIC, ({ value }) =>
-      JSON.parse(String(value)),
-    )
-    return records.get(0)!
-  }
-  for (let poll = 0; poll < DEAD_LETTER_POLLS_MAX; poll++) if ((await read()).length >= expected) break
-  return await read()
 }

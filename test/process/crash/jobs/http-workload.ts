@@ -1,23 +1,76 @@
-import { JobWorkload } from '../../../support/checkers/job-workload.ts'
+import type { Cluster } from '../../../../src/kafka-client/cluster.ts'
+import type { JobHistory, JobPayload } from '../../../support/checkers/job-history.ts'
+import { DEAD_LETTER_TOPIC, JobWorkload } from '../../../support/checkers/job-workload.ts'
+import { openCluster } from '../../../support/clients/connect-kafka-client.ts'
+import { createTopic } from '../../../support/clients/create-topic.ts'
 import { sleep } from '../../../support/runtime/wait.ts'
-import { httpRequest, randomAddress } from '../http-request.ts'
+import { readCommittedRecords } from '../committed-records.ts'
+import type { SendRequest } from '../http-request.ts'
+import type { ServiceWorkload, ServiceWorkloadContext } from '../service-workload.ts'
+
+const POLL_MS = 500
+const DEAD_LETTER_POLLS_MAX = 40
+const FULL_LOAD = { pauseMs: 100, fillerBytes: 250_000 }
+const LIGHT_LOAD = { pauseMs: 800, fillerBytes: 20_000 }
 
 /**
- * Creates the job workload for real brokers. Its filler jobs cause a checkpoint every few seconds.
+ * Creates the job workload for real brokers. By default, its filler jobs cause a checkpoint every few seconds.
  * Once `abandoned` fires, its requests never settle, which ends all retries.
  */
-export function httpJobWorkload(http: readonly string[], abandoned?: AbortSignal): JobWorkload {
+export function httpJobWorkload(send: SendRequest, abandoned?: AbortSignal, load = FULL_LOAD): JobWorkload {
   const { random } = Math
   return new JobWorkload({
-    pauseMs: 100,
-    fillerBytes: 250_000,
+    ...load,
     random,
     sleep,
     nowMs: Date.now,
     send({ method, path, body, idempotencyKey }) {
       if (abandoned?.aborted) return new Promise(() => {})
       const headers = idempotencyKey === undefined ? {} : { 'idempotency-key': idempotencyKey }
-      return httpRequest(randomAddress(http, random), method, path, { headers, ...(body && { body }) })
+      return send(method, path, { headers, ...(body && { body }) })
     },
   })
+}
+
+/** Starts the job workload at a lower rate, so that it can share two cores with other workloads. */
+export async function startJobWorkload({
+  bootstrap,
+  send,
+}: ServiceWorkloadContext): Promise<ServiceWorkload> {
+  const abandonment = new AbortController()
+  const workload = httpJobWorkload(send, abandonment.signal, LIGHT_LOAD)
+  const { history } = workload
+  await createTopic(bootstrap, DEAD_LETTER_TOPIC, 1)
+  await workload.createQueues()
+  let isStopped = false
+  const running = workload.run(() => isStopped)
+  return {
+    get completed() {
+      return history.counts.completions
+    },
+    async settle() {
+      isStopped = true
+      await running
+      if (history.violations().length > 0) return
+      await workload.drain()
+      const cluster = await openCluster(bootstrap)
+      history.checkDeadLetters(await readDeadLetters(cluster, history).finally(() => cluster.close()))
+    },
+    check: async () => history.violations(),
+    abandon: () => abandonment.abort(),
+  }
+}
+
+/** Waits for the expected number of dead letters, then reads once more to catch duplicates. */
+export async function readDeadLetters(cluster: Cluster, history: JobHistory): Promise<readonly JobPayload[]> {
+  const expected = history.acknowledgedJobs().filter(({ finalState }) => finalState === 'failed').length
+  const read = async (): Promise<readonly JobPayload[]> => {
+    await sleep(POLL_MS)
+    const records = await readCommittedRecords(cluster, DEAD_LETTER_TOPIC, ({ value }) =>
+      JSON.parse(String(value)),
+    )
+    return records.get(0)!
+  }
+  for (let poll = 0; poll < DEAD_LETTER_POLLS_MAX; poll++) if ((await read()).length >= expected) break
+  return await read()
 }

@@ -1,5 +1,5 @@
 import { sleep } from '../../../support/runtime/wait.ts'
-import { httpRequest, randomAddress } from '../http-request.ts'
+import type { SendRequest } from '../http-request.ts'
 import { monotonicEpochMs } from '../service-workload.ts'
 import type { LimitClientHistory, LimitOperation } from './history.ts'
 
@@ -24,7 +24,7 @@ type Result = { readonly status: number; readonly body: Readonly<Record<string, 
 export class LimitClients {
   readonly clients: LimitClientHistory[] = []
   completed = 0
-  readonly #http: readonly string[]
+  readonly #send: SendRequest
   readonly #random: () => number
   readonly #domain: string
   readonly #isByKey: boolean
@@ -32,11 +32,10 @@ export class LimitClients {
   #isStopped = false
   #isAbandoned = false
 
-  /** Each request goes to a random address in `http`. */
-  constructor(http: readonly string[], random: () => number, domain: string, isByKey: boolean) {
+  constructor(send: SendRequest, random: () => number, domain: string, isByKey: boolean) {
     this.#domain = domain
     this.#isByKey = isByKey
-    this.#http = http
+    this.#send = send
     this.#random = random
   }
 
@@ -154,8 +153,7 @@ export class LimitClients {
     headers: Readonly<Record<string, string>> = {},
   ): Promise<Result> {
     const options = body === undefined ? {} : { body, headers }
-    const response = (await httpRequest(
-      randomAddress(this.#http, this.#random),
+    const response = (await this.#send(
       method,
       path.startsWith('limit-domains') ? path : `${path}?domain=${this.#domain}`,
       options,

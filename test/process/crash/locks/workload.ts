@@ -5,7 +5,7 @@ import {
   LockWorkload,
 } from '../../../support/checkers/lock-workload.ts'
 import { sleep } from '../../../support/runtime/wait.ts'
-import { type HttpReply, httpRequest, randomAddress } from '../http-request.ts'
+import type { HttpReply, SendRequest } from '../http-request.ts'
 import { monotonicEpochMs, type ServiceWorkload, type ServiceWorkloadContext } from '../service-workload.ts'
 
 const CLIENTS = 6
@@ -20,7 +20,7 @@ interface LockResponseBody {
 }
 
 /** Starts clients that acquire, renew and release locks. The history of each lock must be linearizable. */
-export async function startLockWorkload({ http, random }: ServiceWorkloadContext): Promise<ServiceWorkload> {
+export async function startLockWorkload({ send, random }: ServiceWorkloadContext): Promise<ServiceWorkload> {
   const users = new LockWorkload()
   let isStopped = false
   let completed = 0
@@ -30,7 +30,7 @@ export async function startLockWorkload({ http, random }: ServiceWorkloadContext
     nowMs: monotonicEpochMs,
     pause: () => sleep(RETRY_BACKOFF_MS),
     async send(request) {
-      const result = parseLockResponse(await sendLockRequest(randomAddress(http, random), request))
+      const result = parseLockResponse(await sendLockRequest(send, request))
       if (result !== null) completed++
       return result
     },
@@ -58,15 +58,15 @@ export async function startLockWorkload({ http, random }: ServiceWorkloadContext
   }
 }
 
-function sendLockRequest(address: string, request: LockClientRequest): Promise<HttpReply | null> {
+function sendLockRequest(send: SendRequest, request: LockClientRequest): Promise<HttpReply | null> {
   const path = `locks/${request.name}`
   if (request.kind === 'acquire') {
     const { id: owner, ttlMs, waitMs } = request
-    return httpRequest(address, 'PUT', path, { body: { owner, ttl_ms: ttlMs, wait_ms: Math.round(waitMs) } })
+    return send('PUT', path, { body: { owner, ttl_ms: ttlMs, wait_ms: Math.round(waitMs) } })
   }
   const { kind, token } = request
-  if (kind === 'release') return httpRequest(address, 'DELETE', `${path}?token=${token}`)
-  return httpRequest(address, 'POST', `${path}/renew`, { body: { token } })
+  if (kind === 'release') return send('DELETE', `${path}?token=${token}`)
+  return send('POST', `${path}/renew`, { body: { token } })
 }
 
 /** Returns null if the request failed or had no response. */
