@@ -61,7 +61,7 @@ it('acknowledges a change once the other brokers have applied it', async () => {
   const { fixture, leader, follower, change, rejections } = await leaderAndFollower()
   change()
   await fixture.pass(100)
-  expect(leader.image.access.size).toBe(1)
+  expect(leader.image.access.has('role:reader')).toBe(true)
   expect(rejections()).toBeNull()
   follower.applyCommitted([], leader.appliedEndOffset - 1)
   await fixture.pass(100)
