@@ -46,6 +46,8 @@ export class GatewayListeners {
       return auth
     }
     const dependencies = { environment, logger, descriptors, admission, errorBoundary }
+    // Under a supervisor, these ports are private. Its ready line has the addresses that clients use.
+    const level = settings.supervision === undefined ? 'info' : 'debug'
     if (rlsListener !== null) {
       const { RlsListener } = await import('../../gateway/rls/rls-listener.ts')
       const methods = await loadEndpoints(services, 'methods')
@@ -58,7 +60,7 @@ export class GatewayListeners {
         ...dependencies,
       })
       this.rls = this.#add(rlsListener, listener)
-      logger.info('serving rate limits over gRPC', { ...this.rls })
+      logger[level]('serving rate limits over gRPC', { ...this.rls })
     }
     if (respListener !== null) {
       const { RespListener } = await import('../../gateway/resp/resp-listener.ts')
@@ -73,12 +75,15 @@ export class GatewayListeners {
         ...dependencies,
       })
       this.resp = this.#add(respListener, listener)
-      logger.info('serving the Redis protocol', { ...this.resp })
+      logger[level]('serving the Redis protocol', { ...this.resp })
     }
     if (portalListener !== null) {
       const { openPortalListener } = await import('./portal-listener.ts')
       this.portal = this.#add(portalListener, await openPortalListener(settings, httpServer))
-      logger.info('serving the webhook portal', { ...this.portal, url: options.portalUrl(this.portal.port) })
+      logger[level]('serving the webhook portal', {
+        ...this.portal,
+        url: options.portalUrl(this.portal.port),
+      })
     }
   }
 

@@ -151,10 +151,14 @@ function readyJson(broker: RunningBroker): object {
 }
 
 function readyLogFields(broker: RunningBroker): LogFields {
-  const { listeners, http, nodeId, clusterId, dataDirectory, processes } = broker
+  const { listeners, http, resp, rls, portal, nodeId, clusterId, dataDirectory, processes } = broker
+  const format = (address: typeof http) => (address ? formatAddress(address) : undefined)
   return {
     listeners: listeners.map(formatAddress).join(','),
-    http: http === null ? undefined : formatAddress(http),
+    http: format(http),
+    resp: format(resp),
+    rls: format(rls),
+    portal: format(portal),
     nodeId,
     clusterId,
     dataDirectory,

@@ -1,8 +1,10 @@
 import { once } from 'node:events'
-import { readFileSync } from 'node:fs'
+import { existsSync, readFileSync } from 'node:fs'
 import { type AddressInfo, connect, createServer } from 'node:net'
 import { join } from 'node:path'
 import { expect, it } from 'vitest'
+import { requiredProcessCount } from '../../../src/cli/start/supervisor/process-directories.ts'
+import { nodeFileSystem } from '../../../src/storage/files/node-file-system.ts'
 import { RespSocket } from '../../support/clients/resp-socket.ts'
 import { runCli } from '../../support/clients/run-cli.ts'
 import { runUnchecked } from '../../support/runtime/child-process.ts'
@@ -88,20 +90,30 @@ it("grows a single broker's directory, and shrinks it only after a drain", async
 
   const draining = await readyHost(spawnLocalHost(directory, 2))
   await succeed(draining.port, `broker decommission ${draining.processes[1]!.nodeId} --wait 1m`)
+  // The broker deletes its replicas shortly after the command returns.
+  await expect.poll(() => requiredProcessCount(nodeFileSystem, directory, 1), PATIENTLY).toBe(1)
   await draining.child.kill()
   const shrunk = await readyHost(spawnLocalHost(directory, 1))
   expect(await succeed(shrunk.port, 'consume orders --from beginning --count 1')).toEqual(['kept'])
   expect((await succeed(shrunk.port, 'consume later --from beginning --count 2')).sort()).toEqual(['a', 'b'])
 })
 
-it('reports one error if a process cannot start', async () => {
+it('reports a port in use before it creates a broker', async () => {
   const server = createServer().listen(0, '127.0.0.1')
   await once(server, 'listening')
   const address = `127.0.0.1:${(server.address() as AddressInfo).port}`
-  const { code, stderr } = await spawnLocalHost(testDirectory(), 2, '--peer', address).exited
+  const directory = testDirectory()
+  const { code, stderr } = await spawnLocalHost(directory, 2, '--peer', address).exited
   server.close()
+  expect([code, stderr]).toEqual([1, expect.stringMatching(/PEER needs the ports .* is already in use/)])
+  expect(existsSync(join(directory, 'meta.properties'))).toBe(false)
+})
+
+it('reports one error if a process cannot start', async () => {
+  const foreignAddress = ['--peer', '192.0.2.1:0', '--insecure']
+  const { code, stderr } = await spawnLocalHost(testDirectory(), 2, ...foreignAddress).exited
   expect(code).toBe(1)
-  expect(stderr.match(/process 0: .* is already in use/g)).toHaveLength(1)
+  expect(stderr.match(/process 0: .* is not an address of this machine/g)).toHaveLength(1)
 })
 
 it('leaves no orphans if it is killed while its processes wait for a cluster', async () => {

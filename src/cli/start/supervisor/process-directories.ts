@@ -64,7 +64,8 @@ export async function checkProcessCount(fileSystem: FileSystem, root: string, co
   if (required > count)
     throw usageError(
       `${root} holds the data of ${required} processes, but only ${count} would start: pass --processes ${required}. ` +
-        "To run fewer, first move the replicas off the last processes with 'millrace broker decommission'",
+        "To run fewer, first move the replicas off the last processes with 'millrace broker decommission'. " +
+        `If that command has already succeeded for process ${required - 1}, remove ${processDirectory(root, required - 1)}`,
     )
 }
 

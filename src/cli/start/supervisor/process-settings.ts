@@ -82,29 +82,46 @@ function shiftedUrl(text: string, distance: number): string {
   return url.href.replace(/\/$/, '')
 }
 
+/** Consecutive ports that belong to one listener. */
+interface PortRange {
+  readonly name: string
+  readonly host: string
+  readonly ports: readonly number[]
+}
+
+/** Returns the fixed ports that the supervisor and `count` processes bind for each listener. */
+export function portRanges(options: BrokerOptions, count: number): PortRange[] {
+  const { HTTP, PEER, ...sharedOnly } = options.nonKafkaListeners
+  const range = (name: string, address: HostAndPort | null, length: number) =>
+    address?.port
+      ? [{ name, host: address.host, ports: Array.from({ length }, (_, index) => address.port + index) }]
+      : []
+  return [
+    ...options.listeners.flatMap((address) => range(address.name, address, count + 1)),
+    ...range('HTTP', HTTP, count + 1),
+    ...range('PEER', PEER, count),
+    ...Object.entries(sharedOnly).flatMap(([name, address]) => range(name, address, 1)),
+  ]
+}
+
+/** Returns the start of an error message about one port of a range. */
+export function describeNeed({ name, ports }: PortRange, count: number): string {
+  const needed = ports.length > 1 ? `the ports ${ports[0]} to ${ports.at(-1)}` : `the port ${ports[0]}`
+  return `with ${count} processes, listener ${name} needs ${needed}`
+}
+
 /**
- * Returns the fixed ports that the supervisor and `count` processes bind.
+ * Returns the ports of all ranges.
  * @throws CliError if the ports of two listeners overlap, or exceed the highest port
  */
 export function plannedPorts(options: BrokerOptions, count: number): number[] {
-  const { HTTP, PEER, ...sharedOnly } = options.nonKafkaListeners
-  const ranges = [
-    ...options.listeners.map((address) => ({ name: address.name, address, length: count + 1 })),
-    { name: 'HTTP', address: HTTP, length: count + 1 },
-    { name: 'PEER', address: PEER, length: count },
-    ...Object.entries(sharedOnly).map(([name, address]) => ({ name, address, length: 1 })),
-  ]
   const owners = new Map<number, string>()
-  for (const { name, address, length } of ranges) {
-    if (!address?.port) continue
-    const end = address.port + length
-    for (let port = address.port; port < end; port++) {
+  for (const range of portRanges(options, count)) {
+    for (const port of range.ports) {
       const conflict = port > PORT_MAX ? 'does not exist' : owners.get(port)
       if (conflict !== undefined)
-        throw usageError(
-          `with ${count} processes, listener ${name} needs ${length > 1 ? `the ports ${address.port} to ${end - 1}` : `the port ${port}`}, but port ${port} ${conflict}: choose another port`,
-        )
-      owners.set(port, `belongs to listener ${name}`)
+        throw usageError(`${describeNeed(range, count)}, but port ${port} ${conflict}: choose another port`)
+      owners.set(port, `belongs to listener ${range.name}`)
     }
   }
   return [...owners.keys()]

@@ -10,6 +10,7 @@ import type { Io } from '../../common/io/io.ts'
 import { restrictDataDirectory } from '../data-directory-permissions.ts'
 import type { OptionalListeners, RunningBroker } from '../start-broker.ts'
 import { BrokerProcess, type ProcessOwner } from './broker-process.ts'
+import { checkPortsAreFree } from './free-ports.ts'
 import {
   checkProcessCount,
   listProcesses,
@@ -105,6 +106,7 @@ export class Supervisor {
           },
         )
     for (const { index } of this.#processes) if (await this.#isNew(index)) this.#newProcesses.add(index)
+    if (this.#newProcesses.size > 0) await checkPortsAreFree(options, count)
     const addresses = await this.#openListeners()
     this.#host = {
       count,
