@@ -152,7 +152,7 @@ function readyJson(broker: RunningBroker): object {
 
 function readyLogFields(broker: RunningBroker): LogFields {
   const { listeners, http, resp, rls, portal, nodeId, clusterId, dataDirectory, processes } = broker
-  const format = (address: typeof http) => (address ? formatAddress(address) : undefined)
+  const format = (address: typeof resp) => (address ? formatAddress(address) : undefined)
   return {
     listeners: listeners.map(formatAddress).join(','),
     http: format(http),
