@@ -1,4 +1,4 @@
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, vi } from 'vitest'
 import { limitEndpoints } from '../../../../test/support/clients/rate-limit-endpoints.ts'
 import { httpRequest } from '../../../../test/support/fakes/http-request.ts'
 import { LimiterFixture } from '../../../../test/support/fixtures/limiter-fixture.ts'
@@ -175,6 +175,13 @@ describe('copying definitions', () => {
       'limits.length',
       51,
     )
+  })
+
+  it('writes nothing if the copies are current', async () => {
+    const { partitions, port } = await createCluster()
+    const apply = vi.spyOn(partitions[OTHER]!.machine, 'apply')
+    await copyDefinitions(port, domain)
+    expect(apply).not.toHaveBeenCalled()
   })
 
   it('does not end the partitioning by key before the copies are deleted', async () => {

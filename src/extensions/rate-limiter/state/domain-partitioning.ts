@@ -146,9 +146,11 @@ export class DomainPartitioning {
     }
   }
 
-  /** Compares this partition's copies with a snapshot. `event` is null if a newer snapshot has already arrived. */
+  /** Compares this partition's copies with a snapshot. `events` is null if a newer snapshot has already arrived. */
   compare(domain: string, limits: Limits, { revision, index }: DefinitionSnapshot) {
     const home = this.#homeOf(domain)
+    const adopted = this.#adopted.get(home) ?? 0
+    const events: PartitioningEvent[] = revision > adopted ? [{ kind: 'adopted', home, revision }] : []
     const secrets = new Map(index.map(([name, secret]) => [name, secret]))
     // Each partition creates the limit for CL.THROTTLE by itself.
     const isObsolete = ([name, { secret }]: [string, LeaderLimit]) =>
@@ -158,8 +160,7 @@ export class DomainPartitioning {
       missing: index
         .filter(([name, , version]) => limits.get(name)?.revision !== version)
         .map(([name]) => name),
-      event:
-        revision < (this.#adopted.get(home) ?? 0) ? null : ({ kind: 'adopted', home, revision } as const),
+      events: revision < adopted ? null : events,
     }
   }
 

@@ -376,8 +376,12 @@ export class LimiterMachine implements ServiceMachine<LimiterCommand, LimiterEve
 
   /** Moves this partition's copies one step toward a snapshot: deletes limits, or else saves definitions. */
   #adopt(domain: string, snapshot: DefinitionSnapshot, requestId: number): Decision {
-    const { obsolete, missing, event } = this.partitioning.compare(domain, this.#limitsOf(domain), snapshot)
-    if (event === null)
+    const {
+      obsolete,
+      missing,
+      events: adoption,
+    } = this.partitioning.compare(domain, this.#limitsOf(domain), snapshot)
+    if (adoption === null)
       return replyWith(requestId, { isComplete: obsolete.length + missing.length === 0, missing })
     const deletions = obsolete.map((name) => ({ kind: 'deleted', domain, name }) as const)
     const sent = snapshot.definitions.filter(
@@ -392,7 +396,7 @@ export class LimiterMachine implements ServiceMachine<LimiterCommand, LimiterEve
       isComplete: sent.length === missing.length,
       missing: missing.filter((name) => !sent.some(({ rule }) => rule.name === name)),
     }
-    return { events: [event, ...deletions, ...events], replies: [{ requestId, reply }], timers }
+    return { events: [...adoption, ...deletions, ...events], replies: [{ requestId, reply }], timers }
   }
 
   #decideOverride(
