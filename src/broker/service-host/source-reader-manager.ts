@@ -1,5 +1,6 @@
 import { TimeSlice } from '../../base/time-slice.ts'
 import { sleep } from '../../base/timing.ts'
+import { RUN_MESSAGES_TOPIC } from '../../model/formats/runs-topic.ts'
 import type { InternalTopic } from '../../state-machine/internal-topic.ts'
 import type { ServiceSources } from '../../state-machine/service/define-service.ts'
 import type { InputClient } from '../../state-machine/service/input/input-client.ts'
@@ -180,6 +181,8 @@ export class SourceReaderManager {
       createDigest: (isFineGrained) =>
         this.#sources.createDigest(partition.topic, machineOf, isFineGrained, source.id),
       isPaused: () => this.#sources.isIndexOnly !== true && access.sourceDenial(partition.topicId) !== null,
+      // Services can refer to the records of other topics by offset, so they must not consume an offset twice.
+      hasLost: partition.topic === RUN_MESSAGES_TOPIC ? (offset) => hasLost(partition, offset) : undefined,
       environment,
       logger,
     })
@@ -205,4 +208,9 @@ export class SourceReaderManager {
     }
     this.#isStartingReaders = false
   }
+}
+
+/** Resolves to whether a log ends before an offset that has been consumed. A deposed leader's log proves nothing. */
+async function hasLost({ log, replica }: Partition, offset: number): Promise<boolean> {
+  return offset > log.endOffset && log.damage === null && (await replica.confirmLeadership()) !== false
 }

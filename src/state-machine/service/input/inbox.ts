@@ -40,6 +40,8 @@ export interface SourceSlice {
   readonly startOffset: number
   /** The result of `SourceDigest.partOf`. Undefined if the range has no records for this state machine. */
   readonly digest?: unknown
+  /** Set if the source has lost records. A state machine at this offset moves back to `endOffset`. */
+  readonly rewindFrom?: number
 }
 
 /**

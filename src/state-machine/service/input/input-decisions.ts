@@ -36,6 +36,13 @@ export function consumeSlice<Command, Event, Reply>(
 ): AdapterDecision<Command, Event, Reply> {
   const { source, fromOffset, endOffset, startOffset } = slice
   const current = adapter.inbox.positionOf(source)
+  if (current !== null && slice.rewindFrom === current.offset) {
+    const position = { ...current, offset: endOffset }
+    return {
+      ...internalDecision([{ kind: 'position', ...position }]),
+      replies: [{ requestId, reply: { position } }],
+    }
+  }
   const from = current?.offset ?? fromOffset
   const isGap = fromOffset > Math.max(from, startOffset)
   const isConsumed = current !== null && endOffset <= from

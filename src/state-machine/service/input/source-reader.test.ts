@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest'
 import { recordingLogger } from '../../../../test/support/fakes/recording-logger.ts'
 import { yieldingEnvironment } from '../../../../test/support/fakes/yielding-environment.ts'
+import { deferred } from '../../../../test/support/runtime/wait.ts'
 import { type Environment, ManualEnvironment } from '../../../base/environment.ts'
 import { silentLogger } from '../../../base/logger.ts'
 import type { Uuid } from '../../../base/uuid.ts'
@@ -31,6 +32,8 @@ function createFixture<Clock extends Environment = ManualEnvironment>(
 ) {
   const rejections = [0, 0]
   const positions = [0, 0]
+  /** Each state machine responds only after its promise has resolved. */
+  const stalls: (Promise<void> | undefined)[] = []
   const consumed: SourceSlice[] = []
   /** Results to return for the next slices instead of consuming them. */
   const stubbedResults: ConsumeResult[] = []
@@ -58,8 +61,12 @@ function createFixture<Clock extends Environment = ManualEnvironment>(
     },
     consumers: {
       partitionCount: 2,
-      positionOf: async (partition) => ({ source: SOURCE, offset: positions[partition]!, missed: 0 }),
+      positionOf: async (partition) => {
+        await stalls[partition]
+        return { source: SOURCE, offset: positions[partition]!, missed: 0 }
+      },
       consume: async (partition, slice) => {
+        await stalls[partition]
         if (rejections[partition]! > 0) {
           rejections[partition]!--
           return { rejected }
@@ -79,7 +86,7 @@ function createFixture<Clock extends Environment = ManualEnvironment>(
     lastStableOffset++
     onMore()
   }
-  return { environment, reader, rejections, positions, consumed, stubbedResults, write }
+  return { environment, reader, rejections, positions, stalls, consumed, stubbedResults, write }
 }
 
 async function advance(environment: ManualEnvironment, ms: number): Promise<void> {
@@ -101,6 +108,26 @@ test('retries all state machines that were unavailable at different times', asyn
   await advance(environment, 11_000)
   expect(environment.pendingTimers).toBe(0)
 })
+
+test.each(['its position', 'a slice'])(
+  'continues with the other state machines while one does not respond to a request for %s',
+  async (request) => {
+    const { environment, reader, positions, stalls, write } = createFixture(0, 5, { sliceLength: 1 })
+    const stall = deferred<void>()
+    if (request === 'its position') stalls[0] = stall.promise
+    reader.start()
+    await advance(environment, 100)
+    stalls[0] = stall.promise
+    write()
+    await advance(environment, 100)
+    write()
+    await advance(environment, 1_500)
+    expect(positions[1]).toBe(7)
+    stall.resolve()
+    await advance(environment, 500)
+    expect(positions).toEqual([7, 7])
+  },
+)
 
 test('delivers again without new records if a failover moved a position back', async () => {
   const { environment, reader, positions } = createFixture(0, 5)
@@ -151,10 +178,12 @@ test('logs once and retries if adding a record to a digest throws', async () => 
 })
 
 test('yields to the event loop while reading a long source', async () => {
-  const { environment, reader, positions } = createFixture(0, 50, {
-    environment: yieldingEnvironment(),
-    sliceLength: 1,
-  })
+  const environment = yieldingEnvironment()
+  const { setTimer } = environment
+  // Timeouts must not count as turns.
+  environment.setTimer = (delayMs, callback) =>
+    delayMs < 1_000 ? setTimer(delayMs, callback) : { cancel() {} }
+  const { reader, positions } = createFixture(0, 50, { environment, sliceLength: 1 })
   reader.start()
   await new Promise((resolve) => setImmediate(resolve))
   expect(positions).toEqual([50, 50])

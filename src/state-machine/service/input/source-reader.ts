@@ -3,6 +3,7 @@ import { backoffMs } from '../../../base/backoff.ts'
 import type { Environment, Timer } from '../../../base/environment.ts'
 import { errorFields, type Logger } from '../../../base/logger.ts'
 import { TimeSlice } from '../../../base/time-slice.ts'
+import { withTimeout } from '../../../base/timing.ts'
 import type { RecordCursor } from '../../../protocol/records.ts'
 import type { Rejected } from '../../pending-requests.ts'
 import { type PartitionId, partitionLogFields } from '../service-machine.ts'
@@ -41,6 +42,11 @@ interface SourceReaderOptions {
   readonly createDigest: (isFineGrained: boolean) => SourceDigest
   /** Polled before each read. No records are delivered while it returns true. */
   readonly isPaused?: () => boolean
+  /**
+   * Resolves to true if the source has lost the record before `offset`, as in an unsafe recovery. A state machine
+   * at that position is then moved back, because it would skip the new records that reuse those offsets.
+   */
+  readonly hasLost?: ((offset: number) => Promise<boolean>) | undefined
   readonly environment: Environment
   readonly logger: Logger
 }
@@ -56,6 +62,8 @@ interface ConsumerState {
   retryAtMs: number
   /** The number of 'overloaded' rejections since the position last advanced. */
   overloadCount: number
+  /** True while a request to the state machine is in flight. */
+  isBusy?: boolean
 }
 
 /**
@@ -64,6 +72,8 @@ interface ConsumerState {
  */
 const DIGEST_READS_MAX = 16
 const RETRY_MS = 200
+/** How long the other state machines wait for one that does not respond. */
+const WAIT_MS_MAX = 1_000
 /**
  * The maximum backoff for an overloaded state machine. It may be out of memory for months, and each retry
  * wastes a read.
@@ -87,6 +97,7 @@ export class SourceReader {
   readonly #source: SourceLog
   readonly #options: SourceReaderOptions
   readonly #states: ConsumerState[] = []
+  readonly #initialEndOffset: number
   #unsubscribe: () => void = () => {}
   #isReading = false
   /** True if records may have arrived since the current read pass started. */
@@ -109,6 +120,7 @@ export class SourceReader {
   constructor(options: SourceReaderOptions) {
     this.#source = options.source
     this.#options = options
+    this.#initialEndOffset = options.source.lastStableOffset
     for (let partition = 0; partition < options.consumers.partitionCount; partition++)
       this.#states.push({ partition, offset: null, consumedOffset: 0, retryAtMs: 0, overloadCount: 0 })
   }
@@ -215,7 +227,8 @@ export class SourceReader {
     const deliveries: Promise<void>[] = []
     for (const consumer of consumers) {
       if (timeSlice.isExpired) await timeSlice.next()
-      deliveries.push(this.#deliver(consumer, { ...slice, digest: chunk.digest.partOf(consumer.partition) }))
+      const digest = chunk.digest.partOf(consumer.partition)
+      deliveries.push(this.#waitBriefly(consumer, this.#deliver(consumer, { ...slice, digest })))
     }
     await Promise.all(deliveries)
     this.#deliveredAtMs = this.#options.environment.monotonicMs()
@@ -267,14 +280,23 @@ export class SourceReader {
     }
   }
 
-  /** Returns the consumers that are not backing off, after fetching any unknown positions. */
+  /** Waits for a request to a state machine. If it takes too long, the reader skips that machine until it ends. */
+  async #waitBriefly(consumer: ConsumerState, request: Promise<void>): Promise<void> {
+    consumer.isBusy = true
+    const ended = request.finally(() => {
+      consumer.isBusy = false
+    })
+    await withTimeout(this.#options.environment, WAIT_MS_MAX, ended, undefined)
+    if (consumer.isBusy) this.#scheduleRetry()
+  }
+
+  /** Returns the consumers that are neither busy nor backing off, after fetching any unknown positions. */
   async #availableConsumers(): Promise<ConsumerState[]> {
     const nowMs = this.#options.environment.monotonicMs()
-    const ready = this.#states.filter(({ retryAtMs }) => retryAtMs <= nowMs)
+    const ready = this.#states.filter(({ retryAtMs, isBusy }) => retryAtMs <= nowMs && !isBusy)
     if (ready.length < this.#states.length) this.#scheduleRetry()
-    await Promise.all(
-      ready.map((consumer) => (consumer.offset === null ? this.#fetchPosition(consumer) : null)),
-    )
+    const unknown = ready.filter(({ offset }) => offset === null)
+    await Promise.all(unknown.map((consumer) => this.#waitBriefly(consumer, this.#fetchPosition(consumer))))
     return ready.filter(({ offset }) => offset !== null)
   }
 
@@ -285,9 +307,27 @@ export class SourceReader {
       // Persist the initial position with an empty slice, so that a restart does not choose a different one.
       const slice = { source: id, fromOffset: startOffset, endOffset: startOffset, startOffset }
       position = await this.#options.consumers.consume(consumer.partition, slice)
-    }
+    } else if ('offset' in position && (await this.#options.hasLost?.(position.offset)))
+      position = await this.#rewind(consumer, position.offset)
     if (position === null || position === 'too-coarse' || 'rejected' in position) this.#backOff(consumer)
     else consumer.offset = consumer.consumedOffset = position.offset
+  }
+
+  #rewind({ partition }: ConsumerState, rewindFrom: number): Promise<ConsumeResult | Rejected> {
+    const { consumers, logger } = this.#options
+    const { id, startOffset } = this.#source
+    const offset = this.#initialEndOffset
+    logger.warn(
+      'a partition lost records that a built-in service (such as the scheduler) had consumed; continuing at its end',
+      { ...partitionLogFields(id), lostOffsets: rewindFrom - offset },
+    )
+    return consumers.consume(partition, {
+      source: id,
+      fromOffset: offset,
+      endOffset: offset,
+      startOffset,
+      rewindFrom,
+    })
   }
 
   #backOff(consumer: ConsumerState, delayMs = RETRY_MS): void {
