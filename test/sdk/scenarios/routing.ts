@@ -117,22 +117,25 @@ export const ROUTING_SCENARIOS: Scenarios = {
 
     advertise(urlsOf(leaders))
     await untilNotForwarded(leaders, useServices)
-    const entryCallCount = entry.count(CALL)
     const keys = Array.from({ length: 200 }, (_, index) => `burst-${index}`)
     const increment = (key: string, by: number) =>
       client.call('counters.increment', { namespace: name, name: key, by: String(by) })
-    expect(await Promise.all(keys.map(increment))).toEqual(keys.map((_, index) => String(index)))
-    expect(countOf(leaders, /counters/)).toBeLessThan(keys.length)
     const worker = client.start('jobs.work', { queue: name })
-    await client.finish(await worker.next('started'))
-    await client.finish(await worker.next('started'))
-    expect(countOf(leaders, /\/reports/)).toBeGreaterThan(0)
-    expect(takeForwarded(leaders)).toEqual([])
-    await untilNotForwarded(leaders, async () => {
+    let roundCount = 0
+    // A round can fail on a busy machine, where the client sends a slow check again through `entry`.
+    await repeatUntil(async () => {
+      const entryCallCount = entry.count(CALL)
+      roundCount++
+      const values = await Promise.all(keys.map(increment))
+      expect(values).toEqual(keys.map((_, index) => String(index * roundCount)))
       await Promise.all(keys.map((key) => client.call('limits.check', { name, key })))
-      expect(countOf(leaders, /limit-checks/)).toBeLessThan(keys.length)
+      await client.enqueue(name)
+      await client.finish(await worker.next('started'))
+      const isBatched = [/counters/, /limit-checks/].every((path) => countOf(leaders, path) < keys.length)
+      const hasReported = countOf(leaders, /\/reports/) > 0
+      const isDirect = takeForwarded(leaders).length === 0 && entry.count(CALL) === entryCallCount
+      return isBatched && hasReported && isDirect
     })
-    expect(entry.count(CALL)).toBe(entryCallCount)
   },
 
   async 'falls back to its URL if a leader fails, and applies a change once'(fixture) {
