@@ -195,6 +195,17 @@ export const ROUTING_SCENARIOS: Scenarios = {
     expect([...leaders[0]!.requests, ...impostor.requests]).toEqual([])
   },
 
+  async "uses no loopback URL if the broker's proxy is on another machine"(fixture) {
+    const { entry, leaders, advertise } = await connectToCluster(fixture)
+    advertise(urlsOf(leaders))
+    // This address is not a loopback address, but leads to this machine.
+    const client = await fixture.connect({ urls: [entry.url.replace('127.0.0.1', '0.0.0.0')] })
+    const mapCount = entry.count(MAP_REQUEST)
+    const get = (name: string) => client.call('counters.get', { namespace: fixture.name, name })
+    await repeatUntil(() => Promise.all(KEYS.map(get)).then(() => entry.count(MAP_REQUEST) > mapCount + 1))
+    expect(countOf(leaders, CALL)).toBe(0)
+  },
+
   async 'uses the URLs that the brokers advertise, unless routing is off'(fixture) {
     const setup = await connectToCluster(fixture)
     await untilRouted(setup)

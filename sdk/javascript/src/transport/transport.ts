@@ -116,8 +116,7 @@ export class Transport {
       closed: this.closed,
       fetchMap: () => this.call('get', '/v1/routing', {}, { isUrgent: true }),
       endpointFor(advertised) {
-        const scheme = urls.some(({ protocol }) => protocol === 'https:') ? /^https:/ : /^https?:/
-        if (!scheme.test(advertised) || !URL.canParse(advertised)) return null
+        if (!mayUse(advertised, urls)) return null
         const { username, password } = urls[0]!
         return new Endpoint(
           Object.assign(new URL(advertised), { username, password }),
@@ -335,6 +334,17 @@ export function isPermanent(error: unknown): boolean {
 
 function throwIfAborted({ signals }: WireRequest): void {
   for (const signal of signals) signal?.throwIfAborted()
+}
+
+/**
+ * Returns whether an advertised URL is as safe as the configured ones. Behind a proxy on its own machine, a broker
+ * advertises loopback URLs to remote clients too, where any local user could listen on them.
+ */
+function mayUse(advertised: string, configured: readonly URL[]): boolean {
+  const scheme = configured.some(({ protocol }) => protocol === 'https:') ? /^https:/ : /^https?:/
+  if (!scheme.test(advertised) || !URL.canParse(advertised)) return false
+  const isLoopback = ({ hostname }: URL) => /^(?:localhost|127\.[\d.]+|\[::1\])$/.test(hostname)
+  return !isLoopback(new URL(advertised)) || configured.every(isLoopback)
 }
 
 function routeOfPath(template: string, path: Record<string, string> = {}): Route | undefined {

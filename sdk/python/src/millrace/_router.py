@@ -19,6 +19,7 @@ _REFRESH_SECONDS_MAX = 8
 # After this time, an address is verified again. After twice this time, it may belong to another program.
 _VERIFICATION_SECONDS = 30
 _KEYED_DOMAINS_MAX = 1000
+_LOOPBACK = re.compile(r"localhost|127\.[\d.]+|::1")
 _ROUTED_PATH = re.compile(r"/v1/(?:locks/([^/?]+)|queues/([^/?]+)|counters/([^/?]+/[^/?]+))")
 
 
@@ -57,6 +58,15 @@ def route_of(target: str) -> Route | None:
         each for each in zip(("locks", "jobs", "counters"), match.groups(), strict=True) if each[1]
     )
     return Route(service, unquote(key, errors="surrogatepass"))
+
+
+def may_use(advertised: str, configured: list[str]) -> bool:
+    """Returns whether an advertised URL is as safe as the configured ones."""
+    url, own = httpx.URL(advertised), [*map(httpx.URL, configured)]
+    if url.scheme != "https" and any(each.scheme == "https" for each in own):
+        return False
+    # Behind a local proxy, a broker gives loopback URLs to remote clients too. Any user can listen on those.
+    return not _LOOPBACK.fullmatch(url.host) or all(_LOOPBACK.fullmatch(each.host) for each in own)
 
 
 class Router:

@@ -15,7 +15,7 @@ import httpx
 from ._codec import BODY_BYTES_MAX, JsonObject, decode, encode, parse
 from ._options import ClientOptions, authorization_headers, broker_urls, check_names, tls_context
 from ._request import Policy, backoff, error_for, path
-from ._router import Leader, Route, Router, route_of
+from ._router import Leader, Route, Router, may_use, route_of
 from ._session import Session
 from .errors import InvalidRequestError, MillraceError, UnavailableError
 
@@ -172,8 +172,8 @@ class Transport:
 
     async def _instance_at(self, url: str) -> object:
         """Returns the ID of the broker process at an advertised URL, or None. Sends no credentials."""
-        if url.startswith("https:") or not any(each.lower().startswith("https:") for each in self._urls):
-            with suppress(MillraceError, httpx.InvalidURL):
+        with suppress(MillraceError, httpx.InvalidURL):
+            if may_use(url, self._urls):
                 outcome = await self._attempt(
                     url, httpx.Request("GET", "/v1/routing/instance"), _PROBE_SECONDS
                 )

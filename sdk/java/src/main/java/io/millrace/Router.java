@@ -35,6 +35,8 @@ final class Router {
   private static final Duration REFRESH_INTERVAL_MAX = Duration.ofSeconds(8);
   private static final Duration VERIFICATION = Duration.ofSeconds(60);
   private static final int KEYED_DOMAINS_MAX = 1000;
+  private static final Pattern LOOPBACK_URL =
+      Pattern.compile("(?i)https?://(localhost|127\\.[\\d.]+|\\[::1])([:/].*)?");
   private static final Pattern ROUTED_PATH =
       Pattern.compile(
           "/v1/(locks|queues|counters)/((?<=counters/)[^/]+/[^/]+|(?<!counters/)[^/]+)");
@@ -66,6 +68,18 @@ final class Router {
             URLDecoder.decode(match.group(2), UTF_8),
             null)
         : null;
+  }
+
+  /** Returns whether an advertised URL is as safe as the configured ones. */
+  static boolean mayUse(String advertised, List<String> configured) {
+    if (!advertised.startsWith("https:")
+        && configured.stream().anyMatch(url -> url.startsWith("https:"))) {
+      return false;
+    }
+    // Behind a local proxy, a broker gives loopback URLs to remote clients too. Any user can listen
+    // on those.
+    var isLoopback = LOOPBACK_URL.asMatchPredicate();
+    return !isLoopback.test(advertised) || configured.stream().allMatch(isLoopback);
   }
 
   synchronized Route routeOfCheck(String domain, Object key) {

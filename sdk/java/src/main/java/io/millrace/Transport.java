@@ -218,7 +218,7 @@ final class Transport {
 
   /** Returns the ID of the broker process at an advertised URL, or null. Sends no credentials. */
   private String instanceAt(String url) {
-    if (!url.startsWith("https:") && urls.stream().anyMatch(each -> each.startsWith("https:"))) {
+    if (!Router.mayUse(url, urls)) {
       return null;
     }
     Call probe = call("GET", "/v1/routing/instance");
