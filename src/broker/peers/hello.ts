@@ -19,8 +19,8 @@ import { PeerRejectedError } from './peer-rejected-error.ts'
 /** Identifies the inter-broker protocol in the first frame of a connection. */
 const MAGIC = 'millrace-peer'
 /** The range of inter-broker protocol versions that this release supports. */
-const VERSION_MIN = 4
-const VERSION_MAX = 4
+const VERSION_MIN = 5
+const VERSION_MAX = 5
 
 export const NONCE_BYTES = 32
 const CLUSTER_ID_LENGTH_MAX = 100

@@ -148,7 +148,7 @@ test('pairs control and data connections by link number, and a newer link replac
   const connect = async (channel: string, link: number): Promise<void> => {
     const rawPeer = await connectRawPeer(fixture)
     rawPeers.push(rawPeer)
-    rawPeer.send(frame(1, ['millrace-peer', packr.pack([4, 4, ...ids, [], channel, link, nonce])]))
+    rawPeer.send(frame(1, ['millrace-peer', packr.pack([5, 5, ...ids, [], channel, link, nonce])]))
     await fixture.pass(5)
     rawPeer.send(frame(2, [Buffer.alloc(0)]))
     await fixture.pass(5)
@@ -201,12 +201,12 @@ describe('an unauthenticated peer', () => {
     [
       'has no protocol version in common',
       frame(1, ['millrace-peer', packr.pack([7, 9, 'whatever comes then'])]),
-      'no common inter-broker protocol version (the rejected broker supports 7 to 9, its peer 4 to 4)',
+      'no common inter-broker protocol version (the rejected broker supports 7 to 9, its peer 5 to 5)',
     ],
     [
-      'uses protocol version 1',
-      frame(1, ['millrace-peer', packr.pack([1, 1, ...ids, [], 'control', 1, nonce])]),
-      'supports 1 to 1, its peer 4 to 4): upgrade the older broker',
+      'uses the previous protocol version',
+      frame(1, ['millrace-peer', packr.pack([4, 4, ...ids, [], 'control', 1, nonce])]),
+      'supports 4 to 4, its peer 5 to 5): upgrade the older broker',
     ],
   ])('is disconnected if it %s', async (_label, bytes, reason) => {
     const [fixture, broker1, rawPeer] = await startWithRawPeer()
@@ -230,7 +230,7 @@ describe('an unauthenticated peer', () => {
 
   test('receives no proof of the secret until it sends a valid proof', async () => {
     const [fixture, broker1, rawPeer] = await startWithRawPeer({ secret: 'hay' })
-    const hello = packr.pack([4, 4, ...ids, [], 'control', 1, nonce])
+    const hello = packr.pack([5, 5, ...ids, [], 'control', 1, nonce])
     rawPeer.send(frame(1, ['millrace-peer', hello]))
     await fixture.pass(10)
     const responses = Buffer.concat(rawPeer.received)
@@ -245,7 +245,7 @@ describe('an unauthenticated peer', () => {
 
   test('is disconnected if it activates a pair with only one connection', async () => {
     const [fixture, broker1, rawPeer] = await startWithRawPeer()
-    rawPeer.send(frame(1, ['millrace-peer', packr.pack([4, 4, ...ids, [], 'control', 1, nonce])]))
+    rawPeer.send(frame(1, ['millrace-peer', packr.pack([5, 5, ...ids, [], 'control', 1, nonce])]))
     await fixture.pass(10)
     rawPeer.send(frame(2, [Buffer.alloc(0)]))
     rawPeer.send(frame(4, []))
