@@ -1,3 +1,4 @@
+import type { Logger } from '../../base/logger.ts'
 import type { BrokerOptions } from './broker-options.ts'
 import { isLoopback } from './host-and-port.ts'
 
@@ -12,6 +13,14 @@ export function insecureListenersError(options: BrokerOptions, alternative: stri
   const subject =
     insecure.length === 1 ? `listener ${insecure[0]} accepts` : `listeners ${insecure.join(' and ')} accept`
   return `${subject} remote connections without authentication: run 'millrace security init' to set up TLS and users, or ${alternative}`
+}
+
+/** Logs a warning if other machines can reach the webhook portal, which is bound to `port`, by plain HTTP links. */
+export function warnIfPortalIsUnencrypted(options: BrokerOptions, port: number, logger: Logger): void {
+  if (!isLoopback(options.portalListener!.host) && !options.portalUrl(port)!.startsWith('https:'))
+    logger.warn(
+      'webhook portal links use unencrypted HTTP; set webhook.portal.url to the https:// address of a proxy, or add PORTAL:SSL to listener.security.protocol.map',
+    )
 }
 
 /** Returns the names of the listeners that accept remote connections without authentication. */

@@ -5,7 +5,7 @@ import { HttpRoutes } from '../../gateway/http/http-routes.ts'
 import { ALLOW_ALL_AUTHORIZER, type Authenticator } from '../../model/security/access-control.ts'
 import { loadEndpoints } from '../../state-machine/service/define-service.ts'
 import { openListenerTls } from '../auth/listener-tls.ts'
-import { isLoopback } from '../options/host-and-port.ts'
+import { warnIfPortalIsUnencrypted } from '../options/insecure-listeners.ts'
 import type { ResolvedSettings } from './broker-components.ts'
 import type { BrokerHttpServer } from './broker-http-server.ts'
 
@@ -67,9 +67,6 @@ export async function openPortalListener(
     admission,
     errorBoundary,
   })
-  if (!isLoopback(address.host) && !options.portalUrl(listener.port)!.startsWith('https:'))
-    logger.warn(
-      'webhook portal links use unencrypted HTTP; set webhook.portal.url to the https:// address of a proxy, or add PORTAL:SSL to listener.security.protocol.map',
-    )
+  warnIfPortalIsUnencrypted(options, listener.port, logger)
   return listener
 }

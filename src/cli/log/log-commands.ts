@@ -2,6 +2,7 @@ import { METADATA_TOPIC } from '../../broker/metadata/internal-topics.ts'
 import { loadCompression } from '../../protocol/compression.ts'
 import { nodeOfReplica } from '../../raft/model/replica-id.ts'
 import { checkDirectoryFormat } from '../../storage/directory/directory-format.ts'
+import { readMetaProperties } from '../../storage/directory/directory-identity.ts'
 import type { FileLock, FileSystem } from '../../storage/files/file-system.ts'
 import { StorageError } from '../../storage/files/storage-error.ts'
 import { CORRUPT_JOURNAL_ADVICE, isJournalPath } from '../../storage/inspection/corrupt-journal-advice.ts'
@@ -25,7 +26,7 @@ import { formatBytes, formatCount } from '../common/io/format-quantities.ts'
 import type { Io } from '../common/io/io.ts'
 import { ProgressBar } from '../common/io/progress-bar.ts'
 import { parseCount, parseOffset } from '../common/option-parsers.ts'
-import { listBrokerDirectories } from '../start/supervisor/process-directories.ts'
+import { isProcessDirectory, listBrokerDirectories } from '../start/supervisor/process-directories.ts'
 import { type DumpOptions, type LogContext, logDump } from './log-dump.ts'
 import { readLeaderEpochs } from './read-leader-epochs.ts'
 import { reportTransaction } from './transaction-report.ts'
@@ -441,10 +442,18 @@ export async function forEachProcess<Options extends CheckCommandOptions | Repai
   const directories = await listBrokerDirectories(context.fileSystem, path)
   const { removeOtherReplicas, lost } = options as RepairOptions
   // Each process would take the others for lost, and continue the metadata log alone.
-  if (directories.length > 1 && removeOtherReplicas && lost === undefined)
+  if ((directories.length > 1 || isProcessDirectory(path)) && removeOtherReplicas && lost === undefined)
     throw usageError(
-      `${path} holds several brokers: specify the lost ones with 'millrace unsafe-recover --lost-brokers'`,
+      `${path} belongs to a host with several brokers: specify the lost ones with 'millrace unsafe-recover --lost-brokers'`,
     )
+  // The other processes would continue the metadata log without a broker that still runs beside them.
+  for (const directory of lost !== undefined && directories.length > 1 ? directories : []) {
+    const meta = await readMetaProperties(context.fileSystem, directory)
+    if (meta !== null && lost?.includes(meta.nodeId))
+      throw usageError(
+        `broker ${meta.nodeId} is not lost, because ${directory} holds its data: check --lost-brokers`,
+      )
+  }
   let exitCode = EXIT_OK
   for (const directory of directories) {
     if (directories.length > 1 && !context.json) context.io.log(`${directory}:`)

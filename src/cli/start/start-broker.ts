@@ -4,7 +4,7 @@ import type { Logger } from '../../base/logger.ts'
 import type { BrokerSettings } from '../../broker/broker-settings.ts'
 import type { BrokerOptions } from '../../broker/options/broker-options.ts'
 import { Broker } from '../../broker/startup/broker.ts'
-import { PROCESSES_NAME } from '../../storage/files/file-names.ts'
+import { PROCESS_COUNT_NAME, PROCESSES_NAME } from '../../storage/files/file-names.ts'
 import { nodeFileSystem } from '../../storage/files/node-file-system.ts'
 import { restrictDataDirectory } from './data-directory-permissions.ts'
 import type { ProcessStatus } from './supervisor/protocol.ts'
@@ -34,10 +34,12 @@ export type StartBroker = (
 
 /** Restricts the data directory's permissions and starts a broker in this process. */
 export const startBroker: StartBroker = async (options, defaults, environment, logger) => {
-  if (existsSync(`${options.dataDirectory}/${PROCESSES_NAME}`)) {
-    const { checkProcessCount } = await import('./supervisor/process-directories.ts')
-    await checkProcessCount(nodeFileSystem, options.dataDirectory, 1)
-  }
-  restrictDataDirectory(options.dataDirectory, logger)
-  return Broker.start({ options, ...defaults, environment, logger, processId: process.pid })
+  const root = options.dataDirectory
+  const wasShared = [PROCESSES_NAME, PROCESS_COUNT_NAME].some((name) => existsSync(`${root}/${name}`))
+  const directories = wasShared ? await import('./supervisor/process-directories.ts') : null
+  await directories?.checkProcessCount(nodeFileSystem, root, 1)
+  restrictDataDirectory(root, logger)
+  const broker = await Broker.start({ options, ...defaults, environment, logger, processId: process.pid })
+  await directories?.recordProcessCount(nodeFileSystem, root, 1, logger)
+  return broker
 }

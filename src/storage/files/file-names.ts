@@ -20,6 +20,8 @@ export const RESERVE_FILE_NAME = '.reserve'
 
 /** The folder with the data directories of the other processes that `millrace start --processes` runs. */
 export const PROCESSES_NAME = 'processes'
+/** The file with the number of processes that last ran. It is outside their folder, so it outlasts a failed mount. */
+export const PROCESS_COUNT_NAME = 'process-count'
 
 export const DELETED_SUFFIX = '.deleted'
 export const SNAPSHOT_SUFFIX = '.snapshot'

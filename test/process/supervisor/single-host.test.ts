@@ -1,5 +1,5 @@
 import { once } from 'node:events'
-import { existsSync, readFileSync } from 'node:fs'
+import { existsSync, readFileSync, renameSync, rmSync } from 'node:fs'
 import { type AddressInfo, connect, createServer } from 'node:net'
 import { join } from 'node:path'
 import { expect, it } from 'vitest'
@@ -62,9 +62,14 @@ it('shares its addresses, restarts a dead process, and survives being killed', a
   expect(restarted).toMatchObject({ index: 1, nodeId: second!.nodeId })
   expect((await get('/health/ready')).status).toBe(200)
 
+  // Both get new peer ports, so process 1 must wait for that of process 0.
+  for (const { pid } of [first!, restarted]) process.kill(pid, 'SIGKILL')
+  const lines = [await host.child.nextLine(), await host.child.nextLine()]
+  const pids: number[] = lines.map((line) => JSON.parse(line).restarted.pid)
+
   await host.child.kill('SIGKILL')
   const next = await readyHost(spawnLocalHost(directory, 2))
-  expect([first!.pid, restarted.pid].filter(isRunning)).toEqual([])
+  expect(pids.filter(isRunning)).toEqual([])
   expect(await succeed(next.port, 'consume orders --from beginning --count 1')).toEqual(['kept'])
   expect((await next.child.kill('SIGTERM')).code).toBe(0)
   expect(next.processes.map(({ pid }) => pid).filter(isRunning)).toEqual([])
@@ -87,6 +92,22 @@ it("grows a single broker's directory, and shrinks it only after a drain", async
   expect([check.code, check.stderr]).toEqual([0, expect.stringContaining(`${directory}/processes/1`)])
   const tooFew = await spawnLocalHost(directory, 1).exited
   expect([tooFew.code, tooFew.stderr]).toEqual([2, expect.stringContaining('pass --processes 2')])
+  for (const args of [[`${directory}/processes/1/`], [directory, '--lost-brokers', '1']]) {
+    const { code, stderr } = await runUnchecked(process.execPath, [
+      LAUNCHER,
+      'unsafe-recover',
+      ...args,
+      '--yes',
+    ])
+    expect([code, stderr]).toEqual([2, expect.stringContaining('--lost-brokers')])
+  }
+  renameSync(`${directory}/processes`, `${directory}.unmounted`)
+  for (const count of [1, 2]) {
+    const { code, stderr } = await spawnLocalHost(directory, count).exited
+    expect([code, stderr]).toEqual([2, expect.stringContaining('processes/1 is missing or empty')])
+  }
+  rmSync(`${directory}/processes`, { recursive: true })
+  renameSync(`${directory}.unmounted`, `${directory}/processes`)
 
   const draining = await readyHost(spawnLocalHost(directory, 2))
   await succeed(draining.port, `broker decommission ${draining.processes[1]!.nodeId} --wait 1m`)
@@ -111,9 +132,11 @@ it('reports a port in use before it creates a broker', async () => {
 
 it('reports one error if a process cannot start', async () => {
   const foreignAddress = ['--peer', '192.0.2.1:0', '--insecure']
-  const { code, stderr } = await spawnLocalHost(testDirectory(), 2, ...foreignAddress).exited
+  const portal = ['--set', 'webhook.portal.listener=:0']
+  const { code, stderr } = await spawnLocalHost(testDirectory(), 2, ...foreignAddress, ...portal).exited
   expect(code).toBe(1)
   expect(stderr.match(/process 0: .* is not an address of this machine/g)).toHaveLength(1)
+  expect(stderr).toContain('webhook portal links use unencrypted HTTP')
 })
 
 it('leaves no orphans if it is killed while its processes wait for a cluster', async () => {

@@ -26,7 +26,7 @@ const STALL_MS = 250
 
 /** The supervisor's part in the life of a process. */
 export interface ProcessOwner extends Pick<SupervisorApi, 'configure' | 'waitToServe' | 'probeAll'> {
-  onPeerListening(advertised: BoundAddress): void
+  onPeerListening(): void
   onReady(): void
   /** Whether all processes have been ready. Until then, a process that exits is not restarted. */
   hasStarted(): boolean
@@ -41,6 +41,8 @@ export class BrokerProcess {
   addresses: BrokerAddresses | null = null
   /** The address of the broker's HTTP listener, which is also open while the broker starts and stops. */
   http: BoundAddress | null = null
+  /** The advertised address of the broker's peer listener, while that is open. */
+  peer: BoundAddress | null = null
   readonly #io: Io
   readonly #logger: Logger
   readonly #owner: ProcessOwner
@@ -90,7 +92,8 @@ export class BrokerProcess {
       },
       onPeerListening: (nodeId, advertised) => {
         this.#nodeId = nodeId
-        this.#owner.onPeerListening(advertised)
+        this.peer = advertised
+        this.#owner.onPeerListening()
       },
       onReady: (addresses) => {
         wasReady = true
@@ -127,7 +130,7 @@ export class BrokerProcess {
   }
 
   #onExit(error: CliError, reason: string): void {
-    this.addresses = this.http = this.#child = this.#channel = null
+    this.addresses = this.http = this.peer = this.#child = this.#channel = null
     if (this.#isStopped) return
     const isPermanent = error.exitCode === EXIT_USAGE || this.#failedStartCount >= FAILED_STARTS_MAX
     if (isPermanent || !this.#owner.hasStarted()) {

@@ -4,11 +4,15 @@
  */
 
 import { hostname } from 'node:os'
+import { resolve } from 'node:path'
 import type { Environment } from '../../../base/environment.ts'
+import { messageOf } from '../../../base/errors.ts'
+import type { Logger } from '../../../base/logger.ts'
 import { sleep } from '../../../base/timing.ts'
 import { METADATA_TOPIC } from '../../../broker/metadata/internal-topics.ts'
 import { checkDirectoryFormat } from '../../../storage/directory/directory-format.ts'
-import { PROCESSES_NAME } from '../../../storage/files/file-names.ts'
+import { readMetaProperties } from '../../../storage/directory/directory-identity.ts'
+import { PROCESS_COUNT_NAME, PROCESSES_NAME } from '../../../storage/files/file-names.ts'
 import {
   type FileLock,
   type FileSystem,
@@ -43,6 +47,35 @@ export async function listBrokerDirectories(fileSystem: FileSystem, root: string
   return (await listProcesses(fileSystem, root)).map((index) => processDirectory(root, index))
 }
 
+/** Returns whether `path` is the data directory of a process other than process 0. */
+export function isProcessDirectory(path: string): boolean {
+  return new RegExp(`/${PROCESSES_NAME}/[1-9]\\d*$`).test(resolve(path))
+}
+
+/** Returns whether a process has no data directory, or an empty one. */
+export async function isNewProcess(fileSystem: FileSystem, root: string, index: number): Promise<boolean> {
+  return (await readMetaProperties(fileSystem, processDirectory(root, index))) === null
+}
+
+async function readProcessCount(fileSystem: FileSystem, root: string): Promise<number> {
+  return Number(String(await readFileIfExists(fileSystem, `${root}/${PROCESS_COUNT_NAME}`))) || 1
+}
+
+/** Records that `count` processes have started, for `checkProcessCount`. A full disk must not prevent a start. */
+export async function recordProcessCount(
+  fileSystem: FileSystem,
+  root: string,
+  count: number,
+  logger: Logger,
+) {
+  try {
+    if ((await readProcessCount(fileSystem, root)) !== count)
+      await replaceFileAtomically(fileSystem, root, PROCESS_COUNT_NAME, Buffer.from(`${count}\n`))
+  } catch (error) {
+    logger.warn('failed to record the number of processes', { reason: messageOf(error) })
+  }
+}
+
 /** Returns the lowest process count that includes every process with a replica or a vote in the metadata quorum. */
 export async function requiredProcessCount(
   fileSystem: FileSystem,
@@ -58,8 +91,14 @@ export async function requiredProcessCount(
   return plannedCount
 }
 
-/** @throws CliError if a process that `count` leaves out still has data */
+/** @throws CliError if a process that `count` leaves out still has data, or if a process has lost its directory */
 export async function checkProcessCount(fileSystem: FileSystem, root: string, count: number): Promise<void> {
+  for (let index = (await readProcessCount(fileSystem, root)) - 1; index > 0; index--)
+    if (await isNewProcess(fileSystem, root, index))
+      throw usageError(
+        `${processDirectory(root, index)} is missing or empty, but it held the data of process ${index}: check that the disk is mounted. ` +
+          `If that data is lost, or you decommissioned its broker, delete ${root}/${PROCESS_COUNT_NAME}`,
+      )
   const required = await requiredProcessCount(fileSystem, root, count)
   if (required > count)
     throw usageError(

@@ -3,7 +3,7 @@ import type { Logger, LogLevel } from '../../../base/logger.ts'
 import type { BoundAddress } from '../../../broker/broker-settings.ts'
 import type { BrokerOptions } from '../../../broker/options/broker-options.ts'
 import { PROCESSES_MAX } from '../../../broker/options/general-options.ts'
-import { readMetaProperties } from '../../../storage/directory/directory-identity.ts'
+import { warnIfPortalIsUnencrypted } from '../../../broker/options/insecure-listeners.ts'
 import type { FileLock } from '../../../storage/files/file-system.ts'
 import { nodeFileSystem } from '../../../storage/files/node-file-system.ts'
 import type { Io } from '../../common/io/io.ts'
@@ -13,10 +13,12 @@ import { BrokerProcess, type ProcessOwner } from './broker-process.ts'
 import { checkPortsAreFree } from './free-ports.ts'
 import {
   checkProcessCount,
+  isNewProcess,
   listProcesses,
   loadHostId,
   lockHostDirectory,
   processDirectory,
+  recordProcessCount,
   requiredProcessCount,
 } from './process-directories.ts'
 import { type HostSettings, plannedPorts, processSettings } from './process-settings.ts'
@@ -63,8 +65,6 @@ export class Supervisor {
   readonly #newProcesses = new Set<number>()
   /** The processes that have registered with the cluster and wait to serve clients. */
   readonly #registered = new Set<number>()
-  /** The peer address of process 0, or null until that process listens. */
-  #seed: BoundAddress | null = null
   #hasStarted = false
   #failure: Error | null = null
   readonly #waiters: (() => void)[] = []
@@ -105,9 +105,11 @@ export class Supervisor {
             path: processDirectory(root, index),
           },
         )
-    for (const { index } of this.#processes) if (await this.#isNew(index)) this.#newProcesses.add(index)
+    for (const { index } of this.#processes)
+      if (await isNewProcess(nodeFileSystem, root, index)) this.#newProcesses.add(index)
     if (this.#newProcesses.size > 0) await checkPortsAreFree(options, count)
     const addresses = await this.#openListeners()
+    if (addresses.portal !== null) warnIfPortalIsUnencrypted(options, addresses.portal.port, logger)
     this.#host = {
       count,
       hostId: options.get('broker.host.id') ?? (await loadHostId(nodeFileSystem, io.environment, root)),
@@ -122,6 +124,7 @@ export class Supervisor {
     await this.#until(() => this.#hasStarted || this.#failure !== null)
     if (this.#failure !== null) throw this.#failure
     const processes = this.#processes.map(statusOf)
+    await recordProcessCount(nodeFileSystem, root, count, logger)
     return {
       ...processes[0]!,
       ...addresses,
@@ -130,11 +133,6 @@ export class Supervisor {
         void this.#until(() => this.#failure !== null).then(() => callback(this.#failure!)),
       close: () => this.#close(),
     }
-  }
-
-  async #isNew(index: number): Promise<boolean> {
-    const directory = processDirectory(this.#context.options.dataDirectory, index)
-    return (await readMetaProperties(nodeFileSystem, directory)) === null
   }
 
   async #openListeners() {
@@ -161,20 +159,20 @@ export class Supervisor {
         // An existing process must not wait for more than the address, since process 0 may need its vote. A new
         // one waits until process 0 has created or joined the cluster.
         const isNew = this.#newProcesses.has(index)
-        if (index > 0) await this.#until(() => this.#seed !== null && (!isNew || this.#registered.has(0)))
+        const first = this.#processes[0]!
+        if (index > 0) await this.#until(() => first.peer !== null && (!isNew || this.#registered.has(0)))
         this.#announcePorts()
-        const start = { index, isNew, seed: index === 0 ? null : this.#seed }
+        const start = { index, isNew, seed: index === 0 ? null : first.peer }
         return { values: [...processSettings(values, options, this.#host, start)], defaults, logLevel }
       },
-      onPeerListening: (advertised) => {
-        if (index === 0) this.#seed = advertised
-        this.#wake()
-      },
+      onPeerListening: () => this.#wake(),
       waitToServe: () => {
         this.#registered.add(index)
         this.#wake()
-        // Otherwise, the first request could create a topic on only some of the brokers.
-        return this.#until(() => [...this.#newProcesses].every((other) => this.#registered.has(other)))
+        // Otherwise, the first request to a new host could create a topic on only some of its brokers. An existing
+        // host must serve, because a process that lost its directory may wait for `millrace broker replace`.
+        const awaited = this.#newProcesses.has(0) ? [...this.#newProcesses] : []
+        return this.#until(() => awaited.every((other) => this.#registered.has(other)))
       },
       onReady: () => {
         this.#announcePorts()
