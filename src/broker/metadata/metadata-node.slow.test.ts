@@ -370,10 +370,13 @@ describe('cluster-wide config size limit', () => {
   it('counts the name of a group only while the group has configs', async () => {
     const node = await startMetadataNode(new MemoryMachineLog())
     const group = { resource: 'group', name: 'g'.repeat(1_000) } as const
+    const initialLength = node.image.configsLength
     await alter(node, group, set('share.isolation.level', 'read_committed'))
-    expect(node.image.configsLength).toBe(1_000 + 'share.isolation.level'.length + 'read_committed'.length)
+    expect(node.image.configsLength - initialLength).toBe(
+      1_000 + 'share.isolation.level'.length + 'read_committed'.length,
+    )
     await alter(node, group, drop('share.isolation.level'))
-    expect(node.image.configsLength).toBe(0)
+    expect(node.image.configsLength).toBe(initialLength)
   })
 })
 
@@ -426,6 +429,7 @@ describe('for any sequence of metadata commands', () => {
       fc.asyncProperty(fc.array(step, { maxLength: 30 }), async (steps) => {
         const log = new MemoryMachineLog()
         const node = await startMetadataNode(log)
+        const initialLength = node.image.configsLength
         await Promise.all(steps.map((one) => runStep(node, one)))
         const { topics, topicsById, partitionCount } = node.image
         expect(new Set(topicsById.values())).toEqual(new Set(topics.values()))
@@ -433,7 +437,7 @@ describe('for any sequence of metadata commands', () => {
         expect(partitions).toHaveLength(partitionCount)
         expect(topics.has('a.b') && topics.has('a_b')).toBe(false)
         const lengths = [...topics.values()].map(({ configs }) => configsLengthOf(configs))
-        expect(node.image.configsLength).toBe(lengths.reduce((sum, length) => sum + length, 0))
+        expect(node.image.configsLength).toBe(lengths.reduce((sum, length) => sum + length, initialLength))
         const restarted = await startMetadataNode(new MemoryMachineLog({ batches: log.batches }))
         expect(contents(restarted.image)).toEqual(contents(node.image))
       }),

@@ -122,19 +122,19 @@ export const ROUTING_SCENARIOS: Scenarios = {
       client.call('counters.increment', { namespace: name, name: key, by: String(by) })
     const worker = client.start('jobs.work', { queue: name })
     let roundCount = 0
-    // A round can fail on a busy machine, where the client sends a slow check again through `entry`.
+    // A round can fail on a busy machine, where a check times out or is sent again through `entry`.
     await repeatUntil(async () => {
       const entryCallCount = entry.count(CALL)
       roundCount++
       const values = await Promise.all(keys.map(increment))
       expect(values).toEqual(keys.map((_, index) => String(index * roundCount)))
-      await Promise.all(keys.map((key) => client.call('limits.check', { name, key })))
+      const checks = await Promise.allSettled(keys.map((key) => client.call('limits.check', { name, key })))
       await client.enqueue(name)
       await client.finish(await worker.next('started'))
       const isBatched = [/counters/, /limit-checks/].every((path) => countOf(leaders, path) < keys.length)
       const hasReported = countOf(leaders, /\/reports/) > 0
       const isDirect = takeForwarded(leaders).length === 0 && entry.count(CALL) === entryCallCount
-      return isBatched && hasReported && isDirect
+      return checks.every(({ status }) => status === 'fulfilled') && isBatched && hasReported && isDirect
     })
   },
 
