@@ -223,6 +223,14 @@ function speedupSection(samples: Samples): Section {
       }),
     ),
   )
+  for (const { name } of SCALING_WORKLOADS) {
+    const shares = ratios(samples.of('8', name), samples.of('8', `${name}, all`))
+    rows.push({
+      what: `${name}, share of the busiest of 8`,
+      unit: '%',
+      ours: shares.map((share) => 100 * share),
+    })
+  }
   const notes = [
     'The implied speedup is the event loop time per operation of one process, divided by that of the busiest of N. ' +
       'It is a projection: it cannot show contention for the disk or for memory bandwidth. The services are called ' +

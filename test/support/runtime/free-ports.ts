@@ -1,10 +1,12 @@
 import { randomInt } from 'node:crypto'
+import { createSocket } from 'node:dgram'
 import { once } from 'node:events'
 import { createServer } from 'node:net'
 
 /** Below Linux's ephemeral range, so that the kernel does not assign a chosen port to another socket. */
 const FIRST_PORT = 11_000
 const PORT_COUNT = 21_000
+const CLAIM_MS = 300_000
 
 /** Starts at random, so that concurrent processes rarely try the same ports. */
 let cursor = randomInt(PORT_COUNT)
@@ -14,8 +16,9 @@ export async function freePorts(count: number): Promise<number[]> {
   const ports: number[] = []
   while (ports.length < count) {
     const port = FIRST_PORT + (cursor++ % PORT_COUNT)
-    const server = createServer().listen(port, '127.0.0.1')
     try {
+      await claim(port)
+      const server = createServer().listen(port, '127.0.0.1')
       await once(server, 'listening')
       await once(server.close(), 'close')
       ports.push(port)
@@ -24,4 +27,14 @@ export async function freePorts(count: number): Promise<number[]> {
     }
   }
   return ports
+}
+
+/**
+ * Binds the UDP port with the same number for a while. A concurrent test then skips the TCP port, which is free
+ * before its broker starts and while its broker is down.
+ */
+async function claim(port: number): Promise<void> {
+  const socket = createSocket('udp4').unref()
+  setTimeout(() => socket.close(), CLAIM_MS).unref()
+  await once(socket.bind(port, '127.0.0.1'), 'listening')
 }
