@@ -16,6 +16,8 @@ interface ScalingWorkload {
   readonly name: string
   /** The operations of one round for each process. */
   readonly operationCount: number
+  /** The length of the warm-up, in rounds. Default: 1. */
+  readonly warmUpFactor?: number
   /** Prepares the brokers. Returns a function that runs `count` operations, and throws if a result is wrong. */
   prepare(target: ScalingTarget): Promise<(count: number) => Promise<void>>
 }
@@ -61,7 +63,8 @@ export async function createKeyedLimit({ client }: ScalingTarget): Promise<void>
 
 const locks: ScalingWorkload = {
   name: 'locks',
-  operationCount: 2_500,
+  operationCount: 1_500,
+  warmUpFactor: 4,
   async prepare({ client, processCount }) {
     const tokens = new Map<string, number>()
     const callerCount = 16 * processCount
@@ -123,7 +126,8 @@ const counters: ScalingWorkload = {
 
 const jobs: ScalingWorkload = {
   name: '32 queues',
-  operationCount: 6_000,
+  operationCount: 4_000,
+  warmUpFactor: 2,
   async prepare({ client }) {
     for (const queue of QUEUES) await client.queues.set(queue, { retention_jobs: 0 })
     const unfinished = new Map<number, () => void>()

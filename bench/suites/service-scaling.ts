@@ -60,11 +60,34 @@ async function runScaling(plan: Plan): Promise<SuiteOutput> {
         samples.add(String(processCount), name, value)
         plan.log(`  service-scaling: ${processCount} processes: ${name}: ${value.toPrecision(3)}`)
       }
-      await withHost(plan, processCount, (host) => measureHost(plan, host, record))
+      await withHost(plan, processCount, (host) =>
+        whileSaturated(host, () => measureHost(plan, host, record)),
+      )
     }
     samples.add('2', 'speedup', await withHost(plan, 2, (host) => measureRealSpeedup(plan, host)))
   }
   return { sections: [speedupSection(samples), costSection(samples)] }
+}
+
+/**
+ * Runs `work` with the client on one core and all brokers on another, where a request does not preempt the running
+ * broker. Requests then queue up at each of N brokers, as they do at one broker and at N saturated cores. Otherwise
+ * the client would be the bottleneck, and N brokers would pay for a wakeup and a commit per request.
+ */
+async function whileSaturated({ pids }: Host, work: () => Promise<void>): Promise<void> {
+  const cores = allowedCores()
+  for (const pid of pids) await run('chrt', ['--all-tasks', '--batch', '--pid', '0', String(pid)])
+  await pin(pids, '1')
+  await pin([process.pid], '0')
+  await work().finally(() => pin([process.pid], cores))
+}
+
+function allowedCores(): string {
+  return /Cpus_allowed_list:\s*(\S+)/.exec(readFileSync('/proc/self/status', 'utf8'))![1]!
+}
+
+async function pin(pids: readonly number[], cores: string): Promise<void> {
+  for (const pid of pids) await run('taskset', ['-a', '-p', '-c', cores, String(pid)])
 }
 
 async function measureHost(plan: Plan, host: Host, record: (name: string, value: number) => void) {
@@ -72,7 +95,7 @@ async function measureHost(plan: Plan, host: Host, record: (name: string, value:
   for (const workload of SCALING_WORKLOADS) {
     const count = Math.ceil(workload.operationCount * plan.scale) * processCount
     const round = await workload.prepare(host)
-    await round(count)
+    await round(count * (workload.warmUpFactor ?? 1))
     const seconds = await secondsDuring(pids, eventLoopSeconds, () => round(count))
     record(workload.name, (Math.max(...seconds) / count) * 1e6)
     record(`${workload.name}, all`, (sum(seconds) / count) * 1e6)
@@ -131,18 +154,17 @@ async function measureRealSpeedup(plan: Plan, host: Host): Promise<number> {
     }),
   )
   const durationOn = async (cores: string): Promise<number> => {
-    for (const pid of [process.pid, ...host.pids])
-      await run('taskset', ['-a', '-p', '-c', cores, String(pid)])
+    await pin([process.pid, ...host.pids], cores)
     const startMs = performance.now()
     await runConcurrently(BATCH_COUNT * plan.scale, senders.length, (_, caller) => senders[caller]!())
     return performance.now() - startMs
   }
-  const allowedCores = /Cpus_allowed_list:\s*(\S+)/.exec(readFileSync('/proc/self/status', 'utf8'))![1]!
+  const cores = allowedCores()
   try {
     await durationOn('0,1')
     return (await durationOn('0')) / (await durationOn('0,1'))
   } finally {
-    await run('taskset', ['-a', '-p', '-c', allowedCores, String(process.pid)])
+    await pin([process.pid], cores)
   }
 }
 

@@ -1,4 +1,5 @@
 import { existsSync } from 'node:fs'
+import { setFlagsFromString } from 'node:v8'
 import type { Environment } from '../../base/environment.ts'
 import type { Logger } from '../../base/logger.ts'
 import type { BrokerSettings } from '../../broker/broker-settings.ts'
@@ -41,5 +42,15 @@ export const startBroker: StartBroker = async (options, defaults, environment, l
   restrictDataDirectory(root, logger)
   const broker = await Broker.start({ options, ...defaults, environment, logger, processId: process.pid })
   await directories?.recordProcessCount(nodeFileSystem, root, 1, logger)
+  disablePretenuring()
   return broker
+}
+
+/**
+ * Stops V8 from allocating objects directly in the old generation. V8 starts to do so for the objects of requests
+ * once these have queued up, and every later request then survives until a full collection. Call this after
+ * startup, because a changed flag invalidates the code cache of Node.js.
+ */
+export function disablePretenuring(): void {
+  setFlagsFromString('--no-allocation-site-pretenuring')
 }

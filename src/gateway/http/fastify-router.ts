@@ -28,7 +28,7 @@ import {
   type ProblemName,
 } from './problem.ts'
 import { coerceParameters, fastifySchemaOf, formatValidationError } from './request-validation.ts'
-import { internalErrorResponse, SECURITY_HEADERS, serveRoute } from './serve-route.ts'
+import { internalErrorResponse, SECURITY_HEADERS, sendResponse, serveRoute } from './serve-route.ts'
 
 export interface FastifyRouterOptions {
   readonly routes: Iterable<HttpRoute>
@@ -327,7 +327,9 @@ async function handle(
     if (typeof body === 'object' && 'pipe' in body) exchange.isTimed = false
     const bytes = typeof body === 'string' ? body.length : 0
     const fits = bytes <= SMALL_RESPONSE_BYTES || connection.chargeResponse(exchange, bytes)
-    void send(reply, fits ? result : memoryLimitResponse())
+    if (fits && bytes > 0 && result.contentType === 'application/json')
+      sendResponse(response, result, 'application/json; charset=utf-8')
+    else void send(reply, fits ? result : memoryLimitResponse())
   } finally {
     if (typeof body === 'object' && 'pipe' in body && !body.closed) onStreamClosed(body, response, end)
     else end()

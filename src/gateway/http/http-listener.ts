@@ -19,7 +19,7 @@ import { loadRouter } from './load-router.ts'
 import { OriginGuard } from './origin-guard.ts'
 import { gatewayProblemResponse, limitReachedResponse } from './problem.ts'
 import { RevocationMonitor } from './revocation-monitor.ts'
-import { internalErrorResponse, SECURITY_HEADERS, serveRoute } from './serve-route.ts'
+import { internalErrorResponse, sendResponse, serveRoute } from './serve-route.ts'
 
 export interface HttpListenerOptions extends SocketListenerOptions {
   /** The routes to serve. They must be registered before the listener opens. */
@@ -291,9 +291,9 @@ export class HttpListener {
   #serve(exchange: HttpExchange, route: HttpRoute | undefined, rejection: HttpResponse | null): void {
     const { connection, request, response } = exchange
     if (request.socket.destroyed) return
-    if (rejection !== null) send(response, rejection)
+    if (rejection !== null) sendResponse(response, rejection)
     else if (!connection.reserveBody(exchange))
-      send(response, limitReachedResponse('too many requests are in progress', MEMORY_LIMIT_NAME))
+      sendResponse(response, limitReachedResponse('too many requests are in progress', MEMORY_LIMIT_NAME))
     else if (route !== undefined) this.#closeOnError(exchange, this.#serveDirectly(route, request, response))
     else if (this.#router !== null) this.#router.serve(exchange)
     else this.#closeOnError(exchange, this.#loadRouterAndServe(exchange))
@@ -317,7 +317,7 @@ export class HttpListener {
       body: undefined,
       aborted: abortController.signal,
     }
-    send(response, await serveRoute(route, routeRequest, this.#endpoint.errorBoundary))
+    sendResponse(response, await serveRoute(route, routeRequest, this.#endpoint.errorBoundary))
   }
 
   async #loadRouterAndServe(exchange: HttpExchange): Promise<void> {
@@ -326,7 +326,7 @@ export class HttpListener {
       const router = await this.#loadRouter()
       router.serve(exchange)
     } catch (error) {
-      send(response, internalErrorResponse(error, request.url ?? '/', this.#endpoint.errorBoundary))
+      sendResponse(response, internalErrorResponse(error, request.url ?? '/', this.#endpoint.errorBoundary))
     }
   }
 
@@ -343,20 +343,6 @@ export class HttpListener {
 
 function pathOf({ url = '/' }: IncomingMessage): string {
   return url.split('?', 1)[0]!
-}
-
-/** Sends a response without Fastify. The body must not be a stream. */
-function send(response: ServerResponse, { status, contentType, headers, body }: HttpResponse): void {
-  // A cached buffer is shared between responses, so that slow clients do not each hold a copy.
-  const bytes = typeof body === 'string' ? Buffer.from(body) : (body as Buffer)
-  response
-    .writeHead(status, {
-      ...SECURITY_HEADERS,
-      ...headers,
-      'content-type': contentType,
-      'content-length': bytes.length,
-    })
-    .end(bytes)
 }
 
 /** Sets `Connection: close` on the response, unless its headers have already been sent. */

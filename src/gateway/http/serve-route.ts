@@ -1,3 +1,4 @@
+import type { ServerResponse } from 'node:http'
 import type { ErrorBoundary } from '../../base/error-boundary.ts'
 import { ProblemError } from '../../endpoint/http-problem.ts'
 import type { HttpRequest, HttpResponse, HttpRoute } from '../../endpoint/http-route.ts'
@@ -10,6 +11,31 @@ export const SECURITY_HEADERS = {
   'cache-control': 'no-store',
   'referrer-policy': 'no-referrer',
   'x-content-type-options': 'nosniff',
+}
+
+const SECURITY_FIELDS = Object.entries(SECURITY_HEADERS).flat()
+
+/** Sends a response without Fastify, whose reply object costs 5 % of a rate limit check. The body is no stream. */
+export function sendResponse(
+  response: ServerResponse,
+  result: HttpResponse,
+  contentType = result.contentType,
+): void {
+  const { status, headers, body } = result
+  // A flat list of names and values. Extending a copied object would create a hidden class for each response.
+  const fields = [...SECURITY_FIELDS]
+  for (const key in headers) {
+    const name = key.toLowerCase()
+    if (name in SECURITY_HEADERS) fields[fields.indexOf(name) + 1] = headers[key]!
+    else fields.push(name, headers[key]!)
+  }
+  fields.push(
+    'content-type',
+    contentType,
+    'content-length',
+    String(Buffer.byteLength(body as string | Buffer)),
+  )
+  response.writeHead(status, fields).end(body)
 }
 
 /** Authorizes a request and runs its route handler. Errors are converted to problem responses. */

@@ -11,6 +11,7 @@ import type { HttpRequest, HttpRoute } from '../../../endpoint/http-route.ts'
 import { CliError, EXIT_FAILED, EXIT_OK } from '../../common/cli-error.ts'
 import { translateBrokerError } from '../broker-errors.ts'
 import { LOG_LEVELS } from '../broker-logger.ts'
+import { disablePretenuring } from '../start-broker.ts'
 import { Channel } from './channel.ts'
 import { forWholeHost } from './host-routes.ts'
 import type { ProcessApi, SupervisorApi } from './protocol.ts'
@@ -104,9 +105,16 @@ process.on('uncaughtException', (error) => {
 const options = BrokerOptions.from(new Map(values))
 try {
   const environment = systemEnvironment
-  await serve(
-    await Broker.start({ options, ...defaults, environment, logger, processId: process.pid, supervision }),
-  )
+  const broker = await Broker.start({
+    options,
+    ...defaults,
+    environment,
+    logger,
+    processId: process.pid,
+    supervision,
+  })
+  disablePretenuring()
+  await serve(broker)
   // The response shows that the supervisor has received all log lines.
   await supervisor.call('onStopping')
   process.exit(EXIT_OK)

@@ -24,7 +24,7 @@ interface OpenBatch {
   readonly origin: CheckOrigin
   readonly results: CheckResult[]
   /**
-   * Each partition's reply, if the request has an Idempotency-Key. Every partition then gets the whole batch,
+   * Each partition's reply, if the request has an Idempotency-Key or only one check. Every partition then gets the whole batch,
    * once, so that its stored reply does not depend on how a broker has split the batch.
    */
   readonly replies: Map<number, Promise<PartitionResult>> | null
@@ -74,8 +74,34 @@ export class LimitChecker {
   ): Promise<CheckBatchResult | Rejected> {
     const cached = this.#getOrCreateDomain(domain)
     cached?.markActive()
+    if (cached?.isByKey !== false || cached.hasLocalLimits || checks.length > 1)
+      return this.#checkAll(
+        domain,
+        cached,
+        checks,
+        origin,
+        origin?.idempotency === undefined ? null : new Map(),
+      )
+    // The most common request needs no splitting by partition.
+    const partition = origin?.partition ?? this.#port.partitionOf(domain)
+    const reply = await this.#sender.send(domain, partition, checks, origin)
+    if (
+      !isRejected(reply) &&
+      reply.isByKey !== true &&
+      !reply.results.some((result) => 'partition' in result)
+    )
+      return reply
+    return this.#checkAll(domain, cached, checks, origin, new Map([[partition, Promise.resolve(reply)]]))
+  }
+
+  async #checkAll(
+    domain: string,
+    cached: CachedDomain | null,
+    checks: readonly LimitCheck[],
+    origin: CheckOrigin,
+    replies: OpenBatch['replies'],
+  ): Promise<CheckBatchResult | Rejected> {
     const isLocal = cached?.hasLocalLimits === true && !needsLeader(origin) && !this.#port.isLeaderFor(domain)
-    const replies = origin?.idempotency === undefined ? null : new Map()
     const results = new Array<CheckResult>(checks.length)
     const batch: OpenBatch = {
       domain,
