@@ -61,7 +61,7 @@ async function runScaling(plan: Plan): Promise<SuiteOutput> {
         plan.log(`  service-scaling: ${processCount} processes: ${name}: ${value.toPrecision(3)}`)
       }
       await withHost(plan, processCount, (host) =>
-        whileSaturated(host, () => measureHost(plan, host, record)),
+        onSeparateCores(host, () => measureHost(plan, host, record)),
       )
     }
     samples.add('2', 'speedup', await withHost(plan, 2, (host) => measureRealSpeedup(plan, host)))
@@ -71,10 +71,9 @@ async function runScaling(plan: Plan): Promise<SuiteOutput> {
 
 /**
  * Runs `work` with the client on one core and all brokers on another, where a request does not preempt the running
- * broker. Requests then queue up at each of N brokers, as they do at one broker and at N saturated cores. Otherwise
- * the client would be the bottleneck, and N brokers would pay for a wakeup and a commit per request.
+ * broker. Otherwise N lightly loaded brokers would pay for a wakeup and a commit per request, and one would not.
  */
-async function whileSaturated({ pids }: Host, work: () => Promise<void>): Promise<void> {
+async function onSeparateCores({ pids }: Host, work: () => Promise<void>): Promise<void> {
   const cores = allowedCores()
   for (const pid of pids) await run('chrt', ['--all-tasks', '--batch', '--pid', '0', String(pid)])
   await pin(pids, '1')
