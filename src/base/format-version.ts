@@ -2,7 +2,7 @@
  * The version of Millrace's own formats in data directories, metadata records and backups. Raising it rejects
  * all existing data (ADR 53). A change that must allow a rolling upgrade uses a feature level instead.
  */
-export const FORMAT_VERSION = 8
+export const FORMAT_VERSION = 9
 
 /** Returns the error message for `subject`, such as "the backup", whose format version is not supported. */
 export function unsupportedFormatMessage(subject: string, version: number, adviceIfOlder: string): string {

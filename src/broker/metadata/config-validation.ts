@@ -64,7 +64,7 @@ export function reservedLengthFor({ resource, name }: ConfigAlteration): number 
 }
 
 /** A config resource type whose configs have option definitions. */
-type ResourceWithOptions = Exclude<ConfigResource, 'access'>
+type ResourceWithOptions = Exclude<ConfigResource, 'access' | 'cluster' | 'link'>
 
 /** The option definitions of each resource type. */
 const OPTIONS_BY_RESOURCE: {
@@ -151,6 +151,8 @@ const ERRORS: Readonly<Record<ConfigResource, { readonly name: ErrorName; readon
   'client-metrics': { name: 'INVALID_REQUEST', value: 'INVALID_CONFIG' },
   'client-quota': { name: 'INVALID_REQUEST', value: 'INVALID_REQUEST' },
   access: { name: 'INVALID_REQUEST', value: 'INVALID_REQUEST' },
+  cluster: { name: 'INVALID_REQUEST', value: 'INVALID_REQUEST' },
+  link: { name: 'INVALID_REQUEST', value: 'INVALID_REQUEST' },
 }
 
 /**
@@ -182,7 +184,7 @@ export function planConfigChanges(
       continue
     }
     if (value === null) return reject('INVALID_REQUEST', `Config ${name} must have a value`)
-    if (resource === 'access') {
+    if (resource === 'access' || resource === 'cluster' || resource === 'link') {
       planned.set(name, value)
       continue
     }
@@ -275,6 +277,8 @@ function validateCombination(
     case 'client-metrics':
     case 'client-quota':
     case 'access':
+    case 'cluster':
+    case 'link':
       return null
     case 'broker': {
       const isLocalBroker = name === String(image.nodeId)

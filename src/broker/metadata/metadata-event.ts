@@ -6,13 +6,22 @@ import type { TopicExpansion } from './topic-expansions.ts'
 
 /**
  * The resource types that have configs. `client-metrics` is a client metrics subscription (KIP-714),
- * `client-quota` is a quota entity (KIP-546), and `access` is an entry in the user, ACL and token tables.
+ * `client-quota` is a quota entity (KIP-546), and `access` is an entry in the user, ACL and token tables. `cluster`
+ * holds state of the whole cluster that is no broker config, and `link` is a link to another cluster.
  */
 export type ConfigResource = 'topic' | NonTopicResource
 
 /** A resource type whose configs are stored by name. Topic configs are part of the topic instead. */
 export type NonTopicResource = (typeof NON_TOPIC_RESOURCES)[number]
-export const NON_TOPIC_RESOURCES = ['broker', 'group', 'client-metrics', 'client-quota', 'access'] as const
+export const NON_TOPIC_RESOURCES = [
+  'broker',
+  'group',
+  'client-metrics',
+  'client-quota',
+  'access',
+  'cluster',
+  'link',
+] as const
 export const CONFIG_RESOURCES = ['topic', ...NON_TOPIC_RESOURCES] as const
 
 /** A change to one config: the new value, or null to delete the config. */

@@ -94,6 +94,10 @@ export interface MetadataImage {
    * can keep a reference.
    */
   readonly access: ReadonlyMap<string, ReadonlyMap<string, string>>
+  /** State of the whole cluster that clients cannot alter as a config, such as the services' partition counts. */
+  readonly clusterState: ReadonlyMap<string, ReadonlyMap<string, string>>
+  /** The stored links to other clusters, by name. Read them with `linkOf`. */
+  readonly links: ReadonlyMap<string, ReadonlyMap<string, string>>
 }
 
 const NO_CONFIGS: ReadonlyMap<string, string> = new Map()
@@ -124,11 +128,15 @@ export class MetadataState implements MetadataImage {
     'client-metrics': new Map(),
     'client-quota': new Map(),
     access: new Map(),
+    cluster: new Map(),
+    link: new Map(),
   }
   readonly configuredGroups = this.configs.group
   readonly clientMetrics = this.configs['client-metrics']
   readonly clientQuotas = this.configs['client-quota']
   readonly access = this.configs.access
+  readonly clusterState = this.configs.cluster
+  readonly links = this.configs.link
   readonly #namesByCollisionKey = new Map<string, Set<string>>()
   readonly #internedIds = new Map<ReplicaId, ReplicaId>()
   lastIssued: IssuedIds = { brokerId: 0, brokerEpoch: -1, generation: 0, restoredTerm: 0 }

@@ -2,6 +2,7 @@ import { assert } from '../../base/assert.ts'
 import type { Uuid } from '../../base/uuid.ts'
 import { SOURCE_OPTIONS } from '../../extensions/service-topics-and-configs.ts'
 import { BROKER_LIST_OPTIONS, REPLACING_OPTION } from '../../model/broker/broker-state.ts'
+import { LINKS_MAX } from '../../model/broker/link.ts'
 import { ERROR_CODES } from '../../protocol/error-codes.ts'
 import { FIRST_GENERATION, replicaIdOf } from '../../raft/model/replica-id.ts'
 import { idFloorForTerm } from '../../raft/model/unsafe-recovery-term-gap.ts'
@@ -371,6 +372,10 @@ export class MetadataMachine implements StateMachine<MetadataCommand, MetadataEv
         return lookUpConfigs(this.state.clientQuotas, name, 'client', QUOTA_ENTITIES_MAX)
       case 'access':
         return lookUpConfigs(this.state.access, name, 'user or resource', ACCESS_ENTRIES_MAX)
+      case 'cluster':
+        return this.state.configsOf(resource, name)
+      case 'link':
+        return lookUpConfigs(this.state.links, name, 'link', LINKS_MAX)
       case 'broker':
         return name === '' || (BROKER_ID_PATTERN.test(name) && this.state.brokers.has(Number(name)))
           ? this.state.brokerConfigs(name)

@@ -5,8 +5,8 @@ import type { CommandOf } from './metadata-command.ts'
 import type { MetadataEvent } from './metadata-event.ts'
 import type { MetadataImage, TopicImage } from './metadata-image.ts'
 
-/** The entry of `MetadataImage.access` that has each service's partition count. */
-const SERVICE_PARTITIONS_ENTRY = 'cluster:service-partitions'
+/** The entry of `MetadataImage.clusterState` that has each service's partition count. */
+const SERVICE_PARTITIONS_ENTRY = 'service-partitions'
 
 /**
  * Returns the event that stores the partition counts of a new cluster's services, if a registration is the first
@@ -14,19 +14,19 @@ const SERVICE_PARTITIONS_ENTRY = 'cluster:service-partitions'
  */
 export function planServicePartitions(
   { servicePartitions = [] }: CommandOf<'register-broker'>,
-  { access }: Pick<MetadataImage, 'access'>,
+  { clusterState }: Pick<MetadataImage, 'clusterState'>,
 ): MetadataEvent[] {
-  if (servicePartitions.length === 0 || access.has(SERVICE_PARTITIONS_ENTRY)) return []
+  if (servicePartitions.length === 0 || clusterState.has(SERVICE_PARTITIONS_ENTRY)) return []
   const changes = servicePartitions.map(([service, count]) => [service, String(count)] as const)
-  return [{ kind: 'configs-changed', resource: 'access', name: SERVICE_PARTITIONS_ENTRY, changes }]
+  return [{ kind: 'configs-changed', resource: 'cluster', name: SERVICE_PARTITIONS_ENTRY, changes }]
 }
 
 /** Returns the partition count that the cluster has stored for a service, or null if the count is not configurable. */
 export function storedPartitionCount(
-  { access }: Pick<MetadataImage, 'access'>,
+  { clusterState }: Pick<MetadataImage, 'clusterState'>,
   service: string,
 ): number | null {
-  const count = access.get(SERVICE_PARTITIONS_ENTRY)?.get(service)
+  const count = clusterState.get(SERVICE_PARTITIONS_ENTRY)?.get(service)
   return count === undefined ? null : Number(count)
 }
 

@@ -1,0 +1,94 @@
+import type { Owner } from '../security/owner.ts'
+
+/** The maximum number of links of one cluster. */
+export const LINKS_MAX = 16
+
+/** The TLS settings of a link, as PEM text. A link never names a file, which would be read on the broker. */
+export interface LinkTls {
+  /** Replaces the default trusted CAs. */
+  readonly ca?: string
+  readonly cert?: string
+  /** Encrypted. */
+  readonly key?: string
+}
+
+/** The SASL credentials of a link. */
+export interface LinkLogin {
+  readonly mechanism: 'plain' | 'scram-sha-256' | 'scram-sha-512'
+  readonly username: string
+  /** Encrypted. */
+  readonly password: string
+}
+
+/** What a link shares with the built-in services of another Millrace cluster. */
+export interface LinkServices {
+  /** The other cluster's HTTP addresses, as origins. Requests use the link's TLS settings and login. */
+  readonly urls: readonly string[]
+  /** The counter namespaces whose contributions this cluster merges. */
+  readonly counters: readonly string[]
+  /** The rate limit domains whose home is the other cluster. */
+  readonly limits: readonly string[]
+}
+
+/**
+ * A one-way link that copies from another cluster, as stored in the metadata. Encrypted fields are `Keyring`
+ * values with the context `linkSecretContext(name)`.
+ */
+export interface Link {
+  readonly name: string
+  /** The source's Kafka bootstrap addresses, as `host:port`. */
+  readonly bootstrap: readonly string[]
+  /** The source's cluster ID when the link was added. A cluster with another ID is not read. */
+  readonly sourceClusterId: string
+  readonly tls?: LinkTls
+  readonly login?: LinkLogin
+  /** The names of the source topics to mirror. `*` matches any characters. */
+  readonly topics: readonly string[]
+  /** Prepended to the name of each mirror topic. */
+  readonly prefix: string
+  /** The groups whose offsets are copied. `*` matches any characters. */
+  readonly groups: readonly string[]
+  readonly copiesAcls: boolean
+  /** The maximum fetch rate of each broker. Absent if the link is not throttled. */
+  readonly bytesPerSecondMax?: number
+  readonly isPaused: boolean
+  readonly services?: LinkServices
+  /** The link acts with the current permissions of this user. */
+  readonly owner?: Owner
+}
+
+/** Returns the `Keyring` context of a link's secrets. */
+export function linkSecretContext(name: string): string {
+  return `link ${name}`
+}
+
+/** The link that writes a mirror topic, and the topic that it reads. */
+export interface MirrorSource {
+  readonly link: string
+  readonly topic: string
+  /** The source topic's ID, or '' if the source reports none. */
+  readonly topicId: string
+  /**
+   * `sealing` is the last step of a promotion or failover. Each leader stops fetching, aborts the open
+   * transactions and clears the producer state. The topic becomes writable when all partitions are `sealed`.
+   */
+  readonly phase: 'mirroring' | 'sealing'
+}
+
+/** The progress of one partition of a mirror topic, as its leader reports it. Unknown values are null. */
+export interface MirrorPartitionStatus {
+  readonly topic: string
+  readonly partition: number
+  /**
+   * `diverged`: the source's records or topic ID differ from the mirror's. `overtaken`: the source has deleted
+   * records that were not copied. Both last until an operator acts. `unavailable`: an error that is retried.
+   */
+  readonly state: 'starting' | 'mirroring' | 'paused' | 'unavailable' | 'diverged' | 'overtaken' | 'sealed'
+  readonly error: string | null
+  /** The local high watermark. */
+  readonly endOffset: number | null
+  /** The source's high watermark at the latest fetch. */
+  readonly sourceEndOffset: number | null
+  /** The time since the mirror last had everything that the source had committed, on a monotonic clock. */
+  readonly lagMs: number | null
+}
