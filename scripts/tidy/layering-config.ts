@@ -224,6 +224,7 @@ export const LAYERS: readonly Layer[] = [
   { folder: 'src/broker/', mayImport: ['src/'], mayNotImport: ['src/broker/startup/'] },
   { folder: 'src/broker/auth/', mayImport: ['src/'], mayNotImport: ['src/broker/startup/'] },
   { folder: 'src/broker/service-host/', mayImport: ['src/'], mayNotImport: ['src/broker/startup/'] },
+  { folder: 'src/broker/mirror/', mayImport: ['src/'], mayNotImport: ['src/broker/startup/'] },
   { folder: 'src/broker/share/', mayImport: ['src/'], mayNotImport: ['src/broker/startup/'] },
   { folder: 'src/broker/startup/', mayImport: ['src/'] },
   {

@@ -4,6 +4,7 @@ import type { HttpSender } from '../base/http-sender.ts'
 import type { Logger } from '../base/logger.ts'
 import type { Network } from '../base/network.ts'
 import type { HttpRoute } from '../endpoint/http-route.ts'
+import type { openNegotiated } from '../kafka-client/connection/version-negotiation.ts'
 import type { saltPassword } from '../protocol/scram/keys.ts'
 import type { BuiltInService } from '../state-machine/service/define-service.ts'
 import type { FileSystem } from '../storage/files/file-system.ts'
@@ -41,6 +42,8 @@ export interface BrokerSettings {
     dispatcher: RequestDispatcher,
     saslOptionsFor: SaslOptionsLookup,
   ) => Promise<readonly ClientListener[]>
+  /** Opens a connection to a broker of a link's source. Default: real TCP sockets. */
+  readonly openSourceConnection?: typeof openNegotiated
   /** Hashes client passwords. Default: hashing on a worker thread. */
   readonly hashPassword?: typeof saltPassword
   /** Additional routes to serve if the broker has an HTTP listener. */

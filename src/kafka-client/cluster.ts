@@ -38,6 +38,8 @@ interface ClusterOptions extends ClientSecurity {
    * connection, which then carries every request that does not need a specific broker.
    */
   readonly connect?: (options: ConnectionOptions, nodeId?: number) => Promise<Connection>
+  /** Opens and authenticates each connection to a remote broker. Default: `openNegotiated`. */
+  readonly open?: typeof openNegotiated
   /** A custom authenticator. Takes precedence over `sasl`. */
   readonly login?: ClientAuthenticator
   /** The client ID, used in broker logs and quotas. Default: `millrace`. */
@@ -72,6 +74,9 @@ const STALE_METADATA_ERRORS = new Set([
 ])
 const STALE_COORDINATOR_ERRORS = new Set(['NOT_COORDINATOR', 'COORDINATOR_NOT_AVAILABLE'])
 
+/** The maximum number of brokers in a Metadata response. The client may try to connect to each. */
+const BROKERS_MAX = 2_000
+
 const KEY_TYPE_GROUP = 0
 const KEY_TYPE_TRANSACTION = 1
 /** Distinguishes transactional IDs from group IDs in the coordinator cache. */
@@ -104,7 +109,8 @@ export class Cluster {
     const { connectTimeoutMs = 10_000, requestTimeoutMs = 30_000 } = options
     const shared = { ssl, environment, clientId, connectTimeoutMs, requestTimeoutMs, stalls: this.stalls }
     const login = options.login ?? (sasl === undefined ? null : new SaslClient(sasl, environment))
-    const connect = options.connect ?? ((target: ConnectionOptions) => openNegotiated(target, login))
+    const { open = openNegotiated } = options
+    const connect = options.connect ?? ((target: ConnectionOptions) => open(target, login))
     this.#isInProcess = options.connect !== undefined
     this.#pool = new BrokerPool(options.bootstrap, options.environment, (address, nodeId) =>
       connect({ ...shared, address }, nodeId),
@@ -333,6 +339,8 @@ export class Cluster {
       allowAutoTopicCreation,
     })
     throwOnError(response.errorCode, 'fetch metadata')
+    if (response.brokers.length > BROKERS_MAX)
+      throw new InvalidResponseError(`the broker's metadata lists more than ${BROKERS_MAX} brokers`)
     if (response.brokers.length > 0) {
       const localBroker = this.#localBroker
       this.#pool.update(

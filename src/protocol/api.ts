@@ -204,8 +204,10 @@ export function decodeResponse<Name extends ApiName>(
   version: number,
   correlationId: number,
   frame: Buffer,
+  elementsMax?: number,
 ): IncomingResponseOf<Name> {
   const reader = new Reader(frame)
+  if (elementsMax !== undefined) reader.elementsLeft = elementsMax
   const receivedId = readResponseHeader(reader, api as Api, version)
   if (receivedId !== correlationId) {
     throw new MalformedError(`the response has correlation id ${receivedId}, expected ${correlationId}`)

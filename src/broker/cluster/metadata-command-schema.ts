@@ -12,6 +12,7 @@ import {
   type PeerSchema,
   tupleOf,
 } from '../../base/peer-schemas.ts'
+import type { MirrorSource } from '../../model/broker/link.ts'
 import { isReplicaId } from '../../raft/model/replica-id.ts'
 import type { PeerAddress } from '../metadata/broker-image.ts'
 import type { FeatureRange } from '../metadata/features.ts'
@@ -37,6 +38,12 @@ const isIndex = integerInRange(0, INT32_MAX)
 const isInt32 = integerInRange(-INT32_MAX - 1, INT32_MAX)
 export const isKafkaString = boundedString(TEXT_LENGTH_MAX)
 const isOwner = optional(isKafkaString)
+const isMirrorSource = objectOf<MirrorSource>({
+  link: isKafkaString,
+  topic: isKafkaString,
+  topicId: isKafkaString,
+  phase: oneOf('mirroring', 'sealing'),
+})
 const isFeatureName = boundedString(FEATURE_LENGTH_MAX)
 const isFeatureLevel = integerInRange(0, FEATURE_LEVEL_MAX)
 const BROKER_FIELDS = { brokerId: isNodeId, brokerEpoch: integerInRange(-1) }
@@ -75,6 +82,7 @@ const COMMAND_SCHEMAS: { readonly [Kind in MetadataCommand['kind']]: PeerSchema<
         assignment: nullOr(listOf(objectOf({ index: isInt32, replicas: isNodeList }), ITEMS_MAX)),
         configs: listOf(tupleOf(isKafkaString, nullOr(isKafkaString)), ITEMS_MAX),
         owner: isOwner,
+        mirror: optional(isMirrorSource),
       }),
       ITEMS_MAX,
     ),
@@ -86,7 +94,12 @@ const COMMAND_SCHEMAS: { readonly [Kind in MetadataCommand['kind']]: PeerSchema<
   }),
   'create-partitions': objectOf<Fields<'create-partitions'>>({
     topics: listOf(
-      objectOf({ name: isKafkaString, count: isInt32, assignment: nullOr(listOf(isNodeList, ITEMS_MAX)) }),
+      objectOf({
+        name: isKafkaString,
+        count: isInt32,
+        assignment: nullOr(listOf(isNodeList, ITEMS_MAX)),
+        link: optional(isKafkaString),
+      }),
       ITEMS_MAX,
     ),
     validateOnly: booleanValue,
@@ -106,6 +119,7 @@ const COMMAND_SCHEMAS: { readonly [Kind in MetadataCommand['kind']]: PeerSchema<
           }),
           ITEMS_MAX,
         ),
+        mirror: optional(objectOf({ from: nullOr(isMirrorSource), to: nullOr(isMirrorSource) })),
         preconditions: optional(listOf(objectOf({ user: isKafkaString, keys: isKafkaString }), ITEMS_MAX)),
       }),
       ITEMS_MAX,

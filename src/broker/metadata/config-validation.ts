@@ -1,5 +1,6 @@
 import { type OptionDefinition, parseOption, splitList, unknownOptionMessage } from '../../base/options.ts'
 import { BROKER_LIST_OPTIONS } from '../../model/broker/broker-state.ts'
+import type { MirrorSource } from '../../model/broker/link.ts'
 import { DERIVED_CREDENTIAL_TABLES } from '../../model/security/credential-changes.ts'
 import type { ErrorName } from '../../protocol/error-codes.ts'
 import { brokerOptions } from '../options/broker-option-table.ts'
@@ -15,6 +16,7 @@ import { groupOptions } from '../options/group-options.ts'
 import { GroupConfigValues } from '../options/group-settings.ts'
 import { NO_JVM } from '../options/ignored-option-reasons.ts'
 import { brokerOptionDefinitionOf, parseListenerOptionName } from '../options/listener-options.ts'
+import { isSameMirror, MIRROR_CONFIG_NAMES, mirrorConfigsOf, mirrorOf } from '../options/mirror-configs.ts'
 import {
   type DynamicBrokerConfigs,
   isTopicOption,
@@ -179,6 +181,11 @@ export function planConfigChanges(
     if (seenNames.has(name))
       return reject('INVALID_REQUEST', `Config ${name} appears more than once in the request`)
     seenNames.add(name)
+    if (resource === 'topic' && MIRROR_CONFIG_NAMES.includes(name)) {
+      // A tool may write back the configs that it has read.
+      if (value === (current.get(name) ?? null)) continue
+      return reject('INVALID_CONFIG', `${name} is read-only: use 'millrace link' to change a mirror`)
+    }
     if (operation === 'delete') {
       planned.set(name, null)
       continue
@@ -205,10 +212,23 @@ export function planConfigChanges(
   if (resource === 'topic') {
     planOwners(planned, alteration.owner)
     for (const [name, value] of removalChanges(current, planned)) planned.set(name, value)
+    if (alteration.mirror && !planMirror(planned, mirrorOf(current), alteration.mirror))
+      return reject('INVALID_REQUEST', `The link of topic ${alteration.name} has changed in the meantime`)
   }
   if (resource === 'group') planDeadLetterOwner(planned, current, alteration.owner)
   const changes = [...planned].filter(([name, value]) => (current.get(name) ?? null) !== value)
   return { changes }
+}
+
+/** Adds a change of a topic's link to `planned`. Returns false if the change does not apply to `current`. */
+function planMirror(
+  planned: Map<string, string | null>,
+  current: MirrorSource | null,
+  { from, to }: NonNullable<ConfigAlteration['mirror']>,
+): boolean {
+  if (to === null) for (const name of MIRROR_CONFIG_NAMES) planned.set(name, null)
+  else for (const [name, value] of mirrorConfigsOf(to)) planned.set(name, value)
+  return isSameMirror(current, from) || isSameMirror(current, to)
 }
 
 /**

@@ -1,4 +1,5 @@
 import type { Uuid } from '../../base/uuid.ts'
+import type { MirrorSource } from '../../model/broker/link.ts'
 import type { StoredCredential } from '../../model/security/access-control.ts'
 import { ERROR_CODES, type ErrorName } from '../../protocol/error-codes.ts'
 import type { ReplicaId } from '../../raft/model/replica-id.ts'
@@ -30,6 +31,8 @@ export interface TopicCreation {
    * service.
    */
   readonly owner?: string | undefined
+  /** Creates a mirror topic. Only a link sets this. */
+  readonly mirror?: MirrorSource | undefined
 }
 
 /** Returns the request to create a topic with the broker's default partitions, replication and configs. */
@@ -59,6 +62,8 @@ export interface PartitionsAddition {
   readonly count: number
   /** The replicas of each new partition, or null to let the controller place them. */
   readonly assignment: BrokerAssignment | null
+  /** The link that adds the partitions, which must be the topic's link if it is a mirror. */
+  readonly link?: string | undefined
 }
 
 export type ConfigOperation = 'set' | 'delete' | 'append' | 'subtract'
@@ -79,6 +84,11 @@ export interface ConfigAlteration {
     readonly operation: ConfigOperation
     readonly value: string | null
   }[]
+  /**
+   * Attaches a topic to a link, changes its phase, or with a null `to` makes it writable. Only a link sets this.
+   * The alteration is rejected unless the topic is in the state `from` or `to`, so a late request does no harm.
+   */
+  readonly mirror?: { readonly from: MirrorSource | null; readonly to: MirrorSource | null } | undefined
   /** The alteration is rejected unless all of these passwords are unchanged. */
   readonly preconditions?: readonly StoredCredential[] | undefined
 }

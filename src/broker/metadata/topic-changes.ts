@@ -3,6 +3,7 @@ import { uuidFromString } from '../../base/uuid.ts'
 import { countHosts } from '../../model/broker/host.ts'
 import type { DecisionContext } from '../../state-machine/state-machine.ts'
 import type { BrokerOptions } from '../options/broker-options.ts'
+import { mirrorConfigsOf, mirrorOf, mirrorReadOnlyMessage } from '../options/mirror-configs.ts'
 import { isHiddenTopicConfig, ownerChanges } from '../options/service-topic-configs.ts'
 import { unfencedBrokers } from './broker-image.ts'
 import { brokerStatesOf, isBeingDrained, placeableBrokers } from './broker-states.ts'
@@ -69,6 +70,8 @@ export function planTopicCreation(
     configs.set(option, value.trim())
   }
   for (const [option, value] of ownerChanges(configs, creation.owner)) configs.set(option, value)
+  if (creation.mirror)
+    for (const [option, value] of mirrorConfigsOf(creation.mirror)) configs.set(option, value)
   const configError = validateTopicConfigs(configs, options, state.dynamicConfigs)
   if (configError !== null) return reject('INVALID_CONFIG', configError)
   return {
@@ -173,6 +176,9 @@ export function planPartitionsAddition(
   if (topic === undefined) return reject('UNKNOWN_TOPIC_OR_PARTITION', null)
   if (topic.internal)
     return reject('INVALID_REQUEST', `Cannot add partitions to internal topic ${topic.name}`)
+  const mirror = mirrorOf(topic.configs)
+  if (mirror?.link !== addition.link)
+    return reject('POLICY_VIOLATION', mirror ? mirrorReadOnlyMessage(mirror) : 'The topic is not a mirror')
   const from = topic.partitions.length
   if (addition.count === from)
     return reject('INVALID_PARTITIONS', `The topic already has ${from} partition(s)`)

@@ -1,7 +1,9 @@
 import { type OptionDefinition, type OptionValues, parseOption } from '../../base/options.ts'
+import type { MirrorSource } from '../../model/broker/link.ts'
 import type { SourceConfig } from '../../model/service-topic-option.ts'
 import type { Compression } from '../../protocol/record-batch.ts'
 import type { ServiceRecordRules } from '../../protocol/records-validation.ts'
+import { mirrorOf } from './mirror-configs.ts'
 import {
   type DynamicBrokerConfigs,
   NO_DYNAMIC_CONFIGS,
@@ -24,6 +26,8 @@ import { type TopicOption, type TopicOptionFields, topicOptions } from './topic-
  * configs. Durations are in milliseconds. For configs that allow it, -1 means unlimited.
  */
 export interface TopicConfig extends TopicOptionFields, SourceConfig {
+  /** The source of a mirror topic, which only its link can write. Null for an ordinary topic. */
+  readonly mirror: MirrorSource | null
   /** Whether records without a key are rejected. */
   readonly requiresKeys: boolean
   /** The rules that built-in services impose on produced records. */
@@ -76,6 +80,7 @@ export function topicConfigOf(
   const checksFencingTokens = value('fence.enable') || value('fence.required')
   return {
     ...(Object.fromEntries(fields) as TopicOptionFields),
+    mirror: mirrorOf(overrides),
     sourceValues: sourceValuesOf(overrides),
     serviceRules: recordRulesFor(sources),
     requiresKeys: isCompacted,

@@ -22,6 +22,7 @@ import type { GroupCoordinator } from '../coordinator/group-coordinator.ts'
 import type { TransactionCoordinator } from '../coordinator/transaction-coordinator.ts'
 import type { MetadataNode } from '../metadata/metadata-node.ts'
 import type { ProducerIdAllocator } from '../metadata/producer-id-allocator.ts'
+import type { LazyMirrors } from '../mirror/lazy-mirrors.ts'
 import type { ClientQuotas } from '../net/quotas/client-quotas.ts'
 import type { ConnectionQuotas } from '../net/quotas/connection-quotas.ts'
 import type { RequestDispatcher } from '../net/request-dispatcher.ts'
@@ -79,6 +80,7 @@ export interface BrokerComponents {
   readonly services: HostedServices
   readonly shareState: LazyShareState
   readonly shareDelivery: LazyShareDelivery
+  readonly mirrors: LazyMirrors
   readonly health: BrokerHealth
 }
 

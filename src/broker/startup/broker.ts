@@ -28,6 +28,7 @@ import { ENVELOPE_REQUEST, ENVELOPE_STEP } from '../envelope/envelope-schema.ts'
 import { dynamicOption } from '../metadata/dynamic-option.ts'
 import { METADATA_TOPIC } from '../metadata/internal-topics.ts'
 import type { BrokerMetrics } from '../metrics/broker-metrics.ts'
+import { LazyMirrors } from '../mirror/lazy-mirrors.ts'
 import type { KafkaListener } from '../net/kafka-listener.ts'
 import { processDescriptorBudget } from '../net/open-file-limit.ts'
 import type { BrokerOptions } from '../options/broker-options.ts'
@@ -291,6 +292,7 @@ async function openComponents(
   add(opened, { services: new HostedServices(settings.services, hosting) })
   add(opened, { shareState: new LazyShareState({ ...settings, ...opened }) })
   add(opened, { shareDelivery: new LazyShareDelivery({ ...settings, ...opened }) })
+  add(opened, { mirrors: new LazyMirrors(hosting) })
   const heldPartitions = () => opened.logMaintenance?.heldPartitions ?? []
   add(opened, { health: new BrokerHealth({ ...settings, ...opened, secretsKey, heldPartitions }) })
   await opened.services.start()
@@ -340,6 +342,7 @@ async function closeComponents(opened: Partial<OpenComponents>): Promise<void> {
   await security?.audit?.close()
   // A controlled shutdown requires a broker that has attached its partitions and registered its addresses.
   if (opened.gateways !== undefined) await member?.prepareShutdown()
+  opened.mirrors?.close()
   opened.logMaintenance?.close()
   opened.localTopics?.close()
   registry?.drain()

@@ -37,6 +37,8 @@ export interface ConnectionOptions extends SocketOptions {
   readonly clientId: string
   /** The default request timeout. */
   readonly requestTimeoutMs: number
+  /** The maximum size and number of array elements of a response, for a broker that is not trusted. */
+  readonly responseLimits?: { readonly bytesMax: number; readonly elementsMax: number }
 }
 
 /** The fields of a request. Omitted top-level fields have their schema defaults. */
@@ -124,7 +126,7 @@ export class Connection {
    * @throws ConnectionError if the broker is unreachable
    */
   static async open(options: ConnectionOptions): Promise<Connection> {
-    const reader = new ResponseReader()
+    const reader = new ResponseReader(options.responseLimits?.bytesMax)
     const socket = await openSocket(options, reader)
     const connection = new Connection(socketWire(socket), options)
     reader.onBytes = () => connection.#receive(reader)
@@ -230,11 +232,13 @@ export class Connection {
     options: RequestOptions = {},
   ): Promise<IncomingResponseOf<Name>> {
     const version = this.versionOf(api, options.versionMax)
+    const elementsMax = this.#options.responseLimits?.elementsMax
     return this.requestRaw(
       api,
       version,
       body,
-      (frame, correlationId) => decodeResponse(API_TABLE[api] as Api<Name>, version, correlationId, frame),
+      (frame, correlationId) =>
+        decodeResponse(API_TABLE[api] as Api<Name>, version, correlationId, frame, elementsMax),
       options,
     )
   }

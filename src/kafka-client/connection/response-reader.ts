@@ -21,8 +21,8 @@ export class ResponseReader implements DirectReader {
   /** Returns the buffer pool for the next response, or null to allocate a new buffer. */
   bufferPool: () => FrameAllocator | null = () => null
 
-  constructor() {
-    this.#splitter = new FrameSplitter(RESPONSE_BYTES_MAX, {
+  constructor(bytesMax = RESPONSE_BYTES_MAX) {
+    this.#splitter = new FrameSplitter(bytesMax, {
       acquire: (bytesMin, preferredBytes) =>
         this.bufferPool()?.acquire(bytesMin, preferredBytes) ?? Buffer.allocUnsafeSlow(bytesMin),
       release: (buffer) => this.bufferPool()?.release(buffer),

@@ -8,6 +8,8 @@ import type { ClientAuthenticator } from './sasl-client.ts'
 
 const SOFTWARE = { clientSoftwareName: 'millrace', clientSoftwareVersion: '0.1.0' }
 const CORRELATION_ID_BYTES = 4
+/** The maximum number of APIs and features in an ApiVersions response. */
+const ELEMENTS_MAX = 10_000
 
 /**
  * Connects to a broker, negotiates API versions, and authenticates if `login` is provided.
@@ -65,7 +67,9 @@ function requestApiVersions(connection: Connection, version: number): Promise<Ap
   return connection.requestRaw('ApiVersions', version, SOFTWARE, (frame) => {
     const reader = new Reader(frame, CORRELATION_ID_BYTES)
     const isUnsupported = reader.int16() === ERROR_CODES.UNSUPPORTED_VERSION
-    return api.readResponse(new Reader(frame, CORRELATION_ID_BYTES), isUnsupported ? 0 : version)
+    const body = new Reader(frame, CORRELATION_ID_BYTES)
+    body.elementsLeft = ELEMENTS_MAX
+    return api.readResponse(body, isUnsupported ? 0 : version)
   })
 }
 

@@ -89,6 +89,8 @@ export interface MirrorPartitionStatus {
   readonly endOffset: number | null
   /** The source's high watermark at the latest fetch. */
   readonly sourceEndOffset: number | null
+  /** The source's last stable offset at the latest fetch. Below `sourceEndOffset` while a transaction is open. */
+  readonly sourceStableOffset: number | null
   /** The time since the mirror last had everything that the source had committed, on a monotonic clock. */
   readonly lagMs: number | null
 }

@@ -10,6 +10,7 @@ import { clientMetricsOptions } from '../../options/client-metrics-options.ts'
 import { groupOptions } from '../../options/group-options.ts'
 import { brokerOptionsFor } from '../../options/group-settings.ts'
 import { brokerOptionDefinitionOf, parseListenerOptionName } from '../../options/listener-options.ts'
+import { MIRROR_CONFIG_NAMES } from '../../options/mirror-configs.ts'
 import {
   type ConfigSynonym,
   type DynamicBrokerConfigs,
@@ -66,11 +67,15 @@ export class TopicConfigEntries {
 
   withOverrides(overrides: ReadonlyMap<string, string>): readonly ConfigEntry[] {
     if (overrides.size === 0) return this.#inherited
-    return this.#inherited.map((inherited) =>
+    const entries = this.#inherited.map((inherited) =>
       overrides.has(inherited.name)
         ? this.#createEntry(inherited.name as TopicOptionName, overrides)
         : inherited,
     )
+    for (const name of MIRROR_CONFIG_NAMES)
+      if (overrides.has(name))
+        entries.push(readOnlyEntry(name, overrides.get(name)!, CONFIG_SOURCE.override, CONFIG_TYPE.string))
+    return entries
   }
 
   #createEntry(name: TopicOptionName, overrides: ReadonlyMap<string, string>): ConfigEntry {

@@ -1,0 +1,65 @@
+import type { Environment } from '../../base/environment.ts'
+import { InvalidOperationError } from '../../kafka-client/client-error.ts'
+import { Cluster } from '../../kafka-client/cluster.ts'
+import { formatAddress, parseAddress } from '../../kafka-client/connection/address.ts'
+import type { ClientSecurity } from '../../kafka-client/connection/client-security.ts'
+import { openNegotiated } from '../../kafka-client/connection/version-negotiation.ts'
+import { type Link, linkSecretContext } from '../../model/broker/link.ts'
+import type { Keyring } from '../../model/security/keyring.ts'
+
+/** The limits on one response of a source. Decoding the maximum number of elements takes about 30 ms. */
+const RESPONSE_LIMITS = { bytesMax: 64 * 1024 * 1024, elementsMax: 500_000 }
+
+/** The fields of a link that determine its connections. */
+export type SourceAccess = Pick<Link, 'name' | 'bootstrap' | 'sourceClusterId' | 'tls' | 'login'>
+
+/** The broker's means of reaching other clusters. */
+export interface SourceNetwork {
+  readonly environment: Environment
+  /** Opens a connection to a broker of a link's source. Default: real TCP sockets. */
+  readonly openSourceConnection?: typeof openNegotiated
+}
+
+/**
+ * Connects to the source of a link. Responses are bounded, and every connection first verifies the cluster ID,
+ * unless `link.sourceClusterId` is ''. The caller must close the result.
+ * @throws ClientError if no address responds, the login fails, or another cluster responds
+ */
+export async function openSourceCluster(
+  link: SourceAccess,
+  keyring: Keyring,
+  { environment, openSourceConnection = openNegotiated }: SourceNetwork,
+): Promise<Cluster> {
+  const open: typeof openNegotiated = async (options, login) => {
+    const connection = await openSourceConnection({ ...options, responseLimits: RESPONSE_LIMITS }, login)
+    if (link.sourceClusterId === '') return connection
+    try {
+      const { clusterId } = await connection.request('Metadata', { topics: [] })
+      if (clusterId === link.sourceClusterId) return connection
+      throw new InvalidOperationError(
+        `${formatAddress(options.address)} belongs to cluster ${clusterId?.slice(0, 64)}, but link ${link.name} reads cluster ${link.sourceClusterId}`,
+      )
+    } catch (error) {
+      connection.close()
+      throw error
+    }
+  }
+  const bootstrap = link.bootstrap.flatMap((text) => parseAddress(text) ?? [])
+  if (bootstrap.length === 0) throw new InvalidOperationError(`link ${link.name} has no valid source address`)
+  const clientId = `millrace-link-${link.name}`
+  return await Cluster.open({ bootstrap, environment, clientId, open, ...securityOf(link, keyring) })
+}
+
+function securityOf({ name, tls, login }: SourceAccess, keyring: Keyring): ClientSecurity {
+  const decrypt = (stored: string): string => {
+    const secret = keyring.decrypt(stored, linkSecretContext(name))
+    if (secret !== null) return secret
+    throw new InvalidOperationError(
+      `cannot decrypt the credentials of link ${name}: restore this broker's secrets.key, or set the credentials again`,
+    )
+  }
+  return {
+    ...(tls && { ssl: { ca: tls.ca, cert: tls.cert, key: tls.key && decrypt(tls.key) } }),
+    ...(login && { sasl: { ...login, password: decrypt(login.password) } }),
+  }
+}
