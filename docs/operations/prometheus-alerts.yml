@@ -236,6 +236,13 @@ groups:
         annotations:
           summary: "Broker {{ $labels.instance }} is returning KAFKA_STORAGE_ERROR to clients"
           description: "The broker cannot use its disk. Run millrace cluster health for details."
+      - alert: MillraceClusterFenced
+        expr: max by (job) (millrace_cluster_fenced) == 1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The cluster is fenced and rejects writes"
+          description: "Run millrace cluster fence --status for the reason. Unfence the cluster, unless another cluster has taken over."
       - alert: MillraceClockSkew
         expr: millrace_clock_trusted == 0
         for: 5m

@@ -166,7 +166,7 @@ export class CommandProcessor<Command, Event, Reply, Effect = never, Query = nev
    * not retain the command while the reply is deferred.
    */
   submit(command: Command, caller: Caller<Command> | null = null): Promise<Reply | Rejected> {
-    const rejection = this.#checkAvailability()
+    const rejection = this.#isStoppedByFence(command) ? 'write-fenced' : this.#checkAvailability()
     if (rejection !== null) return Promise.resolve({ rejected: rejection })
     if (this.#machine.isOverloaded?.(command) === true) return Promise.resolve({ rejected: 'overloaded' })
     return new Promise((resolve) => {
@@ -296,6 +296,10 @@ export class CommandProcessor<Command, Event, Reply, Effect = never, Query = nev
     return rejection
   }
 
+  #isStoppedByFence(command: Command): boolean {
+    return this.#log.isWriteFenced === true && this.#machine.isStoppedByFence?.(command) === true
+  }
+
   #decide(command: Command, requestId: number): void {
     this.#runGuarded(() => this.#execute(this.#machine.decide(command, requestId, this.#context())))
   }
@@ -385,6 +389,7 @@ export class CommandProcessor<Command, Event, Reply, Effect = never, Query = nev
   }
 
   #onTimer(key: string, command: Command): void {
+    if (this.#isStoppedByFence(command)) return
     const canRun = this.#checkAvailability() === null && this.#machine.isOverloaded?.(command) !== true
     if (canRun) this.#decide(command, TIMER_REQUEST_ID)
     else if (!this.#isClosed) this.#timers.set({ key, delayMs: RETRY_MS, command })

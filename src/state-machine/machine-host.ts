@@ -91,6 +91,11 @@ export class MachineHost<
     this.#supervisors.delete(partition)
   }
 
+  /** Unloads all state machines at once, as a failover would. Resolves when they have been loaded again. */
+  async reload(): Promise<void> {
+    await Promise.all([...this.#supervisors].map(([partition, { log }]) => this.lead(partition, log)))
+  }
+
   /** Unloads all state machines. */
   close(): void {
     for (const partition of [...this.#supervisors.keys()]) this.resign(partition)

@@ -43,6 +43,8 @@ export interface MachineLog {
   readonly isLowOnSpace: boolean
   /** The size that the log can reach before the disk is nearly full. Default: unlimited. */
   readonly capacityBytes?: number
+  /** Whether the cluster is fenced. Appends still succeed; see `HostedMachine.isStoppedByFence`. */
+  readonly isWriteFenced?: boolean
   /** Returns why an append would currently be rejected, or null if the log is writable. */
   rejection(): Rejection | null
   /**

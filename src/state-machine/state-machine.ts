@@ -127,8 +127,8 @@ export class CodecNotLoadedError extends Error {
 
 /**
  * Why a state machine request got no reply. A command that was already in flight may still have taken effect.
- * See TruncatedLogError for 'truncated'.
+ * See TruncatedLogError for 'truncated'. 'write-fenced' means that the cluster is fenced (ADR 97).
  */
-export type Rejection = 'loading' | 'not-leader' | 'unavailable' | 'overloaded' | 'truncated'
+export type Rejection = 'loading' | 'not-leader' | 'unavailable' | 'overloaded' | 'truncated' | 'write-fenced'
 
 export const EMPTY_DECISION: Decision<never, never, never> = { events: [], replies: [], timers: [] }

@@ -8,6 +8,7 @@ import { ReleaseTooOldError } from '../../broker/metadata/metadata-record-error.
 import { createPartitionImage } from '../../broker/metadata/partition-image.ts'
 import { CLUSTER_KEY_ENTRY } from '../../broker/metadata/redacted-metadata.ts'
 import { validateTopicName } from '../../broker/metadata/topic-name.ts'
+import { WRITE_FENCE_ENTRY } from '../../broker/metadata/write-fence.ts'
 import { isTopicOption } from '../../broker/options/resolved-option.ts'
 import { topicOptions } from '../../broker/options/topic-options.ts'
 import { BROKER_LIST_OPTIONS } from '../../model/broker/broker-state.ts'
@@ -98,6 +99,7 @@ function adaptToNewCluster(event: MetadataEvent, replica: ReplicaId): MetadataEv
       if (isPerBroker || (resource === 'access' && name === CLUSTER_KEY_ENTRY)) return null
       // A session may have ended after the backup.
       if (resource === 'access' && name.startsWith('session:')) return null
+      if (resource === 'cluster' && name === WRITE_FENCE_ENTRY) return null
       if (resource !== 'broker') return event
       return { ...event, configs: event.configs.filter(([option]) => !BROKER_LIST_OPTIONS.includes(option)) }
     }

@@ -8,6 +8,7 @@ import { hostOfBroker } from '../metadata/broker-image.ts'
 import { brokerStatesOf, isBeingDrained, placeableHostCount } from '../metadata/broker-states.ts'
 import { METADATA_TOPIC } from '../metadata/internal-topics.ts'
 import { targetReplicationFactor } from '../metadata/replica-changes.ts'
+import { writeFenceOf } from '../metadata/write-fence.ts'
 import type { Partition } from '../partition/partition.ts'
 import type { ServiceHooks } from '../partition/service-hooks.ts'
 import { tryRequest } from '../peers/peer-network.ts'
@@ -81,7 +82,9 @@ export class BrokerHealth {
     const isController = registry.privatePartition(METADATA_TOPIC)!.replica.isReadyLeader
     const conflict = claims?.conflict ?? null
     const behind = lagging.map(nameOf)
+    const fence = isController ? writeFenceOf(metadata.image) : null
     const problems = [
+      ...problemIfAny('cluster-fenced', fence && `the cluster is fenced and rejects writes: ${fence.reason}`),
       ...problemListing('disconnected', 'no direct connection to brokers', this.#disconnectedBrokers()),
       ...problemListing('replica-missing', 'replicas that are not open', missing),
       ...problemListing('replica-corrupt', 'replicas that are corrupt or being repaired', corrupt),

@@ -25,6 +25,7 @@ import {
 import { nodeOfReplica } from '../../raft/model/replica-id.ts'
 import { isReservedTopic, METADATA_TOPIC, METADATA_TOPIC_ID } from '../metadata/internal-topics.ts'
 import type { TopicImage } from '../metadata/metadata-image.ts'
+import { writeFenceOf } from '../metadata/write-fence.ts'
 import { type PeerNetwork, tryRequest } from '../peers/peer-network.ts'
 import { PeerRequestRejection } from '../peers/peer-requests.ts'
 import type { ClusterContext } from './cluster-context.ts'
@@ -244,6 +245,7 @@ export class ClusterSnapshotCoordinator {
     offline: readonly NamedPartition[],
   ): Promise<ClusterSnapshot | SnapshotRejection> {
     const { environment, metadata } = this.#options
+    const fence = writeFenceOf(metadata.image)
     const paused = await this.#runStep(brokers, { snapshotId, step: 'pause' })
     const areAllPaused = brokers.every((broker) => paused.get(broker) === true)
     const reports = areAllPaused
@@ -251,6 +253,7 @@ export class ClusterSnapshotCoordinator {
       : new Map<number, unknown>()
     // Read the topics before commits resume, while the image still matches the reported metadata offset.
     const expected = this.#expectedTopics()
+    const isFenced = fence?.isConfirmed === true && writeFenceOf(metadata.image)?.id === fence.id
     const takenAtMs = environment.wallMs()
     const resumed = await this.#runStep(brokers, { snapshotId, step: 'resume' })
     const { partitions, missing: skippedPartitions } = this.#mergeReports(reports, expected)
@@ -260,7 +263,14 @@ export class ClusterSnapshotCoordinator {
     const late = brokers.filter((_, index) => typeof pauseDurationsMs[index] !== 'number')
     if (late.length > 0 || missing.length > 0) return incompleteRejection(areAllPaused ? missing : [], late)
     const pauseMs = Math.ceil(Math.max(...pauseDurationsMs.map(Number)))
-    return { clusterId: metadata.image.clusterId, takenAtMs, pauseMs, partitions, skippedPartitions }
+    return {
+      clusterId: metadata.image.clusterId,
+      takenAtMs,
+      pauseMs,
+      isFenced,
+      partitions,
+      skippedPartitions,
+    }
   }
 
   /**

@@ -50,13 +50,17 @@ interface TransactionCoordinatorOptions {
   readonly nextProducerId: (tag: number) => Promise<number | null>
 }
 
-/** The retriable error for each reason why a coordinator did not process a command, or lost its reply. */
+/**
+ * The error for each reason why a coordinator did not process a command, or lost its reply. All are retriable,
+ * except that of a fenced cluster.
+ */
 export const COORDINATOR_ERRORS: { readonly [Reason in Rejection]: ErrorName } = {
   loading: 'COORDINATOR_LOAD_IN_PROGRESS',
   'not-leader': 'NOT_COORDINATOR',
   unavailable: 'COORDINATOR_NOT_AVAILABLE',
   overloaded: 'COORDINATOR_NOT_AVAILABLE',
   truncated: 'COORDINATOR_NOT_AVAILABLE',
+  'write-fenced': 'POLICY_VIOLATION',
 }
 
 /**

@@ -57,6 +57,7 @@ import {
 import { planPartitionsAddition, planTopicCreation, planTopicDeletion } from './topic-changes.ts'
 import { TopicDeletions } from './topic-deletions.ts'
 import { collisionKey, validateTopicName } from './topic-name.ts'
+import { isAllowedWhileFenced, isWriteFenced, rejectTopicChange, WRITE_FENCED } from './write-fence.ts'
 
 /**
  * The number of producer ids allocated to a broker at a time. Ids left in a block after a crash are never
@@ -165,6 +166,8 @@ export class MetadataMachine implements StateMachine<MetadataCommand, MetadataEv
   }
 
   #execute(command: MetadataCommand, context: DecisionContext): CommandResult {
+    const outcome = isWriteFenced(this.state) ? rejectTopicChange(command) : null
+    if (outcome !== null) return { outcome, events: [] }
     switch (command.kind) {
       case 'create-topics':
         return this.#createTopics(command, context)
@@ -326,6 +329,7 @@ export class MetadataMachine implements StateMachine<MetadataCommand, MetadataEv
           'The resource appears more than once in the request to alter configs',
         )
       seenResources.add(key)
+      if (isWriteFenced(this.state) && !isAllowedWhileFenced(alteration)) return WRITE_FENCED
       if (!arePreconditionsMet(alteration, this.state.access)) return CREDENTIAL_CHANGED
       const planned = this.#planAlteration(alteration)
       if (planned === null) return SUCCESS

@@ -33,6 +33,11 @@ export function replicationMetrics(
       count(isUnderReplicated),
     ),
     gauge(
+      'millrace_cluster_fenced',
+      '1 if the cluster is fenced, so that this broker rejects client writes and runs no services, otherwise 0.',
+      () => (registry.isWriteFenced() ? 1 : 0),
+    ),
+    gauge(
       'millrace_partitions_leaderless',
       'Number of replicas on this broker that have no known leader, including its replica of the metadata log.',
       count(({ replica }) => replica.consensus.leader === null),

@@ -12,6 +12,7 @@ import { isResourceExhaustion, type StorageError } from '../../storage/files/sto
 import type { Log, LogHooks } from '../../storage/log/log.ts'
 import type { ProducerStateManager } from '../../storage/producers/producer-state-manager.ts'
 import type { MetadataImage } from '../metadata/metadata-image.ts'
+import { isWriteFenced } from '../metadata/write-fence.ts'
 import type { TopicConfig } from '../options/topic-config.ts'
 import type { ReplicaNetwork } from './consensus.ts'
 import { DamageReports } from './damage-reports.ts'
@@ -102,6 +103,8 @@ export class PartitionRegistry {
   readonly #waiterExpiry: PeriodicTask
   readonly damageReports = new DamageReports()
   readonly trimmer: LogTrimmer
+  /** Returns whether the cluster is fenced, according to this broker's metadata. */
+  readonly isWriteFenced = (): boolean => this.image !== null && isWriteFenced(this.image)
   readonly #services: () => ServiceHooks | null
 
   constructor(options: {
@@ -464,6 +467,7 @@ export class PartitionRegistry {
       onDamage: (path) => this.damageReports.report(partition, path),
       rebuild: () => this.rebuildReplica(partition),
       tokensOf: (lock) => this.#services()?.tokensOf(lock) ?? Promise.resolve(null),
+      isWriteFenced: this.isWriteFenced,
       onLeadershipChanged: (isLeader) => {
         // Listeners are notified only once the partition can be looked up.
         if (topic.partitions[index] === partition) this.#notifyLeadership(partition, isLeader)

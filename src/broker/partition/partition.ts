@@ -3,6 +3,7 @@ import { appendTimeMs, type Environment } from '../../base/environment.ts'
 import type { Logger } from '../../base/logger.ts'
 import type { Uuid } from '../../base/uuid.ts'
 import type { LockTokenLookup } from '../../model/broker/fencing-token.ts'
+import { WRITE_FENCED_MESSAGE } from '../../model/broker/write-fence.ts'
 import { encodeEndTransactionMarker } from '../../protocol/control-record.ts'
 import { ERROR_CODES } from '../../protocol/error-codes.ts'
 import {
@@ -107,6 +108,8 @@ const LOW_DISK_SPACE = createRejection(
   'the broker is critically low on disk space',
 )
 
+const WRITE_FENCED = createRejection(ERROR_CODES.POLICY_VIOLATION, WRITE_FENCED_MESSAGE)
+
 interface PartitionOptions
   extends Omit<ReplicaOptions, 'onElected' | 'onReadError' | 'onFollowerDiverged' | 'onDamageTruncated'> {
   topic: string
@@ -118,6 +121,8 @@ interface PartitionOptions
   onDamage: (path: string) => void
   /** Looks up the valid fencing tokens of a lock, for topics with `fence.enable`. */
   tokensOf: LockTokenLookup
+  /** Returns whether the cluster is fenced. Default: never. */
+  isWriteFenced?: () => boolean
 }
 
 /**
@@ -136,6 +141,8 @@ export class Partition {
   readonly admissions = new TransactionAdmissions()
   /** The retriable errors recently returned to idempotent producers. */
   readonly recentRejections: RecentRejections
+  /** Returns whether the cluster is fenced. `append` then rejects new batches, but `appendInternal` does not. */
+  readonly isWriteFenced: () => boolean
   /** The topic's config. A change takes effect with the next append. */
   config: TopicConfig
   readonly #environment: Environment
@@ -189,6 +196,7 @@ export class Partition {
     this.#environment = options.environment
     this.#logger = options.logger
     this.#tokensOf = options.tokensOf
+    this.isWriteFenced = options.isWriteFenced ?? (() => false)
     this.recentRejections = new RecentRejections(options.environment)
     this.#onDamage = options.onDamage
   }
@@ -214,6 +222,11 @@ export class Partition {
       this.appendRejection(acknowledgement) ??
       (this.log.isLowOnSpace ? LOW_DISK_SPACE : isValidated ? null : batchSizeRejection(batch, config))
     if (rejection !== null) return rejection
+    if (this.isWriteFenced()) {
+      // An error for the retry of a stored batch would make the application send it to the next cluster again.
+      const retried = batchProducerId(batch, 0) < 0 ? null : this.#checkProducer(batch, admission)
+      return retried !== null && 'endOffset' in retried ? retried : WRITE_FENCED
+    }
     const nowMs = appendTimeMs(this.#environment, batchBaseTimestamp(batch, 0))
     const validation = isValidated
       ? validated.validation

@@ -58,6 +58,10 @@ export class StateMachinePartition implements MachineLog {
     return this.#partition.log.isLowOnSpace
   }
 
+  get isWriteFenced(): boolean {
+    return this.#partition.isWriteFenced()
+  }
+
   get capacityBytes(): number {
     const { log } = this.#partition
     return log.sizeBytes + log.spareDiskBytes

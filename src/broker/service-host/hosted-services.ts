@@ -229,6 +229,11 @@ export class HostedServices implements ServiceHooks {
     }
   }
 
+  /** Stops the timers and workers of all services at once. Resolves when the services have been loaded again. */
+  reload(): Promise<unknown> {
+    return Promise.all([...this.hosts.values()].map(({ partitions }) => partitions.reload()))
+  }
+
   async tokensOf(lock: string): Promise<LockTokenRange | null> {
     const locks = this.#locks
     return locks !== null && (await locks.topic.activate()) ? locks.service.lockTokensOf(lock) : null

@@ -1,4 +1,5 @@
 import { either, integerInRange, nullOr, objectOf, oneOf } from '../../base/peer-schemas.ts'
+import { AUDIT_TOPIC } from '../../model/security/audit-topic.ts'
 import {
   batchBytes,
   batchProducerEpoch,
@@ -98,6 +99,7 @@ export class EffectWriter implements EffectTargets {
     const result = partition.producers.check(batch, 0, true)
     switch (result.kind) {
       case 'ok': {
+        if (partition.isWriteFenced() && partition.topic !== AUDIT_TOPIC) return UNAVAILABLE
         const appended = partition.appendInternal(batch)
         return 'endOffset' in appended ? waitForCommit(partition, appended.endOffset) : UNAVAILABLE
       }

@@ -1,5 +1,6 @@
 import { getOrCreate, groupBy } from '../../base/collections.ts'
 import { TimeSlice } from '../../base/time-slice.ts'
+import { WRITE_FENCED_MESSAGE } from '../../model/broker/write-fence.ts'
 import type { RequestOf } from '../../protocol/api.ts'
 import { type ApiError, apiError, ERROR_CODES } from '../../protocol/error-codes.ts'
 import type { FetchOptions } from '../api/data/fetch.ts'
@@ -161,6 +162,7 @@ export class ShareRequest {
     const partition = this.resolve(target)
     if (typeof partition === 'number') return outcomeOf(partition)
     if (batches.length === 0) return null
+    if (partition.isWriteFenced()) return apiError('POLICY_VIOLATION', WRITE_FENCED_MESSAGE)
     const { groupId, owner, targets } = this.session
     const share = this.state.partitions.get(groupId, target.key)
     return share?.acknowledge(owner, batches, targets.get(target.key)?.lastDeliveredOffset) ?? NOT_LOADED

@@ -18,6 +18,7 @@ import type { MetadataQuorumMonitor } from '../cluster/metadata-quorum-monitor.t
 import type { PartitionLeaderRpc } from '../cluster/partition-leader-rpc.ts'
 import type { AddressClaimReceiver } from '../cluster/peer-address-conflicts.ts'
 import type { PreferredLeaderElections } from '../cluster/preferred-leader-elections.ts'
+import type { WriteFenceCoordinator } from '../cluster/write-fence-coordinator.ts'
 import type { GroupCoordinator } from '../coordinator/group-coordinator.ts'
 import type { TransactionCoordinator } from '../coordinator/transaction-coordinator.ts'
 import type { MetadataNode } from '../metadata/metadata-node.ts'
@@ -78,6 +79,7 @@ export interface BrokerComponents {
   readonly elections: PreferredLeaderElections | null
   readonly quorum: MetadataQuorumMonitor
   readonly services: HostedServices
+  readonly writeFence: WriteFenceCoordinator
   readonly shareState: LazyShareState
   readonly shareDelivery: LazyShareDelivery
   readonly mirrors: LazyMirrors

@@ -62,6 +62,10 @@ export function brokerHttpRoutes(settings: ResolvedSettings, dependencies: Route
     const { adminRoutes } = await import('../../gateway/admin/routes.ts')
     return adminRoutes(adminBackend)
   })
+  routes.addLazily(async () => {
+    const { writeFenceRoutes } = await import('../../gateway/http/write-fence-routes.ts')
+    return writeFenceRoutes(components)
+  })
   routes.addLazily(() => loadEndpoints(settings.services, 'routes'))
   routes.add(openApiRoute(routes), ...apiReferenceRoutes())
   if (options.get('console.enable')) routes.add(...consoleRoutes())

@@ -24,6 +24,7 @@ import { serveLogRanges } from '../cluster/log-ranges.ts'
 import { MetadataQuorumMonitor } from '../cluster/metadata-quorum-monitor.ts'
 import { PartitionLeaderRpc } from '../cluster/partition-leader-rpc.ts'
 import { ReplicationTransport } from '../cluster/replication-transport.ts'
+import { WriteFenceCoordinator } from '../cluster/write-fence-coordinator.ts'
 import { ENVELOPE_REQUEST, ENVELOPE_STEP } from '../envelope/envelope-schema.ts'
 import { dynamicOption } from '../metadata/dynamic-option.ts'
 import { METADATA_TOPIC } from '../metadata/internal-topics.ts'
@@ -290,6 +291,7 @@ async function openComponents(
   const portalUrl = () => settings.options.portalUrl(gateways()?.portal?.port)
   const hosting = { ...settings, ...opened, effects, keyring: secretsKey.keyring, portalUrl }
   add(opened, { services: new HostedServices(settings.services, hosting) })
+  add(opened, { writeFence: new WriteFenceCoordinator({ ...settings, ...opened }) })
   add(opened, { shareState: new LazyShareState({ ...settings, ...opened }) })
   add(opened, { shareDelivery: new LazyShareDelivery({ ...settings, ...opened }) })
   add(opened, { mirrors: new LazyMirrors(hosting) })

@@ -200,6 +200,7 @@ function snapshotFromResponse(snapshot: Snapshot): ClusterSnapshot {
     clusterId: snapshot.cluster_id,
     takenAtMs: snapshot.created_at_ms,
     pauseMs: snapshot.pause_ms,
+    isFenced: snapshot.fenced,
     partitions: snapshot.partitions.map((entry) => ({
       topic: entry.topic,
       topicId: entry.topic_id,

@@ -10,6 +10,7 @@ import type { TopicMetadata } from '../../kafka-client/topic-metadata.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'
 import { addClusterFeaturesCommand } from './features-command.ts'
+import { addClusterFenceCommands } from './fence-commands.ts'
 import { addClusterHealthCommand } from './health-command.ts'
 import { addClusterLogDirsCommand } from './log-dirs-command.ts'
 import { addClusterRebalanceCommand } from './rebalance-command.ts'
@@ -65,7 +66,7 @@ function formatFeatures(features: readonly FeatureDescription[]): string {
 
 /** Registers the `cluster` command and its subcommands. */
 export function addClusterCommands(program: CliCommand): void {
-  const cluster = program.command('cluster').description('inspect, rebalance and upgrade the cluster')
+  const cluster = program.command('cluster').description('inspect, rebalance, upgrade and fence the cluster')
   cluster
     .command('describe')
     .alias('info')
@@ -73,6 +74,7 @@ export function addClusterCommands(program: CliCommand): void {
     .kafkaAction(clusterDescribe)
     .examples('millrace cluster describe')
   addClusterFeaturesCommand(cluster)
+  addClusterFenceCommands(cluster)
   addClusterHealthCommand(cluster)
   addClusterLogDirsCommand(cluster)
   addClusterRebalanceCommand(cluster)

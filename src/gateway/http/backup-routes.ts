@@ -44,6 +44,9 @@ const SNAPSHOT = object('Snapshot', {
     pause_ms: nonNegativeInteger(
       'The longest time that a broker paused write acknowledgements to create the backup snapshot, in milliseconds.',
     ),
+    fenced: boolean(
+      'Whether the cluster was fenced, so that the backup snapshot has every write that was ever acknowledged.',
+    ),
     partitions: {
       type: 'array',
       description: 'The partitions in the backup snapshot, including those of internal topics.',
@@ -145,6 +148,7 @@ const DOCS = {
         cluster_id: 'kLrN6Yh0QyOhQ9kYlbHzUg',
         created_at_ms: 1_798_113_610_052,
         pause_ms: 14,
+        fenced: false,
         partitions: [
           {
             topic: 'orders',
@@ -241,11 +245,13 @@ const createSnapshot = defineRoute('POST', '/v1/backups/snapshots', {
   },
 })
 
-function snapshotJson({ clusterId, takenAtMs, pauseMs, partitions, skippedPartitions }: ClusterSnapshot) {
+function snapshotJson(snapshot: ClusterSnapshot) {
+  const { clusterId, takenAtMs, pauseMs, isFenced, partitions, skippedPartitions } = snapshot
   return {
     cluster_id: clusterId,
     created_at_ms: takenAtMs,
     pause_ms: pauseMs,
+    fenced: isFenced,
     partitions: partitions.map((partition) => ({
       ...partitionJson(partition),
       leader: partition.leader,

@@ -4,6 +4,7 @@ import {
   type ProblemResponse,
 } from '../../endpoint/http-problem.ts'
 import { ClientError, InvalidOperationError, KafkaError } from '../../kafka-client/client-error.ts'
+import { WRITE_FENCED_MESSAGE } from '../../model/broker/write-fence.ts'
 import { gatewayProblemResponse, type ProblemName } from './problem.ts'
 
 /**
@@ -33,7 +34,9 @@ export function kafkaErrorResponse(
   if (!(error instanceof ClientError)) throw error
   if (error instanceof KafkaError && error.name.endsWith('_AUTHORIZATION_FAILED'))
     return createProblemResponse(PERMISSION_DENIED, error.message, extensions)
-  const response = gatewayProblemResponse(nameOf(error), error.message, extensions)
+  // POLICY_VIOLATION has other causes too, for which the request itself is at fault.
+  const name = error.message.includes(WRITE_FENCED_MESSAGE) ? 'cluster-fenced' : nameOf(error)
+  const response = gatewayProblemResponse(name, error.message, extensions)
   return response.status === 503 ? { ...response, headers: { 'retry-after': '1' } } : response
 }
 

@@ -26,6 +26,8 @@ export interface ClusterSnapshot {
   readonly takenAtMs: number
   /** The longest time for which any broker paused commits for this snapshot. */
   readonly pauseMs: number
+  /** Whether all brokers had confirmed a fence, so that the snapshot has every write that was ever acknowledged. */
+  readonly isFenced: boolean
   readonly partitions: readonly SnapshotPartition[]
   /**
    * Partitions omitted because they have no leader. Internal topics are never omitted, since the rest of the

@@ -67,6 +67,7 @@ export class DirectorySource implements ClusterSource {
       clusterId: this.directory.clusterId,
       takenAtMs: this.takenAtMs,
       pauseMs: 0,
+      isFenced: false,
       partitions,
       skippedPartitions: leftOut,
     }

@@ -409,6 +409,8 @@ export type Snapshot = {
   "created_at_ms": number
   /** The longest time that a broker paused write acknowledgements to create the backup snapshot, in milliseconds. */
   "pause_ms": number
+  /** Whether the cluster was fenced, so that the backup snapshot has every write that was ever acknowledged. */
+  "fenced": boolean
   /** The partitions in the backup snapshot, including those of internal topics. */
   "partitions": (SnapshotPartition)[]
   /** The partitions that were left out of the backup snapshot because they had no leader. Empty unless the request set `partial` to true. */
@@ -1619,6 +1621,23 @@ export type AuditEventPage = {
   "events": (AuditEvent)[]
   /** Pass this value as `cursor` to get the next page. Null on the last page. */
   "next": string | null
+}
+
+/** Whether the cluster rejects client writes. */
+export type ClusterFence = {
+  /** Whether the fence is set. */
+  "fenced": boolean
+  /** Whether every broker has confirmed the fence. A backup that starts then has every acknowledged write. */
+  "confirmed": boolean
+  /** Why the cluster was fenced, or null if it is not fenced. */
+  "reason": string | null
+  /** When the cluster was fenced, in milliseconds since the Unix epoch, or null if it is not fenced. */
+  "since_ms": number | null
+}
+
+export type FenceRequest = {
+  /** Why you fence the cluster. Health checks and the console show this text. */
+  "reason": string
 }
 
 export type EnvoyWildcard = {
@@ -5345,6 +5364,42 @@ export interface Paths {
     put?: never
     post?: never
     delete?: never
+  }
+  "/v1/cluster/fence": {
+    /** Get the fence */
+    get: {
+      parameters: { query?: never; header?: never; path?: never; cookie?: never }
+      requestBody?: never
+      responses: {
+        200: { headers: { [name: string]: unknown }; content: { "application/json": ClusterFence } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
+    /** Fence the cluster */
+    put: {
+      parameters: { query?: never; header?: never; path?: never; cookie?: never }
+      requestBody: { content: { "application/json": FenceRequest } }
+      responses: {
+        200: { headers: { [name: string]: unknown }; content: { "application/json": ClusterFence } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
+    post?: never
+    /** Unfence the cluster */
+    delete: {
+      parameters: { query?: never; header?: never; path?: never; cookie?: never }
+      requestBody?: never
+      responses: {
+        200: { headers: { [name: string]: unknown }; content: { "application/json": ClusterFence } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
   }
   "/v1/limits": {
     /** List rate limits */

@@ -15,6 +15,7 @@ const ERROR_CODE_BY_REJECTION: { readonly [Reason in Rejection]: number } = {
   unavailable: ERROR_CODES.REQUEST_TIMED_OUT,
   overloaded: ERROR_CODES.REQUEST_TIMED_OUT,
   truncated: ERROR_CODES.REQUEST_TIMED_OUT,
+  'write-fenced': ERROR_CODES.POLICY_VIOLATION,
 }
 
 /** The outcome of a metadata command that is still in progress when the client's timeout expires. */

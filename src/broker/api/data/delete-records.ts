@@ -97,6 +97,7 @@ async function deleteBefore(
   // against it.
   if (partition.replica.checkLeader(leaderEpoch) !== 0)
     return errorResult(partitionIndex, ERROR_CODES.NOT_LEADER_OR_FOLLOWER)
+  if (partition.isWriteFenced()) return errorResult(partitionIndex, ERROR_CODES.POLICY_VIOLATION)
   try {
     await partition.replica.deleteBefore(offset)
   } catch {
@@ -122,7 +123,7 @@ function errorResult(partitionIndex: number, errorCode: number): PartitionResult
 function validateDeletion(partition: Partition, offset: number): number {
   const leaderErrorCode = partition.replica.checkLeader(NO_EPOCH)
   if (leaderErrorCode !== 0) return leaderErrorCode
-  if (isCompactOnly(partition.config)) return ERROR_CODES.POLICY_VIOLATION
+  if (isCompactOnly(partition.config) || partition.isWriteFenced()) return ERROR_CODES.POLICY_VIOLATION
   if (offset < HIGH_WATERMARK || offset > partition.log.endOffset) return ERROR_CODES.OFFSET_OUT_OF_RANGE
   return partition.log.appendRejection() === 'failed' ? ERROR_CODES.KAFKA_STORAGE_ERROR : 0
 }

@@ -3,7 +3,7 @@ import type { Rejection } from '../../../state-machine/state-machine.ts'
 import { COORDINATOR_ERRORS } from '../../coordinator/transaction-coordinator.ts'
 
 /**
- * Returns the retriable Kafka error code for a command that the group or transaction coordinator rejected.
+ * Returns the Kafka error code for a command that the group or transaction coordinator rejected.
  */
 export function coordinatorErrorCode(rejection: Rejection): number {
   return ERROR_CODES[COORDINATOR_ERRORS[rejection]]

@@ -125,6 +125,16 @@ export class GroupMachine implements HostedMachine<GroupCommand, GroupEvent, Gro
     return this.#build(decision)
   }
 
+  /** Members can join a group and read its offsets in a fenced cluster, but the offsets do not change. */
+  isStoppedByFence({ kind }: GroupCommand): boolean {
+    return (
+      kind === 'commit' ||
+      kind === 'transactional-commit' ||
+      kind === 'delete-offsets' ||
+      kind === 'delete-groups'
+    )
+  }
+
   apply(event: GroupEvent): void {
     const group = this.#groupOf(event)
     if (event.kind === 'record') {

@@ -138,6 +138,15 @@ export class TransactionMachine
     for (const account of this.#accounts.values()) account.clear()
   }
 
+  /**
+   * A fenced cluster still aborts transactions and completes those that were committed, as a restore of its backup
+   * does. Otherwise they would block read_committed consumers.
+   */
+  isStoppedByFence(command: TransactionCommand): boolean {
+    const { kind } = command
+    return kind === 'init' || kind === 'add-partitions' || (kind === 'end' && command.isCommit)
+  }
+
   decide(command: TransactionCommand, requestId: number, context: DecisionContext): TransactionDecision {
     this.#lastContext = context
     const decision = new TransactionDecisionBuilder(context)

@@ -161,7 +161,8 @@ export class KeyspaceRouter {
         : withTimeout(environment, ATTEMPT_MS, port.submit(MACHINE_KEY, packBatch(batch)), TIMED_OUT))
       this.#followsFailure = isRejected(result)
       if (isRejected(result)) {
-        if (result.rejected === 'truncated' || environment.monotonicMs() >= deadlineMs)
+        const isLasting = result.rejected === 'truncated' || result.rejected === 'write-fenced'
+        if (isLasting || environment.monotonicMs() >= deadlineMs)
           return { kind: 'failure', reason: REJECTIONS[result.rejected], isOutage: true }
         await sleep(environment, RETRY_MS)
         continue

@@ -45,6 +45,7 @@ const CHECK_DISK = "Check the broker's disk and log."
  */
 const ADVICE: Readonly<Record<string, readonly [Finding['severity'], string]>> = {
   'no-controller': ['error', 'Start a majority of the brokers. Topics and configs cannot change until then.'],
+  'cluster-fenced': ['warning', 'Unfence the cluster, unless another cluster has taken over from it.'],
   'broker-down': ['error', 'Restart the broker. If it is permanently lost, replace or decommission it.'],
   'broker-unreachable': ['error', CHECK_NETWORK],
   'duplicate-address': [

@@ -134,6 +134,11 @@ export class ServiceAdapter<Command, Event, Reply, Query = never>
     return request.kind === 'command' || request.kind === 'query' ? request.principal : undefined
   }
 
+  /** A fenced cluster runs no command of a service, but still serves its queries. */
+  isStoppedByFence(): boolean {
+    return true
+  }
+
   isOverloaded(command: AdapterCommand<Command>): boolean {
     const { kind } = command
     if (kind === 'consume') {

@@ -118,6 +118,7 @@ export class ServiceInstance<Command, Event, Reply, Query>
   readonly machine: ServiceAdapter<Command, Event, Reply, Query>
   readonly #options: ServiceInstanceOptions<Command, Event, Reply, Query>
   readonly #processor: PartitionResources<Command>['processor']
+  readonly #log: MachineLog
   readonly #timerQueue: TimerQueueHandle
   readonly #dispatcher: TimerDispatcher
   readonly #sender: OutboxSender
@@ -132,6 +133,7 @@ export class ServiceInstance<Command, Event, Reply, Query>
     const { access, batchBytesMax, createMachine, environment, lookups, routeOf, sizes } = options
     this.#options = options
     this.#processor = processor
+    this.#log = log
     this.#timerQueue = options.timerService.open({
       onDue: (ids) => this.#dispatcher.dispatch(ids),
       onLost: () => processor.restart(),
@@ -185,6 +187,8 @@ export class ServiceInstance<Command, Event, Reply, Query>
   readonly onEffect = (effects: OutgoingEffects): void => this.#sender.onCommitted(effects)
 
   onLoaded(): void {
+    // The service is reloaded when the fence is removed.
+    if (this.#log.isWriteFenced) return
     this.#timerQueue.start()
     for (const topicId of this.machine.topicIds()) void this.#removeTopicIfDeleted(topicId)
     this.#worker = this.#startWorker()

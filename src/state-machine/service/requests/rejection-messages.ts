@@ -1,4 +1,5 @@
 import { type ErrorReply, respError } from '../../../endpoint/resp-reply.ts'
+import { WRITE_FENCED_MESSAGE } from '../../../model/broker/write-fence.ts'
 import type { Rejected } from '../../pending-requests.ts'
 
 /**
@@ -15,6 +16,7 @@ export function rejectionMessages(
     'not-leader': `the partition that stores ${subject} has no leader right now`,
     unavailable: `the partition that stores ${subject} is temporarily unavailable, for example because of a full disk or a leader change (see millrace cluster health)`,
     overloaded,
+    'write-fenced': WRITE_FENCED_MESSAGE,
     truncated: `the log that stores ${subject} is truncated, and an operator must recover it (see millrace cluster health)`,
   }
 }
@@ -32,6 +34,7 @@ export function respRejections(
   const unknownOutcome = `the command may or may not have been ${pastParticiple}`
   return {
     loading: respError(`LOADING ${messages.loading}: try again`),
+    'write-fenced': respError(`READONLY ${WRITE_FENCED_MESSAGE}`),
     truncated: respError(`ERR ${messages.truncated}`),
     overloaded: respError(`BUSY ${messages.overloaded}: try again`),
     'not-leader': respError(`ERR ${messages['not-leader']}: ${unknownOutcome}`),

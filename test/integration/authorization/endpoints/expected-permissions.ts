@@ -91,6 +91,10 @@ export const EXPECTATIONS: readonly Expectation[] = [
     ['GET /debug/profile/heap?seconds=0.001', 'alter cluster'],
     ['GET /debug/profile/heap-snapshot', 'alter cluster'],
     ['POST /v1/cluster-key/rotate', 'alter cluster'],
+    ['GET /v1/cluster/fence', 'describe cluster'],
+    // A valid request would fence the cluster for all later requests.
+    ['PUT /v1/cluster/fence', 'alter cluster', { body: { reason: '' }, error: '400' }],
+    ['DELETE /v1/cluster/fence', 'alter cluster'],
     ['POST /v1/backups/snapshots', 'cluster-action cluster', { body: {} }],
     ['PUT /v1/backups/holds/h', 'cluster-action cluster'],
     ['DELETE /v1/backups/holds/h', 'cluster-action cluster'],

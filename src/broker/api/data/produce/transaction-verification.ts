@@ -7,6 +7,7 @@ import {
 import { COORDINATOR_ERRORS } from '../../../coordinator/transaction-coordinator.ts'
 import { PartitionSet } from '../../../coordinator/transactions/partition-set.ts'
 import type { TransactionVerifier } from '../../../coordinator/transactions/transaction-verifier.ts'
+import { WRITE_FENCED } from '../../../metadata/write-fence.ts'
 import { NO_EPOCH } from '../../../partition/replica.ts'
 import type { PartitionWrite, ProduceRejection } from './partition-write.ts'
 import type { ProducePlan } from './produce-plan.ts'
@@ -93,6 +94,7 @@ function rejectionOf(error: ErrorName, apiVersion: number): ProduceRejection | n
       message: 'the partition was not added to the transaction',
     }
   if (error === 'PRODUCER_FENCED') return { errorCode: ERROR_CODES.INVALID_PRODUCER_EPOCH, message: null }
+  if (error === COORDINATOR_ERRORS['write-fenced']) return WRITE_FENCED
   const isTransient =
     Object.values(COORDINATOR_ERRORS).includes(error) ||
     (error === 'CONCURRENT_TRANSACTIONS' && apiVersion < IMPLICIT_ADD_SINCE)

@@ -1,0 +1,50 @@
+import type { ClusterFence } from '../../../sdk/javascript/src/generated/paths.ts'
+import { CliError, EXIT_USAGE } from '../common/cli-error.ts'
+import type { HttpContext } from '../common/command-context.ts'
+import type { CliCommand } from '../common/command-runner.ts'
+import { withHttpOption } from '../common/http/http-options.ts'
+import { formatTimestamp } from '../common/time-arguments.ts'
+
+/** Implements `cluster fence`: fences the cluster, or with `--status` prints its fence. */
+async function clusterFence(
+  { output, http }: HttpContext,
+  { reason, status }: { readonly reason?: string; readonly status?: boolean },
+): Promise<void> {
+  if ((reason === undefined) === (status === undefined))
+    throw new CliError('pass either --reason TEXT to fence the cluster, or --status', EXIT_USAGE)
+  const { data } = await (reason === undefined
+    ? http.GET('/v1/cluster/fence')
+    : http.PUT('/v1/cluster/fence', { body: { reason } }))
+  await output.data(data, formatFence(data))
+}
+
+async function clusterUnfence({ output, http }: HttpContext): Promise<void> {
+  const { data } = await http.DELETE('/v1/cluster/fence')
+  await output.data(data, formatFence(data))
+}
+
+function formatFence({ confirmed, reason, since_ms: sinceMs }: ClusterFence): string {
+  if (sinceMs === null) return 'the cluster is not fenced'
+  const warning = confirmed ? '' : '\nnot all brokers have confirmed the fence: fence the cluster again'
+  return `the cluster has been fenced since ${formatTimestamp(sinceMs)}: ${reason}${warning}`
+}
+
+/** Registers the `cluster fence` and `cluster unfence` commands. */
+export function addClusterFenceCommands(cluster: CliCommand): void {
+  withHttpOption(cluster.command('fence'))
+    .description('make the cluster reject writes and stop its services, before a switch to another cluster')
+    .option('--reason <text>', 'why you fence the cluster; health checks and the console show it')
+    .option('--status', 'only show whether the cluster is fenced')
+    .httpAction(clusterFence)
+    .details(
+      'Succeeds only when every broker has confirmed the fence. A backup that starts afterwards has every acknowledged write. Consumers, logins and backups keep working. The fence survives restarts, and a restored cluster is not fenced.',
+    )
+    .examples("millrace cluster fence --reason 'switch to eu-west'", 'millrace cluster fence --status')
+  withHttpOption(cluster.command('unfence'))
+    .description('make a fenced cluster accept writes and run its services again')
+    .httpAction(clusterUnfence)
+    .details(
+      'Do not unfence a cluster whose standby was promoted: both clusters would run the same services.',
+    )
+    .examples('millrace cluster unfence')
+}

@@ -1,0 +1,126 @@
+import { bindRoutes, defineRoute } from '../../endpoint/define-route.ts'
+import { failWith } from '../../endpoint/http-problem.ts'
+import { type HttpRoute, jsonResponse } from '../../endpoint/http-route.ts'
+import {
+  boolean,
+  exactObject,
+  nullableInteger,
+  nullableString,
+  object,
+  string,
+} from '../../endpoint/json-schemas.ts'
+import type { WriteFence, WriteFenceOutcome } from '../../model/broker/write-fence.ts'
+import type { AuditLog } from '../../security/audit/audit-log.ts'
+import { gatewayProblemResponse } from './problem.ts'
+
+/** The broker components behind the routes. `writeFence` is the `WriteFenceCoordinator`. */
+interface Components {
+  readonly writeFence: {
+    readonly fence: WriteFence | null
+    catchUp(): Promise<boolean>
+    set(reason: string): Promise<WriteFenceOutcome>
+    remove(): Promise<WriteFenceOutcome>
+  }
+  readonly security: { readonly audit: AuditLog | null }
+}
+
+const FENCE = object('ClusterFence', {
+  description: 'Whether the cluster rejects client writes.',
+  properties: {
+    fenced: boolean('Whether the fence is set.'),
+    confirmed: boolean(
+      'Whether every broker has confirmed the fence. A backup that starts then has every acknowledged write.',
+    ),
+    reason: nullableString('Why the cluster was fenced, or null if it is not fenced.'),
+    since_ms: nullableInteger(
+      'When the cluster was fenced, in milliseconds since the Unix epoch, or null if it is not fenced.',
+    ),
+  },
+})
+
+const REASON = 'switch to the standby in eu-west'
+const FENCED = { fenced: true, confirmed: true, reason: REASON, since_ms: 1_798_113_610_052 }
+const DOCS = {
+  getClusterFence: {
+    summary: 'Get the fence',
+    description: 'Returns whether the cluster is fenced, and why. Fails if the controller is unavailable.',
+    example: { response: FENCED },
+  },
+  fenceCluster: {
+    summary: 'Fence the cluster',
+    description:
+      'Makes the cluster reject client writes and stop its services, until it is unfenced. Succeeds only when every broker has confirmed that. Otherwise the status is 503, the fence may be set, and you can repeat the request. An existing fence keeps its reason.',
+    example: { request: { reason: REASON }, response: FENCED },
+  },
+  unfenceCluster: {
+    summary: 'Unfence the cluster',
+    description:
+      'Makes the cluster accept writes again, and restarts its services. Succeeds even if the cluster is not fenced.',
+    example: { response: fenceJson(null) },
+  },
+} as const
+
+const NOT_READY = gatewayProblemResponse('not-ready', 'the broker is still starting; retry shortly')
+const NO_CONTROLLER = gatewayProblemResponse(
+  'not-ready',
+  'the controller is unavailable, or another request is changing the fence; retry shortly',
+)
+const CHANGE = { requires: { operation: 'alter', type: 'cluster' }, isSelfAuditing: true } as const
+
+/** Returns the routes of `millrace cluster fence`. `getComponents` returns null while the broker is starting. */
+export function writeFenceRoutes(getComponents: () => Components | null): readonly HttpRoute[] {
+  const requireComponents = () => getComponents() ?? failWith(NOT_READY)
+  return bindRoutes('Cluster', DOCS, requireComponents, { getClusterFence, fenceCluster, unfenceCluster })
+}
+
+const getClusterFence = defineRoute('GET', '/v1/cluster/fence', {
+  requires: { operation: 'describe', type: 'cluster' },
+  responseSchemas: { 200: FENCE },
+  async handle(_request, getComponents: () => Components) {
+    const { writeFence } = getComponents()
+    return (await writeFence.catchUp()) ? jsonResponse(200, fenceJson(writeFence.fence)) : NO_CONTROLLER
+  },
+})
+
+const fenceCluster = defineRoute('PUT', '/v1/cluster/fence', {
+  ...CHANGE,
+  body: exactObject('FenceRequest', {
+    properties: {
+      reason: string('Why you fence the cluster. Health checks and the console show this text.', {
+        minLength: 1,
+        maxLength: 200,
+      }),
+    },
+  }),
+  responseSchemas: { 200: FENCE },
+  async handle(request, getComponents: () => Components) {
+    const { writeFence, security } = getComponents()
+    security.audit?.recordChange(request, 'fenceCluster', [request.body.reason])
+    const outcome = await writeFence.set(request.body.reason)
+    if ('rejected' in outcome) return NO_CONTROLLER
+    const brokers = outcome.unconfirmedBrokers
+    if (brokers.length === 0) return jsonResponse(200, fenceJson(writeFence.fence))
+    const detail = `the fence is set, but these brokers have not confirmed it and may still acknowledge writes: ${brokers.join(', ')}. Start or reconnect them, and fence the cluster again`
+    return gatewayProblemResponse('fence-unconfirmed', detail, { brokers })
+  },
+})
+
+const unfenceCluster = defineRoute('DELETE', '/v1/cluster/fence', {
+  ...CHANGE,
+  responseSchemas: { 200: FENCE },
+  async handle(request, getComponents: () => Components) {
+    const { writeFence, security } = getComponents()
+    security.audit?.recordChange(request, 'unfenceCluster', [])
+    const outcome = await writeFence.remove()
+    return 'rejected' in outcome ? NO_CONTROLLER : jsonResponse(200, fenceJson(writeFence.fence))
+  },
+})
+
+function fenceJson(fence: WriteFence | null) {
+  return {
+    fenced: fence !== null,
+    confirmed: fence?.isConfirmed ?? false,
+    reason: fence?.reason ?? null,
+    since_ms: fence?.sinceMs ?? null,
+  }
+}
