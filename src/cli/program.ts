@@ -22,6 +22,7 @@ import { addGroupCommands } from './group/group-commands.ts'
 import { addJobCommands } from './job/job-commands.ts'
 import { addQueueCommands } from './job/queue-commands.ts'
 import { addLimitCommands } from './limit/limit-commands.ts'
+import { addLinkCommands } from './link/link-commands.ts'
 import { addLockCommands } from './lock/lock-commands.ts'
 import { addLogCommands } from './log/log-commands.ts'
 import { addUnsafeRecoverCommand } from './log/unsafe-recover-command.ts'
@@ -71,6 +72,7 @@ const COMMAND_GROUPS: Readonly<Record<string, readonly AddCommands[]>> = {
     addConfigCommands,
     addQuotaCommands,
     addBackupCommands,
+    addLinkCommands,
   ],
   'Security:': [
     addSecurityCommands,

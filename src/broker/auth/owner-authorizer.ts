@@ -270,7 +270,8 @@ export class OwnerAuthorizer {
   }
 }
 
-function callerOf(owner: Owner | undefined): Caller {
+/** Returns the caller whose permissions an owner has. */
+export function callerOf(owner: Owner | undefined): Caller {
   if (owner === undefined) return { principal: ANONYMOUS, clientHost: '' }
   const { name, scope, clientHost } = owner
   return { principal: { name, scope: scope === undefined ? null : createApiKeyScope(scope) }, clientHost }

@@ -33,6 +33,7 @@ interface BrokerHealthDependencies extends Omit<ClusterContext, 'peers' | 'logge
   readonly services: ServiceHooks
   /** Returns the partitions that keep expired records for a built-in service. */
   readonly heldPartitions: () => readonly Partition[]
+  readonly links: { healthProblems(): Promise<HealthProblem[]> }
   readonly secretsKey: { readonly problem: string | null }
 }
 
@@ -96,6 +97,7 @@ export class BrokerHealth {
       ),
       ...(await this.#diskSpaceProblems()),
       ...this.#dependencies.services.healthProblems(),
+      ...(await this.#dependencies.links.healthProblems()),
       ...problemIfAny('clock', clock.problem),
       ...problemIfAny('secrets-key', this.#dependencies.secretsKey.problem),
       ...problemIfAny('address-conflict', conflict && describeAddressConflict(conflict)),

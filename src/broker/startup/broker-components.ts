@@ -23,6 +23,7 @@ import type { GroupCoordinator } from '../coordinator/group-coordinator.ts'
 import type { TransactionCoordinator } from '../coordinator/transaction-coordinator.ts'
 import type { MetadataNode } from '../metadata/metadata-node.ts'
 import type { ProducerIdAllocator } from '../metadata/producer-id-allocator.ts'
+import type { LazyLinkControl } from '../mirror/control/lazy-link-control.ts'
 import type { LazyMirrors } from '../mirror/lazy-mirrors.ts'
 import type { ClientQuotas } from '../net/quotas/client-quotas.ts'
 import type { ConnectionQuotas } from '../net/quotas/connection-quotas.ts'
@@ -83,6 +84,7 @@ export interface BrokerComponents {
   readonly shareState: LazyShareState
   readonly shareDelivery: LazyShareDelivery
   readonly mirrors: LazyMirrors
+  readonly links: LazyLinkControl
   readonly health: BrokerHealth
 }
 

@@ -66,6 +66,10 @@ export function brokerHttpRoutes(settings: ResolvedSettings, dependencies: Route
     const { writeFenceRoutes } = await import('../../gateway/http/write-fence-routes.ts')
     return writeFenceRoutes(components)
   })
+  routes.addLazily(async () => {
+    const { linkRoutes } = await import('../mirror/control/link-routes.ts')
+    return linkRoutes(adminBackend, () => components()!.links)
+  })
   routes.addLazily(() => loadEndpoints(settings.services, 'routes'))
   routes.add(openApiRoute(routes), ...apiReferenceRoutes())
   if (options.get('console.enable')) routes.add(...consoleRoutes())

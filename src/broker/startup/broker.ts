@@ -29,6 +29,7 @@ import { ENVELOPE_REQUEST, ENVELOPE_STEP } from '../envelope/envelope-schema.ts'
 import { dynamicOption } from '../metadata/dynamic-option.ts'
 import { METADATA_TOPIC } from '../metadata/internal-topics.ts'
 import type { BrokerMetrics } from '../metrics/broker-metrics.ts'
+import { LazyLinkControl } from '../mirror/control/lazy-link-control.ts'
 import { LazyMirrors } from '../mirror/lazy-mirrors.ts'
 import type { KafkaListener } from '../net/kafka-listener.ts'
 import { processDescriptorBudget } from '../net/open-file-limit.ts'
@@ -295,6 +296,7 @@ async function openComponents(
   add(opened, { shareState: new LazyShareState({ ...settings, ...opened }) })
   add(opened, { shareDelivery: new LazyShareDelivery({ ...settings, ...opened }) })
   add(opened, { mirrors: new LazyMirrors(hosting) })
+  add(opened, { links: new LazyLinkControl({ ...hosting, ...opened, owners: opened.services.owners }) })
   const heldPartitions = () => opened.logMaintenance?.heldPartitions ?? []
   add(opened, { health: new BrokerHealth({ ...settings, ...opened, secretsKey, heldPartitions }) })
   await opened.services.start()
@@ -327,6 +329,7 @@ async function startServing(
     await member.registerAddresses({ endpoints, httpUrl: httpServer?.advertisedUrl(endpoints[0]!.host) })
   }
   add(opened, startMaintenanceTasks(settings, opened))
+  opened.links.start(loadAdminBackend)
   httpServer?.onReady(opened, tcpListeners, loadAdminBackend)
   if (directory.health.failure !== null) throw directory.health.failure
   add(opened, { gateways: new GatewayListeners() })
@@ -341,6 +344,7 @@ async function closeComponents(opened: Partial<OpenComponents>): Promise<void> {
   const { httpServer, registry, member, security, listeners = [] } = opened
   httpServer?.onDraining()
   await opened.gateways?.close()
+  opened.links?.close()
   await security?.audit?.close()
   // A controlled shutdown requires a broker that has attached its partitions and registered its addresses.
   if (opened.gateways !== undefined) await member?.prepareShutdown()

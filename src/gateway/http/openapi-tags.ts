@@ -7,6 +7,7 @@ export const OPENAPI_TAGS: Readonly<Record<string, string>> = {
   Groups: 'Inspect consumer groups and their lag, and reset their offsets.',
   'Dead letters': 'Inspect records that could not be processed, and redrive them.',
   Cluster: 'Monitor and operate the brokers of the cluster.',
+  Links: 'Mirror topics from another cluster, migrate from Kafka, and fail over.',
   ...Object.fromEntries(SERVICE_TAGS.map(({ name, description }) => [name, description])),
   Access: 'Manage ACLs, roles, API keys and the cluster key.',
   Backups: 'Take consistent snapshots for backups. The `millrace backup` command uses these operations.',

@@ -44,6 +44,12 @@ export interface Link {
   readonly login?: LinkLogin
   /** The names of the source topics to mirror. `*` matches any characters. */
   readonly topics: readonly string[]
+  /** Patterns for source topics that are not mirrored although `topics` matches them. */
+  readonly excludedTopics?: readonly string[]
+  /** The source names of the topics that were promoted one by one. They are never mirrored again. */
+  readonly promotedTopics?: readonly string[]
+  /** Whether the whole link was promoted or failed over. Only its services continue. */
+  readonly isPromoted?: boolean
   /** Prepended to the name of each mirror topic. */
   readonly prefix: string
   /** The groups whose offsets are copied. `*` matches any characters. */
@@ -73,6 +79,8 @@ export interface MirrorSource {
    * transactions and clears the producer state. The topic becomes writable when all partitions are `sealed`.
    */
   readonly phase: 'mirroring' | 'sealing'
+  /** The comma-separated IDs of the clusters that the records have passed, oldest first. It reveals a loop. */
+  readonly upstream?: string | undefined
 }
 
 /** The progress of one partition of a mirror topic, as its leader reports it. Unknown values are null. */

@@ -1640,6 +1640,218 @@ export type FenceRequest = {
   "reason": string
 }
 
+export type LinkProblem = {
+  /** An error blocks adding and promoting the link. */
+  "severity": "error" | "warning"
+  /** What the problem affects. */
+  "type": "link" | "topic" | "group"
+  /** The name of the link, local topic or group. */
+  "name": string
+  /** What is not copied, and why. */
+  "message": string
+}
+
+/** Present if the link uses TLS. */
+export type LinkTls = {
+  /** The trusted CAs, as PEM. Default: the CAs of Node.js. */
+  "ca"?: string
+  /** The client certificate chain, as PEM. */
+  "cert"?: string
+}
+
+/** Present if the link uses SASL. */
+export type LinkLogin = {
+  /** The SASL mechanism. */
+  "mechanism": "plain" | "scram-sha-256" | "scram-sha-512"
+  /** The user name at the source. */
+  "username": string
+}
+
+/** What the link shares with the built-in services of another Millrace cluster. */
+export type LinkServices = {
+  /** The other cluster's HTTP addresses, such as `https://eu.example:9644`. */
+  "urls": (string)[]
+  /** The counter namespaces whose contributions this cluster merges. */
+  "counters"?: (string)[]
+  /** The rate limit domains whose home is the other cluster. */
+  "limits"?: (string)[]
+}
+
+export type MirrorPartition = {
+  /** The partition number. */
+  "partition": number
+  /** `diverged` and `overtaken` last until an operator acts. `unavailable` is retried. */
+  "state": "diverged" | "overtaken" | "unavailable" | "starting" | "paused" | "mirroring" | "sealed"
+  /** Why the partition is not being mirrored. */
+  "error": string | null
+  /** The local high watermark. */
+  "end_offset": number | null
+  /** The source's high watermark at the latest fetch. */
+  "source_end_offset": number | null
+  /** The offsets that the source had at the latest fetch and the mirror lacks. Null if unknown. */
+  "lag_records": number | null
+  /** The time since the mirror last had everything that the source had committed. Null if unknown. */
+  "lag_seconds": number | null
+}
+
+export type MirrorTopic = {
+  /** The local name. */
+  "name": string
+  /** The name at the source. */
+  "source_topic": string
+  /** The worst state of its partitions. */
+  "state": "diverged" | "overtaken" | "unavailable" | "starting" | "paused" | "mirroring" | "sealed"
+  /** The offsets that the source had at the latest fetch and the mirror lacks. Null if unknown. */
+  "lag_records": number | null
+  /** The time since the mirror last had everything that the source had committed. Null if unknown. */
+  "lag_seconds": number | null
+  /** The partitions, in order. */
+  "partitions": (MirrorPartition)[]
+}
+
+/** The settings and the status of a link. */
+export type Link = {
+  /** The link name. */
+  "name": string
+  /** The source's Kafka addresses, as `host:port`. */
+  "bootstrap": (string)[]
+  /** The source's cluster ID. */
+  "source_cluster_id": string
+  /** The source topics to mirror. `*` matches any characters. */
+  "topics": (string)[]
+  /** The source topics not to mirror. `*` matches any characters. */
+  "exclude_topics": (string)[]
+  /** Prepended to the name of each mirror topic. */
+  "prefix": string
+  /** The groups whose offsets are copied. `*` matches any characters. Default: all. */
+  "groups": (string)[]
+  /** Whether the ACLs of these topics and groups are copied. */
+  "copy_acls": boolean
+  /** `degraded`: an error is being retried. `stopped`: a partition has diverged or was overtaken by retention. */
+  "state": "starting" | "mirroring" | "degraded" | "stopped" | "paused" | "promoting" | "promoted"
+  /** The number of mirror topics. */
+  "topic_count": number
+  /** The offsets that the source had at the latest fetch and the mirror lacks. Null if unknown. */
+  "lag_records": number | null
+  /** The time since the mirror last had everything that the source had committed. Null if unknown. */
+  "lag_seconds": number | null
+  /** The time since the controller last copied topics, offsets and ACLs. Null if unknown. */
+  "sync_age_seconds": number | null
+  /** What the link does not copy, errors first. The list is truncated after 100 entries, or 1,000 in a check. */
+  "problems": (LinkProblem)[]
+  "tls"?: LinkTls
+  "login"?: LinkLogin
+  /** The maximum fetch rate of each broker. Default: no limit. */
+  "bytes_per_second_max"?: number
+  "services"?: LinkServices
+  /** The user who last saved the definition, and with whose permissions it runs. Omitted if that client was not authenticated. */
+  "owner"?: string
+  /** The mirror topics that you may describe. Omitted in a list of links. */
+  "mirror_topics"?: (MirrorTopic)[]
+}
+
+/** The links of the cluster. */
+export type Links = {
+  /** The links, sorted by name. */
+  "links": (Link)[]
+}
+
+/** Connects with TLS. */
+export type LinkTlsSettings = {
+  /** The trusted CAs, as PEM. Default: the CAs of Node.js. */
+  "ca"?: string
+  /** The client certificate chain, as PEM. */
+  "cert"?: string
+  /** The unencrypted private key of `cert`, as PEM. Stored encrypted and never returned. Omit it to keep the stored value. */
+  "key"?: string
+}
+
+/** Logs in with SASL. */
+export type LinkCredentials = {
+  /** The SASL mechanism. */
+  "mechanism": "plain" | "scram-sha-256" | "scram-sha-512"
+  /** The user name at the source. */
+  "username": string
+  /** The password. Stored encrypted and never returned. Omit it to keep the stored value. */
+  "password"?: string
+}
+
+/** The settings of a link. */
+export type LinkDefinition = {
+  /** The source's Kafka addresses, as `host:port`. */
+  "bootstrap": (string)[]
+  "tls"?: LinkTlsSettings
+  "login"?: LinkCredentials
+  /** The source topics to mirror. `*` matches any characters. */
+  "topics"?: (string)[]
+  /** The source topics not to mirror. `*` matches any characters. */
+  "exclude_topics"?: (string)[]
+  /** Prepended to the name of each mirror topic. */
+  "prefix"?: string
+  /** The groups whose offsets are copied. `*` matches any characters. Default: all. */
+  "groups"?: (string)[]
+  /** Whether the ACLs of these topics and groups are copied. */
+  "copy_acls"?: boolean
+  /** The maximum fetch rate of each broker. Default: no limit. */
+  "bytes_per_second_max"?: number
+  "services"?: LinkServices
+  /** Turns existing topics into mirrors if the source has all their records, for a failback. Applies only to this request. */
+  "attach"?: boolean
+}
+
+/** The link was removed. */
+export type LinkRemoval = {
+  /** Always true. */
+  "deleted": boolean
+}
+
+export type CheckedTopic = {
+  /** The local name. */
+  "name": string
+  /** The name at the source. */
+  "source_topic": string
+  /** `keep` means that the link already mirrors the topic. */
+  "action": "create" | "attach" | "keep"
+  /** The number of partitions. */
+  "partitions": number
+  /** The size of one replica of a new topic, if the source reports it. */
+  "size_bytes": number | null
+}
+
+/** What a link would and would not copy. */
+export type LinkCheck = {
+  /** The source's cluster ID. */
+  "source_cluster_id": string
+  /** The topics that would be mirrored. */
+  "topics": (CheckedTopic)[]
+  /** The groups that have offsets in these topics. */
+  "groups": (string)[]
+  /** What the link does not copy, errors first. The list is truncated after 100 entries, or 1,000 in a check. */
+  "problems": (LinkProblem)[]
+}
+
+export type LinkPromotionRequest = {
+  /** The local names of the mirror topics. Default: the whole link. */
+  "topics"?: (string)[]
+  /** How long no producer must have written to the source. */
+  "quiet_ms"?: number
+}
+
+/** The result of a promotion or failover. */
+export type LinkPromotion = {
+  /** Whether the topics are writable. If not, `problems` has the reasons: repeat the request. */
+  "is_complete": boolean
+  /** The last known state of the topics that were mirrors before the request. */
+  "topics": (MirrorTopic)[]
+  /** What the link does not copy, errors first. The list is truncated after 100 entries, or 1,000 in a check. */
+  "problems": (LinkProblem)[]
+}
+
+export type LinkFailoverRequest = {
+  /** The local names of the mirror topics. Default: the whole link. */
+  "topics"?: (string)[]
+}
+
 export type EnvoyWildcard = {
   /** Among the wildcards of one level, the lowest that matches wins. */
   "order": number
@@ -5400,6 +5612,165 @@ export interface Paths {
         default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
       }
     }
+  }
+  "/v1/links": {
+    /** List links */
+    get: {
+      parameters: { query?: never; header?: never; path?: never; cookie?: never }
+      requestBody?: never
+      responses: {
+        200: { headers: { [name: string]: unknown }; content: { "application/json": Links } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
+    put?: never
+    post?: never
+    delete?: never
+  }
+  "/v1/links/{name}": {
+    /** Get a link */
+    get: {
+      parameters: { query?: never; header?: never; path: {
+        /** The link name: up to 200 letters, digits, dots, hyphens and underscores. */
+        "name": string
+      }; cookie?: never }
+      requestBody?: never
+      responses: {
+        200: { headers: { [name: string]: unknown }; content: { "application/json": Link } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
+    /** Create or replace a link */
+    put: {
+      parameters: { query?: {
+        /** Fails if the link exists. */
+        "create_only"?: boolean
+      }; header?: never; path: {
+        /** The link name: up to 200 letters, digits, dots, hyphens and underscores. */
+        "name": string
+      }; cookie?: never }
+      requestBody: { content: { "application/json": LinkDefinition } }
+      responses: {
+        200: { headers: { [name: string]: unknown }; content: { "application/json": Link } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
+    post?: never
+    /** Remove a link */
+    delete: {
+      parameters: { query?: never; header?: never; path: {
+        /** The link name: up to 200 letters, digits, dots, hyphens and underscores. */
+        "name": string
+      }; cookie?: never }
+      requestBody?: never
+      responses: {
+        200: { headers: { [name: string]: unknown }; content: { "application/json": LinkRemoval } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
+  }
+  "/v1/links/{name}/check": {
+    get?: never
+    put?: never
+    /** Check a link */
+    post: {
+      parameters: { query?: never; header?: never; path: {
+        /** The link name: up to 200 letters, digits, dots, hyphens and underscores. */
+        "name": string
+      }; cookie?: never }
+      requestBody: { content: { "application/json": LinkDefinition } }
+      responses: {
+        200: { headers: { [name: string]: unknown }; content: { "application/json": LinkCheck } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
+    delete?: never
+  }
+  "/v1/links/{name}/pause": {
+    get?: never
+    put?: never
+    /** Pause a link */
+    post: {
+      parameters: { query?: never; header?: never; path: {
+        /** The link name: up to 200 letters, digits, dots, hyphens and underscores. */
+        "name": string
+      }; cookie?: never }
+      requestBody?: never
+      responses: {
+        200: { headers: { [name: string]: unknown }; content: { "application/json": Link } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
+    delete?: never
+  }
+  "/v1/links/{name}/resume": {
+    get?: never
+    put?: never
+    /** Resume a link */
+    post: {
+      parameters: { query?: never; header?: never; path: {
+        /** The link name: up to 200 letters, digits, dots, hyphens and underscores. */
+        "name": string
+      }; cookie?: never }
+      requestBody?: never
+      responses: {
+        200: { headers: { [name: string]: unknown }; content: { "application/json": Link } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
+    delete?: never
+  }
+  "/v1/links/{name}/promote": {
+    get?: never
+    put?: never
+    /** Promote mirror topics */
+    post: {
+      parameters: { query?: never; header?: never; path: {
+        /** The link name: up to 200 letters, digits, dots, hyphens and underscores. */
+        "name": string
+      }; cookie?: never }
+      requestBody: { content: { "application/json": LinkPromotionRequest } }
+      responses: {
+        200: { headers: { [name: string]: unknown }; content: { "application/json": LinkPromotion } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
+    delete?: never
+  }
+  "/v1/links/{name}/failover": {
+    get?: never
+    put?: never
+    /** Fail over mirror topics */
+    post: {
+      parameters: { query?: never; header?: never; path: {
+        /** The link name: up to 200 letters, digits, dots, hyphens and underscores. */
+        "name": string
+      }; cookie?: never }
+      requestBody: { content: { "application/json": LinkFailoverRequest } }
+      responses: {
+        200: { headers: { [name: string]: unknown }; content: { "application/json": LinkPromotion } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
+    delete?: never
   }
   "/v1/limits": {
     /** List rate limits */

@@ -51,8 +51,7 @@ const warnedCommands = new WeakSet<Io>()
  * specified.
  * @throws CliError if the file is unreadable or invalid
  */
-export function loadCommandConfig(io: Io): CommandConfig {
-  const path = io.variables[COMMAND_CONFIG_ENV]
+export function loadCommandConfig(io: Io, path = io.variables[COMMAND_CONFIG_ENV]): CommandConfig {
   if (path === undefined || path === '') return { security: {} }
   try {
     const properties = parsePropertyEntries(String(readSettingsFile(path)))

@@ -1,0 +1,349 @@
+import { sumBy } from '../../../base/collections.ts'
+import { ZERO_UUID } from '../../../base/uuid.ts'
+import { describeLogDirectories } from '../../../kafka-client/admin/cluster-admin.ts'
+import { describeQuotas } from '../../../kafka-client/admin/quota-admin.ts'
+import { describeUsers } from '../../../kafka-client/admin/user-admin.ts'
+import {
+  ClientError,
+  ignoreClientError,
+  isKafkaError,
+  missingEntryError,
+  throwOnError,
+} from '../../../kafka-client/client-error.ts'
+import type { Cluster } from '../../../kafka-client/cluster.ts'
+import { fetchOutcomes, fetchRequest, fetchVersionMax } from '../../../kafka-client/consume/fetch-request.ts'
+import { offsetsAt, resolveOffsetRanges } from '../../../kafka-client/consume/offset-lookup.ts'
+import { partitionKey, type TopicPartition } from '../../../kafka-client/topic-partition.ts'
+import type { Link } from '../../../model/broker/link.ts'
+import type { Permission } from '../../../model/security/permissions.ts'
+import {
+  batchCrc,
+  batchHasDeleteHorizon,
+  batchLastOffset,
+  batchMagic,
+  batchRecordCount,
+} from '../../../protocol/record-batch.ts'
+import { mirrorOf } from '../../options/mirror-configs.ts'
+import { enabledSourceOptions } from '../../options/service-topic-configs.ts'
+import { ALTER_CLUSTER, readSourceAcls } from './acl-sync.ts'
+import { commitPermissions, listSourceGroups, readGroupOffsets } from './group-sync.ts'
+import {
+  asOwner,
+  type LinkContext,
+  LinkError,
+  type LinkProblem,
+  linkError,
+  linkWarning,
+  mapConcurrently,
+  onTopic,
+  ownerDenial,
+  sanitize,
+  submitEach,
+  topicErrors,
+} from './link-context.ts'
+import { SourceSession } from './source-session.ts'
+import {
+  CLUSTER_ID_PATTERN,
+  type DescribedTopic,
+  describeSourceTopics,
+  listSourceTopics,
+} from './source-topics.ts'
+import { creationOf, topicObstacle } from './topic-sync.ts'
+
+const CHECK_TIMEOUT_MS = 25_000
+/** A check reads the offsets of at most this many groups, and a record of at most this many topics. */
+const PROBES_MAX = 250
+const BATCH_HEADER_BYTES = 61
+
+/** What a link would copy. `sizeBytes` is the size of one replica, or null if the source does not report it. */
+export interface LinkCheck {
+  readonly sourceClusterId: string
+  readonly topics: (DescribedTopic & {
+    readonly action: 'create' | 'attach' | 'keep'
+    sizeBytes: number | null
+  })[]
+  readonly groups: string[]
+  readonly problems: LinkProblem[]
+}
+
+/**
+ * Verifies a link against its source and the local cluster, and changes nothing. The mode `access` verifies only
+ * the connection. `attach` accepts existing topics whose records the source also has.
+ * @throws LinkError if the source cannot be read
+ */
+export async function checkLink(
+  context: LinkContext,
+  link: Link,
+  mode: 'access' | 'create' | 'attach',
+): Promise<LinkCheck> {
+  const session = new SourceSession(context)
+  try {
+    return await session.read(link, CHECK_TIMEOUT_MS, async (source) => {
+      const { clusterId } = await source.sendToAny('Metadata', { topics: [] })
+      if (clusterId === null || !CLUSTER_ID_PATTERN.test(clusterId))
+        throw new LinkError('conflict', 'the source has no valid cluster ID')
+      if (clusterId === context.metadata.image.clusterId)
+        throw new LinkError('conflict', 'the source is this cluster: a link must read another one')
+      const check: LinkCheck = {
+        sourceClusterId: clusterId,
+        topics: [],
+        groups: [],
+        problems: checkServices(context, link),
+      }
+      if (mode === 'access' || link.topics.length === 0) return check
+      const verified = { ...link, sourceClusterId: clusterId }
+      await checkTopics(context, verified, source, check, mode === 'attach')
+      await checkGroups(context, verified, source, check)
+      await checkCapacity(context, verified, source, check)
+      await checkSecurity(context, verified, source, check)
+      return check
+    })
+  } catch (error) {
+    if (!(error instanceof ClientError)) throw error
+    throw new LinkError('conflict', sanitize(`cannot read the source: ${error.message}`))
+  } finally {
+    session.close()
+  }
+}
+
+function checkServices(context: LinkContext, link: Link): LinkProblem[] {
+  const { counters = [], limits = [] } = link.services ?? {}
+  const permissions: Permission[] = [
+    ...counters.map((name) => ({ operation: 'write', type: 'counter', name }) as const),
+    ...limits.map((name) => ({ operation: 'alter', type: 'limit', name }) as const),
+    ...(link.copiesAcls ? [ALTER_CLUSTER] : []),
+  ]
+  const error =
+    link.copiesAcls && !context.owners.isEnforced
+      ? 'this cluster has no authorizer, so it cannot use copied ACLs'
+      : ownerDenial(context, link, permissions)
+  return error === null ? [] : [linkError('link', link.name, error)]
+}
+
+async function checkTopics(
+  context: LinkContext,
+  link: Link,
+  source: Cluster,
+  { topics, problems }: LinkCheck,
+  attaches: boolean,
+): Promise<void> {
+  const listed = await listSourceTopics(context, link, source, problems)
+  if (listed.length === 0)
+    problems.push(linkWarning('link', link.name, "no topic matches, or the source's user may describe none"))
+  for (const topic of await describeSourceTopics(context, link, source, listed, problems)) {
+    const local = context.metadata.image.topics.get(topic.name)
+    const action =
+      local === undefined ? 'create' : attaches && mirrorOf(local.configs) === null ? 'attach' : 'keep'
+    let error: string | null
+    try {
+      error =
+        action === 'attach'
+          ? await attachObstacle(context, link, source, topic)
+          : topicObstacle(context, link, topic)
+    } catch (cause) {
+      if (!isKafkaError(cause)) throw cause
+      error = cause.message
+    }
+    if (error !== null) problems.push(linkError('topic', topic.name, error))
+    else topics.push({ ...topic, action, sizeBytes: null })
+    if (topic.omittedConfigs.length > 0)
+      problems.push(
+        linkWarning('topic', topic.name, `configs that are not copied: ${topic.omittedConfigs.join(', ')}`),
+      )
+  }
+  const created = topics.filter(({ action }) => action === 'create')
+  const errors = await submitEach(context, created, (chunk) => ({
+    kind: 'create-topics',
+    topics: chunk.map(creationOf),
+    validateOnly: true,
+    internal: false,
+  }))
+  problems.push(...topicErrors(created, errors))
+  const probes = await mapConcurrently(created.slice(0, PROBES_MAX), (topic) => probeTopic(source, topic))
+  problems.push(...probes.flat())
+}
+
+/** Reads the oldest batch of a topic's first partition, to find a missing permission or an old message format. */
+async function probeTopic(source: Cluster, { name, sourceName }: DescribedTopic): Promise<LinkProblem[]> {
+  try {
+    const partition = { topic: sourceName, partition: 0 }
+    const [startOffset] = (await offsetsAt(source, [partition], { kind: 'earliest' })).values()
+    const header = await readBatchHeader(source, partition, startOffset!)
+    if (header === null || batchMagic(header, 0) >= 2) return []
+    return [
+      linkError(
+        'topic',
+        name,
+        'it has records in the message format of Kafka 0.10 or older, which cannot be mirrored',
+      ),
+    ]
+  } catch (error) {
+    if (!isKafkaError(error)) throw error
+    return [
+      (error.name.endsWith('AUTHORIZATION_FAILED') ? linkError : linkWarning)(
+        'topic',
+        name,
+        `at the source: ${error.message}`,
+      ),
+    ]
+  }
+}
+
+/** Returns the header of the first batch that ends at or after `offset`, or null if there is none. */
+function readBatchHeader(
+  cluster: Cluster,
+  { topic, partition }: TopicPartition,
+  offset: number,
+): Promise<Buffer | null> {
+  const entries = [{ topic, partition, offset, topicId: ZERO_UUID }]
+  const request = fetchRequest(entries, {
+    maxWaitMs: 0,
+    minBytes: 0,
+    maxBytes: 1,
+    partitionBytesMax: 1,
+    isolationLevel: 0,
+  })
+  return cluster.withRetries({ topics: [topic] }, async () => {
+    const response = await cluster.sendToNode(await cluster.leader(topic, partition), 'Fetch', request, {
+      versionMax: fetchVersionMax(entries),
+    })
+    const outcome = fetchOutcomes(entries, response, 0).get(partitionKey(topic, partition))
+    if (outcome === undefined) throw missingEntryError(`${topic} [${partition}]`)
+    throwOnError(outcome.errorCode, `read ${topic} [${partition}]`)
+    return outcome.bytes.length === 0 ? null : Buffer.concat([outcome.bytes], BATCH_HEADER_BYTES)
+  })
+}
+
+/** Returns why an existing topic cannot become a mirror, or null. Its leaders compare the logs again afterwards. */
+async function attachObstacle(
+  context: LinkContext,
+  link: Link,
+  source: Cluster,
+  { name, sourceName, partitionCount }: DescribedTopic,
+): Promise<string | null> {
+  const { configs, partitions } = context.metadata.image.topics.get(name)!
+  const denial = ownerDenial(context, link, onTopic(name, 'read', 'write', 'alter-configs'))
+  if (denial !== null) return denial
+  const [service] = enabledSourceOptions(configs)
+  if (service !== undefined) return `remove ${service.name} first, or both clusters would act on each record`
+  if (partitions.length > partitionCount) return "it has more partitions than the source's topic"
+  const partitionsOf = (topic: string) => partitions.map(({ index }) => ({ topic, partition: index }))
+  const [sourceStarts, sourceEnds] = await resolveOffsetRanges(source, partitionsOf(sourceName))
+  return asOwner(context, link, async (local) => {
+    const [starts, ends] = await resolveOffsetRanges(local, partitionsOf(name))
+    const errors = await mapConcurrently(partitions, async ({ index: partition }) => {
+      const end = ends.get(partitionKey(name, partition))!
+      const sourceStart = sourceStarts.get(partitionKey(sourceName, partition))!
+      const diverged = `partition ${partition} has diverged: the source does not have the same record at offset ${end - 1}; export the extra records and delete the topic, or exclude it`
+      if (end > sourceEnds.get(partitionKey(sourceName, partition))!) return diverged
+      if (end === starts.get(partitionKey(name, partition))) return null
+      if (end < sourceStart)
+        return `the source has deleted the records after offset ${end - 1} of partition ${partition}: delete the topic, or exclude it`
+      if (end === sourceStart) return null
+      const ours = await readBatchHeader(local, { topic: name, partition }, end - 1)
+      const theirs = await readBatchHeader(source, { topic: sourceName, partition }, end - 1)
+      if (ours === null || theirs === null || batchCrc(ours, 0) === batchCrc(theirs, 0)) return null
+      const isCleanedAlike = [batchLastOffset, batchRecordCount, batchHasDeleteHorizon].every(
+        (read) => read(ours, 0) === read(theirs, 0),
+      )
+      return isCleanedAlike || !configs.get('cleanup.policy')?.includes('compact') ? diverged : null
+    })
+    return errors.find((error) => error !== null) ?? null
+  })
+}
+
+async function checkGroups(
+  context: LinkContext,
+  link: Link,
+  source: Cluster,
+  check: LinkCheck,
+): Promise<void> {
+  const groups = await listSourceGroups(link, source)
+  const topics = new Set(check.topics.map(({ name }) => name))
+  if (groups.length > PROBES_MAX)
+    check.problems.push(
+      linkWarning('link', link.name, `only ${PROBES_MAX} of ${groups.length} groups were checked`),
+    )
+  await mapConcurrently(groups.slice(0, PROBES_MAX), async (group) => {
+    const result =
+      group.type === 'share'
+        ? linkWarning(
+            'group',
+            group.groupId,
+            "the state of a share group is not copied: set it with 'millrace group reset-offsets --share'",
+          )
+        : await readGroupOffsets(link, source, group, topics, false)
+    if ('severity' in result) return check.problems.push(result)
+    if (result.offsets.length === 0) return null
+    const denial = ownerDenial(context, link, commitPermissions(result))
+    return denial === null
+      ? check.groups.push(sanitize(group.groupId))
+      : check.problems.push(linkError('group', group.groupId, denial))
+  })
+  check.groups.sort()
+}
+
+async function checkCapacity(
+  context: LinkContext,
+  link: Link,
+  source: Cluster,
+  { topics, problems }: LinkCheck,
+): Promise<void> {
+  const { image } = context.metadata
+  const created = topics.filter(({ action }) => action === 'create')
+  const partitionCount = sumBy(created, (topic) => topic.partitionCount)
+  if (partitionCount > context.options.get('max.broker.partitions') - image.partitionCount) {
+    problems.push(
+      linkError('link', link.name, `${partitionCount} more partitions would exceed max.broker.partitions`),
+    )
+    return
+  }
+  const directories = await describeLogDirectories(source).catch(ignoreClientError)
+  if (directories === null || directories.length === 0) return
+  const sizes = new Map<string, number>()
+  for (const { topic, partition, bytes } of directories.flatMap(({ logs }) => logs))
+    sizes.set(partitionKey(topic, partition), Math.max(bytes, sizes.get(partitionKey(topic, partition)) ?? 0))
+  for (const topic of created) {
+    topic.sizeBytes = 0
+    for (let index = 0; index < topic.partitionCount; index++)
+      topic.sizeBytes += sizes.get(partitionKey(topic.sourceName, index)) ?? 0
+  }
+  const neededBytes = sumBy(created, ({ sizeBytes }) => sizeBytes!) * Math.min(3, image.brokers.size)
+  const local = await asOwner(context, link, (cluster) => describeLogDirectories(cluster, null, [])).catch(
+    ignoreClientError,
+  )
+  const freeBytes = sumBy(local ?? [], ({ usableBytes }) => usableBytes ?? Number.POSITIVE_INFINITY)
+  if (local?.length && neededBytes > freeBytes)
+    problems.push(
+      linkWarning(
+        'link',
+        link.name,
+        `the replicas need about ${neededBytes} bytes of disk space, but only ${freeBytes} are free`,
+      ),
+    )
+}
+
+/** Reports the source's users, quotas and ACLs that clients may depend on, and that the link does not copy. */
+async function checkSecurity(
+  context: LinkContext,
+  link: Link,
+  source: Cluster,
+  { problems }: LinkCheck,
+): Promise<void> {
+  const warn = (message: string) => problems.push(linkWarning('link', link.name, message))
+  const users = await describeUsers(source, null).catch(ignoreClientError)
+  if (link.login !== undefined || users?.length)
+    warn("users and passwords are not copied: create them with 'millrace user add'")
+  const quotas = await describeQuotas(source).catch(ignoreClientError)
+  if (quotas?.length !== 0)
+    warn(
+      `client quotas are not copied, and the source ${quotas ? 'has some' : 'did not list them'}: see 'millrace quota set'`,
+    )
+  if (link.copiesAcls) {
+    await readSourceAcls(source)
+    warn(
+      "ACLs for the cluster, transactional IDs and future topics are not copied: add them with 'millrace acl add'",
+    )
+  } else if (context.owners.isEnforced && (await readSourceAcls(source).catch(ignoreClientError))?.length)
+    warn('the source has ACLs, which are copied only on request')
+}

@@ -1,0 +1,237 @@
+import { chunksOf } from '../../../base/collections.ts'
+import type { ErrorBoundary } from '../../../base/error-boundary.ts'
+import type { AdminBackend } from '../../../gateway/admin/admin-backend.ts'
+import { openCallerCluster } from '../../../gateway/admin/caller-cluster.ts'
+import type { Cluster } from '../../../kafka-client/cluster.ts'
+import type { Link, MirrorPartitionStatus, MirrorSource } from '../../../model/broker/link.ts'
+import { ALLOW_ALL_AUTHORIZER, type Operation } from '../../../model/security/access-control.ts'
+import {
+  createPermissionCheck,
+  type Permission,
+  permissionDeniedMessage,
+} from '../../../model/security/permissions.ts'
+import { findMissingServicePermission } from '../../../model/security/service-permissions.ts'
+import { errorName } from '../../../protocol/error-codes.ts'
+import type { BrokerSecurity } from '../../auth/broker-security.ts'
+import { callerOf, type OwnerAuthorizer } from '../../auth/owner-authorizer.ts'
+import type { ItemOutcome, MetadataCommand } from '../../metadata/metadata-command.ts'
+import type { TopicImage } from '../../metadata/metadata-image.ts'
+import type { BrokerOptions } from '../../options/broker-options.ts'
+import { mirrorOf } from '../../options/mirror-configs.ts'
+import type { LazyMirrors, MirrorDependencies } from '../lazy-mirrors.ts'
+
+/** The broker components that the control of links uses. */
+export interface LinkContext extends MirrorDependencies {
+  readonly options: BrokerOptions
+  readonly errorBoundary: ErrorBoundary
+  readonly security: BrokerSecurity
+  readonly owners: OwnerAuthorizer
+  readonly mirrors: LazyMirrors
+  loadAdminBackend(): Promise<AdminBackend>
+}
+
+/** Something that a link does not copy. An error blocks a planned promotion, and a warning does not. */
+export interface LinkProblem {
+  readonly severity: 'error' | 'warning'
+  readonly type: 'link' | 'topic' | 'group'
+  /** The name of the link, local topic or group. */
+  readonly name: string
+  readonly message: string
+}
+
+/** The reason why a link operation failed. `problem` is the RFC 9457 problem type of the HTTP response. */
+export class LinkError extends Error {
+  override readonly name = 'LinkError'
+  readonly problem: 'bad-request' | 'not-found' | 'already-exists' | 'conflict' | 'unavailable'
+
+  constructor(problem: LinkError['problem'], message: string) {
+    super(message)
+    this.problem = problem
+  }
+}
+
+/** A local topic that a link writes. */
+export type MirrorTopic = TopicImage & { readonly mirror: MirrorSource }
+
+const TEXT_LENGTH_MAX = 600
+/** The events of a metadata command must fit in one batch. */
+const ITEMS_PER_COMMAND_MAX = 100
+
+/** Makes text that may come from a source safe for logs and terminals. */
+export function sanitize(text: string): string {
+  return text.slice(0, TEXT_LENGTH_MAX).replace(/\p{C}/gu, '?')
+}
+
+export function linkError(type: LinkProblem['type'], name: string, message: string): LinkProblem {
+  return { severity: 'error', type, name: sanitize(name), message: sanitize(message) }
+}
+
+export function linkWarning(type: LinkProblem['type'], name: string, message: string): LinkProblem {
+  return { ...linkError(type, name, message), severity: 'warning' }
+}
+
+/** Formats the first few problems as part of an error message. */
+export function formatProblems(problems: readonly LinkProblem[]): string {
+  const listed = problems
+    .slice(0, 3)
+    .map(({ type, name, message }) => (type === 'link' ? message : `${type} ${name}: ${message}`))
+  const moreCount = problems.length - listed.length
+  return listed.join('; ') + (moreCount > 0 ? `; and ${moreCount} more` : '')
+}
+
+/** Returns whether a name matches any of the patterns, in which `*` matches any characters. */
+export function matchesAny(patterns: readonly string[], name: string): boolean {
+  return patterns.some((pattern) => {
+    const [first, ...parts] = pattern.split('*') as [string, ...string[]]
+    const last = parts.pop()
+    if (last === undefined) return name === pattern
+    if (!name.startsWith(first)) return false
+    let position = first.length
+    for (const part of parts) {
+      const found = name.indexOf(part, position)
+      if (found < 0) return false
+      position = found + part.length
+    }
+    return name.slice(position).endsWith(last)
+  })
+}
+
+/** Returns the mirror topics of a link, sorted by name. */
+export function mirrorTopicsOf({ metadata }: LinkContext, link: string): MirrorTopic[] {
+  const topics: MirrorTopic[] = []
+  for (const topic of metadata.image.topics.values()) {
+    const mirror = mirrorOf(topic.configs)
+    if (mirror?.link === link) topics.push({ ...topic, mirror })
+  }
+  return topics.sort((a, b) => (a.name < b.name ? -1 : 1))
+}
+
+export async function partitionStatusOf(
+  { mirrors }: LinkContext,
+  topics: readonly { readonly name: string }[],
+): Promise<MirrorPartitionStatus[]> {
+  return (await mirrors.load()).status(topics.map(({ name }) => name))
+}
+
+export function onTopic(name: string, ...operations: readonly Operation[]): Permission[] {
+  return operations.map((operation) => ({ operation, type: 'topic', name }))
+}
+
+/** Returns why the owner of a link does not have all of these permissions now, or null if it has them. */
+export function ownerDenial(
+  { owners, metadata }: LinkContext,
+  { owner }: Link,
+  permissions: readonly Permission[],
+): string | null {
+  const denial = owners.denialOf(owner, permissions, () => permissions)
+  if (denial !== null || owners.isEnforced) return denial
+  // The scope of an API key also applies without an authorizer.
+  const caller = callerOf(owner)
+  const isInScope = createPermissionCheck(ALLOW_ALL_AUTHORIZER, caller)
+  const missing = findMissingServicePermission(
+    permissions,
+    (name) => metadata.image.topics.has(name),
+    isInScope,
+  )
+  return missing && `the owner lacks a permission: ${permissionDeniedMessage(caller, missing)}`
+}
+
+/** Runs `work` with a Kafka client of the local cluster that has the permissions of the link's owner. */
+export async function asOwner<Result>(
+  context: LinkContext,
+  link: Link,
+  work: (local: Cluster) => Promise<Result>,
+): Promise<Result> {
+  const done = new AbortController()
+  try {
+    const sender = { ...callerOf(link.owner), aborted: done.signal }
+    return await work(await openCallerCluster(await context.loadAdminBackend(), sender, 'read'))
+  } finally {
+    done.abort()
+  }
+}
+
+/** Audits a change that a link makes with the permissions of its owner. */
+export function auditAsOwner(
+  { security }: LinkContext,
+  { owner }: Link,
+  api: string,
+  names: readonly string[],
+): void {
+  if (names.length > 0) security.audit?.recordChange({ ...callerOf(owner), listenerName: 'LINK' }, api, names)
+}
+
+/**
+ * Executes metadata commands for `items`, and resolves to the error message, or null, of each. Commands are never
+ * forwarded, so a deposed controller changes nothing.
+ * @throws LinkError if this broker cannot change the metadata now
+ */
+export async function submitEach<Item>(
+  { metadata }: LinkContext,
+  items: readonly Item[],
+  commandOf: (items: readonly Item[]) => MetadataCommand,
+): Promise<(string | null)[]> {
+  const errors: (string | null)[] = []
+  for (const chunk of chunksOf(items, ITEMS_PER_COMMAND_MAX)) {
+    const result = await metadata.submitLocal(commandOf(chunk))
+    if (result === null || 'rejected' in result)
+      throw new LinkError('unavailable', 'the cluster metadata is temporarily read-only: try again')
+    const outcome = result.outcome as { topics?: ItemOutcome[]; alterations?: ItemOutcome[] }
+    for (const { errorCode, message } of outcome.topics ?? outcome.alterations!)
+      errors.push(errorCode === 0 ? null : (message ?? errorName(errorCode)))
+  }
+  return errors
+}
+
+/** Attaches topics to a link, changes their phase, or makes them writable. Resolves to the failures. */
+export async function changeMirrors(
+  context: LinkContext,
+  changes: readonly {
+    readonly name: string
+    readonly from: MirrorSource | null
+    readonly to: MirrorSource | null
+  }[],
+): Promise<LinkProblem[]> {
+  const errors = await submitEach(context, changes, (chunk) => ({
+    kind: 'alter-configs',
+    validateOnly: false,
+    alterations: chunk.map(({ name, ...mirror }) => ({
+      resource: 'topic',
+      name,
+      replace: false,
+      changes: [],
+      mirror,
+    })),
+  }))
+  return topicErrors(changes, errors)
+}
+
+export function topicErrors(
+  topics: readonly { readonly name: string }[],
+  errors: readonly (string | null)[],
+): LinkProblem[] {
+  return errors.flatMap((error, index) =>
+    error === null ? [] : linkError('topic', topics[index]!.name, error),
+  )
+}
+
+/** Maps items with a bounded number of concurrent requests, which hides most of the round trips to a source. */
+export async function mapConcurrently<Item, Result>(
+  items: readonly Item[],
+  map: (item: Item) => Promise<Result>,
+): Promise<Result[]> {
+  const results: Result[] = []
+  // No request may outlive a failure, because the caller's turn in a queue ends with it.
+  for (const chunk of chunksOf(items, 25))
+    for (const result of await Promise.allSettled(chunk.map(map))) {
+      if (result.status === 'rejected') throw result.reason
+      results.push(result.value)
+    }
+  return results
+}
+
+/** Returns the items that round number `round` handles, if one round handles at most `size`. */
+export function windowOf<Item>(items: readonly Item[], round: number, size: number): readonly Item[] {
+  const start = (round % Math.max(1, Math.ceil(items.length / size))) * size
+  return items.slice(start, start + size)
+}

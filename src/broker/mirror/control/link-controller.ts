@@ -1,0 +1,317 @@
+import { getOrCreate } from '../../../base/collections.ts'
+import { PeriodicTask, sleep } from '../../../base/timing.ts'
+import { ClientError } from '../../../kafka-client/client-error.ts'
+import type { HealthProblem } from '../../../model/broker/health-report.ts'
+import type { Link } from '../../../model/broker/link.ts'
+import { LINK_DEFINITION, linkOf } from '../../metadata/links.ts'
+import { isWriteFenced } from '../../metadata/write-fence.ts'
+import { checkLink } from './link-check.ts'
+import {
+  changeMirrors,
+  formatProblems,
+  type LinkContext,
+  LinkError,
+  type LinkProblem,
+  linkError,
+  mirrorTopicsOf,
+  onTopic,
+  ownerDenial,
+  partitionStatusOf,
+  sanitize,
+  submitEach,
+} from './link-context.ts'
+import { LinkSync } from './link-sync.ts'
+import { advancePromotion, preparePromotion, promotingTopicsOf } from './promotion.ts'
+
+const SYNC_INTERVAL_MS = 5_000
+const SEAL_POLL_MS = 50
+const SEAL_WAIT_MS_MAX = 10_000
+const REPORTED_PROBLEMS_MAX = 100
+
+/** A link's topics to promote, by local name. Null selects the whole link. */
+type Selection = { readonly name: string; readonly topics: readonly string[] | null }
+
+/**
+ * Executes the operations on links, and runs their periodic work, while this broker is the controller. The
+ * arguments and results of the operations cross the peer network as JSON.
+ */
+export class LinkController {
+  readonly #context: LinkContext
+  readonly #syncs = new Map<string, LinkSync>()
+  /** The links whose periodic round is queued or running. */
+  readonly #busy = new Set<LinkSync>()
+  readonly #task: PeriodicTask
+
+  constructor(context: LinkContext) {
+    this.#context = context
+    this.#task = new PeriodicTask(context.environment, SYNC_INTERVAL_MS, () => this.#tick()).start()
+    this.#tick()
+  }
+
+  /** The operations. Each throws a LinkError if it fails. */
+  readonly operations = {
+    check: async ({ link, attaches }: { link: Link; attaches: boolean }) => {
+      const { topics, problems, ...rest } = await checkLink(
+        this.#context,
+        link,
+        attaches ? 'attach' : 'create',
+      )
+      return {
+        ...rest,
+        topics: topics.map(({ configs, mirror, omittedConfigs, ...topic }) => topic),
+        problems: worstOf(problems, 1_000),
+      }
+    },
+    save: (request: { link: Link; previous: Link | null; attaches: boolean }) =>
+      this.#save(request.link, request.previous, request.attaches),
+    setPaused: ({ name, isPaused }: { name: string; isPaused: boolean }) =>
+      this.#update(name, (link) => ({ ...link, isPaused })),
+    remove: ({ name }: { name: string }) =>
+      this.#update(name, () => {
+        const count = mirrorTopicsOf(this.#context, name).length
+        if (count === 0) return null
+        throw new LinkError(
+          'conflict',
+          `link ${name} still has ${count} mirror topics: promote it or fail it over, or pause it and delete them`,
+        )
+      }),
+    /** Makes one attempt. Resolves to its problems, and the topics are writable if none is an error. */
+    promote: (request: Selection & { quietMs: number }) => this.#promote(request, request.quietMs),
+    failover: async (selection: Selection) => {
+      await this.#update(selection.name, (link) => this.#withPromoted(link, selection.topics))
+      return this.#seal(selection.name)
+    },
+    report: async ({ name }: { name: string }) => {
+      const { problems = [], syncedMs = null } = this.#syncs.get(name) ?? {}
+      return {
+        problems: worstOf(problems),
+        syncAgeMs: syncedMs === null ? null : this.#context.environment.monotonicMs() - syncedMs,
+      }
+    },
+  }
+
+  /** Returns the number of errors in the latest round of each link. Only the controller has them. */
+  errorCounts(): Iterable<[link: string, count: number]> {
+    return Array.from(this.#syncs, ([name, { problems }]) => [name, problems.filter(isError).length])
+  }
+
+  /** Reports the links that have stopped copying something, unless an operator has paused them. */
+  async healthProblems(): Promise<HealthProblem[]> {
+    const context = this.#context
+    const found: HealthProblem[] = []
+    for (const name of context.metadata.isActiveController ? [...context.metadata.image.links.keys()] : []) {
+      if (linkOf(context.metadata.image, name)?.isPaused !== false) continue
+      const statuses = await partitionStatusOf(context, mirrorTopicsOf(context, name))
+      const isStopped = statuses.some(
+        ({ state }) => state === 'diverged' || state === 'overtaken' || state === 'unavailable',
+      )
+      // The reader of the report may not be allowed to see the names of topics and groups.
+      if (isStopped || this.#syncs.get(name)?.problems.some(isError))
+        found.push({
+          kind: 'link-stopped',
+          message: `link ${name} does not copy everything (see 'millrace link show ${name}')`,
+        })
+    }
+    return found
+  }
+
+  close(): void {
+    this.#task.close()
+    this.#tick()
+  }
+
+  #syncOf(name: string): LinkSync {
+    return getOrCreate(this.#syncs, name, () => new LinkSync(this.#context))
+  }
+
+  #linkOf(name: string): Link {
+    const link = linkOf(this.#context.metadata.image, name)
+    if (link === null) throw new LinkError('not-found', `link ${name} does not exist`)
+    return link
+  }
+
+  #tick(): void {
+    const { image, isActiveController } = this.#context.metadata
+    const isActive = isActiveController && !this.#task.isClosed
+    for (const [name, sync] of this.#syncs) {
+      if (isActive && image.links.has(name)) continue
+      sync.close()
+      this.#syncs.delete(name)
+    }
+    if (isActive) for (const name of image.links.keys()) void this.#reconcile(name)
+  }
+
+  async #reconcile(name: string): Promise<void> {
+    const { metadata, logger, errorBoundary } = this.#context
+    const sync = this.#syncOf(name)
+    const round = async () => {
+      const link = this.#linkOf(name)
+      if (
+        link.isPaused ||
+        link.isPromoted ||
+        (link.topics.length === 0 && mirrorTopicsOf(this.#context, name).length === 0) ||
+        isWriteFenced(metadata.image)
+      ) {
+        sync.problems = []
+        return sync.disconnect()
+      }
+      const hadErrors = sync.problems.some(isError)
+      const errors = (await sync.run(link)).filter(isError)
+      if (errors.length > 0 && !hadErrors)
+        logger.warn('link failed to copy some topics, groups or ACLs', {
+          link: name,
+          reason: formatProblems(errors),
+        })
+    }
+    try {
+      await sync.changes.run(() => advancePromotion(this.#context, this.#linkOf(name)))
+      if (this.#busy.has(sync)) return
+      this.#busy.add(sync)
+      await sync.rounds.run(round).finally(() => this.#busy.delete(sync))
+    } catch (error) {
+      if (error instanceof LinkError) return
+      errorBoundary.report(error, 'internal broker error in a link', { link: name })
+      sync.problems = [linkError('link', name, "internal error: see the controller's log")]
+    }
+  }
+
+  /** Stores or deletes a link. Call it from a task of `LinkSync.changes`. */
+  async #store(name: string, link: Link | null): Promise<null> {
+    const changes =
+      link === null ? [] : [{ name: LINK_DEFINITION, operation: 'set', value: JSON.stringify(link) } as const]
+    const alterations = [{ resource: 'link', name, replace: true, changes } as const]
+    const [error] = await submitEach(this.#context, alterations, () => ({
+      kind: 'alter-configs',
+      alterations,
+      validateOnly: false,
+    }))
+    if (error !== null) throw new LinkError('conflict', `cannot store link ${name}: ${error}`)
+    await this.#context.metadata.waitForPropagation()
+    return null
+  }
+
+  async #update(name: string, change: (link: Link) => Link | null): Promise<null> {
+    this.#linkOf(name)
+    await this.#syncOf(name).changes.run(() => this.#store(name, change(this.#linkOf(name))))
+    this.#tick()
+    return null
+  }
+
+  /** Verifies and stores `link`, unless the stored link is no longer `previous`. Resolves to the warnings. */
+  async #save(link: Link, previous: Link | null, attaches: boolean): Promise<readonly LinkProblem[]> {
+    const context = this.#context
+    const { name } = link
+    const keeps = (...fields: readonly (keyof Link)[]) =>
+      previous !== null &&
+      !attaches &&
+      fields.every((field) => JSON.stringify(link[field]) === JSON.stringify(previous[field]))
+    const keepsSelection = keeps('topics', 'excludedTopics', 'prefix', 'groups', 'copiesAcls')
+    // You can change the throttle while the source is down, and the credentials while a topic has a problem.
+    const isThrottleChange =
+      keepsSelection && keeps('bootstrap', 'tls', 'login', 'services') && !keeps('bytesPerSecondMax')
+    const check = isThrottleChange
+      ? null
+      : await checkLink(context, link, attaches ? 'attach' : keepsSelection ? 'access' : 'create')
+    const errors = check?.problems.filter(isError) ?? []
+    if (errors.length > 0)
+      throw new LinkError('conflict', `cannot save link ${name}: ${formatProblems(errors)}`)
+    const attached = check?.topics.filter(({ action }) => action === 'attach') ?? []
+    await this.#syncOf(name).changes.run(async () => {
+      if (JSON.stringify(linkOf(context.metadata.image, name)) !== JSON.stringify(previous))
+        throw new LinkError('conflict', `link ${name} was changed in the meantime: try again`)
+      const mirrors = mirrorTopicsOf(context, name)
+      if (mirrors.length > 0 && link.prefix !== previous?.prefix)
+        throw new LinkError('conflict', `cannot change the prefix of link ${name}, which has mirror topics`)
+      const denial = ownerDenial(
+        context,
+        link,
+        mirrors.flatMap((topic) => onTopic(topic.name, 'write')),
+      )
+      if (denial !== null) throw new LinkError('conflict', `cannot save link ${name}: ${denial}`)
+      await this.#store(name, {
+        ...link,
+        sourceClusterId: check?.sourceClusterId ?? previous!.sourceClusterId,
+      })
+      const failures = await changeMirrors(
+        context,
+        attached.map((topic) => ({ name: topic.name, from: null, to: topic.mirror })),
+      )
+      if (failures.length > 0)
+        throw new LinkError(
+          'conflict',
+          `link ${name} was saved, but not all topics were attached: ${formatProblems(failures)}`,
+        )
+    })
+    void this.#reconcile(name)
+    return worstOf(check?.problems ?? [])
+  }
+
+  /** Returns `link` with the record that these topics are promoted. Storing it is the point of no return. */
+  #withPromoted(link: Link, topics: readonly string[] | null): Link {
+    if (topics === null || link.isPromoted) return { ...link, isPromoted: true }
+    const promoted = new Set(link.promotedTopics)
+    const mirrors = new Set(mirrorTopicsOf(this.#context, link.name).map(({ name }) => name))
+    for (const name of topics) {
+      const sourceName = name.slice(link.prefix.length)
+      if (!mirrors.has(name) && !(name.startsWith(link.prefix) && promoted.has(sourceName)))
+        throw new LinkError('not-found', `topic ${name} is not a mirror of link ${link.name}`)
+      promoted.add(sourceName)
+    }
+    return { ...link, promotedTopics: [...promoted] }
+  }
+
+  async #promote({ name, topics }: Selection, quietMs: number): Promise<readonly LinkProblem[]> {
+    const context = this.#context
+    const isDecided = (link: Link) =>
+      JSON.stringify(this.#withPromoted(link, topics)) === JSON.stringify(link)
+    if (isDecided(this.#linkOf(name))) return this.#seal(name)
+    const sync = this.#syncOf(name)
+    const problems = await sync.rounds.run(async () => {
+      const link = this.#linkOf(name)
+      if (isDecided(link)) return []
+      if (link.isPaused)
+        throw new LinkError('conflict', `link ${name} is paused: resume it first, or fail it over`)
+      try {
+        const found = await preparePromotion(context, link, sync, topics, quietMs)
+        if (!found.some(isError))
+          await sync.change(link, () => this.#store(name, this.#withPromoted(link, topics)))
+        return found
+      } catch (error) {
+        if (!(error instanceof ClientError)) throw error
+        return [linkError('link', name, sanitize(`cannot read the source: ${error.message}`))]
+      }
+    })
+    return worstOf(problems.some(isError) ? problems : [...problems, ...(await this.#seal(name))])
+  }
+
+  /** Waits until the promoted topics are writable. Resolves to an error for each one that is not yet. */
+  async #seal(name: string): Promise<readonly LinkProblem[]> {
+    const context = this.#context
+    const deadlineMs = context.environment.monotonicMs() + SEAL_WAIT_MS_MAX
+    for (;;) {
+      await this.#syncOf(name).changes.run(() => advancePromotion(context, this.#linkOf(name)))
+      const pending = promotingTopicsOf(context, this.#linkOf(name))
+      if (pending.length === 0 || context.environment.monotonicMs() > deadlineMs) {
+        await context.metadata.waitForPropagation()
+        return worstOf(
+          pending.map((topic) =>
+            linkError(
+              'topic',
+              topic.name,
+              'it becomes writable when all its partitions have a leader and are sealed',
+            ),
+          ),
+        )
+      }
+      await sleep(context.environment, SEAL_POLL_MS)
+    }
+  }
+}
+
+export function isError({ severity }: LinkProblem): boolean {
+  return severity === 'error'
+}
+
+function worstOf(problems: readonly LinkProblem[], count = REPORTED_PROBLEMS_MAX): readonly LinkProblem[] {
+  return [...problems.filter(isError), ...problems.filter((problem) => !isError(problem))].slice(0, count)
+}

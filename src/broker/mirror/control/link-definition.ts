@@ -1,0 +1,123 @@
+import { createSecureContext } from 'node:tls'
+import { tryOrNull } from '../../../base/errors.ts'
+import type { JsonOf } from '../../../endpoint/json-schemas.ts'
+import { formatAddress, parseAddress } from '../../../kafka-client/connection/address.ts'
+import { type Link, type LinkServices, linkSecretContext } from '../../../model/broker/link.ts'
+import type { Caller } from '../../../model/security/access-control.ts'
+import { type LinkContext, LinkError } from './link-context.ts'
+import type { LINK_DEFINITION_SCHEMA } from './link-schemas.ts'
+
+type Definition = JsonOf<typeof LINK_DEFINITION_SCHEMA>
+
+const invalid = (message: string) => new LinkError('bad-request', message)
+
+/**
+ * Converts a client's definition to the link to store, with the caller as its owner and with encrypted secrets.
+ * @throws LinkError if the definition is invalid, or lacks a secret that must not be kept from `previous`
+ */
+export function linkFromDefinition(
+  { owners, keyring }: LinkContext,
+  caller: Caller,
+  name: string,
+  definition: Definition,
+  previous: Link | null,
+): Link {
+  const { tls, login, topics = [], services, bytes_per_second_max: bytesPerSecondMax } = definition
+  if (topics.length === 0 && services === undefined) throw invalid('a link needs topics or services')
+  if (`${tls?.ca}${tls?.cert}`.includes('PRIVATE KEY'))
+    throw invalid('tls.ca and tls.cert are public, and must not contain a private key')
+  if (
+    tls?.key !== undefined &&
+    (tls.cert === undefined ||
+      tryOrNull(() => createSecureContext({ cert: tls.cert, key: tls.key })) === null)
+  )
+    throw invalid('tls.cert and tls.key must be a certificate and its unencrypted private key, as PEM')
+  const user = owners.ownerOf(caller)
+  // The link's future topics are unknown, so it keeps the whole scope of an API key.
+  const { scope: _, ...unscoped } = user ?? { name: '', clientHost: '' }
+  const rules = caller.principal.scope?.rules
+  const link: Link = {
+    name,
+    bootstrap: definition.bootstrap.map(normalizeAddress),
+    // The services of a source that was restored from a backup continue under a new cluster ID.
+    sourceClusterId: previous?.topics.length ? previous.sourceClusterId : '',
+    topics,
+    excludedTopics: definition.exclude_topics ?? [],
+    prefix: definition.prefix ?? '',
+    groups: definition.groups ?? ['*'],
+    copiesAcls: definition.copy_acls ?? false,
+    isPaused: previous?.isPaused ?? false,
+    isPromoted: previous?.isPromoted ?? false,
+    promotedTopics: previous?.promotedTopics ?? [],
+    ...(bytesPerSecondMax !== undefined && { bytesPerSecondMax }),
+    ...(services && { services: normalizeServices(services, tls !== undefined) }),
+    ...(user && { owner: { ...unscoped, ...(rules && { scope: rules }) } }),
+  }
+  // A secret goes only to the servers for which it was given, and reads only what its giver chose.
+  const serversOf = ({ bootstrap, services }: Link, trust: Definition['tls']) => [
+    bootstrap,
+    services?.urls,
+    trust && [trust.ca, trust.cert],
+  ]
+  const selectionOf = (each: Link) => [
+    each.topics,
+    each.excludedTopics,
+    each.prefix,
+    each.groups,
+    each.copiesAcls,
+    each.services,
+    each.owner?.name,
+  ]
+  const isSame = (a: unknown, b: unknown) => JSON.stringify(a) === JSON.stringify(b)
+  const mayKeep =
+    previous !== null &&
+    isSame(serversOf(link, tls), serversOf(previous, previous.tls)) &&
+    isSame([login?.mechanism, login?.username], [previous.login?.mechanism, previous.login?.username]) &&
+    (isSame(link.owner, previous.owner) || isSame(selectionOf(link), selectionOf(previous)))
+  const secret = (field: string, given: string | undefined, stored: string | undefined): string => {
+    if (given === undefined && mayKeep && stored !== undefined) return stored
+    if (given === undefined)
+      throw invalid(
+        `${field} is required for a new link, and whenever an address, the TLS settings, the login or the link's owner changes`,
+      )
+    if (keyring.unavailableReason !== null) throw new LinkError('unavailable', keyring.unavailableReason)
+    return keyring.encrypt(given, linkSecretContext(name))
+  }
+  return {
+    ...link,
+    ...(tls && {
+      tls: {
+        ...(tls.ca && { ca: tls.ca }),
+        ...(tls.cert && { cert: tls.cert, key: secret('tls.key', tls.key, previous?.tls?.key) }),
+      },
+    }),
+    ...(login && {
+      login: {
+        mechanism: login.mechanism,
+        username: login.username,
+        password: secret('login.password', login.password, previous?.login?.password),
+      },
+    }),
+  }
+}
+
+function normalizeAddress(text: string): string {
+  const address = text.includes('@') ? null : parseAddress(text)
+  if (address === null || address.port === 0)
+    throw invalid('each bootstrap address must have the form HOST:PORT')
+  return formatAddress(address)
+}
+
+function normalizeServices(
+  { urls, counters = [], limits = [] }: NonNullable<Definition['services']>,
+  hasTls: boolean,
+): LinkServices {
+  const origins = urls.map((text) => {
+    const url = tryOrNull(() => new URL(text))
+    if (url === null || !/^https?:$/.test(url.protocol) || url.href !== `${url.origin}/`)
+      throw invalid('each service URL must have the form http://HOST:PORT or https://HOST:PORT')
+    if (hasTls && url.protocol === 'http:') throw invalid('a link with TLS needs service URLs with https')
+    return url.origin
+  })
+  return { urls: origins, counters, limits }
+}

@@ -1,0 +1,115 @@
+import { groupBy, sumBy } from '../../../base/collections.ts'
+import type { Link } from '../../../model/broker/link.ts'
+import { ownershipFields } from '../../../model/security/owner.ts'
+import type { PermissionCheck } from '../../../model/security/permissions.ts'
+import { isWriteFenced } from '../../metadata/write-fence.ts'
+import type { LinkClient } from './link-client.ts'
+import {
+  type LinkContext,
+  LinkError,
+  type LinkProblem,
+  linkError,
+  linkWarning,
+  type MirrorTopic,
+  mirrorTopicsOf,
+  partitionStatusOf,
+} from './link-context.ts'
+import { isError } from './link-controller.ts'
+import { PARTITION_STATES } from './link-schemas.ts'
+
+interface Lag {
+  readonly lag_records: number | null
+  readonly lag_seconds: number | null
+}
+
+/** Returns the lag of a whole, which is unknown if that of any part is. */
+function totalLag(parts: readonly Lag[]): Lag {
+  return {
+    lag_records: parts.some(({ lag_records }) => lag_records === null)
+      ? null
+      : sumBy(parts, ({ lag_records }) => lag_records!),
+    lag_seconds: parts.some(({ lag_seconds }) => lag_seconds === null)
+      ? null
+      : parts.reduce((max, { lag_seconds }) => Math.max(max, lag_seconds!), 0),
+  }
+}
+
+/** Returns the HTTP form of the status of mirror topics. */
+export async function describeMirrorTopics(context: LinkContext, topics: readonly MirrorTopic[]) {
+  const statuses = groupBy(await partitionStatusOf(context, topics), ({ topic }) => topic)
+  return topics.flatMap(({ name, mirror }) => {
+    const partitions = statuses
+      .get(name)
+      ?.map(({ partition, state, error, endOffset, sourceEndOffset, lagMs }) => ({
+        partition,
+        state,
+        error,
+        end_offset: endOffset,
+        source_end_offset: sourceEndOffset,
+        lag_records:
+          endOffset === null || sourceEndOffset === null ? null : Math.max(0, sourceEndOffset - endOffset),
+        lag_seconds: lagMs === null ? null : Math.round(lagMs) / 1000,
+      }))
+    if (partitions === undefined) return []
+    const state = PARTITION_STATES.find((candidate) => partitions.some(({ state }) => state === candidate))!
+    return { name, source_topic: mirror.topic, state, ...totalLag(partitions), partitions }
+  })
+}
+
+/** Hides the names of the topics and groups that a client may not describe. */
+export function visibleProblems(problems: readonly LinkProblem[], isVisible: PermissionCheck): LinkProblem[] {
+  const visible = problems.filter(({ type, name }) => type === 'link' || isVisible('describe', type, name))
+  if (visible.length === problems.length) return visible
+  const create = problems.some((problem) => isError(problem) && !visible.includes(problem))
+    ? linkError
+    : linkWarning
+  return [...visible, create('link', '', 'some topics or groups that you may not describe have problems')]
+}
+
+/** Returns the HTTP form of a link, which has no secrets. */
+export async function describeLink(client: LinkClient, link: Link, isVisible: PermissionCheck) {
+  const { context } = client
+  const { name, tls, login } = link
+  const mirrors = mirrorTopicsOf(context, name)
+  const topics = await describeMirrorTopics(context, mirrors)
+  const report = await client.call('report', { name }).catch((error: unknown) => {
+    if (!(error instanceof LinkError)) throw error
+    return { problems: [linkError('link', name, error.message)], syncAgeMs: null }
+  })
+  const fenced = isWriteFenced(context.metadata.image) && !link.isPromoted
+  const problems = [
+    ...(fenced ? [linkError('link', name, 'this cluster is fenced')] : []),
+    ...report.problems,
+  ]
+  const has = (...states: readonly string[]) => topics.some(({ state }) => states.includes(state))
+  const isStarting = link.topics.length > 0 && report.syncAgeMs === null
+  const states = [
+    ['promoting', mirrors.some(({ mirror }) => link.isPromoted || mirror.phase === 'sealing')],
+    ['promoted', link.isPromoted],
+    ['paused', link.isPaused],
+    ['stopped', has('diverged', 'overtaken')],
+    ['degraded', has('unavailable') || problems.some(isError)],
+    ['starting', has('starting') || isStarting],
+  ] as const
+  return {
+    name,
+    bootstrap: link.bootstrap,
+    source_cluster_id: link.sourceClusterId,
+    tls: tls && { ca: tls.ca, cert: tls.cert },
+    login: login && { mechanism: login.mechanism, username: login.username },
+    topics: link.topics,
+    exclude_topics: link.excludedTopics ?? [],
+    prefix: link.prefix,
+    groups: link.groups,
+    copy_acls: link.copiesAcls,
+    bytes_per_second_max: link.bytesPerSecondMax,
+    services: link.services,
+    ...ownershipFields(link.owner),
+    state: states.find(([, applies]) => applies)?.[0] ?? ('mirroring' as const),
+    topic_count: topics.length,
+    ...(topics.length === 0 ? { lag_records: null, lag_seconds: null } : totalLag(topics)),
+    sync_age_seconds: report.syncAgeMs === null ? null : Math.round(report.syncAgeMs) / 1000,
+    problems: visibleProblems(link.isPromoted ? [] : problems, isVisible),
+    mirror_topics: topics.filter((topic) => isVisible('describe', 'topic', topic.name)),
+  }
+}

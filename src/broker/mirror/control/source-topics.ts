@@ -1,0 +1,213 @@
+import { chunksOf } from '../../../base/collections.ts'
+import { parseOption } from '../../../base/options.ts'
+import { TimeSlice } from '../../../base/time-slice.ts'
+import { uuidToString, ZERO_UUID } from '../../../base/uuid.ts'
+import type { Cluster } from '../../../kafka-client/cluster.ts'
+import type { Link, MirrorSource } from '../../../model/broker/link.ts'
+import { errorName } from '../../../protocol/error-codes.ts'
+import type { DescribeConfigsResponseResultConfig } from '../../../protocol/generated/index.ts'
+import { CONFIG_RESOURCE } from '../../api/admin/describe-configs.ts'
+import { isReservedTopic } from '../../metadata/internal-topics.ts'
+import { validateTopicName } from '../../metadata/topic-name.ts'
+import { MIRROR_CONFIG_NAMES, mirrorOf } from '../../options/mirror-configs.ts'
+import { resolveTopicOption } from '../../options/resolved-option.ts'
+import { topicOptions } from '../../options/topic-options.ts'
+import {
+  type LinkContext,
+  LinkError,
+  type LinkProblem,
+  linkError,
+  matchesAny,
+  mirrorTopicsOf,
+  sanitize,
+} from './link-context.ts'
+
+const TOPICS_MAX = 10_000
+const CONFIGS_PER_REQUEST_MAX = 100
+const VALUE_LENGTH_MAX = 100
+const UPSTREAM_CLUSTERS_MAX = 8
+const SOURCE_TOPIC_CONFIG = 1
+export const CLUSTER_ID_PATTERN = /^[\w.+=/-]{1,128}$/
+
+/**
+ * The topic configs that a link copies. Replication settings belong to each cluster. A config such as
+ * `delayed.target` would make a service act again on every record that the source has already processed.
+ */
+const COPIED_CONFIGS = [
+  'allow.ignored.headers',
+  'cleanup.policy',
+  'compression.gzip.level',
+  'compression.type',
+  'compression.zstd.level',
+  'delete.retention.ms',
+  'errors.deadletterqueue.group.enable',
+  'max.compaction.lag.ms',
+  'max.message.bytes',
+  'message.timestamp.after.max.ms',
+  'message.timestamp.before.max.ms',
+  'message.timestamp.type',
+  'min.cleanable.dirty.ratio',
+  'min.compaction.lag.ms',
+  'retention.bytes',
+  'retention.ms',
+  'segment.bytes',
+  'segment.ms',
+] as const
+
+/** A topic of the source that a link selects. */
+export interface SourceTopic {
+  /** The name of the local topic. */
+  readonly name: string
+  readonly sourceName: string
+  readonly topicId: string
+  readonly partitionCount: number
+}
+
+/** A source topic with the local configs that its mirror must have. */
+export interface DescribedTopic extends SourceTopic {
+  readonly mirror: MirrorSource
+  /** The value of each copied config, or null if the local default applies. */
+  readonly configs: ReadonlyMap<string, string | null>
+  /** The configs that are set on the source topic and not copied, as `NAME=VALUE`. */
+  readonly omittedConfigs: readonly string[]
+}
+
+/** Returns whether a link's patterns select a topic of the source. Internal topics are never selected. */
+function isSelected(link: Link, name: string): boolean {
+  const isInternal = (topic: string) => topic.startsWith('__') || isReservedTopic(topic)
+  return (
+    !isInternal(name) &&
+    !isInternal(link.prefix + name) &&
+    matchesAny(link.topics, name) &&
+    !matchesAny(link.excludedTopics ?? [], name)
+  )
+}
+
+/**
+ * Lists the source topics that a link selects or already mirrors, without the promoted ones. Adds those that it
+ * cannot mirror to `problems` instead.
+ */
+export async function listSourceTopics(
+  context: LinkContext,
+  link: Link,
+  source: Cluster,
+  problems: LinkProblem[],
+): Promise<SourceTopic[]> {
+  const mirrored = new Set(mirrorTopicsOf(context, link.name).map(({ mirror }) => mirror.topic))
+  const seen = new Set(link.promotedTopics)
+  const topics: SourceTopic[] = []
+  const slice = new TimeSlice(context.environment)
+  let selectedCount = 0
+  for (const { name: sourceName, topicId, isInternal, errorCode, partitions } of await source.describeTopics(
+    null,
+  )) {
+    if (slice.isExpired) await slice.next()
+    if (sourceName === null || isInternal || seen.has(sourceName)) continue
+    if (!mirrored.has(sourceName) && !isSelected(link, sourceName)) continue
+    seen.add(sourceName)
+    if (++selectedCount > TOPICS_MAX)
+      throw new LinkError('conflict', `the link selects more than ${TOPICS_MAX} topics`)
+    const name = link.prefix + sourceName
+    const error =
+      validateTopicName(name) ??
+      (errorCode !== 0 || partitions.length === 0
+        ? `the source cannot describe its partitions (${errorName(errorCode)})`
+        : null)
+    if (error !== null) problems.push(linkError('topic', name, error))
+    else
+      topics.push({
+        name,
+        sourceName,
+        topicId: topicId === ZERO_UUID ? '' : uuidToString(topicId),
+        partitionCount: partitions.length,
+      })
+  }
+  for (const name of new Set([...mirrored, ...link.topics]))
+    if (!name.includes('*') && !seen.has(name))
+      problems.push(
+        linkError(
+          'topic',
+          link.prefix + name,
+          "it is internal or excluded, the source does not have it, or the source's user may not describe it",
+        ),
+      )
+  return topics.sort((a, b) => (a.name < b.name ? -1 : 1))
+}
+
+/** Reads the configs of source topics. Adds a topic that must not be mirrored to `problems` instead. */
+export async function describeSourceTopics(
+  context: LinkContext,
+  link: Link,
+  source: Cluster,
+  topics: readonly SourceTopic[],
+  problems: LinkProblem[],
+): Promise<DescribedTopic[]> {
+  const described: DescribedTopic[] = []
+  for (const chunk of chunksOf(topics, CONFIGS_PER_REQUEST_MAX)) {
+    const resources = chunk.map(({ sourceName }) => ({
+      resourceType: CONFIG_RESOURCE.topic,
+      resourceName: sourceName,
+      configurationKeys: null,
+    }))
+    const { results } = await source.sendToAny('DescribeConfigs', { resources })
+    const resultByName = new Map(results.map((result) => [result.resourceName, result]))
+    for (const topic of chunk) {
+      const { errorCode = -1, configs = [] } = resultByName.get(topic.sourceName) ?? {}
+      const result =
+        errorCode === 0
+          ? translateConfigs(context, link, topic, configs)
+          : `cannot read its configs at the source, which needs the describe-configs permission (${errorName(errorCode)})`
+      if (typeof result === 'string') problems.push(linkError('topic', topic.name, result))
+      else described.push(result)
+    }
+  }
+  return described
+}
+
+/** Returns the local form of a source topic, or the reason why it must not be mirrored. */
+function translateConfigs(
+  { options, metadata: { image } }: LinkContext,
+  link: Link,
+  topic: SourceTopic,
+  entries: readonly DescribeConfigsResponseResultConfig[],
+): DescribedTopic | string {
+  const values = new Map(entries.map(({ name, value }) => [name, value?.trim() ?? '']))
+  const upstream = [
+    ...(mirrorOf(values)?.upstream?.split(',', UPSTREAM_CLUSTERS_MAX) ?? []),
+    link.sourceClusterId,
+  ]
+  if (upstream.includes(image.clusterId))
+    return `the source's topic ${topic.sourceName} mirrors this cluster, so the links would form a loop: exclude it`
+  if (upstream.length > UPSTREAM_CLUSTERS_MAX || !upstream.every((id) => CLUSTER_ID_PATTERN.test(id)))
+    return `the source reports an invalid chain of links, or one of more than ${UPSTREAM_CLUSTERS_MAX} clusters`
+  const own = new Set(
+    entries.filter(({ configSource }) => configSource === SOURCE_TOPIC_CONFIG).map(({ name }) => name),
+  )
+  const configs = new Map<string, string | null>()
+  for (const name of COPIED_CONFIGS) {
+    const value = values.get(name)
+    if (value === undefined) continue
+    if (value.length > VALUE_LENGTH_MAX || 'error' in parseOption(name, topicOptions[name], value))
+      own.add(name)
+    else {
+      // The source's default also counts. Otherwise the local default retention could delete promoted records.
+      const isDefault =
+        !own.delete(name) &&
+        value === resolveTopicOption(name, new Map(), options, image.dynamicConfigs).value
+      configs.set(name, isDefault ? null : value)
+    }
+  }
+  const omitted = [...own].filter((name) => !MIRROR_CONFIG_NAMES.includes(name)).slice(0, 10)
+  return {
+    ...topic,
+    mirror: {
+      link: link.name,
+      topic: topic.sourceName,
+      topicId: topic.topicId,
+      phase: 'mirroring',
+      upstream: upstream.join(','),
+    },
+    configs,
+    omittedConfigs: omitted.map((name) => sanitize(`${name}=${values.get(name)}`)),
+  }
+}

@@ -1,0 +1,268 @@
+import { Option } from 'commander'
+import type { Link, LinkProblem, MirrorTopic } from '../../../sdk/javascript/src/generated/paths.ts'
+import { splitList } from '../../base/options.ts'
+import { sleep } from '../../base/timing.ts'
+import { CliError } from '../common/cli-error.ts'
+import type { HttpContext } from '../common/command-context.ts'
+import type { CliCommand } from '../common/command-runner.ts'
+import { hasHttpStatus } from '../common/http/broker-http-error.ts'
+import { withHttpOption } from '../common/http/http-options.ts'
+import { formatBytes, formatCount } from '../common/io/format-quantities.ts'
+import { type Column, formatFields } from '../common/io/output.ts'
+import { escapeControlChars } from '../common/io/table.ts'
+import { parseDurationMs } from '../common/option-parsers.ts'
+import { formatDuration } from '../common/time-arguments.ts'
+import { definitionOf, type LinkOptions, withLinkOptions } from './link-options.ts'
+
+const RETRY_MS = 500
+
+interface PromoteOptions {
+  readonly topics?: readonly string[]
+  readonly timeout: number
+  readonly quietPeriod?: number
+}
+
+const pathOf = (name: string) => ({ params: { path: { name } } })
+
+const LAG_COLUMNS: readonly Column<Pick<Link, 'lag_records' | 'lag_seconds'> & { readonly state: string }>[] =
+  [
+    { title: 'STATE', value: ({ state }) => state },
+    { title: 'LAG', numeric: true, value: (item) => item.lag_records ?? 'unknown' },
+    { title: 'LAG-SECONDS', numeric: true, value: (item) => item.lag_seconds?.toFixed(1) ?? 'unknown' },
+  ]
+
+function formatProblem({ severity, type, name, message }: LinkProblem): string {
+  return escapeControlChars(`${severity}: ${type === 'link' ? '' : `${type} ${name}: `}${message}`)
+}
+
+function formatMirrorTopics({ output }: HttpContext, topics: readonly MirrorTopic[]): string {
+  return output.formatTable<MirrorTopic>(topics, [
+    { title: 'TOPIC', name: true, value: ({ name }) => name },
+    { title: 'PARTITIONS', numeric: true, value: ({ partitions }) => partitions.length },
+    ...LAG_COLUMNS,
+  ])
+}
+
+async function linkCheck({ io, output, http }: HttpContext, options: LinkOptions): Promise<void> {
+  const { data } = await http.POST('/v1/links/{name}/check', {
+    ...pathOf('unnamed'),
+    body: definitionOf(io, options),
+  })
+  const table = output.formatTable(data.topics, [
+    { title: 'TOPIC', name: true, value: ({ name }) => name },
+    { title: 'ACTION', value: ({ action }) => action },
+    { title: 'PARTITIONS', numeric: true, value: ({ partitions }) => partitions },
+    {
+      title: 'SIZE',
+      numeric: true,
+      value: ({ size_bytes: bytes }) => (bytes === null ? null : formatBytes(bytes)),
+    },
+  ])
+  await output.data(
+    data,
+    [`${table}groups: ${data.groups.join(', ') || 'none'}`, ...data.problems.map(formatProblem)].join('\n'),
+  )
+  const errorCount = data.problems.filter(({ severity }) => severity === 'error').length
+  if (errorCount > 0) throw new CliError(`the check found ${formatCount(errorCount, 'error')}`)
+  output.info('the link can be added')
+}
+
+async function linkSave(
+  { io, output, http }: HttpContext,
+  name: string,
+  options: LinkOptions,
+  stored?: Link,
+): Promise<void> {
+  const params = { path: { name }, query: { create_only: stored === undefined } }
+  const { data } = await http.PUT('/v1/links/{name}', { params, body: definitionOf(io, options, stored) })
+  for (const problem of data.problems) output.info(formatProblem(problem))
+  await output.status(data, `${stored === undefined ? 'added' : 'updated'} link ${name}`)
+}
+
+async function linkList({ output, http }: HttpContext): Promise<void> {
+  await output.list((await http.GET('/v1/links')).data.links, {
+    empty: 'there are no links',
+    columns: [
+      { title: 'NAME', name: true, value: ({ name }) => name },
+      { title: 'SOURCE', value: ({ bootstrap }) => bootstrap.join(',') },
+      { title: 'TOPICS', numeric: true, value: (link) => link.topic_count },
+      ...LAG_COLUMNS,
+    ],
+  })
+}
+
+async function linkShow(
+  context: HttpContext,
+  name: string,
+  options: { partitions?: boolean },
+): Promise<void> {
+  const { output, http } = context
+  const { data } = await http.GET('/v1/links/{name}', pathOf(name))
+  const topics = data.mirror_topics ?? []
+  const partitions = topics.flatMap((topic) =>
+    topic.partitions.map((partition) => ({ topic: topic.name, ...partition })),
+  )
+  const fields = {
+    source: `${data.bootstrap.join(',')} (cluster ${data.source_cluster_id})`,
+    topics: data.topics.join(','),
+    exclude: data.exclude_topics.join(','),
+    prefix: data.prefix,
+    groups: data.groups.join(','),
+    acls: data.copy_acls && 'copied',
+    throttle: data.bytes_per_second_max && `${formatBytes(data.bytes_per_second_max)}/s`,
+    counters: data.services?.counters?.join(','),
+    limits: data.services?.limits?.join(','),
+    owner: data.owner,
+    synced: data.sync_age_seconds !== null && `${data.sync_age_seconds.toFixed(0)}s ago`,
+  }
+  const table = options.partitions
+    ? output.formatTable<(typeof partitions)[number]>(partitions, [
+        { title: 'TOPIC', name: true, value: ({ topic }) => topic },
+        { title: 'PARTITION', numeric: true, value: ({ partition }) => partition },
+        { title: 'END', numeric: true, value: (row) => row.end_offset },
+        { title: 'SOURCE-END', numeric: true, value: (row) => row.source_end_offset },
+        ...LAG_COLUMNS,
+      ])
+    : formatMirrorTopics(context, topics)
+  const lines = [
+    formatFields(
+      `link ${name}: ${data.state}`,
+      Object.fromEntries(Object.entries(fields).filter(([, value]) => value)),
+    ),
+    ...(topics.length > 0 ? [table.trimEnd()] : []),
+    ...partitions.flatMap(({ topic, partition, error }) =>
+      error === null ? [] : escapeControlChars(`error: ${topic} [${partition}]: ${error}`),
+    ),
+    ...data.problems.map(formatProblem),
+  ]
+  await output.data(data, lines.join('\n'))
+}
+
+/** Implements `link promote` and `link failover`. Each request is one attempt, and is safe to repeat. */
+async function linkSwitch(
+  context: HttpContext,
+  action: 'promote' | 'failover',
+  name: string,
+  { topics, timeout, quietPeriod }: PromoteOptions,
+): Promise<void> {
+  const { io, output, http } = context
+  const deadlineMs = io.environment.monotonicMs() + timeout
+  const body = { ...(topics && { topics }), ...(quietPeriod !== undefined && { quiet_ms: quietPeriod }) }
+  let lastKnown: readonly MirrorTopic[] | undefined
+  for (let shown = ''; ; await sleep(io.environment, RETRY_MS)) {
+    const isLast = io.environment.monotonicMs() >= deadlineMs
+    const response = await http
+      .POST(`/v1/links/{name}/${action}`, { ...pathOf(name), body })
+      .catch((error: unknown) => {
+        if (isLast || !hasHttpStatus(error, 503)) throw error
+      })
+    if (response === undefined) continue
+    const { data } = response
+    lastKnown ??= data.topics
+    if (data.is_complete) {
+      for (const problem of data.problems) output.info(formatProblem(problem))
+      if (action === 'failover' && lastKnown.length > 0)
+        output.info(`last known lag:\n${formatMirrorTopics(context, lastKnown).trimEnd()}`)
+      return output.status(
+        { ...data, topics: lastKnown },
+        `${action === 'promote' ? 'promoted' : 'failed over'} link ${name}: ${topics?.join(', ') ?? 'all its topics'} can be written`,
+      )
+    }
+    const errors = data.problems.filter(({ severity }) => severity === 'error').map(formatProblem)
+    if (isLast)
+      throw new CliError(
+        `the ${action === 'promote' ? 'promotion' : action} of link ${name} did not complete within ${formatDuration(timeout)}:\n${errors.slice(0, 10).join('\n')}`,
+      )
+    // Offsets change with every attempt.
+    const reason = errors[0]!.replace(/\d+/g, '')
+    if (reason !== shown) output.info(errors[0]!.replace('error', 'waiting'))
+    shown = reason
+  }
+}
+
+function withSwitchOptions(command: CliCommand): CliCommand {
+  return command
+    .option(
+      '--topics <topic,...>',
+      'only these mirror topics, by local name (default: the whole link)',
+      splitList,
+    )
+    .addOption(
+      new Option('--timeout <duration>', 'maximum time to wait')
+        .argParser(parseDurationMs)
+        .default(120_000, '2m'),
+    )
+}
+
+/** Registers the `link` command and its subcommands. */
+export function addLinkCommands(program: CliCommand): void {
+  const group = program
+    .command('link')
+    .description('mirror topics from another cluster, migrate and fail over')
+  const command = (usage: string): CliCommand => withHttpOption(group.command(usage))
+  withLinkOptions(command('check'))
+    .description('show what a link would and would not copy')
+    .httpAction(linkCheck)
+    .details('Changes nothing. Exits with code 1 if `link add` would fail.')
+    .examples("millrace link check --from kafka.example:9092 --topics '*'")
+  withLinkOptions(command('add <name>'))
+    .description('verify a source and start to mirror it')
+    .httpAction((context, name: string, options: LinkOptions) => linkSave(context, name, options))
+    .examples("millrace link add kafka --from kafka.example:9092 --topics '*'")
+  withLinkOptions(command('update <name>'))
+    .description('change the settings or credentials of a link')
+    .httpAction(async (context, name: string, options: LinkOptions) =>
+      linkSave(context, name, options, (await context.http.GET('/v1/links/{name}', pathOf(name))).data),
+    )
+    .details('Settings without an option stay. If you change an address, pass --source-config again.')
+    .examples('millrace link update kafka --throttle 20MB')
+  command('list')
+    .alias('ls')
+    .description('list links with their state and lag')
+    .httpAction(linkList)
+    .examples('millrace link list')
+  command('show <name>')
+    .description('show the settings, lag and problems of a link')
+    .option('--partitions', 'list every partition')
+    .httpAction(linkShow)
+    .examples('millrace link show kafka --partitions')
+  for (const action of ['pause', 'resume'] as const)
+    command(`${action} <name>`)
+      .description(action === 'pause' ? 'stop copying; the mirror topics stay read-only' : 'continue to copy')
+      .httpAction(async ({ output, http }, name: string) =>
+        output.status(
+          (await http.POST(`/v1/links/{name}/${action}`, pathOf(name))).data,
+          `${action}d link ${name}`,
+        ),
+      )
+      .examples(`millrace link ${action} kafka`)
+  withSwitchOptions(command('promote <name>'))
+    .description('wait until the mirror topics are complete, then make them writable')
+    .option(
+      '--quiet-period <duration>',
+      'how long no producer must have written, at most 15s (default: 2s)',
+      parseDurationMs,
+    )
+    .httpAction((context, name: string, options: PromoteOptions) =>
+      linkSwitch(context, 'promote', name, options),
+    )
+    .details(
+      'Stop the producers and consumers of the source first. If the command is interrupted, run it again.',
+    )
+    .examples('millrace link promote kafka')
+  withSwitchOptions(command('failover <name>'))
+    .description('make the mirror topics writable now, without the source')
+    .httpAction((context, name: string, options: PromoteOptions) =>
+      linkSwitch(context, 'failover', name, options),
+    )
+    .details(
+      'Records that were not mirrored are lost, and open transactions are aborted. You cannot undo this.',
+    )
+    .examples('millrace link failover kafka')
+  command('remove <name>')
+    .description('remove a link that has no mirror topics left')
+    .httpAction(async ({ output, http }, name: string) =>
+      output.status((await http.DELETE('/v1/links/{name}', pathOf(name))).data, `removed link ${name}`),
+    )
+    .examples('millrace link remove kafka')
+}
