@@ -111,7 +111,8 @@ interface ExpectedTopics {
   readonly appliedEndOffset: number
 }
 
-interface CoordinatorOptions extends Pick<ClusterContext, 'metadata' | 'registry' | 'environment'> {
+interface CoordinatorOptions
+  extends Pick<ClusterContext, 'metadata' | 'registry' | 'environment' | 'options'> {
   /**
    * The inter-broker network and the commit pausing that a cluster snapshot needs. Null on a standalone
    * broker.
@@ -178,15 +179,21 @@ export class ClusterSnapshotCoordinator {
 
   /** Takes a cluster snapshot, which delays producer acknowledgements by a few milliseconds. */
   async take(request: SnapshotRequest): Promise<ClusterSnapshot | SnapshotRejection> {
-    const { environment, registry } = this.#options
+    const { environment, registry, options } = this.#options
     const peers = this.#peers
-    const deadlineMs = environment.monotonicMs() + RETRY_TIMEOUT_MS
+    const deadlineMs = environment.monotonicMs() + options.outlastingElection(RETRY_TIMEOUT_MS)
     do {
       const leader = this.#controllerId
       if (leader === registry.nodeId) return this.#queue.run(() => this.#takeWithRetries(request))
       const canForward = leader !== null && peers !== null
       const response = canForward
-        ? await tryRequest(peers, leader, SNAPSHOT_REQUEST, request, SNAPSHOT_MS_MAX)
+        ? await tryRequest(
+            peers,
+            leader,
+            SNAPSHOT_REQUEST,
+            request,
+            options.outlastingElection(SNAPSHOT_MS_MAX),
+          )
         : null
       if (isOutcome(response)) return response as ClusterSnapshot | SnapshotRejection
       await sleep(environment, RETRY_MS)
@@ -195,8 +202,8 @@ export class ClusterSnapshotCoordinator {
   }
 
   async #takeWithRetries(request: SnapshotRequest): Promise<ClusterSnapshot | SnapshotRejection> {
-    const { environment } = this.#options
-    const deadlineMs = environment.monotonicMs() + RETRY_TIMEOUT_MS
+    const { environment, options } = this.#options
+    const deadlineMs = environment.monotonicMs() + options.outlastingElection(RETRY_TIMEOUT_MS)
     for (;;) {
       const outcome = await this.#attempt(request)
       if (!('rejected' in outcome) || environment.monotonicMs() >= deadlineMs) return outcome
@@ -232,7 +239,8 @@ export class ClusterSnapshotCoordinator {
     const previous = nowMs - this.#observedMs > OBSERVATION_AGE_MS_MAX ? null : this.#leaderlessSinceMs
     this.#leaderlessSinceMs = new Map(keys.map((key) => [key, previous?.get(key) ?? nowMs]))
     this.#observedMs = nowMs
-    return [...this.#leaderlessSinceMs.values()].every((sinceMs) => nowMs - sinceMs >= OFFLINE_AFTER_MS)
+    const offlineAfterMs = this.#options.options.outlastingElection(OFFLINE_AFTER_MS)
+    return [...this.#leaderlessSinceMs.values()].every((sinceMs) => nowMs - sinceMs >= offlineAfterMs)
   }
 
   /**

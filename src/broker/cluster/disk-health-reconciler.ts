@@ -118,7 +118,8 @@ export class DiskHealthReconciler {
       // A slow disk would only disturb an election. It stops being slow when it has nothing to write.
       const sinceMs = hasLeader || this.#health.isSlow ? nowMs : (this.#yielding.get(partition) ?? nowMs)
       leaderSeenMs.set(partition, sinceMs)
-      partition.log.replica.isYieldingLeadership = nowMs - sinceMs < LEADERLESS_MS
+      partition.log.replica.isYieldingLeadership =
+        nowMs - sinceMs < this.#context.options.outlastingElection(LEADERLESS_MS)
     }
     this.#yielding = leaderSeenMs
   }

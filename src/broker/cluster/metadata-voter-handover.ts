@@ -68,7 +68,8 @@ export class MetadataVoterHandover {
       const isNeeded = await this.#queryVoteNeeded()
       const nowMs = this.#context.environment.monotonicMs()
       if (isNeeded !== null) controllerSeenMs = nowMs
-      if (isNeeded === false || nowMs - controllerSeenMs >= LEADERLESS_MS_MAX) return
+      const leaderlessMsMax = this.#context.options.outlastingElection(LEADERLESS_MS_MAX)
+      if (isNeeded === false || nowMs - controllerSeenMs >= leaderlessMsMax) return
       if (nowMs - startMs >= HANDOVER_MS_MAX) {
         this.#context.logger.warn(
           'timed out waiting for another broker to replace this one in the metadata quorum; shutting down anyway',

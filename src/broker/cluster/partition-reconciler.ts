@@ -101,8 +101,9 @@ export class PartitionReconciler {
    */
   #reportLeaderless(): void {
     const nowMs = this.#context.environment.monotonicMs()
+    const delayMs = this.#context.options.outlastingElection(LEADERLESS_REPORT_DELAY_MS)
     for (const [partition, { sinceMs, leaderEpoch }] of this.#resigned) {
-      if (nowMs - sinceMs < LEADERLESS_REPORT_DELAY_MS) continue
+      if (nowMs - sinceMs < delayMs) continue
       this.#resigned.delete(partition)
       this.#reporter.add(partition, leaderEpoch)
     }

@@ -2,7 +2,7 @@ import { getOrCreate } from '../../base/collections.ts'
 import type { Environment } from '../../base/environment.ts'
 import { PeriodicTask, sleep } from '../../base/timing.ts'
 import type { Uuid } from '../../base/uuid.ts'
-import { HEARTBEAT_INTERVAL_MS } from '../../raft/heartbeats/coalesced-heartbeat.ts'
+import { DEFAULT_RAFT_TIMEOUTS } from '../../raft/heartbeats/coalesced-heartbeat.ts'
 import {
   decodeHeartbeat,
   decodeHeartbeatResponse,
@@ -64,12 +64,15 @@ export class ReplicationTransport implements ReplicaNetwork, PausableCommits {
   #peers: PeerNetwork | null = null
   #metadata: Pick<MetadataNode, 'image'> | null = null
   #ticker: PeriodicTask | null = null
+  readonly #tickMs: number
 
-  constructor(environment: Environment) {
+  constructor(environment: Environment, timeouts = DEFAULT_RAFT_TIMEOUTS) {
+    this.#tickMs = timeouts.heartbeatIntervalMs
     this.#environment = environment
     this.throttle = new ReplicationThrottle(environment)
     this.#heartbeats = new HeartbeatManager({
       nowMs: environment.monotonicMs(),
+      timeouts,
       findReplica: (topicId, partition, replicaId) => this.#find(topicId, partition, replicaId),
       nodeOf: nodeOfReplica,
       random: () => environment.random(),
@@ -190,7 +193,7 @@ export class ReplicationTransport implements ReplicaNetwork, PausableCommits {
     this.#heartbeats.onConnected(node)
     // A single broker needs no heartbeats, so the timer starts with the first peer.
     const tick = () => this.#heartbeats.tick(this.#environment.monotonicMs())
-    this.#ticker ??= new PeriodicTask(this.#environment, HEARTBEAT_INTERVAL_MS, tick).start()
+    this.#ticker ??= new PeriodicTask(this.#environment, this.#tickMs, tick).start()
   }
 
   onPeerDisconnected(node: number): void {

@@ -254,3 +254,10 @@ describe('properties parser', () => {
     expect(() => parseProperties('#'.repeat(1024 * 1024 + 1))).toThrow(OptionsError)
   })
 })
+
+it('rejects an election timeout that a few late heartbeats would exceed', () => {
+  expect(errorsOf({ 'raft.heartbeat.interval.ms': '200' })).toEqual([])
+  expect(errorsOf({ 'raft.heartbeat.interval.ms': '201' })).toEqual([
+    expect.stringContaining('raft.election.timeout.ms (1000) must be at least five times'),
+  ])
+})

@@ -1,5 +1,6 @@
 import { type OptionDefinition, OptionsError, parseOption, unknownOptionMessage } from '../../base/options.ts'
 import { BROKER_LIST_OPTIONS } from '../../model/broker/broker-state.ts'
+import { DEFAULT_RAFT_TIMEOUTS, type RaftTimeouts } from '../../raft/heartbeats/coalesced-heartbeat.ts'
 import {
   type BrokerOptionName,
   type BrokerOptionValues,
@@ -260,6 +261,18 @@ export class BrokerOptions {
     return { host, port: connection.localPort }
   }
 
+  get raftTimeouts(): RaftTimeouts {
+    return {
+      heartbeatIntervalMs: this.get('raft.heartbeat.interval.ms'),
+      electionTimeoutMs: this.get('raft.election.timeout.ms'),
+    }
+  }
+
+  /** Extends a wait that outlasts an election with the default timeout, so that it also does with a longer one. */
+  outlastingElection(ms: number): number {
+    return ms * Math.max(1, this.get('raft.election.timeout.ms') / DEFAULT_RAFT_TIMEOUTS.electionTimeoutMs)
+  }
+
   #validate(errors: string[]): void {
     if (this.listeners.length === 0)
       errors.push('listeners: at least one listener is required, such as PLAINTEXT://127.0.0.1:9092')
@@ -304,6 +317,11 @@ export class BrokerOptions {
   }
 
   #validatePeers(errors: string[]): void {
+    const { heartbeatIntervalMs, electionTimeoutMs } = this.raftTimeouts
+    if (electionTimeoutMs < 5 * heartbeatIntervalMs)
+      errors.push(
+        `raft.election.timeout.ms (${electionTimeoutMs}) must be at least five times raft.heartbeat.interval.ms (${heartbeatIntervalMs}), or a few late heartbeats start an election`,
+      )
     for (const name of ['peer.join', 'peer.initial.brokers'] as const) {
       const addresses = this.get(name)
       if (addresses === null) continue

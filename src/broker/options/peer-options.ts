@@ -1,4 +1,5 @@
 import { boolean, int, list, long, millraceOnly, password, string } from '../../base/options.ts'
+import { DEFAULT_RAFT_TIMEOUTS } from '../../raft/heartbeats/coalesced-heartbeat.ts'
 import { NO_LISTENER, validateHostAndPort } from './host-and-port.ts'
 
 /** The options with which a broker can name the other brokers of its cluster. */
@@ -24,6 +25,17 @@ export const peerOptions = millraceOnly({
   'peer.initial.brokers': list(
     null,
     'The peer.listener addresses (HOST:PORT) of all brokers of a new cluster. Use the same list on each broker. The first broker in the list creates the cluster once all are reachable, unless one of them is already in a cluster. After a broker has joined, it uses the list only to find brokers whose addresses have changed.',
+  ),
+  // Any interval in this range is at most half of any timeout, so brokers can disagree during a rolling restart.
+  'raft.heartbeat.interval.ms': int(
+    `${DEFAULT_RAFT_TIMEOUTS.heartbeatIntervalMs}`,
+    'Interval between the Raft heartbeats that this broker sends to other brokers, in milliseconds.',
+    { min: 20, max: 250 },
+  ),
+  'raft.election.timeout.ms': int(
+    `${DEFAULT_RAFT_TIMEOUTS.electionTimeoutMs}`,
+    'Time without a heartbeat after which a follower may start a leader election, and after which a leader without a quorum steps down, in milliseconds. A failover takes up to twice as long. Must be at least five times raft.heartbeat.interval.ms.',
+    { min: 500, max: 5000 },
   ),
   'metadata.voters.max': int(
     '5',

@@ -258,7 +258,8 @@ async function openComponents(
   const { nodeId } = opened.identity
   const settings = { ...metered, options: initial.options.withNodeId(nodeId) }
 
-  const replication = settings.options.peerListener === null ? null : new ReplicationTransport(environment)
+  const replication =
+    settings.options.peerListener && new ReplicationTransport(environment, settings.options.raftTimeouts)
   const network = replication ?? STANDALONE_NETWORK
   const services = () => opened.services ?? null
   add(opened, { registry: new PartitionRegistry({ nodeId, environment, logger, network, services }) })

@@ -49,6 +49,6 @@ export function startMaintenanceTasks(
     repairer: new SegmentRepairer({ ...context, remoteReplicas }),
   })
   scrubber.start()
-  const clusterSnapshots = new ClusterSnapshotCoordinator({ ...context, metadata, cluster: member })
+  const clusterSnapshots = new ClusterSnapshotCoordinator({ ...context, options, metadata, cluster: member })
   return { logMaintenance, compactor, scrubber, clusterSnapshots }
 }

@@ -3,17 +3,24 @@ import type { LogPosition } from '../model/log-position.ts'
 import type { ReplicaId } from '../model/replica-id.ts'
 import type { RaftGroup } from '../raft-group.ts'
 
-/** The interval between Raft heartbeats, for brokers that vote in a common group. */
-export const HEARTBEAT_INTERVAL_MS = 100
+/**
+ * A broker's Raft timeouts. They affect only availability: reads confirm the leadership with a quorum, and no
+ * lease depends on a timeout. Brokers may therefore use different values.
+ */
+export interface RaftTimeouts {
+  /** The interval between Raft heartbeats, for brokers that vote in a common group. */
+  readonly heartbeatIntervalMs: number
+  /**
+   * The minimum election timeout. The randomized timeout is up to twice as long. A leader steps down if no
+   * quorum responds for this long.
+   */
+  readonly electionTimeoutMs: number
+}
+
+export const DEFAULT_RAFT_TIMEOUTS: RaftTimeouts = { heartbeatIntervalMs: 100, electionTimeoutMs: 1_000 }
 
 /** The interval between unchanged heartbeats to a broker that only has learners of the sender's groups. */
 export const LEARNER_HEARTBEAT_INTERVAL_MS = 500
-
-/**
- * The minimum election timeout. The randomized timeout is up to twice as long. A leader steps down if no
- * quorum responds for this long.
- */
-export const ELECTION_TIMEOUT_MS = 1_000
 
 /** The maximum extension of the election timeout for a peer whose heartbeats arrive late. */
 export const ELECTION_GRACE_MS_MAX = 2_000

@@ -1,9 +1,10 @@
 import { getOrCreate } from '../../base/collections.ts'
 import {
+  DEFAULT_RAFT_TIMEOUTS,
   ELECTION_GRACE_MS_MAX,
-  ELECTION_TIMEOUT_MS,
-  HEARTBEAT_INTERVAL_MS,
+  LEARNER_HEARTBEAT_INTERVAL_MS,
   type LocalReplica,
+  type RaftTimeouts,
 } from './coalesced-heartbeat.ts'
 
 /**
@@ -73,6 +74,7 @@ interface Timeout {
  */
 export class ElectionTimers {
   readonly #random: () => number
+  readonly #raftTimeouts: RaftTimeouts
   readonly #timeouts = new Map<LocalReplica, Timeout>()
   readonly #peers = new Map<number, Peer>()
   /** The running timeouts that no peer's heartbeats reset. */
@@ -83,7 +85,8 @@ export class ElectionTimers {
    * Creates the Raft election timers of a broker. `random` provides jitter, and must return a number in [0,
    * 1).
    */
-  constructor(random: () => number) {
+  constructor(random: () => number, timeouts = DEFAULT_RAFT_TIMEOUTS) {
+    this.#raftTimeouts = timeouts
     this.#random = random
   }
 
@@ -166,7 +169,7 @@ export class ElectionTimers {
    * Records a heartbeat from `node`, and adapts that peer's grace period to how late the heartbeat was. The
    * next one is due in `intervalMs`. The interval never extends an election timeout.
    */
-  recordHeartbeat(node: number, nowMs: number, intervalMs = HEARTBEAT_INTERVAL_MS): void {
+  recordHeartbeat(node: number, nowMs: number, intervalMs = this.#raftTimeouts.heartbeatIntervalMs): void {
     const peer = this.#getOrCreatePeer(node)
     const clockMs = nowMs - this.#pausedMs
     const gapMs = clockMs - peer.lastContactMs
@@ -174,7 +177,10 @@ export class ElectionTimers {
     const isPausing = !Number.isFinite(intervalMs) || !Number.isFinite(peer.intervalMs)
     peer.lastContactMs = clockMs
     peer.intervalMs = intervalMs
-    const neededGraceMs = Math.min(2 * (lateMs - HEARTBEAT_INTERVAL_MS), ELECTION_GRACE_MS_MAX)
+    const neededGraceMs = Math.min(
+      2 * (lateMs - this.#raftTimeouts.heartbeatIntervalMs),
+      ELECTION_GRACE_MS_MAX,
+    )
     peer.graceMs = isPausing ? 0 : Math.max(neededGraceMs, peer.graceMs - gapMs / GRACE_DECAY_DIVISOR, 0)
   }
 
@@ -194,7 +200,7 @@ export class ElectionTimers {
     const { leader, self } = replica.group
     if (timeout === undefined || leader === null) return false
     const lastContactMs = timeout.peer?.lastContactMs ?? timeout.startMs
-    const timeoutMs = ELECTION_TIMEOUT_MS + (timeout.peer?.graceMs ?? 0)
+    const timeoutMs = this.#raftTimeouts.electionTimeoutMs + (timeout.peer?.graceMs ?? 0)
     return leader === self || nowMs - this.#pausedMs - lastContactMs < timeoutMs
   }
 
@@ -217,7 +223,7 @@ export class ElectionTimers {
     const clockMs = nowMs - this.#pausedMs
     for (const { lastContactMs, graceMs, followers } of this.#peers.values()) {
       const silentMs = clockMs - lastContactMs - graceMs
-      if (silentMs < ELECTION_TIMEOUT_MS) continue
+      if (silentMs < this.#raftTimeouts.electionTimeoutMs) continue
       for (const timeout of followers) if (silentMs >= timeout.timeoutMs) expired.push(timeout)
     }
     for (const timeout of this.#detached) if (hasExpired(timeout, clockMs)) expired.push(timeout)
@@ -235,7 +241,7 @@ export class ElectionTimers {
     timeout.writeMs = 0
     const isFastRetry = clockMs < timeout.fastRetryUntilMs
     timeout.timeoutMs = isFastRetry
-      ? Math.max(HEARTBEAT_INTERVAL_MS, 2 * timeout.timeoutMs)
+      ? Math.max(this.#raftTimeouts.heartbeatIntervalMs, 2 * timeout.timeoutMs)
       : this.#randomTimeoutMs(timeout.failures)
   }
 
@@ -248,7 +254,7 @@ export class ElectionTimers {
   }
 
   #randomTimeoutMs(failures: number): number {
-    return ELECTION_TIMEOUT_MS * (1 + failures + this.#random() * (1 + failures))
+    return this.#raftTimeouts.electionTimeoutMs * (1 + failures + this.#random() * (1 + failures))
   }
 
   /**
@@ -261,14 +267,13 @@ export class ElectionTimers {
     const { leader, self } = group
     const { current } = group.voters
     const index = current.indexOf(self)
-    if (index < 0) return this.#randomTimeoutMs(0)
+    if (index < 0) return Math.max(this.#randomTimeoutMs(0), 2 * LEARNER_HEARTBEAT_INTERVAL_MS)
     const leaderIndex = leader === null ? -1 : current.indexOf(leader)
     const slotCount = Math.max(1, current.length - 1)
     const slot = ((leaderIndex >= 0 && leaderIndex < index ? index - 1 : index) + partition) % slotCount
-    const slotMs = (ELECTION_TIMEOUT_MS - HEARTBEAT_INTERVAL_MS) / slotCount
-    return (
-      ELECTION_TIMEOUT_MS + HEARTBEAT_INTERVAL_MS + slotMs * (slot + SLOT_JITTER_FRACTION * this.#random())
-    )
+    const { electionTimeoutMs, heartbeatIntervalMs } = this.#raftTimeouts
+    const slotMs = (electionTimeoutMs - heartbeatIntervalMs) / slotCount
+    return electionTimeoutMs + heartbeatIntervalMs + slotMs * (slot + SLOT_JITTER_FRACTION * this.#random())
   }
 
   #getOrCreatePeer(node: number): Peer {

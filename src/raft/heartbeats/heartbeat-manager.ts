@@ -7,9 +7,9 @@ import type { RoleName } from '../role.ts'
 import {
   type CoalescedHeartbeat,
   type CoalescedHeartbeatResponse,
-  ELECTION_TIMEOUT_MS,
-  HEARTBEAT_INTERVAL_MS,
+  DEFAULT_RAFT_TIMEOUTS,
   type LocalReplica,
+  type RaftTimeouts,
 } from './coalesced-heartbeat.ts'
 import { ElectionTimers } from './election-timers.ts'
 import { type FindReplica, HeartbeatReceiver } from './heartbeat-receiver.ts'
@@ -52,6 +52,8 @@ interface ReplicaState {
 /** The dependencies of `HeartbeatManager` on the broker. */
 interface HeartbeatManagerOptions {
   readonly nowMs: number
+  /** Default: `DEFAULT_RAFT_TIMEOUTS`. */
+  readonly timeouts?: RaftTimeouts
   readonly findReplica: FindReplica
   /** Returns the node id of the broker that hosts a replica. */
   readonly nodeOf: (replica: ReplicaId) => number
@@ -72,7 +74,7 @@ interface HeartbeatManagerOptions {
  * come from one monotonic clock.
  *
  * The caller's contract:
- * 1. Call `tick` every HEARTBEAT_INTERVAL_MS. Call `onReplicaChanged` after each call to a `RaftGroup`, once
+ * 1. Call `tick` once per heartbeat interval. Call `onReplicaChanged` after each call to a `RaftGroup`, once
  *    its `Ready` is processed (see `LocalReplica`).
  * 2. Deliver each peer's messages in order, and call `onConnected` and `onDisconnected` for each connection.
  *    Drop responses to heartbeats from an earlier connection.
@@ -82,6 +84,7 @@ interface HeartbeatManagerOptions {
  */
 export class HeartbeatManager {
   readonly #options: HeartbeatManagerOptions
+  readonly #raftTimeouts: RaftTimeouts
   readonly #electionTimers: ElectionTimers
   readonly #readIndexQueue = new ReadIndexQueue()
   readonly #peers = new Map<number, Peer>()
@@ -97,7 +100,8 @@ export class HeartbeatManager {
 
   constructor(options: HeartbeatManagerOptions) {
     this.#options = options
-    this.#electionTimers = new ElectionTimers(options.random)
+    this.#raftTimeouts = options.timeouts ?? DEFAULT_RAFT_TIMEOUTS
+    this.#electionTimers = new ElectionTimers(options.random, this.#raftTimeouts)
     this.#lastTickMs = options.nowMs
   }
 
@@ -328,10 +332,10 @@ export class HeartbeatManager {
 
   /** Detects a process pause from an overdue tick. Any entry point may be the first to run after a pause. */
   #detectPause(nowMs: number): void {
-    const lateMs = nowMs - this.#lastTickMs - HEARTBEAT_INTERVAL_MS
+    const lateMs = nowMs - this.#lastTickMs - this.#raftTimeouts.heartbeatIntervalMs
     if (lateMs <= PAUSE_THRESHOLD_MS) return
     this.#electionTimers.recordPause(lateMs)
-    this.#lastTickMs = nowMs - HEARTBEAT_INTERVAL_MS
+    this.#lastTickMs = nowMs - this.#raftTimeouts.heartbeatIntervalMs
     this.#resumedMs = nowMs
   }
 
@@ -359,7 +363,7 @@ export class HeartbeatManager {
    * reads. While all peers respond, only groups with unconfirmed followers are checked.
    */
   #checkQuorums(nowMs: number): void {
-    const sinceMs = nowMs - ELECTION_TIMEOUT_MS - this.#electionTimers.graceMs
+    const sinceMs = nowMs - this.#raftTimeouts.electionTimeoutMs - this.#electionTimers.graceMs
     let silentPeers = ''
     for (const { node, sender } of this.#peers.values())
       if (sender.targetCount > 0 && sender.lastContactMs <= sinceMs) silentPeers += `${node} `
@@ -385,7 +389,7 @@ export class HeartbeatManager {
   #getOrCreatePeer(node: number): Peer {
     return getOrCreate(this.#peers, node, () => {
       const receiver = new HeartbeatReceiver(this.#options.findReplica)
-      return { node, sender: new HeartbeatSender(), receiver, isConnected: false }
+      return { node, sender: new HeartbeatSender(this.#raftTimeouts), receiver, isConnected: false }
     })
   }
 }

@@ -2,11 +2,12 @@ import type { ReplicaId } from '../model/replica-id.ts'
 import {
   type CoalescedHeartbeat,
   type CoalescedHeartbeatResponse,
+  DEFAULT_RAFT_TIMEOUTS,
   type GroupAnnouncement,
   type GroupCommitUpdate,
-  HEARTBEAT_INTERVAL_MS,
   LEARNER_HEARTBEAT_INTERVAL_MS,
   type LocalReplica,
+  type RaftTimeouts,
 } from './coalesced-heartbeat.ts'
 
 /** The maximum number of unacknowledged heartbeats. A peer at this limit gets no more until it responds. */
@@ -78,6 +79,11 @@ export class HeartbeatSender {
   #lastSentMs = 0
   /** The interval that the last heartbeat announced. */
   #sentIntervalMs = 0
+  readonly #raftTimeouts: RaftTimeouts
+
+  constructor(timeouts = DEFAULT_RAFT_TIMEOUTS) {
+    this.#raftTimeouts = timeouts
+  }
 
   /** The send time of the last heartbeat that the peer acknowledged. */
   get lastContactMs(): number {
@@ -99,7 +105,7 @@ export class HeartbeatSender {
   }
 
   get #intervalMs(): number {
-    if (this.sharedGroupCount > 0) return HEARTBEAT_INTERVAL_MS
+    if (this.sharedGroupCount > 0) return this.#raftTimeouts.heartbeatIntervalMs
     return this.#targets.size > 0 ? LEARNER_HEARTBEAT_INTERVAL_MS : Number.POSITIVE_INFINITY
   }
 
@@ -108,7 +114,7 @@ export class HeartbeatSender {
     const intervalMs = this.#intervalMs
     if (this.#isReset || this.hasMore || this.#ended.length > 0 || intervalMs !== this.#sentIntervalMs)
       return true
-    return nowMs + HEARTBEAT_INTERVAL_MS >= this.#lastSentMs + intervalMs
+    return nowMs + this.#raftTimeouts.heartbeatIntervalMs >= this.#lastSentMs + intervalMs
   }
 
   /**

@@ -104,7 +104,7 @@ export class ClusterSimulation {
 
   /** Creates a simulated cluster for `scenario`. `print` receives each line of the event log. */
   constructor(scenario: Scenario, print?: (line: string) => void) {
-    const { seed, brokers, late, hosts } = scenario
+    const { seed, brokers, late, hosts, sites } = scenario
     this.scenario = scenario
     this.random = seededRandom(seed)
     this.events = new EventLog(this.clock, print)
@@ -119,7 +119,11 @@ export class ClusterSimulation {
       network: this.network,
       events: this.events,
       random: this.random,
-      optionsOf: (host: BrokerHost) => ({ ...OPTIONS, ...this.#peersOf(host) }),
+      optionsOf: (host: BrokerHost) => ({
+        ...OPTIONS,
+        ...sites?.options[this.hosts.indexOf(host)],
+        ...this.#peersOf(host),
+      }),
       machineAt: (hostName: string) => this.#machineAt(hostName),
       hosts,
       outboundHttp: ((process, request) => this.outboundHttp(process, request)) satisfies OutboundHttpHandler,
@@ -127,8 +131,12 @@ export class ClusterSimulation {
       onError: (error: unknown) => this.fail(error),
     }
     this.#hostContext = context
+    const racks = sites === undefined ? RACKS[brokers] : 'abcdef'
     for (let index = 0; index < brokers + late; index++)
-      this.hosts.push(new BrokerHost(`b${index + 1}`, RACKS[brokers]?.[index] ?? null, context))
+      this.hosts.push(new BrokerHost(`b${index + 1}`, racks?.[index] ?? null, context))
+    if (sites !== undefined)
+      for (const from of this.hosts)
+        for (const to of this.hosts) this.network.setDelay(from.name, to.name, sites.delayMs)
     this.admin = this.newClient('admin')
     this.profile = {
       faultyDisk: Math.floor(this.random() * brokers),

@@ -46,6 +46,8 @@ export interface Scenario {
   readonly faults: number
   /** Restricts the random faults to those whose name contains one of these texts. Empty: a random subset. */
   readonly only: readonly string[]
+  /** Puts each broker in its own rack, with this one-way delay between them and its own broker options. */
+  readonly sites?: { readonly delayMs: number; readonly options: readonly Readonly<Record<string, string>>[] }
 }
 
 /** The rack of each broker, by cluster size. No rack holds a majority. */

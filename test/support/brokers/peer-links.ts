@@ -22,6 +22,12 @@ export class PeerLinks {
   readonly #relays = new Map<number, { readonly server: Server; target: number }>()
   readonly #blocked = new Map<string, Path>()
   readonly #links = new Set<Link>()
+  readonly #delayMs: number
+
+  /** `delayMs` delays all data in each direction. */
+  constructor(delayMs = 0) {
+    this.#delayMs = delayMs
+  }
 
   /** Opens the relay for `node` on `port` (0 picks a free one). Rejects if the port is in use. */
   async open(node: number, port = 0): Promise<void> {
@@ -80,6 +86,7 @@ export class PeerLinks {
 
   #accept(node: number, caller: Socket): void {
     const link = new Link(caller, node, {
+      delayMs: this.#delayMs,
       target: () => this.#relays.get(node)!.target,
       isBlocked: (from, to) => this.#isBlocked(from, to),
       ended: () => this.#links.delete(link),
@@ -89,6 +96,7 @@ export class PeerLinks {
 }
 
 interface LinkOwner {
+  readonly delayMs: number
   target(): number
   isBlocked(from: number | null, to: number | null): boolean
   ended(): void
@@ -113,7 +121,7 @@ class Link {
     this.#watch(caller)
     caller.on('data', (chunk: Buffer) => {
       if (this.#callee === null) this.#readHello(chunk)
-      else if (!this.#callee.write(chunk)) this.updateFlow()
+      else this.#forward(chunk, this.#callee)
     })
     caller.resume()
   }
@@ -158,11 +166,18 @@ class Link {
     const callee = connect({ port: this.#owner.target(), host: '127.0.0.1', noDelay: true })
     this.#callee = callee
     this.#watch(callee)
-    callee.on('data', (chunk: Buffer) => {
-      if (!this.#caller.write(chunk)) this.updateFlow()
-    })
+    callee.on('data', (chunk: Buffer) => this.#forward(chunk, this.#caller))
     callee.write(this.#hello)
     this.updateFlow()
+  }
+
+  #forward(chunk: Buffer, to: Socket): void {
+    const write = (): void => {
+      if (!to.write(chunk)) this.updateFlow()
+    }
+    // Timers of equal duration fire in order.
+    if (this.#owner.delayMs > 0) setTimeout(write, this.#owner.delayMs)
+    else write()
   }
 
   #watch(socket: Socket): void {

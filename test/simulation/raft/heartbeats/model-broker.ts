@@ -1,5 +1,5 @@
 import {
-  HEARTBEAT_INTERVAL_MS,
+  DEFAULT_RAFT_TIMEOUTS,
   type LocalReplica,
 } from '../../../../src/raft/heartbeats/coalesced-heartbeat.ts'
 import { HeartbeatManager } from '../../../../src/raft/heartbeats/heartbeat-manager.ts'
@@ -117,7 +117,7 @@ export class ModelBroker implements Observer {
       heartbeats.addReplica(replica, group.voters[0] === model.id, nowMs)
     }
     this.#heartbeats = heartbeats
-    this.#nextTickMs = nowMs + this.#randomInt(HEARTBEAT_INTERVAL_MS)
+    this.#nextTickMs = nowMs + this.#randomInt(DEFAULT_RAFT_TIMEOUTS.heartbeatIntervalMs)
   }
 
   crash(isPowerLoss: boolean): void {
@@ -219,7 +219,7 @@ export class ModelBroker implements Observer {
   #tick(heartbeats: HeartbeatManager): void {
     const { nowMs } = this.#simulation
     if (nowMs < this.#nextTickMs) return
-    this.#nextTickMs = nowMs + HEARTBEAT_INTERVAL_MS
+    this.#nextTickMs = nowMs + DEFAULT_RAFT_TIMEOUTS.heartbeatIntervalMs
     heartbeats.tick(nowMs)
   }
 

@@ -1,7 +1,7 @@
 import { type Uuid, ZERO_UUID } from '../../../../src/base/uuid.ts'
 import {
+  DEFAULT_RAFT_TIMEOUTS,
   ELECTION_GRACE_MS_MAX,
-  ELECTION_TIMEOUT_MS,
 } from '../../../../src/raft/heartbeats/coalesced-heartbeat.ts'
 import { comparePositions, type LogPosition } from '../../../../src/raft/model/log-position.ts'
 import type { ReplicaId } from '../../../../src/raft/model/replica-id.ts'
@@ -13,7 +13,7 @@ import { Oracle, Violation } from '../oracle.ts'
  * How long a stale leader may serve unconfirmed reads after its successor commits: one election timeout plus
  * the grace period for peers with late heartbeats.
  */
-const STALENESS_MS_MAX = ELECTION_TIMEOUT_MS + ELECTION_GRACE_MS_MAX
+const STALENESS_MS_MAX = DEFAULT_RAFT_TIMEOUTS.electionTimeoutMs + ELECTION_GRACE_MS_MAX
 
 const START: LogPosition = { term: 0, minor: 0, offset: 0 }
 
