@@ -41,6 +41,7 @@ import { securitySuite } from './suites/security.ts'
 import { serviceScalingSuite } from './suites/service-scaling.ts'
 import { shareGroupsSuite } from './suites/share-groups.ts'
 import { smallRequestsSuite } from './suites/small-requests.ts'
+import { standbySuite } from './suites/standby.ts'
 import { sizeSuite } from './suites/startup-and-memory.ts'
 import { servicesSuite } from './suites/state-machine-throughput.ts'
 import type { Plan, Suite } from './suites/suite.ts'
@@ -59,6 +60,7 @@ const SUITES: readonly Suite[] = [
   sizeSuite,
   flatSuite,
   recoverySuite,
+  standbySuite,
   groupsSuite,
   consumerGroupsSuite,
   shareGroupsSuite,

@@ -397,3 +397,30 @@ groups:
         annotations:
           summary: "No broker reports job metrics, so the other job alerts cannot fire"
           description: "Run millrace cluster health, and check that Prometheus scrapes every broker. If you deleted the last queue, this alert ends after 6 hours."
+  # These metrics come from the --metrics file of millrace backup restore --follow.
+  - name: millrace-standby
+    rules:
+      - alert: MillraceStandbyBehind
+        # The timestamps come from two clocks, so a clock that is ahead cannot hide the age.
+        expr: |
+          time() - millrace_standby_backup_timestamp_seconds > 120
+            or time() - millrace_standby_applied_timestamp_seconds > 120
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "The standby on {{ $labels.instance }} is {{ $value | humanizeDuration }} behind"
+          description: "A failover would lose the writes of that time. Check the logs of millrace backup schedule and of the follower."
+      - alert: MillraceStandbyAgeUnknown
+        expr: max_over_time(millrace_standby_failures[6h]) unless millrace_standby_backup_timestamp_seconds
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "The standby on {{ $labels.instance }} reports no applied backup"
+          description: "Its first copy is still running, it cannot read the repository, or its machine is down. If you removed the standby, this alert ends after 6 hours."
+      - alert: MillraceStandbyPartial
+        expr: millrace_standby_partitions_behind > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $value }} partitions are out of date in the standby on {{ $labels.instance }}"
+          description: "The backups skip partitions that are offline on the primary. Run millrace cluster health there."

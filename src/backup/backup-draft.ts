@@ -27,7 +27,8 @@ export class BackupDraft {
     this.#partitions = new Map(this.#previous)
     // Never reuse an order: a partition ignores packs below its `packOrderMin`.
     for (const { order } of packs) this.#order = Math.max(this.#order, order + 1)
-    for (const { packOrderMin } of partitions) this.#order = Math.max(this.#order, packOrderMin)
+    // A reset always raises `packOrderMin`, which is how a standby recognizes it.
+    for (const { packOrderMin } of partitions) this.#order = Math.max(this.#order, packOrderMin + 1)
   }
 
   get(partition: PartitionRef): ManifestPartition | undefined {

@@ -12,6 +12,7 @@ import { type BatchRange, isGapless } from './repository/batch-ranges.ts'
 import { type BackupManifest, packKindOf, summarizeBehindPartitions } from './repository/manifest.ts'
 import { partitionRefKey } from './repository/pack-file-compaction.ts'
 import { comparePartitionRefs, type PackKind, type PackRef } from './repository/pack-file-writer.ts'
+import { throwIfPromoted } from './repository/promotion.ts'
 import { mapConcurrently, type Repository } from './repository/repository.ts'
 import { wasRolledBack } from './rollback-check.ts'
 import { StoreError, type StoreLock } from './store/object-store.ts'
@@ -55,9 +56,11 @@ interface BackupOptions {
  * Creates an incremental backup: requests a cluster snapshot, copies the records that the repository is
  * missing, then commits the manifest. Files written by a failed run belong to no backup, and the next prune
  * deletes them.
+ * @throws PromotedError if a standby has taken over from the repository's cluster
  * @throws StoreError, or any error of the `ClusterSource`
  */
 export async function createBackup(options: BackupOptions): Promise<BackupManifest> {
+  await throwIfPromoted(options.repository.store)
   return new BackupRun(options, await options.repository.latest(), new Set()).run()
 }
 
@@ -96,8 +99,12 @@ class BackupRun {
     const backup = await this.#buildManifest(snapshot)
     if (backup.packs.some((pack) => !this.#draft.packs.includes(pack)))
       await this.#checkPacksExist(backup.packs)
+    await throwIfPromoted(repository.store)
     if (!lock.isHeld) throw repository.lostLockError()
     await repository.commit(backup)
+    // A promotion writes its object and then reads the newest manifest. This is the opposite order, so a
+    // backup that succeeds is never missing from a promoted cluster.
+    await throwIfPromoted(repository.store)
     return backup
   }
 
@@ -305,6 +312,7 @@ class BackupRun {
     const { packs, sweep } = await draft.rewriter(partitions).maintain(draft.packs, this.#previous, nowMs)
     return {
       ...{ sequence: (this.#previous?.sequence ?? 0) + 1, clusterId, takenAtMs, sweep },
+      repositoryId: this.#previous?.repositoryId ?? this.#options.environment.randomBytes(12).toString('hex'),
       partitionCount: partitions.length,
       byteLength: sumBy(packs, ({ byteLength }) => byteLength),
       newBytes: this.#progress.newBytes,

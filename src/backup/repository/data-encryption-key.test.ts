@@ -13,6 +13,7 @@ const BACKUP: BackupManifest = {
   ...{
     sequence: 1,
     clusterId: 'cluster',
+    repositoryId: 'repository',
     takenAtMs: 1,
     sweep: { atMs: 1, spentBytes: [0, 0, 0] },
     partitionCount: 0,

@@ -61,6 +61,8 @@ export interface ManifestHeader {
   /** The backup's number, which increases by one with each backup in a repository. */
   readonly sequence: number
   readonly clusterId: string
+  /** Random, and equal in all backups that build on each other. A standby follows only one such series. */
+  readonly repositoryId: string
   /** Wall-clock time of the cluster snapshot that the backup contains. */
   readonly takenAtMs: number
   readonly partitionCount: number
@@ -128,6 +130,7 @@ const HEADER_SCHEMA = exactObject('header', {
   properties: {
     sequence: integer('backup number', 1, 10 ** SEQUENCE_DIGITS - 1),
     clusterId: matching('cluster ID', PRINTABLE),
+    repositoryId: matching('repository ID', PRINTABLE),
     takenAtMs: integer('creation time', 0, TIME_MS_MAX),
     partitionCount: integer('partition count'),
     byteLength: integer('size'),

@@ -147,10 +147,15 @@ export class Repository {
     return `${this.store.url}/${key}`
   }
 
-  /** Returns the manifest of the latest backup, or null if the repository has no backup. */
-  async latest(): Promise<BackupManifest | null> {
+  /**
+   * Returns the manifest of the latest backup, or null if the repository has no backup. If that is still
+   * `known`, it is not read again.
+   */
+  async latest(known: BackupManifest | null = null): Promise<BackupManifest | null> {
     const last = (await this.#listManifests()).at(-1)
-    return last === undefined ? null : this.#readManifest(last.key, last.byteLength)
+    if (last === undefined) return null
+    const isKnown = known !== null && last.key === manifestKey(known.sequence)
+    return isKnown ? known : this.#readManifest(last.key, last.byteLength)
   }
 
   /**
@@ -218,15 +223,17 @@ export class Repository {
       if (!isLockHeld()) throw this.lostLockError()
       await this.store.delete(key)
     }
-    const deleted = new Set(headers.map(({ sequence }) => sequence))
-    const retained = (await this.listHeaders()).filter(({ sequence }) => !deleted.has(sequence))
+    const deleted = new Set(headers.map(({ sequence }) => manifestKey(sequence)))
+    const retained = (await this.#listManifests()).filter(({ key }) => !deleted.has(key))
     const needed = new Set<string>()
-    for (const { packs } of await this.read(retained))
-      for (const { name } of packs) needed.add(`${PACKS_PREFIX}${name}`)
+    await mapConcurrently(retained, async ({ key, byteLength }) => {
+      const backup = await nullIfCorrupt(() => this.#readManifest(key, byteLength), undefined)
+      for (const { name } of backup!.packs) needed.add(`${PACKS_PREFIX}${name}`)
+    })
     const unneeded = (await this.store.list(PACKS_PREFIX)).filter(
       ({ key }) => isPackKey(key) && !needed.has(key),
     )
-    await mapConcurrently(headers, ({ sequence }) => deleteObject(manifestKey(sequence)))
+    await mapConcurrently([...deleted], deleteObject)
     await mapConcurrently(unneeded, ({ key }) => deleteObject(key))
     return unneeded.reduce((sum, { byteLength }) => sum + byteLength, 0)
   }

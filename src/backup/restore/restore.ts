@@ -2,74 +2,74 @@ import { getOrCreate } from '../../base/collections.ts'
 import type { Environment } from '../../base/environment.ts'
 import type { Logger } from '../../base/logger.ts'
 import { TimeSlice } from '../../base/time-slice.ts'
-import { sleep } from '../../base/timing.ts'
-import { uuidFromString } from '../../base/uuid.ts'
+import { uuidFromString, uuidToString } from '../../base/uuid.ts'
 import { effectiveOverrides } from '../../broker/metadata/internal-topic-configs.ts'
-import {
-  METADATA_TOPIC,
-  METADATA_TOPIC_ID,
-  TRANSACTION_TOPIC,
-} from '../../broker/metadata/internal-topics.ts'
-import { MetadataState } from '../../broker/metadata/metadata-image.ts'
+import { METADATA_TOPIC, TRANSACTION_TOPIC } from '../../broker/metadata/internal-topics.ts'
+import type { MetadataState } from '../../broker/metadata/metadata-image.ts'
 import { BrokerOptions } from '../../broker/options/broker-options.ts'
 import { topicConfigOf } from '../../broker/options/topic-config.ts'
 import { createProducerHooks } from '../../broker/partition/producer-state-log-hooks.ts'
 import { logConfigOf } from '../../broker/partition/topic-to-log-config.ts'
-import { stampBatch } from '../../protocol/record-batch.ts'
+import { batchBytes } from '../../protocol/record-batch.ts'
 import { FIRST_GENERATION, type ReplicaId, replicaIdOf } from '../../raft/model/replica-id.ts'
 import { ClockFile } from '../../storage/directory/clock-file.ts'
 import { DataDirectory } from '../../storage/directory/data-directory.ts'
-import { createRestoreMarker, removeRestoreMarker } from '../../storage/directory/restore-marker.ts'
+import { writeMetaProperties } from '../../storage/directory/directory-identity.ts'
+import {
+  createRestoreMarker,
+  removeRestoreMarker,
+  writeRestoreMarker,
+} from '../../storage/directory/restore-marker.ts'
 import type { FileSystem } from '../../storage/files/file-system.ts'
 import { forEachConcurrently } from '../../storage/files/for-each-concurrently.ts'
 import { StorageError } from '../../storage/files/storage-error.ts'
-import type { Log } from '../../storage/log/log.ts'
+import type { Log, LogHooks } from '../../storage/log/log.ts'
 import type { LogConfig } from '../../storage/log/log-config.ts'
 import { TailCache } from '../../storage/log/tail-cache.ts'
-import type { BackupManifest, ManifestPartition } from '../repository/manifest.ts'
-import { LiveExtents, partitionRefKey } from '../repository/pack-file-compaction.ts'
-import { readExtents } from '../repository/pack-file-writer.ts'
-import { PackReader } from '../repository/pack-reader.ts'
+import type { ProducerStateManager } from '../../storage/producers/producer-state-manager.ts'
+import type { BackupManifest, ManifestHeader, ManifestPartition } from '../repository/manifest.ts'
+import { partitionRefKey } from '../repository/pack-file-compaction.ts'
 import { type ObjectStore, StoreError } from '../store/object-store.ts'
+import { BackupReader, isFinalBackup, metadataEntryOf, readMetadata } from './backup-reader.ts'
 import { failOnDiskFull, isCausedByDiskFull } from './fail-on-disk-full.ts'
+import { LogWriter } from './log-writer.ts'
+import {
+  encodeProgress,
+  type RestoreOutcome,
+  type RestoreProgress,
+  readProgress,
+} from './restore-progress.ts'
 import { RestoredLog } from './restored-log.ts'
-import { applyMetadataBatch, encodeRestoredMetadata, validateRestoredMetadata } from './restored-metadata.ts'
-import { claimRestoredTerm, type RestoredTerm } from './restored-term.ts'
+import { encodeRestoredMetadata } from './restored-metadata.ts'
+import { claimRestoredTerm } from './restored-term.ts'
 import { RestoredTransactions } from './restored-transactions.ts'
-import { splitBatches } from './split-batches.ts'
 
 const TAIL_CACHE_BYTES = 1024 * 1024
-/** Maximum number of bytes appended to the logs but not yet flushed. */
-const UNFLUSHED_BYTES_MAX = 64 * 1024 * 1024
-
 /** Disk space needed in addition to the records, for the Raft journal, indexes and snapshots. */
 const DISK_HEADROOM_BYTES = 16 * 1024 * 1024
-/** Interval at which the restore checks whether a stalled disk has recovered. */
-const STALL_POLL_INTERVAL_MS = 100
 
-/** Dependencies and options of `restoreBackup`. */
-interface RestoreOptions {
-  readonly store: ObjectStore
-  readonly backup: BackupManifest
-  /** Path of the data directory to create. The directory must be empty or absent. */
+/** The data directory that a restore writes. */
+export interface RestoreTarget {
   readonly path: string
-  /** The `node.id` of the broker that will use the data directory. */
-  readonly nodeId: number
   readonly fileSystem: FileSystem
   readonly environment: Environment
   readonly logger: Logger
+  /** Written to the lock file, so that another process can report who uses the directory. */
+  readonly processId?: number
   readonly onProgress?: (doneBytes: number) => void
 }
 
+/** The first backup of a restore, and the `node.id` of the broker that will use the data directory. */
+interface RestoreOptions extends RestoreTarget {
+  readonly store: ObjectStore
+  readonly backup: BackupManifest
+  readonly nodeId: number
+}
+
 /** Summary of a restored data directory. */
-interface RestoreResult extends Pick<RestoredTerm, 'recordingError'> {
-  readonly clusterId: string
-  /**
-   * Whether the backup has users or ACLs. Only a broker that is started with its security settings enforces
-   * them.
-   */
-  readonly isSecured: boolean
-  readonly topicCount: number
+export interface RestoreResult extends RestoreOutcome {
+  readonly backup: ManifestHeader
+  readonly nodeId: number
   readonly partitionCount: number
   readonly byteLength: number
 }
@@ -78,251 +78,334 @@ interface RestoreResult extends Pick<RestoredTerm, 'recordingError'> {
  * Restores a backup into the data directory of a new single-broker cluster. If the restore is interrupted, a
  * broker will not start on the incomplete directory.
  * @throws StoreError if the backup cannot be read
- * @throws StorageError if the directory cannot be written
+ * @throws StorageError if the directory is not empty or cannot be written
  */
 export async function restoreBackup(options: RestoreOptions): Promise<RestoreResult> {
-  try {
-    return await restoreDataDirectory({ ...options, fileSystem: failOnDiskFull(options.fileSystem) })
-  } catch (error) {
-    throw isCausedByDiskFull(error) ? insufficientSpaceError(options.path, options.backup.byteLength) : error
-  }
-}
-
-async function restoreDataDirectory(options: RestoreOptions): Promise<RestoreResult> {
-  const { fileSystem, path, environment, logger, nodeId } = options
-  await createRestoreMarker(fileSystem, path)
-  const { state, byteLength } = await loadMetadata(options)
-  if ((await fileSystem.freeBytes(path)) < byteLength + DISK_HEADROOM_BYTES) {
-    // No data has been written yet, so leave the directory empty again.
-    await removeRestoreMarker(fileSystem, path)
-    throw insufficientSpaceError(path, byteLength)
-  }
-  const { lastIssued } = state
-  const { term, recordingError } = await claimRestoredTerm(
-    options.store,
-    options.backup,
-    lastIssued.restoredTerm,
-    () => environment.random(),
-  )
-  state.apply({ kind: 'ids-checkpoint', ...lastIssued, restoredTerm: term })
-  const configs = createLogConfigLookup(state)
-  const directory = await DataDirectory.open({
-    ...{ path, fileSystem, environment, logger, nodeId },
-    clusterId: null,
-    isRestore: true,
-    tailCache: new TailCache(TAIL_CACHE_BYTES),
-    configOf: configs,
-    hooksOf: () => createProducerHooks(() => environment.wallMs()).hooks,
+  await beginRestore(options, false)
+  return withRestore(options, async (restore) => {
+    await restore.decide(options.store, options.backup)
+    return restore.finish()
   })
-  const restore = new RestoreRun(options, state, directory)
-  try {
-    const restored = await restore.run()
-    // The broker then recognizes a clock that is behind the restored state, as it does after a restart.
-    await new ClockFile(fileSystem, path).write({ wallMs: options.backup.takenAtMs, heldMs: 0 })
-    await directory.close()
-    await removeRestoreMarker(fileSystem, path)
-    return { ...restored, recordingError }
-  } catch (error) {
-    await directory.close().catch(() => {})
-    throw directory.failure ?? error
-  }
 }
 
-function insufficientSpaceError(path: string, byteLength: number): StorageError {
-  const requiredMb = Math.ceil((byteLength + DISK_HEADROOM_BYTES) / 1e6)
-  return new StorageError(
-    'no-space',
-    path,
-    `not enough disk space: restoring this backup requires ${requiredMb} MB`,
-  )
+/** Marks an empty or absent directory as an unfinished restore, if it has the disk space for the backup. */
+export async function beginRestore(options: RestoreOptions, isStandby: boolean): Promise<void> {
+  const { fileSystem, path, store, backup, nodeId } = options
+  const progress = { isStandby, nodeId, backup: headerOf(backup), logs: [], outcome: null }
+  try {
+    await createRestoreMarker(fileSystem, path, encodeProgress(progress))
+    const freeBytes = (await fileSystem.freeBytes(path)) - DISK_HEADROOM_BYTES
+    if (freeBytes >= backup.byteLength) return
+    // The packs can also hold deleted records.
+    const fromOffsets = new Map(backup.partitions.map((entry) => [entry, entry.startOffset]))
+    if (freeBytes >= (await BackupReader.open(store, backup, fromOffsets)).byteLength) return
+    await removeRestoreMarker(fileSystem, path)
+  } catch (error) {
+    if (!isCausedByDiskFull(error)) throw error
+  }
+  throw insufficientSpaceError(path, backup)
 }
 
 /**
- * Replays the backed-up metadata log. Returns the cluster metadata at the time of the backup, and the total
- * size of the records to restore.
+ * Locks and recovers the directory of an unfinished restore, runs `work`, and closes the directory cleanly, so
+ * that the next process scans no log.
+ * @throws StorageError `locked` if another process uses the directory
  */
-async function loadMetadata({
-  store,
-  backup,
-  nodeId,
-}: RestoreOptions): Promise<{ readonly state: MetadataState; readonly byteLength: number }> {
-  const metadata = backup.partitions.find(({ topic }) => topic === METADATA_TOPIC)
-  if (metadata?.partition !== 0 || uuidFromString(metadata.topicId) !== METADATA_TOPIC_ID)
+export async function withRestore<Result>(
+  target: RestoreTarget,
+  work: (restore: Restore) => Promise<Result>,
+): Promise<Result> {
+  const restore = new Restore({ ...target, fileSystem: failOnDiskFull(target.fileSystem) })
+  try {
+    await restore.open()
+    const result = await work(restore)
+    await restore.directory!.close()
+    return result
+  } catch (caught) {
+    await restore.directory?.close().catch(() => {})
+    const error = restore.directory?.failure ?? caught
+    throw isCausedByDiskFull(error) ? insufficientSpaceError(target.path, restore.progress.backup) : error
+  }
+}
+
+function insufficientSpaceError(path: string, { byteLength }: ManifestHeader): StorageError {
+  const requiredMb = Math.ceil((byteLength + DISK_HEADROOM_BYTES) / 1e6)
+  const message = `not enough disk space: restoring this backup requires ${requiredMb} MB`
+  return new StorageError('no-space', path, message)
+}
+
+function headerOf({ partitions, packs, sweep, ...header }: BackupManifest): ManifestHeader {
+  return header
+}
+
+/** @throws StoreError `rejected` unless `backup` is, or builds on, the backup that a directory has applied */
+export function checkSuccessor({ url }: ObjectStore, applied: ManifestHeader, backup: ManifestHeader): void {
+  if (backup.repositoryId !== applied.repositoryId)
     throw new StoreError(
-      'corrupt',
-      'the backup cannot be restored because it does not contain the cluster metadata log',
+      'rejected',
+      `${url} (cluster ${backup.clusterId}) is not the repository that this standby of cluster ${applied.clusterId} has followed; check the path, or follow it into an empty directory`,
     )
-  const state = new MetadataState(backup.clusterId, nodeId)
-  const metadataExtents = new LiveExtents([metadata])
-  const allExtents = new LiveExtents(backup.partitions)
-  let byteLength = 0
-  for (const pack of backup.packs) {
-    const reader = new PackReader(store, pack)
-    for (const extent of await readExtents(store, pack)) {
-      if (allExtents.ownerOf(pack, extent) !== null) byteLength += extent.byteLength
-      if (metadataExtents.ownerOf(pack, extent) === null) continue
-      for await (const batch of splitBatches(reader.read(extent), `${METADATA_TOPIC} [0]`))
-        applyMetadataBatch(state, batch, metadata.startOffset)
-    }
-  }
-  validateRestoredMetadata(state, backup.partitions)
-  return { state, byteLength }
+  if (backup.sequence < applied.sequence)
+    throw new StoreError(
+      'rejected',
+      `the newest backup in ${url} is ${backup.sequence}, but this standby has applied backup ${applied.sequence}; check whether the repository was replaced by an older copy`,
+    )
 }
 
-/** Returns a caching function that resolves a topic's log configuration, assuming default broker options. */
-function createLogConfigLookup(state: MetadataState): (topic: string) => LogConfig {
-  const options = BrokerOptions.from({})
-  const configs = new Map<string, LogConfig>()
-  return (topic) =>
-    getOrCreate(configs, topic, () => {
-      const overrides = effectiveOverrides(topic, state.topics.get(topic)?.configs ?? new Map(), options)
-      const config = logConfigOf(topicConfigOf(overrides, options, state.dynamicConfigs))
-      // Individual writes need not be durable: everything is synced before the restore ends.
-      return { ...config, durability: 'cached', shouldPreallocate: false }
-    })
-}
-
-class RestoreRun {
-  readonly #options: RestoreOptions
-  readonly #state: MetadataState
-  readonly #directory: DataDirectory
-  readonly #self: ReplicaId
+/**
+ * An unfinished restore. `apply` makes its logs equal to a backup, any number of times. `decide` applies the last
+ * backup, and `finish` hands the directory to a broker. After a crash, each step can be repeated.
+ */
+export class Restore {
+  directory: DataDirectory | null = null
+  progress!: RestoreProgress
+  readonly #target: RestoreTarget
+  readonly #writer: LogWriter
+  readonly #brokerOptions = BrokerOptions.from({})
+  readonly #producers = new WeakMap<LogHooks, ProducerStateManager>()
+  /** By `partitionRefKey`. */
   readonly #logs = new Map<string, RestoredLog>()
-  readonly #transactions = new Map<RestoredLog, RestoredTransactions>()
-  #byteLength = 0
-  /** Logs that have been appended to since the last flush started. */
-  #unflushed = new Set<RestoredLog>()
-  #unflushedBytes = 0
-  #pendingFlush: Promise<unknown> = Promise.resolve()
+  #configs = new Map<string, LogConfig>()
+  #metadata: { readonly entry: string; readonly state: MetadataState } | null = null
+  #copiedBytes = 0
 
-  constructor(options: RestoreOptions, state: MetadataState, directory: DataDirectory) {
-    this.#options = options
-    this.#state = state
-    this.#directory = directory
-    this.#self = replicaIdOf(options.nodeId, directory.directoryId, FIRST_GENERATION)
+  constructor(target: RestoreTarget) {
+    this.#target = target
+    this.#writer = new LogWriter(target.environment)
   }
 
-  async run(): Promise<Omit<RestoreResult, 'recordingError'>> {
-    const { backup, environment } = this.#options
-    const timeSlice = new TimeSlice(environment)
-    const partitions = backup.partitions.filter((partition) => this.#existsInMetadata(partition))
-    await forEachConcurrently(partitions, timeSlice, (partition) => this.#createLog(partition))
-    await this.#copyRecords(new LiveExtents(partitions))
-    await forEachConcurrently([...this.#logs.values()], timeSlice, (restored) =>
-      restored.finish(this.#state.lastIssued.restoredTerm),
-    )
-    for (const [{ log }, transactions] of this.#transactions)
-      await this.#appendNew(log, transactions.encodeFencing(environment.wallMs()))
-    await this.#writeMetadata(backup.partitions.find(({ topic }) => topic === METADATA_TOPIC)!)
-    return {
-      clusterId: this.#directory.clusterId,
-      isSecured: [...this.#state.access.keys()].some((entry) => /^(?:user|rules):/.test(entry)),
-      topicCount: this.#state.topics.size,
-      partitionCount: this.#logs.size,
-      byteLength: this.#byteLength,
+  async open(): Promise<void> {
+    await this.#loadProgress()
+    this.directory = await DataDirectory.open({
+      ...{ ...this.#target, nodeId: this.progress.nodeId, clusterId: null, isRestore: true },
+      tailCache: new TailCache(TAIL_CACHE_BYTES),
+      configOf: (topic) => this.#configOf(topic),
+      hooksOf: () => {
+        const { hooks, producers } = createProducerHooks(() => this.#expiryMs)
+        this.#producers.set(hooks, producers)
+        return hooks
+      },
+    })
+    // The previous holder of the lock may have changed it meanwhile.
+    await this.#loadProgress()
+    const listed = new Map(this.progress.logs.map((entry) => [partitionRefKey(entry), entry]))
+    for (const log of [...this.directory.logs.values()]) {
+      const verified = listed.get(
+        partitionRefKey({ topicId: uuidToString(log.topicId), partition: log.partition }),
+      )
+      if (verified !== undefined) this.#track(log, verified)
+      else if (this.progress.outcome === null) await this.directory.deletePartition(log)
     }
   }
 
-  /**
-   * Returns whether the partition exists in the backed-up metadata. A backup can still contain logs of a
-   * topic that was being deleted.
-   */
-  #existsInMetadata({ topicId, partition }: ManifestPartition): boolean {
-    const topic = this.#state.topicsById.get(uuidFromString(topicId)!)
-    return topic !== undefined && partition < topic.partitions.length
+  async #loadProgress(): Promise<void> {
+    const { fileSystem, path } = this.#target
+    const progress = await readProgress(fileSystem, path)
+    if (progress === null) throw new StorageError('exists', path, 'another process has finished this restore')
+    this.progress = progress
   }
 
-  async #createLog(entry: ManifestPartition): Promise<RestoredLog> {
-    const { topic, partition } = entry
-    const log = await this.#directory.createPartition({
-      ...{ topic, partition, replicaId: this.#self, voters: [this.#self] },
-      topicId: uuidFromString(entry.topicId)!,
+  #saveProgress(change: Partial<RestoreProgress>): Promise<void> {
+    const logs = [...this.#logs.values()].map(({ verified }) => verified)
+    this.progress = { ...this.progress, logs, ...change }
+    return writeRestoreMarker(this.#target.fileSystem, this.#target.path, encodeProgress(this.progress))
+  }
+
+  /** The time against which producer state expires. One clock that is ahead must not expire it early. */
+  get #expiryMs(): number {
+    return Math.min(this.progress.backup.takenAtMs, this.#target.environment.wallMs())
+  }
+
+  get #self(): ReplicaId {
+    return replicaIdOf(this.progress.nodeId, this.directory!.directoryId, FIRST_GENERATION)
+  }
+
+  /** Resolves a topic's log configuration, assuming default broker options. */
+  #configOf(topic: string): LogConfig {
+    return getOrCreate(this.#configs, topic, () => {
+      const { topics, dynamicConfigs } = this.#metadata?.state ?? {}
+      const overrides = effectiveOverrides(
+        topic,
+        topics?.get(topic)?.configs ?? new Map(),
+        this.#brokerOptions,
+      )
+      const config = logConfigOf(topicConfigOf(overrides, this.#brokerOptions, dynamicConfigs))
+      // Individual writes need not be durable: everything is synced before the progress is saved.
+      return { ...config, durability: 'cached', shouldPreallocate: false, fileDeleteDelayMs: 0 }
     })
-    const restored = new RestoredLog(log, log.batches.snapshots.hooks, entry, this.#self)
-    this.#logs.set(partitionRefKey(entry), restored)
-    if (topic === TRANSACTION_TOPIC) this.#transactions.set(restored, new RestoredTransactions())
+  }
+
+  #track(log: Log, verified: ManifestPartition): RestoredLog {
+    const restored = new RestoredLog(
+      log,
+      this.#producers.get(log.batches.snapshots.hooks)!,
+      verified,
+      this.#self,
+    )
+    if (log.topic !== METADATA_TOPIC) this.#logs.set(partitionRefKey(verified), restored)
     return restored
   }
 
+  #forEach<Item>(items: Iterable<Item>, work: (item: Item) => Promise<unknown>): Promise<void> {
+    return forEachConcurrently([...items], new TimeSlice(this.#target.environment), work)
+  }
+
+  async #createLog(entry: ManifestPartition): Promise<RestoredLog> {
+    const { topic, partition, startOffset, checksum } = entry
+    const log = await this.directory!.createPartition({
+      ...{ topic, partition, replicaId: this.#self, voters: [this.#self] },
+      topicId: uuidFromString(entry.topicId)!,
+    })
+    return this.#track(log, { ...entry, endOffset: startOffset, checksum: checksum === null ? null : 0 })
+  }
+
   /**
-   * Copies the records from the pack files to the logs in one pass. Pack order guarantees that each
-   * partition's records arrive in offset order.
+   * Makes the logs equal to a backup, and returns its metadata. Copies only the records that they lack, except
+   * for a partition that was reread or compacted, which is copied again.
+   * @throws StoreError, after which `apply` can be called again
    */
-  async #copyRecords(live: LiveExtents): Promise<void> {
-    const { store, backup, onProgress } = this.#options
-    for (const pack of backup.packs) {
-      const reader = new PackReader(store, pack)
-      for (const extent of await readExtents(store, pack)) {
-        const owner = live.ownerOf(pack, extent)
-        if (owner === null) continue
-        const restored = this.#logs.get(partitionRefKey(extent))!
-        for await (const batch of splitBatches(reader.read(extent), `${owner.topic} [${owner.partition}]`)) {
-          await this.#waitUntilWritable(restored.log)
-          if (await restored.append(batch)) this.#transactions.get(restored)?.apply(batch)
-          this.#byteLength += batch.length
-          this.#unflushedBytes += batch.length
-          this.#unflushed.add(restored)
-          if (this.#unflushedBytes >= UNFLUSHED_BYTES_MAX / 2) await this.#startNextFlush()
-        }
-        onProgress?.(this.#byteLength)
+  async apply(store: ObjectStore, backup: BackupManifest): Promise<MetadataState> {
+    checkSuccessor(store, this.progress.backup, backup)
+    const state = await this.#readMetadata(store, backup)
+    // A backup can still contain logs of a topic that was being deleted.
+    const entries = backup.partitions.filter(
+      ({ topicId, partition }) =>
+        partition < (state.topicsById.get(uuidFromString(topicId)!)?.partitions.length ?? 0),
+    )
+    const byKey = new Map(entries.map((entry) => [partitionRefKey(entry), entry]))
+    const obsolete = [...this.#logs].filter(
+      ([key, log]) => !byKey.has(key) || !log.canContinueWith(byKey.get(key)!),
+    )
+    this.progress = { ...this.progress, backup: headerOf(backup) }
+    await this.#copy(
+      store,
+      backup,
+      byKey,
+      obsolete.map(([key]) => key),
+    )
+    const compacted: string[] = []
+    await this.#forEach(byKey, async ([key, entry]) => {
+      if (await this.#logs.get(key)!.differsFrom(entry)) compacted.push(key)
+    })
+    if (compacted.length > 0) await this.#copy(store, backup, byKey, compacted)
+    for (const [key, entry] of byKey) this.#logs.get(key)!.verified = entry
+    await this.#saveProgress({})
+    const expirationMs = this.#brokerOptions.get('producer.id.expiration.ms')
+    await this.#forEach(this.#logs.values(), (restored) => {
+      // Both calls release memory, which a standby would otherwise accumulate.
+      restored.producers.firstUnstableOffset(restored.log.endOffset)
+      restored.producers.expire(this.#expiryMs, expirationMs)
+      return restored.trim()
+    })
+    return state
+  }
+
+  async #readMetadata(store: ObjectStore, backup: BackupManifest): Promise<MetadataState> {
+    const entry = JSON.stringify(metadataEntryOf(backup))
+    if (this.#metadata?.entry !== entry) {
+      this.#metadata = { entry, state: await readMetadata(store, backup) }
+      this.#configs = new Map()
+      for (const { log } of this.#logs.values()) log.config = this.#configOf(log.topic)
+    }
+    return this.#metadata.state
+  }
+
+  /** Deletes the `obsolete` logs, creates the missing ones, and appends the records that each log lacks. */
+  async #copy(
+    store: ObjectStore,
+    backup: BackupManifest,
+    entries: ReadonlyMap<string, ManifestPartition>,
+    obsolete: readonly string[],
+  ): Promise<void> {
+    const deleted = new Set(obsolete.map((key) => this.#logs.get(key)!))
+    const kept = new Map([...this.#logs].filter(([, restored]) => !deleted.has(restored)))
+    const fromOffsets = [...entries].map(
+      ([key, entry]) => [entry, kept.get(key)?.firstNeededOffset(entry) ?? entry.startOffset] as const,
+    )
+    const reader = await BackupReader.open(store, backup, new Map(fromOffsets))
+    for (const key of obsolete) this.#logs.delete(key)
+    await this.#forEach(deleted, ({ log }) => this.directory!.deletePartition(log))
+    const missing = [...entries].filter(([key]) => !kept.has(key))
+    // The progress must not describe a deleted log when its successor exists.
+    if (missing.length > 0) await this.#saveProgress({})
+    await this.#forEach(missing, ([, entry]) => this.#createLog(entry))
+    await this.#saveProgress({})
+    try {
+      for await (const [key, batch] of reader.batches()) {
+        const restored = this.#logs.get(key)!
+        await this.#writer.reserve(restored.log, batch.length)
+        await restored.append(batch, entries.get(key)!)
+        this.#copiedBytes += batch.length
+        this.#target.onProgress?.(this.#copiedBytes)
       }
-    }
-    await this.#startNextFlush()
-    await this.#pendingFlush
-  }
-
-  /** Starts flushing the appends since the previous call, and waits for the previous call's flush. */
-  async #startNextFlush(): Promise<void> {
-    const previousFlush = this.#pendingFlush
-    this.#pendingFlush = Promise.all([...this.#unflushed].map(({ log }) => this.#flush(log)))
-    // Avoid an unhandled rejection. The error surfaces when the flush is awaited.
-    this.#pendingFlush.catch(() => {})
-    this.#unflushed = new Set()
-    this.#unflushedBytes = 0
-    await previousFlush
-  }
-
-  async #writeMetadata(entry: ManifestPartition): Promise<void> {
-    const restored = await this.#createLog({ ...entry, startOffset: entry.endOffset })
-    await restored.finish(this.#state.lastIssued.restoredTerm)
-    const batches = encodeRestoredMetadata(this.#state, this.#self, this.#options.environment.wallMs())
-    await this.#appendNew(restored.log, batches)
-  }
-
-  /** Appends batches that the backup does not hold to a log that is fully restored. */
-  async #appendNew(log: Log, batches: readonly Buffer[]): Promise<void> {
-    const { term } = log.marks.last()
-    for (const batch of batches) {
-      await this.#waitUntilWritable(log)
-      stampBatch(batch, 0, log.endOffset, term)
-      log.append(batch)
-    }
-    await this.#flush(log)
-  }
-
-  /**
-   * Resolves when the log accepts appends, waiting out a stalled disk.
-   * @throws StorageError if disk space or file descriptors are exhausted (a broker would wait instead)
-   */
-  async #waitUntilWritable(log: Log): Promise<void> {
-    for (let rejection = log.appendRejection(); rejection !== null; rejection = log.appendRejection()) {
-      if (rejection !== 'stalled') throw this.#exhaustionError(log)
-      await sleep(this.#options.environment, STALL_POLL_INTERVAL_MS)
+    } finally {
+      await this.#writer.flush()
     }
   }
 
-  async #flush(log: Log): Promise<void> {
-    if (!(await log.flushUnlessFull())) throw this.#exhaustionError(log)
+  /** Applies the last backup, chooses the new cluster's term, and writes its metadata log. */
+  async decide(
+    store: ObjectStore,
+    backup: BackupManifest,
+    clusterId = this.directory!.clusterId,
+  ): Promise<void> {
+    const { environment } = this.#target
+    const state = await this.apply(store, backup)
+    const { lastIssued } = state
+    const claimed = await claimRestoredTerm(store, backup, lastIssued.restoredTerm, () =>
+      environment.random(),
+    )
+    state.apply({ kind: 'ids-checkpoint', ...lastIssued, restoredTerm: claimed.term })
+    const entry = metadataEntryOf(backup)
+    const metadata = await this.#createLog({ ...entry, startOffset: entry.endOffset })
+    await metadata.finish(claimed.term)
+    await this.#writer.appendNew(
+      metadata.log,
+      encodeRestoredMetadata(state, this.#self, environment.wallMs()),
+    )
+    await this.#writer.flush()
+    await this.directory!.journal.durable(this.directory!.journal.lastLsn)
+    const isSecured = [...state.access.keys()].some((name) => /^(?:user|rules):/.test(name))
+    const isFinal = isFinalBackup(backup, state)
+    await this.#saveProgress({
+      outcome: { ...claimed, clusterId, isSecured, isFinal, topicCount: state.topics.size },
+    })
   }
 
-  #exhaustionError(log: Log): StorageError {
-    const { path, backup } = this.#options
-    if (log.appendRejection() === 'no-descriptors')
-      return new StorageError(
-        'no-descriptors',
-        path,
-        'too many open files; raise the limit with ulimit -n and restore again',
-      )
-    return insufficientSpaceError(path, backup.byteLength)
+  /** After `decide`, starts the new term in every log, aborts open transactions, and lets a broker start. */
+  async finish(): Promise<RestoreResult> {
+    const { fileSystem, path, environment } = this.#target
+    const { backup, nodeId, logs } = this.progress
+    const outcome = this.progress.outcome!
+    const directory = this.directory!
+    if (
+      directory.logs.size !== logs.length + 1 ||
+      [...directory.logs.values()].some(({ damage }) => damage !== null)
+    )
+      throw new StorageError('corrupt', path, 'a log is missing or damaged: restore into an empty directory')
+    let byteLength = 0
+    await this.#forEach(this.#logs.values(), (restored) => {
+      byteLength += restored.log.sizeBytes
+      return restored.finish(outcome.term)
+    })
+    for (const { log } of this.#logs.values())
+      if (log.topic === TRANSACTION_TOPIC) await this.#fenceProducers(log)
+    await this.#writer.flush()
+    // The broker then recognizes a clock that is behind the restored state, as it does after a restart.
+    await new ClockFile(fileSystem, path).write({ wallMs: backup.takenAtMs, heldMs: 0 })
+    await directory.close()
+    if (directory.failure !== null) throw directory.failure
+    const identity = { clusterId: outcome.clusterId, directoryId: directory.directoryId }
+    await writeMetaProperties({ fileSystem, path, environment, nodeId }, identity)
+    await removeRestoreMarker(fileSystem, path)
+    return { ...outcome, backup, nodeId, partitionCount: logs.length + 1, byteLength }
+  }
+
+  async #fenceProducers(log: Log): Promise<void> {
+    const transactions = new RestoredTransactions()
+    await log.forEachBatchFrom(log.startOffset, (buffer, position) =>
+      transactions.apply(Buffer.from(buffer.subarray(position, position + batchBytes(buffer, position)))),
+    )
+    await this.#writer.appendNew(log, transactions.encodeFencing(this.#target.environment.wallMs()))
   }
 }

@@ -11,11 +11,11 @@ import { runCli } from '../../../test/support/clients/run-cli.ts'
 import type { WireClient } from '../../../test/support/clients/wire-client.ts'
 import { DirectorySource } from '../../../test/support/fakes/directory-backup-source.ts'
 import { MemoryBackups } from '../../../test/support/fixtures/memory-backups.ts'
+import { copyDirectory } from '../../../test/support/fixtures/memory-standby.ts'
 import { systemEnvironment } from '../../base/environment.ts'
 import { METADATA_TOPIC } from '../../broker/metadata/internal-topics.ts'
 import { defaultInitProducerIdRequest } from '../../protocol/generated/index.ts'
 import { batchMaxTimestamp } from '../../protocol/record-batch.ts'
-import { MemoryFileSystem } from '../../storage/files/memory-file-system.ts'
 
 async function restoredFrom(broker: MemoryBroker): Promise<MemoryBroker> {
   await broker.stop()
@@ -26,20 +26,6 @@ async function restoredFrom(broker: MemoryBroker): Promise<MemoryBroker> {
   const restored = await MemoryBroker.start({}, { fileSystem: await backups.restore() })
   onTestFinished(() => restored.stop())
   return restored
-}
-
-async function copyOf(
-  disk: MemoryFileSystem,
-  path: string,
-  copy = new MemoryFileSystem(),
-): Promise<MemoryFileSystem> {
-  await copy.makeDirectory(path)
-  for (const name of await disk.list(path)) {
-    const child = `${path}/${name}`
-    if ((await disk.stat(child))!.isDirectory) await copyOf(disk, child, copy)
-    else copy.poke(child, 0, disk.peek(child))
-  }
-  return copy
 }
 
 it('a restored cluster keeps the finalized feature levels', async () => {
@@ -91,7 +77,10 @@ it.each([true, false])(
     const backups = new MemoryBackups()
     await original.stop()
     for (const value of ['discarded', 'current']) {
-      const broker = await MemoryBroker.start({}, { fileSystem: await copyOf(original.fileSystem, '/data') })
+      const broker = await MemoryBroker.start(
+        {},
+        { fileSystem: await copyDirectory(original.fileSystem, '/data') },
+      )
       await produce(await broker.connect(), 'orders', batchOf([value]))
       const backup = await backups.takeFrom(broker)
       await broker.stop()

@@ -1,12 +1,11 @@
 import { expect, it } from 'vitest'
 import { baseOffsets, openDirectory, readAll, TOPIC_ID } from '../../../test/support/fixtures/storage.ts'
 import { uuidToString } from '../../base/uuid.ts'
+import { createProducerHooks } from '../../broker/partition/producer-state-log-hooks.ts'
 import { readEndTransactionMarker } from '../../protocol/control-record.ts'
 import { encodeBatch } from '../../protocol/records.ts'
 import { MemoryFileSystem } from '../../storage/files/memory-file-system.ts'
 import { RestoredLog } from './restored-log.ts'
-
-const NO_HOOKS = { restore: () => true, visit: () => null, takeSnapshot: () => null }
 
 function batch(baseOffset: number, leaderEpoch: number, count = 1): Buffer {
   const record = { timestamp: 1, key: null, value: Buffer.from('v') }
@@ -20,7 +19,8 @@ async function restoreLog(
   isBehind = false,
 ) {
   const fileSystem = new MemoryFileSystem()
-  const directory = await openDirectory(fileSystem)
+  const { producers, hooks } = createProducerHooks()
+  const directory = await openDirectory(fileSystem, { hooksOf: () => hooks })
   const identity = { topic: 't', partition: 0 }
   const log = await directory.createPartition({
     ...identity,
@@ -40,8 +40,8 @@ async function restoreLog(
     isBehind,
     checksum: 0,
   }
-  const writer = new RestoredLog(log, NO_HOOKS, manifestEntry, '1')
-  for (const one of batches) await writer.append(one)
+  const writer = new RestoredLog(log, producers, manifestEntry, '1')
+  for (const one of batches) await writer.append(one, manifestEntry)
   await writer.finish(1004)
   await directory.close()
   const reopened = await openDirectory(fileSystem)

@@ -1,12 +1,8 @@
 import { encodeEndTransactionMarker } from '../../protocol/control-record.ts'
 import {
   batchBaseOffset,
-  batchIsControl,
-  batchIsTransactional,
   batchLeaderEpoch,
-  batchMaxTimestamp,
   batchNextOffset,
-  batchProducerEpoch,
   batchProducerId,
   batchRecordCount,
   isBatchCrcValid,
@@ -14,9 +10,12 @@ import {
 } from '../../protocol/record-batch.ts'
 import type { ReplicaId } from '../../raft/model/replica-id.ts'
 import type { Mark } from '../../raft/model/term-marks.ts'
-import type { Log, LogHooks } from '../../storage/log/log.ts'
+import { walkHeaders } from '../../storage/log/batch-header-scan.ts'
+import type { Log } from '../../storage/log/log.ts'
+import { addChecksums, batchChecksum, rangeChecksum } from '../../storage/log/range-checksum.ts'
+import type { ProducerStateManager } from '../../storage/producers/producer-state-manager.ts'
 import { BACKUP_EPOCH_MAX, type ManifestPartition } from '../repository/manifest.ts'
-import { StoreError } from '../store/object-store.ts'
+import { corruptPartitionError } from './backup-reader.ts'
 
 /**
  * Minimum offset gap after a partition whose backup may miss the newest records. Without the gap, a consumer
@@ -30,99 +29,128 @@ const OFFSETS_SKIPPED_MIN = 1_000_000_000
  */
 const OFFSETS_SKIPPED_MAX = 2 ** 40
 
-/** A transaction that has no commit or abort marker yet. */
-interface OpenTransaction {
-  readonly producerEpoch: number
-  readonly timestamp: number
-}
-
 /**
- * Fills one partition's log from a backup. As in replication to a follower, batches and their leader epochs
- * are preserved.
+ * Fills one partition's log from a series of backups. As in replication to a follower, batches and their
+ * leader epochs are preserved.
  */
 export class RestoredLog {
   readonly log: Log
-  readonly #partition: ManifestPartition
-  readonly #hooks: LogHooks
+  readonly producers: ProducerStateManager
+  /** The range of the log that is durable and equal to a backup. */
+  verified: ManifestPartition
   readonly #self: ReplicaId
-  /** Open transactions by producer ID. */
-  readonly #openTransactions = new Map<number, OpenTransaction>()
-  #isInitialized: boolean
 
-  /**
-   * Prepares to restore a partition from a backup into `log`, which must be newly created, with `self` as its
-   * only Raft voter.
-   */
-  constructor(log: Log, hooks: LogHooks, partition: ManifestPartition, self: ReplicaId) {
+  /** `log` must have `self` as its only Raft voter, and hooks that update `producers`. */
+  constructor(log: Log, producers: ProducerStateManager, verified: ManifestPartition, self: ReplicaId) {
     this.log = log
-    this.#hooks = hooks
-    this.#partition = partition
+    this.producers = producers
+    this.verified = verified
     this.#self = self
-    this.#isInitialized = partition.startOffset === 0
+  }
+
+  get #isEmpty(): boolean {
+    return this.log.sizeBytes === 0
   }
 
   #termMark(term: number, startOffset: number): Mark {
     return { term, minor: 0, startOffset, voters: [this.#self], oldVoters: null }
   }
 
+  /** Returns false if the log is damaged, or `entry` does not continue its history without a gap. */
+  canContinueWith({ packOrderMin, startOffset, endOffset }: ManifestPartition): boolean {
+    const { log, verified } = this
+    if (log.damage !== null || log.corruptRanges.count > 0 || packOrderMin !== verified.packOrderMin)
+      return false
+    if (startOffset < Math.max(verified.startOffset, log.startOffset)) return false
+    return this.#isEmpty || (startOffset <= log.endOffset && log.endOffset <= endOffset)
+  }
+
+  /** Returns the first offset of `entry` that the log still needs. */
+  firstNeededOffset({ startOffset, checksum }: ManifestPartition): number {
+    // A compacted range can end without records.
+    return Math.max(startOffset, this.log.endOffset, checksum === null ? 0 : this.verified.endOffset)
+  }
+
   /**
-   * Appends a batch that has passed `validateBatchHeader`. The buffer is retained until it is written.
-   * Resolves to false if the log does not need the batch.
+   * Appends a batch of `entry` that has passed `validateBatchHeader`, unless the log does not need it. The
+   * buffer is retained until it is written.
    * @throws StoreError `corrupt` if the batch is invalid, out of order or out of range
    */
-  async append(batch: Buffer): Promise<boolean> {
-    if (!isBatchCrcValid(batch, 0)) throw this.#corruptError('a record batch is invalid')
-    const { startOffset, endOffset } = this.#partition
+  async append(batch: Buffer, entry: ManifestPartition): Promise<void> {
+    const { log } = this
+    const { startOffset, endOffset } = entry
+    const nextOffset = batchNextOffset(batch, 0)
+    if (!isBatchCrcValid(batch, 0)) throw corruptPartitionError(entry, 'a record batch is invalid')
     // Replicas fill their gaps differently, and the log fills its own.
-    if (batchRecordCount(batch, 0) === 0 && batchProducerId(batch, 0) < 0) return false
-    // Skip a batch that was backed up twice or is below the log start offset.
-    if (batchNextOffset(batch, 0) <= (this.#isInitialized ? this.log.endOffset : startOffset)) return false
+    if (batchRecordCount(batch, 0) === 0 && batchProducerId(batch, 0) < 0) return
+    if (nextOffset <= Math.max(startOffset, log.endOffset)) return
     // Checked before the append, which fills the gap up to the batch.
-    if (batchNextOffset(batch, 0) > endOffset)
-      throw this.#corruptError(`the log ends at offset ${batchNextOffset(batch, 0)} instead of ${endOffset}`)
+    if (nextOffset > endOffset)
+      throw corruptPartitionError(entry, `the log ends at offset ${nextOffset} instead of ${endOffset}`)
     const epoch = batchLeaderEpoch(batch, 0)
     if (epoch < 0 || epoch > BACKUP_EPOCH_MAX)
-      throw this.#corruptError('a record batch has an invalid leader epoch')
-    if (!this.#isInitialized) await this.#initialize(epoch)
-    const { term } = this.log.marks.last()
-    const isFirst = this.log.endOffset === startOffset
-    if (epoch < term || (batchBaseOffset(batch, 0) < this.log.endOffset && !isFirst))
-      throw this.#corruptError('a record batch is out of order')
-    if (epoch > term) this.log.replica.appendMark(this.#termMark(epoch, this.log.endOffset), false)
+      throw corruptPartitionError(entry, 'a record batch has an invalid leader epoch')
+    if (this.#isEmpty && startOffset > 0)
+      await log.replica.resetTo(this.#termMark(epoch, startOffset), startOffset)
+    const { term } = log.marks.last()
+    if (epoch < term || (batchBaseOffset(batch, 0) < log.endOffset && !this.#isEmpty))
+      throw corruptPartitionError(entry, 'a record batch is out of order')
+    if (epoch > term) log.replica.appendMark(this.#termMark(epoch, log.endOffset), false)
     this.#appendAndTrack(batch)
-    return true
   }
 
   #appendAndTrack(batch: Buffer): void {
     this.log.append(batch)
-    const producerId = batchProducerId(batch, 0)
-    if (producerId < 0) return
-    if (batchIsControl(batch, 0)) this.#openTransactions.delete(producerId)
-    else if (batchIsTransactional(batch, 0)) {
-      const [producerEpoch, timestamp] = [batchProducerEpoch(batch, 0), batchMaxTimestamp(batch, 0)]
-      this.#openTransactions.set(producerId, { producerEpoch, timestamp })
-    }
-    const aborted = this.#hooks.visit(batch, 0)
+    const aborted = this.log.batches.snapshots.hooks.visit(batch, 0)
     if (aborted !== null) this.log.addAbortedTransaction(aborted)
   }
 
-  async #initialize(term: number): Promise<void> {
-    const { startOffset } = this.#partition
-    await this.log.replica.resetTo(this.#termMark(term, startOffset), startOffset)
-    this.#isInitialized = true
+  /**
+   * Returns whether the log, with all batches of `entry` written, differs from it, as it does after a
+   * compaction. Reads only the headers of the batches by which `entry` and `verified` differ.
+   */
+  async differsFrom({ startOffset, checksum }: ManifestPartition): Promise<boolean> {
+    const { log, verified } = this
+    if (checksum === null) return false
+    if (this.#isEmpty) return checksum !== 0
+    const from = Math.max(verified.endOffset, startOffset)
+    const deleted = await rangeChecksum(
+      log,
+      verified.startOffset,
+      Math.min(startOffset, verified.endOffset),
+      () => false,
+    )
+    let sum = addChecksums(verified.checksum ?? 0, -(deleted ?? 0))
+    const add = (buffer: Buffer, position: number): void => {
+      if (batchNextOffset(buffer, position) > from) sum = addChecksums(sum, batchChecksum(buffer, position))
+    }
+    await log.forEachBatchFrom(from, add, walkHeaders)
+    return sum !== checksum
   }
 
-  /** Extends the log to its end offset in the backup, and starts the Raft term `term`. */
+  /** Deletes the records below the start of the verified range. */
+  async trim(): Promise<void> {
+    const { log, verified } = this
+    if (this.#isEmpty || verified.startOffset <= log.startOffset) return
+    log.highWatermark = verified.startOffset
+    await log.advanceStartTo(verified.startOffset)
+  }
+
+  /** Extends the log to the end of the verified range, and starts the Raft term `term`. Can be repeated. */
   async finish(term: number): Promise<void> {
-    const { endOffset, leaderEpoch } = this.#partition
-    if (!this.#isInitialized) await this.#initialize(leaderEpoch)
+    const { log, verified } = this
+    const { startOffset, endOffset, leaderEpoch } = verified
+    if (log.marks.last().term === term) return
+    await this.trim()
+    if (this.#isEmpty && startOffset > 0)
+      await log.replica.resetTo(this.#termMark(leaderEpoch, startOffset), startOffset)
     // Compaction removed the records at the end of the range.
-    if (this.log.endOffset < endOffset) this.log.fillGapTo(endOffset)
-    if (this.#partition.isBehind) this.#abortTransactionsAndSkipOffsets()
-    if (this.log.marks.last().term >= term)
-      throw this.#corruptError('a record batch has an invalid leader epoch')
-    this.log.replica.setHardState({ term, votedFor: null })
-    this.log.replica.appendMark(this.#termMark(term, this.log.endOffset), false)
+    if (log.endOffset < endOffset) log.fillGapTo(endOffset)
+    if (verified.isBehind) this.#abortTransactionsAndSkipOffsets()
+    if (log.marks.last().term > term)
+      throw corruptPartitionError(verified, 'a record batch has an invalid leader epoch')
+    log.replica.setHardState({ term, votedFor: null })
+    log.replica.appendMark(this.#termMark(term, log.endOffset), false)
   }
 
   /**
@@ -131,18 +159,16 @@ export class RestoredLog {
    * consumers may already have seen.
    */
   #abortTransactionsAndSkipOffsets(): void {
-    for (const [producerId, { producerEpoch, timestamp }] of [...this.#openTransactions]) {
+    const { log, producers } = this
+    const open = [...producers.entries()].filter(({ producerId }) => producers.hasOpenTransaction(producerId))
+    for (const { producerId, producerEpoch, timestampMs: timestamp } of open) {
       const marker = { producerId, producerEpoch, timestamp, coordinatorEpoch: 0, committed: false }
       const batch = encodeEndTransactionMarker(marker)
-      stampBatch(batch, 0, this.log.endOffset, this.log.marks.last().term)
+      stampBatch(batch, 0, log.endOffset, log.marks.last().term)
       this.#appendAndTrack(batch)
     }
-    const { endOffset } = this.log
-    this.log.fillGapTo(endOffset + Math.min(OFFSETS_SKIPPED_MAX, Math.max(OFFSETS_SKIPPED_MIN, endOffset)))
-  }
-
-  #corruptError(reason: string): StoreError {
-    const { topic, partition } = this.#partition
-    return new StoreError('corrupt', `the backup of partition ${topic} [${partition}] is corrupt: ${reason}`)
+    const { endOffset } = this.verified
+    const skippedEnd = endOffset + Math.min(OFFSETS_SKIPPED_MAX, Math.max(OFFSETS_SKIPPED_MIN, endOffset))
+    if (log.endOffset < skippedEnd) log.fillGapTo(skippedEnd)
   }
 }

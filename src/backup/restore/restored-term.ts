@@ -11,7 +11,7 @@ const TERMS_SKIPPED_MIN = 250_000
 const RANDOM_TERMS_MAX = 100_000
 
 /** The Raft term at which all logs of a restored cluster start, and from which it derives its IDs. */
-export interface RestoredTerm {
+interface RestoredTerm {
   readonly term: number
   /** Why the term could not be recorded in the repository, or null if it was. */
   readonly recordingError: string | null

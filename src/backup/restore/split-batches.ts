@@ -6,7 +6,10 @@ import { StoreError } from '../store/object-store.ts'
  * in errors.
  * @throws StoreError `corrupt`
  */
-export async function* splitBatches(chunks: AsyncIterable<Buffer>, name: string): AsyncGenerator<Buffer> {
+export async function* splitBatches(
+  chunks: AsyncIterable<Buffer> | Iterable<Buffer>,
+  name: string,
+): AsyncGenerator<Buffer> {
   const invalid = () =>
     new StoreError('corrupt', `the backup of partition ${name} is corrupt: a record batch is invalid`)
   /** The start of a batch that continues in the next chunk. */

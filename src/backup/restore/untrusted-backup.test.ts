@@ -51,22 +51,32 @@ async function restoreForged(forgery: Forgery): Promise<MemoryFileSystem> {
     ...{ kind: 'topic-created', name: 'orders', id: TOPIC_ID, internal: false, replicaIds: [[replicaOn(1)]] },
     ...{ configs: [], hasDefaultReplication: true, ...forgery.topic },
   })
-  const writer = new PackWriter(backups.store, (count) => Buffer.alloc(count), {
-    kind: 'plain',
-    order: 1,
-    level: 0,
-  })
-  for (const [partition, bytes] of [
-    [metadata, forgery.metadata ?? batchWith(created.value)],
-    [orders, forgery.records ?? batchWith(null)],
+  const packs: PackRef[] = []
+  for (const [kind, partition, bytes] of [
+    ['internal', metadata, forgery.metadata ?? batchWith(created.value)],
+    ['plain', orders, forgery.records ?? batchWith(null)],
   ] as const) {
+    const order = packs.length + 1
+    const writer = new PackWriter(backups.store, (count) => Buffer.alloc(count, order), {
+      kind,
+      order,
+      level: 0,
+    })
     await writer.append(partition, { bytes, from: 0, to: 1 })
+    packs.push(await writer.finish())
   }
   const backup = {
-    ...{ sequence: 1, clusterId: 'cluster', takenAtMs: 1, partitionCount: 2, byteLength: 0 },
+    ...{
+      sequence: 1,
+      clusterId: 'cluster',
+      repositoryId: 'repository',
+      takenAtMs: 1,
+      partitionCount: 2,
+      byteLength: 0,
+    },
     ...{ newBytes: 0, behindCount: 0, behind: [], sweep: { atMs: 1, spentBytes: [0, 0, 0] } },
     partitions: [metadata, { ...orders, ...forgery.partition }],
-    packs: [{ ...(await writer.finish()), ...forgery.pack }],
+    packs: [packs[0], { ...packs[1], ...forgery.pack }],
     ...forgery.head,
   }
   await backups.store.put(manifestKey(1), encodeManifest(backup as unknown as BackupManifest))
@@ -104,6 +114,7 @@ it.each<[string, Forgery]>([
   ['a record is invalid', { metadata: batchWith(Buffer.from([0xc1])) }],
   ['a record batch is invalid', { metadata: withLength(-12) }],
   ['a record batch is invalid', { records: withLength(2 ** 31 - 1) }],
+  ['records are missing', { pack: { kind: 'compacted' } }],
   ['instead of 1', { records: batchWith(null, 2 ** 52) }],
   ['invalid leader epoch', { records: batchWith(null, 0, 2 ** 31 - 1) }],
 ])('rejects a forged backup (%#): %s', async (reason, forgery) => {

@@ -50,12 +50,20 @@ export class DirectoryStore implements ObjectStore {
     const path = this.#pathOf(key)
     const directory = parentDirectory(path)
     await this.#translateErrors(path, async () => {
-      if ((await this.#fileSystem.stat(path)) !== null)
-        throw new StoreError('exists', `${path} already exists`)
-      await this.#fileSystem.makeDirectory(directory)
-      await this.#fileSystem.syncDirectory(parentDirectory(directory))
-      const write = Buffer.isBuffer(content) ? content : (file: OpenFile) => writeAll(file, content)
-      await replaceFileAtomically(this.#fileSystem, directory, baseName(path), write)
+      // Processes that do not hold the store's lock compete for the objects outside the folders.
+      const lock = key.includes('/') ? null : await this.#fileSystem.lock(`${path}.${LOCK_NAME}`, '')
+      try {
+        if ((await this.#fileSystem.stat(path)) !== null)
+          throw new StoreError('exists', `${path} already exists`)
+        if (lock === null) {
+          await this.#fileSystem.makeDirectory(directory)
+          await this.#fileSystem.syncDirectory(parentDirectory(directory))
+        }
+        const write = Buffer.isBuffer(content) ? content : (file: OpenFile) => writeAll(file, content)
+        await replaceFileAtomically(this.#fileSystem, directory, baseName(path), write)
+      } finally {
+        lock?.release()
+      }
     })
   }
 

@@ -23,6 +23,7 @@ export interface ObjectStore {
   /**
    * Writes an object. Each chunk of `content` is valid only until the next chunk is requested.
    * @throws StoreError `exists` if the key is in use; the existing object is unchanged
+   * @throws StoreError `locked` if another process is writing the same key
    */
   put(key: string, content: AsyncIterable<Buffer> | Buffer): Promise<void>
   /** Reads `byteLength` bytes at `position`, or fewer if the object ends first. */

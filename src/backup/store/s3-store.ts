@@ -36,6 +36,8 @@ export interface S3Location {
 
 const PART_BYTES = 16 * 1024 * 1024
 const CONCURRENT_PARTS_MAX = 4
+const CONNECT_TIMEOUT_MS = 10_000
+const IDLE_TIMEOUT_MS = 60_000
 /**
  * Default region for a custom endpoint. S3-compatible services need no region, but the AWS SDK requires one.
  */
@@ -64,6 +66,8 @@ export class S3Store implements ObjectStore {
     this.#environment = environment
     const hasCustomEndpoint = endpoint !== undefined
     this.#client = new S3Client({
+      // By default, the SDK waits forever on a connection that has silently failed.
+      requestHandler: { connectionTimeout: CONNECT_TIMEOUT_MS, socketTimeout: IDLE_TIMEOUT_MS },
       ...(hasCustomEndpoint ? { endpoint, forcePathStyle: true } : {}),
       // Backups have their own checksums, and some S3-compatible services do not support the newer checksum
       // algorithms.

@@ -46,6 +46,10 @@ export class WriteFenceCoordinator {
     })
   }
 
+  get clusterId(): string {
+    return this.#dependencies.metadata.image.clusterId
+  }
+
   /** The fence according to this broker's metadata, or null. */
   get fence(): WriteFence | null {
     return writeFenceOf(this.#dependencies.metadata.image)

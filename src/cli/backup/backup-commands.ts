@@ -1,5 +1,6 @@
 import { existsSync } from 'node:fs'
 import { createBackup } from '../../backup/create-backup.ts'
+import { PromotedError } from '../../backup/repository/promotion.ts'
 import { selectBackupsToPrune } from '../../backup/retention.ts'
 import { verifyRepository } from '../../backup/verify-repository.ts'
 import { CliError, EXIT_FAILED, EXIT_NOT_FOUND, EXIT_OK } from '../common/cli-error.ts'
@@ -12,6 +13,7 @@ import { ProgressBar } from '../common/io/progress-bar.ts'
 import { parseDurationMs } from '../common/option-parsers.ts'
 import { formatTimestamp } from '../common/time-arguments.ts'
 import { backupToJson, formatPartialWarning, formatStalePartitions, reportBackup } from './backup-format.ts'
+import { fenceReplacedCluster } from './fence-replaced-cluster.ts'
 import {
   type BackupOptions,
   createBackupSource,
@@ -32,6 +34,7 @@ import {
 } from './retention-options.ts'
 import { addBackupRotateKeyCommand } from './rotate-key-command.ts'
 import { addBackupScheduleCommand } from './schedule-command.ts'
+import { addBackupPromoteCommand } from './standby-commands.ts'
 
 interface CreateOptions extends BackupOptions {
   readonly wait: number
@@ -55,6 +58,8 @@ async function backupCreate(
         onProgress: ({ doneOffsetCount, totalOffsetCount, newBytes }) =>
           progress.update(doneOffsetCount, totalOffsetCount, formatBytes(newBytes)),
       })
+    } catch (error) {
+      throw error instanceof PromotedError ? await fenceReplacedCluster(io, options, error) : error
     } finally {
       progress.clear()
       await lock.release()
@@ -187,6 +192,7 @@ export function addBackupCommands(program: CliCommand): void {
     .details('Exits with code 1 if a backup is corrupt, and with code 3 if the repository has no backups.')
     .examples('millrace backup verify /mnt/backups/orders')
   addBackupRestoreCommand(backup)
+  addBackupPromoteCommand(backup)
   withRetentionOptions(withRepositoryArgument(backup.command('prune')))
     .description('delete the backups that no --keep option selects; the newest is always kept')
     .option('--dry-run', 'report which backups would be deleted without deleting them')

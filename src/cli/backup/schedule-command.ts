@@ -1,11 +1,10 @@
-import { rename, writeFile } from 'node:fs/promises'
 import { createBackup } from '../../backup/create-backup.ts'
 import type { BackupManifest } from '../../backup/repository/manifest.ts'
+import { PromotedError, throwIfPromoted } from '../../backup/repository/promotion.ts'
 import type { Repository } from '../../backup/repository/repository.ts'
 import { type BackupRetentionPolicy, selectBackupsToPrune } from '../../backup/retention.ts'
 import { type ObjectStore, StoreError, type StoreLock } from '../../backup/store/object-store.ts'
 import { backoffMs } from '../../base/backoff.ts'
-import { messageOf } from '../../base/errors.ts'
 import { sleep } from '../../base/timing.ts'
 import { ClientError } from '../../kafka-client/client-error.ts'
 import { CliError, EXIT_NOT_FOUND, EXIT_USAGE } from '../common/cli-error.ts'
@@ -17,6 +16,8 @@ import type { Io } from '../common/io/io.ts'
 import type { Output } from '../common/io/output.ts'
 import { parseDurationMs } from '../common/option-parsers.ts'
 import { formatBackupAge, reportBackup } from './backup-format.ts'
+import { fenceReplacedCluster } from './fence-replaced-cluster.ts'
+import { BACKUP_METRICS, writeMetricsFile } from './metrics-file.ts'
 import {
   type BackupOptions,
   createBackupSource,
@@ -53,6 +54,9 @@ const DEFAULT_RETENTION: BackupRetentionPolicy = {
   monthly: 12,
 }
 const PRUNE_INTERVAL_MS = 600_000
+/** Backups wait for pruning, so frequent backups are pruned in smaller steps. */
+const UNPRUNED_BACKUPS_MAX = 30
+const PROMOTION_POLL_INTERVAL_MS = 1_000
 const RETRY_DELAY_MS = 1_000
 const RETRY_DELAY_MS_MAX = 10_000
 
@@ -60,6 +64,8 @@ const RETRY_DELAY_MS_MAX = 10_000
 class BackupScheduler {
   readonly #io: Io
   readonly #output: Output
+  readonly #interrupted: AbortSignal
+  /** Aborts when no further backup may start. */
   readonly #stopped: AbortSignal
   readonly #store: ObjectStore
   readonly #options: BackupScheduleOptions
@@ -75,6 +81,9 @@ class BackupScheduler {
   #failureCount = 0
   #hasSucceeded = false
   #lastPruneMs = Number.NEGATIVE_INFINITY
+  #unprunedCount = 0
+  #promoted: PromotedError | null = null
+  readonly #ended = new AbortController()
 
   constructor(
     { io, output, interruptSignal }: CommandContext,
@@ -83,23 +92,53 @@ class BackupScheduler {
   ) {
     this.#io = io
     this.#output = output
-    this.#stopped = interruptSignal()
+    this.#interrupted = interruptSignal()
+    this.#stopped = AbortSignal.any([this.#interrupted, this.#ended.signal])
     this.#store = store
     this.#options = options
     this.#policy = hasRetentionOptions(options) ? retentionPolicyFromOptions(options) : DEFAULT_RETENTION
   }
 
   async run(): Promise<void> {
+    const outcomes = await Promise.allSettled([this.#watchForPromotion(), this.#backUpUntilStopped()])
+    for (const outcome of outcomes) if (outcome.status === 'rejected') throw outcome.reason
+  }
+
+  /**
+   * Fences the cluster as soon as a standby was promoted, even during a long backup or pause.
+   * @throws CliError when the cluster is fenced
+   */
+  async #watchForPromotion(): Promise<void> {
+    const { environment } = this.#io
+    while (this.#promoted === null && !this.#stopped.aborted) {
+      await sleep(environment, PROMOTION_POLL_INTERVAL_MS, this.#stopped)
+      if (this.#repository === null) continue
+      await throwIfPromoted(this.#repository.store).catch((error: unknown) => {
+        // The next backup reports any other error.
+        if (error instanceof PromotedError) this.#promoted = error
+      })
+    }
+    if (this.#promoted === null) return
+    this.#ended.abort()
+    throw await fenceReplacedCluster(this.#io, this.#options, this.#promoted, this.#interrupted)
+  }
+
+  async #backUpUntilStopped(): Promise<void> {
     const { environment } = this.#io
     try {
       while (!this.#stopped.aborted) {
         const startMs = environment.monotonicMs()
         const pauseMs = await this.#attemptBackup()
-        await this.#writeMetrics()
+        await writeMetricsFile(this.#io, this.#options.metrics, BACKUP_METRICS, {
+          millrace_backup_last_timestamp_seconds: (this.#lastBackupMs ?? 0) / 1_000,
+          millrace_backup_failures: this.#failureCount,
+          millrace_backup_partitions_behind: this.#behindCount,
+        })
         const delayMs = startMs + pauseMs - environment.monotonicMs()
         if (delayMs > 0) await sleep(environment, delayMs, this.#stopped)
       }
     } finally {
+      this.#ended.abort()
       await this.#lock?.release()
     }
   }
@@ -118,9 +157,15 @@ class BackupScheduler {
       this.#hasSucceeded = true
       this.#failureCount = 0
       await reportBackup(this.#io, this.#output, backup)
-      if (environment.monotonicMs() - this.#lastPruneMs >= PRUNE_INTERVAL_MS) await this.#prune(repository)
+      const isPruneDue = environment.monotonicMs() - this.#lastPruneMs >= PRUNE_INTERVAL_MS
+      if (++this.#unprunedCount >= UNPRUNED_BACKUPS_MAX || isPruneDue) await this.#prune(repository)
       return this.#options.every
     } catch (caught) {
+      if (caught instanceof PromotedError) {
+        this.#promoted = caught
+        this.#ended.abort()
+        return 0
+      }
       // The repository may have been emptied or replaced.
       if (caught instanceof StoreError && caught.kind !== 'unavailable') this.#repository = null
       const error = translateBackupError(caught)
@@ -185,29 +230,7 @@ class BackupScheduler {
       this.#io.log(`old backups were not pruned: ${error.message}`)
     }
     this.#lastPruneMs = this.#io.environment.monotonicMs()
-  }
-
-  /** Writes the `--metrics` file for the textfile collector of the Prometheus node exporter. */
-  async #writeMetrics(): Promise<void> {
-    const { metrics } = this.#options
-    if (metrics === undefined) return
-    const lines = [
-      '# HELP millrace_backup_last_timestamp_seconds Unix time of the last successful backup.',
-      '# TYPE millrace_backup_last_timestamp_seconds gauge',
-      `millrace_backup_last_timestamp_seconds ${(this.#lastBackupMs ?? 0) / 1_000}`,
-      '# HELP millrace_backup_failures Failed backup attempts since the last successful backup.',
-      '# TYPE millrace_backup_failures gauge',
-      `millrace_backup_failures ${this.#failureCount}`,
-      '# HELP millrace_backup_partitions_behind Partitions that are out of date in the last backup because they were offline or unreadable.',
-      '# TYPE millrace_backup_partitions_behind gauge',
-      `millrace_backup_partitions_behind ${this.#behindCount}`,
-    ]
-    try {
-      await writeFile(`${metrics}.tmp`, `${lines.join('\n')}\n`)
-      await rename(`${metrics}.tmp`, metrics)
-    } catch (error) {
-      this.#io.log(`cannot write the metrics file ${metrics}: ${messageOf(error)}`)
-    }
+    this.#unprunedCount = 0
   }
 }
 
@@ -247,7 +270,7 @@ export function addBackupScheduleCommand(backup: CliCommand): void {
     .option('--metrics <file>', 'write backup metrics to this file for the Prometheus textfile collector')
     .localAction(backupSchedule)
     .details(
-      'Without a --keep option, backup schedule keeps all backups from the last hour, plus 48 hourly, 30 daily and 12 monthly backups. It retries while brokers or the repository are unavailable.',
+      'Without a --keep option, backup schedule keeps all backups from the last hour, plus 48 hourly, 30 daily and 12 monthly backups. It retries while brokers or the repository are unavailable. If a standby of the repository is promoted, it fences the cluster and exits with code 1.',
     )
     .examples(
       'millrace backup schedule /mnt/backups/orders',

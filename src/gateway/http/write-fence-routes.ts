@@ -16,6 +16,7 @@ import { gatewayProblemResponse } from './problem.ts'
 /** The broker components behind the routes. `writeFence` is the `WriteFenceCoordinator`. */
 interface Components {
   readonly writeFence: {
+    readonly clusterId: string
     readonly fence: WriteFence | null
     catchUp(): Promise<boolean>
     set(reason: string): Promise<WriteFenceOutcome>
@@ -52,6 +53,12 @@ const DOCS = {
       'Makes the cluster reject client writes and stop its services, until it is unfenced. Succeeds only when every broker has confirmed that. Otherwise the status is 503, the fence may be set, and you can repeat the request. An existing fence keeps its reason.',
     example: { request: { reason: REASON }, response: FENCED },
   },
+  fenceReplacedCluster: {
+    summary: 'Fence a cluster whose standby was promoted',
+    description:
+      'Works like `PUT /v1/cluster/fence`, but with the permission of a backup user. The status is 409 if this cluster has another ID, because the address of the old primary may lead to the new one. `millrace backup` calls this operation.',
+    example: { request: { cluster_id: 'kLrN6Yh0QyOhQ9kYlbHzUg', reason: REASON }, response: FENCED },
+  },
   unfenceCluster: {
     summary: 'Unfence the cluster',
     description:
@@ -70,7 +77,12 @@ const CHANGE = { requires: { operation: 'alter', type: 'cluster' }, isSelfAuditi
 /** Returns the routes of `millrace cluster fence`. `getComponents` returns null while the broker is starting. */
 export function writeFenceRoutes(getComponents: () => Components | null): readonly HttpRoute[] {
   const requireComponents = () => getComponents() ?? failWith(NOT_READY)
-  return bindRoutes('Cluster', DOCS, requireComponents, { getClusterFence, fenceCluster, unfenceCluster })
+  return bindRoutes('Cluster', DOCS, requireComponents, {
+    getClusterFence,
+    fenceCluster,
+    fenceReplacedCluster,
+    unfenceCluster,
+  })
 }
 
 const getClusterFence = defineRoute('GET', '/v1/cluster/fence', {
@@ -82,28 +94,48 @@ const getClusterFence = defineRoute('GET', '/v1/cluster/fence', {
   },
 })
 
+const REASON_SCHEMA = string('Why you fence the cluster. Health checks and the console show this text.', {
+  minLength: 1,
+  maxLength: 200,
+})
+
 const fenceCluster = defineRoute('PUT', '/v1/cluster/fence', {
   ...CHANGE,
-  body: exactObject('FenceRequest', {
+  body: exactObject('FenceRequest', { properties: { reason: REASON_SCHEMA } }),
+  responseSchemas: { 200: FENCE },
+  handle(request, getComponents: () => Components) {
+    getComponents().security.audit?.recordChange(request, 'fenceCluster', [request.body.reason])
+    return setFence(getComponents(), request.body.reason)
+  },
+})
+
+const fenceReplacedCluster = defineRoute('PUT', '/v1/backups/fence', {
+  ...CHANGE,
+  requires: { operation: 'cluster-action', type: 'cluster' },
+  body: exactObject('ReplacedCluster', {
     properties: {
-      reason: string('Why you fence the cluster. Health checks and the console show this text.', {
-        minLength: 1,
-        maxLength: 200,
-      }),
+      cluster_id: string('The ID of the cluster that a standby has replaced.', { maxLength: 300 }),
+      reason: REASON_SCHEMA,
     },
   }),
   responseSchemas: { 200: FENCE },
   async handle(request, getComponents: () => Components) {
     const { writeFence, security } = getComponents()
-    security.audit?.recordChange(request, 'fenceCluster', [request.body.reason])
-    const outcome = await writeFence.set(request.body.reason)
-    if ('rejected' in outcome) return NO_CONTROLLER
-    const brokers = outcome.unconfirmedBrokers
-    if (brokers.length === 0) return jsonResponse(200, fenceJson(writeFence.fence))
-    const detail = `the fence is set, but these brokers have not confirmed it and may still acknowledge writes: ${brokers.join(', ')}. Start or reconnect them, and fence the cluster again`
-    return gatewayProblemResponse('fence-unconfirmed', detail, { brokers })
+    if (request.body.cluster_id !== writeFence.clusterId)
+      return gatewayProblemResponse('conflict', `this is another cluster: its ID is ${writeFence.clusterId}`)
+    security.audit?.recordChange(request, 'fenceReplacedCluster', [request.body.reason])
+    return setFence(getComponents(), request.body.reason)
   },
 })
+
+async function setFence({ writeFence }: Components, reason: string) {
+  const outcome = await writeFence.set(reason)
+  if ('rejected' in outcome) return NO_CONTROLLER
+  const brokers = outcome.unconfirmedBrokers
+  if (brokers.length === 0) return jsonResponse(200, fenceJson(writeFence.fence))
+  const detail = `the fence is set, but these brokers have not confirmed it and may still acknowledge writes: ${brokers.join(', ')}. Start or reconnect them, and fence the cluster again`
+  return gatewayProblemResponse('fence-unconfirmed', detail, { brokers })
+}
 
 const unfenceCluster = defineRoute('DELETE', '/v1/cluster/fence', {
   ...CHANGE,

@@ -57,12 +57,20 @@ export async function loadOrCreateIdentity(options: IdentityOptions): Promise<Di
   const newUuid = (): Uuid => uuidFromRandom(environment.randomBytes(16))
   const clusterId = stored?.clusterId ?? options.clusterId ?? uuidToString(newUuid())
   const directoryId = recoveredId ?? options.directoryId ?? newUuid()
+  await writeMetaProperties(options, { clusterId, directoryId })
+  return { clusterId, directoryId }
+}
+
+/** Creates or replaces `meta.properties` atomically. */
+export async function writeMetaProperties(
+  { fileSystem, environment, path, nodeId }: Omit<IdentityOptions, 'clusterId'>,
+  { clusterId, directoryId }: DirectoryIdentity,
+): Promise<void> {
   const text = formatMetaProperties(
     { clusterId, nodeId, directoryId: uuidToString(directoryId) },
     environment.wallMs(),
   )
   await replaceFileAtomically(fileSystem, path, META_NAME, Buffer.from(text))
-  return { clusterId, directoryId }
 }
 
 /**

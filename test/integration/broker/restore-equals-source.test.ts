@@ -16,6 +16,7 @@ import { TransactionalClient } from '../../support/clients/transactional-client.
 import type { WireClient } from '../../support/clients/wire-client.ts'
 import { seededRandom } from '../../support/data/seeded-random.ts'
 import { MemoryBackups } from '../../support/fixtures/memory-backups.ts'
+import { MemoryStandby, restoredLogs } from '../../support/fixtures/memory-standby.ts'
 import { advanceUntilSettled } from '../../support/runtime/wait.ts'
 
 const SEED = Number(process.env['MILLRACE_SEED'] ?? 1)
@@ -151,7 +152,7 @@ async function storedText({ store }: MemoryBackups, { packs }: BackupManifest): 
 }
 
 it.each(Array.from({ length: RUNS }, (_, run) => SEED * RUNS + run))(
-  'each incremental backup holds and restores exactly what the cluster had (seed %i)',
+  'each incremental backup, its restore and a promoted standby have exactly what the cluster had (seed %i)',
   async (seed) => {
     const environment = new ManualEnvironment()
     const done = <Result>(work: Promise<Result>) => advanceUntilSettled(environment, work)
@@ -159,6 +160,8 @@ it.each(Array.from({ length: RUNS }, (_, run) => SEED * RUNS + run))(
     onTestFinished(() => done(broker.stop()))
     const workload = new Workload(environment, seed)
     const backups = new MemoryBackups()
+    const standby = new MemoryStandby(backups.repository)
+    const random = seededRandom(seed)
     const taken = []
     let wire = await broker.connect()
     for (const topic of TOPICS) await workload.create(wire, topic)
@@ -168,18 +171,28 @@ it.each(Array.from({ length: RUNS }, (_, run) => SEED * RUNS + run))(
         await done(broker.restart())
         wire = await broker.connect()
       }
-      taken.push(await backUp(backups, broker, wire))
+      const { backup, content } = await backUp(backups, broker, wire)
+      // The standby misses some backups, and loses power while it applies others.
+      if (taken.length === 0 || random() < 0.4) await standby.catchUp()
+      else if (random() < 0.7)
+        await standby.crashDuring(() => standby.catchUp(), Math.floor(random() * 300), random)
+      const promoted = await standby.copy()
+      await promoted.promote(true)
+      taken.push({ backup, content, promoted: promoted.disk })
     }
     expect((await backups.takeFrom(broker)).newBytes).toBe(0)
     expect((await verifyRepository(backups.repository, false)).errors).toEqual([])
-    for (const { backup, content } of taken) {
+    for (const { backup, content, promoted } of taken) {
       expect(valuesIn(await storedText(backups, backup))).toEqual(valuesIn(JSON.stringify(content)))
-      const fileSystem = await backups.restore(backup)
-      // The clock stands still, so that neither retention nor the cleaner runs.
-      const restored = await MemoryBroker.start({}, { fileSystem, environment })
-      const restoredContent = await readTopics(await restored.connect())
-      await done(restored.stop())
-      expect(restoredContent).toEqual(content)
+      const ordinary = await backups.restore(backup)
+      expect(await restoredLogs(promoted)).toEqual(await restoredLogs(ordinary))
+      for (const fileSystem of [ordinary, promoted]) {
+        // The clock stands still, so that neither retention nor the cleaner runs.
+        const restored = await MemoryBroker.start({}, { fileSystem, environment })
+        const restoredContent = await readTopics(await restored.connect())
+        await done(restored.stop())
+        expect(restoredContent).toEqual(content)
+      }
     }
   },
   60_000,

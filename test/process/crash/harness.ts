@@ -30,6 +30,7 @@ import { buildNextRelease, UNGATED_MUTANTS } from './rolling/simulated-next-rele
 import { runSchedulingRounds } from './scheduling/crash-runner.ts'
 import { runWordCountRounds } from './service/crash-runner.ts'
 import { LEAKING, runSoak } from './soak/soak-runner.ts'
+import { runFailovers } from './standby/failover-runner.ts'
 import type { Violation } from './violations.ts'
 import { runWebhookRounds } from './webhooks/crash-runner.ts'
 
@@ -45,13 +46,14 @@ const WORKLOADS: Readonly<Record<string, readonly [run: Workload, help: string]>
   drain: [drain, 'drain four brokers in turn'],
   webhooks: [webhooks, 'kill leaders among three brokers that deliver webhooks'],
   'backup-restore': [backupRestore, 'back up three brokers under load, and restore each backup'],
+  standby: [standby, 'fail over to a standby and back, with kills of the primary, follower and promotion'],
   rolling: [rolling, 'do rolling restarts of three brokers'],
   releases: [releases, 'do a rolling upgrade, roll back, upgrade again and finalise; has mutants'],
   soak: [soak, 'change leaders under load; heap, descriptors and journal must not grow; has mutants'],
 }
 
 const OPTIONS = {
-  runs: integer('the number of kills, drains, backups or rolling restarts', 100),
+  runs: integer('the number of kills, drains, backups, failovers or rolling restarts', 100),
   seed: clockSeed,
   workload: oneOf(Object.keys(WORKLOADS))('the workload', 'records'),
   server: oneOf(['millrace', 'kafka'])('records, exactly-once, groups: the broker to test', 'millrace'),
@@ -270,6 +272,13 @@ async function backupRestore(plan: Plan): Promise<readonly Violation[]> {
   const { violations, backups, partitions, bytes } = await runRestoreDrill(plan, plan.options.kills)
   console.log(`${backups} backups restored; ${partitions} partitions with ${bytes} bytes compared`)
   console.log(violations.length === 0 ? 'every restored cluster matches the original' : 'violations found')
+  return violations
+}
+
+async function standby(plan: Plan): Promise<readonly Violation[]> {
+  const { violations, counts } = await runFailovers(plan)
+  console.log(counts)
+  console.log(violations.length === 0 ? 'only writes after the last backup were lost' : 'violations found')
   return violations
 }
 

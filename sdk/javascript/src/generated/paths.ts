@@ -1640,6 +1640,13 @@ export type FenceRequest = {
   "reason": string
 }
 
+export type ReplacedCluster = {
+  /** The ID of the cluster that a standby has replaced. */
+  "cluster_id": string
+  /** Why you fence the cluster. Health checks and the console show this text. */
+  "reason": string
+}
+
 export type LinkProblem = {
   /** An error blocks adding and promoting the link. */
   "severity": "error" | "warning"
@@ -5612,6 +5619,22 @@ export interface Paths {
         default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
       }
     }
+  }
+  "/v1/backups/fence": {
+    get?: never
+    /** Fence a cluster whose standby was promoted */
+    put: {
+      parameters: { query?: never; header?: never; path?: never; cookie?: never }
+      requestBody: { content: { "application/json": ReplacedCluster } }
+      responses: {
+        200: { headers: { [name: string]: unknown }; content: { "application/json": ClusterFence } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
+    post?: never
+    delete?: never
   }
   "/v1/links": {
     /** List links */

@@ -96,6 +96,11 @@ export const EXPECTATIONS: readonly Expectation[] = [
     ['PUT /v1/cluster/fence', 'alter cluster', { body: { reason: '' }, error: '400' }],
     ['DELETE /v1/cluster/fence', 'alter cluster'],
     ['POST /v1/backups/snapshots', 'cluster-action cluster', { body: {} }],
+    [
+      'PUT /v1/backups/fence',
+      'cluster-action cluster',
+      { body: { cluster_id: 'x', reason: 'x' }, error: '409' },
+    ],
     ['PUT /v1/backups/holds/h', 'cluster-action cluster'],
     ['DELETE /v1/backups/holds/h', 'cluster-action cluster'],
     ['POST /v1/backups/checksums', 'cluster-action cluster', { body: { ranges: [] } }],

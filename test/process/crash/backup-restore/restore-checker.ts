@@ -12,7 +12,7 @@ import type { AcknowledgedJob } from '../../../support/checkers/job-history.ts'
 import { sleep } from '../../../support/runtime/wait.ts'
 import { CounterClients } from '../counters/clients.ts'
 import { TransactionalWriter } from '../exactly-once/transactional-writer.ts'
-import { toAnyBroker } from '../http-request.ts'
+import { type SendRequest, toAnyBroker } from '../http-request.ts'
 import { httpJobWorkload } from '../jobs/http-workload.ts'
 import { type Violation, Violations } from '../violations.ts'
 import { type Acknowledged, NAMES, PARTITIONS, sourcePositions } from './load.ts'
@@ -142,11 +142,11 @@ function parseSourcePosition(value: string): { readonly partition: number; reado
 
 /** Checks that a restored broker has the payloads and results that were acknowledged before the backup. */
 export async function checkJobs(
-  http: string,
+  send: SendRequest,
   jobs: readonly AcknowledgedJob[],
 ): Promise<readonly Violation<Rule>[]> {
   const violations = new Violations<Rule>()
-  const workload = httpJobWorkload(toAnyBroker([http]))
+  const workload = httpJobWorkload(send)
   await mapConcurrently(jobs, async (job) => {
     if (job.finalState === 'deleted') return
     const stored = await workload.lookUp(job)

@@ -205,7 +205,7 @@ async function restoreAndCheck({
   try {
     const logs = await compareLogs(original, restored, await partitionsOf(location, takenAt))
     const copies = await checkCopies(restored, before)
-    const jobs = await checkJobs(http, before.jobs)
+    const jobs = await checkJobs(toAnyBroker([http]), before.jobs)
     return { ...logs, violations: [...logs.violations, ...copies, ...jobs, ...(await checkCounters(http))] }
   } finally {
     restored.close()

@@ -20,7 +20,10 @@ interface LockResponseBody {
 }
 
 /** Starts clients that acquire, renew and release locks. The history of each lock must be linearizable. */
-export async function startLockWorkload({ send, random }: ServiceWorkloadContext): Promise<ServiceWorkload> {
+export async function startLockWorkload({
+  send,
+  random,
+}: Pick<ServiceWorkloadContext, 'send' | 'random'>): Promise<ServiceWorkload> {
   const users = new LockWorkload()
   let isStopped = false
   let completed = 0

@@ -1,0 +1,42 @@
+import { rename, writeFile } from 'node:fs/promises'
+import { messageOf } from '../../base/errors.ts'
+import type { Io } from '../common/io/io.ts'
+
+/** The gauges of `backup schedule`, with their help texts. */
+export const BACKUP_METRICS = {
+  millrace_backup_last_timestamp_seconds: 'Unix time of the last successful backup.',
+  millrace_backup_failures: 'Failed backup attempts since the last successful backup.',
+  millrace_backup_partitions_behind:
+    'Partitions that are out of date in the last backup because they were offline or unreadable.',
+} as const
+
+/** The gauges of `backup restore --follow`, with their help texts. */
+export const STANDBY_METRICS = {
+  millrace_standby_backup_timestamp_seconds: "Unix time of the last applied backup, by the primary's clock.",
+  millrace_standby_applied_timestamp_seconds:
+    "Unix time at which that backup was applied, by the standby's clock.",
+  millrace_standby_partitions_behind: 'Partitions that are out of date in the last applied backup.',
+  millrace_standby_failures: 'Consecutive failed attempts to read the repository.',
+} as const
+
+/**
+ * Writes the `--metrics` file, if there is one, for the textfile collector of the Prometheus node exporter. A
+ * gauge whose value is unknown (null) has no sample.
+ */
+export async function writeMetricsFile<Name extends string>(
+  io: Io,
+  path: string | undefined,
+  help: Readonly<Record<Name, string>>,
+  values: Readonly<Record<NoInfer<Name>, number | null>>,
+): Promise<void> {
+  if (path === undefined) return
+  const gauges = (Object.keys(help) as Name[])
+    .filter((name) => values[name] !== null)
+    .map((name) => `# HELP ${name} ${help[name]}\n# TYPE ${name} gauge\n${name} ${values[name]}\n`)
+  try {
+    await writeFile(`${path}.tmp`, gauges.join(''))
+    await rename(`${path}.tmp`, path)
+  } catch (error) {
+    io.log(`cannot write the metrics file ${path}: ${messageOf(error)}`)
+  }
+}

@@ -1,0 +1,89 @@
+import { copyFile } from 'node:fs/promises'
+import { join } from 'node:path'
+import { Child } from '../runtime/child-process.ts'
+import { freePorts } from '../runtime/free-ports.ts'
+import { builtFile } from '../runtime/package-root.ts'
+import { type BrokerProcess, startBroker } from './broker-process.ts'
+
+/** Backups run at a low CPU priority, so a busy machine can delay them for minutes. */
+export const BACKUP_MS_MAX = 240_000
+
+/** A broker process with its backup repository, and the commands that keep and promote its standbys. */
+export class PrimarySite {
+  readonly data: string
+  readonly repository: string
+  readonly port: number
+  readonly http: string
+  readonly #settings: Readonly<Record<string, string>>
+  readonly #children: Child[] = []
+  #broker: BrokerProcess | null = null
+
+  private constructor(data: string, [port, httpPort]: readonly number[], settings: Record<string, string>) {
+    this.data = data
+    this.repository = `${data}-backups`
+    this.port = port!
+    this.http = `127.0.0.1:${httpPort}`
+    this.#settings = { ...settings, 'http.listener': this.http }
+  }
+
+  /** Starts a broker on a new or promoted data directory. */
+  static async start(data: string, settings: Record<string, string> = {}): Promise<PrimarySite> {
+    const site = new PrimarySite(data, await freePorts(2), settings)
+    await site.startBroker()
+    return site
+  }
+
+  get bootstrap(): string {
+    return `127.0.0.1:${this.port}`
+  }
+
+  async startBroker(): Promise<void> {
+    this.#broker = await startBroker({ dataDirectory: this.data, port: this.port, settings: this.#settings })
+  }
+
+  async killBroker(): Promise<void> {
+    await this.#broker?.kill()
+  }
+
+  /** Starts a `millrace` command with JSON output. */
+  run(...args: readonly string[]): Child {
+    const environment = { MILLRACE_BOOTSTRAP: this.bootstrap, MILLRACE_HTTP: this.http }
+    const child = new Child(process.execPath, [builtFile('bin/millrace.cjs'), ...args, '--json'], {
+      environment,
+    })
+    this.#children.push(child)
+    return child
+  }
+
+  /** Starts `backup schedule`, and resolves after its first backup. */
+  async schedule(every: string): Promise<Child> {
+    const child = this.run('backup', 'schedule', this.repository, '--every', every, '--keep-last', '2')
+    await child.nextLine(BACKUP_MS_MAX)
+    return child
+  }
+
+  /** Starts a follower, and resolves when the standby has a backup and the secrets key. */
+  async follow(standby: string): Promise<Child> {
+    const child = this.run('backup', 'restore', this.repository, '--data', standby, '--follow')
+    await child.nextLine(BACKUP_MS_MAX)
+    await copyFile(join(this.data, 'secrets.key'), join(standby, 'secrets.key'))
+    return child
+  }
+
+  promote(standby: string, ...flags: readonly string[]): Child {
+    return this.run('backup', 'promote', this.repository, '--data', standby, '--wait', '4m', ...flags)
+  }
+
+  /** Kills the broker and all commands. */
+  async kill(): Promise<void> {
+    await Promise.all([this.killBroker(), ...this.#children.map((child) => child.kill('SIGKILL'))])
+  }
+}
+
+/** Resolves to the JSON result of a command, and rejects if the command fails. */
+export async function resultOf<Result>(child: Child): Promise<Result> {
+  const { code, stdout, stderr } = await child.exited
+  if (code !== 0)
+    throw new Error(`${child.process.spawnargs.slice(2).join(' ')} exited with ${code}: ${stderr}`)
+  return JSON.parse(stdout)
+}
