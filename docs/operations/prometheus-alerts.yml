@@ -347,6 +347,13 @@ groups:
         annotations:
           summary: "{{ $value }} definitions of the {{ $labels.service }} service on {{ $labels.instance }} are paused"
           description: "Search the broker log for 'service definition paused', which gives the reason. Grant the permission, save the definition as another user, or delete it."
+      - alert: MillraceLinkServiceDown
+        expr: millrace_link_service_up == 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "Link {{ $labels.link }} on {{ $labels.instance }} is not syncing the {{ $labels.service }} of {{ $labels.name }}"
+          description: "Counters lack the other region's increments, or rate limits are not global. Run `millrace link show`, or search the broker log for 'link stopped syncing a service'."
   # A failover moves the job metrics to another broker and resets their counters. These rules therefore drop the
   # instance label, and use max_over_time so that the gap does not resolve an alert.
   - name: millrace-jobs

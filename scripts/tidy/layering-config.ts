@@ -511,6 +511,7 @@ export const PURE_EXCEPTIONS = [
   'src/state-machine/command-processor.ts',
   'src/state-machine/service/requests/acl-filtered-pagination.ts',
   'src/state-machine/service/requests/crud-routes.ts',
+  'src/state-machine/service/requests/link-route.ts',
   'src/state-machine/service/timers/timer-dispatcher.ts',
   'src/state-machine/service/values/value-store.ts',
   'src/state-machine/service/input/authorized-topics.ts',

@@ -16,6 +16,8 @@ import {
   IncrementDigest,
   recordSketchUpdates,
 } from '../../src/extensions/counters/state/increment-aggregation.ts'
+import type { Contribution } from '../../src/extensions/counters/state/multi-cluster/contributions.ts'
+import type { ExportReply } from '../../src/extensions/counters/state/multi-cluster/export-changes.ts'
 import { unpackResult } from '../../src/extensions/counters/state/packed-changes.ts'
 import type { NamespaceSettings } from '../../src/extensions/counters/state/settings/namespace-settings.ts'
 import { SKETCH_KINDS } from '../../src/extensions/counters/state/sketches/sketch-kind.ts'
@@ -256,10 +258,15 @@ class CounterModel {
     this.#timedSums.set(key, { sinceS, sum: 0n, size: 0n, elements: [] })
   }
 
-  /** Enables per-cluster totals for a random counter. */
+  /** Enables per-cluster totals for some counters of a random namespace. */
   enableClusterParts(): void {
-    const [namespace, name] = [this.#random.pick(NAMESPACES), this.#random.pick(NAMES)]
-    this.#apply(this.#machine.decide({ kind: 'parts', namespace, name }, 1, this.#context))
+    const command = {
+      kind: 'export',
+      namespace: this.#random.pick(NAMESPACES),
+      cursor: '',
+      bytesMax: 500,
+    } as const
+    this.#apply(this.#machine.decide(command, 1, this.#context))
   }
 
   /** Queries the history and per-cluster totals of a counter. */
@@ -269,11 +276,12 @@ class CounterModel {
       1,
       this.#context,
     ).replies
-    const parts = machine.decide({ kind: 'parts', namespace, name }, 1, this.#context).replies
-    return [accounts![0]!.reply, parts![0]!.reply] as [
-      Extract<CounterReply, { snapshots: unknown }>,
-      Extract<CounterReply, { parts: unknown }>,
-    ]
+    const command = { kind: 'export', namespace, cursor: '', bytesMax: Number.POSITIVE_INFINITY } as const
+    const { exported } = machine.decide(command, 1, this.#context).replies![0]!.reply as ExportReply
+    return [
+      accounts![0]!.reply as Extract<CounterReply, { snapshots: unknown }>,
+      exported.find((counter) => counter.name === name)?.parts,
+    ] as const
   }
 
   /**
@@ -281,10 +289,15 @@ class CounterModel {
    * feeds the counter.
    */
   #checkHistoryAndParts(namespace: string, name: string): void {
-    const [{ snapshots }, { parts }] = this.#historyAndParts(this.#machine, namespace, name)
+    const [{ snapshots }, parts] = this.#historyAndParts(this.#machine, namespace, name)
     for (const { value, history } of snapshots) {
-      const [{ up, down }, first] = [parts!.own!, history[0]]
-      invariant(BigInt(up) - BigInt(down) === BigInt(value), `${up} minus ${down} must equal ${value}`)
+      const [own, first] = [parts?.own, history[0]]
+      const net = (totals?: Contribution['cleared']) => BigInt(totals?.up ?? 0) - BigInt(totals?.down ?? 0)
+      // An expired counter is not exported.
+      invariant(
+        !own || net(own) - net(own.cleared) === BigInt(value),
+        `${JSON.stringify(own)} must equal ${value}`,
+      )
       if (first === undefined || namespace === NAMESPACES[0]) continue
       const sum = history.reduce((all, { directSum }) => all + BigInt(directSum), BigInt(first.value))
       invariant(

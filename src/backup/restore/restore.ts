@@ -3,6 +3,7 @@ import type { Environment } from '../../base/environment.ts'
 import type { Logger } from '../../base/logger.ts'
 import { TimeSlice } from '../../base/time-slice.ts'
 import { uuidFromString, uuidToString } from '../../base/uuid.ts'
+import { lineageEvent } from '../../broker/metadata/cluster-lineage.ts'
 import { effectiveOverrides } from '../../broker/metadata/internal-topic-configs.ts'
 import { METADATA_TOPIC, TRANSACTION_TOPIC } from '../../broker/metadata/internal-topics.ts'
 import type { MetadataState } from '../../broker/metadata/metadata-image.ts'
@@ -356,6 +357,7 @@ export class Restore {
       environment.random(),
     )
     state.apply({ kind: 'ids-checkpoint', ...lastIssued, restoredTerm: claimed.term })
+    state.apply(lineageEvent(state))
     const entry = metadataEntryOf(backup)
     const metadata = await this.#createLog({ ...entry, startOffset: entry.endOffset })
     await metadata.finish(claimed.term)

@@ -57,8 +57,8 @@ export class SlidingCounterMeter implements Meter {
     if (this.#used(row, nowMs) <= usedMax + EPSILON) return 0
     const { cells, at } = row
     let used = cells[at + TOTAL]!
-    let subWindow = cells[at + NEWEST]! - this.#subWindowCount
-    for (; ; subWindow++) {
+    const newest = cells[at + NEWEST]!
+    for (let subWindow = newest - this.#subWindowCount; subWindow <= newest; subWindow++) {
       const count = cells[at + this.#cellOf(subWindow)]!
       if (used - count <= usedMax) {
         const fraction = this.#isConservative ? 1 : (used - usedMax) / count
@@ -66,6 +66,8 @@ export class SlidingCounterMeter implements Meter {
       }
       used -= count
     }
+    // The total exceeds the sum of the counts, which is possible in a row from another cluster.
+    return this.#subWindowCount * this.#subWindowMs
   }
 
   charge({ cells, at }: MeterRow, cost: number): void {

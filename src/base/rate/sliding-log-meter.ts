@@ -108,7 +108,7 @@ export class SlidingLogMeter implements Meter {
 
   decode({ cells, at }: MeterRow, encoded: readonly number[]): void {
     const expiries = decodeDeltas(encoded.slice(0, this.limit))
-    cells.set([...expiries.toReversed(), ...encoded.slice(this.limit)], at + 1)
+    cells.set([...expiries.toReversed(), ...encoded.slice(this.limit, this.width - 1)], at + 1)
     cells[at] = expiries.length % this.limit
   }
 

@@ -1,6 +1,7 @@
 import { getOrCreate } from '../../base/collections.ts'
 import { Histogram } from '../../base/histogram.ts'
 import type { MemoryLevel } from '../../base/memory-pool.ts'
+import type { LinkServiceStatus } from '../../model/broker/link.ts'
 import type { RunningService } from '../../state-machine/service/define-service.ts'
 import type { MemoryUsage } from '../../state-machine/service/memory-budget.ts'
 import { LIMIT_CONFIGS } from '../../state-machine/service/memory-budget.ts'
@@ -76,6 +77,28 @@ export function pausedDefinitionMetric(read: () => Iterable<Series>): MetricFami
     'Definitions (such as webhooks, schedules or delay topics) that are paused because their owner lacks a permission or their target topic has fence.required.',
     read,
   )
+}
+
+/** Returns the metrics for the counter namespaces and rate limit domains that this broker syncs over links. */
+export function linkServiceMetrics(read: () => readonly LinkServiceStatus[]): MetricFamily[] {
+  const per = (isReported: (status: LinkServiceStatus) => boolean) =>
+    metricsPer<LinkServiceStatus>(['link', 'service', 'name'], () =>
+      read()
+        .filter(isReported)
+        .map((status) => [status.link, status.service, status.name, status]),
+    )
+  return [
+    per(({ isPaused }) => !isPaused).gauge(
+      'millrace_link_service_up',
+      '1 if a counter namespace or rate limit domain was synced with the other cluster in the last 10 seconds and has no error, otherwise 0. Absent while the link is paused.',
+      ({ ageMs, error }) => Number(error === null && ageMs !== null && ageMs < 10_000),
+    ),
+    per(({ ageMs }) => ageMs !== null).gauge(
+      'millrace_link_service_sync_age_seconds',
+      'Time since this broker last completed a sync of a counter namespace or rate limit domain with the other cluster. Absent before the first sync.',
+      ({ ageMs }) => ageMs! / 1_000,
+    ),
+  ]
 }
 
 /** Returns the metrics for the memory usage and limits of the built-in services. */

@@ -1,6 +1,8 @@
 import { AssertionError } from '../../base/assert.ts'
+import type { DescriptorBudget } from '../../base/descriptor-budget.ts'
 import type { HttpSender } from '../../base/http-sender.ts'
 import { errorFields } from '../../base/logger.ts'
+import { boundedString } from '../../base/peer-schemas.ts'
 import { SERVICES } from '../../extensions/services.ts'
 import { partitionOfKey } from '../../kafka-client/produce/partitioner.ts'
 import type { LockTokenRange } from '../../model/broker/fencing-token.ts'
@@ -20,6 +22,7 @@ import type {
 } from '../../state-machine/service/define-service.ts'
 import { lazyService } from '../../state-machine/service/define-service.ts'
 import type { SourceTopics } from '../../state-machine/service/input/source-topics.ts'
+import type { LinkedResource } from '../../state-machine/service/linked-resource.ts'
 import type { MemoryConfig } from '../../state-machine/service/memory-budget.ts'
 import type { EffectRecord, EffectRouter } from '../../state-machine/service/service-machine.ts'
 import { TIMER_BLOCK_BYTES } from '../../state-machine/timers/timer-block-store.ts'
@@ -30,12 +33,14 @@ import { SpillFile } from '../../storage/files/spill-file.ts'
 import type { BrokerSecurity } from '../auth/broker-security.ts'
 import { OwnerAuthorizer } from '../auth/owner-authorizer.ts'
 import { StateMachineTopic } from '../cluster/state-machine-topic.ts'
+import { lineageOf } from '../metadata/cluster-lineage.ts'
 import {
   isInternalTopic,
   SERVICE_BATCH_BYTES_MAX,
   serviceTopic,
   serviceTopicSpec,
 } from '../metadata/internal-topics.ts'
+import { linkOf } from '../metadata/links.ts'
 import type { MetadataNode } from '../metadata/metadata-node.ts'
 import { storedPartitionCount } from '../metadata/service-partitions.ts'
 import type { BrokerOptions } from '../options/broker-options.ts'
@@ -49,8 +54,9 @@ import type { PartitionRegistry } from '../partition/partition-registry.ts'
 import type { ServiceHooks } from '../partition/service-hooks.ts'
 import { SourceRemovalGuard } from './drain-input-on-config-removal.ts'
 import { registerKeySearch } from './key-index.ts'
+import type { LinkableService, LinkedServices } from './links/linked-services.ts'
 import type { EffectWriter } from './outbox-record-writer.ts'
-import type { LeaderRouting, SourceDependencies } from './partition-leader-query.ts'
+import { type LeaderRouting, registerLeaderQuery, type SourceDependencies } from './partition-leader-query.ts'
 import { PausedDefinitionMonitor } from './paused-definition-monitor.ts'
 import { RecordLookup } from './record-lookup.ts'
 import { createSourceFinder, registerSourceQueries } from './remote-input-reads.ts'
@@ -79,6 +85,7 @@ interface HostedServicesDependencies extends SourceDependencies, LeaderRouting {
   /** Returns the base URL of webhook portal links, or null if none is configured. */
   readonly portalUrl: () => string | null
   readonly fileSystem: FileSystem
+  readonly descriptors?: DescriptorBudget
 }
 
 /**
@@ -92,6 +99,10 @@ export class HostedServices implements ServiceHooks {
   readonly #truncationMonitor: TruncatedServiceMonitor
   readonly owners: OwnerAuthorizer
   readonly pauseMonitor: PausedDefinitionMonitor
+  /** The work for the links that have `services`. Null until there is such a link. */
+  links: LinkedServices | null = null
+  readonly #linkable: LinkableService[] = []
+  readonly #queryLinkStatus
   readonly #readers: SourceReaderManager[] = []
   /** One retention guard for each service that consumes source topics. */
   readonly #sourceRetentionGuards: SourceRetentionGuard[] = []
@@ -126,6 +137,12 @@ export class HostedServices implements ServiceHooks {
       findByKeys: registerKeySearch(dependencies, indexBytesMax),
     }
     this.#records = new RecordLookup(dependencies)
+    this.#queryLinkStatus = registerLeaderQuery(
+      dependencies,
+      'link-services',
+      boundedString(249),
+      async (_, link) => this.links?.localStatus(link) ?? null,
+    )
   }
 
   /**
@@ -142,6 +159,25 @@ export class HostedServices implements ServiceHooks {
     const names = this.#services.map(({ name }) => name)
     for (const service of this.#services)
       await this.startService(service, createServiceMemoryConfig(service.name, names, options, metadata))
+    metadata.subscribe(({ kind }) => {
+      if (kind === 'link-configs-changed') void this.#refreshLinks()
+    })
+    await this.#refreshLinks()
+  }
+
+  async #refreshLinks(): Promise<void> {
+    const { image } = this.#dependencies.metadata
+    if (this.links === null && [...image.links.keys()].some((name) => linkOf(image, name)?.services))
+      await this.loadLinks()
+    if (!this.#isClosed) this.links?.refresh()
+  }
+
+  /** Loads the code that shares services with other clusters. */
+  async loadLinks(): Promise<LinkedServices> {
+    const { LinkedServices } = await import('./links/linked-services.ts')
+    const [owners, services, queryStatus] = [this.owners, this.#linkable, this.#queryLinkStatus]
+    this.links ??= new LinkedServices({ ...this.#dependencies, owners, services, queryStatus })
+    return this.links
   }
 
   #warnAboutIgnoredPartitionCounts(): void {
@@ -168,7 +204,9 @@ export class HostedServices implements ServiceHooks {
       metadata,
       service.workersReadTopics ? workerSources(service) : service.sources,
     )
+    const delegated = new Map<string, LinkedResource>()
     const host = service.open({
+      links: { delegated, lineage: () => lineageOf(metadata.image) },
       topic,
       plannedPartitionCount: () => partitionCount,
       replicaCounts: watchReplicaCounts(name, partitionCount, metadata),
@@ -197,6 +235,7 @@ export class HostedServices implements ServiceHooks {
     if (service.isLazy) await topic.attachHostOnFirstUse(host.partitions, () => this.#load(service))
     else await topic.attachHost(host.partitions)
     if (service.issuesFencingTokens) this.#locks = { service, topic }
+    if (service.linked) this.#linkable.push({ service, host, topic, delegated })
     if (service.workersReadTopics)
       this.#workerRetentionGuards.push(new WorkerRetentionGuard(host.input, environment, this.owners))
     const readers =
@@ -265,7 +304,7 @@ export class HostedServices implements ServiceHooks {
     this.pauseMonitor.close()
     for (const readers of this.#readers) readers.close()
     for (const host of this.hosts.values()) host.close()
-    await Promise.all([this.#timers.close(), this.#dependencies.sender.close()])
+    await Promise.all([this.#timers.close(), this.#dependencies.sender.close(), this.links?.close()])
   }
 }
 

@@ -30,7 +30,12 @@ import {
   quotaMetrics,
 } from '../metrics/network-metrics.ts'
 import { EventLoopDelayMonitor, processMetrics } from '../metrics/process-metrics.ts'
-import { pausedDefinitionMetric, serviceMemoryMetrics, serviceMetrics } from '../metrics/service-metrics.ts'
+import {
+  linkServiceMetrics,
+  pausedDefinitionMetric,
+  serviceMemoryMetrics,
+  serviceMetrics,
+} from '../metrics/service-metrics.ts'
 import { shareMetrics } from '../metrics/share-metrics.ts'
 import { directoryMetrics, diskMetrics, logMaintenanceMetrics } from '../metrics/storage-metrics.ts'
 import { idempotencyKeyMetrics, topicMetrics } from '../metrics/topic-metrics.ts'
@@ -215,6 +220,7 @@ export class BrokerHttpServer {
       serviceMetrics(Array.from(services.values(), ({ status }) => status)),
       [pausedDefinitionMetric(() => components.services.pauseMonitor.pausedCounts())],
       serviceMemoryMetrics(services),
+      linkServiceMetrics(() => components.services.links?.localStatus() ?? []),
     )
     const { acls, tables, audit } = components.security
     this.#aclContext = acls && { acls, roles: new RoleStore(tables, acls, this.#settings.environment), audit }

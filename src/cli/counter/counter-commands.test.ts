@@ -1,6 +1,3 @@
-import { once } from 'node:events'
-import { createServer } from 'node:http'
-import type { AddressInfo } from 'node:net'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { MemoryBroker } from '../../../test/support/brokers/memory-broker.ts'
 import { jsonOf, runCli } from '../../../test/support/clients/run-cli.ts'
@@ -145,11 +142,6 @@ describe('millrace counter', () => {
   })
 
   it.each([
-    [
-      'merge web home --from 127.0.0.1:1 --origin there',
-      4,
-      "cannot reach the broker's HTTP API at 127.0.0.1:1",
-    ],
     ['recount web nowhere', 3, 'counter nowhere does not exist'],
     ['configure web --ttl soon', 2, 'ttl must be a duration'],
     ['configure web --windows maybe', 2, 'Allowed choices are on, off'],
@@ -177,54 +169,6 @@ describe('millrace counter', () => {
       'error: failed to increment counter a: the counter would overflow a signed 64-bit integer',
     ])
   })
-})
-
-it('counter merge imports the counts of another cluster idempotently', async () => {
-  const other = await MemoryBroker.withServices(counterService.clone())
-  const remoteCli = (args: string) => runCli(other.port, `counter ${args} --http ${other.httpUrl}`)
-  const [localUrl, remoteUrl] = [broker.httpUrl, other.httpUrl]
-  await cli('add shared home --by 5')
-  await remoteCli('add shared home about --by 2')
-  const merged = ['about 2', 'home 7']
-  for (let time = 0; time < 2; time++)
-    expect((await cli(`merge shared --from ${remoteUrl} --origin there`)).lines).toEqual(merged)
-  expect((await remoteCli(`merge shared home --from ${localUrl} --origin here`)).lines).toEqual(['home 7'])
-  expect((await cli(`merge shared home --from ${remoteUrl} --origin there`)).lines).toEqual(['home 7'])
-  expect((await cli(`merge nothing --from ${remoteUrl} --origin there`)).notes).toEqual(['no counters'])
-  const own = await cli(`merge shared --from ${localUrl} --origin there`)
-  expect([own.exitCode, own.lines]).toEqual([2, []])
-  expect(own.notes.join()).toContain('--from points to this same cluster')
-  await other.stop()
-})
-
-it('counter merge continues after a failure, and ignores an origin claimed by the remote cluster', async () => {
-  const own = { epoch: 1, up: '3', down: '0' }
-  const parts: Readonly<Record<string, object>> = {
-    huge: { ...own, up: '9'.repeat(30) },
-    odd: { ...own, up: 3 },
-    home: { ...own, origin: 'berlin' },
-  }
-  const other = createServer(({ url = '' }, response) => {
-    const name = /hostile\/(\w+)\/parts$/.exec(url)?.[1]
-    const counters = ['gone', ...Object.keys(parts)].map((one) => ({ name: one }))
-    const body = name === undefined ? { counters, next: null } : { own: parts[name] }
-    response.writeHead(name === 'gone' ? 404 : 200, { 'content-type': 'application/json' })
-    response.end(JSON.stringify(body))
-  })
-  await once(other.listen(0, '127.0.0.1'), 'listening')
-  const { port } = other.address() as AddressInfo
-  const result = await cli(`merge hostile --from 127.0.0.1:${port} --origin there`)
-  expect([result.exitCode, result.lines]).toEqual([1, ['home 3']])
-  expect(result.notes).toEqual([
-    'failed to merge counter huge: the counter would overflow a signed 64-bit integer',
-    expect.stringContaining(
-      'failed to merge counter odd: the request body at up must be a string that contains a non-negative integer',
-    ),
-    'error: failed to merge 2 of 3 counters',
-  ])
-  const partsResponse = await fetch(`${broker.httpUrl}/v1/counters/hostile/home/parts`)
-  expect(await partsResponse.json()).toMatchObject({ imported: { there: own } })
-  other.close()
 })
 
 it('counter watch prints each change until interrupted', async () => {

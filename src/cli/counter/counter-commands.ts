@@ -8,7 +8,6 @@ import { parseCount, parseInt64Text } from '../common/option-parsers.ts'
 import { formatTimestamp } from '../common/time-arguments.ts'
 import { addCounterConfigureCommand, formatNamespaceSettings } from './configure-command.ts'
 import { checkCounterName, counterPath } from './counter-url-params.ts'
-import { addCounterMergeCommand } from './merge-command.ts'
 import { addCounterRecountCommand } from './recount-command.ts'
 import { addCounterSketchCommands } from './sketch-commands.ts'
 
@@ -190,5 +189,4 @@ export function addCounterCommands(program: CliCommand): void {
     .examples('millrace counter watch web home')
   addCounterConfigureCommand(group)
   addCounterRecountCommand(group)
-  addCounterMergeCommand(group)
 }

@@ -110,8 +110,6 @@ async function linkShow(
     groups: data.groups.join(','),
     acls: data.copy_acls && 'copied',
     throttle: data.bytes_per_second_max && `${formatBytes(data.bytes_per_second_max)}/s`,
-    counters: data.services?.counters?.join(','),
-    limits: data.services?.limits?.join(','),
     owner: data.owner,
     synced: data.sync_age_seconds !== null && `${data.sync_age_seconds.toFixed(0)}s ago`,
   }
@@ -130,6 +128,10 @@ async function linkShow(
       Object.fromEntries(Object.entries(fields).filter(([, value]) => value)),
     ),
     ...(topics.length > 0 ? [table.trimEnd()] : []),
+    ...(data.services_status ?? []).map(({ service, name, sync_age_seconds: age, error }) => {
+      const synced = age === null ? 'last sync unknown' : `synced ${age.toFixed(1)}s ago`
+      return escapeControlChars(`${service} ${name}: ${synced}${error === null ? '' : `; error: ${error}`}`)
+    }),
     ...partitions.flatMap(({ topic, partition, error }) =>
       error === null ? [] : escapeControlChars(`error: ${topic} [${partition}]: ${error}`),
     ),

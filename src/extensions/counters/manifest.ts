@@ -24,6 +24,7 @@ export const counterManifest = {
   },
   memorySplit: { responses: 30, outbox: 0, settings: 8 },
   metrics: COUNTER_METRICS,
+  linked: { field: 'counters' },
   sources: {
     reads: (_topic, { sourceValues }) => COUNTER_ENABLE.name in sourceValues,
     definitionOf: (topic, { sourceValues, sourceOwners }) => ({

@@ -1,6 +1,6 @@
 import { defineService } from '../../state-machine/service/define-service.ts'
+import { changesRoute } from './http/changes-route.ts'
 import { counterRoutes } from './http/counter-routes.ts'
-import { multiClusterRoutes } from './http/multi-cluster-routes.ts'
 import { recountRoute } from './http/recount-route.ts'
 import { counterSettingsRoutes } from './http/settings-routes.ts'
 import { sketchRoutes } from './http/sketch-routes.ts'
@@ -10,6 +10,7 @@ import type { CounterCommand, CounterQuery, CounterReply } from './state/counter
 import { type CounterEvent, counterCodec } from './state/counter-event.ts'
 import { CounterMachine } from './state/counter-machine.ts'
 import { IncrementDigest } from './state/increment-aggregation.ts'
+import { CounterPuller } from './worker/counter-puller.ts'
 import { SettingsReconciler } from './worker/settings-reconciler.ts'
 
 /** The built-in counter service. Counters are sharded across its state machines by namespace and name. */
@@ -30,10 +31,10 @@ export const counterService = defineService<
       ...counterRoutes(port),
       ...sketchRoutes(port),
       ...counterSettingsRoutes(port),
-      ...multiClusterRoutes(port),
+      changesRoute(port),
       recountRoute(port),
     ],
-
+    links: new CounterPuller(port),
     commands: counterCommands(port),
   }),
   sources: {

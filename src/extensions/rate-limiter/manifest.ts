@@ -24,6 +24,7 @@ export const rateLimiterManifest = {
   memorySplit: { responses: 10, outbox: 3, cache: 10 },
   workersReadTopics: false,
   metrics: LIMIT_METRICS,
+  linked: { field: 'limits', isDelegated: true },
 } satisfies HostingManifest
 
 declare module '../../model/security/access-control.ts' {

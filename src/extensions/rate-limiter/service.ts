@@ -2,8 +2,10 @@ import { defineService } from '../../state-machine/service/define-service.ts'
 import { messagePackCodec } from '../../state-machine/service/message-pack-codec.ts'
 import { rlsGrpcMethod } from './envoy/rls-handler.ts'
 import { rlsJsonRoute } from './envoy/rls-json-route.ts'
+import { homeRoutes } from './http/home-routes.ts'
 import { limiterRoutes } from './http/routes.ts'
 import { LimitChecker } from './local/limit-checker.ts'
+import { probeHome } from './local/linked-domain.ts'
 import { rateLimiterManifest } from './manifest.ts'
 import { limitCheckCommand, throttleCommand } from './resp/resp-commands.ts'
 import {
@@ -34,7 +36,8 @@ export const rateLimiterService = defineService<
   endpoints: (port) => {
     const limits = new LimitChecker(port)
     return {
-      routes: [...limiterRoutes(port, limits), rlsJsonRoute(limits)],
+      routes: [...limiterRoutes(port, limits), ...homeRoutes(port, limits), rlsJsonRoute(limits)],
+      links: { sync: async (home) => limits.linkedDomain(home).refresh(), probe: probeHome },
       methods: [rlsGrpcMethod(limits)],
       commands: [throttleCommand(port), limitCheckCommand(limits)],
     }

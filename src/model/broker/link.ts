@@ -1,4 +1,5 @@
 import type { Owner } from '../security/owner.ts'
+import type { Permission } from '../security/permissions.ts'
 
 /** The maximum number of links of one cluster. */
 export const LINKS_MAX = 16
@@ -30,6 +31,33 @@ export interface LinkServices {
   readonly limits: readonly string[]
 }
 
+/** A field of `LinkServices` that lists shared resources. */
+export type LinkedService = 'counters' | 'limits'
+
+/**
+ * Returns the permissions that a link's owner needs for its services. Another cluster can increment and reset
+ * shared counters. The home of a domain defines its limits, and receives its keys.
+ */
+export function linkServicePermissions({
+  counters = [],
+  limits = [],
+}: Partial<LinkServices> = {}): readonly Permission[] {
+  const on = (type: Permission['type'], names: readonly string[], ...operations: Permission['operation'][]) =>
+    names.flatMap((name) => operations.map((operation) => ({ operation, type, name })))
+  return [...on('counter', counters, 'write', 'delete'), ...on('limit', limits, 'alter', 'read')]
+}
+
+/** The state of one counter namespace or rate limit domain of a link. */
+export interface LinkServiceStatus {
+  readonly link: string
+  readonly service: LinkedService
+  readonly name: string
+  readonly isPaused: boolean
+  /** The time since the last complete sync, or null if the reporting broker has completed none. */
+  readonly ageMs: number | null
+  readonly error: string | null
+}
+
 /**
  * A one-way link that copies from another cluster, as stored in the metadata. Encrypted fields are `Keyring`
  * values with the context `linkSecretContext(name)`.
@@ -58,6 +86,8 @@ export interface Link {
   /** The maximum fetch rate of each broker. Absent if the link is not throttled. */
   readonly bytesPerSecondMax?: number
   readonly isPaused: boolean
+  /** Set if a restore, not an operator, paused the link. Its `services` then keep running. */
+  readonly pausedByRestore?: true
   readonly services?: LinkServices
   /** The link acts with the current permissions of this user. */
   readonly owner?: Owner

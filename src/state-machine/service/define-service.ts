@@ -20,6 +20,7 @@ import { ServiceRouter } from './host/service-router.ts'
 import { authorizedTopics } from './input/authorized-topics.ts'
 import type { DigestFactory } from './input/source-digest.ts'
 import type { SourceTopics } from './input/source-topics.ts'
+import { type LinkCapability, type LinkHandler, NO_LINKS, type ServiceLinks } from './linked-resource.ts'
 import { MemoryBudget, type MemoryConfig, type MemorySplit, type ReplicaCounts } from './memory-budget.ts'
 import { type DefinitionRequest, type ServiceAccess, UNRESTRICTED_ACCESS } from './service-access.ts'
 import type { EffectRecord, MachineFactory, PartitionId, ServiceMachine } from './service-machine.ts'
@@ -82,6 +83,8 @@ export interface HostingManifest extends ServiceManifest {
   readonly workersReadTopics?: boolean
   /** Set if the service implements `lockTokensOf`. */
   readonly issuesFencingTokens?: true
+  /** Set if links can share the service's resources. `endpoints` must then return `links`. */
+  readonly linked?: LinkCapability
 }
 
 /** The argument of `defineService`. `createMachine` creates an empty state machine for one partition. */
@@ -123,7 +126,7 @@ interface ServiceCode<Command, Event, Reply, Query, Machine = ServiceMachine<Com
    */
   lockTokensOf?(port: ServicePort<Command, Reply, Query>, lock: string): Promise<LockTokenRange | null>
   /** Returns the HTTP routes, gRPC methods and Redis commands together, so that they can share state. */
-  endpoints?(port: ServicePort<Command, Reply, Query>): Partial<ServiceEndpoints>
+  endpoints?(port: ServicePort<Command, Reply, Query>): Partial<LoadedService>
 }
 
 /**
@@ -137,6 +140,9 @@ interface ServiceEndpoints {
   readonly infoSources: readonly RespInfoSource[]
   readonly portals: readonly PortalApi[]
 }
+
+/** A loaded service's endpoints, and its work for links. */
+type LoadedService = ServiceEndpoints & { readonly links: LinkHandler | null }
 
 /**
  * HTTP routes for an application's customers. They are served only on `webhook.portal.listener`, to clients that
@@ -157,6 +163,8 @@ export type CommandOrigin = Pick<HttpRequest, 'principal' | 'idempotency' | 'fen
  * service starts and after it stops, requests are rejected as 'loading' or 'not-leader'.
  */
 export class ServicePort<Command, Reply, Query = never> {
+  /** The links to other clusters, and this cluster's identity. */
+  links: ServiceLinks = NO_LINKS
   #router: AttachedRouter<Command, Reply, Query> | null = null
   #sourceTopics: SourceTopics | null = null
   #sender: HttpSender | null = null
@@ -284,7 +292,7 @@ export class ServicePort<Command, Reply, Query = never> {
     dependencies: Partial<
       Pick<
         ServiceDependencies,
-        'access' | 'sourceTopics' | 'sender' | 'keyring' | 'validateRecord' | 'portalUrl' | 'peerOf'
+        'access' | 'sourceTopics' | 'sender' | 'keyring' | 'validateRecord' | 'portalUrl' | 'peerOf' | 'links'
       >
     > = {},
   ): void {
@@ -299,6 +307,7 @@ export class ServicePort<Command, Reply, Query = never> {
     this.#validateRecord = dependencies.validateRecord
     this.#portalUrl = dependencies.portalUrl
     this.#peerOf = dependencies.peerOf
+    this.links = dependencies.links ?? NO_LINKS
   }
 }
 
@@ -322,6 +331,7 @@ export interface RoutePort<Command, Reply, Query = never>
     | 'validateRecord'
     | 'portalUrl'
     | 'peerOf'
+    | 'links'
   > {
   /**
    * Submits a command to the state machine that owns `key` (see `ServicePort.submit`). A request may submit
@@ -351,6 +361,7 @@ interface ServiceDependencies
   /** See `ServicePort.portalUrl`. */
   readonly portalUrl?: (() => string | null) | undefined
   readonly peerOf?: ((service: string) => PeerPort | undefined) | undefined
+  readonly links?: ServiceLinks
 }
 
 /**
@@ -363,7 +374,7 @@ export interface BuiltInService extends Omit<HostingManifest, 'sources'> {
   /** True if `load` must resolve before a state machine, a source reader or `lockTokensOf` runs. */
   readonly isLazy: boolean
   /** Loads the service's code if necessary, and resolves to its endpoints. */
-  load(): Promise<ServiceEndpoints>
+  load(): Promise<LoadedService>
   /** Looks up a lock's valid fencing tokens. Requires `issuesFencingTokens`. */
   readonly lockTokensOf: LockTokenLookup
   open(dependencies: ServiceDependencies): RunningService
@@ -406,6 +417,7 @@ const HOSTING_FIELDS = [
   'sources',
   'workersReadTopics',
   'issuesFencingTokens',
+  'linked',
 ] as const
 
 /** Creates a built-in service that calls `load` on first use, to import the result of `defineService`. */
@@ -431,12 +443,12 @@ function createService<Command, Event, Reply, Query>(
   const port = new ServicePort<Command, Reply, Query>()
   const isLazy = typeof codeOrLoader === 'function'
   let loaded = isLazy ? null : codeOrLoader
-  let loading: Promise<ServiceEndpoints> | null = null
+  let loading: Promise<LoadedService> | null = null
   const code = () => {
     assert(loaded !== null, 'a service must be loaded before its code runs')
     return loaded
   }
-  const load = async (): Promise<ServiceEndpoints> => {
+  const load = async (): Promise<LoadedService> => {
     if (isLazy) loaded = await codeOrLoader()
     const {
       routes = [],
@@ -444,6 +456,7 @@ function createService<Command, Event, Reply, Query>(
       commands = [],
       infoSources = [],
       portals = [],
+      links = null,
     } = code().endpoints?.(port) ?? {}
     const forwardedCount = () => port.forwardedCount
     const allRoutes = [...routes, ...(code().routes?.(port) ?? [])]
@@ -453,6 +466,7 @@ function createService<Command, Event, Reply, Query>(
       commands,
       infoSources,
       portals,
+      links,
     }
   }
   const createDigest: DigestFactory = (...args) => code().sources!.createDigest(...args)

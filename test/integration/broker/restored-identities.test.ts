@@ -16,6 +16,7 @@ import { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.
 import { MemoryBroker } from '../../support/brokers/memory-broker.ts'
 import { batchOf, createTopics, fetchOne, produce } from '../../support/clients/kafka-request-helpers.ts'
 import { TransactionalClient } from '../../support/clients/transactional-client.ts'
+import { CounterFixture, mergeOf } from '../../support/fixtures/counter-fixture.ts'
 import { MemoryBackups } from '../../support/fixtures/memory-backups.ts'
 
 const SETTINGS = {
@@ -123,9 +124,12 @@ const IDENTITIES: Readonly<Record<string, Readonly<Record<string, Issue>>>> = {
   },
   counters: {
     'ETag of counter settings': etagOf('counter-namespaces/web', (serial) => ({ ttl: `${serial}d` })),
-    'Counter contribution': async ({ http }) => {
+    'Counter contribution': async ({ http, broker }) => {
       await http('POST', 'counters/web', { name: 'home', by: 1 })
-      return JSON.stringify((await http('GET', 'counters/web/home/parts')).own)
+      const request = { cluster: broker.broker.clusterId, cursor: [] }
+      return JSON.stringify(
+        (await http('POST', 'counter-namespaces/web/changes', request)).counters[0].parts[0],
+      )
     },
   },
   'rate-limiter': {
@@ -185,13 +189,14 @@ it('lists the identities of every service', () => {
   expect(SERVICES.map(({ manifest }) => manifest.name).filter((name) => !(name in IDENTITIES))).toEqual([])
 })
 
-it('another cluster merges each increment once, before and after restores', async () => {
-  const { http, broker } = await startCluster()
-  onTestFinished(() => broker.stop())
-  const values: string[] = []
+it('another cluster merges each increment once, before and after restores', () => {
+  const other = new CounterFixture()
   const parts = issued.get('Counter contribution')!.map((part) => JSON.parse(String(part)))
-  for (const part of [...parts, parts[1]])
-    values.push((await http('POST', 'counters/web/home/parts', { ...part, origin: 'a' })).value)
+  const values = [...parts, parts[1]].map(([origin, part]) => {
+    other.change(mergeOf('home', origin, part))
+    return other.machine.query({ namespace: 'web', name: 'home', source: null, windowS: null }, other.context)
+      .value
+  })
   // The fifth part is from a backup without the counter, which counts as a reset.
   expect(values.map(Number)).toEqual([1, 2, 3, 4, 1, 2, 3, 3])
 })

@@ -1684,6 +1684,17 @@ export type LinkServices = {
   "limits"?: (string)[]
 }
 
+export type LinkServiceStatus = {
+  /** The field of `services` that has the name. */
+  "service": "counters" | "limits"
+  /** The counter namespace or rate limit domain. */
+  "name": string
+  /** The time since its last complete sync. Null if unknown. */
+  "sync_age_seconds": number | null
+  /** Why it is not syncing. */
+  "error": string | null
+}
+
 export type MirrorPartition = {
   /** The partition number. */
   "partition": number
@@ -1753,6 +1764,8 @@ export type Link = {
   "services"?: LinkServices
   /** The user who last saved the definition, and with whose permissions it runs. Omitted if that client was not authenticated. */
   "owner"?: string
+  /** The state of everything in `services`, as the broker that leads it reports. */
+  "services_status"?: (LinkServiceStatus)[]
   /** The mirror topics that you may describe. Omitted in a list of links. */
   "mirror_topics"?: (MirrorTopic)[]
 }
@@ -2482,52 +2495,6 @@ export type Quantiles = {
   "owner"?: string
   /** Why the counting of the topic is paused, such as a permission that the owner has lost. Omitted otherwise. */
   "blocked_reason"?: string
-}
-
-export type CounterTimeline = {
-  /** Identifies the restore or recovery. */
-  "timeline": number
-  /** The share of `up`. */
-  "up": string
-  /** The share of `down`. */
-  "down": string
-}
-
-/** One cluster's contribution to a counter that several clusters increment. */
-export type CounterPart = {
-  /** Increases when the counter is reset. In a merge, a cluster's contribution with a higher epoch replaces its earlier one. */
-  "epoch": number
-  /** The sum of all positive increments that one cluster made to the counter. */
-  "up": string
-  /** The sum of all negative increments that one cluster made to the counter, as an absolute value. */
-  "down": string
-  /** The shares of `up` and `down` that the cluster counted after each restore or unsafe recovery, oldest first. Absent if there was none. */
-  "timelines"?: (CounterTimeline)[]
-}
-
-/** Each cluster's contribution to a counter that several clusters increment. */
-export type CounterParts = {
-  /** The counter name. */
-  "name": string
-  "own": CounterPart
-  /** The contributions to this counter that were merged from other clusters, by cluster name (`origin`). */
-  "imported": {
-    [name: string]: CounterPart
-  }
-}
-
-/** Another cluster's contribution to the counter (`own` in its response to `getCounterParts`), with that cluster's name. */
-export type ImportedPart = {
-  /** Your name for the cluster whose counter contribution you are merging. Use the same name in every merge. */
-  "origin": string
-  /** Increases when the counter is reset. In a merge, a cluster's contribution with a higher epoch replaces its earlier one. */
-  "epoch": number
-  /** The sum of all positive increments that one cluster made to the counter. */
-  "up": string
-  /** The sum of all negative increments that one cluster made to the counter, as an absolute value. */
-  "down": string
-  /** The shares of `up` and `down` that the cluster counted after each restore or unsafe recovery, oldest first. Absent if there was none. */
-  "timelines"?: (CounterTimeline)[]
 }
 
 /** A client that holds a lock. */
@@ -6521,49 +6488,6 @@ export interface Paths {
         default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
       }
     }
-  }
-  "/v1/counters/{namespace}/{name}/parts": {
-    /** Get each cluster's contribution to a counter */
-    get: {
-      parameters: { query?: never; header?: never; path: {
-        /** The counter namespace (a named group of counters): letters, digits, dots, hyphens and underscores. */
-        "namespace": string
-        /** The counter name. */
-        "name": string
-      }; cookie?: never }
-      requestBody?: never
-      responses: {
-        200: { headers: { [name: string]: unknown }; content: { "application/json": CounterParts } }
-        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
-        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
-        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
-      }
-    }
-    put?: never
-    /** Merge another cluster's contribution to a counter */
-    post: {
-      parameters: { query?: never; header?: {
-        /** A unique key that makes retries safe. A retry with the same key within 24 hours returns the first response without repeating the change. */
-        "Idempotency-Key"?: string
-        /** The name of a distributed lock that guards this change. The request is rejected with 409 if the fencing token in your `Fence-Token` header is stale. */
-        "Fence-Lock"?: string
-        /** The fencing token that you received when you acquired the lock named in the `Fence-Lock` header. */
-        "Fence-Token"?: number
-      }; path: {
-        /** The counter namespace (a named group of counters): letters, digits, dots, hyphens and underscores. */
-        "namespace": string
-        /** The counter name. */
-        "name": string
-      }; cookie?: never }
-      requestBody: { content: { "application/json": ImportedPart } }
-      responses: {
-        200: { headers: { [name: string]: unknown }; content: { "application/json": Counter } }
-        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
-        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
-        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
-      }
-    }
-    delete?: never
   }
   "/v1/counter-namespaces/{namespace}/recount": {
     /** Verify counters */

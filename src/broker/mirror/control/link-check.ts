@@ -14,7 +14,7 @@ import type { Cluster } from '../../../kafka-client/cluster.ts'
 import { fetchOutcomes, fetchRequest, fetchVersionMax } from '../../../kafka-client/consume/fetch-request.ts'
 import { offsetsAt, resolveOffsetRanges } from '../../../kafka-client/consume/offset-lookup.ts'
 import { partitionKey, type TopicPartition } from '../../../kafka-client/topic-partition.ts'
-import type { Link } from '../../../model/broker/link.ts'
+import { type Link, linkServicePermissions } from '../../../model/broker/link.ts'
 import type { Permission } from '../../../model/security/permissions.ts'
 import {
   batchCrc,
@@ -88,7 +88,7 @@ export async function checkLink(
         sourceClusterId: clusterId,
         topics: [],
         groups: [],
-        problems: checkServices(context, link),
+        problems: await checkServices(context, { ...link, sourceClusterId: clusterId }),
       }
       if (mode === 'access' || link.topics.length === 0) return check
       const verified = { ...link, sourceClusterId: clusterId }
@@ -106,17 +106,16 @@ export async function checkLink(
   }
 }
 
-function checkServices(context: LinkContext, link: Link): LinkProblem[] {
-  const { counters = [], limits = [] } = link.services ?? {}
+async function checkServices(context: LinkContext, link: Link): Promise<LinkProblem[]> {
   const permissions: Permission[] = [
-    ...counters.map((name) => ({ operation: 'write', type: 'counter', name }) as const),
-    ...limits.map((name) => ({ operation: 'alter', type: 'limit', name }) as const),
+    ...linkServicePermissions(link.services),
     ...(link.copiesAcls ? [ALTER_CLUSTER] : []),
   ]
   const error =
     link.copiesAcls && !context.owners.isEnforced
       ? 'this cluster has no authorizer, so it cannot use copied ACLs'
-      : ownerDenial(context, link, permissions)
+      : (ownerDenial(context, link, permissions) ??
+        (link.services ? await (await context.services.loadLinks()).probe(link) : null))
   return error === null ? [] : [linkError('link', link.name, error)]
 }
 

@@ -18,6 +18,7 @@ import type { ItemOutcome, MetadataCommand } from '../../metadata/metadata-comma
 import type { TopicImage } from '../../metadata/metadata-image.ts'
 import type { BrokerOptions } from '../../options/broker-options.ts'
 import { mirrorOf } from '../../options/mirror-configs.ts'
+import type { HostedServices } from '../../service-host/hosted-services.ts'
 import type { LazyMirrors, MirrorDependencies } from '../lazy-mirrors.ts'
 
 /** The broker components that the control of links uses. */
@@ -27,6 +28,7 @@ export interface LinkContext extends MirrorDependencies {
   readonly security: BrokerSecurity
   readonly owners: OwnerAuthorizer
   readonly mirrors: LazyMirrors
+  readonly services: HostedServices
   loadAdminBackend(): Promise<AdminBackend>
 }
 

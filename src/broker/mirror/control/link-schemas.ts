@@ -159,6 +159,17 @@ export const LINK_SCHEMA = object('Link', {
       }),
       ...OPTIONAL,
       owner: OWNER_SCHEMA,
+      services_status: arrayOf(
+        object('LinkServiceStatus', {
+          properties: {
+            service: enumOf(['counters', 'limits'], 'The field of `services` that has the name.'),
+            name: string('The counter namespace or rate limit domain.'),
+            sync_age_seconds: nullableNumber('The time since its last complete sync. Null if unknown.'),
+            error: nullableString('Why it is not syncing.'),
+          },
+        }),
+        'The state of everything in `services`, as the broker that leads it reports.',
+      ),
       mirror_topics: arrayOf(
         MIRROR_TOPIC,
         'The mirror topics that you may describe. Omitted in a list of links.',

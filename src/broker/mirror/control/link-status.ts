@@ -1,5 +1,5 @@
 import { groupBy, sumBy } from '../../../base/collections.ts'
-import type { Link } from '../../../model/broker/link.ts'
+import type { Link, LinkServiceStatus } from '../../../model/broker/link.ts'
 import { ownershipFields } from '../../../model/security/owner.ts'
 import type { PermissionCheck } from '../../../model/security/permissions.ts'
 import { isWriteFenced } from '../../metadata/write-fence.ts'
@@ -13,6 +13,7 @@ import {
   type MirrorTopic,
   mirrorTopicsOf,
   partitionStatusOf,
+  sanitize,
 } from './link-context.ts'
 import { isError } from './link-controller.ts'
 import { PARTITION_STATES } from './link-schemas.ts'
@@ -66,6 +67,17 @@ export function visibleProblems(problems: readonly LinkProblem[], isVisible: Per
   return [...visible, create('link', '', 'some topics or groups that you may not describe have problems')]
 }
 
+function describeService({ service, name, ageMs, error }: LinkServiceStatus, isVisible: PermissionCheck) {
+  // An error can name a counter.
+  const isHidden = service === 'counters' && !isVisible('read', 'counter', name)
+  return {
+    service,
+    name,
+    sync_age_seconds: ageMs === null ? null : ageMs / 1000,
+    error: error && sanitize(isHidden ? error.replace(/(merge) counter .*/s, '$1 a counter') : error),
+  }
+}
+
 /** Returns the HTTP form of a link, which has no secrets. */
 export async function describeLink(client: LinkClient, link: Link, isVisible: PermissionCheck) {
   const { context } = client
@@ -81,14 +93,19 @@ export async function describeLink(client: LinkClient, link: Link, isVisible: Pe
     ...(fenced ? [linkError('link', name, 'this cluster is fenced')] : []),
     ...report.problems,
   ]
+  const services = (await context.services.links?.status(name)) ?? []
   const has = (...states: readonly string[]) => topics.some(({ state }) => states.includes(state))
-  const isStarting = link.topics.length > 0 && report.syncAgeMs === null
+  const isStarting =
+    (link.topics.length > 0 && report.syncAgeMs === null) || services.some(({ ageMs }) => ageMs === null)
   const states = [
     ['promoting', mirrors.some(({ mirror }) => link.isPromoted || mirror.phase === 'sealing')],
     ['promoted', link.isPromoted],
     ['paused', link.isPaused],
     ['stopped', has('diverged', 'overtaken')],
-    ['degraded', has('unavailable') || problems.some(isError)],
+    [
+      'degraded',
+      has('unavailable') || problems.some(isError) || services.some(({ error }) => error !== null),
+    ],
     ['starting', has('starting') || isStarting],
   ] as const
   return {
@@ -104,6 +121,7 @@ export async function describeLink(client: LinkClient, link: Link, isVisible: Pe
     copy_acls: link.copiesAcls,
     bytes_per_second_max: link.bytesPerSecondMax,
     services: link.services,
+    services_status: link.services && services.map((status) => describeService(status, isVisible)),
     ...ownershipFields(link.owner),
     state: states.find(([, applies]) => applies)?.[0] ?? ('mirroring' as const),
     topic_count: topics.length,

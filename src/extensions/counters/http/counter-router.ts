@@ -4,6 +4,7 @@ import { compareStrings, type PageRequest } from '../../../base/page-collector.t
 import type { HttpRequest } from '../../../endpoint/http-route.ts'
 import { ownershipFields } from '../../../model/security/owner.ts'
 import { isRejected, type Rejected } from '../../../state-machine/pending-requests.ts'
+import type { CommandOrigin } from '../../../state-machine/service/define-service.ts'
 import type { SourceEnd, SourceTopic } from '../../../state-machine/service/input/source-topics.ts'
 import { counterMachineKey } from '../counter-name.ts'
 import type { CounterChange, CounterChangeResult } from '../state/counter-change-batch.ts'
@@ -37,7 +38,7 @@ export class CounterRouter {
   async change(
     namespace: string,
     changes: readonly CounterChange[],
-    request: HttpRequest | null,
+    request: CommandOrigin | null,
   ): Promise<readonly CounterChangeResult[] | Rejected> {
     const indexesByMachine = groupBy(changes.keys(), (index) =>
       this.#port.partitionOf(counterMachineKey(namespace, changes[index]!.name)),

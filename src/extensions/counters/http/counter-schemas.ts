@@ -111,7 +111,7 @@ export const INCREMENT_RESPONSE_SCHEMA = {
     'The counter increment was applied, or the batch was processed. In a batch, check each result for `error`.',
 } as const
 
-export const COUNTER_SCHEMA = object('Counter', {
+const COUNTER_SCHEMA = object('Counter', {
   description: 'A counter and its value.',
   properties: { name: COUNTER_NAME_SCHEMA, value: COUNTER_VALUE_SCHEMA },
 })

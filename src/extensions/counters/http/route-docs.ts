@@ -4,7 +4,6 @@ const SEARCHES = { ...WEB, name: 'searches' }
 const LATENCY = { ...WEB, name: 'latency' }
 const COUNTER = { name: 'home', value: '42' }
 const SETTINGS = { windows: true, zone: 'Europe/Berlin', ttl: '90d' }
-const PART = { epoch: 1_790_000_000_000, up: '40', down: '3' }
 
 /** The OpenAPI text of the counter operations, by operation ID. */
 export const COUNTER_ROUTE_DOCS = {
@@ -79,25 +78,6 @@ export const COUNTER_ROUTE_DOCS = {
       response:
         'id: 0\ndata: {"name":"home","outcome":"different","value":"41","recounted":"42"}\n\nid: 1\ndata: {"equal":11,"different":1,"unverified":0}\n\n',
     },
-  },
-  getCounterParts: {
-    summary: "Get each cluster's contribution to a counter",
-    description:
-      'For a counter that several clusters increment, returns what this cluster added (`own`) and what was merged from other clusters (`imported`).',
-    example: {
-      parameters: HOME,
-      response: {
-        name: 'home',
-        own: { epoch: 1_790_000_360_000, up: '5', down: '0' },
-        imported: { berlin: PART },
-      },
-    },
-  },
-  mergeCounterPart: {
-    summary: "Merge another cluster's contribution to a counter",
-    description:
-      'Merges what another cluster added to the same counter (`own` in its response to `getCounterParts`) into this cluster. Repeated, late and reordered merges never count twice.',
-    example: { parameters: HOME, request: { origin: 'berlin', ...PART }, response: COUNTER },
   },
   addElements: {
     summary: 'Add elements to a distinct count',

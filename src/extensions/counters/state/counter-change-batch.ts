@@ -7,7 +7,7 @@ import { ExpirationChanges } from './expiration/expiration-changes.ts'
 import { touchesToPersist } from './expiration/idle-expiry.ts'
 import type { CounterLimitError, MemoryReservations } from './memory-reservations.ts'
 import type { ContributionMerge } from './multi-cluster/contribution-changes.ts'
-import { TIMELINES_MAX } from './multi-cluster/contributions.ts'
+import { ORIGINS_MAX, TIMELINES_MAX } from './multi-cluster/contributions.ts'
 import type { NamespaceState, Namespaces } from './namespace-state.ts'
 import type { SketchKind } from './sketches/sketch-kind.ts'
 import type { SketchChanges, SketchUnion, SketchUpdate } from './sketches/sketch-store.ts'
@@ -80,8 +80,6 @@ export function changeWeight(change: CounterChange): number {
   )
 }
 
-/** The maximum number of other clusters that can contribute to one counter. */
-const ORIGINS_MAX = 100
 const TOO_MANY_ORIGINS: CounterLimitError = {
   error: 'limit-exceeded',
   detail: `a counter can have parts from at most ${ORIGINS_MAX} other clusters, with ${TIMELINES_MAX} timelines in total`,
@@ -141,6 +139,7 @@ export class CounterChangeBatch {
 
   readonly #sketches: SketchChanges
   readonly #expirations: ExpirationChanges
+  #hasMerged = false
 
   /**
    * Creates an empty batch of counter operations.
@@ -185,8 +184,11 @@ export class CounterChangeBatch {
     if (change.kind === 'merge') return this.#merge(namespace, change, atMs)
     if (change.kind === 'add') {
       const result = this.#add(namespace, name, value, change.by)
-      if ('value' in result && stored?.hasAuxiliaryState === true)
-        this.#auxiliary.add(stored, change, value, atMs)
+      if ('error' in result) return result
+      if (stored?.hasAuxiliaryState === true) this.#auxiliary.add(stored, change, value, atMs)
+      // A merge in this batch may have started the namespace's first contribution.
+      else if (this.#hasMerged && !change.isImported)
+        this.#auxiliary.parts.add(namespace, stored, name, change.by)
       return result
     }
     if (value === undefined) return { error: 'not-found' }
@@ -234,20 +236,37 @@ export class CounterChangeBatch {
   }
 
   #merge(namespace: string, change: ContributionMerge, atMs: number): CounterChangeResult {
-    const { name } = change
-    const merged = this.#auxiliary.parts.previewMerge(namespace, this.#namespaces.get(namespace), change)
-    const { parts, by, hasChanged, growthBytes } = merged
-    // Skip merges that change nothing. Otherwise periodic merges between clusters would keep idle counters
-    // from ever expiring.
-    if (!hasChanged) return { value: this.#valueOf(namespace, name) ?? 0 }
-    const timelineCount = sumBy(parts.imported, ([, part]) => part.timelines?.length ?? 0)
-    if (parts.imported.length > ORIGINS_MAX || timelineCount > TIMELINES_MAX) return TOO_MANY_ORIGINS
-    const rejection = this.#memory.reserve(namespace, growthBytes)
-    if (rejection !== null) return rejection
-    const amount = parseInt64(String(by))
-    if (amount === null) return { error: 'overflow' }
-    const result = this.stage(namespace, { kind: 'add', name, by: amount, isImported: true }, atMs)
-    if ('value' in result) this.#auxiliary.parts.set(namespace, name, parts)
+    const { name, uniques } = change
+    const value = this.#valueOf(namespace, name)
+    const merged = this.#auxiliary.parts.previewMerge(
+      namespace,
+      this.#namespaces.get(namespace),
+      change,
+      value,
+    )
+    const { parts, by, hasChanged, growthBytes, resetLead } = merged
+    let result: CounterChangeResult = { value: value ?? 0 }
+    // Skip merges that change nothing. Otherwise clusters would send them back and forth, and idle counters
+    // would never expire.
+    if (hasChanged) {
+      const timelineCount =
+        sumBy(parts.imported, ([, part]) => part.timelines?.length ?? 0) + (parts.own?.timelines?.length ?? 0)
+      if (parts.imported.length > ORIGINS_MAX || timelineCount > TIMELINES_MAX) return TOO_MANY_ORIGINS
+      const amount = parseInt64(String(by))
+      if (amount === null) return { error: 'overflow' }
+      result =
+        this.#memory.reserve(namespace, growthBytes) ??
+        this.stage(namespace, { kind: 'add', name, by: amount, isImported: true }, atMs)
+      if ('error' in result) return result
+      this.#auxiliary.parts.set(namespace, name, parts)
+      this.#hasMerged = true
+      if (resetLead > 0) this.#sketches.clear(namespace, name)
+    }
+    if (uniques === undefined || resetLead < 0) return result
+    const union = this.#sketches.merge(namespace, { kind: 'union', name, encoded: uniques })
+    if ('error' in union) return union
+    // Rewrite the value so that new elements also restart the counter's idle TTL.
+    if (union.value === 1) this.#values.in(namespace).set(name, result.value)
     return result
   }
 

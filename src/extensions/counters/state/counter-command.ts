@@ -7,7 +7,7 @@ import type { SourceTopic } from '../../../state-machine/service/input/source-to
 import type { TopicPositions } from '../../../state-machine/service/service-machine.ts'
 import type { CounterEntry } from './counter-event.ts'
 import type { CounterSnapshot } from './history/counter-history.ts'
-import type { Contributions } from './multi-cluster/contributions.ts'
+import type { ExportCommand, ExportReply } from './multi-cluster/export-changes.ts'
 import type { NamespaceSummary } from './namespace-pagination.ts'
 import type { PackedChange, PackedResult } from './packed-changes.ts'
 import type {
@@ -58,11 +58,7 @@ export type CounterCommand =
   | { readonly kind: 'flush' }
   /** Returns the value and history of the named counters, so that a recount can verify them. */
   | { readonly kind: 'snapshot-counters'; readonly namespace: string; readonly names: readonly string[] }
-  /**
-   * Returns each cluster's contribution to a counter. The first call starts tracking the local cluster's
-   * contribution.
-   */
-  | { readonly kind: 'parts'; readonly namespace: string; readonly name: string }
+  | ExportCommand
   | SettingsCommand
   | SettingsSnapshotCommand
   | ExpireIdleCommand
@@ -127,11 +123,7 @@ export type CounterReply =
    * counters that do not exist.
    */
   | { readonly snapshots: readonly CounterSnapshot[]; readonly until: TopicPositions | null }
-  /**
-   * Reply to `parts`: each cluster's contribution to a multi-cluster counter. Null if the counter does not
-   * exist, or if the memory limit described in `limit` was reached.
-   */
-  | { readonly parts: Contributions | null; readonly limit?: string }
+  | ExportReply
   /** Reply to the commands for namespace settings. */
   | { readonly settings: SettingsReply | SettingsSnapshotReply }
 

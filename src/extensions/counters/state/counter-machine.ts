@@ -34,13 +34,7 @@ import { scanCounterPage } from './counter-page-scan.ts'
 import { ExpirationScheduler } from './expiration/expiration-scheduler.ts'
 import { expireIdleCounters, firstExpiryTimer } from './expiration/idle-expiry.ts'
 import { MemoryReservations } from './memory-reservations.ts'
-import {
-  type Contributions,
-  contributionsBytes,
-  NO_CONTRIBUTIONS,
-  onTimeline,
-  withLocalContribution,
-} from './multi-cluster/contributions.ts'
+import { exportChanges, recordInFeed } from './multi-cluster/export-changes.ts'
 import { namespacePage } from './namespace-pagination.ts'
 import { NamespaceState, openNamespaceAccount } from './namespace-state.ts'
 import { packResult, unpackChange } from './packed-changes.ts'
@@ -122,7 +116,11 @@ export class CounterMachine
       const snapshots = this.#namespaces.get(namespace)?.snapshotsOf(names) ?? []
       return replyWith(requestId, { snapshots, until: context.positionsOf(namespace) })
     }
-    if (command.kind === 'parts') return this.#parts(command.namespace, command.name, requestId, context)
+    if (command.kind === 'export') {
+      const stored = this.#namespaces.get(command.namespace)
+      const { reply, events } = exportChanges(command, stored, this.#sketches, this.#auxiliary, context)
+      return replyWith(requestId, reply, events)
+    }
     if (command.kind === 'expire')
       return expireIdleCounters(command, this.#namespaces.get(command.namespace), context)
     if (command.kind === 'configure' || command.kind === 'adopt' || command.kind === 'settings')
@@ -241,21 +239,6 @@ export class CounterMachine
     return replyWith(requestId, { hasWindows: true }, [{ kind: 'window-sums', namespace, name, sums, zone }])
   }
 
-  #parts(namespace: string, name: string, requestId: number, context: ServiceContext): Decision {
-    const stored = this.#namespaces.get(namespace)
-    const value = stored?.counts.get(name)
-    if (stored === undefined || value === undefined) return replyWith(requestId, { parts: null })
-    const before = stored.parts.get(name) ?? NO_CONTRIBUTIONS
-    const replyOf = (parts: Contributions) => ({
-      parts: { ...parts, own: onTimeline(parts.own!, this.#auxiliary.timeline) },
-    })
-    if (before.own !== null) return replyWith(requestId, replyOf(before))
-    const limit = stored.memory.rejection(contributionsBytes(NO_CONTRIBUTIONS))
-    if (limit !== null) return replyWith(requestId, { parts: null, limit })
-    const parts = withLocalContribution(before, value, this.#auxiliary.nextEpoch(context))
-    return replyWith(requestId, replyOf(parts), [{ kind: 'parts', namespace, name, parts }])
-  }
-
   #flush(context: ServiceContext): Decision {
     const batch = this.#createBatch(context, true)
     const replies = this.#queued.map(({ requestId, user, command: { namespace, changes } }) => {
@@ -313,6 +296,7 @@ export class CounterMachine
       this.#namespaces.get(namespace) ??
       new NamespaceState(namespace, openNamespaceAccount(this.#memory, NO_USER, namespace))
     if (!this.#sketches.apply(event, stored)) this.#applyTo(stored, event)
+    if (stored.feed !== null) recordInFeed(stored.feed, event)
     if (stored.isEmpty) {
       stored.memory.clear()
       this.#namespaces.delete(namespace)

@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { fakeServiceContext } from '../../../../test/support/fakes/service-context.ts'
+import { mergeOf } from '../../../../test/support/fixtures/counter-fixture.ts'
 import type { Uuid } from '../../../base/uuid.ts'
 import type { CounterChange } from './counter-change-batch.ts'
 import type { CounterCommand, CounterReply } from './counter-command.ts'
@@ -84,12 +85,7 @@ describe('size of a counter decision', () => {
   it('fits in a batch when parts from many clusters are merged', () => {
     const fixture = new MachineFixture(0)
     const part = { epoch: 1, up: '9'.repeat(18), down: '9'.repeat(18) }
-    const merge = (name: string, origin: number): CounterChange => ({
-      kind: 'merge',
-      name,
-      origin: `${origin}`.padStart(249, 'o'),
-      part,
-    })
+    const merge = (name: string, origin: number) => mergeOf(name, `${origin}`.padStart(64, 'o'), part)
     const names = Array.from({ length: 300 }, (_, index) => `${index}`)
     for (let origin = 0; origin < 99; origin++) {
       for (const name of names)

@@ -4,6 +4,7 @@ import type { SlidingHyperLogLog } from '../../../base/sketch/sliding-hyperloglo
 import { StateMap } from '../../../state-machine/state-map.ts'
 import type { CounterExpiration } from './expiration/counter-expiration.ts'
 import type { CounterHistory, CounterSnapshot } from './history/counter-history.ts'
+import type { ChangeFeed } from './multi-cluster/change-feed.ts'
 import type { Contributions } from './multi-cluster/contributions.ts'
 import type { ActiveSettings } from './settings/namespace-settings.ts'
 import type { WindowSums } from './windows/window-sums.ts'
@@ -54,6 +55,8 @@ export class NamespaceState {
   readonly parts = new StateMap<string, Contributions>()
   /** The expiration times of individual counters, set with Redis EXPIRE. */
   readonly expirations = new StateMap<string, CounterExpiration>()
+  /** The order in which the counters changed. Null until another cluster reads the namespace from this leader. */
+  feed: ChangeFeed | null = null
   /** The namespace's settings, or null if it has none. */
   settings: ActiveSettings | null = null
   /** The number of sketches that `SketchStore` holds for this namespace. */

@@ -3,6 +3,7 @@ import { httpRequest } from '../../../../test/support/fakes/http-request.ts'
 import { advanceUntilSettled, promisesSettled } from '../../../../test/support/runtime/wait.ts'
 import { ManualEnvironment } from '../../../base/environment.ts'
 import { Keyring } from '../../../model/security/keyring.ts'
+import { NO_LINKS } from '../../../state-machine/service/linked-resource.ts'
 import { LockRouter } from '../lock-router.ts'
 import type { LockCommand, LockReply } from '../state/lock-command.ts'
 
@@ -24,6 +25,7 @@ function locksOf(
     sourceTopics: null,
     validateRecord: () => null,
     portalUrl: null,
+    links: NO_LINKS,
     sender: null,
     keyring: new Keyring(),
     query: () => new Promise(() => {}),

@@ -1,5 +1,6 @@
 import { defineProblems, failWith, type ProblemResponse } from '../../../endpoint/http-problem.ts'
 import type { Rejected } from '../../../state-machine/pending-requests.ts'
+import type { LinkedResource } from '../../../state-machine/service/linked-resource.ts'
 import { replyUnwrapper } from '../../../state-machine/service/requests/crud-routes.ts'
 import { rejectionMessages } from '../../../state-machine/service/requests/rejection-messages.ts'
 import type { LimiterReply } from '../state/limiter-machine.ts'
@@ -16,8 +17,17 @@ export const limiterProblem = defineProblems({
   'not-found': { status: 404, title: 'Rate limit not found' },
   'not-ready': { status: 503, title: 'Rate limiter unavailable' },
   'domain-not-empty': { status: 409, title: 'Rate limit domain is not empty' },
+  'remote-domain': { status: 409, title: 'The home of the rate limit domain is another cluster' },
   'too-many-limits': { status: 409, title: 'Too many rate limits' },
 })
+
+/** Returns the 409 response for a request that only the home cluster of a linked domain can serve. */
+export function remoteDomainProblem({ name, link }: LinkedResource, advice: string): ProblemResponse {
+  return limiterProblem(
+    'remote-domain',
+    `the home of domain ${name} is the cluster of link ${link}: ${advice}`,
+  )
+}
 
 export function limitNotFound(name: string): ProblemResponse {
   return limiterProblem('not-found', `rate limit ${name} does not exist`)

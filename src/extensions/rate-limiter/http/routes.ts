@@ -25,7 +25,7 @@ import {
 } from './domain-requests.ts'
 import { DOMAIN_ROUTES } from './domain-routes.ts'
 import { OVERRIDE_ROUTES } from './override-routes.ts'
-import { failOnError, limiterProblem, limitNotFound, unwrap } from './problems.ts'
+import { failOnError, limiterProblem, limitNotFound, remoteDomainProblem, unwrap } from './problems.ts'
 import { LIMITER_ROUTE_DOCS } from './route-docs.ts'
 import {
   LIMIT_DEFINITION_SCHEMA,
@@ -48,9 +48,26 @@ export function limiterRoutes(port: Port, limits: LimitChecker): readonly HttpRo
   const { get: getLimit, put: putLimit, delete: deleteLimit } = crud
   const routes = { listLimits, getLimit, putLimit, deleteLimit, getTopKeys, watchLimits, listLimitDomains }
   return [
-    ...bindRoutes('Limits', LIMITER_ROUTE_DOCS, port, { ...routes, ...DOMAIN_ROUTES, ...OVERRIDE_ROUTES }),
+    ...bindRoutes('Limits', LIMITER_ROUTE_DOCS, port, {
+      ...routes,
+      ...DOMAIN_ROUTES,
+      ...OVERRIDE_ROUTES,
+    }).map((route) => onlyAtHome(port, route)),
     limitCheckRoute(limits),
   ]
+}
+
+/** Makes a route reject the domains whose home is another cluster, because local limits do not apply to them. */
+function onlyAtHome(port: Port, route: HttpRoute): HttpRoute {
+  return {
+    ...route,
+    handle(request) {
+      const home = port.links.delegated.get(
+        (request.parameters['domain'] ?? request.query['domain']) as string,
+      )
+      return home ? remoteDomainProblem(home, 'read and change its limits there') : route.handle(request)
+    },
+  }
 }
 
 /**

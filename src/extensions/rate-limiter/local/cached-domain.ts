@@ -1,7 +1,7 @@
 import { ByteAccount } from '../../../base/byte-account.ts'
 import type { Environment, Timer } from '../../../base/environment.ts'
 import { withTimeout } from '../../../base/timing.ts'
-import { isRejected } from '../../../state-machine/pending-requests.ts'
+import { isRejected, type Rejected } from '../../../state-machine/pending-requests.ts'
 import type { ServicePort } from '../../../state-machine/service/define-service.ts'
 import {
   type CheckResult,
@@ -19,13 +19,18 @@ import { THROTTLE_DOMAIN } from '../rules/key-partitioning.ts'
 import { overrideHash } from '../rules/limit-override.ts'
 import { type LimitRule, usageSyncIntervalMs } from '../rules/limit-rule.ts'
 import type { LimiterCommand, LimiterReply } from '../state/limiter-machine.ts'
-import type { KeyUsageReport, SyncedRule, UsageSyncResponse } from '../state/usage-sync.ts'
+import type { KeyUsageReport, SyncedRule, UsageSyncRequest, UsageSyncResponse } from '../state/usage-sync.ts'
 import { EventualLimit } from './eventual-limit.ts'
 import { LeasedLimit } from './leased-limit.ts'
 import type { LocalEvaluator } from './local-evaluator.ts'
 
+/** The channel to a domain's leader in another cluster. */
+interface RemoteLeader {
+  sync(request: UsageSyncRequest): Promise<UsageSyncResponse | Rejected>
+}
+
 /** Dependencies of a `CachedDomain`. */
-interface DomainOptions {
+export interface DomainOptions {
   readonly port: ServicePort<LimiterCommand, LimiterReply>
   readonly environment: Environment
   /**
@@ -36,6 +41,8 @@ interface DomainOptions {
   /** The domain's memory account for cached usage. `reportAccount` covers unreported usage. */
   readonly account: ByteAccount
   readonly reportAccount: ByteAccount
+  /** Replaces `port` if the domain's home is another cluster. */
+  readonly remote?: RemoteLeader
 }
 
 /** A rate limit whose rule this broker has fetched from the leader. */
@@ -103,6 +110,7 @@ export class CachedDomain {
   /** Whether the last sync with the leader failed. */
   #hasFailed = false
   #hasReplaces = false
+  #isClosed = false
   #copyFetch: { readonly sentMs: number; readonly done: Promise<unknown> } | null = null
 
   constructor(name: string, options: DomainOptions) {
@@ -121,8 +129,10 @@ export class CachedDomain {
     return !isBusy && this.#options.environment.monotonicMs() - this.#lastCheckMs >= IDLE_TIMEOUT_MS
   }
 
-  /** Releases the memory charged for the domain's limits. */
+  /** Stops syncing, and releases the memory charged for the domain's limits. */
   close(): void {
+    this.#isClosed = true
+    this.#timer?.cancel()
     for (const limit of this.#evaluators) limit.close()
   }
 
@@ -212,9 +222,10 @@ export class CachedDomain {
 
   /**
    * Returns whether the cache may decide checks: it was refreshed within the last second, or the leader is
-   * not responding.
+   * not responding. The cache of another cluster's domain is refreshed even without checks.
    */
   #isCacheUsable(): boolean {
+    if (this.#options.remote !== undefined) return this.#version !== null && !this.#isClosed
     const nowMs = this.#options.environment.monotonicMs()
     if (nowMs - this.#lastResponseMs < RULES_TTL_MS) return true
     const sinceRequestMs = nowMs - this.#lastRequestMs
@@ -229,7 +240,8 @@ export class CachedDomain {
     if (check.target.kind === 'descriptor' && this.#limits.has(ENVOY_COUNTERS_NAME)) return null
     const matched = resolveLevels(this.#limits, check.target)
     this.#work += estimateCheckWork(check.target, matched, this.#limits.size)
-    if (typeof matched === 'string' || matched.length === 0) return null
+    if (typeof matched === 'string' || (matched.length === 0 && this.#options.remote === undefined))
+      return null
     const levels: { readonly limit: LocalEvaluator; readonly key: string }[] = []
     for (const { limit, key } of matched) {
       if (limit.evaluator === null || limit.overrideHashes?.has(overrideHash(key)) === true) return null
@@ -264,8 +276,8 @@ export class CachedDomain {
   }
 
   async #sync(): Promise<void> {
-    if (this.#isSyncInFlight) return
-    const { port, environment, sessionId } = this.#options
+    if (this.#isSyncInFlight || this.#isClosed) return
+    const { port, remote, environment, sessionId } = this.#options
     this.#timer?.cancel()
     this.#timer = null
     this.#needsUrgentSync = false
@@ -283,15 +295,11 @@ export class CachedDomain {
     const keys = this.#unacknowledged
     this.#lastRequestMs = sentMs
     this.#isSyncInFlight = true
-    const reply = await port.submit(this.#name, {
-      kind: 'sync-usage',
-      domain: this.#name,
-      sessionId,
-      sequence: this.#sequence,
-      version: this.#version,
-      keys,
-    })
+    const request = { sessionId, sequence: this.#sequence, version: this.#version, keys }
+    const reply = await (remote?.sync(request) ??
+      port.submit(this.#name, { kind: 'sync-usage', domain: this.#name, ...request }))
     this.#isSyncInFlight = false
+    if (this.#isClosed) return
     const nowMs = environment.monotonicMs()
     if (isRejected(reply) || !('keyResults' in reply)) {
       this.#hasFailed = true
@@ -302,7 +310,13 @@ export class CachedDomain {
     this.#hasFailed = false
     this.#lastResponseMs = nowMs
     this.#unacknowledged = null
-    this.#applyResponse(reply, keys, sentMs)
+    try {
+      this.#applyResponse(reply, keys, sentMs)
+    } catch (error) {
+      // Values from another cluster must not stop the broker. Checks go there until the rules are fetched again.
+      if (remote === undefined) throw error
+      this.#version = null
+    }
     if (this.#needsUrgentSync || keys.length === REPORTS_MAX) void this.#sync()
     else this.#scheduleNextTick()
   }
@@ -359,7 +373,12 @@ export class CachedDomain {
    * Creates the cache entry for a rule. Keeps the previous entry's per-key state if the mode is unchanged.
    */
   #createLimit({ rule, overrideHashes: hashes }: SyncedRule, previous: CachedLimit | undefined): CachedLimit {
-    const retained = previous?.rule.mode === rule.mode ? previous?.evaluator : null
+    // Usage rows from another cluster are untrusted, so they are never converted to a changed rule.
+    const isDropped =
+      this.#options.remote !== undefined &&
+      rule.mode === 'eventual' &&
+      JSON.stringify(previous?.rule) !== JSON.stringify(rule)
+    const retained = previous?.rule.mode === rule.mode && !isDropped ? previous?.evaluator : null
     retained?.updateRule(rule, this.nowMs)
     const evaluator = retained ?? this.#createEvaluator(rule)
     const overrideHashes = hashes.length === 0 ? null : new Set(hashes)
@@ -378,8 +397,9 @@ export class CachedDomain {
     const reportAccount = new ByteAccount(Number.POSITIVE_INFINITY, this.#options.reportAccount)
     if (rule.mode === 'eventual') return new EventualLimit(rule, environment, account, reportAccount)
     if (rule.mode !== 'leased') return null
-    return new LeasedLimit(rule, environment, reportAccount, () => {
+    const requestSync = () => {
       this.#needsUrgentSync = true
-    })
+    }
+    return new LeasedLimit(rule, environment, reportAccount, requestSync, this.#options.remote !== undefined)
   }
 }

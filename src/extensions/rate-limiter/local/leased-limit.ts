@@ -2,8 +2,8 @@ import type { ByteAccount } from '../../../base/byte-account.ts'
 import type { Environment } from '../../../base/environment.ts'
 import type { LimitResult } from '../../../base/rate/meter.ts'
 import { addToCheckStats, type CheckStats, classifyCheck, emptyCheckStats } from '../checks/check-stats.ts'
-import { createRuleMeter, type LimitRule, reservedUnits, usageSyncIntervalMs } from '../rules/limit-rule.ts'
-import { grantUnitsMax } from '../state/outstanding-grants.ts'
+import { createRuleMeter, type LimitRule, reservedUnits } from '../rules/limit-rule.ts'
+import { grantUnitsMax, leaseMsOf } from '../state/outstanding-grants.ts'
 import type { KeySyncResult, KeyUsageReport } from '../state/usage-sync.ts'
 import type { LocalEvaluator } from './local-evaluator.ts'
 
@@ -49,6 +49,10 @@ interface LeasedKey {
 
 /** Estimated memory use of a key's state, excluding the key string. */
 const KEY_BYTES = 600
+/** How long before its expiry a grant from another cluster is replaced, which allows for two round trips. */
+const REMOTE_RENEWAL_MS = 400
+/** How often a key may request quota from another cluster, and the shortest period that predicts its demand. */
+const REMOTE_REQUEST_MS = 100
 
 /**
  * Evaluates a `leased` rate limit on a non-leader broker. It allows checks covered by quota that the leader
@@ -66,13 +70,21 @@ export class LeasedLimit implements LocalEvaluator {
   readonly #urgentKeys = new Set<string>()
   #lastReportMs = 0
   readonly #account: ByteAccount
+  readonly #isRemote: boolean
 
   /**
    * Creates the local evaluator of a `leased` rate limit. It calls `requestSync` when it needs quota from the
    * leader immediately. Takes ownership of the memory `account`; when it is full, checks of new keys go to
-   * the leader.
+   * the leader. `isRemote` is true if the leader is in another cluster.
    */
-  constructor(rule: LimitRule, environment: Environment, account: ByteAccount, requestSync: () => void) {
+  constructor(
+    rule: LimitRule,
+    environment: Environment,
+    account: ByteAccount,
+    requestSync: () => void,
+    isRemote = false,
+  ) {
+    this.#isRemote = isRemote
     this.#account = account
     this.rule = rule
     this.size = createRuleMeter(rule).limit
@@ -110,12 +122,18 @@ export class LeasedLimit implements LocalEvaluator {
     state.requestedCost += cost
     retireGrants(state, nowMs)
     const remaining = remainingUnits(state)
-    const isLow = remaining - cost < state.lastGrantUnits / 2 && nowMs >= state.nextRequestMs
-    if (isLow && state.checkCount > 1 && grantUnitsMax(this.size) > 0) {
+    const isLow =
+      this.#lastingUnits(state, nowMs) - cost < state.lastGrantUnits / 2 && nowMs >= state.nextRequestMs
+    if (isLow && state.checkCount > 1 && grantUnitsMax(this.size, this.#isRemote) > 0) {
       this.#urgentKeys.add(key)
       this.#requestSync()
     }
     return remaining >= cost || nowMs < state.rejectUntilMs
+  }
+
+  /** Returns the granted units that will not expire before another grant can arrive. */
+  #lastingUnits(state: LeasedKey, nowMs: number): number {
+    return remainingUnits(state, this.#isRemote ? nowMs + REMOTE_RENEWAL_MS : nowMs)
   }
 
   waitMs(key: string, cost: number): number {
@@ -123,7 +141,11 @@ export class LeasedLimit implements LocalEvaluator {
     if (remainingUnits(state) >= cost) return 0
     if (cost > this.size) return Number.POSITIVE_INFINITY
     const nowMs = this.#environment.monotonicMs()
-    return Math.max(1, state.rejectUntilMs - nowMs, state.statusAtMs + state.status.retryAfterMs - nowMs)
+    return Math.max(
+      1,
+      this.#isRemote ? REMOTE_REQUEST_MS : state.rejectUntilMs - nowMs,
+      state.statusAtMs + state.status.retryAfterMs - nowMs,
+    )
   }
 
   charge(key: string, cost: number): null {
@@ -156,7 +178,7 @@ export class LeasedLimit implements LocalEvaluator {
 
   takeReports(countMax: number): readonly KeyUsageReport[] {
     const nowMs = this.#environment.monotonicMs()
-    const isReportDue = nowMs - this.#lastReportMs >= usageSyncIntervalMs(this.rule) / 2
+    const isReportDue = nowMs - this.#lastReportMs >= leaseMsOf(this.rule, this.#isRemote) / 2
     const reports: KeyUsageReport[] = []
     for (const key of isReportDue ? this.#keys.keys() : this.#urgentKeys) {
       if (reports.length === countMax) break
@@ -181,11 +203,12 @@ export class LeasedLimit implements LocalEvaluator {
   #buildReport(key: string, state: LeasedKey, nowMs: number): KeyUsageReport | null {
     retireGrants(state, nowMs)
     const { stats, finishedGrants, checkCount, requestedCost } = state
-    const syncMs = usageSyncIntervalMs(this.rule)
+    const syncMs = leaseMsOf(this.rule, this.#isRemote)
     const isExhausted = nowMs < state.rejectUntilMs
     const heldUnits = remainingUnits(state)
-    const demand = Math.ceil((requestedCost * syncMs) / Math.max(nowMs - state.lastReportMs, syncMs / 2))
-    const requestedUnits = checkCount > 1 && !isExhausted ? Math.max(0, demand - heldUnits) : 0
+    const periodMs = Math.max(nowMs - state.lastReportMs, this.#isRemote ? REMOTE_REQUEST_MS : syncMs / 2)
+    const demand = Math.ceil((requestedCost * syncMs) / periodMs) - this.#lastingUnits(state, nowMs)
+    const requestedUnits = checkCount > 1 && (this.#isRemote || !isExhausted) ? Math.max(0, demand) : 0
     state.checkCount = checkCount > 1 ? 1 : 0
     state.requestedCost = 0
     state.lastReportMs = nowMs
@@ -206,7 +229,7 @@ export class LeasedLimit implements LocalEvaluator {
     if (result.mode !== 'leased' || state === undefined) return
     const { grant, status } = result
     const nowMs = this.#environment.monotonicMs()
-    const syncMs = usageSyncIntervalMs(this.rule)
+    const syncMs = leaseMsOf(this.rule, this.#isRemote)
     state.status = status
     state.statusAtMs = nowMs
     if (grant !== null) {
@@ -214,8 +237,10 @@ export class LeasedLimit implements LocalEvaluator {
       // ends.
       state.grants.push({ id: grant.id, remaining: grant.amount, used: 0, expiresAtMs: sentMs + grant.ttlMs })
       state.lastGrantUnits = grant.amount
-    } else state.nextRequestMs = nowMs + syncMs / 4
-    if (!status.allowed)
+    } else state.nextRequestMs = nowMs + (this.#isRemote ? REMOTE_REQUEST_MS : syncMs / 4)
+    // An exhausted key keeps requesting quota from another cluster, so that its checks need not go there.
+    if (this.#isRemote) state.rejectUntilMs = status.allowed ? 0 : nowMs + REMOTE_RENEWAL_MS
+    else if (!status.allowed)
       state.rejectUntilMs = nowMs + Math.min(syncMs, Math.max(syncMs / 4, status.retryAfterMs))
   }
 }
@@ -238,8 +263,9 @@ function createKeyState(nowMs: number): LeasedKey {
   }
 }
 
-function remainingUnits({ grants }: LeasedKey): number {
-  return grants.reduce((sum, { remaining }) => sum + remaining, 0)
+/** Returns the unused units of a key's grants, or of those that are still valid at `atMs`. */
+function remainingUnits({ grants }: LeasedKey, atMs = Number.NEGATIVE_INFINITY): number {
+  return grants.reduce((sum, { remaining, expiresAtMs }) => sum + (expiresAtMs > atMs ? remaining : 0), 0)
 }
 
 /** Moves exhausted and expired grants to `finishedGrants`, for the next report. */

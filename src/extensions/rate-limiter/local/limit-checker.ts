@@ -2,12 +2,13 @@ import { getOrCreate } from '../../../base/collections.ts'
 import { fixedLimits, MemoryPool } from '../../../base/memory-pool.ts'
 import { isRejected, type Rejected } from '../../../state-machine/pending-requests.ts'
 import type { ServicePort } from '../../../state-machine/service/define-service.ts'
+import type { LinkedResource } from '../../../state-machine/service/linked-resource.ts'
 import { CHECK_WORK_PER_ITERATION_MAX, type CheckResult } from '../checks/evaluate-check.ts'
 import type { LimitCheck } from '../checks/limit-check.ts'
 import { limiterUnavailableMessage } from '../http/problems.ts'
 import { partitionOfLimitKey } from '../rules/key-partitioning.ts'
 import type { LimiterCommand, LimiterReply } from '../state/limiter-machine.ts'
-import { CachedDomain } from './cached-domain.ts'
+import { CachedDomain, type DomainOptions } from './cached-domain.ts'
 import {
   type CheckBatchResult,
   type CheckOrigin,
@@ -15,6 +16,7 @@ import {
   needsLeader,
   type PartitionResult,
 } from './check-sender.ts'
+import { LinkedDomain } from './linked-domain.ts'
 
 /** A batch of checks whose results are being collected. */
 interface OpenBatch {
@@ -48,12 +50,14 @@ const DOMAINS_MAX = 4_000
 
 /**
  * Entry point for rate limit checks from HTTP, gRPC and RESP. Decides a check locally if it can and all its
- * limits are `leased` or `eventual`. Forwards other checks to the leader of their domain or key.
+ * limits are `leased` or `eventual`. Forwards other checks to the leader of their domain or key. If a
+ * link names another cluster as the domain's home, that cluster takes the place of the leader.
  */
 export class LimitChecker {
   readonly #port: ServicePort<LimiterCommand, LimiterReply>
   readonly #sender: CheckSender
   readonly #domains = new Map<string, CachedDomain>()
+  readonly #linked = new WeakMap<LinkedResource, LinkedDomain>()
   readonly #usageMemory: MemoryPool
   readonly #reportMemory: MemoryPool
 
@@ -72,6 +76,8 @@ export class LimitChecker {
     checks: readonly LimitCheck[],
     origin: CheckOrigin,
   ): Promise<CheckBatchResult | Rejected> {
+    const home = this.#port.links.delegated.get(domain)
+    if (home !== undefined) return this.linkedDomain(home).check(checks, origin)
     const cached = this.#getOrCreateDomain(domain)
     cached?.markActive()
     if (cached?.isByKey !== false || cached.hasLocalLimits || checks.length > 1)
@@ -209,14 +215,32 @@ export class LimitChecker {
 
   /** Returns whether any limit of the check has `on_error: deny`, according to this broker's cached rules. */
   deniesOnError(domain: string, { target }: LimitCheck): boolean {
-    return this.#domains.get(domain)?.deniesOnError(target) ?? false
+    const home = this.#port.links.delegated.get(domain)
+    return (home ? this.linkedDomain(home).cached : this.#domains.get(domain))?.deniesOnError(target) ?? false
+  }
+
+  /** Returns this broker's state for a domain whose home is another cluster. */
+  linkedDomain(home: LinkedResource): LinkedDomain {
+    const linked = this.#linked.get(home) ?? new LinkedDomain(home, this.#optionsFor(home.name))
+    this.#linked.set(home, linked)
+    return linked
+  }
+
+  #optionsFor(name: string): DomainOptions {
+    const environment = this.#port.environment!
+    return {
+      port: this.#port,
+      environment,
+      sessionId: environment.randomBytes(16).toString('hex'),
+      account: this.#usageMemory.of(name),
+      reportAccount: this.#reportMemory.of(name),
+    }
   }
 
   #getOrCreateDomain(name: string): CachedDomain | null {
     const cached = this.#domains.get(name)
     if (cached !== undefined) return cached
-    const { environment } = this.#port
-    if (environment === null) return null
+    if (this.#port.environment === null) return null
     if (this.#domains.size >= DOMAINS_MAX) {
       // Clients can fill the cache by naming empty domains, so evict the idle entries.
       for (const [cachedName, domain] of this.#domains) {
@@ -226,13 +250,7 @@ export class LimitChecker {
       }
       if (this.#domains.size >= DOMAINS_MAX) return null
     }
-    const domain = new CachedDomain(name, {
-      port: this.#port,
-      environment,
-      sessionId: environment.randomBytes(16).toString('hex'),
-      account: this.#usageMemory.of(name),
-      reportAccount: this.#reportMemory.of(name),
-    })
+    const domain = new CachedDomain(name, this.#optionsFor(name))
     this.#domains.set(name, domain)
     return domain
   }

@@ -20,7 +20,7 @@ import {
 import type { KeyOverride, MeteredUsage } from './key-override.ts'
 import type { NotableOutcome } from './limit-event-buffer.ts'
 import { LimitOverrides } from './limit-overrides.ts'
-import { grantUnitsMax, OutstandingGrants } from './outstanding-grants.ts'
+import { grantUnitsMax, leaseMsOf, OutstandingGrants } from './outstanding-grants.ts'
 import { TopKeys } from './top-keys.ts'
 
 /** Queues an event for a rate limit's events topic: `count` checks of `key` had the given outcome. */
@@ -241,14 +241,15 @@ export class LeaderLimit<Memory extends ByteAccount = ByteAccount> implements Ch
     requestedUnits: number,
     heldUnits: number,
     nowMs: number,
+    isRemote = false,
   ): QuotaGrant | null {
     this.#grants ??= new OutstandingGrants(this.memory)
     if (this.waitMs(key, 1, null, nowMs) > 0 || this.#grants.isFull(key)) return null
     const { remaining } = this.status(key, 0, null, nowMs)
-    const amount = Math.min(requestedUnits, remaining, grantUnitsMax(this.size) - heldUnits)
+    const amount = Math.min(requestedUnits, remaining, grantUnitsMax(this.size, isRemote) - heldUnits)
     if (amount <= 0) return null
     const windowEndMs = this.usage.windowEndMs(nowMs)
-    const ttlMs = Math.min(usageSyncIntervalMs(this.rule), windowEndMs - nowMs)
+    const ttlMs = Math.min(leaseMsOf(this.rule, isRemote), windowEndMs - nowMs)
     const reportDeadlineMs = nowMs + ttlMs + REPORT_GRACE_MS
     this.#grants.add(id, { key, amount, windowEndMs, grantedAtMs: nowMs, reportDeadlineMs })
     return { id, amount, ttlMs }

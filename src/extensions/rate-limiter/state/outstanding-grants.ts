@@ -1,5 +1,6 @@
 import type { ByteAccount } from '../../../base/byte-account.ts'
 import { addTo } from '../../../base/collections.ts'
+import { type LimitRule, usageSyncIntervalMs } from '../rules/limit-rule.ts'
 
 /** The leader's record of quota that it leased to a broker for one key. */
 interface OutstandingGrant {
@@ -17,13 +18,21 @@ interface OutstandingGrant {
  * fails.
  */
 const GRANT_FRACTION_MAX = 0.02
+/** The fraction for a broker of another cluster, whose quota must last for several slow round trips. */
+const REMOTE_GRANT_FRACTION_MAX = 0.2
+const REMOTE_LEASE_MS_MIN = 1_000
+
+/** Returns how long a broker may use a grant. `isRemote` is true for a broker of another cluster. */
+export function leaseMsOf(rule: LimitRule, isRemote: boolean): number {
+  return Math.max(usageSyncIntervalMs(rule), isRemote ? REMOTE_LEASE_MS_MIN : 0)
+}
 
 /**
  * Returns the maximum units of a key's quota that one broker may lease from a limit of this size. If 0, the
  * leader decides every check.
  */
-export function grantUnitsMax(size: number): number {
-  return Math.floor(size * GRANT_FRACTION_MAX)
+export function grantUnitsMax(size: number, isRemote = false): number {
+  return Math.floor(size * (isRemote ? REMOTE_GRANT_FRACTION_MAX : GRANT_FRACTION_MAX))
 }
 
 /** Maximum outstanding grants per limit. */

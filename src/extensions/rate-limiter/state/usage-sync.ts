@@ -48,6 +48,8 @@ export interface UsageSyncRequest {
   /** The version of the sender's cached rules, or null if it has none. */
   readonly version: string | null
   readonly keys: readonly KeyUsageReport[]
+  /** The user who sent the request, if it comes from a broker of another cluster. */
+  readonly remoteUser?: string
 }
 
 /** A rate limit as another broker needs it to decide checks locally. */
@@ -83,11 +85,15 @@ export interface UsageSyncResponse {
 
 /** Maximum sessions tracked for deduplication. A broker has one session per cached domain. */
 const SESSIONS_MAX = 10_000
+/** Other clusters have separate sessions for each user, so that none can use or evict those of another. */
+const REMOTE_SESSIONS_MAX = 1_000
+const REMOTE_USERS_MAX = 256
 
 /** Handles brokers' rate limit usage reports on the leader. A retried report is counted only once. */
 export class UsageSyncHandler {
   /** The highest sequence number received, by session ID. */
   readonly #lastSequences = new Map<string, number>()
+  readonly #lastSequencesByUser = new Map<string, Map<string, number>>()
   /** The ID for the next grant of rate limit quota to a broker. Null until the first request. */
   #nextGrantId: number | null = null
 
@@ -97,15 +103,25 @@ export class UsageSyncHandler {
    */
   handle(
     limits: StateMap<string, LeaderLimit>,
-    { sessionId, sequence, keys }: UsageSyncRequest,
+    { sessionId, sequence, keys, remoteUser }: UsageSyncRequest,
     knownRevision: number,
     nowMs: number,
     random: () => number,
   ): readonly (KeySyncResult | null)[] {
-    const lastSequence = this.#lastSequences.get(sessionId) ?? 0
+    const isRemote = remoteUser !== undefined
+    const sequences = isRemote
+      ? (this.#lastSequencesByUser.get(remoteUser) ?? new Map<string, number>())
+      : this.#lastSequences
+    if (isRemote) setNewest(this.#lastSequencesByUser, remoteUser, sequences, REMOTE_USERS_MAX)
+    const lastSequence = sequences.get(sessionId) ?? 0
     // A retried request may arrive after later requests.
     const isNew = sequence > lastSequence
-    setNewest(this.#lastSequences, sessionId, Math.max(lastSequence, sequence), SESSIONS_MAX)
+    setNewest(
+      sequences,
+      sessionId,
+      Math.max(lastSequence, sequence),
+      isRemote ? REMOTE_SESSIONS_MAX : SESSIONS_MAX,
+    )
     // Start at a random ID to avoid collisions with another leader's grants.
     this.#nextGrantId ??= Math.floor(random() * 2 ** 52)
     return keys.map((report) => {
@@ -115,7 +131,7 @@ export class UsageSyncHandler {
       if (limit.rule.mode !== report.mode || limit.overrideOf(report.key) !== undefined) return null
       if (report.mode === 'eventual') return { mode: 'eventual', rows: limit.usage.rowsOf(report.key, nowMs) }
       const { key, requestedUnits, heldUnits } = report
-      const grant = limit.grantQuota(this.#nextGrantId!++, key, requestedUnits, heldUnits, nowMs)
+      const grant = limit.grantQuota(this.#nextGrantId!++, key, requestedUnits, heldUnits, nowMs, isRemote)
       const waitMs = limit.waitMs(key, 1, null, nowMs)
       return { mode: 'leased', grant, status: limit.status(key, waitMs, null, nowMs) }
     })

@@ -65,6 +65,7 @@ const WEBHOOK_NEEDS = 'alter webhook $, read topic $.in, write topic $.in.dlq'
 const OF_TENANT = { topics: ['$.out'], endpoint_settings: { dead_letter: '$.in.dlq', status_topic: '$.in' } }
 const TENANT_NEEDS = 'alter tenant $, read topic $.out, write topic $.in.dlq, write topic $.in'
 const schedule = (target: object, more: object = {}) => ({ pattern: YEARLY, target, ...more })
+const fromLink = (body: object) => ({ body: { ...body, cluster: 'other' }, error: '421' })
 const TO_TOPIC = { topic: '$.out', value: 'x' }
 
 export const EXPECTATIONS: readonly Expectation[] = [
@@ -351,6 +352,12 @@ export const EXPECTATIONS: readonly Expectation[] = [
       'write limit $',
       { body: { domain: '$', descriptors: [{ entries: [{ key: 'user', value: 'k' }] }] } },
     ],
+    ['POST /v1/limit-domains/$/checks', 'write limit $', fromLink({ checks: [] })],
+    [
+      'POST /v1/limit-domains/$/sync',
+      'write limit $',
+      fromLink({ sessionId: 's', sequence: 1, version: null, keys: [] }),
+    ],
     ['LIMIT.CHECK $/api k', 'write limit $'],
     ['/envoy.service.ratelimit.v3.RateLimitService/ShouldRateLimit $', 'write limit $'],
   ),
@@ -369,12 +376,7 @@ export const EXPECTATIONS: readonly Expectation[] = [
     ['GET /v1/counters/$/c/top', 'read counter $'],
     ['POST /v1/counters/$/c/quantiles', 'write counter $', { body: [2] }],
     ['GET /v1/counters/$/c/quantiles', 'read counter $'],
-    [
-      'POST /v1/counters/$/c/parts',
-      'write counter $',
-      { body: { origin: 'o', epoch: 1, up: '1', down: '0' } },
-    ],
-    ['GET /v1/counters/$/c/parts', 'read counter $'],
+    ['POST /v1/counter-namespaces/$/changes', 'read counter $', fromLink({ cursor: [] })],
     ['GET /v1/counter-namespaces/$', 'describe counter $'],
     ['PUT /v1/counter-namespaces/$', 'alter counter $', { body: { windows: true } }],
     ['PUT /v1/counter-namespaces/$', 'alter counter $, delete counter $', { body: { ttl: '1d' } }],

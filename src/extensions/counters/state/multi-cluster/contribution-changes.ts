@@ -4,17 +4,23 @@ import type { NamespaceState } from '../namespace-state.ts'
 import { StagedMap } from '../staged-map.ts'
 import {
   addToContribution,
-  type Contribution,
   type Contributions,
   contributionsBytes,
-  importContribution,
+  importContributions,
   NO_CONTRIBUTIONS,
   onTimeline,
   resetContributions,
 } from './contributions.ts'
 
-/** Merges another cluster's contribution to a counter. Repeated or late merges are harmless. */
-export type ContributionMerge = Readonly<{ kind: 'merge'; name: string; origin: string; part: Contribution }>
+/** Merges what another cluster knows of a counter. Repeated or late merges are harmless. */
+export interface ContributionMerge {
+  readonly kind: 'merge'
+  readonly name: string
+  /** `own` is the other cluster's copy of the local cluster's contribution. */
+  readonly parts: Contributions
+  /** The other cluster's distinct count, as a valid serialized HyperLogLog. */
+  readonly uniques?: Buffer
+}
 
 /** The staged per-cluster contributions of one counter. */
 interface StagedContributions {
@@ -29,7 +35,7 @@ interface StagedContributions {
 /** Stages the updates to per-cluster contributions for one batch of counter operations. */
 export class ContributionChanges {
   /**
-   * The epoch (reset generation) for this cluster's contributions to multi-cluster counters, if they start in
+   * The epoch for this cluster's contributions to multi-cluster counters, if they start in
    * this batch.
    */
   readonly #epoch: number
@@ -57,13 +63,23 @@ export class ContributionChanges {
 
   /**
    * Computes the result of merging another cluster's contribution, without staging it; call `set` to do so.
-   * `growthBytes` is the extra memory needed. See `importContribution`.
+   * `growthBytes` is the extra memory needed. See `importContributions`.
    */
-  previewMerge(namespace: string, stored: NamespaceState | undefined, change: ContributionMerge) {
-    const { name, origin, part } = change
-    const before = this.#find(namespace, stored, name)?.parts
-    const merged = importContribution(before ?? NO_CONTRIBUTIONS, origin, part)
-    return { ...merged, growthBytes: contributionsBytes(merged.parts) - contributionsBytes(before) }
+  previewMerge(
+    namespace: string,
+    stored: NamespaceState | undefined,
+    change: ContributionMerge,
+    value?: Int64,
+  ) {
+    const before = this.#find(namespace, stored, change.name)?.parts
+    const local = { epoch: this.#epoch, timeline: this.#timeline }
+    const merged = importContributions(before ?? NO_CONTRIBUTIONS, value, change.parts, local)
+    return {
+      ...merged,
+      growthBytes: contributionsBytes(merged.parts) - contributionsBytes(before),
+      /** Positive if the other cluster has seen more resets, and negative if it has seen fewer. */
+      resetLead: (change.parts.resetCount ?? 0) - (before?.resetCount ?? 0),
+    }
   }
 
   set(namespace: string, name: string, parts: Contributions): void {
@@ -73,7 +89,7 @@ export class ContributionChanges {
   /** Resets the per-cluster contributions of a counter that was reset to 0. */
   reset(namespace: string, stored: NamespaceState | undefined, name: string): void {
     const staged = this.#find(namespace, stored, name)
-    if (staged !== null) this.set(namespace, name, resetContributions(staged.parts, this.#epoch))
+    if (staged !== null) this.set(namespace, name, resetContributions(staged.parts))
   }
 
   delete(namespace: string, _stored: NamespaceState | undefined, name: string): void {

@@ -3,22 +3,23 @@ import { expectCheckpointEquivalence } from '../../../../../test/support/checker
 import { seededRandom } from '../../../../../test/support/data/seeded-random.ts'
 import { fakeServiceContext } from '../../../../../test/support/fakes/service-context.ts'
 import { limitedMemory } from '../../../../../test/support/fakes/service-memory-budget.ts'
-import { CounterFixture } from '../../../../../test/support/fixtures/counter-fixture.ts'
-import { AuxiliaryStore } from '../auxiliary-store.ts'
-import { CounterChangeBatch } from '../counter-change-batch.ts'
-import type { CounterReply } from '../counter-command.ts'
-import { type CounterEvent, counterCodec } from '../counter-event.ts'
+import { CounterFixture, mergeOf } from '../../../../../test/support/fixtures/counter-fixture.ts'
+import { elementHash } from '../../../../base/sketch/element-hash.ts'
+import { HyperLogLog } from '../../../../base/sketch/hyperloglog.ts'
+import { toShared } from '../../http/changes-route.ts'
+import { toMerge } from '../../worker/counter-puller.ts'
+import type { CounterChange } from '../counter-change-batch.ts'
+import type { CounterEvent } from '../counter-event.ts'
 import { CounterMachine } from '../counter-machine.ts'
-import { MemoryReservations } from '../memory-reservations.ts'
-import { NamespaceState } from '../namespace-state.ts'
-import { SketchChanges, SketchStore } from '../sketches/sketch-store.ts'
 import { type Contribution, mergeContribution } from './contributions.ts'
+import type { ExportReply } from './export-changes.ts'
 
 const HUGE = '123456789012345678901234567890'
 
 function randomPart(random: () => number): Contribution {
   const amount = () => (random() < 0.1 ? HUGE : Math.floor(random() * 5))
-  return { epoch: Math.floor(random() * 3), up: amount(), down: amount() }
+  const totals = () => ({ up: amount(), down: amount() })
+  return { epoch: Math.floor(random() * 3), ...totals(), ...(random() < 0.5 && { cleared: totals() }) }
 }
 
 it('merging counter parts is commutative, associative and idempotent', () => {
@@ -34,183 +35,242 @@ it('merging counter parts is commutative, associative and idempotent', () => {
   }
 })
 
-/** A cluster with one counter. */
+let feedCount = 0
+
+/** A cluster with one partition. Its methods use the counter `home`. */
 class Cluster extends CounterFixture {
-  /** The counter's namespace, rebuilt from the event log. */
-  get namespace(): NamespaceState {
-    const known = new NamespaceState('web', limitedMemory(0).state.of(null))
-    const keeper = new AuxiliaryStore(0)
-    for (const event of this.events)
-      if (event.kind === 'counted') for (const [name, value] of event.counts) known.counts.set(name, value)
-      else keeper.apply(event, known)
-    return known
+  readonly origin: string
+  readonly #cursors = new Map<string, string>()
+
+  constructor(origin: string, machine?: CounterMachine) {
+    super(machine)
+    this.origin = origin
   }
 
-  add(by: number): void {
-    this.change({ kind: 'add', name: 'home', by })
+  override get context() {
+    return { ...super.context, uniqueId: () => `feed-${feedCount++}` }
+  }
+
+  /** Returns the cluster that a restore of the first `eventCount` events creates. */
+  restored(eventCount: number): Cluster {
+    const copy = new Cluster(this.origin, new CounterMachine(undefined, undefined, 250_000))
+    for (const event of this.events.slice(0, eventCount)) copy.machine.apply(event)
+    return copy
+  }
+
+  add(by: number, name = 'home'): void {
+    this.change({ kind: 'add', name, by })
+  }
+
+  see(element: string): void {
+    this.change({
+      kind: 'sketch-update',
+      name: 'home',
+      sketch: 'uniques',
+      key: elementHash(Buffer.from(element)),
+      by: 1,
+    })
   }
 
   clear(kind: 'reset' | 'delete'): void {
     this.change({ kind, name: 'home' })
   }
 
-  merge(origin: string, part: Contribution): void {
-    this.change({ kind: 'merge', name: 'home', origin, part })
+  export(cursor = '', bytesMax = 1e6): ExportReply {
+    return this.execute({ kind: 'export', namespace: 'web', cursor, bytesMax }) as ExportReply
   }
 
-  get own(): Contribution {
-    const reply = this.execute({ kind: 'parts', namespace: 'web', name: 'home' })
-    return (reply as Extract<CounterReply, { parts: unknown }>).parts!.own!
+  /** Returns the merges for what has changed in `source` since the previous call. */
+  read(source: Cluster): CounterChange[] {
+    const { exported, cursor } = source.export(this.#cursors.get(source.origin))
+    this.#cursors.set(source.origin, cursor)
+    return exported.map((counter) => toMerge(toShared(counter, source.origin), this.origin))
+  }
+
+  get #found() {
+    const query = { namespace: 'web', name: 'home', source: null, windowS: null, sketch: 'uniques' } as const
+    return this.machine.query(query, fakeServiceContext())
   }
 
   get value() {
-    const query = { namespace: 'web', name: 'home', source: null, windowS: null }
-    return this.machine.query(query, fakeServiceContext()).value
+    return this.#found.value
+  }
+
+  get uniques(): number {
+    return Math.round(HyperLogLog.decode(this.#found.encoded!).estimate())
   }
 }
 
-describe('cross-cluster counters', () => {
-  it('converge on the total despite late, duplicated and reordered merges', () => {
-    const random = seededRandom(11)
-    for (let round = 0; round < 30; round++) {
-      const clusters = [new Cluster(), new Cluster(), new Cluster()]
-      const own = [1, 2, 3]
-      for (const [index, cluster] of clusters.entries()) cluster.add(own[index]!)
-      const sent: { readonly from: number; readonly part: Contribution }[] = []
-      for (let step = 0; step < 60; step++) {
-        const from = Math.floor(random() * 3)
-        const by = Math.floor(random() * 9) - 4
-        clusters[from]!.add(by)
-        own[from]! += by
-        sent.push({ from, part: clusters[from]!.own })
-        const late = sent[Math.floor(random() * sent.length)]!
-        const to = (late.from + 1 + Math.floor(random() * 2)) % 3
-        clusters[to]!.merge(`cluster-${late.from}`, late.part)
+const threeClusters = () => [new Cluster('a'), new Cluster('b'), new Cluster('c')] as const
+
+/** Exchanges changes until there are none, and returns each cluster's value. */
+function settle(...clusters: readonly Cluster[]) {
+  for (let round = 0, isQuiet = false; !isQuiet; round++) {
+    expect(round).toBeLessThan(10)
+    isQuiet = true
+    for (const to of clusters)
+      for (const from of clusters.filter((other) => other !== to)) {
+        const merges = to.read(from)
+        to.change(...merges)
+        isQuiet &&= merges.length === 0
       }
-      for (const [from, { own: part }] of clusters.entries())
-        for (const [to, cluster] of clusters.entries())
-          if (to !== from) cluster.merge(`cluster-${from}`, part)
-      const sum = own.reduce((all, one) => all + one)
-      expect(clusters.map(({ value }) => value)).toEqual([sum, sum, sum])
-    }
+  }
+  return clusters.map(({ value }) => value)
+}
+
+describe('counters of linked clusters', () => {
+  it.each(['increments', 'resets', 'deletions'])(
+    'converge despite late and repeated merges of %s',
+    (kind) => {
+      const random = seededRandom(11)
+      for (let round = 0; round < 20; round++) {
+        const clusters = threeClusters()
+        const pick = () => clusters[Math.floor(random() * 3)]!
+        const sent: { readonly to: Cluster; readonly merges: CounterChange[] }[] = []
+        let sum = 0
+        for (let step = 0; step < 40; step++) {
+          const [from, to, by] = [pick(), pick(), Math.floor(random() * 9) - 4]
+          for (const cluster of clusters) cluster.nowS++
+          if (kind !== 'increments' && random() < 0.1) from.clear(kind === 'resets' ? 'reset' : 'delete')
+          from.add(by)
+          from.see(`${step}`)
+          sum += by
+          if (to !== from) sent.push({ to, merges: to.read(from) })
+          const late = sent[Math.floor(random() * sent.length)]
+          late?.to.change(...late.merges)
+        }
+        for (const { to, merges } of sent) to.change(...merges)
+        settle(...clusters)
+        const [value, uniques] = kind === 'increments' ? [sum, 40] : [clusters[0].value, clusters[0].uniques]
+        for (const cluster of clusters) expect([cluster.value, cluster.uniques]).toEqual([value, uniques])
+      }
+    },
+  )
+
+  it('count an increment that shares a batch with the first merge', () => {
+    const [a, b] = threeClusters()
+    a.add(5)
+    b.change(...b.read(a), { kind: 'add', name: 'home', by: 2 })
+    expect(settle(a, b)).toEqual([7, 7])
   })
 
-  it('write no events for duplicate or stale parts', () => {
-    const local = new Cluster()
-    local.merge('there', { epoch: 1, up: 5, down: 0 })
-    const { length } = local.events
-    local.merge('there', { epoch: 1, up: 5, down: 0 })
-    local.merge('there', { epoch: 1, up: 4, down: 0 })
-    expect([local.value, local.events.length]).toEqual([5, length])
+  it('apply a reset everywhere, and keep the increments that it has not seen', () => {
+    const [a, b, c] = threeClusters()
+    for (const cluster of [a, b, c]) cluster.add(10)
+    b.see('old')
+    settle(a, b, c)
+    b.add(3)
+    a.clear('reset')
+    c.clear('reset')
+    a.see('new')
+    expect(settle(a, b, c)).toEqual([3, 3, 3])
+    expect([a.uniques, b.uniques, c.uniques]).toEqual([1, 1, 1])
   })
 
-  it('update existing parts but reject new ones when memory is exhausted', () => {
-    const local = new Cluster()
-    local.merge('there', { epoch: 1, up: 5, down: 0 })
-    const known = new Map([['web', local.namespace]])
-    const memory = new MemoryReservations(limitedMemory(0).state, known)
-    const sketches = new SketchChanges(new SketchStore(), memory)
-    const changes = new CounterChangeBatch(
-      known,
-      memory,
-      new AuxiliaryStore(0).createChanges(fakeServiceContext(), true, memory),
-      sketches,
-    )
-    const merge = (name: string, origin: string) =>
-      changes.stage('web', { kind: 'merge', name, origin, part: { epoch: 1, up: 7, down: 0 } }, 0)
-    expect(merge('home', 'there')).toEqual({ value: 7 })
-    expect([merge('home', 'elsewhere'), merge('about', 'there')]).toMatchObject([
-      { error: 'limit-exceeded' },
-      { error: 'limit-exceeded' },
-    ])
+  it("stay deleted until another cluster changes them, and then lack the deleting cluster's share", () => {
+    const [a, b] = threeClusters()
+    a.add(100)
+    b.add(1)
+    settle(a, b)
+    a.clear('delete')
+    expect(settle(a, b)).toEqual([null, 101])
+    b.add(1)
+    expect(settle(a, b)).toEqual([2, 2])
   })
 
-  it('flush merges from many clusters before the events exceed the batch size', () => {
-    const local = new Cluster()
-    const origins = Array.from({ length: 100 }, (_, index) => `${index}`.padStart(249, 'o'))
-    const part = { epoch: 1_790_000_000_000, up: 2 ** 52, down: 2 ** 52 }
-    const mergeAll = (names: readonly string[]) => {
-      for (const name of names)
-        local.change(...origins.map((origin) => ({ kind: 'merge', name, origin, part }) as const))
-    }
-    mergeAll(Array.from({ length: 300 }, (_, index) => `${index}`))
-    let events: readonly CounterEvent[] = []
-    for (let name = 0; name < 300 && events.length === 0; name++) {
-      const later = {
-        kind: 'merge',
-        name: `${name}`,
-        origin: origins[0]!,
-        part: { ...part, epoch: 2 ** 42 },
-      } as const
-      ;({ events } = local.machine.decide(
-        { kind: 'change', namespace: 'web', changes: [later] },
-        name,
-        fakeServiceContext(),
-      ))
-    }
-    expect(events.length).toBeGreaterThan(0)
-    const byteLength = events.reduce((bytes, event) => bytes + counterCodec.encode(event).value!.length, 0)
-    expect(byteLength).toBeLessThan(6 * 1024 * 1024)
+  it('return to a restored cluster what it has lost, also if only one other cluster has it', () => {
+    const [a, b, c] = threeClusters()
+    a.add(80)
+    settle(a, b, c)
+    const backup = a.events.length
+    a.add(20)
+    b.change(...b.read(a))
+    const restored = a.restored(backup)
+    restored.add(5)
+    expect(settle(restored, b, c)).toEqual([105, 105, 105])
+    // The old primary is still running, and adds to its own timeline.
+    a.change(...a.read(b))
+    a.add(1)
+    b.change(...b.read(a))
+    expect(settle(restored, b, c)).toEqual([106, 106, 106])
   })
 
-  it('propagate a reset, which a stale part cannot undo', () => {
-    const [local, remote] = [new Cluster(), new Cluster()]
-    remote.add(100)
-    const old = remote.own
-    local.add(1)
-    local.merge('there', old)
-    remote.clear('reset')
-    remote.add(5)
-    local.merge('there', remote.own)
-    local.merge('there', old)
-    expect(local.value).toBe(6)
-    local.clear('reset')
-    local.merge('there', remote.own)
-    expect(local.value).toBe(0)
-    remote.add(2)
-    local.merge('there', remote.own)
-    expect(local.value).toBe(2)
-    remote.clear('reset')
-    local.merge('there', remote.own)
-    expect(local.value).toBe(0)
-    expect(local.own).toMatchObject({ up: 0, down: 0 })
+  it.each([
+    ['lacks the counter', 0, 100],
+    ['is older than the link', 1, 80],
+  ])('count nothing twice after the restore of a backup that %s', (_, eventCount, total) => {
+    const [a, b] = threeClusters()
+    a.add(80)
+    a.add(20)
+    settle(a, b)
+    const restored = a.restored(eventCount)
+    restored.nowS = 2
+    expect(settle(restored, b)).toEqual([total, total])
   })
 
-  it('treat a deleted and recreated remote counter as new', () => {
-    const [local, remote] = [new Cluster(), new Cluster()]
-    remote.add(100)
-    local.merge('there', remote.own)
-    remote.clear('delete')
-    remote.add(3)
-    local.merge('there', remote.own)
-    expect(local.value).toBe(3)
+  it('write no events for duplicate or stale contributions', () => {
+    const [a] = threeClusters()
+    a.change(mergeOf('home', 'b', { epoch: 1, up: 5, down: 0 }))
+    const { length } = a.events
+    for (const up of [5, 4]) a.change(mergeOf('home', 'b', { epoch: 1, up, down: 0 }))
+    expect([a.value, a.events.length]).toEqual([5, length])
   })
 
   it('ignore a merge that would overflow 64 bits', () => {
-    const local = new Cluster()
-    local.add(5)
-    local.merge('there', { epoch: 1, up: HUGE, down: 0 })
-    expect(local.value).toBe(5)
-    local.merge('there', { epoch: 1, up: HUGE, down: HUGE })
-    local.merge('there', { epoch: 1, up: HUGE, down: 0 })
-    expect(local.value).toBe(5)
+    const [a] = threeClusters()
+    a.add(5)
+    a.change(mergeOf('home', 'b', { epoch: 1, up: HUGE, down: 0 }))
+    expect(a.value).toBe(5)
+  })
+
+  it('update existing contributions, but track no new ones, when memory is exhausted', () => {
+    const a = new Cluster('a', new CounterMachine(undefined, limitedMemory(100_000)))
+    a.change(mergeOf('home', 'b', { epoch: 1, up: 5, down: 0 }))
+    for (let index = 0; index < 1_000; index++) a.add(1, `${index}`)
+    a.change(
+      mergeOf('home', 'b', { epoch: 1, up: 7, down: 0 }),
+      mergeOf('home', 'c', { epoch: 1, up: 9, down: 0 }),
+    )
+    expect(a.value).toBe(7)
+    const page = a.export()
+    expect(page).toMatchObject({ exported: [{ name: 'home' }], limit: expect.stringContaining('memory') })
+    for (let index = 1; index < 1_000; index++) a.change({ kind: 'delete', name: `${index}` })
+    expect(a.export(page.cursor)).toMatchObject({ exported: [{ name: '0' }], limit: null })
   })
 })
 
-it('restores the same counter parts from a checkpoint taken at any point', () => {
-  const local = new Cluster()
-  local.add(7)
-  local.merge('there', { epoch: 3, up: 5, down: 1 })
-  expect(local.own).toMatchObject({ up: 7 })
-  local.add(-2)
-  local.clear('reset')
-  local.merge('there', { epoch: 3, up: 6, down: 1 })
-  local.clear('delete')
-  local.add(1)
-  const { events } = local
-  const observe = (machine: CounterMachine) => {
-    const command = { kind: 'parts', namespace: 'web', name: 'home' } as const
-    return machine.decide(command, 0, fakeServiceContext()).replies
+it('the feed lists every counter after its last change, in pages, while counters change', () => {
+  const random = seededRandom(3)
+  const [a] = threeClusters()
+  for (let index = 0; index < 50; index++) a.add(1, `n ${index}`)
+  const unlisted = new Set(Array.from({ length: 50 }, (_, index) => `n ${index}`))
+  let page = { cursor: 'invalid', hasMore: true }
+  for (let step = 0; step < 200 || page.hasMore; step++) {
+    const name = `n ${Math.floor(random() * 60)}`
+    if (step < 200 && random() < 0.2 && unlisted.delete(name)) a.change({ kind: 'delete', name })
+    else if (step < 200 && unlisted.add(name)) a.add(1, name)
+    const { exported, ...next } = a.export(page.cursor, 300)
+    expect(exported.length).toBeLessThanOrEqual(2)
+    for (const counter of exported) expect(unlisted.delete(counter.name)).toBe(true)
+    page = next
   }
-  expectCheckpointEquivalence<CounterEvent, CounterMachine>(() => new CounterMachine(), events, observe)
+  expect(unlisted).toEqual(new Set())
+})
+
+it('restores the same contributions from a checkpoint taken at any point', () => {
+  const [a, b] = threeClusters()
+  a.add(7)
+  b.add(4)
+  settle(a, b)
+  a.add(-2)
+  a.clear('reset')
+  b.add(1)
+  settle(a, b)
+  a.clear('delete')
+  a.add(1)
+  const observe = (machine: CounterMachine) => {
+    const command = { kind: 'export', namespace: 'web', cursor: '', bytesMax: 1e6 } as const
+    return (machine.decide(command, 0, fakeServiceContext()).replies![0]!.reply as ExportReply).exported
+  }
+  expectCheckpointEquivalence<CounterEvent, CounterMachine>(() => new CounterMachine(), a.events, observe)
 })

@@ -3,55 +3,54 @@ import { sumBy } from '../../../../base/collections.ts'
 /** An integer of any size: a number if it is a safe integer, otherwise a decimal string. */
 type Amount = number | string
 
-/**
- * One cluster's contribution to a multi-cluster counter (a PN-counter CRDT), called a "part" in the HTTP API.
- * The totals of increments (`up`) and decrements (`down`) only grow within an epoch.
- */
-export interface Contribution {
-  /** Increases when the contributing cluster resets the counter. Each epoch starts from zero. */
-  readonly epoch: number
+/** The sums of the positive increments and of the negative ones, as an absolute value. */
+interface Totals {
   readonly up: Amount
   readonly down: Amount
+}
+
+/**
+ * One cluster's contribution to a multi-cluster counter (a PN-counter CRDT). Its totals only grow within an
+ * epoch.
+ */
+export interface Contribution extends Totals {
+  /** Increases when the contributing cluster deletes and recreates the counter. Each epoch starts from zero. */
+  readonly epoch: number
+  /** The totals that a reset in any cluster has removed from the counter's value. */
+  readonly cleared?: Totals | undefined
   /**
    * The shares of the totals that were counted after each restore or unsafe recovery, oldest first. Totals
    * move back at such an event, but each timeline's share only grows. The rest belongs to timeline 0.
    */
-  readonly timelines?: readonly TimelineTotals[]
+  readonly timelines?: readonly TimelineTotals[] | undefined
 }
 
 /** The totals that a cluster has counted on one timeline; see `timelineOf`. */
-interface TimelineTotals {
+interface TimelineTotals extends Totals {
   readonly timeline: number
-  readonly up: Amount
-  readonly down: Amount
 }
 
+/** The maximum number of other clusters that can contribute to one counter. */
+export const ORIGINS_MAX = 100
 /** The maximum number of timelines that a counter can import. */
 export const TIMELINES_MAX = 100
 
-/** A contribution to a counter that was merged from another cluster. */
-interface ImportedContribution extends Contribution {
-  /**
-   * The other cluster's net total for this counter when the counter was last reset locally. Only the change
-   * since then counts.
-   */
-  readonly base: Amount
-}
+/** Contributions by origin: the first cluster ID in the contributing cluster's lineage. */
+export type ByOrigin = readonly (readonly [origin: string, part: Contribution])[]
 
 /** The contributions of the local cluster and of other clusters to one counter. */
 export interface Contributions {
-  /**
-   * The local cluster's increment and decrement totals for a multi-cluster counter, or null until a client
-   * first requests them.
-   */
+  /** Null until the counter is first exchanged with another cluster. */
   readonly own: Contribution | null
-  readonly imported: readonly (readonly [origin: string, part: ImportedContribution])[]
+  readonly imported: ByOrigin
+  /** Increases with each reset. A distinct count is merged only with one that has seen as many resets. */
+  readonly resetCount?: number
 }
 
 export const NO_CONTRIBUTIONS: Contributions = { own: null, imported: [] }
 
 /** Returns `a + sign * b` without loss of precision. */
-export function addAmounts(a: Amount, b: Amount, sign: 1 | -1 = 1): Amount {
+function addAmounts(a: Amount, b: Amount, sign: 1 | -1 = 1): Amount {
   const sum = Number(a) + sign * Number(b)
   if (typeof a === 'number' && typeof b === 'number' && Number.isSafeInteger(sum)) return sum + 0
   const exact = BigInt(a) + BigInt(sign) * BigInt(b)
@@ -69,16 +68,22 @@ export function mergeContribution(a: Contribution, b: Contribution): Contributio
   if (a.epoch !== b.epoch) return (latestTimeline(a) - latestTimeline(b) || a.epoch - b.epoch) > 0 ? a : b
   const merged = new Map<number, TimelineTotals>()
   for (const totals of [...splitByTimeline(a), ...splitByTimeline(b)]) {
-    const { timeline, up, down } = merged.get(totals.timeline) ?? totals
-    merged.set(timeline, { timeline, up: maxAmount(up, totals.up), down: maxAmount(down, totals.down) })
+    const { timeline } = totals
+    merged.set(timeline, { timeline, ...maxTotals(merged.get(timeline) ?? totals, totals) })
   }
   const all = [...merged.values()].sort((first, second) => first.timeline - second.timeline)
+  const cleared = a.cleared && b.cleared ? maxTotals(a.cleared, b.cleared) : (a.cleared ?? b.cleared)
   return {
     epoch: a.epoch,
     up: sumOf(all, 'up'),
     down: sumOf(all, 'down'),
     ...(all.length > 1 && { timelines: all.slice(1) }),
+    ...(cleared && { cleared }),
   }
+}
+
+function maxTotals(a: Totals, b: Totals): Totals {
+  return { up: maxAmount(a.up, b.up), down: maxAmount(a.down, b.down) }
 }
 
 function latestTimeline({ timelines }: Contribution): number {
@@ -115,68 +120,82 @@ export function addToContribution(part: Contribution, by: Amount): Contribution 
   }
 }
 
-function addToTotals<Totals extends Pick<Contribution, 'up' | 'down'>>(part: Totals, by: Amount): Totals {
+function addToTotals<Part extends Totals>(part: Part, by: Amount): Part {
   if (BigInt(by) >= 0n) return { ...part, up: addAmounts(part.up, by) }
   return { ...part, down: addAmounts(part.down, by, -1) }
 }
 
-function netAmount({ up, down }: Contribution): Amount {
+function netAmount({ up, down }: Totals): Amount {
   return addAmounts(up, down, -1)
 }
 
-/** Returns how much of a counter's current value comes from other clusters. */
-function importedTotal({ imported }: Contributions): Amount {
-  return imported.reduce<Amount>((sum, [, part]) => addAmounts(sum, netSinceReset(part)), 0)
+/** Returns the counter value that the contributions add up to. */
+function totalOf({ own, imported }: Contributions): Amount {
+  const add = (sum: Amount, part: Contribution) =>
+    addAmounts(addAmounts(sum, netAmount(part)), part.cleared ? netAmount(part.cleared) : 0, -1)
+  return imported.reduce((sum, [, part]) => add(sum, part), own === null ? 0 : add(0, own))
 }
 
-function netSinceReset(part: ImportedContribution): Amount {
-  return addAmounts(netAmount(part), part.base, -1)
+function isSame(a: Contribution | null | undefined, b: Contribution): boolean {
+  const textOf = (part: Contribution) =>
+    [part.epoch, part.up, part.down, part.cleared?.up, part.cleared?.down, latestTimeline(part)].join()
+  return !!a && textOf(a) === textOf(b)
 }
 
 /**
- * Merges the contribution of cluster `origin` into a counter's contributions. Returns the new contributions
- * and the change `by` in the counter's value. `hasChanged` is false if the merge brought no new information.
+ * Merges what another cluster knows of a counter. Returns the new contributions and the change `by` in the
+ * counter's value. `hasChanged` is false if the merge brought no new information.
+ * @param value The counter's value, or undefined if it does not exist.
+ * @param local The local timeline, and the epoch for a new local contribution.
  */
-export function importContribution(
-  parts: Contributions,
-  origin: string,
-  incoming: Contribution,
+export function importContributions(
+  stored: Contributions,
+  value: Amount | undefined,
+  incoming: Contributions,
+  local: { readonly epoch: number; readonly timeline: number },
 ): { readonly parts: Contributions; readonly by: Amount; readonly hasChanged: boolean } {
-  const stored = parts.imported.find(([name]) => name === origin)?.[1]
-  const others = parts.imported.filter(([name]) => name !== origin)
-  const next = stored === undefined ? incoming : mergeContribution(stored, incoming)
-  const part = { ...next, base: stored?.epoch === next.epoch ? stored.base : 0 }
-  const by = addAmounts(netSinceReset(part), stored === undefined ? 0 : netSinceReset(stored), -1)
-  const { epoch, up, down } = stored ?? { epoch: next.epoch, up: 0, down: 0 }
-  const hasChanged = epoch !== next.epoch || up !== next.up || down !== next.down
-  return { parts: { ...parts, imported: [...others, [origin, part]] }, by, hasChanged }
+  const { timeline } = local
+  // A later timeline belongs to a restored copy of this cluster, whose totals this one must not add to.
+  const echo = incoming.own !== null && latestTimeline(incoming.own) <= timeline ? incoming.own : null
+  // If a restore lost the whole counter, continue its epoch. If it was deleted here, a new epoch replaces it.
+  const isLost = value === undefined && echo !== null && latestTimeline(echo) < timeline
+  const before = withLocalContribution(stored, value ?? 0, isLost ? echo.epoch : local.epoch)
+  const own = onTimeline(
+    echo?.epoch === before.own.epoch ? mergeContribution(before.own, echo) : before.own,
+    timeline,
+  )
+  const resetCount = Math.max(stored.resetCount ?? 0, incoming.resetCount ?? 0)
+  let hasChanged =
+    !isSame(stored.own && onTimeline(stored.own, timeline), own) || resetCount > (stored.resetCount ?? 0)
+  const imported = new Map(stored.imported)
+  for (const [origin, part] of incoming.imported) {
+    const known = imported.get(origin)
+    const merged = mergeContribution(known ?? part, part)
+    hasChanged ||= !isSame(known, merged)
+    imported.set(origin, merged)
+  }
+  const parts = { own, imported: [...imported], resetCount }
+  return { parts, by: addAmounts(totalOf(parts), totalOf(before), -1), hasChanged }
 }
 
-/**
- * Returns a counter's contributions after a local reset. Amounts imported earlier do not count again if a
- * merge repeats them. `epoch` is the minimum new epoch of the local contribution.
- */
-export function resetContributions({ own, imported }: Contributions, epoch: number): Contributions {
+/** Returns a counter's contributions after a reset, which clears what this cluster has seen of each of them. */
+export function resetContributions({ own, imported, resetCount = 0 }: Contributions): Contributions {
+  const clear = (part: Contribution) => ({ ...part, cleared: { up: part.up, down: part.down } })
   return {
-    own: own === null ? null : { epoch: Math.max(epoch, own.epoch + 1), up: 0, down: 0 },
-    imported: imported.map(([origin, part]) => [origin, { ...part, base: netAmount(part) }]),
+    own: own && clear(own),
+    imported: imported.map(([origin, part]) => [origin, clear(part)]),
+    resetCount: resetCount + 1,
   }
 }
 
-/**
- * Returns a counter's contributions with the local one initialized to the share of `value` that did not come
- * from other clusters.
- */
-export function withLocalContribution(parts: Contributions, value: Amount, epoch: number): Contributions {
-  return {
-    ...parts,
-    own: addToContribution({ epoch, up: 0, down: 0 }, addAmounts(value, importedTotal(parts), -1)),
-  }
+/** Returns a counter's contributions with a local one. If it is new, it starts at `epoch` with all of `value`. */
+export function withLocalContribution(parts: Contributions, value: Amount, epoch: number) {
+  return { ...parts, own: parts.own ?? addToContribution({ epoch, up: 0, down: 0 }, value) }
 }
 
-/** Returns the estimated memory of a counter's per-cluster contributions in bytes. */
+/** Returns the estimated memory in bytes of a counter's contributions and its entry in the `ChangeFeed`. */
 export function contributionsBytes(parts: Contributions | undefined): number {
   if (parts === undefined) return 0
   const bytesOf = (part: Contribution | null) => (part?.timelines?.length ?? 0) * 200
-  return 200 + bytesOf(parts.own) + sumBy(parts.imported, ([, part]) => 250 + bytesOf(part))
+  return 400 + bytesOf(parts.own) + sumBy(parts.imported, ([, part]) => 350 + bytesOf(part))
 }

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { expectCheckpointEquivalence } from '../../../../../test/support/checkers/checkpoint-equivalence.ts'
 import { fakeServiceContext } from '../../../../../test/support/fakes/service-context.ts'
-import { CounterFixture } from '../../../../../test/support/fixtures/counter-fixture.ts'
+import { CounterFixture, mergeOf } from '../../../../../test/support/fixtures/counter-fixture.ts'
 import type { CounterEvent } from '../counter-event.ts'
 import { CounterMachine } from '../counter-machine.ts'
 
@@ -72,15 +72,12 @@ describe('namespace TTL', () => {
   it('expires a counter that receives only unchanged parts from another cluster', () => {
     const fixture = new MachineFixture()
     fixture.configure({ ttl: '10m' })
-    const merge = (up: number) =>
-      fixture.change({ kind: 'merge', name: 'fans', origin: 'berlin', part: { epoch: 1, up, down: 0 } })
+    const merge = (up: number) => fixture.change(mergeOf('fans', 'berlin', { epoch: 1, up, down: 0 }))
     for (let minute = 0; minute < 11; minute++) {
       merge(5)
       expect(fixture.read('fans')[0]).toBe(5)
       fixture.advance(60)
     }
-    expect(fixture.read('fans')[0]).toBe(null)
-    merge(0)
     expect(fixture.read('fans')[0]).toBe(null)
     merge(6)
     expect(fixture.read('fans')[0]).toBe(6)
