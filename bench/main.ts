@@ -36,6 +36,7 @@ import { rateLimitsSuite } from './suites/rate-limits.ts'
 import { movesSuite } from './suites/reassignments.ts'
 import { recordsSuite } from './suites/record-validation.ts'
 import { recoverySuite } from './suites/recovery.ts'
+import { regionsSuite } from './suites/regions.ts'
 import { schedulesSuite } from './suites/schedules.ts'
 import { securitySuite } from './suites/security.ts'
 import { serviceScalingSuite } from './suites/service-scaling.ts'
@@ -73,6 +74,7 @@ const SUITES: readonly Suite[] = [
   countersSuite,
   keyspaceSuite,
   keyspaceFailoverSuite,
+  regionsSuite,
   locksSuite,
   middlewareSuite,
   quotasSuite,
