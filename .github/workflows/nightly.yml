@@ -72,6 +72,7 @@ jobs:
           - storage --runs 20
           - effects --runs 20000
           - webhooks --runs 5000
+          - links --runs 200
           - schedules
           - sessions --runs 1000
           - fuzz --minutes 20 --untimed

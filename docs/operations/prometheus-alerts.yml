@@ -79,6 +79,31 @@ groups:
         annotations:
           summary: "{{ $value }} partitions led by {{ $labels.instance }} are under-replicated"
           description: "The loss of another broker can stop them. Do not restart brokers until millrace cluster health passes."
+      - alert: MillraceMirrorStopped
+        expr: sum by (job, link) (millrace_mirror_partitions{state=~"diverged|overtaken"}) > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $value }} partitions of link {{ $labels.link }} have stopped"
+          description: "The source has other records than the mirror, or has deleted records that were not copied. Run millrace link show."
+      - alert: MillraceMirrorUnavailable
+        expr: sum by (job, link) (millrace_mirror_partitions{state=~"starting|unavailable"}) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $value }} partitions of link {{ $labels.link }} are not being copied"
+          description: "Run millrace link show to see the error."
+      - alert: MillraceMirrorLagging
+        # The lag in seconds is unknown until a new leader has caught up.
+        expr: |
+          max by (job, instance, link) (millrace_mirror_lag_seconds) > 60
+            or (max by (job, instance, link) (millrace_mirror_lag_records) > 0
+              unless max by (job, instance, link) (millrace_mirror_lag_seconds))
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "Link {{ $labels.link }} is behind its source on {{ $labels.instance }}"
+          description: "A failover would lose the records that are not copied yet. Check whether the link is paused or throttled, and check the network."
       - alert: MillraceFrequentElections
         expr: increase(millrace_leader_elections_total[10m]) > 0
         for: 1h

@@ -351,6 +351,18 @@ export class RaftGroup {
   }
 
   /**
+   * Appends a term mark that sets `Mark.mirroredEnd` and keeps the voters. Does nothing unless this replica is a
+   * ready leader without a change of voters in progress.
+   */
+  setMirroredEnd(mirroredEnd: number): void {
+    const last = this.#log.marks.last()
+    if (this.#role.name !== 'leader' || last.oldVoters !== null || !isMarkCommitted(last, this.#commit))
+      return
+    const mark = { ...last, minor: last.minor + 1, startOffset: this.#log.endOffset, mirroredEnd }
+    this.#changes.push({ type: 'mark', mark })
+  }
+
+  /**
    * Transfers leadership to `transferee` as soon as it has the entire log. Nothing may be appended meanwhile.
    * Returns the reason for rejecting the transfer, or null if it started.
    */

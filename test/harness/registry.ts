@@ -38,6 +38,11 @@ export const HARNESSES: Readonly<Record<string, Entry>> = {
     load: () => import('../simulation/effects/harness.ts'),
     long: ['', '--mutants'],
   },
+  links: {
+    summary: 'simulate two clusters that mirror, promote and fail back under faults',
+    load: () => import('../simulation/links/harness.ts'),
+    long: ['--runs 200'],
+  },
   webhooks: {
     summary: 'simulate webhook delivery under faults',
     load: () => import('../simulation/webhooks/harness.ts'),

@@ -54,6 +54,8 @@ export interface ManifestPartition extends PartitionRef {
   readonly checksum: number | null
   /** The checksum of the last batch when it was copied, or 0 if there is none. */
   readonly lastChecksum: number
+  /** The offset below which records come from another cluster. See `Mark.mirroredEnd`. */
+  readonly mirroredEnd?: number | undefined
 }
 
 /** Summary of a backup, stored in the first line of its manifest so that backups can be listed cheaply. */
@@ -150,6 +152,7 @@ const PARTITION_SCHEMA = tuple('partition', [
   integer('partition state', 0, 1),
   { ...CHECKSUM_SCHEMA, nullable: true },
   CHECKSUM_SCHEMA,
+  { ...integer('end of the mirrored records', 0, Number.MAX_SAFE_INTEGER), nullable: true },
 ])
 const TOPIC_SCHEMA = tuple('topic', [
   matching('topic name', PRINTABLE),
@@ -183,7 +186,18 @@ const BODY_SCHEMA = exactObject('content', {
   },
 })
 
-type PartitionRow = [number, number, number, number, number, number, number, number | null, number]
+type PartitionRow = [
+  number,
+  number,
+  number,
+  number,
+  number,
+  number,
+  number,
+  number | null,
+  number,
+  number | null,
+]
 type TopicEntry = [topic: string, topicId: string, rows: PartitionRow[]]
 type ManifestBody = Pick<BackupManifest, 'packs' | 'sweep'> & { readonly topics: readonly TopicEntry[] }
 
@@ -216,13 +230,13 @@ export function summarizeBehindPartitions(
 /**
  * Encodes a manifest as one JSON header line followed by a gzipped JSON body. The body groups partitions by
  * topic: `[topic, id, [[partition, leaderEpoch, startOffset, endOffset, packOrderMin, lastEpoch, isBehind,
- * checksum, lastChecksum], …]]`. `isBehind` is 0 or 1.
+ * checksum, lastChecksum, mirroredEnd], …]]`. `isBehind` is 0 or 1.
  */
 export function encodeManifest({ partitions, packs, sweep, ...header }: BackupManifest): Buffer {
   const topics = new Map<string, TopicEntry>()
   for (const { topic, topicId, partition, leaderEpoch, startOffset, endOffset, ...rest } of partitions) {
     const entry = getOrCreate(topics, topicId, (): TopicEntry => [topic, topicId, []])
-    const { packOrderMin, lastEpoch, isBehind, checksum, lastChecksum } = rest
+    const { packOrderMin, lastEpoch, isBehind, checksum, lastChecksum, mirroredEnd = null } = rest
     entry[2].push([
       partition,
       leaderEpoch,
@@ -233,6 +247,7 @@ export function encodeManifest({ partitions, packs, sweep, ...header }: BackupMa
       Number(isBehind),
       checksum,
       lastChecksum,
+      mirroredEnd,
     ])
   }
   const body = gzipSync(JSON.stringify({ topics: [...topics.values()], packs, sweep }))
@@ -319,6 +334,7 @@ function partitionsOf(name: string, [topic, topicId, rows]: TopicEntry): Manifes
       state,
       checksum,
       lastChecksum,
+      mirroredEnd,
     ]) => {
       if (endOffset < startOffset || endOffset > startOffset + OFFSET_COUNT_MAX)
         throw invalidFieldError(name, 'end offset')
@@ -335,6 +351,7 @@ function partitionsOf(name: string, [topic, topicId, rows]: TopicEntry): Manifes
         isBehind,
         checksum,
         lastChecksum,
+        ...(mirroredEnd !== null && { mirroredEnd }),
       }
     },
   )

@@ -96,12 +96,21 @@ export class RestoredLog {
     if (epoch < term || (batchBaseOffset(batch, 0) < log.endOffset && !this.#isEmpty))
       throw corruptPartitionError(entry, 'a record batch is out of order')
     if (epoch > term) log.replica.appendMark(this.#termMark(epoch, log.endOffset), false)
+    this.#copyMirroredEnd(entry)
     this.#appendAndTrack(batch)
+  }
+
+  /** Records which batches come from another cluster, so that a replay derives the same producer state. */
+  #copyMirroredEnd({ mirroredEnd }: ManifestPartition): void {
+    const { marks, replica, endOffset } = this.log
+    const last = marks.last()
+    if (mirroredEnd !== undefined && mirroredEnd !== last.mirroredEnd)
+      replica.appendMark({ ...last, minor: last.minor + 1, startOffset: endOffset, mirroredEnd }, false)
   }
 
   #appendAndTrack(batch: Buffer): void {
     this.log.append(batch)
-    const aborted = this.log.batches.snapshots.hooks.visit(batch, 0)
+    const aborted = this.log.batches.snapshots.hooks.visit(batch, 0, this.log.marks.mirroredEnd)
     if (aborted !== null) this.log.addAbortedTransaction(aborted)
   }
 
@@ -144,6 +153,7 @@ export class RestoredLog {
     await this.trim()
     if (this.#isEmpty && startOffset > 0)
       await log.replica.resetTo(this.#termMark(leaderEpoch, startOffset), startOffset)
+    this.#copyMirroredEnd(verified)
     // Compaction removed the records at the end of the range.
     if (log.endOffset < endOffset) log.fillGapTo(endOffset)
     if (verified.isBehind) this.#abortTransactionsAndSkipOffsets()

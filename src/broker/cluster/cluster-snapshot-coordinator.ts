@@ -335,8 +335,18 @@ export class ClusterSnapshotCoordinator {
         missing.push({ topic, topicId, partition })
         return
       }
-      const [leader, [, , leaderEpoch, startOffset, endOffset, isCompacted]] = report
-      partitions.push({ topic, topicId, partition, leader, leaderEpoch, startOffset, endOffset, isCompacted })
+      const [leader, [, , leaderEpoch, startOffset, endOffset, isCompacted, mirroredEnd]] = report
+      partitions.push({
+        topic,
+        topicId,
+        partition,
+        leader,
+        leaderEpoch,
+        startOffset,
+        endOffset,
+        isCompacted,
+        ...(typeof mirroredEnd === 'number' && { mirroredEnd }),
+      })
     }
     add(METADATA_TOPIC, METADATA_TOPIC_ID, METADATA_PARTITION.topicId, 0)
     // The local image matches the snapshot's metadata log only if this broker is the controller and has

@@ -28,13 +28,14 @@ export type CommittedPartitionRange = readonly [
   startOffset: number,
   endOffset: number,
   isCompacted: boolean,
+  mirroredEnd?: number | null,
 ]
 
 /** Validates a partition range received from another broker. */
 export function isCommittedPartitionRange(value: unknown): value is CommittedPartitionRange {
   if (!Array.isArray(value) || value.length < 6 || !isUuid(value[0])) return false
   for (let position = 1; position < 5; position++) if (!isIntegerAtLeast(value[position], 0)) return false
-  return typeof value[5] === 'boolean'
+  return typeof value[5] === 'boolean' && isIntegerAtLeast(value[6] ?? 0, 0)
 }
 
 /** Pauses and resumes commits on all partition leaders of a broker. */
@@ -120,6 +121,7 @@ export class ClusterSnapshotParticipant {
           startOffset,
           endOffset,
           config.isCompacted || mayHaveGaps(log),
+          replica.consensus.committedMark.mirroredEnd ?? null,
         ]
       })
   }

@@ -108,7 +108,11 @@ export class HangingTransactions {
 }
 
 function oldestOpenTransaction(partition: Partition): OpenTransaction[] {
-  const open = partition.replica.isReadyLeader ? partition.producers.oldestOpenTransaction() : null
+  // The transactions of a mirror belong to the coordinators of its source.
+  const open =
+    partition.replica.isReadyLeader && !partition.isMirroring
+      ? partition.producers.oldestOpenTransaction()
+      : null
   return open === null
     ? []
     : [{ partition, producerId: open.producerId, firstOffset: open.transactionFirstOffset }]

@@ -4,6 +4,7 @@ import type { Keyring } from '../../model/security/keyring.ts'
 import type { ClusterMember } from '../cluster/cluster-member.ts'
 import type { MetadataNode } from '../metadata/metadata-node.ts'
 import type { BatchWorkerPool } from '../partition/batch-worker-pool.ts'
+import type { Partition } from '../partition/partition.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
 import type { Mirrors } from './fetch/mirrors.ts'
 import type { SourceNetwork } from './source-cluster.ts'
@@ -26,28 +27,36 @@ export interface MirrorDependencies extends SourceNetwork {
 export class LazyMirrors {
   /** Null until the code has been loaded. */
   loaded: Mirrors | null = null
-  readonly #dependencies: MirrorDependencies
+  readonly dependencies: MirrorDependencies
+  #loading: Promise<Mirrors> | null = null
   #isClosed = false
 
   constructor(dependencies: MirrorDependencies) {
-    this.#dependencies = dependencies
+    this.dependencies = dependencies
     const { metadata, member } = dependencies
     member?.peers.serve(MIRROR_STATUS_REQUEST, listOf(isUuid, STATUS_TOPICS_MAX), async (topicIds) =>
       (await this.load()).localStatus(topicIds),
     )
     const loadIfLinked = (): void => {
-      if (this.loaded === null && metadata.image.links.size > 0) void this.load()
+      if (metadata.image.links.size > 0) void this.load()
     }
     metadata.subscribe(loadIfLinked)
     loadIfLinked()
+    // A mirror must be sealed even if its link is gone.
+    const loadIfMirror = ({ config, isMirroring }: Partition): void => {
+      if (config.mirror !== null || isMirroring) void this.load()
+    }
+    dependencies.registry.onLeadership(loadIfMirror)
+    for (const partition of dependencies.registry.partitions()) loadIfMirror(partition)
   }
 
-  async load(): Promise<Mirrors> {
-    if (this.loaded !== null) return this.loaded
-    const { Mirrors } = await import('./fetch/mirrors.ts')
-    this.loaded ??= new Mirrors(this.#dependencies)
-    if (this.#isClosed) this.loaded.close()
-    return this.loaded
+  load(): Promise<Mirrors> {
+    this.#loading ??= import('./fetch/mirrors.ts').then(({ Mirrors }) => {
+      this.loaded = new Mirrors(this.dependencies)
+      if (this.#isClosed) this.loaded.close()
+      return this.loaded
+    })
+    return this.#loading
   }
 
   close(): void {

@@ -7,6 +7,7 @@ import { WRITE_FENCED_MESSAGE } from '../../model/broker/write-fence.ts'
 import { encodeEndTransactionMarker } from '../../protocol/control-record.ts'
 import { ERROR_CODES } from '../../protocol/error-codes.ts'
 import {
+  batchBaseOffset,
   batchBaseTimestamp,
   batchIsControl,
   batchProducerEpoch,
@@ -16,11 +17,13 @@ import {
   stampCreateTime,
   stampLogAppendTime,
 } from '../../protocol/record-batch.ts'
+import { STILL_MIRRORING } from '../../raft/model/term-marks.ts'
 import { isCorruptOrUnreadable, StorageError } from '../../storage/files/storage-error.ts'
 import type { Log, LogReadResult } from '../../storage/log/log.ts'
 import type { AbortedTransaction } from '../../storage/log/transaction-index.ts'
 import type { ProducerStateManager } from '../../storage/producers/producer-state-manager.ts'
 import type { TransactionMarker } from '../coordinator/transactions/transaction-marker-sender.ts'
+import { mirrorReadOnlyMessage } from '../options/mirror-configs.ts'
 import type { TopicConfig } from '../options/topic-config.ts'
 import {
   type BatchRejection,
@@ -109,6 +112,12 @@ const LOW_DISK_SPACE = createRejection(
 )
 
 const WRITE_FENCED = createRejection(ERROR_CODES.POLICY_VIOLATION, WRITE_FENCED_MESSAGE)
+
+/** The rejection by a leader whose log is a mirror although its metadata shows an ordinary topic. */
+const NOT_SEALED = createRejection(
+  ERROR_CODES.NOT_LEADER_OR_FOLLOWER,
+  'the link of this partition is being added or removed: retry',
+)
 
 interface PartitionOptions
   extends Omit<ReplicaOptions, 'onElected' | 'onReadError' | 'onFollowerDiverged' | 'onDamageTruncated'> {
@@ -277,10 +286,47 @@ export class Partition {
    * with INVALID_PRODUCER_EPOCH or TRANSACTION_COORDINATOR_FENCED if an epoch is stale.
    */
   appendMarker(marker: TransactionMarker): AppendResult {
+    if (this.config.mirror !== null) return this.#appendMarkerToMirror(marker)
     const errorCode = this.checkMarker(marker)
     if (errorCode !== 0)
       return createRejection(errorCode, 'the transaction marker has a stale producer or coordinator epoch')
     return this.appendInternal(encodeMarkerBatch(marker, this.#environment.wallMs()))
+  }
+
+  /**
+   * Ends a transaction that was open when the topic became a mirror. Any other marker of a local coordinator is
+   * acknowledged but not written, because it would take an offset of the source.
+   */
+  #appendMarkerToMirror(marker: TransactionMarker): AppendResult {
+    const rejection = this.#writeRejection('written')
+    if (rejection !== null) return rejection
+    const baseOffset = this.log.endOffset
+    if (
+      !this.isMirroring &&
+      this.producers.hasOpenTransaction(marker.producerId) &&
+      this.checkMarker(marker) === 0
+    )
+      this.#stampAndAppend(encodeMarkerBatch(marker, this.#environment.wallMs()))
+    return { errorCode: 0, baseOffset, endOffset: this.log.endOffset, logAppendTimeMs: -1 }
+  }
+
+  /** Whether a link has attached this log and has not sealed it yet. Only `appendMirrored` can then write. */
+  get isMirroring(): boolean {
+    return this.log.marks.mirroredEnd === STILL_MIRRORING
+  }
+
+  /** Returns the reason why a link cannot write to this partition now, or null. */
+  linkRejection(): BatchRejection | null {
+    return this.#writeRejection('written') ?? (this.isWriteFenced() ? WRITE_FENCED : null)
+  }
+
+  /**
+   * Appends a validated batch of another cluster at its own base offset, and changes only its leader epoch. The
+   * caller must have checked `linkRejection`. The buffer is retained until written.
+   */
+  appendMirrored(batch: Buffer): void {
+    stampBatch(batch, 0, batchBaseOffset(batch, 0), this.replica.leaderEpoch)
+    this.replica.append(batch)
   }
 
   /**
@@ -379,6 +425,12 @@ export class Partition {
    * Returns the reason why the partition currently rejects all appends, or null if it accepts valid batches.
    */
   appendRejection(acknowledgement: Acknowledgement): BatchRejection | null {
+    const { mirror } = this.config
+    if (mirror !== null) return createRejection(ERROR_CODES.POLICY_VIOLATION, mirrorReadOnlyMessage(mirror))
+    return this.#writeRejection(acknowledgement) ?? (this.isMirroring ? NOT_SEALED : null)
+  }
+
+  #writeRejection(acknowledgement: Acknowledgement): BatchRejection | null {
     const isSteppingDown = this.#isDraining || this.replica.isResigning
     const leaderError = isSteppingDown
       ? ERROR_CODES.NOT_LEADER_OR_FOLLOWER

@@ -17,8 +17,8 @@ export function createProducerHooks(expiryMs?: () => number): {
       producers.clear()
       return true
     },
-    visit(buffer, position) {
-      const completed = producers.append(buffer, position)
+    visit(buffer, position, mirroredEnd) {
+      const completed = producers.append(buffer, position, mirroredEnd)
       return completed?.isAborted ? completed : null
     },
     takeSnapshot() {

@@ -258,7 +258,7 @@ export class Replica {
     // Update the producer state after the append: a segment roll must snapshot the state from before this
     // batch.
     if (batchProducerId(batch, 0) < 0) return
-    const completed = this.#producers.append(batch, 0)
+    const completed = this.#producers.append(batch, 0, this.#log.marks.mirroredEnd)
     if (completed?.isAborted) this.#log.addAbortedTransaction(completed)
   }
 

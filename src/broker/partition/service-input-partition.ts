@@ -61,7 +61,7 @@ interface ReadAhead {
  */
 export class SourcePartition implements SourceLog {
   readonly id: PartitionId
-  readonly #partition: Partition
+  protected readonly partition: Partition
   readonly #workerPool: BatchWorkerPool
   readonly #environment: Environment
   readonly #isolation: Isolation
@@ -75,25 +75,25 @@ export class SourcePartition implements SourceLog {
   ) {
     this.#isolation = isolation
     this.id = { topicId: partition.topicId, partition: partition.index }
-    this.#partition = partition
+    this.partition = partition
     this.#workerPool = workerPool
     this.#environment = environment
   }
 
   get topic(): string {
-    return this.#partition.topic
+    return this.partition.topic
   }
 
   get startOffset(): number {
-    return this.#partition.log.startOffset
+    return this.partition.log.startOffset
   }
 
   get lastStableOffset(): number {
-    return this.#partition.replica.lastStableOffset
+    return this.partition.replica.lastStableOffset
   }
 
   onReadable(callback: () => void): () => void {
-    return this.#partition.replica.onCommit(callback)
+    return this.partition.replica.onCommit(callback)
   }
 
   /**
@@ -122,7 +122,7 @@ export class SourcePartition implements SourceLog {
     const { nextOffset } = readAhead
     // Make the records durable first. If a power failure lost them, the service would skip the new records at
     // the same offsets.
-    const { log } = this.#partition
+    const { log } = this.partition
     if (nextOffset > log.durableEndOffset) await log.flushTo(nextOffset)
     return nextOffset
   }
@@ -138,7 +138,7 @@ export class SourcePartition implements SourceLog {
   }
 
   async #fetch(offset: number, bytesMax: number): Promise<ReadAhead> {
-    const read = await this.#partition.read(offset, Math.min(bytesMax, READ_BYTES), this.#isolation, true)
+    const read = await this.partition.read(offset, Math.min(bytesMax, READ_BYTES), this.#isolation, true)
     if (read.errorCode !== 0) throw new Error(errorName(read.errorCode))
     const bytes = await readByteSource(read.source)
     this.#verify(bytes, offset, read.endOffset)
@@ -161,9 +161,9 @@ export class SourcePartition implements SourceLog {
   #verify(bytes: Buffer, from: number, to: number): void {
     if (findValidBatchPrefix(bytes, 0, bytes.length, { from, to, epoch: null }).position === bytes.length)
       return
-    const path = this.#partition.log.segmentPathOf(Math.max(from, to - 1))
+    const path = this.partition.log.segmentPathOf(Math.max(from, to - 1))
     const error = new StorageError('corrupt', path, `records between offsets ${from} and ${to} are corrupt`)
-    throw new Error(errorName(this.#partition.reportReadError(error)))
+    throw new Error(errorName(this.partition.reportReadError(error)))
   }
 
   /**

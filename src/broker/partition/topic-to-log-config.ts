@@ -14,7 +14,8 @@ export function logConfigOf(config: TopicConfig): LogConfig {
     retentionBytes: config.retentionBytes,
     fileDeleteDelayMs: config.fileDeleteDelayMs,
     shouldPreallocate: config.shouldPreallocate,
-    hasDeletePolicy: config.hasDeletePolicy,
+    // A mirror follows the log start offset of its source instead.
+    hasDeletePolicy: config.hasDeletePolicy && config.mirror === null,
     durability: config.durability,
   }
 }

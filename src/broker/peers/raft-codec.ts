@@ -104,11 +104,11 @@ function positionFields({ term, minor, offset }: LogPosition): readonly number[]
   return [term, minor, offset]
 }
 
-function markFields({ term, minor, startOffset, voters, oldVoters }: Mark): readonly unknown[] {
-  return [term, minor, startOffset, voters, oldVoters]
+function markFields({ term, minor, startOffset, voters, oldVoters, mirroredEnd }: Mark): readonly unknown[] {
+  return [term, minor, startOffset, voters, oldVoters, ...(mirroredEnd === undefined ? [] : [mirroredEnd])]
 }
 
-/** Encodes a log entry. The field count identifies its type: five for a term mark, three for batches. */
+/** Encodes a log entry. The field count identifies its type: five or six for a term mark, three for batches. */
 function entryFields(entry: RaftEntry): readonly unknown[] {
   return entry.type === 'mark' ? markFields(entry.mark) : [entry.from, entry.to, entry.bytes.length]
 }
@@ -204,7 +204,7 @@ function decodeAppend(envelope: Envelope, fields: readonly unknown[], bytes: Buf
 
 function decodeEntry(encoded: unknown, bytes: Buffer, position: number): RaftEntry | null {
   if (!Array.isArray(encoded)) return null
-  if (encoded.length === 5) {
+  if (encoded.length === 5 || encoded.length === 6) {
     const mark = decodeMark(encoded)
     return mark === null ? null : { type: 'mark', mark }
   }
@@ -219,10 +219,12 @@ function decodeEntry(encoded: unknown, bytes: Buffer, position: number): RaftEnt
 
 function decodeMark(encoded: unknown): Mark | null {
   if (!Array.isArray(encoded)) return null
-  const [term, minor, startOffset, voters, oldVoters] = encoded as readonly unknown[]
+  const [term, minor, startOffset, voters, oldVoters, mirroredEnd] = encoded as readonly unknown[]
   if (!isTerm(term, -1) || !isIntegerAtLeast(minor, 0) || !isIntegerAtLeast(startOffset, 0)) return null
   if (!isVoterList(voters) || !(oldVoters === null || isVoterList(oldVoters))) return null
-  return { term, minor, startOffset, voters, oldVoters }
+  const mark = { term, minor, startOffset, voters, oldVoters }
+  if (mirroredEnd === undefined) return mark
+  return isIntegerAtLeast(mirroredEnd, 0) ? { ...mark, mirroredEnd } : null
 }
 
 function decodePosition(fields: readonly unknown[], index: number): LogPosition | null {

@@ -1,6 +1,7 @@
 import { TimeSlice } from '../../base/time-slice.ts'
 import { sleep } from '../../base/timing.ts'
 import { RUN_MESSAGES_TOPIC } from '../../model/formats/runs-topic.ts'
+import type { RecordCursor } from '../../protocol/records.ts'
 import type { InternalTopic } from '../../state-machine/internal-topic.ts'
 import type { ServiceSources } from '../../state-machine/service/define-service.ts'
 import type { InputClient } from '../../state-machine/service/input/input-client.ts'
@@ -26,6 +27,14 @@ interface ReaderState {
 }
 
 const CREATE_TOPIC_RETRY_MS = 1_000
+
+/** Skips mirrored records, also after a promotion. The services of their own cluster have acted on them. */
+class LocalRecords extends SourcePartition {
+  override async visit(offset: number, consume: (record: RecordCursor) => boolean): Promise<number> {
+    const { mirroredEnd } = this.partition.log.marks
+    return offset < mirroredEnd ? Math.min(mirroredEnd, this.lastStableOffset) : super.visit(offset, consume)
+  }
+}
 
 /**
  * Feeds a built-in service from its source (input) topics. Runs one reader per source partition that this
@@ -172,7 +181,7 @@ export class SourceReaderManager {
 
   #createReader(partition: Partition): SourceReader {
     const { access, batchThreads, environment, logger } = this.#dependencies
-    const source = new SourcePartition(partition, batchThreads, environment)
+    const source = new LocalRecords(partition, batchThreads, environment)
     // Never null, because readers start only after the service's internal topic exists.
     const machineOf = (key: string) => this.#service.partitionOf(key)!
     return new SourceReader({

@@ -26,6 +26,7 @@ import { resolveByDns } from '../net/host-connection-limits.ts'
 import type { RequestDispatcher } from '../net/request-dispatcher.ts'
 import { createDispatcher } from '../net/request-dispatcher.ts'
 import type { BrokerOptions } from '../options/broker-options.ts'
+import { mirrorOf } from '../options/mirror-configs.ts'
 import { enabledSourceOptions } from '../options/service-topic-configs.ts'
 import type { Partition } from '../partition/partition.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
@@ -135,6 +136,7 @@ function createTopicLookup({ image }: MetadataNode) {
   return {
     idOf: (name: string) => image.topics.get(name)?.id ?? null,
     nameOf: (id: Uuid) => image.topicsById.get(id)?.name ?? null,
+    isMirror: (name: string) => mirrorOf(image.topics.get(name)?.configs ?? new Map()) !== null,
     partitionCountOf: (name: string) => image.topics.get(name)?.partitions.length ?? 0,
     names: () => image.topics.keys(),
   }

@@ -21,6 +21,7 @@ import { clockMetrics, replicationMetrics } from '../metrics/cluster-metrics.ts'
 import { coordinatorMetrics } from '../metrics/coordinator-metrics.ts'
 import { groupLagMetrics } from '../metrics/group-lag.ts'
 import { gauge } from '../metrics/metric-family.ts'
+import { mirrorMetrics } from '../metrics/mirror-metrics.ts'
 import {
   endpointMetrics,
   httpMetrics,
@@ -216,6 +217,7 @@ export class BrokerHttpServer {
       coordinatorMetrics(coordinator, transactions, limits, services),
       logMaintenanceMetrics(components.compactor.counters, components.logMaintenance, components.scrubber),
       shareMetrics(components.shareDelivery.counters, components.shareDelivery.memory),
+      mirrorMetrics(() => components.mirrors.loaded),
       clockMetrics(clock),
       serviceMetrics(Array.from(services.values(), ({ status }) => status)),
       [pausedDefinitionMetric(() => components.services.pauseMonitor.pausedCounts())],

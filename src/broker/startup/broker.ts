@@ -206,6 +206,11 @@ export class Broker {
     return this.#components.dispatcher.served.advertised
   }
 
+  /** The entry point to the links that copy topics from other clusters. */
+  get mirrors(): LazyMirrors {
+    return this.#components.mirrors
+  }
+
   /** Takes consistent cluster snapshots for backups. */
   get clusterSnapshots(): ClusterSnapshotCoordinator {
     return this.#components.clusterSnapshots

@@ -112,7 +112,9 @@ export class TransactionMarkerWriter implements MarkerTargets {
       return rejection === null ? 'NONE' : 'COORDINATOR_NOT_AVAILABLE'
     }
     const hadOpenTransaction = partition.producers.hasOpenTransaction(marker.producerId)
-    if (!hadOpenTransaction && !(await this.#isCurrent(partition))) return 'NOT_LEADER_OR_FOLLOWER'
+    // A mirror drops markers, which is safe only if the topic has not been promoted.
+    const needsBarrier = !hadOpenTransaction || partition.config.mirror !== null
+    if (needsBarrier && !(await this.#isCurrent(partition))) return 'NOT_LEADER_OR_FOLLOWER'
     // A transaction that began during the barrier may be a later one, which this marker must not end.
     if (!hadOpenTransaction && partition.producers.hasOpenTransaction(marker.producerId))
       return 'NOT_LEADER_OR_FOLLOWER'

@@ -210,6 +210,7 @@ function snapshotFromResponse(snapshot: Snapshot): ClusterSnapshot {
       startOffset: entry.start_offset,
       endOffset: entry.end_offset,
       isCompacted: entry.compacted,
+      mirroredEnd: entry.mirrored_end_offset ?? undefined,
     })),
     skippedPartitions: snapshot.skipped_partitions.map(({ topic, topic_id: topicId, partition }) => ({
       topic,

@@ -7,6 +7,7 @@ import {
   COUNT_SCHEMA,
   exactObject,
   nonNegativeInteger,
+  nullableInteger,
   object,
   string,
 } from '../../endpoint/json-schemas.ts'
@@ -67,6 +68,9 @@ const SNAPSHOT = object('Snapshot', {
           ),
           compacted: boolean(
             'Whether records above the start offset can be or have been removed, by compaction or a repair.',
+          ),
+          mirrored_end_offset: nullableInteger(
+            'The offset below which records come from another cluster: 2^53 - 1 for a mirror, and null if the partition was never one.',
           ),
         },
       }),
@@ -157,6 +161,7 @@ const DOCS = {
             start_offset: 0,
             end_offset: 48_210,
             compacted: true,
+            mirrored_end_offset: null,
           },
         ],
         skipped_partitions: [],
@@ -259,6 +264,7 @@ function snapshotJson(snapshot: ClusterSnapshot) {
       start_offset: partition.startOffset,
       end_offset: partition.endOffset,
       compacted: partition.isCompacted,
+      mirrored_end_offset: partition.mirroredEnd ?? null,
     })),
     skipped_partitions: skippedPartitions.map(partitionJson),
   }

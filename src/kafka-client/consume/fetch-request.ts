@@ -13,6 +13,8 @@ import type { IsolationLevel } from './offset-lookup.ts'
 export interface FetchEntry extends TopicPartition {
   readonly topicId: Uuid
   readonly offset: number
+  /** If set, a leader in another epoch rejects the fetch. */
+  readonly leaderEpoch?: number
 }
 
 /** The size limits, maximum wait and isolation level of a Fetch request. */
@@ -28,6 +30,8 @@ export interface FetchLimits {
 export interface FetchOutcome extends FetchedBytes {
   readonly errorCode: number
   readonly highWatermark: number
+  readonly lastStableOffset: number
+  readonly logStartOffset: number
 }
 
 /**
@@ -60,9 +64,10 @@ export function fetchRequest(
       ...defaultFetchRequestTopic(),
       topic,
       topicId: list[0]!.topicId,
-      partitions: list.map(({ partition, offset }) => ({
+      partitions: list.map(({ partition, offset, leaderEpoch = -1 }) => ({
         ...defaultFetchRequestTopicPartition(),
         partition,
+        currentLeaderEpoch: leaderEpoch,
         fetchOffset: offset,
         partitionMaxBytes: limits.partitionBytesMax,
       })),
@@ -90,6 +95,8 @@ export function fetchOutcomes(
         partition: entry.partitionIndex,
         errorCode: entry.errorCode,
         highWatermark: entry.highWatermark,
+        lastStableOffset: entry.lastStableOffset,
+        logStartOffset: entry.logStartOffset,
         bytes: entry.records ?? NO_BYTES,
         aborted: isolationLevel === 1 ? (entry.abortedTransactions ?? []) : null,
       })

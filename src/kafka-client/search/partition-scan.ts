@@ -194,7 +194,16 @@ export class PartitionScan {
       this.#isThrottled = response.throttleTimeMs > 0
       if (outcome === undefined && !this.#isThrottled) throw missingEntryError(`${topic} [${partition}]`)
       if (outcome === undefined)
-        return { topic, partition, errorCode: 0, highWatermark: -1, bytes: Buffer.alloc(0), aborted: [] }
+        return {
+          topic,
+          partition,
+          errorCode: 0,
+          highWatermark: -1,
+          lastStableOffset: -1,
+          logStartOffset: -1,
+          bytes: Buffer.alloc(0),
+          aborted: [],
+        }
       if (outcome.errorCode !== ERROR_CODES.OFFSET_OUT_OF_RANGE)
         throwOnError(outcome.errorCode, `read ${topic} [${partition}] at offset ${offset}`)
       return outcome

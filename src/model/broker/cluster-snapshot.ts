@@ -14,6 +14,8 @@ export interface SnapshotPartition extends NamedPartition {
   readonly endOffset: number
   /** Whether records above the start offset can be or have been removed, by compaction or a repair. */
   readonly isCompacted: boolean
+  /** The offset below which records come from another cluster. Absent if the partition was never a mirror. */
+  readonly mirroredEnd?: number | undefined
 }
 
 /**

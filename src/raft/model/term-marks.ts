@@ -20,6 +20,19 @@ export interface Mark {
    * The previous voters, which must also agree during a membership change (joint consensus). Null otherwise.
    */
   readonly oldVoters: readonly ReplicaId[] | null
+  /**
+   * The offset below which batches come from another cluster (ADR 98), or `STILL_MIRRORING`. A log's later marks
+   * inherit the value. Absent if the log was never a mirror.
+   */
+  readonly mirroredEnd?: number | undefined
+}
+
+/** The `mirroredEnd` of a log that a link writes, and that has not been sealed yet. */
+export const STILL_MIRRORING = Number.MAX_SAFE_INTEGER
+
+function inheritMirroredEnd(mark: Mark, previous: Mark | undefined): Mark {
+  if (mark.mirroredEnd !== undefined || previous?.mirroredEnd === undefined) return mark
+  return { ...mark, mirroredEnd: previous.mirroredEnd }
 }
 
 /** A leader epoch and its first offset: one line of `leader-epoch-checkpoint`. */
@@ -82,8 +95,14 @@ export class Marks {
     return this.#marks
   }
 
-  append(mark: Mark): void {
+  /** The offset below which batches come from another cluster. See `Mark.mirroredEnd`. */
+  get mirroredEnd(): number {
+    return this.last().mirroredEnd ?? 0
+  }
+
+  append(newMark: Mark): void {
     const last = this.#marks.at(-1)
+    const mark = inheritMirroredEnd(newMark, last)
     if (last !== undefined) {
       assert(
         compareMarks(mark, last.term, last.minor) > 0,
@@ -144,7 +163,7 @@ export class Marks {
       compareMarks(mark, last.term, last.minor) > 0,
       'Raft term markers must be added to a log in increasing order',
     )
-    this.append(mark)
+    this.append(inheritMirroredEnd(mark, last))
   }
 
   /**

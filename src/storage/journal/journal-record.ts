@@ -187,16 +187,25 @@ export const journalPackr = new Packr({ useRecords: false, structuredClone: fals
 
 /**
  * The stored form of a Raft term mark: term, number within the term, start offset, voters, and the previous
- * voters during a membership change.
+ * voters during a membership change. The log of a current or former mirror adds `mirroredEnd`.
  */
-export type MarkFields = [number, number, number, readonly ReplicaId[], readonly ReplicaId[] | null]
+export type MarkFields = [number, number, number, readonly ReplicaId[], readonly ReplicaId[] | null, number?]
 
 export function encodeMarkFields(mark: Mark): MarkFields {
-  return [mark.term, mark.minor, mark.startOffset, mark.voters, mark.oldVoters]
+  const fields: MarkFields = [mark.term, mark.minor, mark.startOffset, mark.voters, mark.oldVoters]
+  if (mark.mirroredEnd !== undefined) fields.push(mark.mirroredEnd)
+  return fields
 }
 
-export function decodeMarkFields([term, minor, startOffset, voters, oldVoters]: MarkFields): Mark {
-  return { term, minor, startOffset, voters, oldVoters }
+export function decodeMarkFields([
+  term,
+  minor,
+  startOffset,
+  voters,
+  oldVoters,
+  mirroredEnd,
+]: MarkFields): Mark {
+  return { term, minor, startOffset, voters, oldVoters, ...(mirroredEnd !== undefined && { mirroredEnd }) }
 }
 
 export function decodeLogPosition([term, minor, offset]: [number, number, number]): LogPosition {

@@ -42,9 +42,10 @@ export interface LogHooks {
   restore(snapshot: Buffer | null, offset: number, timeSlice: TimeSlice): boolean | Promise<boolean>
   /**
    * Applies the next batch during replay. Only the header is available, except for control batches, and only
-   * during the call. Returns the transaction that the batch aborts, or null.
+   * during the call. Returns the transaction that the batch aborts, or null. Batches below `mirroredEnd` come
+   * from another cluster.
    */
-  visit(buffer: Buffer, position: number): AbortedTransaction | null
+  visit(buffer: Buffer, position: number, mirroredEnd?: number): AbortedTransaction | null
   /**
    * Captures the producer state of all batches below `offset`, and must be fast. Returns null if there is no
    * state to save.

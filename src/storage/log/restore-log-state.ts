@@ -26,7 +26,7 @@ export async function restoreLogState(batches: LogBatches, names: readonly strin
   await transactionIndex.load(batches.startOffset, from, baseOffsets, names)
   const visit = (buffer: Buffer, position: number): void => {
     snapshots.bytesSinceSnapshot += batchBytes(buffer, position)
-    const transaction = snapshots.hooks.visit(buffer, position)
+    const transaction = snapshots.hooks.visit(buffer, position, batches.group.marks.mirroredEnd)
     if (transaction !== null && transaction.lastOffset >= batches.startOffset)
       transactionIndex.add(transaction)
   }
@@ -60,7 +60,7 @@ export async function rebuildAbortedTransactions(batches: LogBatches, hooks: Log
   )
   const transactions: AbortedTransaction[] = []
   const visit = (buffer: Buffer, position: number): void => {
-    const transaction = hooks.visit(buffer, position)
+    const transaction = hooks.visit(buffer, position, batches.group.marks.mirroredEnd)
     if (transaction !== null && transaction.lastOffset >= incompleteFrom) transactions.push(transaction)
   }
   await replayBatches(batches, from, incompleteEnd, visit, walkHeadersAndVerifiedMarkers)

@@ -109,6 +109,10 @@ export class ProducerStateManager {
     return this.#table.count
   }
 
+  get openTransactionCount(): number {
+    return this.#table.transactionCount
+  }
+
   /** Whether the partition has no producers and no idempotency keys. */
   get isEmpty(): boolean {
     return this.count === 0 && this.keys.isEmpty
@@ -189,10 +193,13 @@ export class ProducerStateManager {
    * Updates the producer state for a batch that is already in the log, without validating it. Returns the
    * completed transaction if the batch is a marker that ends one, or else null. Ignores batches without a
    * producer ID.
+   * @param mirroredEnd The offset below which batches come from another cluster.
    */
-  append(batch: Buffer, position: number): CompletedTransaction | null {
+  append(batch: Buffer, position: number, mirroredEnd = 0): CompletedTransaction | null {
     const producerId = batchProducerId(batch, position)
     if (producerId < 0) return null
+    if (mirroredEnd > 0 && batchBaseOffset(batch, position) < mirroredEnd)
+      return this.#appendMirrored(producerId, batch, position)
     if (batchIsControl(batch, position)) return this.#appendMarker(producerId, batch, position)
     const epoch = batchProducerEpoch(batch, position)
     const baseOffset = batchBaseOffset(batch, position)
@@ -217,6 +224,18 @@ export class ProducerStateManager {
     if (batchIsTransactional(batch, position)) this.#table.setTransaction(slot, baseOffset)
     else this.#table.touch(slot)
     return null
+  }
+
+  /**
+   * Tracks a producer of another cluster only while it has an open transaction. A local producer can have the
+   * same ID, and its batches must not be taken for duplicates after a promotion (ADR 98).
+   */
+  #appendMirrored(producerId: number, batch: Buffer, position: number): CompletedTransaction | null {
+    const isTracked = batchIsTransactional(batch, position) && !isKeyedProducerId(producerId)
+    const completed = isTracked ? this.append(batch, position) : null
+    const slot = this.#table.find(producerId)
+    if (slot !== NONE && !this.hasOpenTransaction(producerId)) this.#table.remove(slot)
+    return completed
   }
 
   /**

@@ -50,7 +50,7 @@ const LABEL_VALUES: Readonly<Record<string, readonly string[]>> = {
   file: ['log', 'journal', 'other'],
   api: Object.keys(API_TABLE),
   error: Object.keys(ERROR_CODES),
-  state: ['serving', ...JOB_STATES, ...ATTEMPT_STATES],
+  state: ['serving', ...JOB_STATES, ...ATTEMPT_STATES, 'starting', 'unavailable', 'diverged', 'overtaken'],
   queue: ['__other'],
   status: ['active', 'paused', 'disabled'],
   job: ['millrace'],

@@ -7,6 +7,7 @@ import { Broker } from '../../../src/broker/startup/broker.ts'
 import '../../../src/base/untrusted-pattern.ts'
 import '../../../src/broker/api/groups/consumer-groups.ts'
 import '../../../src/broker/api/groups/share-groups.ts'
+import '../../../src/broker/mirror/fetch/mirrors.ts'
 import '../../../src/broker/share/share-delivery.ts'
 import '../../../src/broker/share/state/share-state-client.ts'
 import '../../../src/broker/share/state/share-state-machine.ts'
@@ -25,6 +26,7 @@ import { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.
 import type { MemoryNetwork } from '../../support/fakes/memory-network.ts'
 import { type SimulatedClock, SimulatedProcess } from './clock.ts'
 import type { EventLog } from './event-log.ts'
+import { openSimulatedConnection } from './simulated-connection.ts'
 import { SimulatedPort } from './simulated-listener.ts'
 import { SuspendableEnvironment } from './suspendable-environment.ts'
 import { Violation } from './violation.ts'
@@ -200,6 +202,7 @@ export class BrokerHost {
               jobs: [withFrequentCheckpoints(this.jobs)],
             }[hosts],
       processId: 1,
+      openSourceConnection: (options) => openSimulatedConnection(network, options),
       openClientListeners: async (dispatcher) => [await SimulatedPort.open(network, CLIENT_PORT, dispatcher)],
     }).then(
       (broker) => {

@@ -64,17 +64,28 @@ export class ClientConnection implements ConnectionReader {
   ): Promise<IncomingResponseOf<Name>> {
     const correlationId = ++this.#correlationId
     const { pieces } = encodeRequest(API_TABLE[name], version, correlationId, 'model', request)
+    const decode = (frame: Buffer) => decodeResponse(API_TABLE[name], version, correlationId, frame)
+    return this.send(name, pieces as Buffer[], decode, timeoutMs)
+  }
+
+  /** Sends an encoded request with its size prefix. Rejects as `call` does. */
+  send<Result>(
+    name: string,
+    pieces: Buffer[],
+    decode: (frame: Buffer) => Result,
+    timeoutMs: number,
+  ): Promise<Result> {
     return new Promise((resolve, reject) => {
       if (this.isClosed) {
         reject(new NoResponseError('the connection is closed'))
         return
       }
       this.#pending.push({
-        onResponse: (frame) => resolve(decodeResponse(API_TABLE[name], version, correlationId, frame)),
+        onResponse: (frame) => resolve(decode(frame)),
         fail: reject,
         timer: this.#environment.setTimer(timeoutMs, () => this.close(`${name} timed out`)),
       })
-      this.#wire.write(pieces as Buffer[], () => {})
+      this.#wire.write(pieces, () => {})
     })
   }
 

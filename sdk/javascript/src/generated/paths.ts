@@ -390,6 +390,8 @@ export type SnapshotPartition = {
   "end_offset": number
   /** Whether records above the start offset can be or have been removed, by compaction or a repair. */
   "compacted": boolean
+  /** The offset below which records come from another cluster: 2^53 - 1 for a mirror, and null if the partition was never one. */
+  "mirrored_end_offset": number | null
 }
 
 export type SkippedPartition = {

@@ -124,6 +124,7 @@ function validateDeletion(partition: Partition, offset: number): number {
   const leaderErrorCode = partition.replica.checkLeader(NO_EPOCH)
   if (leaderErrorCode !== 0) return leaderErrorCode
   if (isCompactOnly(partition.config) || partition.isWriteFenced()) return ERROR_CODES.POLICY_VIOLATION
+  if (partition.config.mirror !== null || partition.isMirroring) return ERROR_CODES.POLICY_VIOLATION
   if (offset < HIGH_WATERMARK || offset > partition.log.endOffset) return ERROR_CODES.OFFSET_OUT_OF_RANGE
   return partition.log.appendRejection() === 'failed' ? ERROR_CODES.KAFKA_STORAGE_ERROR : 0
 }

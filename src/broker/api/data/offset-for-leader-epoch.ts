@@ -1,5 +1,6 @@
 import type { ResponseOf } from '../../../protocol/api.ts'
 import { ERROR_CODES } from '../../../protocol/error-codes.ts'
+import type { Log } from '../../../storage/log/log.ts'
 import type { Handler } from '../../net/handler.ts'
 import type { PartitionRegistry } from '../../partition/partition-registry.ts'
 import { findDeposedLeaders } from '../stale-leader-check.ts'
@@ -30,10 +31,22 @@ export function offsetForLeaderEpochHandler(registry: PartitionRegistry): Handle
               : partition.replica.checkLeader(requested.currentLeaderEpoch)
         if (partition === undefined || errorCode !== 0)
           return { errorCode, partition: requested.partition, leaderEpoch: -1, endOffset: -1 }
-        const { epoch, endOffset } = partition.log.endOffsetForEpoch(requested.leaderEpoch)
+        const { epoch, endOffset } = endOfEpoch(partition.log, requested.leaderEpoch)
         return { errorCode: 0, partition: requested.partition, leaderEpoch: epoch, endOffset }
       }),
     }))
     return { throttleTimeMs: 0, topics }
   }
+}
+
+/**
+ * A consumer that comes from the source of a mirror sends an epoch of that cluster, which means nothing here.
+ * Mirrored records are never replaced, so no epoch ends before them.
+ */
+function endOfEpoch(log: Log, requested: number): { epoch: number; endOffset: number } {
+  const { term, mirroredEnd } = log.marks.last()
+  const found = log.endOffsetForEpoch(requested)
+  if (mirroredEnd === undefined || requested < 0) return found
+  const endOffset = Math.max(found.endOffset, Math.min(mirroredEnd, log.endOffset))
+  return { epoch: found.epoch < 0 ? term : found.epoch, endOffset }
 }

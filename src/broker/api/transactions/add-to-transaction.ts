@@ -81,6 +81,9 @@ async function addPartitions(
   )
     return (topic, partition) =>
       exists(topic, partition) ? ERROR_CODES.OPERATION_NOT_ATTEMPTED : ERROR_CODES.UNKNOWN_TOPIC_OR_PARTITION
+  if (transaction.topics.some(({ name }) => ports.topics.isMirror?.(name)))
+    return (topic) =>
+      ERROR_CODES[ports.topics.isMirror?.(topic) ? 'POLICY_VIOLATION' : 'OPERATION_NOT_ATTEMPTED']
   const reply = await ports.transactions.submit({
     kind: 'add-partitions',
     transactionalId,

@@ -11,6 +11,6 @@ export interface TransactionApiPorts {
   readonly transactions: TransactionCoordinator
   readonly groups: GroupCoordinator
   readonly targets: MarkerTargets
-  readonly topics: TopicResolver
+  readonly topics: TopicResolver & { isMirror?(name: string): boolean }
   readonly partitions: { get(topic: string, index: number): Partition | undefined }
 }

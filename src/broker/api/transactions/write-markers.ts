@@ -29,7 +29,7 @@ export function writeTxnMarkersHandler(ports: TransactionApiPorts): Handler<'Wri
  * promises to `writes`. The returned error codes are final once those promises resolve.
  */
 async function startMarkerWrites(
-  { targets }: TransactionApiPorts,
+  { targets, topics: catalog }: TransactionApiPorts,
   requested: WriteTxnMarkersRequestMarker,
   writes: Promise<void>[],
   timeSlice: TimeSlice,
@@ -45,6 +45,10 @@ async function startMarkerWrites(
     for (const partitionIndex of indexes) {
       const result = { partitionIndex, errorCode: 0 }
       partitions.push(result)
+      if (catalog.isMirror?.(name)) {
+        result.errorCode = ERROR_CODES.POLICY_VIOLATION
+        continue
+      }
       const written = targets.write(name, partitionIndex, marker).then((error) => {
         result.errorCode = ERROR_CODES[error]
       })

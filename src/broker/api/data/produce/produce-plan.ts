@@ -115,6 +115,7 @@ function validateDestination(
   if (!responseBuilder.hasValidAcks) return { errorCode: ERROR_CODES.INVALID_REQUIRED_ACKS, message: null }
   if (partition === undefined)
     return { errorCode: registry.missingPartitionError(topic, index), message: null }
+  if (partition.config.mirror !== null) return partition.appendRejection('written')
   if (!registry.isInternal(topic)) return null
   return {
     errorCode: ERROR_CODES.INVALID_TOPIC_EXCEPTION,

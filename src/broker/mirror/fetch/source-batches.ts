@@ -1,0 +1,162 @@
+import { readByteSource } from '../../../base/byte-source.ts'
+import {
+  type CompressionCodec,
+  DecompressionScratch,
+  decompressedBytesBound,
+  loadCodecIfNeeded,
+} from '../../../protocol/compression.ts'
+import { readEndTransactionMarker } from '../../../protocol/control-record.ts'
+import {
+  BATCH_HEADER_BYTES,
+  batchBaseOffset,
+  batchBaseSequence,
+  batchBytes,
+  batchCompression,
+  batchCrc,
+  batchHasDeleteHorizon,
+  batchHasLogAppendTime,
+  batchIsCompressed,
+  batchIsControl,
+  batchIsTransactional,
+  batchLastOffsetDelta,
+  batchMaxTimestamp,
+  batchProducerEpoch,
+  batchProducerId,
+  batchRecordCount,
+  isBatchCrcValid,
+  LOG_OVERHEAD_BYTES,
+  MACHINE_PRODUCER_ID_MIN,
+  validateBatchHeader,
+} from '../../../protocol/record-batch.ts'
+import {
+  type RecordValidationResult,
+  STORED_RECORD_CONSTRAINTS,
+  validateRecords,
+  validRecordsResult,
+} from '../../../protocol/records-validation.ts'
+import type { Log } from '../../../storage/log/log.ts'
+import type { TopicConfig } from '../../options/topic-config.ts'
+import { decompressionLimitsOf } from '../../partition/batch-validation.ts'
+import type { BatchWorkerPool } from '../../partition/batch-worker-pool.ts'
+
+/** The batch size that every mirror accepts, because the source's `max.message.bytes` may have been higher once. */
+const BATCH_BYTES_ALLOWED = 8 * 1024 * 1024
+const MARKER_BYTES_MAX = 256
+/** The maximum decompressed size of a batch that is validated on the event loop. */
+const INLINE_BYTES_MAX = 256 * 1024
+const INLINE_LIMITS = { bytesMax: INLINE_BYTES_MAX, ratioMax: 1, ratioExemptBytes: INLINE_BYTES_MAX }
+const scratch = new DecompressionScratch(INLINE_BYTES_MAX)
+
+/** Returns the error for a batch that the mirror does not store. */
+export function invalidBatchError(offset: number, reason: string): Error {
+  return new Error(`rejected the source's batch at offset ${offset}: ${reason}`)
+}
+
+/**
+ * Returns the batch at `position` of a fetch response, or null if the response ends before the batch does.
+ * @throws Error if the batch's framing, CRC or kind is invalid. `offset` is only for the message.
+ */
+export function batchAt(bytes: Buffer, position: number, offset: number, config: TopicConfig): Buffer | null {
+  const error = validateBatchHeader(bytes, position, bytes.length)
+  if (error === 'bad-magic')
+    throw invalidBatchError(offset, 'only message format 2 (Kafka 0.11) is supported')
+  const size = bytes.length - position < LOG_OVERHEAD_BYTES ? 0 : batchBytes(bytes, position)
+  if (size > Math.max(BATCH_BYTES_ALLOWED, config.messageBytesMax))
+    throw invalidBatchError(offset, `it has ${size} bytes; to copy it, raise max.message.bytes`)
+  if (error === 'truncated') return null
+  if (error !== null) throw invalidBatchError(offset, `its header is invalid (${error})`)
+  const batch = bytes.subarray(position, position + size)
+  if (!isBatchCrcValid(batch, 0)) throw invalidBatchError(offset, 'its CRC is wrong')
+  if (!hasValidKind(batch)) throw invalidBatchError(offset, 'its producer ID or control record is invalid')
+  return batch
+}
+
+/** The only control batches are transaction markers, which compaction may have emptied. */
+function hasValidKind(batch: Buffer): boolean {
+  const producerId = batchProducerId(batch, 0)
+  if (!batchIsTransactional(batch, 0)) return Number.isSafeInteger(producerId) && !batchIsControl(batch, 0)
+  if (producerId < 0 || producerId >= MACHINE_PRODUCER_ID_MIN || batchProducerEpoch(batch, 0) < 0)
+    return false
+  const count = batchRecordCount(batch, 0)
+  if (!batchIsControl(batch, 0) || count === 0) return true
+  const isPlain = batchLastOffsetDelta(batch, 0) === 0 && !batchIsCompressed(batch, 0)
+  return isPlain && batch.length <= MARKER_BYTES_MAX && readEndTransactionMarker(batch, 0) !== null
+}
+
+/**
+ * Validates the records of a batch. A malformed record would stop consumers, and a mirror never truncates. The
+ * result is a promise only for a large compressed batch, which a worker thread decompresses.
+ * @throws Error if a record is malformed, too large, or too far in the future
+ */
+export function checkRecords(
+  batch: Buffer,
+  config: TopicConfig,
+  nowMs: number,
+  threads: BatchWorkerPool,
+): Promise<void> | void {
+  const check = ({ error, decompressionError, maxTimestamp }: RecordValidationResult): void => {
+    const offset = batchBaseOffset(batch, 0)
+    if (decompressionError?.kind === 'too-large')
+      throw invalidBatchError(
+        offset,
+        'it is too large when decompressed; to copy it, raise max.message.bytes',
+      )
+    if (error !== null) throw invalidBatchError(offset, `its records are malformed (${error})`)
+    // Retention would never delete such a record, and each could start a new segment.
+    const timestamp = Math.max(
+      batchMaxTimestamp(batch, 0),
+      batchHasLogAppendTime(batch, 0) ? -1 : maxTimestamp,
+    )
+    if (timestamp > nowMs + config.messageTimestampAfterMaxMs)
+      throw invalidBatchError(
+        offset,
+        `its timestamp ${timestamp} is in the future; check the clocks, or raise message.timestamp.after.max.ms`,
+      )
+  }
+  const constraints = STORED_RECORD_CONSTRAINTS
+  if (!batchIsCompressed(batch, 0)) return check(validateRecords(batch, constraints, INLINE_LIMITS, scratch))
+  const codec = batchCompression(batch, 0) as CompressionCodec
+  // Kafka's log cleaner can keep the codec of a batch whose records it has all removed.
+  if (batch.length === BATCH_HEADER_BYTES && batchRecordCount(batch, 0) === 0)
+    return check(validRecordsResult(-1, 0))
+  const loading = loadCodecIfNeeded(codec)
+  if (
+    loading === null &&
+    decompressedBytesBound(codec, batch.subarray(BATCH_HEADER_BYTES)) <= INLINE_BYTES_MAX
+  ) {
+    const result = validateRecords(batch, constraints, INLINE_LIMITS, scratch)
+    // A batch can understate its decompressed size.
+    if (result.decompressionError?.kind !== 'too-large') return check(result)
+  }
+  const work = { codec: null, level: undefined, constraints, limits: decompressionLimitsOf(config) }
+  return threads.run(config, batch, work).then(({ validation }) => check(validation))
+}
+
+/** Returns whether two clusters have the same batch at one offset, of which either may have compacted its copy. */
+export function isSameBatch(local: Buffer, source: Buffer, isCompacted: boolean): boolean {
+  const isSame = (field: (batch: Buffer, position: number) => unknown) => field(local, 0) === field(source, 0)
+  if (![batchBaseOffset, batchLastOffsetDelta, batchProducerId, batchIsControl].every(isSame)) return false
+  // After a failover, each cluster has written its own marker to abort a transaction.
+  if (batchIsControl(local, 0)) return isSame((batch) => readEndTransactionMarker(batch, 0)?.committed)
+  if (isSame(batchCrc)) return true
+  const wasRewritten = !isSame(batchRecordCount) || !isSame(batchHasDeleteHorizon)
+  return isCompacted && wasRewritten && isSame(batchProducerEpoch) && isSame(batchBaseSequence)
+}
+
+/** Resolves to the last batch of a fully written log that has records, or to null if there is none. */
+export async function readLastBatch(log: Log): Promise<Buffer | null> {
+  const { endOffset } = log
+  let last: Buffer | null = null
+  // A read skips empty batches. If the log ends with some, a binary search finds the batch before them.
+  for (let low = log.startOffset, high = endOffset, offset = high - 1; low < high; ) {
+    const read = await log.read(offset, 1, endOffset, true)
+    if ('outOfRange' in read) low = offset + 1
+    else if (read.source.byteLength === 0) high = offset
+    else {
+      last = await readByteSource(read.source)
+      low = read.endOffset
+    }
+    offset = Math.floor((low + high) / 2)
+  }
+  return last
+}

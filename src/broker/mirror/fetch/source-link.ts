@@ -1,0 +1,172 @@
+import { chunksOf, groupBy } from '../../../base/collections.ts'
+import { sleep, Wakeup } from '../../../base/timing.ts'
+import { uuidToString } from '../../../base/uuid.ts'
+import { missingEntryError } from '../../../kafka-client/client-error.ts'
+import type { Cluster } from '../../../kafka-client/cluster.ts'
+import type { ResponseBufferPool } from '../../../kafka-client/connection/response-buffer-pool.ts'
+import { type TopicMetadata, toTopicMetadata } from '../../../kafka-client/topic-metadata.ts'
+import type { Link } from '../../../model/broker/link.ts'
+import type { MirrorDependencies } from '../lazy-mirrors.ts'
+import { openSourceCluster } from '../source-cluster.ts'
+import { type FetchContext, FetchLoop } from './fetch-loop.ts'
+import { type MirrorPartition, MirrorStopped } from './mirror-partition.ts'
+
+/** The total size of the fetches that a broker has in flight, and the bounds of one. */
+const FETCH_BYTES_TOTAL = 96 * 1024 * 1024
+const FETCH_BYTES_MAX = 32 * 1024 * 1024
+const FETCH_BYTES_MIN = 256 * 1024
+/** A throttled link fetches the bytes of this many seconds at a time. */
+const THROTTLE_WINDOW_SECONDS = 0.5
+const TOPICS_PER_REQUEST = 100
+/** The minimum time between two lookups of the source's leaders. */
+const LOOKUP_INTERVAL_MS = 20
+
+/** The state that all links of a broker share. */
+export interface SharedFetchState {
+  readonly buffers: ResponseBufferPool
+  loopCount: number
+  /** The bytes fetched since the broker started, by link. */
+  readonly fetchedBytes: Map<string, number>
+}
+
+/**
+ * One version of a link on one broker. Looks up the source's leader for each partition that has no route, and runs
+ * a `FetchLoop` for each of those brokers.
+ */
+export class SourceLink {
+  readonly #link: Link
+  readonly #dependencies: MirrorDependencies
+  readonly #shared: SharedFetchState
+  readonly #unrouted = new Set<MirrorPartition>()
+  readonly #loops = new Map<number, FetchLoop>()
+  readonly #closed = new AbortController()
+  readonly #wakeup = new Wakeup()
+  #cluster: Cluster | null = null
+  /** The monotonic time at which the throttle has paid for the bytes fetched so far. */
+  #throttledUntilMs = 0
+
+  constructor(link: Link, dependencies: MirrorDependencies, shared: SharedFetchState) {
+    this.#link = link
+    this.#dependencies = dependencies
+    this.#shared = shared
+    void this.#run()
+  }
+
+  /** Copies a partition until it is finished. */
+  add(partition: MirrorPartition): void {
+    this.#unrouted.add(partition)
+    this.#wakeup.wake()
+  }
+
+  close(): void {
+    this.#closed.abort()
+    this.#cluster?.close()
+    this.#wakeup.wake()
+  }
+
+  async #run(): Promise<void> {
+    const { environment } = this.#dependencies
+    const { signal } = this.#closed
+    while (!signal.aborted) {
+      const nowMs = environment.monotonicMs()
+      const due: MirrorPartition[] = []
+      let nextMs = Number.POSITIVE_INFINITY
+      for (const partition of this.#unrouted) {
+        if (partition.isFinished) this.#unrouted.delete(partition)
+        else if (partition.retryAtMs <= nowMs) due.push(partition)
+        else nextMs = Math.min(nextMs, partition.retryAtMs)
+      }
+      if (due.length > 0) await this.#route(due)
+      else if (this.#unrouted.size === 0) await this.#wakeup.wait()
+      else await this.#wakeup.waitAtMost(environment, nextMs - nowMs)
+      await sleep(environment, LOOKUP_INTERVAL_MS, signal)
+    }
+    this.#cluster?.close()
+  }
+
+  async #route(partitions: readonly MirrorPartition[]): Promise<void> {
+    const byTopic = groupBy(partitions, ({ mirror }) => mirror!.topic)
+    try {
+      this.#cluster ??= await openSourceCluster(this.#link, this.#dependencies.keyring, this.#dependencies)
+      for (const names of chunksOf([...byTopic.keys()], TOPICS_PER_REQUEST)) {
+        if (this.#closed.signal.aborted) return
+        const found = new Map((await this.#cluster.describeTopics(names)).map((topic) => [topic.name, topic]))
+        for (const name of names) {
+          let topic: TopicMetadata | undefined
+          for (const partition of byTopic.get(name)!) {
+            try {
+              if (!found.has(name)) throw missingEntryError(`topic ${name}`)
+              topic ??= toTopicMetadata(found.get(name)!)
+              this.#assign(partition, topic)
+            } catch (error) {
+              this.#onFailed(partition, error)
+            }
+          }
+          byTopic.delete(name)
+        }
+      }
+    } catch (error) {
+      for (const partition of [...byTopic.values()].flat()) this.#onFailed(partition, error)
+    }
+  }
+
+  #assign(partition: MirrorPartition, { id, name, partitions }: TopicMetadata): void {
+    const { topicId } = partition.mirror!
+    if (topicId !== '' && topicId !== uuidToString(id))
+      throw new MirrorStopped('diverged', `the source's topic ${name} was deleted and created again`)
+    const { index } = partition.partition
+    const found = partitions[index]
+    if (found?.index !== index || found.leaderId < 0)
+      throw new Error(`the source has no leader for ${name} [${index}]`)
+    const nodeId = found.leaderId
+    partition.route = { leaderEpoch: found.leaderEpoch, topicId: id }
+    this.#unrouted.delete(partition)
+    const running = this.#loops.get(nodeId)
+    const loop = running ?? new FetchLoop(nodeId, this.#fetchContext())
+    loop.partitions.add(partition)
+    if (running !== undefined) return
+    this.#loops.set(nodeId, loop)
+    this.#shared.loopCount++
+    void loop.run(() => {
+      this.#loops.delete(nodeId)
+      this.#shared.loopCount--
+    })
+  }
+
+  #onFailed(partition: MirrorPartition, error: unknown): void {
+    partition.fail(error)
+    // Makes the next lookup use another broker, because this one may have stale metadata.
+    if (error instanceof Error) this.#cluster?.recordRetry(this, error)
+    this.add(partition)
+  }
+
+  #fetchContext(): FetchContext {
+    const { environment } = this.#dependencies
+    const { signal } = this.#closed
+    const { name, bytesPerSecondMax = Number.POSITIVE_INFINITY } = this.#link
+    const { buffers, fetchedBytes } = this.#shared
+    return {
+      environment,
+      buffers,
+      signal,
+      connect: (nodeId) => this.#cluster!.connection(nodeId, 'fetch'),
+      admit: async () => {
+        const waitMs = this.#throttledUntilMs - environment.monotonicMs()
+        if (waitMs > 0) await sleep(environment, waitMs, signal)
+        const share = Math.max(FETCH_BYTES_MIN, FETCH_BYTES_TOTAL / this.#shared.loopCount)
+        const allowed = (bytesPerSecondMax * THROTTLE_WINDOW_SECONDS) / this.#loops.size
+        return Math.ceil(Math.min(FETCH_BYTES_MAX, share, allowed))
+      },
+      onFetched: (byteLength) => {
+        fetchedBytes.set(name, (fetchedBytes.get(name) ?? 0) + byteLength)
+        // The round trip counts towards the pause, up to one window.
+        const fromMs = Math.max(
+          this.#throttledUntilMs,
+          environment.monotonicMs() - THROTTLE_WINDOW_SECONDS * 1000,
+        )
+        this.#throttledUntilMs = fromMs + (byteLength * 1000) / bytesPerSecondMax
+      },
+      onFailed: (partition, error) => this.#onFailed(partition, error),
+    }
+  }
+}

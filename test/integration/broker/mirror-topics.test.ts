@@ -1,0 +1,380 @@
+import { gzipSync } from 'node:zlib'
+import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFailed, vi } from 'vitest'
+import { delayedService } from '../../../src/extensions/delayed/service.ts'
+import { linkSecretContext } from '../../../src/model/broker/link.ts'
+import { encodeEndTransactionMarker } from '../../../src/protocol/control-record.ts'
+import { ERROR_CODES } from '../../../src/protocol/error-codes.ts'
+import { defaultFetchResponseResponsePartition } from '../../../src/protocol/generated/produce-fetch.ts'
+import {
+  emptyBatch,
+  readBatchHeader,
+  stampBatch,
+  writeBatchHeader,
+} from '../../../src/protocol/record-batch.ts'
+import { KEYED_PRODUCER_ID_MIN } from '../../../src/protocol/record-batch-key.ts'
+import { encodeBatch } from '../../../src/protocol/records.ts'
+import { MemoryBroker } from '../../support/brokers/memory-broker.ts'
+import { committedValues } from '../../support/clients/committed-values.ts'
+import { batchOf, fetchOne, produce } from '../../support/clients/kafka-request-helpers.ts'
+import { TransactionalClient } from '../../support/clients/transactional-client.ts'
+import { FakeCluster } from '../../support/fakes/fake-cluster.ts'
+import { MemoryBackups } from '../../support/fixtures/memory-backups.ts'
+import { batchesOf, LINK_NAME, MirrorControl, withoutEpoch } from '../../support/fixtures/mirror-control.ts'
+import { sleep } from '../../support/runtime/wait.ts'
+
+/** What the scripted source returns for each topic: the same bytes for any fetch below `endOffset`. */
+const logs = new Map<string, { bytes: Buffer; endOffset: number; startOffset: number }>()
+let source: FakeCluster
+const brokers: MemoryBroker[] = []
+
+beforeAll(async () => {
+  source = await FakeCluster.listen(
+    1,
+    {},
+    {
+      ListOffsets: ({ topics }) => ({
+        throttleTimeMs: 0,
+        topics: topics.map(({ name, partitions }) => {
+          const offset = logs.get(name)![partitions[0]!.timestamp === -2 ? 'startOffset' : 'endOffset']
+          return {
+            name,
+            partitions: [{ partitionIndex: 0, errorCode: 0, timestamp: -1, leaderEpoch: 0, offset }],
+          }
+        }),
+      }),
+      Fetch: ({ topics }) => ({
+        ...{ throttleTimeMs: 0, errorCode: 0, sessionId: 0, nodeEndpoints: [] },
+        responses: topics.map(({ topic, topicId, partitions }) => {
+          const { bytes, endOffset, startOffset } = logs.get(topic)!
+          const records = partitions[0]!.fetchOffset < endOffset ? bytes : Buffer.alloc(0)
+          const offsets = {
+            highWatermark: endOffset,
+            lastStableOffset: endOffset,
+            logStartOffset: startOffset,
+          }
+          const result = { ...defaultFetchResponseResponsePartition(), ...offsets }
+          return {
+            topic,
+            topicId,
+            partitions: [{ ...result, records }],
+          }
+        }),
+      }),
+    },
+  )
+  source.broker(1).versions = { Fetch: [4, 12] }
+})
+afterEach(() => Promise.all(brokers.splice(0).map((broker) => broker.stop())))
+afterAll(() => source.broker(1).close())
+
+async function started(starting: Promise<MemoryBroker>) {
+  const broker = await starting
+  brokers.push(broker)
+  const control = new MirrorControl(
+    () => broker.broker,
+    () => sleep(5),
+  )
+  onTestFailed(() => console.error('the last status was', control.lastStatus))
+  const partitionOf = (topic: string) => broker.broker.mirrors.dependencies.registry.get(topic, 0)!
+  return { broker, control, partitionOf, client: await broker.connect() }
+}
+
+/** Starts a broker that mirrors `batches` from the scripted source into the topic `t`. */
+async function mirror(
+  batches: readonly Buffer[],
+  endOffset: number,
+  { configs = {}, startOffset = 0, starting = MemoryBroker.start() } = {},
+) {
+  logs.set('t', { bytes: Buffer.concat(batches), endOffset, startOffset })
+  source.leaders['t'] = [1]
+  const target = await started(starting)
+  await target.control.putLink({
+    bootstrap: [`127.0.0.1:${source.bootstrap[0]!.port}`],
+    sourceClusterId: 'fake',
+  })
+  await target.control.createMirror('t', configs)
+  const caughtUp = () =>
+    target.control.until('t', (status) => status.state === 'mirroring' && status.endOffset === endOffset)
+  return { ...target, caughtUp }
+}
+
+const at = (baseOffset: number, fields = {}) => batchOf(['v'], { baseOffset, ...fields })
+const PRODUCER = { producerId: 0, producerEpoch: 0, baseSequence: 0 }
+
+/** Returns a batch at offset 1 with a valid CRC and any body. */
+function forged(body: Buffer, fields: Partial<ReturnType<typeof readBatchHeader>> = {}): Buffer {
+  const batch = Buffer.concat([Buffer.alloc(61), body])
+  writeBatchHeader(batch, 0, batch.length, { ...readBatchHeader(at(1), 0), ...fields })
+  return batch
+}
+
+function withByte(position: number, value: number): Buffer {
+  return at(1).fill(value, position, position + 1)
+}
+
+describe('a hostile source', () => {
+  const record = at(1).subarray(61)
+  it.each<[string, () => Buffer, RegExp]>([
+    ['a wrong CRC', () => withByte(17, at(1)[17]! ^ 1).fill(0, 18, 21), /CRC/],
+    ['message format 1', () => withByte(16, 1), /format 2/],
+    ['a huge batch', () => withByte(8, 0x70), /max.message.bytes/],
+    ['a negative length', () => withByte(8, 0xf0), /bad-length/],
+    ['an unknown codec', () => forged(record, { attributes: 7 }), /bad-compression/],
+    ['a malformed record', () => forged(Buffer.alloc(20, 0xff)), /malformed/],
+    ['a malformed compressed record', () => forged(gzipSync('garbage'), { attributes: 1 }), /malformed/],
+    ['a bomb', () => forged(gzipSync(Buffer.alloc(9 << 20)), { attributes: 1 }), /too large/],
+    ['an offset that goes back', () => at(0), /out of order/],
+    ['an offset above the high watermark', () => at(2 ** 51), /out of order/],
+    ['an absurd gap', () => at(2 ** 45), /cannot span/],
+    [
+      'an unknown control record',
+      () => at(1, { ...PRODUCER, isControl: true, isTransactional: true }),
+      /control/,
+    ],
+    ['a control batch without a producer', () => at(1, { isControl: true }), /control/],
+    ['a transaction without a producer', () => at(1, { isTransactional: true }), /producer ID/],
+    ['a timestamp far ahead', () => forged(record, { maxTimestamp: 2 ** 60 }), /in the future/],
+    ['a record timestamp far ahead', () => forged(record, { baseTimestamp: 2 ** 50 }), /in the future/],
+  ])('stops the mirror before %s', async (_name, invalid, message) => {
+    const { control, partitionOf } = await mirror([at(0), invalid()], 2 ** 50, {
+      configs: { 'cleanup.policy': 'compact' },
+    })
+    const [status] = await control.until(
+      't',
+      ({ state, endOffset }) => state === 'unavailable' && endOffset !== null,
+    )
+    expect(status!.error).toMatch(message)
+    expect(partitionOf('t').log.endOffset).toBe(1)
+  })
+
+  it('cannot fill the memory with producers, idempotency keys or transactions', async () => {
+    const batches = [0, 2 ** 52, KEYED_PRODUCER_ID_MIN].map((producerId, offset) =>
+      at(offset, { ...PRODUCER, producerId }),
+    )
+    while (batches.length < 10_010)
+      batches.push(at(batches.length, { ...PRODUCER, producerId: batches.length, isTransactional: true }))
+    const { control, partitionOf } = await mirror(batches, batches.length)
+    await control.until('t', ({ error }) => /10000 transactions/.test(error ?? ''))
+    expect(partitionOf('t').producers.count).toBe(10_000)
+    await control.promote('t')
+    expect(partitionOf('t').producers.isEmpty).toBe(true)
+  })
+
+  it('is reported if it has lost the marker of a transaction', async () => {
+    const { control } = await mirror([at(0, { ...PRODUCER, isTransactional: true }), at(2)], 3)
+    await control.until('t', ({ state }) => state === 'overtaken')
+  })
+
+  it('cannot make a new mirror create an endless number of segments', async () => {
+    const { control, partitionOf } = await mirror([], 2 ** 50, { startOffset: 2 ** 50 })
+    await control.until('t', ({ error }) => /the limit is/.test(error ?? ''))
+    expect(partitionOf('t').log.endOffset).toBe(0)
+  })
+
+  it('cannot send endless metadata', async () => {
+    const { control } = await mirror([], 0)
+    source.leaders['t'] = Array(200_000).fill(1)
+    source.broker(1).dropConnections()
+    await control.until('t', ({ error }) => /response to Metadata is malformed/.test(error ?? ''))
+  })
+})
+
+describe('a mirror topic', () => {
+  it('keeps gaps and empty batches, far from offset 0 and across a restart', async () => {
+    const start = 10_000_000_000
+    const batches = [
+      at(start),
+      emptyBatch(start + 5, start + 7, 3),
+      at(start + 9),
+      emptyBatch(start + 10, start + 99, 3),
+    ]
+    const { broker, caughtUp, partitionOf } = await mirror(batches, start + 99, { startOffset: start })
+    await caughtUp()
+    logs.get('t')!.bytes = Buffer.concat(batches.slice(2))
+    await broker.restart()
+    await caughtUp()
+    expect(partitionOf('t').log.startOffset).toBe(start)
+    expect((await batchesOf(partitionOf('t').log)).map(withoutEpoch)).toEqual(
+      expect.arrayContaining(batches.map(withoutEpoch)),
+    )
+  })
+
+  it('rejects every other writer', async () => {
+    const { broker, client, caughtUp, partitionOf } = await mirror([at(0)], 1, {
+      starting: MemoryBroker.withServices(),
+    })
+    await caughtUp()
+    const { POLICY_VIOLATION } = ERROR_CODES
+    expect(await produce(client, 't', batchOf(['x']))).toMatchObject({
+      errorCode: POLICY_VIOLATION,
+      errorMessage: expect.stringMatching(/mirror of link east/),
+    })
+    const body = JSON.stringify({ records: [{ value: 'x' }] })
+    const posted = await fetch(`${broker.httpUrl}/v1/topics/t/records`, {
+      method: 'POST',
+      body,
+      headers: { 'content-type': 'application/json' },
+    })
+    expect(await posted.text()).toMatch(/mirror of link east/)
+    const producer = new TransactionalClient(client, 'id')
+    await producer.findCoordinators('g')
+    await vi.waitFor(async () => expect((await producer.init()).error).toBe('NONE'))
+    expect(await producer.addPartitions({ t: [0] })).toEqual(['POLICY_VIOLATION'])
+    expect((await producer.write('t', 0, { version: 12 })).error).toBe('POLICY_VIOLATION')
+    const marker = {
+      ...producer.producer,
+      transactionResult: false,
+      coordinatorEpoch: 0,
+      transactionVersion: 0,
+    }
+    const marked = await client.call('WriteTxnMarkers', 1, {
+      markers: [{ ...marker, topics: [{ name: 't', partitionIndexes: [0] }] }],
+    })
+    expect(marked.markers[0]!.topics[0]!.partitions[0]!.errorCode).toBe(POLICY_VIOLATION)
+    const deleted = await client.call('DeleteRecords', 2, {
+      timeoutMs: 1_000,
+      topics: [{ name: 't', partitions: [{ partitionIndex: 0, offset: 1 }] }],
+    })
+    expect(deleted.topics[0]!.partitions[0]!.errorCode).toBe(POLICY_VIOLATION)
+    const extended = await client.call('CreatePartitions', 3, {
+      timeoutMs: 1_000,
+      validateOnly: false,
+      topics: [{ name: 't', count: 2, assignments: null }],
+    })
+    expect(extended.results[0]!.errorCode).toBe(POLICY_VIOLATION)
+    expect(partitionOf('t').appendInternal(batchOf(['x'])).errorCode).toBe(POLICY_VIOLATION)
+    expect(partitionOf('t').appendMarker({ ...marker, isCommit: false }).errorCode).toBe(0)
+    expect(partitionOf('t').log.endOffset).toBe(1)
+    expect(await broker.broker.metrics!.scrape()).toMatch(/millrace_mirror_lag_records\{link="east"\} 0/)
+  })
+
+  it('has configs that clients can read but not set or drop', async () => {
+    const { broker, client, partitionOf } = await mirror([], 0)
+    const resource = { resourceType: 2, resourceName: 't' }
+    const { results } = await client.call('DescribeConfigs', 4, {
+      resources: [{ ...resource, configurationKeys: ['mirror.link'] }],
+      includeSynonyms: false,
+      includeDocumentation: false,
+    })
+    expect(results[0]!.configs).toMatchObject([{ value: LINK_NAME, readOnly: true }])
+    for (const [configOperation, value] of [
+      [0, 'other'],
+      [1, null],
+    ] as const) {
+      const resources = [{ ...resource, configs: [{ name: 'mirror.link', configOperation, value }] }]
+      const { responses } = await client.call('IncrementalAlterConfigs', 1, {
+        resources,
+        validateOnly: false,
+      })
+      expect(responses[0]!.errorCode).toBe(ERROR_CODES.INVALID_CONFIG)
+    }
+    await client.call('AlterConfigs', 2, { resources: [{ ...resource, configs: [] }], validateOnly: false })
+    expect(partitionOf('t').config.mirror?.link).toBe(LINK_NAME)
+    await expect(broker.createTopic(client, 'u', { 'mirror.link': LINK_NAME })).rejects.toThrow(
+      'INVALID_CONFIG',
+    )
+  })
+
+  it('keeps the producers of both clusters apart after a promotion and a restore', async () => {
+    const abort = encodeEndTransactionMarker({
+      producerId: 2,
+      producerEpoch: 9,
+      coordinatorEpoch: 9,
+      committed: false,
+      timestamp: 1,
+    })
+    stampBatch(abort, 0, 3, 0)
+    const ids = [
+      { producerId: 0 },
+      { producerId: 1 },
+      { producerId: 2, producerEpoch: 9, isTransactional: true },
+    ]
+    const batches = [...ids.map((fields, offset) => at(offset, { ...PRODUCER, ...fields })), abort]
+    const { broker, client, control, caughtUp } = await mirror(batches, 4)
+    await caughtUp()
+    await control.promote('t')
+    const local = (producerId: number) => batchOf([`local ${producerId}`], { ...PRODUCER, producerId })
+    expect((await produce(client, 't', local(0))).baseOffset).toBe(4)
+    const backups = new MemoryBackups()
+    await backups.takeFrom(broker)
+    const restored = await started(MemoryBroker.start({}, { fileSystem: await backups.restore() }))
+    for (const [id, offset] of [
+      [0, 4],
+      [1, 5],
+      [2, 6],
+    ] as const)
+      expect((await produce(restored.client, 't', local(id))).baseOffset).toBe(offset)
+    const { records, abortedTransactions } = await fetchOne(
+      restored.client,
+      't',
+      { fetchOffset: 0 },
+      { isolationLevel: 1 },
+    )
+    expect(committedValues(records as Buffer, abortedTransactions)).toEqual([
+      'v',
+      'v',
+      'local 0',
+      'local 1',
+      'local 2',
+    ])
+  })
+
+  it('gives services only the records that were written after the promotion', async () => {
+    const delayed = (value: string) =>
+      encodeBatch({
+        records: [
+          {
+            timestamp: Date.now(),
+            key: null,
+            value: Buffer.from(value),
+            headers: [{ key: 'deliver-after', value: Buffer.from('0') }],
+          },
+        ],
+      })
+    const starting = MemoryBroker.withServices(delayedService.clone())
+    const { broker, client, control, caughtUp } = await mirror([delayed('mirrored')], 1, {
+      configs: { 'delayed.target': 'due' },
+      starting,
+    })
+    await broker.createTopic(client, 'due')
+    await caughtUp()
+    await control.promote('t')
+    await produce(client, 't', delayed('local'))
+    const { records } = await fetchOne(client, 'due', { fetchOffset: 0 }, { maxWaitMs: 20_000 })
+    expect(committedValues(records as Buffer, null)).toEqual(['local'])
+  })
+
+  it('continues when the link gets the changed password', async () => {
+    const login = (password: string) => ({
+      listeners: 'SASL_PLAINTEXT://127.0.0.1:0',
+      'sasl.enabled.mechanisms': 'PLAIN',
+      'listener.name.sasl_plaintext.plain.sasl.jaas.config': `org.apache.kafka.common.security.plain.PlainLoginModule required user_link="${password}";`,
+    })
+    const east = await started(MemoryBroker.start())
+    await east.broker.createTopic(east.client, 't')
+    await produce(east.client, 't', batchOf(['a']))
+    await east.broker.restart(login('new'))
+    const { broker, control } = await started(MemoryBroker.start())
+    const putLink = (secret: string) => {
+      const password = broker.broker.mirrors.dependencies.keyring.encrypt(
+        secret,
+        linkSecretContext(LINK_NAME),
+      )
+      const bootstrap = [`127.0.0.1:${east.broker.port}`]
+      return control.putLink({
+        bootstrap,
+        sourceClusterId: east.broker.broker.clusterId,
+        login: { mechanism: 'plain', username: 'link', password },
+      })
+    }
+    await putLink('old')
+    await control.createMirror('t')
+    await control.until(
+      't',
+      ({ error, sourceEndOffset }) =>
+        /SASL_AUTHENTICATION_FAILED/.test(error ?? '') && sourceEndOffset === null,
+    )
+    await putLink('new')
+    await control.until('t', ({ endOffset }) => endOffset === 1)
+  })
+})

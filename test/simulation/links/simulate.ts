@@ -1,0 +1,228 @@
+import { isDeepStrictEqual } from 'node:util'
+import type { Partition } from '../../../src/broker/partition/partition.ts'
+import { AbortedTransactionFilter } from '../../../src/protocol/aborted-transaction-filter.ts'
+import { loadCompression } from '../../../src/protocol/compression.ts'
+import { batchIsControl, COMPRESSIONS } from '../../../src/protocol/record-batch.ts'
+import { decodeRecords, encodeBatch } from '../../../src/protocol/records.ts'
+import { batchesOf, withoutEpoch } from '../../support/fixtures/mirror-control.ts'
+import { type ClusterClient, nullIfNoResponse } from '../cluster/cluster-client.ts'
+import { ensureTopic } from '../cluster/cluster-state.ts'
+import { sendBatch } from '../cluster/producers.ts'
+import { TransactionalProducer } from '../cluster/transactional-producer.ts'
+import { Violation } from '../cluster/violation.ts'
+import { LinkSimulation, type Region } from './link-simulation.ts'
+
+const PARTITIONS = 2
+const TOPICS: Readonly<Record<string, Record<string, string>>> = {
+  plain: { 'segment.ms': '5000' },
+  compacted: { 'cleanup.policy': 'compact', 'segment.ms': '2000', 'min.cleanable.dirty.ratio': '0.1' },
+}
+const ADDRESSES = Object.keys(TOPICS).flatMap((topic) =>
+  Array.from({ length: PARTITIONS }, (_, partition) => ({ topic, partition })),
+)
+
+/**
+ * Mirrors east to west under load and faults, promotes west, fails back to east in the same way, and then fails
+ * over to east while west still has open transactions. Resolves to the digest of the run.
+ * @throws Violation
+ */
+export async function simulate(
+  seed: number,
+  phaseMs: number,
+  print?: (line: string) => void,
+): Promise<string> {
+  await loadCompression()
+  const simulation = new LinkSimulation(seed, 3, null, print)
+  const { east, west } = simulation
+  const topics = Object.keys(TOPICS)
+  const acknowledged = new Set<string>()
+  const promote = (region: Region) => Promise.all(topics.map((topic) => region.control.promote(topic)))
+  await simulation.run(async () => {
+    await simulation.startAll()
+    await Promise.all([west.linkTo(east), east.linkTo(west)])
+    for (const [topic, configs] of Object.entries(TOPICS)) {
+      await ensureTopic(east.client, topic, { partitions: PARTITIONS, configs })
+      await west.control.createMirror(topic, configs, PARTITIONS)
+    }
+  })
+  for (const [source, mirror] of [
+    [east, west],
+    [west, east],
+  ] as const) {
+    await simulation.run(
+      async () => {
+        await withFaults(simulation, load(simulation, source, acknowledged, simulation.sleep(phaseMs)))
+        await compare(simulation, source, mirror)
+        if (mirror !== west) return
+        await withFaults(simulation, promote(west))
+        for (const topic of topics) await east.control.attach(topic)
+      },
+      10 * phaseMs + 240_000,
+    )
+  }
+  await simulation.run(
+    async () => {
+      checkAcknowledged(await committedValues(east), acknowledged)
+      const failover = simulation.sleep(phaseMs / 4).then(() => promote(east))
+      await withFaults(simulation, load(simulation, west, new Set(), failover))
+      await withFaults(simulation, load(simulation, east, acknowledged, simulation.sleep(phaseMs / 4)))
+      await settle(simulation, east)
+      checkAcknowledged(await committedValues(east), acknowledged)
+    },
+    10 * phaseMs + 240_000,
+  )
+  return simulation.events.digest()
+}
+
+/** Kills brokers of both clusters and cuts their connections until `work` ends. */
+async function withFaults(simulation: LinkSimulation, work: Promise<unknown>): Promise<void> {
+  const { random, network, east, west } = simulation
+  const hosts = [...east.hosts, ...west.hosts]
+  const pick = () => hosts[Math.floor(random() * hosts.length)]!
+  let isDone = false
+  const inject = async (): Promise<void> => {
+    while (!isDone) {
+      await simulation.sleep(random() < 0.3 ? 20 * random() : 2_000 * random())
+      const [host, kind] = [pick(), random()]
+      const others =
+        kind < 0.6 ? [] : hosts.filter((other) => other !== host && (kind < 0.8 || random() < 0.5))
+      const pairs = others.flatMap(
+        ({ name }) =>
+          [
+            [host.name, name],
+            [name, host.name],
+          ] as const,
+      )
+      if (kind < 0.3) host.kill()
+      else if (kind < 0.6 && host.state !== 'down') host.cutPower()
+      for (const [from, to] of pairs) network.block(from, to)
+      await simulation.sleep(5_000 * random())
+      for (const [from, to] of pairs) network.unblock(from, to)
+      if (host.state === 'down') host.start()
+    }
+  }
+  const ended = work.finally(() => {
+    isDone = true
+  })
+  await Promise.all([ended, inject()])
+  await simulation.startAll()
+}
+
+/** Writes compressed, idempotent and transactional batches until `end` settles. */
+async function load(
+  simulation: LinkSimulation,
+  region: Region,
+  acknowledged: Set<string>,
+  end: Promise<unknown>,
+): Promise<void> {
+  const { random } = simulation
+  const prefix = `${region.hosts[0]!.name}@${simulation.clock.nowMs}`
+  let [isDone, count] = [false, 0]
+  const recordsOf = ({ process }: ClusterClient) =>
+    Array.from({ length: 1 + Math.floor(3 * random()) }, () => ({
+      timestamp: process.wallMs(),
+      key: Buffer.from(`k${Math.floor(8 * random())}`),
+      value: random() < 0.1 ? null : Buffer.from(`${prefix}:${count++}`),
+    }))
+  const acknowledge = (topic: string, records: ReturnType<typeof recordsOf>): void => {
+    for (const { value } of records) if (topic === 'plain' && value !== null) acknowledged.add(String(value))
+  }
+  const transactions = async (name: string, version: 1 | 2): Promise<void> => {
+    const client = simulation.newClient(region.hosts)
+    const producer = new TransactionalProducer(client, name, version)
+    while (!isDone) {
+      const writes = ADDRESSES.map((address) => ({ address, records: recordsOf(client) }))
+      const outcome = await producer.run(writes, random() < 0.7, 1_000 * random())
+      if (outcome === 'committed')
+        for (const { address, records } of writes) acknowledge(address.topic, records)
+    }
+    await producer.initialize()
+  }
+  const idempotent = async (address: (typeof ADDRESSES)[number]): Promise<void> => {
+    const client = simulation.newClient(region.hosts)
+    const request = { transactionalId: null, transactionTimeoutMs: 0, producerId: -1, producerEpoch: -1 }
+    let response = null
+    while (response?.errorCode !== 0) {
+      await client.backOff()
+      response = await client.callAny('InitProducerId', 4, request).catch(nullIfNoResponse)
+    }
+    const { producerId, producerEpoch } = response
+    for (let baseSequence = 0; !isDone; await simulation.sleep(1_000 * random())) {
+      const records = recordsOf(client)
+      const compression = COMPRESSIONS[Math.floor(random() * COMPRESSIONS.length)]!
+      const batch = encodeBatch({ records, producerId, producerEpoch, baseSequence, compression })
+      while ((await sendBatch(client, address, batch, {}))?.errorCode !== 0) {
+        client.invalidateMetadata(address.topic)
+        await client.backOff()
+      }
+      acknowledge(address.topic, records)
+      baseSequence += records.length
+    }
+  }
+  const ended = end.finally(() => {
+    isDone = true
+  })
+  await Promise.all([ended, transactions('a', 1), transactions('b', 2), ...ADDRESSES.map(idempotent)])
+}
+
+/** Waits until all replicas of a cluster have the same end, and no open transaction. */
+async function settle(simulation: LinkSimulation, region: Region): Promise<void> {
+  const isSettled = ({ topic, partition }: (typeof ADDRESSES)[number]): boolean => {
+    const endOffset = region.leader(topic, partition)?.log.endOffset
+    return region.replicas(topic, partition).every(({ replica }) => replica.lastStableOffset === endOffset)
+  }
+  do await simulation.sleep(1_000)
+  while (!ADDRESSES.every(isSettled))
+}
+
+/** Checks every replica of the mirror against the source, once the mirror has caught up. */
+async function compare(simulation: LinkSimulation, source: Region, mirror: Region): Promise<void> {
+  await settle(simulation, source)
+  for (const topic of Object.keys(TOPICS))
+    await mirror.control.until(topic, ({ state, error, partition, endOffset }) => {
+      if (state === 'diverged' || state === 'overtaken') throw new Violation(`${topic} is ${state}: ${error}`)
+      return state === 'mirroring' && endOffset === source.leader(topic, partition)?.log.endOffset
+    })
+  await settle(simulation, mirror)
+  const contentOf = async (replica: Partition) =>
+    replica.config.isCompacted
+      ? new Map(
+          [...new Map((await committedRecords(replica)).map((record) => [String(record.key), record]))]
+            .filter(([, { value }]) => value !== null)
+            .map(([key, { offset, value }]) => [key, `${offset} ${value}`]),
+        )
+      : [
+          (await batchesOf(replica.log)).map(withoutEpoch),
+          (await committedRecords(replica)).map(({ offset }) => offset),
+        ]
+  for (const { topic, partition } of ADDRESSES) {
+    const expected = await contentOf(source.replicas(topic, partition)[0]!)
+    for (const replica of mirror.replicas(topic, partition)) {
+      if (!isDeepStrictEqual(await contentOf(replica), expected))
+        throw new Violation(`a replica of ${topic}-${partition} differs from its source`)
+      if (mirror === simulation.west && replica.producers.count > 0)
+        throw new Violation(`a replica of ${topic}-${partition} has kept the state of a source's producer`)
+    }
+  }
+}
+
+async function committedRecords({ log }: Partition) {
+  const filter = new AbortedTransactionFilter(log.abortedTransactionsBetween(log.startOffset, log.endOffset))
+  return (await batchesOf(log))
+    .filter((batch) => filter.accepts(batch, 0) && !batchIsControl(batch, 0))
+    .flatMap((batch) => decodeRecords(batch))
+}
+
+async function committedValues(region: Region): Promise<string[]> {
+  const partitions = Array.from({ length: PARTITIONS }, (_, index) => region.replicas('plain', index)[0]!)
+  const records = (await Promise.all(partitions.map(committedRecords))).flat()
+  return records.flatMap(({ value }) => (value === null ? [] : String(value)))
+}
+
+function checkAcknowledged(values: readonly string[], acknowledged: ReadonlySet<string>): void {
+  const found = new Set(values)
+  if (found.size < values.length) throw new Violation('a record was written twice')
+  for (const value of acknowledged)
+    if (!found.has(value)) throw new Violation(`the acknowledged record ${value} is lost`)
+  if (acknowledged.size === 0) throw new Violation('no record was acknowledged')
+}
