@@ -145,7 +145,10 @@ it('only one of two promotions wins, even of two copies of a standby, and the lo
   await expect(loser!.promote()).rejects.toThrow(PromotedError)
   await expect(loser!.catchUp()).rejects.toThrow(PromotedError)
   await expect(new MemoryStandby(backups.repository).catchUp()).rejects.toThrow(PromotedError)
-  await expect(MemoryBroker.start({}, { fileSystem: loser!.disk })).rejects.toThrow('this is a standby')
+  for (const settings of [{}, { 'peer.listener': '127.0.0.1:0', 'peer.join': '127.0.0.1:1' }])
+    await expect(MemoryBroker.start(settings, { fileSystem: loser!.disk })).rejects.toThrow(
+      'this is a standby',
+    )
 })
 
 it('a promotion stops the running follower, and a drill leaves the primary alone', async () => {

@@ -4,6 +4,7 @@ import { findMinio, MINIO_LOGIN, Minio } from '../../../test/support/runtime/min
 import { testDirectory } from '../../../test/support/runtime/test-directory.ts'
 import { systemEnvironment } from '../../base/environment.ts'
 import { MemoryFileSystem } from '../../storage/files/memory-file-system.ts'
+import { claimPromotion, type PromotedError, readPromotion } from '../repository/promotion.ts'
 import { DirectoryStore } from './directory-store.ts'
 import type { ObjectStore } from './object-store.ts'
 import { openObjectStore } from './open-store.ts'
@@ -53,6 +54,21 @@ for (const [name, open] of Object.entries(stores)) {
       await store.delete('packs/a')
       await store.delete('packs/a')
       await expect(store.get('packs/a', 0, 1)).rejects.toMatchObject({ kind: 'missing' })
+    })
+
+    it('lets exactly one of several promotions win, also repeatedly', async () => {
+      const store = await open()
+      await store.put('backups/1', Buffer.from('first'))
+      expect(await readPromotion(store)).toBeNull()
+      const claim = (newClusterId: string) =>
+        claimPromotion(store, { oldClusterId: 'old', newClusterId }, systemEnvironment).then(
+          () => newClusterId,
+          (error: PromotedError) => `lost to ${error.promotion.newClusterId}`,
+        )
+      const outcomes = await Promise.all([...'abcd'].map(claim))
+      const { newClusterId } = (await readPromotion(store))!
+      expect(outcomes.sort()).toEqual([newClusterId, ...new Array(3).fill(`lost to ${newClusterId}`)])
+      expect(await claim(newClusterId)).toBe(newClusterId)
     })
 
     it('does not overwrite an existing object', async () => {

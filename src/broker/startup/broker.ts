@@ -9,6 +9,7 @@ import { AdmissionControl } from '../../gateway/admission/admission-control.ts'
 import type { AdvertisedApi } from '../../protocol/api.ts'
 import { DataDirectory } from '../../storage/directory/data-directory.ts'
 import { checkDirectoryFormat } from '../../storage/directory/directory-format.ts'
+import { throwIfRestoreUnfinished } from '../../storage/directory/restore-marker.ts'
 import { nodeFileSystem } from '../../storage/files/node-file-system.ts'
 import { TailCache } from '../../storage/log/tail-cache.ts'
 import { AuditTopicWriter } from '../auth/audit-topic-writer.ts'
@@ -257,6 +258,7 @@ async function openComponents(
   const metered = { ...initial, fileSystem: opened.httpServer?.fileSystem ?? initial.fileSystem }
   // Bootstrapping and joining can write to the data directory before it is opened.
   await checkDirectoryFormat(initial.fileSystem, initial.options.dataDirectory)
+  await throwIfRestoreUnfinished(initial.fileSystem, initial.options.dataDirectory)
   add(opened, { peerTls: await openPeerTls(metered) })
   const peerNetwork = opened.peerTls === null ? initial.network : encryptedNetwork(opened.peerTls)
   add(opened, { identity: await establishBrokerIdentity({ ...metered, network: peerNetwork }) })

@@ -145,7 +145,7 @@ async function backupPromote(
   if (promoted === null)
     return output.status({ data: target.path, alreadyPromoted: true }, `${target.path} is already promoted`)
   const loss = promoted.isFinal
-    ? 'the primary was fenced before this backup, so nothing is lost'
+    ? 'the primary was fenced before this backup, so nothing is lost unless it was unfenced since'
     : 'writes that the primary acknowledged after this backup are not included'
   if (!json) io.log(`promoted ${describeBackup(io, promoted.backup)}: ${loss}`)
   await reportRestore(context, target.path, promoted, startMs)

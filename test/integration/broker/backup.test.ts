@@ -1,4 +1,4 @@
-import { readFileSync } from 'node:fs'
+import { readFileSync, writeFileSync } from 'node:fs'
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { systemEnvironment } from '../../../src/base/environment.ts'
 import { runCli as runProgram } from '../../../src/cli/program.ts'
@@ -194,6 +194,12 @@ it('a user can create backups only with the ACLs listed in docs/operations/backu
   expect(await create()).toMatchObject({ exitCode: 0 })
   // The second backup also requests the topic configs.
   expect(await create()).toMatchObject({ exitCode: 0 })
+  const promotion = { oldClusterId: broker.broker.clusterId, newClusterId: 'new' }
+  writeFileSync(`${files}/place/promoted`, JSON.stringify(promotion))
+  expect(await create()).toMatchObject({
+    exitCode: 1,
+    notes: [expect.stringContaining('error: fenced cluster')],
+  })
   await admin(`backup restore ${files}/place --data ${files}/data`)
   await expect(EmbeddedBroker.start({ dataDirectory: `${files}/data` })).rejects.toThrow('is secured')
   await broker.stop()

@@ -1,4 +1,4 @@
-import { readFileSync, writeFileSync } from 'node:fs'
+import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { expect, it, onTestFinished } from 'vitest'
 import { systemEnvironment } from '../../../src/base/environment.ts'
 import { runCli as runProgram } from '../../../src/cli/program.ts'
@@ -63,8 +63,8 @@ class Operator {
     return { ended, logs }
   }
 
-  async setUpStandby() {
-    const schedule = this.start(/^backup schedule/)
+  async setUpStandby(scheduleOptions = '') {
+    const schedule = this.start(/^backup schedule/, scheduleOptions)
     await schedule.logs('created backup 1')
     const follower = this.start(/--follow --metrics/)
     await follower.logs('applied backup')
@@ -152,7 +152,9 @@ it('a failover fences the old primary, which is still running', async () => {
   const operator = new Operator(east)
   expect(await operator.start(/--follow --metrics/).ended).toMatch(/^3: error: no backup found/)
   expect(readFileSync(`${operator.root}/standby.prom`, 'utf8')).not.toContain('timestamp')
-  const { schedule } = await operator.setUpStandby()
+  const { schedule } = await operator.setUpStandby(' --every 1ms --keep-within 1ms')
+  await schedule.logs('created backup 32 ')
+  expect(readdirSync(`${operator.root}/east/backups`)).not.toContain('0000000015')
   operator.copySecretsKey()
   expect(await operator.start(/--accept-loss/).ended).toMatch(
     /^0: promoted backup \d+ .* old\): writes .* not included/,

@@ -12,6 +12,7 @@ import { sleep } from '../../../base/timing.ts'
 import { METADATA_TOPIC } from '../../../broker/metadata/internal-topics.ts'
 import { checkDirectoryFormat } from '../../../storage/directory/directory-format.ts'
 import { readMetaProperties } from '../../../storage/directory/directory-identity.ts'
+import { throwIfRestoreUnfinished } from '../../../storage/directory/restore-marker.ts'
 import { PROCESS_COUNT_NAME, PROCESSES_NAME } from '../../../storage/files/file-names.ts'
 import {
   type FileLock,
@@ -118,6 +119,7 @@ export async function lockHostDirectory(
   root: string,
 ): Promise<FileLock> {
   await checkDirectoryFormat(fileSystem, root)
+  await throwIfRestoreUnfinished(fileSystem, root)
   await fileSystem.makeDirectory(root)
   await fileSystem.makeDirectory(`${root}/${PROCESSES_NAME}`)
   await fileSystem.syncDirectory(root)

@@ -38,6 +38,7 @@ export async function runFailovers({ directory, rounds, seed, log }: MillraceCra
       if (kinds.length === 0) kinds = [...SWITCHES]
       const kind = kinds.splice(Math.floor(random() * kinds.length), 1)[0]!
       const standby = join(directory, `site-${round}`)
+      const startMs = performance.now()
       await clients.start(site, wasLossless)
       const { untilMs, kills } = await switchOver(site, standby, kind, random)
       await clients.stop()
@@ -46,7 +47,10 @@ export async function runFailovers({ directory, rounds, seed, log }: MillraceCra
       site = await PrimarySite.start(standby, SETTINGS)
       await clients.checkPromoted(site, untilMs)
       wasLossless = kind === 'planned'
-      log?.(`round ${round} of ${rounds}: ${kind}; also killed: ${kills.join(', ') || 'nothing'}`)
+      const seconds = ((performance.now() - startMs) / 1_000).toFixed(0)
+      log?.(
+        `round ${round} of ${rounds}, ${seconds} s: ${kind}; also killed: ${kills.join(', ') || 'nothing'}`,
+      )
       if (clients.violations.list().length > 0) break
       for (const path of [old.data, old.repository]) await rm(path, { recursive: true })
     }
