@@ -10,6 +10,7 @@ import {
   batchBaseTimestamp,
   batchBytes,
   batchCompression,
+  batchLastOffsetDelta,
   batchRecordCount,
   NO_TIMESTAMP,
 } from './record-batch.ts'
@@ -222,7 +223,7 @@ export function validateUncompressedRecords(
     const offsetDelta = byte < 0x80 ? byte : next < 0x80 ? varint2(byte, next) : varintN(bytes, at, recordEnd)
     at = byte < 0x80 ? at + 1 : next < 0x80 ? at + 2 : varintEnd
     if (at > recordEnd - 3) return malformed(errorAt(at, recordEnd), index, maxTimestamp, rejected)
-    if (offsetDelta !== index * 2 && !canHaveGaps)
+    if (canHaveGaps ? !isNextOffsetDelta(batch, index, offsetDelta) : offsetDelta !== index * 2)
       return malformed('bad-offset', index, maxTimestamp, rejected)
 
     byte = bytes[at]!
@@ -328,6 +329,16 @@ function addRejection(
   const list = rejected.length === 0 ? [] : (rejected as RejectedRecord[])
   list.push({ index, reason, timestamp })
   return list
+}
+
+/** The offset delta of the previous record. Set by `isNextOffsetDelta`. */
+let previousOffsetDelta = -1
+
+/** Returns whether a zigzag-encoded offset delta is above that of the previous record, and within the batch. */
+function isNextOffsetDelta(batch: Buffer, index: number, encoded: number): boolean {
+  const deltaMin = index === 0 ? 0 : previousOffsetDelta + 1
+  previousOffsetDelta = unzigzag(encoded)
+  return previousOffsetDelta >= deltaMin && previousOffsetDelta <= batchLastOffsetDelta(batch, 0)
 }
 
 function unzigzag(value: number): number {

@@ -6,6 +6,8 @@ import { encodeEndTransactionMarker } from '../../../src/protocol/control-record
 import { ERROR_CODES } from '../../../src/protocol/error-codes.ts'
 import { defaultFetchResponseResponsePartition } from '../../../src/protocol/generated/produce-fetch.ts'
 import {
+  batchMaxTimestamp,
+  batchNextOffset,
   emptyBatch,
   readBatchHeader,
   stampBatch,
@@ -17,6 +19,7 @@ import { MemoryBroker } from '../../support/brokers/memory-broker.ts'
 import { committedValues } from '../../support/clients/committed-values.ts'
 import { batchOf, fetchOne, produce } from '../../support/clients/kafka-request-helpers.ts'
 import { TransactionalClient } from '../../support/clients/transactional-client.ts'
+import { capturedBytes } from '../../support/data/captured-file-reader.ts'
 import { FakeCluster } from '../../support/fakes/fake-cluster.ts'
 import { MemoryBackups } from '../../support/fixtures/memory-backups.ts'
 import { batchesOf, LINK_NAME, MirrorControl, withoutEpoch } from '../../support/fixtures/mirror-control.ts'
@@ -122,6 +125,8 @@ describe('a hostile source', () => {
     ['an unknown codec', () => forged(record, { attributes: 7 }), /bad-compression/],
     ['a malformed record', () => forged(Buffer.alloc(20, 0xff)), /malformed/],
     ['a malformed compressed record', () => forged(gzipSync('garbage'), { attributes: 1 }), /malformed/],
+    ['a record outside its batch', () => forged(Buffer.from(record).fill(8, 3, 4)), /bad-offset/],
+    ['a negative timestamp', () => forged(record, { maxTimestamp: -(2 ** 62) }), /negative/],
     ['a bomb', () => forged(gzipSync(Buffer.alloc(9 << 20)), { attributes: 1 }), /too large/],
     ['an offset that goes back', () => at(0), /out of order/],
     ['an offset above the high watermark', () => at(2 ** 51), /out of order/],
@@ -199,6 +204,18 @@ describe('a mirror topic', () => {
     )
   })
 
+  it("copies a log that Kafka's cleaner has compacted", async () => {
+    const batches = [...capturedBytes('compacted-log').values()]
+    const endOffset = batchNextOffset(batches.at(-1)!, 0)
+    const configs = { 'cleanup.policy': 'compact', 'message.timestamp.after.max.ms': '9000000000000' }
+    const { caughtUp, partitionOf } = await mirror(batches, endOffset, { configs })
+    await caughtUp()
+    const { log, replica } = partitionOf('t')
+    const stored = (await batchesOf(log)).filter((batch) => batchMaxTimestamp(batch, 0) >= 0)
+    expect(stored.map(withoutEpoch)).toEqual(batches.map(withoutEpoch))
+    expect(replica.lastStableOffset).toBe(endOffset)
+  })
+
   it('rejects every other writer', async () => {
     const { broker, client, caughtUp, partitionOf } = await mirror([at(0)], 1, {
       starting: MemoryBroker.withServices(),
@@ -209,7 +226,7 @@ describe('a mirror topic', () => {
       errorCode: POLICY_VIOLATION,
       errorMessage: expect.stringMatching(/mirror of link east/),
     })
-    const body = JSON.stringify({ records: [{ value: 'x' }] })
+    const body = JSON.stringify({ value: 'x' })
     const posted = await fetch(`${broker.httpUrl}/v1/topics/t/records`, {
       method: 'POST',
       body,

@@ -1,5 +1,6 @@
 import { sumBy } from '../../../base/collections.ts'
 import type { Environment } from '../../../base/environment.ts'
+import { SerialQueue } from '../../../base/serial-queue.ts'
 import { TimeSlice } from '../../../base/time-slice.ts'
 import { sleep } from '../../../base/timing.ts'
 import { missingEntryError, throwOnError } from '../../../kafka-client/client-error.ts'
@@ -43,6 +44,7 @@ export class FetchLoop {
   readonly partitions = new Set<MirrorPartition>()
   readonly #nodeId: number
   readonly #context: FetchContext
+  readonly #turns = new SerialQueue()
   #connection: Connection | null = null
   #previousWrite: Promise<void> = Promise.resolve()
 
@@ -127,7 +129,7 @@ export class FetchLoop {
       const { fetchOffset } = partition
       const outcome = resultOf(outcomes, partition)
       try {
-        await partition.receive(outcome)
+        await partition.receive(outcome, this.#turns)
       } finally {
         if (outcome.bytes.length > 0) writes.push(whenEndReached(partition.partition, 'written'))
       }

@@ -1,4 +1,5 @@
 import { rethrowAssertion } from '../../../base/assert.ts'
+import type { SerialQueue } from '../../../base/serial-queue.ts'
 import { TimeSlice } from '../../../base/time-slice.ts'
 import { sleep } from '../../../base/timing.ts'
 import type { Uuid } from '../../../base/uuid.ts'
@@ -226,8 +227,12 @@ export class MirrorPartition {
   /**
    * Compares or appends the batches of a fetch response, up to the first invalid one. The buffer is retained until
    * the log is written.
+   * @param turns Lets only one partition of a response continue per event loop iteration.
    */
-  async receive({ bytes, highWatermark, lastStableOffset, logStartOffset }: FetchOutcome): Promise<void> {
+  async receive(
+    { bytes, highWatermark, lastStableOffset, logStartOffset }: FetchOutcome,
+    turns: SerialQueue,
+  ): Promise<void> {
     const { environment } = this.#dependencies
     const { log, config } = this.partition
     const receivedAtMs = environment.monotonicMs()
@@ -243,7 +248,7 @@ export class MirrorPartition {
       const pending = this.#receiveBatch(batch, position === 0, highWatermark)
       if (pending !== undefined) await pending
       position += batch.length
-      if (timeSlice.isExpired) await timeSlice.next()
+      if (timeSlice.isExpired) await turns.run(() => timeSlice.next())
     }
     if (this.#uncompared !== null) return
     await this.#prepareAppend(this.fetchOffset!)

@@ -67,6 +67,7 @@ export function batchAt(bytes: Buffer, position: number, offset: number, config:
   if (error !== null) throw invalidBatchError(offset, `its header is invalid (${error})`)
   const batch = bytes.subarray(position, position + size)
   if (!isBatchCrcValid(batch, 0)) throw invalidBatchError(offset, 'its CRC is wrong')
+  if (batchMaxTimestamp(batch, 0) < -1) throw invalidBatchError(offset, 'its timestamp is negative')
   if (!hasValidKind(batch)) throw invalidBatchError(offset, 'its producer ID or control record is invalid')
   return batch
 }
