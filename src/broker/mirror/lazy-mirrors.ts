@@ -1,27 +1,9 @@
-import type { Logger } from '../../base/logger.ts'
 import { isUuid, listOf } from '../../base/peer-schemas.ts'
-import type { Keyring } from '../../model/security/keyring.ts'
-import type { ClusterMember } from '../cluster/cluster-member.ts'
-import type { MetadataNode } from '../metadata/metadata-node.ts'
-import type { BatchWorkerPool } from '../partition/batch-worker-pool.ts'
 import type { Partition } from '../partition/partition.ts'
-import type { PartitionRegistry } from '../partition/partition-registry.ts'
 import type { Mirrors } from './fetch/mirrors.ts'
-import type { SourceNetwork } from './source-cluster.ts'
+import { MIRROR_STATUS_REQUEST, type MirrorDependencies } from './mirror-dependencies.ts'
 
-/** The peer request for the status of the mirror partitions that a broker leads. Its body lists topic IDs. */
-export const MIRROR_STATUS_REQUEST = 'mirror-status'
 const STATUS_TOPICS_MAX = 100_000
-
-/** The broker components that links use. */
-export interface MirrorDependencies extends SourceNetwork {
-  readonly logger: Logger
-  readonly metadata: MetadataNode
-  readonly registry: PartitionRegistry
-  readonly member: ClusterMember | null
-  readonly batchThreads: BatchWorkerPool
-  readonly keyring: Keyring
-}
 
 /** The entry point to mirroring. Loads its code when the cluster has a link. */
 export class LazyMirrors {

@@ -11,7 +11,7 @@ import type { Keyring } from '../../model/security/keyring.ts'
 const RESPONSE_LIMITS = { bytesMax: 64 * 1024 * 1024, elementsMax: 500_000 }
 
 /** The fields of a link that determine its connections. */
-export type SourceAccess = Pick<Link, 'name' | 'bootstrap' | 'sourceClusterId' | 'tls' | 'login'>
+type SourceAccess = Pick<Link, 'name' | 'bootstrap' | 'sourceClusterId' | 'tls' | 'login'>
 
 /** The broker's means of reaching other clusters. */
 export interface SourceNetwork {

@@ -191,12 +191,14 @@ export const journalPackr = new Packr({ useRecords: false, structuredClone: fals
  */
 export type MarkFields = [number, number, number, readonly ReplicaId[], readonly ReplicaId[] | null, number?]
 
+/** Converts a Raft term mark to its stored form. */
 export function encodeMarkFields(mark: Mark): MarkFields {
   const fields: MarkFields = [mark.term, mark.minor, mark.startOffset, mark.voters, mark.oldVoters]
   if (mark.mirroredEnd !== undefined) fields.push(mark.mirroredEnd)
   return fields
 }
 
+/** Converts the stored form of a Raft term mark back. */
 export function decodeMarkFields([
   term,
   minor,

@@ -25,7 +25,7 @@ import { MemoryBackups } from '../../support/fixtures/memory-backups.ts'
 import { batchesOf, LINK_NAME, MirrorControl, withoutEpoch } from '../../support/fixtures/mirror-control.ts'
 import { sleep } from '../../support/runtime/wait.ts'
 
-/** What the scripted source returns for each topic: the same bytes for any fetch below `endOffset`. */
+/** The logs of the scripted source, which returns the same bytes for any fetch below `endOffset`. */
 const logs = new Map<string, { bytes: Buffer; endOffset: number; startOffset: number }>()
 let source: FakeCluster
 const brokers: MemoryBroker[] = []

@@ -19,7 +19,8 @@ import type { TopicImage } from '../../metadata/metadata-image.ts'
 import type { BrokerOptions } from '../../options/broker-options.ts'
 import { mirrorOf } from '../../options/mirror-configs.ts'
 import type { HostedServices } from '../../service-host/hosted-services.ts'
-import type { LazyMirrors, MirrorDependencies } from '../lazy-mirrors.ts'
+import type { LazyMirrors } from '../lazy-mirrors.ts'
+import type { MirrorDependencies } from '../mirror-dependencies.ts'
 
 /** The broker components that the control of links uses. */
 export interface LinkContext extends MirrorDependencies {

@@ -21,7 +21,7 @@ const PARTITION_BYTES_MAX = 16 * 1024 * 1024
 const EARLIEST = -2
 const LATEST = -1
 
-/** What a `FetchLoop` needs from its link. */
+/** The services that a link provides to its `FetchLoop`s. */
 export interface FetchContext {
   readonly environment: Environment
   readonly buffers: ResponseBufferPool

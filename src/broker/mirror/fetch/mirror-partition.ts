@@ -15,7 +15,7 @@ import {
   emptyBatch,
 } from '../../../protocol/record-batch.ts'
 import type { Partition } from '../../partition/partition.ts'
-import type { MirrorDependencies } from '../lazy-mirrors.ts'
+import type { MirrorDependencies } from '../mirror-dependencies.ts'
 import { attach, isMirrorMarkCommitted, seal, whenEndReached } from './mirror-marks.ts'
 import { batchAt, checkRecords, invalidBatchError, isSameBatch, readLastBatch } from './source-batches.ts'
 
@@ -43,13 +43,13 @@ export class MirrorStopped extends Error {
   }
 }
 
-/** What the source's metadata reported about a partition. */
+/** A partition's leader epoch and topic ID in the source's metadata. */
 interface SourceRoute {
   readonly leaderEpoch: number
   readonly topicId: Uuid
 }
 
-/** What a leader knows about the source. Outlives a change of the link or the topic's config. Times are monotonic. */
+/** A leader's knowledge of the source. Outlives a change of the link or the topic's config. Times are monotonic. */
 interface SourceProgress {
   endOffset: number | null
   stableOffset: number | null

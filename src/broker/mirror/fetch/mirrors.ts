@@ -8,7 +8,7 @@ import type { MetadataChange } from '../../metadata/metadata-image.ts'
 import { mirrorOf } from '../../options/mirror-configs.ts'
 import type { Partition } from '../../partition/partition.ts'
 import { tryRequest } from '../../peers/peer-network.ts'
-import { MIRROR_STATUS_REQUEST, type MirrorDependencies } from '../lazy-mirrors.ts'
+import { MIRROR_STATUS_REQUEST, type MirrorDependencies } from '../mirror-dependencies.ts'
 import { MirrorPartition } from './mirror-partition.ts'
 import { type SharedFetchState, SourceLink } from './source-link.ts'
 

@@ -1,0 +1,20 @@
+import type { Logger } from '../../base/logger.ts'
+import type { Keyring } from '../../model/security/keyring.ts'
+import type { ClusterMember } from '../cluster/cluster-member.ts'
+import type { MetadataNode } from '../metadata/metadata-node.ts'
+import type { BatchWorkerPool } from '../partition/batch-worker-pool.ts'
+import type { PartitionRegistry } from '../partition/partition-registry.ts'
+import type { SourceNetwork } from './source-cluster.ts'
+
+/** The peer request for the status of the mirror partitions that a broker leads. Its body lists topic IDs. */
+export const MIRROR_STATUS_REQUEST = 'mirror-status'
+
+/** The broker components that links use. */
+export interface MirrorDependencies extends SourceNetwork {
+  readonly logger: Logger
+  readonly metadata: MetadataNode
+  readonly registry: PartitionRegistry
+  readonly member: ClusterMember | null
+  readonly batchThreads: BatchWorkerPool
+  readonly keyring: Keyring
+}
