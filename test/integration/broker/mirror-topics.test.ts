@@ -262,7 +262,9 @@ describe('a mirror topic', () => {
     expect(partitionOf('t').appendInternal(batchOf(['x'])).errorCode).toBe(POLICY_VIOLATION)
     expect(partitionOf('t').appendMarker({ ...marker, isCommit: false }).errorCode).toBe(0)
     expect(partitionOf('t').log.endOffset).toBe(1)
-    expect(await broker.broker.metrics!.scrape()).toMatch(/millrace_mirror_lag_records\{link="east"\} 0/)
+    expect(await (await fetch(`${broker.httpUrl}/metrics`)).text()).toMatch(
+      /millrace_mirror_lag_records\{link="east"\} 0/,
+    )
   })
 
   it('has configs that clients can read but not set or drop', async () => {

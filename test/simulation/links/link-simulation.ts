@@ -1,5 +1,4 @@
 // Preloaded, because a lazy import would take real time.
-import '../../../src/broker/mirror/control/link-controller.ts'
 import '../../../src/broker/startup/admin-backend.ts'
 import type { Partition } from '../../../src/broker/partition/partition.ts'
 import type { Link } from '../../../src/model/broker/link.ts'
