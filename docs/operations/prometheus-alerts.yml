@@ -104,6 +104,13 @@ groups:
         annotations:
           summary: "Link {{ $labels.link }} is behind its source on {{ $labels.instance }}"
           description: "A failover would lose the records that are not copied yet. Check whether the link is paused or throttled, and check the network."
+      - alert: MillraceLinkSyncErrors
+        expr: millrace_link_sync_errors > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Link {{ $labels.link }} does not copy some topics, offsets or ACLs"
+          description: "They would be missing or old after a failover. Run millrace link show to see the errors."
       - alert: MillraceFrequentElections
         expr: increase(millrace_leader_elections_total[10m]) > 0
         for: 1h

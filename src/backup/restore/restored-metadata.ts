@@ -1,3 +1,4 @@
+import { tryOrNull } from '../../base/errors.ts'
 import { parseOption } from '../../base/options.ts'
 import { uuidFromString } from '../../base/uuid.ts'
 import { METADATA_TOPIC } from '../../broker/metadata/internal-topics.ts'
@@ -12,6 +13,7 @@ import { WRITE_FENCE_ENTRY } from '../../broker/metadata/write-fence.ts'
 import { isTopicOption } from '../../broker/options/resolved-option.ts'
 import { topicOptions } from '../../broker/options/topic-options.ts'
 import { BROKER_LIST_OPTIONS } from '../../model/broker/broker-state.ts'
+import type { Link } from '../../model/broker/link.ts'
 import { batchIsCompressed, isBatchCrcValid } from '../../protocol/record-batch.ts'
 import type { ReplicaId } from '../../raft/model/replica-id.ts'
 import { EventBatcher } from '../../state-machine/event-batcher.ts'
@@ -100,6 +102,8 @@ function adaptToNewCluster(event: MetadataEvent, replica: ReplicaId): MetadataEv
       // A session may have ended after the backup.
       if (resource === 'access' && name.startsWith('session:')) return null
       if (resource === 'cluster' && name === WRITE_FENCE_ENTRY) return null
+      if (resource === 'link')
+        return { ...event, configs: event.configs.map(([key, json]) => [key, pauseLink(json)]) }
       if (resource !== 'broker') return event
       return { ...event, configs: event.configs.filter(([option]) => !BROKER_LIST_OPTIONS.includes(option)) }
     }
@@ -114,4 +118,11 @@ function adaptToNewCluster(event: MetadataEvent, replica: ReplicaId): MetadataEv
     default:
       return event
   }
+}
+
+/** Pauses a stored link, so that a restore for a drill does not start to read the link's source. */
+function pauseLink(definition: string): string {
+  const link = tryOrNull(() => JSON.parse(definition) as Link)
+  if (link === null) throw corruptMetadataError('a link is invalid')
+  return link.isPaused ? definition : JSON.stringify({ ...link, isPaused: true, pausedByRestore: true })
 }

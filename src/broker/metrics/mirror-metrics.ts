@@ -60,3 +60,10 @@ export function mirrorMetrics(mirrors: () => MirrorStatistics | null): MetricFam
     ),
   ]
 }
+
+/** Returns the metrics of the links' periodic sync, which only the controller has. */
+export function linkSyncMetrics(errorCounts: () => Iterable<Series>): MetricFamily[] {
+  const help =
+    "Topics, groups and other items that the link's latest sync could not copy. Only the controller reports it."
+  return [gaugeBy(['link'], 'millrace_link_sync_errors', help, errorCounts)]
+}

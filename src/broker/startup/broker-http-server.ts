@@ -21,7 +21,7 @@ import { clockMetrics, replicationMetrics } from '../metrics/cluster-metrics.ts'
 import { coordinatorMetrics } from '../metrics/coordinator-metrics.ts'
 import { groupLagMetrics } from '../metrics/group-lag.ts'
 import { gauge } from '../metrics/metric-family.ts'
-import { mirrorMetrics } from '../metrics/mirror-metrics.ts'
+import { linkSyncMetrics, mirrorMetrics } from '../metrics/mirror-metrics.ts'
 import {
   endpointMetrics,
   httpMetrics,
@@ -217,6 +217,7 @@ export class BrokerHttpServer {
       coordinatorMetrics(coordinator, transactions, limits, services),
       logMaintenanceMetrics(components.compactor.counters, components.logMaintenance, components.scrubber),
       shareMetrics(components.shareDelivery.counters, components.shareDelivery.memory),
+      linkSyncMetrics(() => components.links.loaded?.controller.errorCounts() ?? []),
       mirrorMetrics(() => components.mirrors.loaded),
       clockMetrics(clock),
       serviceMetrics(Array.from(services.values(), ({ status }) => status)),

@@ -45,8 +45,9 @@ export class AclStore {
     this.#environment = environment
   }
 
+  /** Whether a client has added the ACL. A link's copy has a value, and adding it again takes it from the link. */
   has(acl: AclBinding): boolean {
-    return this.#store.entries('rules').get(aclEntryName(acl))?.has(aclFieldName(acl)) === true
+    return this.#store.entries('rules').get(aclEntryName(acl))?.get(aclFieldName(acl)) === ''
   }
 
   /**

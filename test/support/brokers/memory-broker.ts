@@ -21,6 +21,7 @@ interface Dependencies {
   readonly sender?: HttpSender
   /** The network between brokers. Clients always use real sockets. */
   readonly network?: Network
+  readonly openSourceConnection?: BrokerSettings['openSourceConnection']
   /** Replaces the thread that hashes passwords. */
   readonly hashPassword?: BrokerSettings['hashPassword']
 }
@@ -132,6 +133,7 @@ function startBroker(
     sender,
     network,
     hashPassword,
+    openSourceConnection,
   }: Dependencies,
 ): Promise<Broker> {
   const options = BrokerOptions.from({
@@ -141,5 +143,10 @@ function startBroker(
     ...settings,
   })
   const dependencies = { options, environment, logger, fileSystem, services, ...(network && { network }) }
-  return Broker.start({ ...dependencies, ...(sender && { sender }), ...(hashPassword && { hashPassword }) })
+  return Broker.start({
+    ...dependencies,
+    ...(sender && { sender }),
+    ...(hashPassword && { hashPassword }),
+    ...(openSourceConnection && { openSourceConnection }),
+  })
 }

@@ -65,7 +65,7 @@ export class LinkController {
     save: (request: { link: Link; previous: Link | null; attaches: boolean }) =>
       this.#save(request.link, request.previous, request.attaches),
     setPaused: ({ name, isPaused }: { name: string; isPaused: boolean }) =>
-      this.#update(name, (link) => ({ ...link, isPaused })),
+      this.#update(name, ({ pausedByRestore: _, ...link }) => ({ ...link, isPaused })),
     remove: ({ name }: { name: string }) =>
       this.#update(name, () => {
         const count = mirrorTopicsOf(this.#context, name).length

@@ -39,7 +39,7 @@ interface Round {
   /** The groups that a later round handles. */
   readonly deferred: Set<string>
   topics: readonly SourceTopic[]
-  groupIds: readonly string[] | null
+  groupIds: readonly string[]
 }
 
 /**
@@ -96,7 +96,7 @@ export class LinkSync {
       problems: [],
       deferred: new Set(),
       topics: [],
-      groupIds: null,
+      groupIds: [],
     }
     const attempt = async (subject: string, step: () => Promise<unknown>): Promise<boolean> => {
       try {
@@ -108,10 +108,9 @@ export class LinkSync {
         return false
       }
     }
-    const isComplete =
-      (await attempt('topics', () => this.#copyTopics(round))) &&
-      (await attempt('group offsets', () => this.#copyOffsets(round, promoted))) &&
-      (await attempt('ACLs', () => this.#copyAcls(round)))
+    const hasTopics = await attempt('topics', () => this.#copyTopics(round))
+    const hasOffsets = hasTopics && (await attempt('group offsets', () => this.#copyOffsets(round, promoted)))
+    const isComplete = (await attempt('ACLs', () => this.#copyAcls(round))) && hasOffsets
     if (round.isFinal) return round.problems
     this.#roundCount++
     if (isComplete) this.syncedMs = startMs
@@ -216,7 +215,7 @@ export class LinkSync {
   async #copyAcls({ link, groupIds }: Round): Promise<void> {
     if (!link.copiesAcls) return
     const acls = await this.read(link, readSourceAcls)
-    await this.change(link, () => syncAcls(this.#context, link, acls, groupIds ?? []))
+    await this.change(link, () => syncAcls(this.#context, link, acls, groupIds))
   }
 }
 

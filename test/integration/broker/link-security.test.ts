@@ -1,0 +1,226 @@
+import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { expect, it, onTestFinished } from 'vitest'
+import { alterConfigs } from '../../../src/kafka-client/admin/config-admin.ts'
+import { readFileIfExists } from '../../../src/storage/files/file-system.ts'
+import { MemoryBroker } from '../../support/brokers/memory-broker.ts'
+import { passwordOf } from '../../support/brokers/multi-auth-broker.ts'
+import { tlsMaterial } from '../../support/data/tls-material.ts'
+import { eventually, LinkedCluster } from '../../support/fixtures/linked-cluster.ts'
+import { testDirectory } from '../../support/runtime/test-directory.ts'
+
+const SECURED = { isSecured: true }
+const LOGIN = { mechanism: 'scram-sha-256', username: 'admin', password: passwordOf('admin') }
+const problem = (status: number, detail: RegExp) => ({
+  status,
+  body: { detail: expect.stringMatching(detail) },
+})
+
+/** Parses `USER PERMISSION OPERATION TYPE NAME`, where the name may end in `*`. */
+function aclOf(text: string) {
+  const [user, permission = '', operation = '', type = '', name = 'kafka-cluster'] = text.split(' ')
+  const isPrefix = name.length > 1 && name.endsWith('*')
+  return {
+    principal: `User:${user}`,
+    permission,
+    operation,
+    type,
+    name: isPrefix ? name.slice(0, -1) : name,
+    pattern: isPrefix ? 'prefixed' : 'literal',
+  }
+}
+
+async function grant({ api }: LinkedCluster, ...acls: string[]): Promise<void> {
+  expect((await api.call('POST', '/v1/access/rules', { rules: acls.map(aclOf) })).status).toBeLessThan(300)
+}
+
+async function revoke({ api }: LinkedCluster, acl: string): Promise<void> {
+  const query = new URLSearchParams(aclOf(acl))
+  expect((await api.call('DELETE', `/v1/access/rules?${query}`)).body['rules']).toHaveLength(1)
+}
+
+async function listAcls({ api }: LinkedCluster): Promise<string[]> {
+  const { rules } = (await api.call<{ rules: ReturnType<typeof aclOf>[] }>('GET', '/v1/access/rules')).body
+  return rules
+    .map(
+      ({ principal, permission, operation, type, name, pattern }) =>
+        `${principal.slice(5)} ${permission} ${operation} ${type} ${name}${pattern === 'prefixed' ? '*' : ''}`,
+    )
+    .sort()
+}
+
+it('keeps a password only for the same servers and owner, and never returns, stores or audits it in clear', async () => {
+  const [a, b] = await Promise.all([LinkedCluster.start(SECURED), LinkedCluster.start(SECURED)])
+  await a.create('orders', 1)
+  await grant(b, 'alice allow alter cluster', 'alice allow all topic *')
+  const { password, ...login } = LOGIN
+  const put = (changes: object, as = 'admin') =>
+    b.api.call('PUT', '/v1/links/l', { bootstrap: [a.address], topics: ['orders'], login, ...changes }, as)
+  expect(await put({ login: { ...login, password: 'wrong' } })).toMatchObject(
+    problem(409, /cannot read the source: .*(authenticat|password)/i),
+  )
+  expect(await put({ login: { ...LOGIN, username: 'bob', password: passwordOf('bob') } })).toMatchObject(
+    problem(409, /may not describe it/),
+  )
+  const created = await put({ login: LOGIN })
+  expect(created).toMatchObject({ status: 200, body: { login, owner: 'admin' } })
+  await b.expectStatus({ state: 'mirroring', lag_records: 0 })
+  expect(await put({ bytes_per_second_max: 1000 })).toMatchObject({ status: 200 })
+  for (const changes of [
+    { bootstrap: [a.address, 'evil:1'] },
+    { tls: {} },
+    { services: { urls: ['http://evil'] } },
+    { login: { ...login, mechanism: 'plain' } },
+  ])
+    expect(await put(changes)).toMatchObject(problem(400, /login.password is required/))
+  expect(await put({ topics: ['*'] }, 'alice')).toMatchObject(problem(400, /login.password is required/))
+  for (const action of ['pause', 'resume', 'failover']) await b.api.call('POST', `/v1/links/l/${action}`)
+  await b.api.call('DELETE', '/v1/links/l')
+  await eventually(async () => {
+    const events = JSON.stringify((await b.api.call('GET', '/v1/audit-events')).body)
+    for (const api of ['CreateLink', 'AlterLink', 'PauseLink', 'ResumeLink', 'FailOverLink', 'DeleteLink'])
+      expect(events).toContain(`"${api}"`)
+    expect(events + JSON.stringify(created.body)).not.toMatch(new RegExp(`${password}|millrace-encrypted`))
+  })
+  const { fileSystem } = b.api.brokers[0]!
+  const directory = '/data/__millrace_metadata-0'
+  const segments = (await fileSystem.list(directory)).filter((name) => name.endsWith('.log'))
+  const log = (
+    await Promise.all(segments.map((name) => readFileIfExists(fileSystem, `${directory}/${name}`)))
+  ).join()
+  expect([log.includes('millrace-encrypted'), log.includes(password)]).toEqual([true, false])
+})
+
+it('connects with a client certificate from a PEM store, and only to a trusted source', async () => {
+  const [{ authority, server, alice }, other, b] = await Promise.all([
+    tlsMaterial(),
+    tlsMaterial(),
+    LinkedCluster.start(),
+  ])
+  const a = await MemoryBroker.start({
+    listeners: 'SSL://127.0.0.1:0',
+    'ssl.keystore.type': 'PEM',
+    'ssl.truststore.type': 'PEM',
+    'ssl.keystore.key': server.key,
+    'ssl.keystore.certificate.chain': server.certificate,
+    'ssl.truststore.certificates': authority.certificate,
+    'ssl.client.auth': 'required',
+  })
+  onTestFinished(() => a.stop())
+  const directory = testDirectory()
+  const add = (ca: string) => {
+    writeFileSync(join(directory, 'ca.pem'), ca)
+    writeFileSync(join(directory, 'client.pem'), `${alice.key}\n${alice.certificate}`)
+    const settings = `security.protocol=SSL\nssl.truststore.location=${directory}/ca.pem\nssl.keystore.location=${directory}/client.pem`
+    writeFileSync(join(directory, 'source.properties'), settings)
+    return b.link(
+      `add l --from 127.0.0.1:${a.port} --topics * --source-config ${directory}/source.properties`,
+    )
+  }
+  expect(await add(other.authority.certificate)).toMatchObject({
+    exitCode: 1,
+    text: expect.stringContaining('certificate'),
+  })
+  expect(await add(authority.certificate)).toMatchObject({ exitCode: 0 })
+  expect(await b.link('update l --exclude x')).toMatchObject({ exitCode: 0 })
+  expect(JSON.stringify(await b.status())).not.toMatch(/PRIVATE|encrypted/)
+})
+
+it('acts with the current permissions of its owner', async () => {
+  const [a, b] = await Promise.all([LinkedCluster.start(), LinkedCluster.start(SECURED)])
+  await a.create('orders', 3)
+  const put = (more = {}) =>
+    b.api.call('PUT', '/v1/links/l', { bootstrap: [a.address], topics: ['*'], ...more }, 'alice')
+  await grant(b, 'alice allow alter cluster', 'alice allow create topic orders')
+  expect(await put()).toMatchObject(problem(409, /'write' permission on topic orders/))
+  await grant(b, 'alice allow write topic orders')
+  expect(await put({ services: { urls: [a.api.httpUrl], counters: ['views'] } })).toMatchObject(
+    problem(409, /counter views/),
+  )
+  expect(await put()).toMatchObject({ status: 200 })
+  await b.expectStatus({ state: 'mirroring', lag_records: 0 })
+  await a.create('payroll', 1)
+  await a.commit('g', 'orders', 2)
+  await alterConfigs(a.kafka, { kind: 'topic', name: 'orders' }, new Map([['retention.ms', '-1']]))
+  await b.expectProblem('payroll', /'create' permission/)
+  await b.expectProblem('g', /'read' permission on group g/)
+  await b.expectProblem('orders', /'alter-configs' permission/)
+  expect([await b.topics(), await b.offsets('g'), (await b.configs('orders'))['retention.ms']]).toEqual([
+    ['orders'],
+    {},
+    undefined,
+  ])
+  expect(JSON.stringify((await b.api.call('GET', '/v1/links/l', undefined, 'alice')).body)).not.toContain(
+    'payroll',
+  )
+  expect(await b.api.call('POST', '/v1/links/l/failover', {}, 'alice')).toMatchObject(
+    problem(403, /alter-configs/),
+  )
+  await grant(b, 'alice allow read group g', 'alice allow read topic orders')
+  await b.expectOffsets('g', { orders: 2 })
+  await revoke(b, 'alice allow write topic orders')
+  await a.produce('orders')
+  await b.expectStatus({
+    state: 'degraded',
+    mirror_topics: [{ partitions: [{ end_offset: 3, error: expect.stringMatching(/'write' permission/) }] }],
+  })
+  await grant(b, 'alice allow write topic orders')
+  await b.expectStatus({ mirror_topics: [{ partitions: [{ end_offset: 4 }] }] })
+})
+
+it.each([true, false])(
+  'stays within the scope of the API key that saved it (authorizer: %s)',
+  async (isEnforced) => {
+    const settings = isEnforced ? {} : { 'authorizer.class.name': '' }
+    const [a, b] = await Promise.all([LinkedCluster.start(), LinkedCluster.start({ ...SECURED, settings })])
+    const scope = ['_ allow alter cluster', '_ allow all topic shop.*']
+      .map(aclOf)
+      .map(({ principal, permission, ...rule }) => rule)
+    const { key: token } = (await b.api.call<{ key: string }>('POST', '/v1/api-keys', { scope })).body
+    expect(
+      await b.api.call('PUT', '/v1/links/l', { bootstrap: [a.address], topics: ['*'] }, { token }),
+    ).toMatchObject({ status: 200 })
+    await a.create('payroll')
+    await a.create('shop.orders')
+    await b.expectProblem('payroll', /this API key of user admin/)
+    await eventually(async () => expect(await b.topics()).toEqual(['shop.orders']))
+  },
+)
+
+it('copies ACLs only for its topics and groups, and deletes only its own copies', async () => {
+  const [a, b] = await Promise.all([LinkedCluster.start(SECURED), LinkedCluster.start(SECURED)])
+  await a.create('orders')
+  await a.commit('shop-1', 'orders', 0)
+  const kept = ['eve deny read topic or*', 'eve allow read group *']
+  await grant(
+    a,
+    ...kept,
+    'bob allow read topic *',
+    'bob allow write topic orders',
+    'bob allow all cluster',
+    'bob allow read group other',
+  )
+  await grant(b, 'bob allow write topic a.orders')
+  const link = {
+    bootstrap: [a.address],
+    topics: ['*'],
+    groups: ['shop-*'],
+    prefix: 'a.',
+    copy_acls: true,
+    login: LOGIN,
+  }
+  expect(await b.api.call('PUT', '/v1/links/l', link)).toMatchObject({ status: 200 })
+  const expected = [
+    'bob allow write topic a.orders',
+    'eve allow read group shop-1',
+    'eve deny read topic a.orders',
+  ]
+  const expectAcls = (acls: string[]) => eventually(async () => expect(await listAcls(b)).toEqual(acls))
+  await expectAcls(['bob allow read topic a.orders', ...expected])
+  await revoke(a, 'bob allow write topic orders')
+  await revoke(a, 'bob allow read topic *')
+  await expectAcls(expected)
+  await b.api.call('POST', '/v1/links/l/failover', { topics: ['a.orders'] })
+  await b.nextRound()
+  await expectAcls(expected)
+})

@@ -1,0 +1,366 @@
+import { readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
+import { MetadataNode } from '../../../src/broker/metadata/metadata-node.ts'
+import { alterConfigs } from '../../../src/kafka-client/admin/config-admin.ts'
+import { addPartitions } from '../../../src/kafka-client/admin/partition-admin.ts'
+import { deleteTopic, findTopic } from '../../../src/kafka-client/admin/topic-admin.ts'
+import { openNegotiated } from '../../../src/kafka-client/connection/version-negotiation.ts'
+import { fetchCommittedOffsets } from '../../../src/kafka-client/consume/committed-offsets.ts'
+import { GroupConsumer } from '../../../src/kafka-client/consume/group-consumer.ts'
+import { TransactionalProducer } from '../../../src/kafka-client/produce/transactional-producer.ts'
+import { MemoryBroker } from '../../support/brokers/memory-broker.ts'
+import { runCli } from '../../support/clients/run-cli.ts'
+import { eventually, FAST_SYNC, LinkedCluster } from '../../support/fixtures/linked-cluster.ts'
+import { MemoryBackups } from '../../support/fixtures/memory-backups.ts'
+import { packageRoot } from '../../support/runtime/package-root.ts'
+
+const PROMOTE = 'promote l --quiet-period 0s'
+const failure = (message: RegExp) => ({ exitCode: 1, text: expect.stringMatching(message) })
+
+/** Starts a source with five records in `orders`, and an empty target. */
+async function startPair(target: Parameters<typeof LinkedCluster.start>[0] = {}) {
+  const pair = await Promise.all([LinkedCluster.start(), LinkedCluster.start(target)])
+  await pair[0].create('orders', 5)
+  return pair
+}
+
+async function joinGroup({ kafka }: LinkedCluster, groupId: string): Promise<GroupConsumer> {
+  const consumer = new GroupConsumer(kafka, { groupId, topics: ['orders'], start: { kind: 'earliest' } })
+  await eventually(async () => expect(await consumer.poll(20)).not.toEqual([]))
+  return consumer
+}
+
+/** Returns broker dependencies under which `intercept` sees, and may change, every response of a source. */
+// biome-ignore lint/suspicious/noExplicitAny: the responses of all APIs
+function intercepting(intercept: (api: string, response: any) => unknown) {
+  const openSourceConnection: typeof openNegotiated = async (...args) => {
+    const connection = await openNegotiated(...args)
+    const request = connection.request.bind(connection)
+    connection.request = async (api, ...rest) => {
+      const response = await request(api, ...rest)
+      await intercept(api, response)
+      return response
+    }
+    return connection
+  }
+  return { dependencies: { openSourceConnection } }
+}
+
+describe('the sync', () => {
+  it('copies new topics, partitions and allowed configs, including the defaults of the source', async () => {
+    const [a, b] = await Promise.all([
+      LinkedCluster.start({ settings: { 'log.retention.ms': '-1' } }),
+      LinkedCluster.start(),
+    ])
+    await a.create('orders', 5, { 'cleanup.policy': 'compact', durability: 'cached', 'fence.enable': 'true' })
+    await a.create('other')
+    await b.mirror(a, '--topics o* --exclude other --prefix a.')
+    const configs = await b.configs('a.orders')
+    expect(Object.keys(configs).filter((name) => !name.startsWith('mirror.'))).toEqual([
+      'cleanup.policy',
+      'retention.ms',
+    ])
+    await a.create('origins', 1)
+    await addPartitions(a.kafka, 'orders', 3)
+    await alterConfigs(
+      a.kafka,
+      { kind: 'topic', name: 'orders' },
+      new Map([
+        ['cleanup.policy', null],
+        ['retention.ms', '86400000'],
+      ]),
+    )
+    await eventually(async () => {
+      expect(await b.topics()).toEqual(['a.orders', 'a.origins'])
+      expect((await findTopic(b.kafka, 'a.orders')).partitions).toHaveLength(3)
+      expect(await b.configs('a.orders')).toEqual({
+        ...configs,
+        'cleanup.policy': undefined,
+        'retention.ms': '86400000',
+      })
+    })
+  })
+
+  it('mirrors a locally deleted topic again, and keeps one that the source deletes or re-creates', async () => {
+    const [a, b] = await startPair()
+    await b.mirror(a)
+    await deleteTopic(b.kafka, 'orders')
+    await b.expectStatus({ mirror_topics: [{ partitions: [{ end_offset: 5 }] }] })
+    await deleteTopic(a.kafka, 'orders')
+    await b.expectProblem('orders', /the source does not have it/)
+    await a.create('orders', 9, { 'retention.ms': '1000000' })
+    await a.commit('g', 'orders', 2)
+    await b.expectProblem('orders', /created it again/)
+    await b.nextRound()
+    expect(await b.configs('orders')).not.toHaveProperty(['retention.ms'])
+    expect(await b.offsets('g')).toEqual({})
+    expect((await runCli(b.api.brokers[0]!.port, 'cluster health')).out).toContain(
+      'link l does not copy everything',
+    )
+    expect(await (await fetch(`${b.api.httpUrl}/metrics`)).text()).toContain(
+      'millrace_link_sync_errors{link="l"} 1',
+    )
+  })
+
+  it('clamps offsets, keeps their metadata, follows a reset, and never undoes local progress', async () => {
+    const [a, b] = await startPair()
+    await a.commit('g', 'orders', 99, 'stream time')
+    await a.commit('ignored', 'orders', 1)
+    await b.mirror(a, '--topics * --groups g')
+    await b.expectOffsets('g', { orders: 5 })
+    expect(await fetchCommittedOffsets(b.kafka, 'g')).toMatchObject([{ metadata: 'stream time' }])
+    await a.commit('g', 'orders', 1)
+    await b.expectOffsets('g', { orders: 1 })
+    const local = await joinGroup(b, 'g')
+    await a.commit('g', 'orders', 2)
+    await b.expectProblem('g', /has members in this cluster/)
+    await local.close()
+    await b.commit('g', 'orders', 4)
+    await b.expectProblem('g', /ahead of the source's/)
+    expect([await b.offsets('g'), await b.offsets('ignored')]).toEqual([{ orders: 4 }, {}])
+  })
+
+  it('copies nothing while the link is paused or the cluster is fenced', async () => {
+    const [a, b] = await startPair()
+    await b.mirror(a)
+    await b.link('pause l')
+    await a.create('second')
+    expect(await b.link(PROMOTE)).toMatchObject(failure(/is paused/))
+    await eventually(async () => expect((await b.status()).sync_age_seconds).toBeGreaterThan(0.2))
+    expect(await b.topics()).toEqual(['orders'])
+    await b.link('resume l')
+    await b.expectStatus({ topic_count: 2 })
+    await b.api.call('PUT', '/v1/cluster/fence', { reason: 'test' })
+    await b.expectProblem('l', /fenced/)
+    await eventually(async () => expect((await b.status()).sync_age_seconds).toBeGreaterThan(0.2))
+  })
+
+  it('is paused in a restored cluster', async () => {
+    const [a, b] = await startPair()
+    await b.mirror(a)
+    const backups = new MemoryBackups()
+    await backups.takeFrom(b.api.brokers[0]!)
+    const restored = await MemoryBroker.start(
+      { 'http.listener': '127.0.0.1:0' },
+      { fileSystem: await backups.restore(), environment: FAST_SYNC },
+    )
+    onTestFinished(() => restored.stop())
+    expect((await b.link('show l', restored)).text).toContain('link l: paused')
+    expect(await b.link('failover l', restored)).toMatchObject({ exitCode: 0 })
+  })
+})
+
+describe('link add', () => {
+  it('rejects a wrong address, this cluster, an existing topic and an unknown topic, and stores nothing', async () => {
+    const [a, b] = await startPair()
+    await a.create('fresh')
+    await b.create('orders', 1)
+    expect(await b.link('add l --from 127.0.0.1:1 --topics *')).toMatchObject(
+      failure(/cannot read the source: .*127.0.0.1:1/),
+    )
+    expect(await b.link(`add l --from ${a.api.httpUrl.slice(7)} --topics *`)).toMatchObject(
+      failure(/cannot read the source/),
+    )
+    expect(await b.link(`add l --from ${b.address} --topics * --prefix x.`)).toMatchObject(
+      failure(/the source is this cluster/),
+    )
+    expect(await b.link(`add l --from ${a.address} --topics *`)).toMatchObject(
+      failure(/topic orders: it already exists/),
+    )
+    expect(await b.link(`check --from ${a.address} --topics fresh,typo`)).toMatchObject(
+      failure(/error: topic typo: /),
+    )
+    expect(await b.topics()).toEqual(['orders'])
+    expect((await b.link('list')).text).toContain('there are no links')
+  })
+
+  it('rejects a loop through two or three clusters, and skips one that forms later', async () => {
+    const [[a, b], c] = await Promise.all([startPair(), LinkedCluster.start()])
+    await b.mirror(a, '--topics * --prefix a.')
+    await c.mirror(b, '--topics * --prefix b.')
+    for (const { address } of [b, c])
+      expect(await a.link(`add l --from ${address} --topics * --prefix x.`)).toMatchObject(
+        failure(/would form a loop/),
+      )
+    await a.link(`add l --from ${c.address} --topics * --exclude b.a.orders --prefix c.`)
+    await a.create('late')
+    await a.expectProblem('c.b.a.late', /would form a loop/)
+    expect(await a.topics()).toEqual(['late', 'orders'])
+  })
+
+  it('takes no internal topic, invalid name or invalid config from a hostile source', async () => {
+    let names = ['__consumer_offsets', '__millrace_jobs', '__audit', '../up\x1b[2J']
+    const [a, b] = await startPair(
+      intercepting((api, response) => {
+        if (api === 'Metadata' && response.topics.length > 0)
+          response.topics.push(...names.map((name) => ({ ...response.topics[0], name, isInternal: false })))
+        if (api === 'DescribeConfigs')
+          response.results[0].configs.push(
+            ...['delayed.target', 'retention.ms'].map((name) => ({ name, value: 'victim', configSource: 1 })),
+          )
+      }),
+    )
+    expect(await b.link(`add l --from ${a.address} --topics *`)).toMatchObject(
+      failure(/topic \.\.\/up\?\[2J: Topic name is invalid/),
+    )
+    names = Array.from({ length: 10_001 }, (_, index) => `t${index}`)
+    expect(await b.link(`add l --from ${a.address} --topics *`)).toMatchObject(
+      failure(/more than 10000 topics/),
+    )
+    names = ['__consumer_offsets', '__millrace_jobs', '__audit']
+    await b.mirror(a)
+    expect((await b.status()).mirror_topics).toMatchObject([{ name: 'orders' }])
+    expect(Object.values(await b.configs('orders'))).not.toContain('victim')
+  })
+})
+
+describe('promotion', () => {
+  it('follows the migration guide', async () => {
+    const [a, b] = await startPair()
+    await a.commit('billing', 'orders', 3)
+    const page = readFileSync(join(packageRoot, 'docs/guides/migrate-from-kafka.md'), 'utf8')
+    const examples = [...page.matchAll(/^ *\$ millrace link (.*)\n((?: *[^`$ \n].*\n)*)/gm)]
+    expect(examples.map(([, args]) => args!.split(' ')[0])).toEqual(['check', 'add', 'promote'])
+    const linesOf = (text: string) =>
+      text
+        .replace(/[\d.]+ \w?i?B\b/, 'SIZE')
+        .split('\n')
+        .map((line) => line.trim().replace(/ +/g, ' '))
+        .filter(Boolean)
+        .sort()
+    for (const [, args, output] of examples) {
+      if (args!.startsWith('promote')) await b.expectOffsets('billing', { orders: 3 })
+      const { text } = await b.link(
+        args!.replace('kafka.example:9092', a.address).replace('promote', 'promote --quiet-period 0s'),
+      )
+      expect(linesOf(text)).toEqual(linesOf(output!))
+    }
+    expect(await b.produce('orders')).toBe(5)
+    expect(await b.link('remove kafka')).toMatchObject({ exitCode: 0 })
+  })
+
+  it('waits for consumers, transactions and producers, and then copies the last offsets', async () => {
+    let onListGroups: () => unknown = () => {}
+    const [a, b] = await startPair(intercepting((api) => api === 'ListGroups' && onListGroups()))
+    await b.mirror(a)
+    await a.commit('g', 'orders', 1)
+    const consumer = await joinGroup(a, 'g')
+    expect(await b.link(`${PROMOTE} --timeout 0s`)).toMatchObject(failure(/group g: it still has members/))
+    await consumer.close()
+    const transaction = await TransactionalProducer.open(a.kafka, 't', 60_000)
+    await transaction.send('orders', { value: Buffer.from('x') })
+    expect(await b.link(`${PROMOTE} --timeout 0s`)).toMatchObject(failure(/open transaction/))
+    await transaction.commit('g', [{ topic: 'orders', partition: 0, offset: 4, metadata: '' }])
+    onListGroups = () => a.produce('orders')
+    expect(await b.link(`${PROMOTE} --timeout 0s`)).toMatchObject(failure(/producers are still writing/))
+    await expect(b.produce('orders')).rejects.toThrow(/POLICY_VIOLATION/)
+    expect(await b.link('remove l')).toMatchObject(failure(/still has 1 mirror topics/))
+    onListGroups = () => {}
+    expect(await b.link(PROMOTE)).toMatchObject({ exitCode: 0 })
+    expect(await b.offsets('g')).toEqual({ orders: 4 })
+    expect(await b.produce('orders')).toBe(await a.produce('orders'))
+    expect(await b.link(PROMOTE)).toMatchObject({ exitCode: 0 })
+  })
+
+  it('copies offsets and configs that no periodic round has seen', async () => {
+    const [a, b] = await startPair({
+      dependencies: {
+        environment: {
+          ...FAST_SYNC,
+          setTimer: (ms, call, isPeriodic) => FAST_SYNC.setTimer(isPeriodic ? 1e6 : ms, call),
+        },
+      },
+    })
+    await b.mirror(a)
+    await a.commit('g', 'orders', 4)
+    await a.create('late', 2, { 'retention.ms': '-1' })
+    expect(await b.link(PROMOTE)).toMatchObject({ exitCode: 0 })
+    expect([await b.offsets('g'), await b.configs('late'), await b.produce('late')]).toEqual([
+      { orders: 4 },
+      { 'retention.ms': '-1' },
+      2,
+    ])
+  })
+
+  it('never touches a promoted topic or its offsets again, while the others continue', async () => {
+    const [a, b] = await startPair()
+    await a.create('other', 1)
+    await b.mirror(a)
+    expect(await b.link(`${PROMOTE} --topics typo`)).toMatchObject({ exitCode: 3 })
+    expect(await b.link(`${PROMOTE} --topics orders`)).toMatchObject({ exitCode: 0 })
+    await a.commit('g', 'orders', 2)
+    await a.commit('g', 'other', 1)
+    await b.expectOffsets('g', { other: 1 })
+    await deleteTopic(b.kafka, 'orders')
+    await b.nextRound()
+    expect(await b.topics()).toEqual(['other'])
+    await b.expectStatus({ state: 'mirroring', problems: [] })
+  })
+
+  it('fails over without the source, and fails back only the topics that have not diverged', async () => {
+    let isCut = false
+    const [a, b] = await startPair(intercepting(() => isCut && new Promise(() => {})))
+    await a.create('tail', 1)
+    await b.mirror(a)
+    isCut = true
+    await a.produce('tail')
+    expect(await b.link('failover l')).toMatchObject({
+      exitCode: 0,
+      text: expect.stringContaining('last known lag'),
+    })
+    await b.produce('orders', 2)
+    await b.produce('tail', 3)
+    await b.commit('g', 'orders', 6)
+    expect(await a.link(`add l --from ${b.address} --topics *`)).toMatchObject(failure(/already exists/))
+    expect(await a.link(`add l --from ${b.address} --topics * --attach`)).toMatchObject(
+      failure(/topic tail: partition 0 has diverged/),
+    )
+    expect(await a.configs('orders')).toEqual({})
+    await a.mirror(b, '--topics * --exclude tail --attach')
+    expect(await a.link(PROMOTE)).toMatchObject({ exitCode: 0 })
+    expect([await a.produce('orders'), await a.produce('tail'), await a.offsets('g')]).toEqual([
+      7,
+      2,
+      { orders: 6 },
+    ])
+  })
+
+  it('is completed by the next controller, and works through any broker', async () => {
+    const [a, b] = await startPair({ brokerCount: 3, settings: { 'default.replication.factor': '3' } })
+    const [first, second] = b.api.brokers
+    expect(await b.link(`add l --from ${a.address} --topics *`, second)).toMatchObject({ exitCode: 0 })
+    await b.expectStatus({ state: 'mirroring', lag_records: 0 })
+    expect((await b.link('show l', second)).text).toContain('link l: mirroring')
+    const { body } = await b.api.call('POST', '/v1/links/l/pause')
+    expect(body).toMatchObject({ state: 'paused' })
+    const failover = b.link('failover l', second)
+    await first!.stop()
+    expect(await failover).toMatchObject({ exitCode: 0 })
+    expect((await runCli(second!.port, 'produce orders', { input: ['x\n'] })).exitCode).toBe(0)
+  })
+
+  it('is completed after a restart that follows its decision', async () => {
+    const [a, b] = await startPair()
+    await b.mirror(a)
+    const [broker] = b.api.brokers
+    const submitLocal = MetadataNode.prototype.submitLocal
+    const crash = vi.spyOn(MetadataNode.prototype, 'submitLocal').mockImplementation(async function (
+      this: MetadataNode,
+      command,
+    ) {
+      return command.kind === 'alter-configs' && command.alterations[0]?.mirror
+        ? null
+        : submitLocal.call(this, command)
+    })
+    onTestFinished(() => crash.mockRestore())
+    expect(await b.link(`${PROMOTE} --timeout 0s`)).toMatchObject({ exitCode: 1 })
+    await b.expectStatus({ state: 'promoting' })
+    await Promise.all([a.api.stop(), broker!.stop()])
+    crash.mockRestore()
+    await broker!.restart()
+    b.kafka = await b.api.kafka()
+    await b.expectStatus({ state: 'promoted' })
+    expect(await b.produce('orders')).toBe(5)
+  })
+})
