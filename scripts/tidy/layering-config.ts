@@ -318,7 +318,11 @@ export const EDGES: readonly Edge[] = [
     modules: ['node:net', 'node:tls'],
   },
   {
-    files: ['src/model/security/keyring.ts', 'src/broker/peers/handshake-proof.ts'],
+    files: [
+      'src/model/security/keyring.ts',
+      'src/broker/peers/handshake-proof.ts',
+      'src/broker/mirror/control/link-definition.ts',
+    ],
     modules: ['node:crypto'],
   },
   {

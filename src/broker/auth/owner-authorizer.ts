@@ -225,7 +225,7 @@ export class OwnerAuthorizer {
     if (cached?.version === version && cached.owner === owner && cached.permissionsOf === permissionsOf)
       return cached.denial
     const permissions = permissionsOf(definition)
-    const denial = this.#check(owner, permissions) ?? this.fencedTargetError(permissions)
+    const denial = this.check(owner, permissions) ?? this.fencedTargetError(permissions)
     this.#denials.set(definition, { version, owner, permissionsOf, denial })
     return denial
   }
@@ -240,7 +240,8 @@ export class OwnerAuthorizer {
       this.#options.security.aclAuthorizer?.hasExclusions(callerOf(client), operation, type) ?? false,
   }
 
-  #check(owner: Owner | undefined, permissions: readonly Permission[]): string | null {
+  /** Returns why an owner lacks one of the permissions, or null. Unlike `denialOf`, it ignores `fence.required`. */
+  check(owner: Owner | undefined, permissions: readonly Permission[]): string | null {
     const authorizer = this.#authorizer
     if (authorizer === null || permissions.length === 0) return null
     if (this.#currentUntilMs === null) return STALE_ACLS_REASON

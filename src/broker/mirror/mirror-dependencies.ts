@@ -1,5 +1,6 @@
 import type { Logger } from '../../base/logger.ts'
 import type { Keyring } from '../../model/security/keyring.ts'
+import type { OwnerAuthorizer } from '../auth/owner-authorizer.ts'
 import type { ClusterMember } from '../cluster/cluster-member.ts'
 import type { MetadataNode } from '../metadata/metadata-node.ts'
 import type { BatchWorkerPool } from '../partition/batch-worker-pool.ts'
@@ -17,4 +18,5 @@ export interface MirrorDependencies extends SourceNetwork {
   readonly member: ClusterMember | null
   readonly batchThreads: BatchWorkerPool
   readonly keyring: Keyring
+  readonly owners: OwnerAuthorizer
 }

@@ -303,8 +303,9 @@ async function openComponents(
   add(opened, { writeFence: new WriteFenceCoordinator({ ...settings, ...opened }) })
   add(opened, { shareState: new LazyShareState({ ...settings, ...opened }) })
   add(opened, { shareDelivery: new LazyShareDelivery({ ...settings, ...opened }) })
-  add(opened, { mirrors: new LazyMirrors(hosting) })
-  add(opened, { links: new LazyLinkControl({ ...hosting, ...opened, owners: opened.services.owners }) })
+  const { owners } = opened.services
+  add(opened, { mirrors: new LazyMirrors({ ...hosting, owners }) })
+  add(opened, { links: new LazyLinkControl({ ...hosting, ...opened, owners }) })
   const heldPartitions = () => opened.logMaintenance?.heldPartitions ?? []
   add(opened, { health: new BrokerHealth({ ...settings, ...opened, secretsKey, heldPartitions }) })
   await opened.services.start()

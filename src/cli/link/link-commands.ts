@@ -228,6 +228,10 @@ export function addLinkCommands(program: CliCommand): void {
     .option('--partitions', 'list every partition')
     .httpAction(linkShow)
     .examples('millrace link show kafka --partitions')
+  addStateCommands(command)
+}
+
+function addStateCommands(command: (usage: string) => CliCommand): void {
   for (const action of ['pause', 'resume'] as const)
     command(`${action} <name>`)
       .description(action === 'pause' ? 'stop copying; the mirror topics stay read-only' : 'continue to copy')

@@ -4,8 +4,11 @@ import type { Permission } from '../security/permissions.ts'
 /** The maximum number of links of one cluster. */
 export const LINKS_MAX = 16
 
+/** The peer request that runs an operation on a link on the controller. */
+export const LINK_REQUEST = 'link-operation'
+
 /** The TLS settings of a link, as PEM text. A link never names a file, which would be read on the broker. */
-export interface LinkTls {
+interface LinkTls {
   /** Replaces the default trusted CAs. */
   readonly ca?: string
   readonly cert?: string
@@ -14,14 +17,14 @@ export interface LinkTls {
 }
 
 /** The SASL credentials of a link. */
-export interface LinkLogin {
+interface LinkLogin {
   readonly mechanism: 'plain' | 'scram-sha-256' | 'scram-sha-512'
   readonly username: string
   /** Encrypted. */
   readonly password: string
 }
 
-/** What a link shares with the built-in services of another Millrace cluster. */
+/** The counters and rate limits that a link shares with another Millrace cluster. */
 export interface LinkServices {
   /** The other cluster's HTTP addresses, as origins. Requests use the link's TLS settings and login. */
   readonly urls: readonly string[]

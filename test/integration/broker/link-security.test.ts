@@ -224,3 +224,21 @@ it('copies ACLs only for its topics and groups, and deletes only its own copies'
   await b.nextRound()
   await expectAcls(expected)
 })
+
+it("copies a service's config only with the permissions that a user needs to set it", async () => {
+  const [a, b] = await Promise.all([LinkedCluster.start(), LinkedCluster.start(SECURED)])
+  await a.create('later', 0, { 'delayed.target': 'payroll' })
+  await a.create('locked', 0, { 'fence.required': 'true' })
+  await grant(b, 'alice allow alter cluster', 'alice allow all topic a.l*')
+  const put = () =>
+    b.api.call('PUT', '/v1/links/l', { bootstrap: [a.address], topics: ['l*'], prefix: 'a.' }, 'alice')
+  expect(await put()).toMatchObject(problem(409, /permission on topic a.payroll/))
+  await grant(b, 'alice allow all topic a.payroll')
+  expect(await put()).toMatchObject({ status: 200 })
+  await b.expectStatus({ state: 'mirroring', topic_count: 2 })
+  const { configs } = b.api.brokers[0]!.broker.mirrors.dependencies.metadata.image.topics.get('a.later')!
+  expect(JSON.parse(configs.get('delayed.target.owner')!)).toMatchObject({ name: 'alice' })
+  await alterConfigs(a.kafka, { kind: 'topic', name: 'later' }, new Map([['delayed.target', 'secrets']]))
+  await b.expectProblem('a.later', /permission on topic a.secrets/)
+  expect(await b.configs('a.later')).toMatchObject({ 'delayed.target': 'a.payroll' })
+})

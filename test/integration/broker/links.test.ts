@@ -15,6 +15,9 @@ import { eventually, FAST_SYNC, LinkedCluster } from '../../support/fixtures/lin
 import { MemoryBackups } from '../../support/fixtures/memory-backups.ts'
 import { packageRoot } from '../../support/runtime/package-root.ts'
 
+/** The fields of Metadata and DescribeConfigs responses that a hostile source changes. */
+type Response = { topics: object[]; results: { configs: object[] }[] }
+
 const PROMOTE = 'promote l --quiet-period 0s'
 const failure = (message: RegExp) => ({ exitCode: 1, text: expect.stringMatching(message) })
 
@@ -32,14 +35,13 @@ async function joinGroup({ kafka }: LinkedCluster, groupId: string): Promise<Gro
 }
 
 /** Returns broker dependencies under which `intercept` sees, and may change, every response of a source. */
-// biome-ignore lint/suspicious/noExplicitAny: the responses of all APIs
-function intercepting(intercept: (api: string, response: any) => unknown) {
+function intercepting(intercept: (api: string, response: Response) => unknown) {
   const openSourceConnection: typeof openNegotiated = async (...args) => {
     const connection = await openNegotiated(...args)
     const request = connection.request.bind(connection)
     connection.request = async (api, ...rest) => {
       const response = await request(api, ...rest)
-      await intercept(api, response)
+      await intercept(api, response as unknown as Response)
       return response
     }
     return connection
@@ -53,7 +55,11 @@ describe('the sync', () => {
       LinkedCluster.start({ settings: { 'log.retention.ms': '-1' } }),
       LinkedCluster.start(),
     ])
-    await a.create('orders', 5, { 'cleanup.policy': 'compact', durability: 'cached', 'fence.enable': 'true' })
+    await a.create('orders', 5, {
+      'cleanup.policy': 'compact',
+      durability: 'cached',
+      'min.insync.replicas': '1',
+    })
     await a.create('other')
     await b.mirror(a, '--topics o* --exclude other --prefix a.')
     const configs = await b.configs('a.orders')
@@ -196,8 +202,8 @@ describe('link add', () => {
         if (api === 'Metadata' && response.topics.length > 0)
           response.topics.push(...names.map((name) => ({ ...response.topics[0], name, isInternal: false })))
         if (api === 'DescribeConfigs')
-          response.results[0].configs.push(
-            ...['delayed.target', 'retention.ms'].map((name) => ({ name, value: 'victim', configSource: 1 })),
+          response.results[0]!.configs.push(
+            ...['durability', 'retention.ms'].map((name) => ({ name, value: 'victim', configSource: 1 })),
           )
       }),
     )

@@ -27,14 +27,14 @@ const GROUPS_MAX = 20_000
 const GROUP_ID_LENGTH_MAX = 1_000
 
 /** A group of the source. `state` is '' if the source is too old to list it. */
-export interface SourceGroup {
+interface SourceGroup {
   readonly groupId: string
   readonly state: string
   readonly type: GroupType
 }
 
 /** The offsets that a source group has committed in a link's topics, under their local names. */
-export interface GroupOffsets {
+interface GroupOffsets {
   readonly groupId: string
   readonly offsets: readonly CommittedOffset[]
   readonly hasMembers: boolean
@@ -84,6 +84,7 @@ export async function readGroupOffsets(
   }
 }
 
+/** Returns the permissions that a client needs to commit these offsets. */
 export function commitPermissions({ groupId, offsets }: GroupOffsets): Permission[] {
   return [
     { operation: 'read', type: 'group', name: groupId },

@@ -1,10 +1,9 @@
 import { boundedString, objectOf } from '../../../base/peer-schemas.ts'
 import type { HealthProblem } from '../../../model/broker/health-report.ts'
+import { LINK_REQUEST } from '../../../model/broker/link.ts'
 import type { LinkClient } from './link-client.ts'
 import type { LinkContext } from './link-context.ts'
 
-/** The peer request that runs an operation of `LinkController` on the controller. */
-export const LINK_REQUEST = 'link-operation'
 const IS_REQUEST = objectOf({ operation: boundedString(32), json: boundedString(4 * 1024 * 1024) })
 
 /** The entry point to the control of links. Loads its code when the cluster has a link, or a client asks for one. */

@@ -24,7 +24,6 @@ import {
   batchRecordCount,
 } from '../../../protocol/record-batch.ts'
 import { mirrorOf } from '../../options/mirror-configs.ts'
-import { enabledSourceOptions } from '../../options/service-topic-configs.ts'
 import { ALTER_CLUSTER, readSourceAcls } from './acl-sync.ts'
 import { commitPermissions, listSourceGroups, readGroupOffsets } from './group-sync.ts'
 import {
@@ -44,19 +43,20 @@ import {
 import { SourceSession } from './source-session.ts'
 import {
   CLUSTER_ID_PATTERN,
+  configWarningsOf,
   type DescribedTopic,
   describeSourceTopics,
   listSourceTopics,
 } from './source-topics.ts'
-import { creationOf, topicObstacle } from './topic-sync.ts'
+import { creationOf, servicePermissionsOf, topicObstacle } from './topic-sync.ts'
 
 const CHECK_TIMEOUT_MS = 25_000
 /** A check reads the offsets of at most this many groups, and a record of at most this many topics. */
 const PROBES_MAX = 250
 const BATCH_HEADER_BYTES = 61
 
-/** What a link would copy. `sizeBytes` is the size of one replica, or null if the source does not report it. */
-export interface LinkCheck {
+/** The result of checking a link. `sizeBytes` is the size of one replica, or null if the source does not report it. */
+interface LinkCheck {
   readonly sourceClusterId: string
   readonly topics: (DescribedTopic & {
     readonly action: 'create' | 'attach' | 'keep'
@@ -143,17 +143,15 @@ async function checkTopics(
       if (!isKafkaError(cause)) throw cause
       error = cause.message
     }
+    error ??= ownerDenial(context, link, servicePermissionsOf(context, topic))
     if (error !== null) problems.push(linkError('topic', topic.name, error))
     else topics.push({ ...topic, action, sizeBytes: null })
-    if (topic.omittedConfigs.length > 0)
-      problems.push(
-        linkWarning('topic', topic.name, `configs that are not copied: ${topic.omittedConfigs.join(', ')}`),
-      )
+    problems.push(...configWarningsOf(topic))
   }
   const created = topics.filter(({ action }) => action === 'create')
   const errors = await submitEach(context, created, (chunk) => ({
     kind: 'create-topics',
-    topics: chunk.map(creationOf),
+    topics: chunk.map((topic) => creationOf(context, link, topic)),
     validateOnly: true,
     internal: false,
   }))
@@ -223,8 +221,6 @@ async function attachObstacle(
   const { configs, partitions } = context.metadata.image.topics.get(name)!
   const denial = ownerDenial(context, link, onTopic(name, 'read', 'write', 'alter-configs'))
   if (denial !== null) return denial
-  const [service] = enabledSourceOptions(configs)
-  if (service !== undefined) return `remove ${service.name} first, or both clusters would act on each record`
   if (partitions.length > partitionCount) return "it has more partitions than the source's topic"
   const partitionsOf = (topic: string) => partitions.map(({ index }) => ({ topic, partition: index }))
   const [sourceStarts, sourceEnds] = await resolveOffsetRanges(source, partitionsOf(sourceName))

@@ -1,6 +1,6 @@
+import { LINK_REQUEST } from '../../../model/broker/link.ts'
 import { nodeOfReplica } from '../../../raft/model/replica-id.ts'
 import { METADATA_TOPIC } from '../../metadata/internal-topics.ts'
-import { LINK_REQUEST } from './lazy-link-control.ts'
 import { type LinkContext, LinkError } from './link-context.ts'
 import { LinkController } from './link-controller.ts'
 

@@ -13,7 +13,7 @@ import {
 import { findMissingServicePermission } from '../../../model/security/service-permissions.ts'
 import { errorName } from '../../../protocol/error-codes.ts'
 import type { BrokerSecurity } from '../../auth/broker-security.ts'
-import { callerOf, type OwnerAuthorizer } from '../../auth/owner-authorizer.ts'
+import { callerOf } from '../../auth/owner-authorizer.ts'
 import type { ItemOutcome, MetadataCommand } from '../../metadata/metadata-command.ts'
 import type { TopicImage } from '../../metadata/metadata-image.ts'
 import type { BrokerOptions } from '../../options/broker-options.ts'
@@ -27,7 +27,6 @@ export interface LinkContext extends MirrorDependencies {
   readonly options: BrokerOptions
   readonly errorBoundary: ErrorBoundary
   readonly security: BrokerSecurity
-  readonly owners: OwnerAuthorizer
   readonly mirrors: LazyMirrors
   readonly services: HostedServices
   loadAdminBackend(): Promise<AdminBackend>
@@ -109,6 +108,7 @@ export function mirrorTopicsOf({ metadata }: LinkContext, link: string): MirrorT
   return topics.sort((a, b) => (a.name < b.name ? -1 : 1))
 }
 
+/** Returns the status of every partition of these mirror topics, from its leader. */
 export async function partitionStatusOf(
   { mirrors }: LinkContext,
   topics: readonly { readonly name: string }[],
@@ -126,7 +126,7 @@ export function ownerDenial(
   { owner }: Link,
   permissions: readonly Permission[],
 ): string | null {
-  const denial = owners.denialOf(owner, permissions, () => permissions)
+  const denial = owners.check(owner, permissions)
   if (denial !== null || owners.isEnforced) return denial
   // The scope of an API key also applies without an authorizer.
   const caller = callerOf(owner)
@@ -209,6 +209,7 @@ export async function changeMirrors(
   return topicErrors(changes, errors)
 }
 
+/** Converts the result of `submitEach` for `topics` to problems. */
 export function topicErrors(
   topics: readonly { readonly name: string }[],
   errors: readonly (string | null)[],

@@ -1,4 +1,4 @@
-import { createSecureContext } from 'node:tls'
+import { createPrivateKey, X509Certificate } from 'node:crypto'
 import { tryOrNull } from '../../../base/errors.ts'
 import type { JsonOf } from '../../../endpoint/json-schemas.ts'
 import { formatAddress, parseAddress } from '../../../kafka-client/connection/address.ts'
@@ -24,14 +24,7 @@ export function linkFromDefinition(
 ): Link {
   const { tls, login, topics = [], services, bytes_per_second_max: bytesPerSecondMax } = definition
   if (topics.length === 0 && services === undefined) throw invalid('a link needs topics or services')
-  if (`${tls?.ca}${tls?.cert}`.includes('PRIVATE KEY'))
-    throw invalid('tls.ca and tls.cert are public, and must not contain a private key')
-  if (
-    tls?.key !== undefined &&
-    (tls.cert === undefined ||
-      tryOrNull(() => createSecureContext({ cert: tls.cert, key: tls.key })) === null)
-  )
-    throw invalid('tls.cert and tls.key must be a certificate and its unencrypted private key, as PEM')
+  if (tls !== undefined) validateTls(tls)
   const user = owners.ownerOf(caller)
   // The link's future topics are unknown, so it keeps the whole scope of an API key.
   const { scope: _, ...unscoped } = user ?? { name: '', clientHost: '' }
@@ -53,27 +46,7 @@ export function linkFromDefinition(
     ...(services && { services: normalizeServices(services, tls !== undefined) }),
     ...(user && { owner: { ...unscoped, ...(rules && { scope: rules }) } }),
   }
-  // A secret goes only to the servers for which it was given, and reads only what its giver chose.
-  const serversOf = ({ bootstrap, services }: Link, trust: Definition['tls']) => [
-    bootstrap,
-    services?.urls,
-    trust && [trust.ca, trust.cert],
-  ]
-  const selectionOf = (each: Link) => [
-    each.topics,
-    each.excludedTopics,
-    each.prefix,
-    each.groups,
-    each.copiesAcls,
-    each.services,
-    each.owner?.name,
-  ]
-  const isSame = (a: unknown, b: unknown) => JSON.stringify(a) === JSON.stringify(b)
-  const mayKeep =
-    previous !== null &&
-    isSame(serversOf(link, tls), serversOf(previous, previous.tls)) &&
-    isSame([login?.mechanism, login?.username], [previous.login?.mechanism, previous.login?.username]) &&
-    (isSame(link.owner, previous.owner) || isSame(selectionOf(link), selectionOf(previous)))
+  const mayKeep = previous !== null && mayKeepSecrets(link, definition, previous)
   const secret = (field: string, given: string | undefined, stored: string | undefined): string => {
     if (given === undefined && mayKeep && stored !== undefined) return stored
     if (given === undefined)
@@ -99,6 +72,29 @@ export function linkFromDefinition(
       },
     }),
   }
+}
+
+function validateTls({ ca, cert = '', key }: NonNullable<Definition['tls']>): void {
+  if (`${ca}${cert}`.includes('PRIVATE KEY'))
+    throw invalid('tls.ca and tls.cert are public, and must not contain a private key')
+  if (key !== undefined && !tryOrNull(() => new X509Certificate(cert).checkPrivateKey(createPrivateKey(key))))
+    throw invalid('tls.cert and tls.key must be a certificate and its unencrypted private key, as PEM')
+}
+
+/** A stored secret goes only to the servers for which it was given, and only for the user who gave it. */
+function mayKeepSecrets(link: Link, definition: Definition, previous: Link): boolean {
+  const isSame = (a: unknown, b: unknown) => JSON.stringify(a) === JSON.stringify(b)
+  const accessOf = ({ bootstrap, services }: Link, { tls, login }: Pick<Definition, 'tls' | 'login'>) => [
+    bootstrap,
+    services?.urls,
+    tls && [tls.ca, tls.cert],
+    login?.mechanism,
+    login?.username,
+  ]
+  const userOf = ({ owner }: Link) => [owner?.name, owner?.accountId, owner?.scope]
+  return (
+    isSame(accessOf(link, definition), accessOf(previous, previous)) && isSame(userOf(link), userOf(previous))
+  )
 }
 
 function normalizeAddress(text: string): string {

@@ -15,14 +15,18 @@ import {
   LinkError,
   type LinkProblem,
   linkError,
-  linkWarning,
   mapConcurrently,
   mirrorTopicsOf,
   partitionStatusOf,
   windowOf,
 } from './link-context.ts'
 import { SourceSession } from './source-session.ts'
-import { describeSourceTopics, listSourceTopics, type SourceTopic } from './source-topics.ts'
+import {
+  configWarningsOf,
+  describeSourceTopics,
+  listSourceTopics,
+  type SourceTopic,
+} from './source-topics.ts'
 import { syncTopics, topicObstacle } from './topic-sync.ts'
 
 /** A round handles the configs of this many topics and the offsets of this many groups. Later rounds do the rest. */
@@ -162,11 +166,7 @@ export class LinkSync {
       if (!round.isFinal) continue
       for (const name of unverified)
         problems.push(linkError('topic', name, 'it has a partition that is not being mirrored'))
-      for (const { name, omittedConfigs } of described)
-        if (omittedConfigs.length > 0)
-          problems.push(
-            linkWarning('topic', name, `configs that were not copied: ${omittedConfigs.join(', ')}`),
-          )
+      problems.push(...described.flatMap(configWarningsOf))
     }
   }
 

@@ -10,13 +10,15 @@ import { CONFIG_RESOURCE } from '../../api/admin/describe-configs.ts'
 import { isReservedTopic } from '../../metadata/internal-topics.ts'
 import { validateTopicName } from '../../metadata/topic-name.ts'
 import { MIRROR_CONFIG_NAMES, mirrorOf } from '../../options/mirror-configs.ts'
-import { resolveTopicOption } from '../../options/resolved-option.ts'
+import { resolveTopicOption, type TopicOptionName } from '../../options/resolved-option.ts'
+import { SOURCE_CONFIG_NAMES } from '../../options/service-topic-configs.ts'
 import { topicOptions } from '../../options/topic-options.ts'
 import {
   type LinkContext,
   LinkError,
   type LinkProblem,
   linkError,
+  linkWarning,
   matchesAny,
   mirrorTopicsOf,
   sanitize,
@@ -24,14 +26,14 @@ import {
 
 const TOPICS_MAX = 10_000
 const CONFIGS_PER_REQUEST_MAX = 100
-const VALUE_LENGTH_MAX = 100
+const VALUE_LENGTH_MAX = 249
 const UPSTREAM_CLUSTERS_MAX = 8
 const SOURCE_TOPIC_CONFIG = 1
 export const CLUSTER_ID_PATTERN = /^[\w.+=/-]{1,128}$/
 
 /**
- * The topic configs that a link copies. Replication settings belong to each cluster. A config such as
- * `delayed.target` would make a service act again on every record that the source has already processed.
+ * The topic configs that a link copies. Replication settings belong to each cluster. A built-in service does not read
+ * mirrored records, so its config takes effect after the promotion.
  */
 const COPIED_CONFIGS = [
   'allow.ignored.headers',
@@ -41,6 +43,8 @@ const COPIED_CONFIGS = [
   'compression.zstd.level',
   'delete.retention.ms',
   'errors.deadletterqueue.group.enable',
+  'fence.enable',
+  'fence.required',
   'max.compaction.lag.ms',
   'max.message.bytes',
   'message.timestamp.after.max.ms',
@@ -52,6 +56,7 @@ const COPIED_CONFIGS = [
   'retention.ms',
   'segment.bytes',
   'segment.ms',
+  ...(SOURCE_CONFIG_NAMES as readonly TopicOptionName[]),
 ] as const
 
 /** A topic of the source that a link selects. */
@@ -194,7 +199,10 @@ function translateConfigs(
       const isDefault =
         !own.delete(name) &&
         value === resolveTopicOption(name, new Map(), options, image.dynamicConfigs).value
-      configs.set(name, isDefault ? null : value)
+      // The only text in a service's config is the name of a topic.
+      const isTopic =
+        SOURCE_CONFIG_NAMES.includes(name) && topicOptions[name].type === 'string' && value !== ''
+      configs.set(name, isDefault ? null : isTopic ? link.prefix + value : value)
     }
   }
   const omitted = [...own].filter((name) => !MIRROR_CONFIG_NAMES.includes(name)).slice(0, 10)
@@ -210,4 +218,13 @@ function translateConfigs(
     configs,
     omittedConfigs: omitted.map((name) => sanitize(`${name}=${values.get(name)}`)),
   }
+}
+
+/** Returns what an operator must know about a topic's configs before a promotion. */
+export function configWarningsOf({ name, configs, omittedConfigs }: DescribedTopic): LinkProblem[] {
+  const services = SOURCE_CONFIG_NAMES.filter((config) => configs.get(config) != null)
+  return [
+    ...(omittedConfigs.length > 0 ? [`configs that are not copied: ${omittedConfigs.join(', ')}`] : []),
+    ...services.map((config) => `${config} applies only to records that are written after the promotion`),
+  ].map((message) => linkWarning('topic', name, message))
 }

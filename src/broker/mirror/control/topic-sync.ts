@@ -1,15 +1,19 @@
 import { getOrCreate } from '../../../base/collections.ts'
 import type { Link } from '../../../model/broker/link.ts'
 import type { Operation } from '../../../model/security/access-control.ts'
+import type { Permission } from '../../../model/security/permissions.ts'
+import { callerOf } from '../../auth/owner-authorizer.ts'
 import {
   type ConfigAlteration,
   defaultTopicCreation,
   type TopicCreation,
 } from '../../metadata/metadata-command.ts'
 import { mirrorOf } from '../../options/mirror-configs.ts'
+import { enabledSourceOptions } from '../../options/service-topic-configs.ts'
 import {
   auditAsOwner,
   type LinkContext,
+  LinkError,
   type LinkProblem,
   linkError,
   onTopic,
@@ -36,12 +40,52 @@ export function topicObstacle(
   return ownerDenial(context, link, onTopic(name, 'create', 'write'))
 }
 
-export function creationOf({ name, partitionCount, configs, mirror }: DescribedTopic): TopicCreation {
+/** Returns the copied configs that differ from those of the local topic, which may not exist yet. */
+function configChangesOf({ metadata }: LinkContext, { name, configs }: DescribedTopic) {
+  const local = metadata.image.topics.get(name)?.configs
+  return [...configs].filter(([name, value]) => (local?.get(name) ?? null) !== value)
+}
+
+/** Returns the permissions that a user needs to set the changed configs that start a built-in service. */
+export function servicePermissionsOf(context: LinkContext, topic: DescribedTopic): Permission[] {
+  const values = new Map(configChangesOf(context, topic).map(([name, value]) => [name, value ?? '']))
+  return enabledSourceOptions(values).flatMap((option) =>
+    option.permissions(topic.name, values.get(option.name)),
+  )
+}
+
+/** Makes the link's owner the owner of a topic's service configs, as if that user had set them. */
+function serviceOwnerOf(context: LinkContext, { owner }: Link, topic: DescribedTopic): string | undefined {
+  return JSON.stringify(context.owners.ownerOf(callerOf(owner), servicePermissionsOf(context, topic)))
+}
+
+/** Returns the request that creates the mirror of a source topic. */
+export function creationOf(context: LinkContext, link: Link, topic: DescribedTopic): TopicCreation {
+  const { name, partitionCount, mirror } = topic
+  const owner = serviceOwnerOf(context, link, topic)
   return {
     ...defaultTopicCreation(name),
     partitionCount,
-    configs: [...configs].filter(([, value]) => value !== null),
+    configs: configChangesOf(context, topic),
+    owner,
     mirror,
+  }
+}
+
+function alterationOf(context: LinkContext, link: Link, topic: DescribedTopic): ConfigAlteration {
+  const { name, mirror } = topic
+  const upstream = mirrorOf(context.metadata.image.topics.get(name)?.configs ?? new Map())?.upstream
+  return {
+    resource: 'topic',
+    name,
+    replace: false,
+    changes: configChangesOf(context, topic).map(([name, value]) => ({
+      name,
+      value,
+      operation: value === null ? 'delete' : 'set',
+    })),
+    owner: serviceOwnerOf(context, link, topic),
+    mirror: { from: { ...mirror, upstream }, to: mirror },
   }
 }
 
@@ -58,7 +102,10 @@ export async function syncTopics(
   const problems: LinkProblem[] = []
   const plans = new Map<Operation, DescribedTopic[]>()
   const plan = (operation: Operation, topic: DescribedTopic): void => {
-    const denial = ownerDenial(context, link, onTopic(topic.name, operation))
+    const denial = ownerDenial(context, link, [
+      ...onTopic(topic.name, operation),
+      ...(operation === 'alter' ? [] : servicePermissionsOf(context, topic)),
+    ])
     if (denial === null) getOrCreate(plans, operation, () => []).push(topic)
     else problems.push(linkError('topic', topic.name, denial))
   }
@@ -67,27 +114,11 @@ export async function syncTopics(
     if (local === undefined) plan('create', topic)
     else if (!unverified.has(topic.name) && mirrorOf(local.configs)?.phase === 'mirroring') {
       if (local.partitions.length < topic.partitionCount) plan('alter', topic)
-      const isChanged = [...topic.configs].some(
-        ([name, value]) => (local.configs.get(name) ?? null) !== value,
-      )
+      const isChanged = configChangesOf(context, topic).length > 0
       if (isChanged || mirrorOf(local.configs)!.upstream !== topic.mirror.upstream)
         plan('alter-configs', topic)
     }
   }
-  const alterationOf = ({ name, configs, mirror }: DescribedTopic): ConfigAlteration => ({
-    resource: 'topic',
-    name,
-    replace: false,
-    changes: Array.from(configs, ([name, value]) => ({
-      name,
-      value,
-      operation: value === null ? 'delete' : 'set',
-    })),
-    mirror: {
-      from: { ...mirror, upstream: context.metadata.image.topics.get(name)?.configs.get('mirror.upstream') },
-      to: mirror,
-    },
-  })
   const run = async (
     operation: Operation,
     api: string,
@@ -106,7 +137,7 @@ export async function syncTopics(
   const validateOnly = false
   await run('create', 'CreateTopics', (chunk) => ({
     kind: 'create-topics',
-    topics: chunk.map(creationOf),
+    topics: chunk.map((topic) => creationOf(context, link, topic)),
     validateOnly,
     internal: false,
   }))
@@ -120,9 +151,13 @@ export async function syncTopics(
     })),
     validateOnly,
   }))
+  const alterations = (plans.get('alter-configs') ?? []).map((topic) => alterationOf(context, link, topic))
+  // An attached topic can have local records that a service must still process after its config is removed.
+  if (!(await context.services.removalGuard.prepare(alterations)))
+    throw new LinkError('unavailable', 'a built-in service is unavailable')
   await run('alter-configs', 'IncrementalAlterConfigs', (chunk) => ({
     kind: 'alter-configs',
-    alterations: chunk.map(alterationOf),
+    alterations: chunk.map((topic) => alterationOf(context, link, topic)),
     validateOnly,
   }))
   return problems

@@ -5,6 +5,7 @@ import { sleep } from '../../../base/timing.ts'
 import type { Uuid } from '../../../base/uuid.ts'
 import type { FetchOutcome } from '../../../kafka-client/consume/fetch-request.ts'
 import type { MirrorPartitionStatus, MirrorSource } from '../../../model/broker/link.ts'
+import type { Owner } from '../../../model/security/owner.ts'
 import {
   batchBaseOffset,
   batchIsControl,
@@ -74,6 +75,8 @@ export class MirrorPartition {
   fetchOffset: number | null = null
   /** The monotonic time before which no new route is looked up. */
   retryAtMs = 0
+  /** The owner of the link, who needs the permission to write the topic. */
+  owner: Owner | undefined
   readonly #dependencies: MirrorDependencies
   readonly #stopped = new AbortController()
   #error: string | null = null
@@ -85,6 +88,8 @@ export class MirrorPartition {
   /** The log end offset before the latest response, which must be committed before the next fetch. */
   #previousEndOffset = 0
   #isMovingStart = false
+  /** The version of the ACLs under which the owner could last write. */
+  #allowedVersion = -1
 
   constructor(partition: Partition, dependencies: MirrorDependencies, progress?: SourceProgress) {
     this.partition = partition
@@ -190,6 +195,13 @@ export class MirrorPartition {
     const rejection = this.partition.linkRejection()
     if (rejection !== null) throw new Error(rejection.message)
     if (this.partition.log.isLowOnSpace) throw new Error('the broker is critically low on disk space')
+    const { owners } = this.#dependencies
+    if (this.#allowedVersion === owners.version) return
+    const denial = owners.check(this.owner, [
+      { operation: 'write', type: 'topic', name: this.partition.topic },
+    ])
+    if (denial !== null) throw new Error(denial)
+    this.#allowedVersion = owners.version
   }
 
   /** Sets the first offset to fetch, given the source's log start offset and high watermark. */

@@ -69,6 +69,7 @@ export class Mirrors {
     if (partition.isStopped) return
     const { link: name } = partition.mirror!
     const link = linkOf(this.#dependencies.metadata.image, name)
+    partition.owner = link?.owner
     if (link === null) partition.fail(new Error(`link ${name} does not exist`))
     else if (link.isPaused) partition.state = 'paused'
     else
