@@ -49,9 +49,9 @@ async function runRegions(plan: Plan): Promise<SuiteOutput> {
         await checkLatencies(other, mode, WARM_UP_MS)
         const latencies = await checkLatencies(other, mode, durationMs)
         const slowPercent = (100 * latencies.filter((ms) => ms >= ROUND_TRIP_MS).length) / latencies.length
-        record(`Check of a ${mode} limit, p99`, 'ms', percentile(latencies, 0.99))
+        record(`Check in ${mode} mode, p99`, 'ms', percentile(latencies, 0.99))
         record(
-          `Checks of a ${mode} limit that took a round trip`,
+          `Checks in ${mode} mode that took a round trip`,
           '%',
           slowPercent,
           mode === 'strict' ? undefined : 1,

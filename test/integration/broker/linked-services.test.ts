@@ -2,6 +2,7 @@ import { once } from 'node:events'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { describe, expect, it, onTestFinished } from 'vitest'
+import { Millrace } from '../../../sdk/javascript/src/node-client.ts'
 import { BUILT_IN_SERVICES } from '../../../src/broker/service-host/hosted-services.ts'
 import type { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.ts'
 import { MemoryBroker } from '../../support/brokers/memory-broker.ts'
@@ -214,6 +215,20 @@ describe('links with services', { timeout: 60_000 }, () => {
         detail: expect.stringContaining(detail),
       })
     expect((await a.http('GET', 'links')).links).toEqual([])
+  })
+
+  it('let an SDK check an eventual limit without contact to the home, and report the usage later', async () => {
+    const [home, other] = await Promise.all([Region.start(), Region.start()])
+    await home.http('PUT', 'limits/api?domain=global', { limit: 10, window: '1d', mode: 'eventual' })
+    await other.link(home, GLOBAL)
+    await eventually(other.status).toMatchObject({ sync_age_seconds: expect.any(Number) })
+    home.proxy.cut()
+    const client = new Millrace({ url: other.broker.httpUrl })
+    expect(await client.limits.check('api', 'ann', { domain: 'global', cost: 4 })).toMatchObject({
+      remaining: 6,
+    })
+    home.proxy.heal()
+    await eventually(() => home.check({ name: 'api', key: 'ann', cost: 0 })).toMatchObject({ remaining: 6 })
   })
 
   it('make the other cluster the home of a domain, until they are paused or removed', async () => {

@@ -208,6 +208,15 @@ describe('counters of linked clusters', () => {
     expect(settle(restored, b)).toEqual([total, total])
   })
 
+  it('do not let another cluster exhaust the epochs of a restored one', () => {
+    const restored = new Cluster('a').restored(0)
+    const own = { epoch: Number.MAX_SAFE_INTEGER, up: 1, down: 0 }
+    restored.change({ kind: 'merge', name: 'home', parts: { own, imported: [] } })
+    restored.clear('delete')
+    restored.add(1, 'other')
+    expect(restored.export().exported[0]!.parts.own!.epoch).toBeLessThan(2 ** 48)
+  })
+
   it('write no events for duplicate or stale contributions', () => {
     const [a] = threeClusters()
     a.change(mergeOf('home', 'b', { epoch: 1, up: 5, down: 0 }))

@@ -34,6 +34,8 @@ interface TimelineTotals extends Totals {
 export const ORIGINS_MAX = 100
 /** The maximum number of timelines that a counter can import. */
 export const TIMELINES_MAX = 100
+/** Later epochs in all namespaces must exceed an adopted one, so another cluster must not be able to exhaust them. */
+const ADOPTED_EPOCH_MAX = 2 ** 48
 
 /** Contributions by origin: the first cluster ID in the contributing cluster's lineage. */
 export type ByOrigin = readonly (readonly [origin: string, part: Contribution])[]
@@ -129,11 +131,10 @@ function netAmount({ up, down }: Totals): Amount {
   return addAmounts(up, down, -1)
 }
 
-/** Returns the counter value that the contributions add up to. */
-function totalOf({ own, imported }: Contributions): Amount {
-  const add = (sum: Amount, part: Contribution) =>
-    addAmounts(addAmounts(sum, netAmount(part)), part.cleared ? netAmount(part.cleared) : 0, -1)
-  return imported.reduce((sum, [, part]) => add(sum, part), own === null ? 0 : add(0, own))
+/** Returns a contribution's share of the counter's value. */
+function shareOf(part: Contribution | undefined): Amount {
+  if (part === undefined) return 0
+  return addAmounts(netAmount(part), part.cleared ? netAmount(part.cleared) : 0, -1)
 }
 
 function isSame(a: Contribution | null | undefined, b: Contribution): boolean {
@@ -158,7 +159,8 @@ export function importContributions(
   // A later timeline belongs to a restored copy of this cluster, whose totals this one must not add to.
   const echo = incoming.own !== null && latestTimeline(incoming.own) <= timeline ? incoming.own : null
   // If a restore lost the whole counter, continue its epoch. If it was deleted here, a new epoch replaces it.
-  const isLost = value === undefined && echo !== null && latestTimeline(echo) < timeline
+  const isLost =
+    value === undefined && echo !== null && latestTimeline(echo) < timeline && echo.epoch <= ADOPTED_EPOCH_MAX
   const before = withLocalContribution(stored, value ?? 0, isLost ? echo.epoch : local.epoch)
   const own = onTimeline(
     echo?.epoch === before.own.epoch ? mergeContribution(before.own, echo) : before.own,
@@ -167,15 +169,17 @@ export function importContributions(
   const resetCount = Math.max(stored.resetCount ?? 0, incoming.resetCount ?? 0)
   let hasChanged =
     !isSame(stored.own && onTimeline(stored.own, timeline), own) || resetCount > (stored.resetCount ?? 0)
+  let by = addAmounts(shareOf(own), shareOf(before.own), -1)
   const imported = new Map(stored.imported)
   for (const [origin, part] of incoming.imported) {
     const known = imported.get(origin)
     const merged = mergeContribution(known ?? part, part)
     hasChanged ||= !isSame(known, merged)
+    by = addAmounts(addAmounts(by, shareOf(merged)), shareOf(known), -1)
     imported.set(origin, merged)
   }
   const parts = { own, imported: [...imported], resetCount }
-  return { parts, by: addAmounts(totalOf(parts), totalOf(before), -1), hasChanged }
+  return { parts, by, hasChanged }
 }
 
 /** Returns a counter's contributions after a reset, which clears what this cluster has seen of each of them. */
