@@ -221,7 +221,10 @@ describe('links with services', { timeout: 60_000 }, () => {
     const [home, other] = await Promise.all([Region.start(), Region.start()])
     await home.http('PUT', 'limits/api?domain=global', { limit: 10, window: '1d', mode: 'eventual' })
     const source = `--from 127.0.0.1:${home.broker.port} --source-http ${home.url}`
-    const added = await runCli(other.broker.port, `link add other ${source} --limits global --http ${other.broker.httpUrl}`)
+    const added = await runCli(
+      other.broker.port,
+      `link add other ${source} --limits global --http ${other.broker.httpUrl}`,
+    )
     expect(added.exitCode, added.notes.join()).toBe(0)
     await eventually(other.status).toMatchObject({ sync_age_seconds: expect.any(Number) })
     home.proxy.cut()

@@ -40,6 +40,7 @@ export function linkFromDefinition(
     groups: definition.groups ?? ['*'],
     copiesAcls: definition.copy_acls ?? false,
     isPaused: previous?.isPaused ?? false,
+    ...(previous?.pausedByRestore && { pausedByRestore: true }),
     isPromoted: previous?.isPromoted ?? false,
     promotedTopics: previous?.promotedTopics ?? [],
     ...(bytesPerSecondMax !== undefined && { bytesPerSecondMax }),
