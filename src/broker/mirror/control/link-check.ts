@@ -326,7 +326,8 @@ async function checkSecurity(
   { problems }: LinkCheck,
 ): Promise<void> {
   const warn = (message: string) => problems.push(linkWarning('link', link.name, message))
-  const users = await describeUsers(source, null).catch(ignoreClientError)
+  // An empty list also selects all users. Kafka 4.3 never responds to null if it denies the request.
+  const users = await describeUsers(source, []).catch(ignoreClientError)
   if (link.login !== undefined || users?.length)
     warn("users and passwords are not copied: create them with 'millrace user add'")
   const quotas = await describeQuotas(source).catch(ignoreClientError)
