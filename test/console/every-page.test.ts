@@ -36,6 +36,7 @@ const PAGES = {
   'keyspace/key?name=lock:import': 'holder-1',
   cluster: 'Broker 3',
   'cluster/brokers/2': '127.0.0.1',
+  links: 'No links',
   access: 'alice',
   'access/bob': 'Role:viewer',
   'access/roles/viewer': 'bob',

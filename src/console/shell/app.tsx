@@ -1,14 +1,16 @@
 import { Menu, Waves } from 'lucide'
 import { useErrorBoundary, useLayoutEffect, useRef, useState } from 'preact/hooks'
 import { errorMessage, isOffline } from '../lib/api.ts'
-import { useMissingPermission } from '../lib/permissions.ts'
+import { useAllowed, useMissingPermission } from '../lib/permissions.ts'
 import { href, route } from '../lib/router.ts'
 import { isUtc } from '../lib/time-zone.ts'
+import { useGet } from '../lib/use-query.ts'
 import { Segmented } from '../ui/fields.tsx'
 import { Icon } from '../ui/icon.tsx'
 import { Page } from '../ui/layout.tsx'
 import { Overlays } from '../ui/overlays.tsx'
 import { Loaded, Notice } from '../ui/status.tsx'
+import { Time } from '../ui/values.tsx'
 import { SearchButton } from './search.tsx'
 import { NAVIGATION, SECTIONS } from './sections.ts'
 import { Account } from './session-gate.tsx'
@@ -31,10 +33,25 @@ export function App() {
             The data on this page may be out of date. The console reconnects automatically.
           </Notice>
         )}
+        <FenceBanner />
         <CurrentPage key={path} />
         <Overlays />
       </main>
     </div>
+  )
+}
+
+function FenceBanner() {
+  const mayRead = useAllowed(['describe', 'cluster'])
+  const { data } = useGet('/v1/cluster/fence', mayRead ? {} : null, { refreshMs: 10_000 })
+  if (data === undefined || data.since_ms === null) return null
+  return (
+    <Notice tone="warning" title="This cluster is fenced">
+      <p>
+        It has rejected writes and run no services since <Time value={data.since_ms} />. Reason: {data.reason}
+      </p>
+      {!data.confirmed && <p>Not all brokers have confirmed the fence, so some may still accept writes.</p>}
+    </Notice>
   )
 }
 

@@ -7,6 +7,7 @@ import { DELAYED_SECTION } from '../pages/delayed/section.tsx'
 import { GROUPS_SECTION } from '../pages/groups/section.tsx'
 import { KEYSPACE_SECTION } from '../pages/keyspace/section.tsx'
 import { LIMITS_SECTION } from '../pages/limits/section.tsx'
+import { LINKS_SECTION } from '../pages/links/section.tsx'
 import { LOCKS_SECTION } from '../pages/locks/section.tsx'
 import { OVERVIEW_SECTION } from '../pages/overview/section.tsx'
 import { QUEUES_SECTION } from '../pages/queues/section.tsx'
@@ -30,7 +31,7 @@ export const NAVIGATION = [
       KEYSPACE_SECTION,
     ],
   },
-  { heading: 'Administration', sections: [CLUSTER_SECTION, ACCESS_SECTION] },
+  { heading: 'Administration', sections: [CLUSTER_SECTION, LINKS_SECTION, ACCESS_SECTION] },
 ]
 
 export const SECTIONS: readonly Section[] = NAVIGATION.flatMap(({ sections }) => sections)

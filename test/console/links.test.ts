@@ -1,0 +1,57 @@
+import { afterAll, beforeAll, expect, test } from 'vitest'
+import { createClient } from '../../sdk/javascript/src/client.ts'
+import { MemoryBroker } from '../support/brokers/memory-broker.ts'
+import { MARKUP, useBrowser } from '../support/browser/console-page.ts'
+import { batchOf, createTopics, produce } from '../support/clients/kafka-request-helpers.ts'
+
+const open = useBrowser()
+let source: MemoryBroker
+let broker: MemoryBroker
+beforeAll(async () => {
+  source = await MemoryBroker.start()
+  broker = await MemoryBroker.withServices()
+  const wire = await source.connect()
+  await createTopics(wire, ['orders', 'payments'], {}, { partitions: 2 })
+  await produce(wire, 'orders', batchOf(['a', 'b']))
+})
+afterAll(() => Promise.all([source.stop(), broker.stop()]))
+
+async function addLink(name: string, topic: string): Promise<void> {
+  const body = { bootstrap: [`127.0.0.1:${source.port}`], topics: [topic] }
+  await createClient(broker.httpUrl).PUT('/v1/links/{name}', { params: { path: { name } }, body })
+}
+
+test('pauses, promotes, fails over and removes links, and shows an unknown lag as unknown', async () => {
+  await addLink('east', 'orders')
+  await addLink('west', 'payments')
+  const ui = await open(broker.httpUrl, 'links')
+  await ui.see('mirroring', ui.row('east'))
+  await ui.audit('links')
+  await ui.click('east')
+  await ui.see('mirroring', ui.row('orders'))
+  expect(await ui.act('Pause')).toBe('millrace link pause east')
+  await ui.see('paused', ui.row('orders'))
+  await ui.act('Resume')
+  await ui.see('mirroring', ui.row('orders'))
+  await ui.act('Promote', { 'Type east to confirm': 'east' })
+  await ui.see('No mirror topics')
+  await ui.act('Remove', { 'Type east to confirm': 'east' })
+
+  await source.stop()
+  await broker.restartInPlace()
+  const restarted = await open(broker.httpUrl, 'links/west')
+  await restarted.see('unavailable', restarted.row('payments'))
+  await restarted.see('Unknown', restarted.row('payments'))
+  await restarted.row('payments').getByRole('button').click()
+  await restarted.audit('link')
+  await restarted.act('Fail over', { 'Type west to confirm': 'west' })
+  await restarted.see('No mirror topics')
+}, 120_000)
+
+test('shows on every page that the cluster is fenced', async () => {
+  await createClient(broker.httpUrl).PUT('/v1/cluster/fence', { body: { reason: `drill ${MARKUP}` } })
+  const ui = await open(broker.httpUrl, 'topics')
+  await ui.see('This cluster is fenced')
+  await ui.see(`drill ${MARKUP}`)
+  await ui.audit('fenced')
+})
