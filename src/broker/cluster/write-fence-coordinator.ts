@@ -2,8 +2,8 @@ import { boundedString, type Infer, integerInRange, nullOr, objectOf } from '../
 import { withTimeout } from '../../base/timing.ts'
 import type { WriteFence, WriteFenceOutcome } from '../../model/broker/write-fence.ts'
 import { ERROR_CODES } from '../../protocol/error-codes.ts'
-import { waitForCommit } from '../api/data/wait-for-commit.ts'
 import { WRITE_FENCE_ENTRY, writeFenceOf } from '../metadata/write-fence.ts'
+import { waitForCommit } from '../partition/wait-for-commit.ts'
 import { type PeerNetwork, tryRequest } from '../peers/peer-network.ts'
 import type { ClusterContext } from './cluster-context.ts'
 

@@ -1,6 +1,5 @@
 import { type OptionDefinition, OptionsError, parseOption, unknownOptionMessage } from '../../base/options.ts'
 import { BROKER_LIST_OPTIONS } from '../../model/broker/broker-state.ts'
-import { DEFAULT_RAFT_TIMEOUTS, type RaftTimeouts } from '../../raft/heartbeats/coalesced-heartbeat.ts'
 import {
   type BrokerOptionName,
   type BrokerOptionValues,
@@ -261,7 +260,7 @@ export class BrokerOptions {
     return { host, port: connection.localPort }
   }
 
-  get raftTimeouts(): RaftTimeouts {
+  get raftTimeouts() {
     return {
       heartbeatIntervalMs: this.get('raft.heartbeat.interval.ms'),
       electionTimeoutMs: this.get('raft.election.timeout.ms'),
@@ -270,7 +269,8 @@ export class BrokerOptions {
 
   /** Extends a wait that outlasts an election with the default timeout, so that it also does with a longer one. */
   outlastingElection(ms: number): number {
-    return ms * Math.max(1, this.get('raft.election.timeout.ms') / DEFAULT_RAFT_TIMEOUTS.electionTimeoutMs)
+    const defaultMs = Number(brokerOptions['raft.election.timeout.ms'].default)
+    return ms * Math.max(1, this.get('raft.election.timeout.ms') / defaultMs)
   }
 
   #validate(errors: string[]): void {

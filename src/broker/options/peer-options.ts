@@ -1,5 +1,4 @@
 import { boolean, int, list, long, millraceOnly, password, string } from '../../base/options.ts'
-import { DEFAULT_RAFT_TIMEOUTS } from '../../raft/heartbeats/coalesced-heartbeat.ts'
 import { NO_LISTENER, validateHostAndPort } from './host-and-port.ts'
 
 /** The options with which a broker can name the other brokers of its cluster. */
@@ -28,12 +27,12 @@ export const peerOptions = millraceOnly({
   ),
   // Any interval in this range is at most half of any timeout, so brokers can disagree during a rolling restart.
   'raft.heartbeat.interval.ms': int(
-    `${DEFAULT_RAFT_TIMEOUTS.heartbeatIntervalMs}`,
+    '100',
     'Interval between the Raft heartbeats that this broker sends to other brokers, in milliseconds.',
     { min: 20, max: 250 },
   ),
   'raft.election.timeout.ms': int(
-    `${DEFAULT_RAFT_TIMEOUTS.electionTimeoutMs}`,
+    '1000',
     'Time without a heartbeat after which a follower may start a leader election, and after which a leader without a quorum steps down, in milliseconds. A failover takes up to twice as long. Must be at least five times raft.heartbeat.interval.ms.',
     { min: 500, max: 5000 },
   ),

@@ -1,6 +1,6 @@
 import { bindRoutes, defineRoute } from '../../endpoint/define-route.ts'
 import { failWith } from '../../endpoint/http-problem.ts'
-import { type HttpRoute, jsonResponse } from '../../endpoint/http-route.ts'
+import { type HttpRequest, type HttpRoute, jsonResponse } from '../../endpoint/http-route.ts'
 import {
   boolean,
   exactObject,
@@ -10,8 +10,9 @@ import {
   string,
 } from '../../endpoint/json-schemas.ts'
 import type { WriteFence, WriteFenceOutcome } from '../../model/broker/write-fence.ts'
-import type { AuditLog } from '../../security/audit/audit-log.ts'
 import { gatewayProblemResponse } from './problem.ts'
+
+type Actor = Pick<HttpRequest, 'principal' | 'clientHost'>
 
 /** The broker components behind the routes. `writeFence` is the `WriteFenceCoordinator`. */
 interface Components {
@@ -22,7 +23,9 @@ interface Components {
     set(reason: string): Promise<WriteFenceOutcome>
     remove(): Promise<WriteFenceOutcome>
   }
-  readonly security: { readonly audit: AuditLog | null }
+  readonly security: {
+    readonly audit: { recordChange(actor: Actor, api: string, names: readonly string[]): void } | null
+  }
 }
 
 const FENCE = object('ClusterFence', {

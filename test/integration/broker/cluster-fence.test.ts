@@ -184,7 +184,7 @@ describe('one broker with all services', () => {
   }
   const REJECTED = /^POLICY_VIOLATION$|^(503 |-).*the cluster is fenced/
 
-  /** What the services have done by themselves so far. */
+  /** Counts the schedule runs, delayed records and webhook requests so far. */
   const activity = async () => [await endOf('ticks'), await endOf('due'), sentUrls.length]
 
   beforeAll(async () => {

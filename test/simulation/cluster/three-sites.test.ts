@@ -11,7 +11,7 @@ const timeouts = (heartbeatMs: number, electionMs: number) => ({
 })
 const SHORTEST = timeouts(20, 500)
 const LONGEST = timeouts(250, 5000)
-/** What a write can take without any delay, if it rolls a segment. Less than a second round trip. */
+/** The longest that a write takes without any network delay. Less than a second round trip. */
 const OVERHEAD_MS = 20
 /** An election takes three round trips, and the client must then find the new leader. */
 const DISCOVERY_MS = 1_000

@@ -133,6 +133,7 @@ function normalize(output: string): string {
     .replace(/(["@])20\d\d-\d\d-\d\dT[\d:.]+Z(-[\w-]{22})?/g, '$1TIME')
     .replace(/("\w+_ms":|@)[1-9]\d*/g, '$1N')
     .replace(/ \d{4}-\d\d-\d\dT[\d:]+\.\d{3}Z(?= {2})/g, ' TIME')
+    .replace(/ since 20\S+/, ' since TIME')
     .replace(/ in [\dms.]+$/, ' in N')
     .replace(/ in [\d.]+m?s: /, ' in N: ')
     .replace(/^(TIME|.*\bmsg_\w+) .*$/, (row) =>

@@ -8,8 +8,8 @@ import type { TopicConfig } from '../../options/topic-config.ts'
 import type { Partition } from '../../partition/partition.ts'
 import type { PartitionRegistry } from '../../partition/partition-registry.ts'
 import { NO_EPOCH } from '../../partition/replica.ts'
+import { clampCommitWaitMs, waitForCommit } from '../../partition/wait-for-commit.ts'
 import { findDeposedLeaders } from '../stale-leader-check.ts'
-import { clampCommitWaitMs, waitForCommit } from './wait-for-commit.ts'
 
 type PartitionResult = ResponseOf<'DeleteRecords'>['topics'][number]['partitions'][number]
 

@@ -7,9 +7,9 @@ import { ERROR_CODES } from '../../../protocol/error-codes.ts'
 import type { Handler } from '../../net/handler.ts'
 import type { Partition } from '../../partition/partition.ts'
 import type { PartitionRegistry } from '../../partition/partition-registry.ts'
+import { type CommitWaitErrors, clampCommitWaitMs, waitForCommit } from '../../partition/wait-for-commit.ts'
 import { findDeposedLeaders } from '../stale-leader-check.ts'
 import { DEBUGGING_REPLICA_ID } from './replica-selector.ts'
-import { type CommitWaitErrors, clampCommitWaitMs, waitForCommit } from './wait-for-commit.ts'
 
 type Request = RequestOf<'ListOffsets'>
 type RequestedPartition = Request['topics'][number]['partitions'][number]

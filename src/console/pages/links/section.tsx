@@ -27,7 +27,7 @@ export const LINKS_SECTION: Section = {
     ),
 }
 
-/** What a link, a mirror topic and a partition have in common. */
+/** The fields that a link, a mirror topic and a partition have in common. */
 type Progress = Pick<Link | MirrorTopic, 'state' | 'lag_records' | 'lag_seconds'>
 
 const TONES: Readonly<Record<Progress['state'], Tone>> = {

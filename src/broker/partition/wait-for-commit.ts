@@ -1,4 +1,4 @@
-import type { Partition } from '../../partition/partition.ts'
+import type { Partition } from './partition.ts'
 
 /**
  * The Kafka error code of each partition whose appended records were not committed during `waitForCommit`.
