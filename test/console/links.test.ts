@@ -37,8 +37,9 @@ test('pauses, promotes, fails over and removes links, and shows an unknown lag a
   await ui.see('No mirror topics')
   await ui.act('Remove', { 'Type east to confirm': 'east' })
 
+  ui.allowFailures('network')
   await source.stop()
-  await broker.restartInPlace()
+  await broker.restart()
   const restarted = await open(broker.httpUrl, 'links/west')
   await restarted.see('unavailable', restarted.row('payments'))
   await restarted.see('Unknown', restarted.row('payments'))

@@ -272,6 +272,24 @@ it('is set from the command line, marks its snapshots, and is dropped by a resto
   expect(await cli('unfence')).toBe('the cluster is not fenced\n')
 })
 
+it('stops the links of a fenced cluster, and lets other clusters mirror it', async () => {
+  const [source, target] = [await MemoryBroker.start(HTTP), await MemoryBroker.start(HTTP)]
+  onTestFinished(async () => void (await Promise.all([source.stop(), target.stop()])))
+  const [sourceWire, targetWire] = [await source.connect(), await target.connect()]
+  const mirroredEnd = async (fetchOffset: number, maxWaitMs: number) =>
+    (await fetchOne(targetWire, 'orders', { fetchOffset }, { maxWaitMs, minBytes: 1 })).highWatermark
+  await createTopics(sourceWire, ['orders'])
+  await produce(sourceWire, 'orders', batchOf(['first']))
+  await request(target, 'PUT /v1/links/east', { bootstrap: [`127.0.0.1:${source.port}`], topics: ['orders'] })
+  while ((await mirroredEnd(0, 1_000)) < 1);
+  await request(target, FENCE, REASON)
+  await produce(sourceWire, 'orders', batchOf(['second']))
+  expect(await mirroredEnd(1, 500)).toBe(1)
+  await request(source, FENCE, REASON)
+  await request(target, UNFENCE)
+  expect(await mirroredEnd(1, 20_000)).toBe(2)
+}, 60_000)
+
 it('does not acknowledge the records of a share group', async () => {
   const group = await ShareStateFixture.start(1, HTTP)
   const { environment, members } = group.cluster
