@@ -16,6 +16,7 @@ import { RespSocket } from '../../support/clients/resp-socket.ts'
 import { runCli } from '../../support/clients/run-cli.ts'
 import { TransactionalClient } from '../../support/clients/transactional-client.ts'
 import type { WireClient } from '../../support/clients/wire-client.ts'
+import { AdminApi } from '../../support/fixtures/admin-api.ts'
 import { MemoryBackups } from '../../support/fixtures/memory-backups.ts'
 import { nextTurn, settled } from '../../support/runtime/wait.ts'
 import { ACCEPT, ShareStateFixture } from './share-state-fixture.ts'
@@ -271,6 +272,21 @@ it('is set from the command line, marks its snapshots, and is dropped by a resto
   expect(await createTopics(await restored.connect(), ['orders'])).toBe(0)
   expect(await cli('unfence')).toBe('the cluster is not fenced\n')
 })
+
+it('lets users sign in and audits the fence, but rejects new ACLs and API keys', async () => {
+  const api = await AdminApi.start({ isSecured: true })
+  onTestFinished(() => api.stop())
+  expect((await api.call('PUT', '/v1/cluster/fence', REASON, 'alice')).status).toBe(403)
+  expect((await api.call('PUT', '/v1/cluster/fence', REASON)).status).toBe(200)
+  expect((await api.call('POST', '/v1/sessions', undefined, 'alice')).status).toBeLessThan(300)
+  const rules = [{ principal: 'User:alice', operation: 'read', type: 'topic', name: 'orders' }]
+  for (const [path, body] of Object.entries({ 'access/rules': { rules }, 'api-keys': { owner: 'bob' } }))
+    expect(JSON.stringify((await api.call('POST', `/v1/${path}`, body)).body)).toContain(
+      'the cluster is fenced',
+    )
+  const audited = async () => JSON.stringify((await api.call('GET', '/v1/audit-events')).body)
+  await expect.poll(audited, { timeout: 20_000 }).toMatch(/fenceCluster[^}]*a drill/)
+}, 60_000)
 
 it('stops the links of a fenced cluster, and lets other clusters mirror it', async () => {
   const [source, target] = [await MemoryBroker.start(HTTP), await MemoryBroker.start(HTTP)]

@@ -105,6 +105,7 @@ function LinkPage({ name }: { readonly name: string }) {
             </Stats>
             {link.problems.length > 0 && <Problems link={link} />}
             <MirrorTopics topics={link.mirror_topics ?? []} />
+            {link.services !== undefined && <SharedServices link={link} />}
             <Settings link={link} />
           </>
         )}
@@ -169,8 +170,30 @@ function MirrorTopics({ topics }: { readonly topics: readonly MirrorTopic[] }) {
   )
 }
 
+function SharedServices({ link }: { readonly link: Link }) {
+  return (
+    <Card title="Counters and rate limits">
+      <Table
+        label="Counters and rate limits"
+        rows={link.services_status ?? []}
+        rowKey={({ service, name }) => `${service} ${name}`}
+        columns={[
+          { header: 'Service', cell: ({ service }) => service },
+          { header: 'Namespace or domain', cell: ({ name }) => name },
+          {
+            header: 'Time since the last sync',
+            kind: 'number',
+            cell: (row) => seconds(row.sync_age_seconds),
+          },
+          { header: 'Error', kind: 'wrap', cell: ({ error }) => error },
+        ]}
+      />
+    </Card>
+  )
+}
+
 function Settings({ link }: { readonly link: Link }) {
-  const { login, services, bytes_per_second_max: rate } = link
+  const { login, bytes_per_second_max: rate } = link
   return (
     <Card title="Settings">
       <Properties
@@ -185,8 +208,6 @@ function Settings({ link }: { readonly link: Link }) {
           Groups: link.groups.join(', '),
           'Copies ACLs': link.copy_acls ? 'Yes' : 'No',
           'Throttle per broker': rate && `${formatBytes(rate)}/s`,
-          'Counter namespaces': services?.counters?.join(', '),
-          'Rate limit domains': services?.limits?.join(', '),
         }}
       />
     </Card>
