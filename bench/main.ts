@@ -28,6 +28,7 @@ import { jobBacklogSuite, jobsSuite } from './suites/jobs.ts'
 import { keyspaceSuite } from './suites/keyspace.ts'
 import { keyspaceFailoverSuite } from './suites/keyspace-failover.ts'
 import { latencySuite } from './suites/latency.ts'
+import { linksSuite } from './suites/links.ts'
 import { locksSuite } from './suites/locks.ts'
 import { middlewareSuite } from './suites/middleware.ts'
 import { produceSuite } from './suites/produce.ts'
@@ -74,6 +75,7 @@ const SUITES: readonly Suite[] = [
   countersSuite,
   keyspaceSuite,
   keyspaceFailoverSuite,
+  linksSuite,
   regionsSuite,
   locksSuite,
   middlewareSuite,

@@ -2,7 +2,7 @@ import { existsSync } from 'node:fs'
 import { mkdir, mkdtemp, rename, rm, writeFile } from 'node:fs/promises'
 import { homedir, tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { run, startChild } from '../../test/support/runtime/child-process.ts'
+import { Child, run, startChild } from '../../test/support/runtime/child-process.ts'
 import { freePorts } from '../../test/support/runtime/free-ports.ts'
 import { type Contender, type Peer, type TlsListener, tlsListenerSettings } from './broker-under-test.ts'
 
@@ -52,7 +52,17 @@ export async function runKafkaTool(
   return (await run('java', command, { timeoutMs })).stdout
 }
 
-async function prepareJars(directory: string, artifact: string): Promise<string | null> {
+/** Downloads MirrorMaker 2 if needed, and starts it with a properties file. */
+export async function startMirrorMaker(properties: string): Promise<Child> {
+  const directory = join(benchCache, `connect-mirror-${KAFKA_VERSION}`)
+  const error = await prepareJars(directory, 'connect-mirror', 'connect-runtime')
+  if (error !== null) throw new Error(`MirrorMaker is unavailable: ${error}`)
+  const flags = [`-Xmx${HEAP}`, `-Dlog4j2.configurationFile=${join(directory, 'log4j2.xml')}`]
+  const main = 'org.apache.kafka.connect.mirror.MirrorMaker'
+  return new Child('java', [...flags, '-cp', join(directory, '*'), main, properties], {})
+}
+
+async function prepareJars(directory: string, ...artifacts: string[]): Promise<string | null> {
   try {
     await run('java', ['-version'])
     if (existsSync(directory)) return null
@@ -63,8 +73,8 @@ async function prepareJars(directory: string, artifact: string): Promise<string 
   const part = `${directory}.part`
   await rm(part, { recursive: true, force: true })
   await mkdir(part, { recursive: true })
-  const pom = join(benchCache, `${artifact}-pom.xml`)
-  await writeFile(pom, pomXml(artifact))
+  const pom = join(benchCache, `${artifacts[0]}-pom.xml`)
+  await writeFile(pom, pomXml(artifacts))
   const goal = 'dependency:copy-dependencies'
   try {
     await run('mvn', ['-q', '-B', '-f', pom, goal, `-DoutputDirectory=${part}`], { timeoutMs: FETCH_MS })
@@ -192,7 +202,7 @@ function tlsSettingsWithController(
   }
 }
 
-function pomXml(artifact: string): string {
+function pomXml(artifacts: readonly string[]): string {
   const dependency = (group: string, artifact: string, version: string): string =>
     `<dependency><groupId>${group}</groupId><artifactId>${artifact}</artifactId><version>${version}</version></dependency>`
   return `<project xmlns="http://maven.apache.org/POM/4.0.0">
@@ -201,7 +211,7 @@ function pomXml(artifact: string): string {
   <artifactId>kafka-peer</artifactId>
   <version>1</version>
   <dependencies>
-    ${dependency('org.apache.kafka', artifact, KAFKA_VERSION)}
+    ${artifacts.map((artifact) => dependency('org.apache.kafka', artifact, KAFKA_VERSION)).join('')}
     ${dependency('org.apache.logging.log4j', 'log4j-slf4j-impl', LOG4J_VERSION)}
     ${dependency('org.apache.logging.log4j', 'log4j-core', LOG4J_VERSION)}
   </dependencies>
