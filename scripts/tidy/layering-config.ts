@@ -391,6 +391,7 @@ export const EDGES: readonly Edge[] = [
       'src/gateway/http/http-connection.ts',
       'src/gateway/http/http-listener.ts',
       'src/gateway/http/lazy-http-listener.ts',
+      'src/gateway/http/serve-route.ts',
     ],
     modules: ['node:http', 'node:net'],
   },

@@ -1,7 +1,7 @@
 import type { ResponseOf } from '../../../protocol/api.ts'
 import { ERROR_CODES } from '../../../protocol/error-codes.ts'
-import type { Log } from '../../../storage/log/log.ts'
 import type { Handler } from '../../net/handler.ts'
+import type { Partition } from '../../partition/partition.ts'
 import type { PartitionRegistry } from '../../partition/partition-registry.ts'
 import { findDeposedLeaders } from '../stale-leader-check.ts'
 
@@ -43,7 +43,7 @@ export function offsetForLeaderEpochHandler(registry: PartitionRegistry): Handle
  * A consumer that comes from the source of a mirror sends an epoch of that cluster, which means nothing here.
  * Mirrored records are never replaced, so no epoch ends before them.
  */
-function endOfEpoch(log: Log, requested: number): { epoch: number; endOffset: number } {
+function endOfEpoch(log: Partition['log'], requested: number): { epoch: number; endOffset: number } {
   const { term, mirroredEnd } = log.marks.last()
   const found = log.endOffsetForEpoch(requested)
   if (mirroredEnd === undefined || requested < 0) return found
