@@ -44,6 +44,7 @@ const isMirrorSource = objectOf<MirrorSource>({
   topicId: isKafkaString,
   phase: oneOf('mirroring', 'sealing'),
   upstream: optional(isKafkaString),
+  consistentMs: optional(isKafkaString),
 })
 const isFeatureName = boundedString(FEATURE_LENGTH_MAX)
 const isFeatureLevel = integerInRange(0, FEATURE_LEVEL_MAX)

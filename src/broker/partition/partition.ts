@@ -17,7 +17,7 @@ import {
   stampCreateTime,
   stampLogAppendTime,
 } from '../../protocol/record-batch.ts'
-import { STILL_MIRRORING } from '../../raft/model/term-marks.ts'
+import { DIVERGED_MIRROR } from '../../raft/model/term-marks.ts'
 import { isCorruptOrUnreadable, StorageError } from '../../storage/files/storage-error.ts'
 import type { Log, LogReadResult } from '../../storage/log/log.ts'
 import type { AbortedTransaction } from '../../storage/log/transaction-index.ts'
@@ -312,7 +312,7 @@ export class Partition {
 
   /** Whether a link has attached this log and has not sealed it yet. Only `appendMirrored` can then write. */
   get isMirroring(): boolean {
-    return this.log.marks.mirroredEnd === STILL_MIRRORING
+    return this.log.marks.mirroredEnd >= DIVERGED_MIRROR
   }
 
   /** Returns the reason why a link cannot write to this partition now, or null. */

@@ -114,6 +114,8 @@ export interface MirrorSource {
   readonly phase: 'mirroring' | 'sealing'
   /** The comma-separated IDs of the clusters that the records have passed, oldest first. It reveals a loop. */
   readonly upstream?: string | undefined
+  /** For a compacted topic, a Unix time at which no partition lacked a tombstone for one of its records. */
+  readonly consistentMs?: string | undefined
 }
 
 /** The progress of one partition of a mirror topic, as its leader reports it. Unknown values are null. */
@@ -134,4 +136,6 @@ export interface MirrorPartitionStatus {
   readonly sourceStableOffset: number | null
   /** The time since the mirror last had everything that the source had committed, on a monotonic clock. */
   readonly lagMs: number | null
+  /** The time since the mirror last had no record that the source had deleted by a tombstone. */
+  readonly consistentAgeMs: number | null
 }

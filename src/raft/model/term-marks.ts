@@ -21,14 +21,16 @@ export interface Mark {
    */
   readonly oldVoters: readonly ReplicaId[] | null
   /**
-   * The offset below which batches come from another cluster (ADR 98), or `STILL_MIRRORING`. A log's later marks
-   * inherit the value. Absent if the log was never a mirror.
+   * The offset below which batches come from another cluster (ADR 98), or one of the two values for a log that
+   * is not sealed. A log's later marks inherit the value. Absent if the log was never a mirror.
    */
   readonly mirroredEnd?: number | undefined
 }
 
 /** The `mirroredEnd` of a log that a link writes, and that has not been sealed yet. */
 export const STILL_MIRRORING = Number.MAX_SAFE_INTEGER
+/** Replaces `STILL_MIRRORING` when the source's records were found to differ. */
+export const DIVERGED_MIRROR = STILL_MIRRORING - 1
 
 function inheritMirroredEnd(mark: Mark, previous: Mark | undefined): Mark {
   if (mark.mirroredEnd !== undefined || previous?.mirroredEnd === undefined) return mark

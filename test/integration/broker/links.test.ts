@@ -62,6 +62,7 @@ describe('the sync', () => {
     })
     await a.create('other')
     await b.mirror(a, '--topics o* --exclude other --prefix a.')
+    await eventually(async () => expect(await b.configs('a.orders')).toHaveProperty(['mirror.consistent.ms']))
     const configs = await b.configs('a.orders')
     expect(Object.keys(configs).filter((name) => !name.startsWith('mirror.'))).toEqual([
       'cleanup.policy',
@@ -266,6 +267,16 @@ describe('promotion', () => {
     expect(await b.link(PROMOTE)).toMatchObject({ exitCode: 0 })
     expect(await b.offsets('g')).toEqual({ orders: 4 })
     expect(await b.produce('orders')).toBe(await a.produce('orders'))
+    expect(await b.link(PROMOTE)).toMatchObject({ exitCode: 0 })
+  })
+
+  it('rejects a delay topic, whose pending records only the source can deliver', async () => {
+    const [a, b] = await startPair()
+    await a.create('later', 1, { 'delayed.target': 'orders' })
+    await a.create('unused', 0, { 'delayed.target': 'orders' })
+    await b.mirror(a)
+    expect(await b.link(`${PROMOTE} --timeout 0s`)).toMatchObject(failure(/topic later: .*pending/))
+    expect(await b.link('failover l --topics later')).toMatchObject({ exitCode: 0 })
     expect(await b.link(PROMOTE)).toMatchObject({ exitCode: 0 })
   })
 

@@ -1,5 +1,6 @@
 import { gzipSync } from 'node:zlib'
 import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFailed, vi } from 'vitest'
+import { counterService } from '../../../src/extensions/counters/service.ts'
 import { delayedService } from '../../../src/extensions/delayed/service.ts'
 import { linkSecretContext } from '../../../src/model/broker/link.ts'
 import { encodeEndTransactionMarker } from '../../../src/protocol/control-record.ts'
@@ -8,6 +9,7 @@ import { defaultFetchResponseResponsePartition } from '../../../src/protocol/gen
 import {
   batchMaxTimestamp,
   batchNextOffset,
+  DELETE_HORIZON_BIT,
   emptyBatch,
   readBatchHeader,
   stampBatch,
@@ -22,6 +24,7 @@ import { TransactionalClient } from '../../support/clients/transactional-client.
 import { capturedBytes } from '../../support/data/captured-file-reader.ts'
 import { FakeCluster } from '../../support/fakes/fake-cluster.ts'
 import { MemoryBackups } from '../../support/fixtures/memory-backups.ts'
+import { MemoryStandby } from '../../support/fixtures/memory-standby.ts'
 import { batchesOf, LINK_NAME, MirrorControl, withoutEpoch } from '../../support/fixtures/mirror-control.ts'
 import { sleep } from '../../support/runtime/wait.ts'
 
@@ -114,6 +117,48 @@ function forged(body: Buffer, fields: Partial<ReturnType<typeof readBatchHeader>
 function withByte(position: number, value: number): Buffer {
   return at(1).fill(value, position, position + 1)
 }
+
+function markerAt(offset: number, timestamp: number): Buffer {
+  const marker = encodeEndTransactionMarker({ ...PRODUCER, coordinatorEpoch: 0, committed: true, timestamp })
+  stampBatch(marker, 0, offset, 0)
+  return marker
+}
+
+describe('the comparison of the last batch', () => {
+  /** Resolves to the state of a mirror of `batches` after its source has changed to `changed`. */
+  async function stateAfter(batches: Buffer[], changed: Buffer[], configs = {}) {
+    const endOf = (list: Buffer[]) => batchNextOffset(list.at(-1)!, 0)
+    const { control, caughtUp } = await mirror(batches, endOf(batches), { configs })
+    await caughtUp()
+    const link = { bootstrap: [`127.0.0.1:${source.bootstrap[0]!.port}`], sourceClusterId: 'fake' }
+    await control.putLink({ ...link, isPaused: true })
+    logs.set('t', { bytes: Buffer.concat(changed), endOffset: endOf(changed), startOffset: 0 })
+    await control.putLink(link)
+    const [status] = await control.until(
+      't',
+      ({ state, error, endOffset }) =>
+        error !== null || (state === 'mirroring' && endOffset === endOf(changed)),
+    )
+    return status!.state
+  }
+
+  it('tells two markers of one producer apart', async () => {
+    const data = at(0, { ...PRODUCER, isTransactional: true })
+    expect(await stateAfter([data, markerAt(1, 1)], [markerAt(1, 2), at(2)])).toBe('diverged')
+  })
+
+  it('accepts a batch to which each cluster has given its own delete horizon', async () => {
+    const cleaned = (baseTimestamp: number) =>
+      forged(at(1).subarray(61), { attributes: DELETE_HORIZON_BIT, baseTimestamp, maxTimestamp: 1 })
+    const configs = { 'cleanup.policy': 'compact' }
+    expect(await stateAfter([cleaned(5)], [cleaned(6), at(2)], configs)).toBe('mirroring')
+  })
+
+  it('ignores the empty batches at the end of a mirror', async () => {
+    const first = at(0)
+    expect(await stateAfter([first, emptyBatch(1, 5, 0)], [first, at(5)])).toBe('mirroring')
+  })
+})
 
 describe('a hostile source', () => {
   const record = at(1).subarray(61)
@@ -336,6 +381,55 @@ describe('a mirror topic', () => {
       'local 1',
       'local 2',
     ])
+  })
+
+  it('is followed by a standby, with an open transaction and across a failover', async () => {
+    const batches = [at(7, PRODUCER), at(8, { ...PRODUCER, producerId: 1, isTransactional: true })]
+    const { broker, client, control } = await mirror(batches, 9, { startOffset: 7 })
+    await control.until('t', ({ endOffset }) => endOffset === 9)
+    const backups = new MemoryBackups()
+    await backups.takeFrom(broker)
+    const standby = new MemoryStandby(backups.repository)
+    await standby.catchUp()
+    const startCopy = async () => {
+      const copy = await standby.copy()
+      await copy.promote(true)
+      return started(MemoryBroker.start({}, { fileSystem: copy.disk }))
+    }
+    const early = await startCopy()
+    expect([early.partitionOf('t').isMirroring, early.partitionOf('t').log.endOffset]).toEqual([true, 9])
+    await early.control.promote('t')
+    await control.promote('t')
+    await produce(client, 't', batchOf(['local'], { ...PRODUCER, producerId: 1 }))
+    await backups.takeFrom(broker)
+    await standby.catchUp()
+    for (const restored of [early, await startCopy()]) {
+      const send = (producerId: number) =>
+        produce(restored.client, 't', batchOf(['local'], { ...PRODUCER, producerId }))
+      expect([(await send(1)).baseOffset, (await send(0)).baseOffset]).toEqual([10, 11])
+      const read = await fetchOne(restored.client, 't', { fetchOffset: 7 }, { isolationLevel: 1 })
+      expect(committedValues(read.records as Buffer, read.abortedTransactions)).toEqual([
+        'v',
+        'local',
+        'local',
+      ])
+    }
+  })
+
+  it('counts only the records that were written after the promotion', async () => {
+    const vote = (value: string) =>
+      encodeBatch({ records: [{ timestamp: Date.now(), key: Buffer.from('k'), value: Buffer.from(value) }] })
+    const { broker, client, control, caughtUp } = await mirror([vote('10')], 1, {
+      configs: { 'counter.enable': 'true' },
+      starting: MemoryBroker.withServices(counterService.clone()),
+    })
+    await caughtUp()
+    await control.promote('t')
+    await produce(client, 't', vote('1'))
+    await vi.waitFor(async () => {
+      const response = await fetch(`${broker.httpUrl}/v1/counters/t/k?mode=exact`)
+      expect(await response.json()).toMatchObject({ value: '1', as_of_offset: [2] })
+    }, 15_000)
   })
 
   it('gives services only the records that were written after the promotion', async () => {

@@ -56,6 +56,8 @@ export async function simulate(
         if (mirror !== west) return
         await withFaults(simulation, promote(west))
         for (const topic of topics) await east.control.attach(topic)
+        // A compacted topic can be attached only while the source still has its last batch.
+        await compare(simulation, west, east)
       },
       10 * phaseMs + 240_000,
     )

@@ -1,8 +1,10 @@
+import { isDeepStrictEqual } from 'node:util'
 import { describe, expect, it, vi } from 'vitest'
 import { uuidToString } from '../../../src/base/uuid.ts'
 import { MetadataLoader } from '../../../src/broker/cluster/metadata-loader.ts'
 import type { MirrorPartitionStatus } from '../../../src/model/broker/link.ts'
 import { ERROR_CODES } from '../../../src/protocol/error-codes.ts'
+import { batchBaseOffset, batchRecordCount } from '../../../src/protocol/record-batch.ts'
 import { encodeBatch } from '../../../src/protocol/records.ts'
 import { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.ts'
 import { batchesOf, withoutEpoch } from '../../support/fixtures/mirror-control.ts'
@@ -77,6 +79,14 @@ class Scene extends LinkSimulation {
     }
   }
 
+  /** Overwrites the key `k` until the region's cleaner has removed the record at `offset`. */
+  async compactAway(region: Region, offset: number): Promise<void> {
+    const isAtOffset = (batch: Buffer) =>
+      batchBaseOffset(batch, 0) === offset && batchRecordCount(batch, 0) > 0
+    do await this.sleep(1_000).then(() => this.write(region, ['newer']))
+    while ((await batchesOf(region.leader('t')!.log)).some(isAtOffset))
+  }
+
   async contents(region: Region): Promise<string[]> {
     return (await batchesOf(region.leader('t')!.log)).map(withoutEpoch)
   }
@@ -135,6 +145,22 @@ describe('a source that changes', () => {
     scene.network.unblock('west1', 'east1')
     expect((await scene.until('diverged', 1)).error).toMatch(/other records at offset 0/)
   })
+
+  scenario(
+    'stays diverged after the source has compacted the differing record away',
+    async (scene) => {
+      const rollBack = await scene.saveSource()
+      await scene.write(scene.east, ['lost'], 'other')
+      await scene.until('mirroring', 1)
+      await rollBack()
+      await scene.until('diverged', 1)
+      await scene.compactAway(scene.east, 0)
+      scene.west.hosts[0]!.kill()
+      await scene.startAll()
+      await scene.until('diverged', 1)
+    },
+    { configs: COMPACTED },
+  )
 
   scenario('diverges if the topic is created again', async (scene) => {
     await scene.until('mirroring', 0)
@@ -207,7 +233,56 @@ describe('a source that changes', () => {
     )
 })
 
+describe('the time that a compacted mirror has been behind', () => {
+  const configs = { ...COMPACTED, 'delete.retention.ms': '60000' }
+
+  scenario(
+    'does not include an idle time before a restart',
+    async (scene) => {
+      await scene.write(scene.east, ['a'])
+      await scene.sleep(80_000)
+      scene.west.hosts[0]!.kill()
+      await scene.compactAway(scene.east, 1)
+      await scene.compactAway(scene.east, 1)
+      await scene.startAll()
+      await scene.until('mirroring', scene.east.leader('t')!.log.endOffset)
+    },
+    { configs },
+  )
+
+  scenario(
+    'survives a restart of a mirror that is still copying',
+    async (scene) => {
+      const { east, west } = scene
+      await scene.write(east, ['a'])
+      await scene.sleep(10_000)
+      await west.linkTo(east, { bytesPerSecondMax: 1_000 })
+      for (let key = 0; key < 80; key++) await scene.write(east, ['x'.repeat(1_000)], `${key}`)
+      await scene.write(east, [null])
+      await scene.compactAway(east, 81)
+      await scene.sleep(65_000)
+      west.hosts[0]!.kill()
+      await scene.startAll()
+      await scene.until('overtaken')
+    },
+    { configs },
+  )
+})
+
 describe('a link', () => {
+  scenario('waits while its disk is full, and loses nothing', async (scene) => {
+    const { east, west } = scene
+    const { disk } = west.hosts[0]!
+    await scene.write(east, ['a'])
+    await scene.until('mirroring', 1)
+    disk.capacityBytes = disk.usedBytes()
+    for (let count = 0; count < 20; count++) await scene.write(east, ['x'.repeat(500_000)])
+    expect((await scene.until('unavailable')).error).toMatch(/disk/)
+    disk.capacityBytes = Number.POSITIVE_INFINITY
+    await scene.until('mirroring', 21)
+    expect(isDeepStrictEqual(await scene.contents(west), await scene.contents(east))).toBe(true)
+  })
+
   scenario('keeps to its throttle, and reports its lag', async (scene) => {
     await scene.west.linkTo(scene.east, { bytesPerSecondMax: 10_000 })
     for (let count = 0; count < 100; count++) await scene.write(scene.east, ['x'.repeat(1_000)])
@@ -281,6 +356,21 @@ describe('a promotion', () => {
     await east.control.attach('t')
     await scene.until('diverged', 4, east)
   })
+
+  scenario(
+    'cannot fail back if compaction hides that the old source has other records',
+    async (scene) => {
+      const { east, west } = scene
+      await scene.until('mirroring', 0)
+      await west.control.promote('t')
+      await scene.write(east, ['never mirrored'], 'other')
+      await scene.compactAway(west, 0)
+      await east.linkTo(west)
+      await east.control.attach('t')
+      await scene.until('diverged', 1, east)
+    },
+    { configs: COMPACTED },
+  )
 
   scenario('seals a log whose topic became writable too early', async (scene) => {
     await scene.write(scene.east, ['a'], 'k', 7)

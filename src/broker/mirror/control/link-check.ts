@@ -16,14 +16,9 @@ import { offsetsAt, resolveOffsetRanges } from '../../../kafka-client/consume/of
 import { partitionKey, type TopicPartition } from '../../../kafka-client/topic-partition.ts'
 import { type Link, linkServicePermissions } from '../../../model/broker/link.ts'
 import type { Permission } from '../../../model/security/permissions.ts'
-import {
-  batchCrc,
-  batchHasDeleteHorizon,
-  batchLastOffset,
-  batchMagic,
-  batchRecordCount,
-} from '../../../protocol/record-batch.ts'
+import { batchMagic, batchRecordCount } from '../../../protocol/record-batch.ts'
 import { mirrorOf } from '../../options/mirror-configs.ts'
+import { isSameBatch } from '../fetch/source-batches.ts'
 import { ALTER_CLUSTER, readSourceAcls } from './acl-sync.ts'
 import { commitPermissions, listSourceGroups, readGroupOffsets } from './group-sync.ts'
 import {
@@ -218,7 +213,8 @@ async function attachObstacle(
   source: Cluster,
   { name, sourceName, partitionCount }: DescribedTopic,
 ): Promise<string | null> {
-  const { configs, partitions } = context.metadata.image.topics.get(name)!
+  const existing = context.metadata.image.topics.get(name)!
+  const { partitions } = existing
   const denial = ownerDenial(context, link, onTopic(name, 'read', 'write', 'alter-configs'))
   if (denial !== null) return denial
   if (partitions.length > partitionCount) return "it has more partitions than the source's topic"
@@ -237,11 +233,9 @@ async function attachObstacle(
       if (end === sourceStart) return null
       const ours = await readBatchHeader(local, { topic: name, partition }, end - 1)
       const theirs = await readBatchHeader(source, { topic: sourceName, partition }, end - 1)
-      if (ours === null || theirs === null || batchCrc(ours, 0) === batchCrc(theirs, 0)) return null
-      const isCleanedAlike = [batchLastOffset, batchRecordCount, batchHasDeleteHorizon].every(
-        (read) => read(ours, 0) === read(theirs, 0),
-      )
-      return isCleanedAlike || !configs.get('cleanup.policy')?.includes('compact') ? diverged : null
+      if (ours === null || batchRecordCount(ours, 0) === 0) return null
+      const isCompacted = context.metadata.topicConfig(existing).isCompacted
+      return theirs !== null && isSameBatch(ours, theirs, isCompacted) ? null : diverged
     })
     return errors.find((error) => error !== null) ?? null
   })

@@ -27,7 +27,7 @@ import {
   listSourceTopics,
   type SourceTopic,
 } from './source-topics.ts'
-import { syncTopics, topicObstacle } from './topic-sync.ts'
+import { storeConsistentTimes, syncTopics, topicObstacle } from './topic-sync.ts'
 
 /** A round handles the configs of this many topics and the offsets of this many groups. Later rounds do the rest. */
 const ITEMS_PER_ROUND_MAX = 500
@@ -116,6 +116,11 @@ export class LinkSync {
     const hasOffsets = hasTopics && (await attempt('group offsets', () => this.#copyOffsets(round, promoted)))
     const isComplete = (await attempt('ACLs', () => this.#copyAcls(round))) && hasOffsets
     if (round.isFinal) return round.problems
+    await attempt('progress', async () => {
+      const context = this.#context
+      const statuses = await partitionStatusOf(context, mirrorTopicsOf(context, link.name))
+      round.problems.push(...(await this.change(link, () => storeConsistentTimes(context, link, statuses))))
+    })
     this.#roundCount++
     if (isComplete) this.syncedMs = startMs
     const deferred = this.problems.filter(({ type, name }) => round.deferred.has(`${type} ${name}`))

@@ -65,6 +65,15 @@ export async function preparePromotion(
           `partition ${partition} ends at offset ${endOffset}, and at ${end} at the source`,
         )
   })
+  for (const { name, configs } of currentTopics())
+    if (configs.get('delayed.target') && statuses.some(({ topic, endOffset }) => topic === name && endOffset))
+      waiting.push(
+        linkError(
+          'topic',
+          name,
+          `only the source can deliver the pending records of this delay topic: wait until 'millrace delayed count' shows 0 there, and then run 'millrace link failover ${link.name} --topics ${name}'`,
+        ),
+      )
   const layoutOf = (list: readonly MirrorTopic[]) =>
     list.map(({ id, partitions }) => `${id} ${partitions.length}`).join()
   if (layoutOf(currentTopics()) !== layoutOf(topics))

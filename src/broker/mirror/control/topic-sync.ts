@@ -1,5 +1,5 @@
-import { getOrCreate } from '../../../base/collections.ts'
-import type { Link } from '../../../model/broker/link.ts'
+import { getOrCreate, groupBy } from '../../../base/collections.ts'
+import type { Link, MirrorPartitionStatus } from '../../../model/broker/link.ts'
 import type { Operation } from '../../../model/security/access-control.ts'
 import type { Permission } from '../../../model/security/permissions.ts'
 import { callerOf } from '../../auth/owner-authorizer.ts'
@@ -8,14 +8,16 @@ import {
   defaultTopicCreation,
   type TopicCreation,
 } from '../../metadata/metadata-command.ts'
-import { mirrorOf } from '../../options/mirror-configs.ts'
+import { mirrorOf, tombstoneLagMsMax } from '../../options/mirror-configs.ts'
 import { enabledSourceOptions } from '../../options/service-topic-configs.ts'
 import {
   auditAsOwner,
+  changeMirrors,
   type LinkContext,
   LinkError,
   type LinkProblem,
   linkError,
+  mirrorTopicsOf,
   onTopic,
   ownerDenial,
   submitEach,
@@ -161,4 +163,29 @@ export async function syncTopics(
     validateOnly,
   }))
   return problems
+}
+
+/**
+ * Stores when each compacted mirror last had all tombstones, which a new leader or a restored cluster cannot read
+ * from its log. The stored time is renewed after a quarter of the allowed lag.
+ */
+export function storeConsistentTimes(
+  context: LinkContext,
+  link: Link,
+  statuses: readonly MirrorPartitionStatus[],
+): Promise<LinkProblem[]> {
+  const nowMs = context.environment.wallMs()
+  const byTopic = groupBy(statuses, ({ topic }) => topic)
+  const changes = mirrorTopicsOf(context, link.name).flatMap((topic) => {
+    const { name, mirror } = topic
+    const ages = byTopic.get(name)?.map(({ consistentAgeMs }) => consistentAgeMs) ?? []
+    if (ages.length < topic.partitions.length || ages.includes(null)) return []
+    const config = context.metadata.topicConfig(topic)
+    const atMs = Math.round(nowMs - ages.reduce<number>((max, age) => Math.max(max, age!), 0))
+    const isDue = Math.abs(atMs - Number(mirror.consistentMs ?? 0)) > tombstoneLagMsMax(config) / 4
+    return config.isCompacted && isDue
+      ? { name, from: mirror, to: { ...mirror, consistentMs: `${atMs}` } }
+      : []
+  })
+  return changeMirrors(context, changes)
 }

@@ -2,7 +2,7 @@ import type { Environment } from '../../../base/environment.ts'
 import { TimeSlice } from '../../../base/time-slice.ts'
 import { encodeEndTransactionMarker } from '../../../protocol/control-record.ts'
 import { stampBatch } from '../../../protocol/record-batch.ts'
-import { STILL_MIRRORING } from '../../../raft/model/term-marks.ts'
+import { DIVERGED_MIRROR, STILL_MIRRORING } from '../../../raft/model/term-marks.ts'
 import type { Partition } from '../../partition/partition.ts'
 import type { Acknowledgement } from '../../partition/replica.ts'
 
@@ -23,6 +23,16 @@ export function isMirrorMarkCommitted({ replica, log }: Partition): boolean {
 /** Tries to append the term mark after which batches come from the source. */
 export function attach(partition: Partition): void {
   setMirroredEnd(partition, STILL_MIRRORING)
+}
+
+/** Returns whether the log was attached, and has not been found to diverge since. */
+export function isFollowingSource({ log }: Partition): boolean {
+  return log.marks.mirroredEnd === STILL_MIRRORING
+}
+
+/** Tries to append the term mark after which the source must prove that it has the log's last batch. */
+export function markDiverged(partition: Partition): void {
+  setMirroredEnd(partition, DIVERGED_MIRROR)
 }
 
 /**

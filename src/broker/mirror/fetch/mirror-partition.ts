@@ -15,9 +15,17 @@ import {
   batchRecordCount,
   emptyBatch,
 } from '../../../protocol/record-batch.ts'
+import { tombstoneLagMsMax } from '../../options/mirror-configs.ts'
 import type { Partition } from '../../partition/partition.ts'
 import type { MirrorDependencies } from '../mirror-dependencies.ts'
-import { attach, isMirrorMarkCommitted, seal, whenEndReached } from './mirror-marks.ts'
+import {
+  attach,
+  isFollowingSource,
+  isMirrorMarkCommitted,
+  markDiverged,
+  seal,
+  whenEndReached,
+} from './mirror-marks.ts'
 import { batchAt, checkRecords, invalidBatchError, isSameBatch, readLastBatch } from './source-batches.ts'
 
 const RETRY_MS_MIN = 50
@@ -31,8 +39,6 @@ const OFFSET_SPAN_MAX = 2 ** 41
 /** The highest offset at which a mirror can start, and how far it moves its empty log at a time. */
 const START_OFFSET_MAX = 2 ** 46
 const START_STEP = 2 ** 37
-/** The lowest `delete.retention.ms` that a mirror takes into account. No copy could keep up with 0. */
-const TOMBSTONE_RETENTION_MS_MIN = 60_000
 
 /** A condition that retries cannot fix. */
 export class MirrorStopped extends Error {
@@ -139,7 +145,9 @@ export class MirrorPartition {
 
   status(): MirrorPartitionStatus {
     const { topic, index, replica } = this.partition
-    const { endOffset, stableOffset, caughtUpAtMs } = this.progress
+    const { endOffset, stableOffset, caughtUpAtMs, consistentAtMs } = this.progress
+    const ageOf = (atMs: number | null) =>
+      atMs === null ? null : Math.round(this.#dependencies.environment.monotonicMs() - atMs)
     return {
       topic,
       partition: index,
@@ -148,10 +156,8 @@ export class MirrorPartition {
       endOffset: replica.highWatermark,
       sourceEndOffset: endOffset,
       sourceStableOffset: stableOffset,
-      lagMs:
-        caughtUpAtMs === null
-          ? null
-          : Math.round(this.#dependencies.environment.monotonicMs() - caughtUpAtMs),
+      lagMs: ageOf(caughtUpAtMs),
+      consistentAgeMs: ageOf(consistentAtMs),
     }
   }
 
@@ -167,6 +173,15 @@ export class MirrorPartition {
       error instanceof MirrorStopped ? error.state : 'unavailable',
       message.slice(0, ERROR_LENGTH_MAX),
     )
+    if (this.state === 'diverged') void this.#storeDivergence()
+  }
+
+  /** The source can compact away the evidence before the next comparison. */
+  async #storeDivergence(): Promise<void> {
+    while (!this.isStopped && isFollowingSource(this.partition)) {
+      markDiverged(this.partition)
+      await sleep(this.#dependencies.environment, RETRY_MS_MAX / 10, this.#stopped.signal)
+    }
   }
 
   #report(state: MirrorPartitionStatus['state'], error: string | null): void {
@@ -218,22 +233,22 @@ export class MirrorPartition {
     const last = await readLastBatch(log)
     this.#isNew = last === null && !isMirroring
     this.#uncompared = last !== null && batchNextOffset(last, 0) > sourceStart ? last : null
-    this.progress.consistentAtMs ??= await this.#lastWriteMs()
+    this.progress.consistentAtMs ??= await this.#initialConsistentMs()
     this.fetchOffset = Math.max(
       sourceStart,
       this.#uncompared ? batchBaseOffset(this.#uncompared, 0) : log.endOffset,
     )
   }
 
-  /** Returns the monotonic time of the last append, which is all that a new leader knows about past lag. */
-  async #lastWriteMs(): Promise<number> {
+  /** Returns a new leader's `consistentAtMs`: the stored time, or else that of the last append. */
+  async #initialConsistentMs(): Promise<number> {
     const { environment } = this.#dependencies
     const { log, config } = this.partition
     const path = log.segmentPathOf(log.endOffset - 1)
-    const modifiedMs = config.isCompacted
-      ? (await log.batches.context.fileSystem.stat(path))?.modifiedMs
+    const wallMs = config.isCompacted
+      ? Number(this.mirror!.consistentMs ?? (await log.batches.context.fileSystem.stat(path))?.modifiedMs)
       : null
-    return environment.monotonicMs() - (modifiedMs ? Math.max(0, environment.wallMs() - modifiedMs) : 0)
+    return environment.monotonicMs() - (wallMs ? Math.max(0, environment.wallMs() - wallMs) : 0)
   }
 
   /**
@@ -297,16 +312,20 @@ export class MirrorPartition {
     const { log, config } = this.partition
     const last = this.#uncompared
     const overlaps = batchRecordCount(batch, 0) > 0 && batchBaseOffset(batch, 0) < log.endOffset
+    // Compaction explains a missing batch only if the source is known to have had it.
     const isConsistent = overlaps
       ? last !== null && isSameBatch(last, batch, config.isCompacted)
-      : last === null || config.isCompacted
+      : last === null || (config.isCompacted && isFollowingSource(this.partition))
     if (!isConsistent)
-      throw new MirrorStopped('diverged', `the source has other records at offset ${this.fetchOffset}`)
+      throw new MirrorStopped(
+        'diverged',
+        `the source has ${overlaps ? 'other' : 'no'} records at offset ${this.fetchOffset}`,
+      )
     this.#uncompared = null
   }
 
   get #isAttached(): boolean {
-    return this.partition.isMirroring && isMirrorMarkCommitted(this.partition)
+    return isFollowingSource(this.partition) && isMirrorMarkCommitted(this.partition)
   }
 
   /** Makes the log ready for a source whose records start at `offset` or below. */
@@ -332,7 +351,7 @@ export class MirrorPartition {
       if (polls === MARK_POLLS_MAX) throw new Error('local replication failed')
       if (!partition.isMirroring && producers.openTransactionCount > 0)
         throw new Error('a transaction of this cluster is still open in the topic')
-      if (!partition.isMirroring) attach(partition)
+      if (!isFollowingSource(partition)) attach(partition)
       await sleep(this.#dependencies.environment, MARK_POLL_MS)
     }
     this.#isNew = false
@@ -366,7 +385,7 @@ export class MirrorPartition {
   #checkTombstones(): void {
     const { log, config } = this.partition
     const lagMs = this.#dependencies.environment.monotonicMs() - this.progress.consistentAtMs!
-    if (lagMs <= Math.max(config.deleteRetentionMs, TOMBSTONE_RETENTION_MS_MIN)) return
+    if (lagMs <= tombstoneLagMsMax(config)) return
     throw new MirrorStopped(
       'overtaken',
       `the mirror was behind for longer than delete.retention.ms, and the source has compacted records after offset ${log.endOffset}`,

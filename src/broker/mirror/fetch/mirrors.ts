@@ -145,5 +145,6 @@ function unknownStatus(topic: string, partition: number): MirrorPartitionStatus 
     sourceEndOffset: null,
     sourceStableOffset: null,
     lagMs: null,
+    consistentAgeMs: null,
   }
 }

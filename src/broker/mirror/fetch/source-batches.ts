@@ -20,6 +20,7 @@ import {
   batchIsTransactional,
   batchLastOffsetDelta,
   batchMaxTimestamp,
+  batchNextOffset,
   batchProducerEpoch,
   batchProducerId,
   batchRecordCount,
@@ -133,31 +134,45 @@ export function checkRecords(
   return threads.run(config, batch, work).then(({ validation }) => check(validation))
 }
 
-/** Returns whether two clusters have the same batch at one offset, of which either may have compacted its copy. */
+/**
+ * Returns whether two clusters have the same batch at one offset, of which each may have compacted its copy.
+ * Reads only the headers.
+ */
 export function isSameBatch(local: Buffer, source: Buffer, isCompacted: boolean): boolean {
   const isSame = (field: (batch: Buffer, position: number) => unknown) => field(local, 0) === field(source, 0)
-  if (![batchBaseOffset, batchLastOffsetDelta, batchProducerId, batchIsControl].every(isSame)) return false
-  // After a failover, each cluster has written its own marker to abort a transaction.
-  if (batchIsControl(local, 0)) return isSame((batch) => readEndTransactionMarker(batch, 0)?.committed)
+  if (!isSame(batchBaseOffset)) return false
   if (isSame(batchCrc)) return true
-  const wasRewritten = !isSame(batchRecordCount) || !isSame(batchHasDeleteHorizon)
-  return isCompacted && wasRewritten && isSame(batchProducerEpoch) && isSame(batchBaseSequence)
+  const kept = [batchLastOffsetDelta, batchProducerId, batchProducerEpoch, batchBaseSequence, batchIsControl]
+  if (!isCompacted || batchRecordCount(source, 0) === 0 || !kept.every(isSame)) return false
+  const both = [local, source]
+  if (both.some((batch) => batchRecordCount(batch, 0) <= batchLastOffsetDelta(batch, 0))) return true
+  return both.some((batch) => batchHasDeleteHorizon(batch, 0)) && isSame(batchMaxTimestamp)
 }
 
 /** Resolves to the last batch of a fully written log that has records, or to null if there is none. */
 export async function readLastBatch(log: Log): Promise<Buffer | null> {
-  const { endOffset } = log
   let last: Buffer | null = null
-  // A read skips empty batches. If the log ends with some, a binary search finds the batch before them.
-  for (let low = log.startOffset, high = endOffset, offset = high - 1; low < high; ) {
-    const read = await log.read(offset, 1, endOffset, true)
-    if ('outOfRange' in read) low = offset + 1
-    else if (read.source.byteLength === 0) high = offset
+  // If the log ends with empty batches, a binary search finds the batch before them.
+  for (let low = log.startOffset, high = log.endOffset, offset = high - 1; low < high; ) {
+    const batch = await readFirstBatch(log, offset)
+    if (batch === null) high = offset
     else {
-      last = await readByteSource(read.source)
-      low = read.endOffset
+      last = batch
+      low = batchNextOffset(batch, 0)
     }
     offset = Math.floor((low + high) / 2)
   }
   return last
+}
+
+/** Resolves to the first batch with records that ends after `from`. A read skips only some empty batches. */
+async function readFirstBatch(log: Log, from: number): Promise<Buffer | null> {
+  for (let offset = from; ; ) {
+    const read = await log.read(Math.max(offset, log.startOffset), 1, log.endOffset, true)
+    if ('outOfRange' in read) throw new Error('the log has changed during a read')
+    if (read.source.byteLength === 0) return null
+    const batch = await readByteSource(read.source)
+    if (batchRecordCount(batch, 0) > 0) return batch
+    offset = read.endOffset
+  }
 }
