@@ -31,8 +31,15 @@ const CREATE_TOPIC_RETRY_MS = 1_000
 /** Skips mirrored records, also after a promotion. The services of their own cluster have acted on them. */
 class LocalRecords extends SourcePartition {
   override async visit(offset: number, consume: (record: RecordCursor) => boolean): Promise<number> {
-    const { mirroredEnd } = this.partition.log.marks
-    return offset < mirroredEnd ? Math.min(mirroredEnd, this.lastStableOffset) : super.visit(offset, consume)
+    const { marks } = this.partition.log
+    if (offset >= marks.mirroredEnd) return super.visit(offset, consume)
+    // A topic that was attached for a failback has local records before the mirrored ones.
+    const skipTo = (from: number): number => {
+      const index = marks.indexAt(from)
+      return Math.min(marks.at(index).mirroredEnd ?? 0, marks.endOffsetOf(index, this.lastStableOffset))
+    }
+    if (skipTo(offset) > offset) return Math.min(skipTo(offset), this.lastStableOffset)
+    return super.visit(offset, (record) => skipTo(record.offset) > record.offset || consume(record))
   }
 }
 

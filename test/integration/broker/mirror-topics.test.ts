@@ -416,20 +416,31 @@ describe('a mirror topic', () => {
     }
   })
 
-  it('counts only the records that were written after the promotion', async () => {
-    const vote = (value: string) =>
-      encodeBatch({ records: [{ timestamp: Date.now(), key: Buffer.from('k'), value: Buffer.from(value) }] })
-    const { broker, client, control, caughtUp } = await mirror([vote('10')], 1, {
-      configs: { 'counter.enable': 'true' },
-      starting: MemoryBroker.withServices(counterService.clone()),
-    })
-    await caughtUp()
+  it('counts the local records before and after the mirrored ones', async () => {
+    const vote = (value: string, baseOffset = 0) =>
+      encodeBatch({
+        baseOffset,
+        records: [{ timestamp: Date.now(), key: Buffer.from('k'), value: Buffer.from(value) }],
+      })
+    const { broker, client, control } = await started(MemoryBroker.withServices(counterService.clone()))
+    const batches = [vote('100'), vote('10', 1)]
+    logs.set('t', { bytes: Buffer.concat(batches), endOffset: 2, startOffset: 0 })
+    source.leaders['t'] = [1]
+    await broker.createTopic(client, 't')
+    await produce(client, 't', batches[0]!)
+    await control.putLink({ bootstrap: [`127.0.0.1:${source.bootstrap[0]!.port}`], sourceClusterId: 'fake' })
+    await control.attach('t')
+    await control.until('t', ({ endOffset }) => endOffset === 2)
+    // The service starts late, as if it had been behind.
+    const configs = [{ name: 'counter.enable', configOperation: 0, value: 'true' }]
+    const resources = [{ resourceType: 2, resourceName: 't', configs }]
+    await client.call('IncrementalAlterConfigs', 1, { resources, validateOnly: false })
     await control.promote('t')
     await produce(client, 't', vote('1'))
     await vi.waitFor(async () => {
       const response = await fetch(`${broker.httpUrl}/v1/counters/t/k?mode=exact`)
-      expect(await response.json()).toMatchObject({ value: '1', as_of_offset: [2] })
-    }, 15_000)
+      expect(await response.json()).toMatchObject({ value: '101', as_of_offset: [3] })
+    }, 8_000)
   })
 
   it('gives services only the records that were written after the promotion', async () => {
