@@ -106,7 +106,12 @@ const fenceCluster = defineRoute('PUT', '/v1/cluster/fence', {
   ...CHANGE,
   body: exactObject('FenceRequest', { properties: { reason: REASON_SCHEMA } }),
   responseSchemas: { 200: FENCE },
-  handle(request, getComponents: () => Components) {
+  async handle(request, getComponents: () => Components) {
+    if (request.body.reason.trim() === '')
+      return gatewayProblemResponse(
+        'bad-request',
+        'the reason is blank: state why the cluster rejects writes',
+      )
     getComponents().security.audit?.recordChange(request, 'fenceCluster', [request.body.reason])
     return setFence(getComponents(), request.body.reason)
   },

@@ -94,7 +94,7 @@ export const EXPECTATIONS: readonly Expectation[] = [
     ['POST /v1/cluster-key/rotate', 'alter cluster'],
     ['GET /v1/cluster/fence', 'describe cluster'],
     // A valid request would fence the cluster for all later requests.
-    ['PUT /v1/cluster/fence', 'alter cluster', { body: { reason: '' }, error: '400' }],
+    ['PUT /v1/cluster/fence', 'alter cluster', { body: { reason: ' ' }, error: '400' }],
     ['DELETE /v1/cluster/fence', 'alter cluster'],
     ['POST /v1/backups/snapshots', 'cluster-action cluster', { body: {} }],
     [

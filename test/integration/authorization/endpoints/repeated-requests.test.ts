@@ -11,6 +11,8 @@ const [NAME] = NAMES
 const UNKEYED: Readonly<Record<string, object | null>> = {
   'POST /v1/queues/:queue/take': { request_id: 'first-take-request' },
   'POST /v1/queues/:queue/reports': { take: { request_id: 'second-take-request' } },
+  'POST /v1/limit-domains/:domain/sync': {},
+  'POST /v1/counter-namespaces/:namespace/changes': null,
   'POST /v1/webhooks/:id/test': null,
   'POST /v1/tenants/:tenant/portal-links': null,
 }
