@@ -54,7 +54,7 @@ export class TimeZone {
    */
   constructor(name: string) {
     this.name = name
-    this.#format = name === 'UTC' ? null : createFormatter(name)
+    this.#format = name === 'UTC' ? null : formatterOf(name)
     this.#lastPeriod = { startS: 0, endS: 0, offsetS: 0, offsetBeforeS: 0, repeatsUntilLocalS: 0 }
   }
 
@@ -172,7 +172,15 @@ export class TimeZone {
 export function isTimeZone(name: string): boolean {
   if (name === 'UTC') return true
   if (/^[+-]/.test(name)) return false
-  return tryOrNull(() => createFormatter(name)) !== null
+  return tryOrNull(() => formatterOf(name)) !== null
+}
+
+/** Keyed by the valid names in lower case. Creating a formatter is slow, and takes memory outside the heap. */
+const formatters = new Map<string, Intl.DateTimeFormat>()
+
+function formatterOf(timeZone: string): Intl.DateTimeFormat {
+  const key = timeZone.replace(/[A-Z]+/g, (letters) => letters.toLowerCase())
+  return getOrCreate(formatters, key, () => createFormatter(timeZone))
 }
 
 function createFormatter(timeZone: string): Intl.DateTimeFormat {

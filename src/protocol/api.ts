@@ -196,7 +196,7 @@ export function encodeResponse<Name extends ApiName>(
 }
 
 /**
- * Decodes a response frame (without its size prefix).
+ * Decodes a response frame (without its size prefix). Pass a `reader` of the frame to set its budgets.
  * @throws MalformedError if the frame is invalid or has a different correlation ID
  */
 export function decodeResponse<Name extends ApiName>(
@@ -204,10 +204,8 @@ export function decodeResponse<Name extends ApiName>(
   version: number,
   correlationId: number,
   frame: Buffer,
-  elementsMax?: number,
+  reader = new Reader(frame),
 ): IncomingResponseOf<Name> {
-  const reader = new Reader(frame)
-  if (elementsMax !== undefined) reader.elementsLeft = elementsMax
   const receivedId = readResponseHeader(reader, api as Api, version)
   if (receivedId !== correlationId) {
     throw new MalformedError(`the response has correlation id ${receivedId}, expected ${correlationId}`)

@@ -76,7 +76,7 @@ export class KeyTable {
     const headroom = shardCount === 1 ? 0 : HEADROOM_DEVIATIONS * Math.sqrt(share)
     this.#width = width
     this.#options = { ...options, keysMax: Math.ceil(share + headroom) }
-    this.#shards = Array.from({ length: shardCount }, () => undefined)
+    this.#shards = new Array<Shard | undefined>(shardCount).fill(undefined)
   }
 
   get keyCount(): number {

@@ -3,12 +3,21 @@ import { InvalidOperationError } from '../../kafka-client/client-error.ts'
 import { Cluster } from '../../kafka-client/cluster.ts'
 import { formatAddress, parseAddress } from '../../kafka-client/connection/address.ts'
 import type { ClientSecurity } from '../../kafka-client/connection/client-security.ts'
+import type { ResponseLimits } from '../../kafka-client/connection/connection.ts'
 import { openNegotiated } from '../../kafka-client/connection/version-negotiation.ts'
 import { type Link, linkSecretContext } from '../../model/broker/link.ts'
 import type { Keyring } from '../../model/security/keyring.ts'
 
-/** The limits on one response of a source. Decoding the maximum number of elements takes about 30 ms. */
-const RESPONSE_LIMITS = { bytesMax: 64 * 1024 * 1024, elementsMax: 500_000 }
+/** The limits on a response that has an entry for each partition. Decoding the maximum takes about 30 ms. */
+const LARGE_RESPONSE = { bytesMax: 64 * 1024 * 1024, elementsMax: 500_000 }
+const LOGIN_RESPONSE = { bytesMax: 256 * 1024, elementsMax: 1_000 }
+/** Allows the maximum number of ACLs, each on its own resource. */
+const OTHER_RESPONSE = { bytesMax: 16 * 1024 * 1024, elementsMax: 110_000 }
+
+function limitsOf(api: string): typeof LARGE_RESPONSE {
+  if (['Fetch', 'Metadata', 'ListOffsets', 'DescribeLogDirs'].includes(api)) return LARGE_RESPONSE
+  return api === 'ApiVersions' || api.startsWith('Sasl') ? LOGIN_RESPONSE : OTHER_RESPONSE
+}
 
 /** The fields of a link that determine its connections. */
 type SourceAccess = Pick<Link, 'name' | 'bootstrap' | 'sourceClusterId' | 'tls' | 'login'>
@@ -21,23 +30,26 @@ export interface SourceNetwork {
 }
 
 /**
- * Connects to the source of a link. Responses are bounded, and every connection first verifies the cluster ID,
- * unless `link.sourceClusterId` is ''. The caller must close the result.
+ * Connects to the source of a link. Responses are bounded, and every connection first verifies the cluster ID. If
+ * `link.sourceClusterId` is '', the first connection determines it. The caller must close the result.
  * @throws ClientError if no address responds, the login fails, or another cluster responds
  */
 export async function openSourceCluster(
   link: SourceAccess,
   keyring: Keyring,
   { environment, openSourceConnection = openNegotiated }: SourceNetwork,
+  budget: Omit<ResponseLimits, 'of'>,
 ): Promise<Cluster> {
+  const responseLimits = { ...budget, of: limitsOf }
+  let expectedId = link.sourceClusterId === '' ? undefined : (link.sourceClusterId as string | null)
   const open: typeof openNegotiated = async (options, login) => {
-    const connection = await openSourceConnection({ ...options, responseLimits: RESPONSE_LIMITS }, login)
-    if (link.sourceClusterId === '') return connection
+    const connection = await openSourceConnection({ ...options, responseLimits }, login)
     try {
       const { clusterId } = await connection.request('Metadata', { topics: [] })
-      if (clusterId === link.sourceClusterId) return connection
+      if (expectedId === undefined) expectedId = clusterId
+      if (clusterId === expectedId) return connection
       throw new InvalidOperationError(
-        `${formatAddress(options.address)} belongs to cluster ${clusterId?.slice(0, 64)}, but link ${link.name} reads cluster ${link.sourceClusterId}`,
+        `${formatAddress(options.address)} belongs to cluster ${clusterId?.slice(0, 64)}, but link ${link.name} reads cluster ${expectedId?.slice(0, 128)}`,
       )
     } catch (error) {
       connection.close()

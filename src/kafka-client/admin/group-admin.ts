@@ -17,14 +17,17 @@ interface GroupListing {
   readonly type: GroupType
 }
 
-/** Lists the groups on all brokers, sorted by group ID. */
-export async function listGroups(cluster: Cluster): Promise<GroupListing[]> {
+/** Lists the groups on all brokers, sorted by group ID. `select` filters each broker's response. */
+export async function listGroups(
+  cluster: Cluster,
+  select?: <Group extends { readonly groupId: string }>(groups: readonly Group[]) => Promise<Group[]>,
+): Promise<GroupListing[]> {
   const responses = await Promise.all(
     cluster.nodeIds.map((nodeId) =>
       cluster.withRetries({}, async () => {
         const response = await cluster.sendToNode(nodeId, 'ListGroups', {})
         throwOnError(response.errorCode, 'list groups')
-        return response.groups
+        return select?.(response.groups) ?? response.groups
       }),
     ),
   )

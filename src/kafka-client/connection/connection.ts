@@ -1,5 +1,6 @@
 import type { Socket } from 'node:net'
 import { AssertionError } from '../../base/assert.ts'
+import type { ByteAccount } from '../../base/byte-account.ts'
 import { channelBinding } from '../../base/channel-binding.ts'
 import type { Timer } from '../../base/environment.ts'
 import {
@@ -37,8 +38,17 @@ export interface ConnectionOptions extends SocketOptions {
   readonly clientId: string
   /** The default request timeout. */
   readonly requestTimeoutMs: number
-  /** The maximum size and number of array elements of a response, for a broker that is not trusted. */
-  readonly responseLimits?: { readonly bytesMax: number; readonly elementsMax: number }
+  readonly responseLimits?: ResponseLimits
+}
+
+/** The limits on the responses of a cluster that is not trusted. */
+export interface ResponseLimits {
+  /** Returns the maximum size and number of array elements of one response. */
+  of(api: string): { readonly bytesMax: number; readonly elementsMax: number }
+  /** Shared by all connections, and charged for each response while it arrives. */
+  readonly memory: ByteAccount
+  /** Receives the estimated memory of each decoded response. */
+  onDecoded?(api: string, bytes: number): void
 }
 
 /** The fields of a request. Omitted top-level fields have their schema defaults. */
@@ -78,6 +88,10 @@ interface Wire {
 }
 
 const SIZE_BYTES = 4
+/** The estimated memory of a decoded array element. */
+const ELEMENT_BYTES = 100
+/** V8 hashes very long strings by their length, so many of them make a Map quadratic. */
+const LONG_STRINGS_MAX = 16
 
 interface InFlightRequest {
   readonly correlationId: number
@@ -114,6 +128,8 @@ export class Connection {
   /** Whether the broker has responded to any request other than ApiVersions. */
   #hasServedRequest = false
   #closeError: ClientError | null = null
+  /** The size of the arriving response, as charged to `ResponseLimits.memory`. */
+  #chargedBytes = 0
 
   private constructor(wire: Wire, options: ConnectionOptions) {
     this.address = options.address
@@ -126,10 +142,11 @@ export class Connection {
    * @throws ConnectionError if the broker is unreachable
    */
   static async open(options: ConnectionOptions): Promise<Connection> {
-    const reader = new ResponseReader(options.responseLimits?.bytesMax)
+    const reader = new ResponseReader()
     const socket = await openSocket(options, reader)
     const connection = new Connection(socketWire(socket), options)
     reader.onBytes = () => connection.#receive(reader)
+    reader.admit = (bytes) => connection.#admit(bytes)
     reader.bufferPool = () => connection.#inFlight[0]?.bufferPool ?? null
     socket.setNoDelay(true)
     socket.on('data', (chunk: Buffer) => reader.push(chunk))
@@ -232,15 +249,19 @@ export class Connection {
     options: RequestOptions = {},
   ): Promise<IncomingResponseOf<Name>> {
     const version = this.versionOf(api, options.versionMax)
-    const elementsMax = this.#options.responseLimits?.elementsMax
-    return this.requestRaw(
-      api,
-      version,
-      body,
-      (frame, correlationId) =>
-        decodeResponse(API_TABLE[api] as Api<Name>, version, correlationId, frame, elementsMax),
-      options,
-    )
+    const limits = this.#options.responseLimits
+    const decode = (frame: Buffer, correlationId: number) => {
+      const table = API_TABLE[api] as Api<Name>
+      if (limits === undefined) return decodeResponse(table, version, correlationId, frame)
+      const { elementsMax } = limits.of(api)
+      const reader = new Reader(frame)
+      reader.elementsLeft = elementsMax
+      reader.longStringsLeft = LONG_STRINGS_MAX
+      const response = decodeResponse(table, version, correlationId, frame, reader)
+      limits.onDecoded?.(api, frame.length + (elementsMax - reader.elementsLeft) * ELEMENT_BYTES)
+      return response
+    }
+    return this.requestRaw(api, version, body, decode, options)
   }
 
   /**
@@ -363,10 +384,34 @@ export class Connection {
     for (const send of sends) send()
   }
 
+  /** Charges a response that starts to arrive. If it exceeds a limit, closes the connection and returns false. */
+  #admit(bytes: number): boolean {
+    const limits = this.#options.responseLimits
+    if (limits === undefined) return true
+    const api = this.#inFlight[0]?.apiName ?? 'no request'
+    const { bytesMax } = limits.of(api)
+    if (bytes <= bytesMax && limits.memory.fits(bytes)) {
+      this.#charge(bytes)
+      return true
+    }
+    const reason =
+      bytes > bytesMax
+        ? `the response to ${api} has ${bytes} bytes, more than the limit of ${bytesMax}`
+        : `the cluster's responses need more than ${limits.memory.capacityBytes} bytes of memory`
+    this.#fail(new InvalidResponseError(`${formatAddress(this.address)}: ${reason}`))
+    return false
+  }
+
+  #charge(bytes: number): void {
+    this.#options.responseLimits?.memory.add(bytes - this.#chargedBytes)
+    this.#chargedBytes = bytes
+  }
+
   #receive(reader: ResponseReader): void {
     while (this.#closeError === null) {
       const step = reader.next()
       if (step === null) return
+      this.#charge(0)
       if (step.kind === 'invalid') this.#fail(invalidSizeError(this.address, step.size))
       else this.#handleResponse(step.frame)
     }
@@ -415,6 +460,7 @@ export class Connection {
   #fail(error: ClientError): void {
     if (this.#closeError !== null) return
     this.#closeError = error
+    this.#charge(0)
     this.#wire.destroy()
     // Move deferred requests to the in-flight list so that they fail too. The destroyed socket sends nothing.
     this.#flushDeferredSends()

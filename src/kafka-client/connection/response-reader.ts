@@ -20,9 +20,11 @@ export class ResponseReader implements DirectReader {
   onBytes: () => void = () => {}
   /** Returns the buffer pool for the next response, or null to allocate a new buffer. */
   bufferPool: () => FrameAllocator | null = () => null
+  /** Called with the size of each response before it is buffered. If it returns false, reading stops. */
+  admit: (bytes: number) => boolean = () => true
 
-  constructor(bytesMax = RESPONSE_BYTES_MAX) {
-    this.#splitter = new FrameSplitter(bytesMax, {
+  constructor() {
+    this.#splitter = new FrameSplitter(RESPONSE_BYTES_MAX, {
       acquire: (bytesMin, preferredBytes) =>
         this.bufferPool()?.acquire(bytesMin, preferredBytes) ?? Buffer.allocUnsafeSlow(bytesMin),
       release: (buffer) => this.bufferPool()?.release(buffer),
@@ -59,6 +61,7 @@ export class ResponseReader implements DirectReader {
     const step = this.#splitter.next()
     if (step.kind === 'more') return null
     if (step.kind !== 'need-lease') return step
+    if (!this.admit(step.bytes)) return null
     this.#splitter.grant()
     return this.next()
   }

@@ -25,6 +25,9 @@ export interface SocketOptions {
  */
 export async function openSocket(options: SocketOptions, reader: DirectReader): Promise<Socket> {
   const { address, environment, connectTimeoutMs, stalls, ssl = false } = options
+  // A broker can advertise any 32-bit number.
+  if (address.port < 0 || address.port > 0xffff)
+    throw new ConnectionError(address, 'the port is invalid', { sent: false })
   const caller = {}
   stalls?.record(caller, `still connecting to ${formatAddress(address)}: check the network and firewall`)
   const upgradeToTls = ssl === false ? null : await createTlsUpgrader(address, ssl === true ? {} : ssl)

@@ -1,3 +1,4 @@
+import { SerialQueue } from '../../base/serial-queue.ts'
 import {
   clientProof,
   constantTimeEquals,
@@ -15,10 +16,10 @@ import {
   parseServerFirst,
 } from './messages.ts'
 
-/**
- * Maximum PBKDF2 iteration count that the client accepts from a server. This many take one to two seconds.
- */
-const ITERATIONS_MAX = 1_000_000
+/** Maximum PBKDF2 iteration count that the client accepts from a server. Kafka allows a quarter of it. */
+const ITERATIONS_MAX = 65_536
+/** Maximum number of PBKDF2 runs that wait. The brokers of a cluster send the same salt, so they share one. */
+const PENDING_MAX = 8
 
 /** Thrown if the server violates the SCRAM protocol or cannot prove that it has the user's credentials. */
 export class ScramError extends Error {
@@ -31,6 +32,9 @@ export class ScramError extends Error {
 export class ScramPassword {
   readonly mechanism: ScramMechanism
   readonly #password: string
+  /** A server that sends a new salt on each connection must not occupy the threads that do file I/O. */
+  readonly #turns = new SerialQueue()
+  #pendingCount = 0
   #cached: { readonly cacheKey: string; readonly result: Promise<Buffer> } | null = null
 
   constructor(mechanism: ScramMechanism, password: string) {
@@ -42,7 +46,13 @@ export class ScramPassword {
   salted(salt: Buffer, iterations: number): Promise<Buffer> {
     const cacheKey = `${iterations} ${salt.toString('base64')}`
     if (this.#cached?.cacheKey !== cacheKey) {
-      this.#cached = { cacheKey, result: saltPassword(this.mechanism, this.#password, salt, iterations) }
+      if (this.#pendingCount >= PENDING_MAX)
+        return Promise.reject(new ScramError('the servers sent too many different SCRAM salts'))
+      this.#pendingCount++
+      const result = this.#turns.run(() =>
+        saltPassword(this.mechanism, this.#password, salt, iterations).finally(() => this.#pendingCount--),
+      )
+      this.#cached = { cacheKey, result }
     }
     return this.#cached.result
   }

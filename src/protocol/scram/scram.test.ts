@@ -46,12 +46,20 @@ describe('ScramClient', () => {
       valid.replace('O1', 'P1'),
       valid.replace('O1', 'O'),
       valid.replace('4096', '4095'),
-      valid.replace('4096', '999999999'),
+      valid.replace('4096', '65537'),
       valid.replace(',i=4096', ''),
       '',
     ]
     for (const message of invalidMessages)
       await expect(createClient().respond(Buffer.from(message)), message).rejects.toThrow(ScramError)
+  })
+
+  it('does not queue unlimited work for servers that each send another salt', async () => {
+    const password = new ScramPassword('SCRAM-SHA-256', 'pencil')
+    const salted = (salt: number) => password.salted(Buffer.from([salt]), 4096)
+    const results = await Promise.allSettled(Array.from({ length: 20 }, (_, salt) => salted(salt)))
+    expect(results.filter(({ status }) => status === 'fulfilled')).toHaveLength(8)
+    await expect(salted(19)).resolves.toHaveLength(32)
   })
 
   it('caches the salted password for the same salt and iteration count', async () => {

@@ -61,6 +61,8 @@ it('a link merges counters over TLS, within the permissions of its login and of 
   await local.allow(onWeb('alice', 'delete'))
   expect((await save()).detail).toContain('returned HTTP 403')
   await source.allow(onWeb('bob', 'read'))
+  expect((await save()).detail).toMatch(/returned HTTP 403.*'write'/)
+  await source.allow(onWeb('bob', 'write'))
   expect((await save()).detail).toBeUndefined()
   await add()
   await eventually(value).toBe('1')

@@ -142,7 +142,7 @@ it('acts with the current permissions of its owner', async () => {
   await a.create('payroll', 1)
   await a.commit('g', 'orders', 2)
   await alterConfigs(a.kafka, { kind: 'topic', name: 'orders' }, new Map([['retention.ms', '-1']]))
-  await b.expectProblem('payroll', /'create' permission/)
+  await b.expectProblem('payroll', /'write' permission/)
   await b.expectProblem('g', /'read' permission on group g/)
   await b.expectProblem('orders', /'alter-configs' permission/)
   expect([await b.topics(), await b.offsets('g'), (await b.configs('orders'))['retention.ms']]).toEqual([
@@ -231,7 +231,12 @@ it("copies a service's config only with the permissions that a user needs to set
   await a.create('locked', 0, { 'fence.required': 'true' })
   await grant(b, 'alice allow alter cluster', 'alice allow all topic a.l*')
   const put = () =>
-    b.api.call('PUT', '/v1/links/l', { bootstrap: [a.address], topics: ['l*'], prefix: 'a.' }, 'alice')
+    b.api.call(
+      'PUT',
+      '/v1/links/l',
+      { bootstrap: [a.address], topics: ['l*', 'pay*', 'sec*'], prefix: 'a.' },
+      'alice',
+    )
   expect(await put()).toMatchObject(problem(409, /permission on topic a.payroll/))
   await grant(b, 'alice allow all topic a.payroll')
   expect(await put()).toMatchObject({ status: 200 })

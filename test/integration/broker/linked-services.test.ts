@@ -176,11 +176,11 @@ describe('counters', { timeout: 60_000 }, () => {
       ],
     })
     const cases = [
-      [200, counter({}, { uniques: 'AA==' }), 'invalid or oversized'],
+      [200, counter({}, { uniques: 'AA==' }), 'invalid counter'],
       [200, { ...counter({}), lineage: ['another'] }, 'is not cluster'],
       [200, { ...counter({}), padding: 'x'.repeat(5e6) }, 'invalid or oversized'],
       [307, { detail: '\u001b[2J' }, 'returned HTTP 307:  [2J'],
-      [200, counter({ up: '1e30' }), 'invalid or oversized'],
+      [200, counter({ up: '1e30' }), 'invalid counter'],
       [200, counter({ up: '9'.repeat(30) }), 'cannot merge counter home: the counter would overflow'],
     ] as const
     for (const [status, body, error] of cases) {

@@ -1,4 +1,6 @@
 import { getOrCreate } from '../../../base/collections.ts'
+import { SerialQueue } from '../../../base/serial-queue.ts'
+import { TimeSlice } from '../../../base/time-slice.ts'
 import { listGroups } from '../../../kafka-client/admin/group-admin.ts'
 import { describeMembership, type GroupType } from '../../../kafka-client/admin/group-membership.ts'
 import { ClientError, isKafkaError } from '../../../kafka-client/client-error.ts'
@@ -43,16 +45,23 @@ interface GroupOffsets {
 /** Lists the source's groups that a link selects, sorted by ID. */
 export async function listSourceGroups(link: Link, source: Cluster): Promise<SourceGroup[]> {
   if (link.groups.length === 0) return []
-  const groups = (await listGroups(checkSize(source))).filter(({ groupId }) =>
-    matchesAny(link.groups, groupId),
-  )
-  if (groups.length > GROUPS_MAX)
-    throw new LinkError('conflict', `the link selects more than ${GROUPS_MAX} groups`)
-  if (groups.some(({ groupId }) => groupId.length > GROUP_ID_LENGTH_MAX))
+  const slice = new TimeSlice(source.environment)
+  const turns = new SerialQueue()
+  let count = 0
+  const isSelected = ({ groupId }: { readonly groupId: string }): boolean => {
+    if (!matchesAny(link.groups, groupId)) return false
+    if (++count > GROUPS_MAX)
+      throw new LinkError('conflict', `the link selects more than ${GROUPS_MAX} groups`)
+    if (groupId.length <= GROUP_ID_LENGTH_MAX) return true
     throw new LinkError(
       'conflict',
       `the link selects a group whose ID has more than ${GROUP_ID_LENGTH_MAX} characters`,
     )
+  }
+  const groups = await listGroups(checkSize(source), async (listed) => {
+    const verdicts = await turns.run(() => slice.map(listed, isSelected))
+    return listed.filter((_, index) => verdicts[index])
+  })
   // A group whose coordinator is moving can be listed twice.
   return groups.filter(({ groupId }, index) => groupId !== groups[index - 1]?.groupId)
 }

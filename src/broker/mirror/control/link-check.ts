@@ -43,7 +43,13 @@ import {
   describeSourceTopics,
   listSourceTopics,
 } from './source-topics.ts'
-import { creationOf, servicePermissionsOf, topicObstacle } from './topic-sync.ts'
+import {
+  creationOf,
+  NO_PARTITIONS_LEFT,
+  partitionsLeftOf,
+  servicePermissionsOf,
+  topicObstacle,
+} from './topic-sync.ts'
 
 const CHECK_TIMEOUT_MS = 25_000
 /** A check reads the offsets of at most this many groups, and a record of at most this many topics. */
@@ -281,10 +287,8 @@ async function checkCapacity(
   const { image } = context.metadata
   const created = topics.filter(({ action }) => action === 'create')
   const partitionCount = sumBy(created, (topic) => topic.partitionCount)
-  if (partitionCount > context.options.get('max.broker.partitions') - image.partitionCount) {
-    problems.push(
-      linkError('link', link.name, `${partitionCount} more partitions would exceed max.broker.partitions`),
-    )
+  if (partitionCount > partitionsLeftOf(context)) {
+    problems.push(linkError('link', link.name, `${partitionCount} more partitions ${NO_PARTITIONS_LEFT}`))
     return
   }
   const directories = await describeLogDirectories(source).catch(ignoreClientError)

@@ -77,6 +77,12 @@ async function audited<Result>(
   }
 }
 
+/** Audits the addresses that a broker is about to contact for a user, even if no link is stored afterwards. */
+function auditCheck({ context }: LinkClient, { principal, clientHost }: Request, link: Link): void {
+  const names = [link.name, ...link.bootstrap, ...(link.services?.urls ?? [])]
+  context.security.audit?.recordChange({ principal, clientHost, listenerName: 'HTTP' }, 'CheckLink', names)
+}
+
 async function respondWithLink(client: LinkClient, { parameters, isVisible }: Request) {
   return jsonResponse(200, await describeLink(client, storedLink(client, parameters.name), isVisible))
 }
@@ -174,6 +180,7 @@ const ROUTES = {
       if (previous !== null && request.query.create_only)
         throw new LinkError('already-exists', `link ${name} already exists`)
       const link = linkFromDefinition(client.context, request, name, request.body, previous)
+      auditCheck(client, request, link)
       const saving = client.call('save', { link, previous, attaches: request.body.attach ?? false })
       const names = [name, ...link.bootstrap, ...(link.services?.urls ?? []), ...link.topics]
       const warnings = await audited(
@@ -214,6 +221,7 @@ const ROUTES = {
       const { name } = request.parameters
       // Without the stored link, a check cannot use stored secrets.
       const link = linkFromDefinition(client.context, request, name, request.body, null)
+      auditCheck(client, request, link)
       const { sourceClusterId, topics, groups, problems } = await client.call('check', {
         link,
         attaches: request.body.attach ?? false,

@@ -44,7 +44,7 @@ export async function describeMirrorTopics(context: LinkContext, topics: readonl
       ?.map(({ partition, state, error, endOffset, sourceEndOffset, lagMs }) => ({
         partition,
         state,
-        error,
+        error: error && sanitize(error),
         end_offset: endOffset,
         source_end_offset: sourceEndOffset,
         lag_records:

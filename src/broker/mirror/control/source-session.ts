@@ -1,3 +1,4 @@
+import { ByteAccount } from '../../../base/byte-account.ts'
 import { withTimeout } from '../../../base/timing.ts'
 import type { Cluster } from '../../../kafka-client/cluster.ts'
 import type { Link } from '../../../model/broker/link.ts'
@@ -7,11 +8,16 @@ import { type LinkContext, LinkError } from './link-context.ts'
 /** Connections are replaced after this time, which bounds the client's caches of topics and coordinators. */
 const LIFETIME_MS = 300_000
 const BROKERS_MAX = 1_000
+/** The memory for the responses of one `read`, which may send a request to every broker of the source. */
+const MEMORY_BYTES_MAX = 256 * 1024 * 1024
 const TIMED_OUT = Symbol('timed out')
 
 /** The controller's connections to the source of one link. They are opened on demand and kept between uses. */
 export class SourceSession {
   readonly #context: LinkContext
+  readonly #memory = new ByteAccount(MEMORY_BYTES_MAX)
+  /** The responses that the current `read` may still hold. It keeps no fetched records. */
+  readonly #decoded = new ByteAccount(Number.POSITIVE_INFINITY, this.#memory)
   #open: { readonly cluster: Promise<Cluster>; readonly key: string; readonly untilMs: number } | null = null
 
   constructor(context: LinkContext) {
@@ -31,8 +37,12 @@ export class SourceSession {
     const key = JSON.stringify([link.bootstrap, link.sourceClusterId, link.tls, link.login])
     const nowMs = environment.monotonicMs()
     if (this.#open !== null && (this.#open.key !== key || this.#open.untilMs < nowMs)) this.close()
+    this.#decoded.clear()
     this.#open ??= {
-      cluster: openSourceCluster(link, keyring, this.#context),
+      cluster: openSourceCluster(link, keyring, this.#context, {
+        memory: this.#memory,
+        onDecoded: (api, bytes) => this.#decoded.add(api === 'Fetch' ? 0 : bytes),
+      }),
       key,
       untilMs: nowMs + LIFETIME_MS,
     }

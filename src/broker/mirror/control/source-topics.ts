@@ -192,16 +192,16 @@ function translateConfigs(
   for (const name of COPIED_CONFIGS) {
     const value = values.get(name)
     if (value === undefined) continue
-    if (value.length > VALUE_LENGTH_MAX || 'error' in parseOption(name, topicOptions[name], value))
-      own.add(name)
+    // The only text in a service's config is the name of a topic, to which the service will write.
+    const isTopic = SOURCE_CONFIG_NAMES.includes(name) && topicOptions[name].type === 'string' && value !== ''
+    const isValid =
+      value.length <= VALUE_LENGTH_MAX && !('error' in parseOption(name, topicOptions[name], value))
+    if (!isValid || (isTopic && !isSelected(link, value))) own.add(name)
     else {
       // The source's default also counts. Otherwise the local default retention could delete promoted records.
       const isDefault =
         !own.delete(name) &&
         value === resolveTopicOption(name, new Map(), options, image.dynamicConfigs).value
-      // The only text in a service's config is the name of a topic.
-      const isTopic =
-        SOURCE_CONFIG_NAMES.includes(name) && topicOptions[name].type === 'string' && value !== ''
       configs.set(name, isDefault ? null : isTopic ? link.prefix + value : value)
     }
   }

@@ -31,6 +31,9 @@ export function topicObstacle(
   link: Link,
   { name, topicId }: SourceTopic,
 ): string | null {
+  // The other reasons, and a denial of `create`, would reveal whether the topic exists.
+  const denial = ownerDenial(context, link, onTopic(name, 'write'))
+  if (denial !== null) return denial
   const local = context.metadata.image.topics.get(name)
   const mirror = local && mirrorOf(local.configs)
   if (mirror === null)
@@ -39,7 +42,14 @@ export function topicObstacle(
     return `it is already a mirror of link ${mirror.link}`
   if (mirror !== undefined && mirror.topicId !== topicId)
     return 'the source has deleted the topic and created it again: delete the mirror, or fail it over'
-  return ownerDenial(context, link, onTopic(name, 'create', 'write'))
+  return ownerDenial(context, link, onTopic(name, 'create'))
+}
+
+export const NO_PARTITIONS_LEFT = 'would exceed 90% of max.broker.partitions, which is the limit for links'
+
+/** Returns how many partitions links may add. The rest is kept for local users, whatever a source reports. */
+export function partitionsLeftOf({ options, metadata }: LinkContext): number {
+  return Math.max(0, Math.floor(options.get('max.broker.partitions') * 0.9) - metadata.image.partitionCount)
 }
 
 /** Returns the copied configs that differ from those of the local topic, which may not exist yet. */
@@ -103,13 +113,18 @@ export async function syncTopics(
 ): Promise<LinkProblem[]> {
   const problems: LinkProblem[] = []
   const plans = new Map<Operation, DescribedTopic[]>()
+  let partitionsLeft = partitionsLeftOf(context)
   const plan = (operation: Operation, topic: DescribedTopic): void => {
     const denial = ownerDenial(context, link, [
       ...onTopic(topic.name, operation),
       ...(operation === 'alter' ? [] : servicePermissionsOf(context, topic)),
     ])
-    if (denial === null) getOrCreate(plans, operation, () => []).push(topic)
-    else problems.push(linkError('topic', topic.name, denial))
+    const localCount = context.metadata.image.topics.get(topic.name)?.partitions.length ?? 0
+    const addedCount = operation === 'alter-configs' ? 0 : topic.partitionCount - localCount
+    const error = denial ?? (addedCount > partitionsLeft ? `its partitions ${NO_PARTITIONS_LEFT}` : null)
+    if (error !== null) return void problems.push(linkError('topic', topic.name, error))
+    partitionsLeft -= addedCount
+    getOrCreate(plans, operation, () => []).push(topic)
   }
   for (const topic of topics) {
     const local = context.metadata.image.topics.get(topic.name)

@@ -1,3 +1,4 @@
+import type { ByteAccount } from '../../../base/byte-account.ts'
 import { sumBy } from '../../../base/collections.ts'
 import type { Environment } from '../../../base/environment.ts'
 import { SerialQueue } from '../../../base/serial-queue.ts'
@@ -25,6 +26,8 @@ const LATEST = -1
 export interface FetchContext {
   readonly environment: Environment
   readonly buffers: ResponseBufferPool
+  /** Charged for each response until its records are written. No response is accepted while it is full. */
+  readonly memory: ByteAccount
   /** Aborted when the link has changed. */
   readonly signal: AbortSignal
   connect(nodeId: number): Promise<Connection>
@@ -107,7 +110,7 @@ export class FetchLoop {
     maxBytes: number,
     maxWaitMs: number,
   ): Promise<boolean> {
-    const { buffers } = this.#context
+    const { buffers, memory } = this.#context
     const entries = partitions.map((partition) => ({ ...entryOf(partition), offset: partition.fetchOffset! }))
     const partitionBytesMax = Math.min(maxBytes, PARTITION_BYTES_MAX)
     const limits = {
@@ -123,6 +126,8 @@ export class FetchLoop {
     const outcomes = fetchOutcomes(entries, response, READ_COMMITTED)
     const withRecords = [...outcomes.values()].filter(({ bytes }) => bytes.length > 0)
     this.#context.onFetched(sumBy(withRecords, ({ bytes }) => bytes.length))
+    const heldBytes = withRecords[0]?.bytes.buffer.byteLength ?? 0
+    memory.add(heldBytes)
     const writes: Promise<boolean>[] = []
     let hasProgress = false
     await this.#forEach(partitions, async (partition) => {
@@ -139,6 +144,7 @@ export class FetchLoop {
     })
     await this.#previousWrite
     this.#previousWrite = Promise.all(writes).then((results) => {
+      memory.add(-heldBytes)
       if (withRecords.length > 0 && !results.includes(false)) buffers.release(withRecords[0]!.bytes)
     })
     return hasProgress

@@ -1,3 +1,4 @@
+import { ByteAccount } from '../../../base/byte-account.ts'
 import { chunksOf, groupBy } from '../../../base/collections.ts'
 import { sleep, Wakeup } from '../../../base/timing.ts'
 import { uuidToString } from '../../../base/uuid.ts'
@@ -15,6 +16,8 @@ import { type MirrorPartition, MirrorStopped } from './mirror-partition.ts'
 const FETCH_BYTES_TOTAL = 96 * 1024 * 1024
 const FETCH_BYTES_MAX = 32 * 1024 * 1024
 const FETCH_BYTES_MIN = 256 * 1024
+/** The memory for a link's responses until they are written, even if the source ignores the requested sizes. */
+const MEMORY_BYTES_MAX = 512 * 1024 * 1024
 /** A throttled link fetches the bytes of this many seconds at a time. */
 const THROTTLE_WINDOW_SECONDS = 0.5
 const TOPICS_PER_REQUEST = 100
@@ -41,6 +44,7 @@ export class SourceLink {
   readonly #loops = new Map<number, FetchLoop>()
   readonly #closed = new AbortController()
   readonly #wakeup = new Wakeup()
+  readonly #memory = new ByteAccount(MEMORY_BYTES_MAX)
   #cluster: Cluster | null = null
   /** The monotonic time at which the throttle has paid for the bytes fetched so far. */
   #throttledUntilMs = 0
@@ -87,7 +91,9 @@ export class SourceLink {
   async #route(partitions: readonly MirrorPartition[]): Promise<void> {
     const byTopic = groupBy(partitions, ({ mirror }) => mirror!.topic)
     try {
-      this.#cluster ??= await openSourceCluster(this.#link, this.#dependencies.keyring, this.#dependencies)
+      this.#cluster ??= await openSourceCluster(this.#link, this.#dependencies.keyring, this.#dependencies, {
+        memory: this.#memory,
+      })
       for (const names of chunksOf([...byTopic.keys()], TOPICS_PER_REQUEST)) {
         if (this.#closed.signal.aborted) return
         const found = new Map((await this.#cluster.describeTopics(names)).map((topic) => [topic.name, topic]))
@@ -148,6 +154,7 @@ export class SourceLink {
     return {
       environment,
       buffers,
+      memory: this.#memory,
       signal,
       connect: (nodeId) => this.#cluster!.connection(nodeId, 'fetch'),
       admit: async () => {

@@ -1,12 +1,19 @@
+import type { Environment } from '../../../base/environment.ts'
 import { tryOrNull } from '../../../base/errors.ts'
 import type { HttpSender, OutboundRequest, SendErrorCode } from '../../../base/http-sender.ts'
 import { boundedString, listOf, objectOf, truncatePeerMessage } from '../../../base/peer-schemas.ts'
+import { SerialQueue } from '../../../base/serial-queue.ts'
+import { sleep } from '../../../base/timing.ts'
 import { type Link, linkSecretContext } from '../../../model/broker/link.ts'
 import type { Keyring } from '../../../model/security/keyring.ts'
 import type { LinkFailure, LinkRequest } from '../../../state-machine/service/linked-resource.ts'
 import { LINEAGE_MAX } from '../../metadata/cluster-lineage.ts'
 
 const RESPONSE_BYTES_MAX = 4 * 1024 * 1024
+/** Bounds the time of `JSON.parse`, in the units of `parseCost`. The largest honest response fits. */
+const PARSE_COST_MAX = 600_000
+/** Longer responses are parsed one at a time, each in its own iteration of the event loop. */
+const INLINE_LENGTH_MAX = 32 * 1024
 /** The errors after which the other cluster cannot have received the request. */
 const UNSENT: readonly SendErrorCode[] = ['blocked', 'dns_error', 'connection_refused']
 /** The statuses that another address of the link might not return. */
@@ -21,13 +28,16 @@ export class LinkClient {
   readonly link: Link
   readonly #sender: HttpSender
   readonly #keyring: Keyring
+  readonly #environment: Environment
+  readonly #turns = new SerialQueue()
   #credentials: Credentials | null = null
   #urlIndex = 0
 
-  constructor(link: Link, sender: HttpSender, keyring: Keyring) {
+  constructor(link: Link, sender: HttpSender, keyring: Keyring, environment: Environment) {
     this.link = link
     this.#sender = sender
     this.#keyring = keyring
+    this.#environment = environment
   }
 
   async post<Response>(request: LinkRequest<Response>): Promise<Result<Response>> {
@@ -64,7 +74,10 @@ export class LinkClient {
     if ('error' in response)
       return { failure: `cannot reach ${url}: ${response.error}`, isUnsent: UNSENT.includes(response.error) }
     const { status } = response
-    const json: unknown = tryOrNull(() => JSON.parse(response.body))
+    const text = response.body
+    if (text.length > INLINE_LENGTH_MAX) await this.#turns.run(() => sleep(this.#environment, 0))
+    const isCheap = text.length <= INLINE_LENGTH_MAX || parseCost(text) <= PARSE_COST_MAX
+    const json: unknown = isCheap ? tryOrNull(() => JSON.parse(text)) : null
     if (status !== 200) {
       const detail = truncatePeerMessage((json as { detail?: unknown } | null)?.detail).replace(
         /\p{Cc}/gu,
@@ -98,4 +111,22 @@ export class LinkClient {
       }),
     }
   }
+}
+
+/** Estimates the work of parsing JSON. An element counts 1, and a string, array or object counts 4 more. */
+function parseCost(text: string): number {
+  let cost = 0
+  let isInString = false
+  for (let index = 0; index < text.length && cost <= PARSE_COST_MAX; index++) {
+    const character = text[index]
+    if (isInString) {
+      if (character === '\\') index++
+      else if (character === '"') isInString = false
+    } else if (character === ',') cost++
+    else if (character === '"' || character === '[' || character === '{') {
+      isInString = character === '"'
+      cost += 4
+    }
+  }
+  return cost
 }

@@ -95,7 +95,12 @@ export class LinkedServices {
 
   #resourcesOf(link: Link | null): readonly Resource[] {
     if (link?.services === undefined) return []
-    const client = new LinkClient(link, this.#sender, this.#dependencies.keyring)
+    const client = new LinkClient(
+      link,
+      this.#sender,
+      this.#dependencies.keyring,
+      this.#dependencies.environment,
+    )
     return this.#dependencies.services.flatMap((linkable) =>
       link.services![linkable.service.linked!.field].map(
         (name) => new Resource(client, linkable, name, this.#dependencies),

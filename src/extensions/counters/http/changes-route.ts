@@ -1,6 +1,6 @@
 import { boundedString, listOf, nullOr, objectOf } from '../../../base/peer-schemas.ts'
 import { failWith } from '../../../endpoint/http-problem.ts'
-import type { HttpRoute } from '../../../endpoint/http-route.ts'
+import type { HttpRequest, HttpRoute } from '../../../endpoint/http-route.ts'
 import { isRejected } from '../../../state-machine/pending-requests.ts'
 import { defineLinkRoute } from '../../../state-machine/service/requests/link-route.ts'
 import type { CounterPort, ReplyWith } from '../state/counter-command.ts'
@@ -41,6 +41,9 @@ export function changesRoute(port: CounterPort): HttpRoute {
     path: '/v1/counter-namespaces/:namespace/changes',
     ...namespaceAccess('read'),
     isIdempotent: false,
+    // Sharing a counter stores its contributions, which multiplies its share of the namespace's memory.
+    extraPermissions: ({ parameters }: HttpRequest) =>
+      [{ operation: 'write', type: 'counter', name: parameters['namespace'] as string }] as const,
   }
   return defineLinkRoute(
     port,

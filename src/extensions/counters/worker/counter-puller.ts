@@ -1,5 +1,6 @@
-import { chunksOf } from '../../../base/collections.ts'
+import { chunksOf, sumBy } from '../../../base/collections.ts'
 import {
+  anyValue,
   booleanValue,
   boundedString,
   either,
@@ -42,18 +43,23 @@ const isContribution = objectOf<Contribution>({
   cleared: optional(objectOf(TOTALS)),
   timelines: optional(listOf(objectOf({ ...TOTALS, timeline: integerInRange(1) }), TIMELINES_MAX)),
 })
-const isPage = objectOf<ChangesPage & { readonly lineage: readonly string[] }>({
-  counters: listOf(
-    objectOf<SharedCounter>({
-      name: matching(COUNTER_NAME),
-      parts: listOf(tupleOf(matching(/^[\w-]{1,64}$/), isContribution), ORIGINS_MAX + 1),
-      resetCount: integerInRange(0, 2 ** 48),
-      // A full-precision sketch has at most 12 KB, in units of 4 bytes.
-      uniques: (value): value is string =>
-        boundedString(16_384)(value) && Buffer.from(value, 'base64').length % 4 === 0,
-    }),
-    COUNTERS_MAX,
-  ),
+const hasCounterFields = objectOf<SharedCounter>({
+  name: matching(COUNTER_NAME),
+  parts: listOf(tupleOf(matching(/^[\w-]{1,64}$/), isContribution), ORIGINS_MAX + 1),
+  resetCount: integerInRange(0, 2 ** 48),
+  // A full-precision sketch has at most 12 KB, in units of 4 bytes.
+  uniques: (value): value is string =>
+    boundedString(16_384)(value) && Buffer.from(value, 'base64').length % 4 === 0,
+})
+/** The sender's own contribution can have timelines in addition to those that it has imported. */
+const isCounter = (value: unknown): value is SharedCounter =>
+  hasCounterFields(value) &&
+  sumBy(value.parts, ([, part]) => part.timelines?.length ?? 0) <= 2 * TIMELINES_MAX
+
+/** Counters are validated one by one. An honest cluster can pass on an invalid one, which must not stop the others. */
+type Page = Omit<ChangesPage, 'counters'> & { readonly counters: readonly unknown[] }
+const isPage = objectOf<Page & { readonly lineage: readonly string[] }>({
+  counters: listOf(anyValue, COUNTERS_MAX),
   cursor: isCursor,
   hasMore: booleanValue,
   error: nullOr(boundedString(1_000)),
@@ -104,7 +110,7 @@ export class CounterPuller implements LinkHandler {
     }
   }
 
-  async #read(resource: LinkedResource, cursor: readonly string[] | null): Promise<ChangesPage | string> {
+  async #read(resource: LinkedResource, cursor: readonly string[] | null): Promise<Page | string> {
     const invalid = validateCounterName(resource.name)
     if (invalid !== null) return invalid
     const path = `/v1/counter-namespaces/${resource.name}/changes`
@@ -118,22 +124,27 @@ export class CounterPuller implements LinkHandler {
   /** Resolves to false if the page must be read again. */
   async #merge(
     { name, user }: LinkedResource,
-    counters: readonly SharedCounter[],
+    counters: readonly unknown[],
     progress: Progress,
   ): Promise<boolean> {
     const environment = this.#port.environment!
     const origin = this.#port.links.lineage()[0]!
-    for (const chunk of chunksOf(counters, MERGES_MAX)) {
+    const fail = (error: string): void => {
+      progress.error = error
+      progress.retryAtMs ??= environment.monotonicMs() + RETRY_MS
+    }
+    for (const received of chunksOf(counters, MERGES_MAX)) {
+      const chunk = received.filter(isCounter)
+      if (chunk.length < received.length) fail('the other cluster sent an invalid counter')
+      if (chunk.length === 0) continue
       const merges = chunk.map((counter) => toMerge(counter, origin))
       const results = await new CounterRouter(this.#port).change(name, merges, {
         principal: { name: user, scope: null },
       })
       if (isRejected(results)) return false
-      for (const [index, result] of results.entries()) {
-        if ('value' in result) continue
-        progress.error = `cannot merge counter ${chunk[index]!.name}: ${changeErrorMessage(result)}`
-        progress.retryAtMs ??= environment.monotonicMs() + RETRY_MS
-      }
+      for (const [index, result] of results.entries())
+        if (!('value' in result))
+          fail(`cannot merge counter ${chunk[index]!.name}: ${changeErrorMessage(result)}`)
       // Merges that change nothing need no commit, so they might not yield.
       await new Promise<void>((resolve) => environment.defer(resolve))
     }

@@ -13,7 +13,9 @@ const isAddressed = objectOf({ cluster: boundedString(100) })
  */
 export function defineLinkRoute<Body>(
   port: { readonly links: ServiceLinks },
-  route: Pick<HttpRoute, 'path' | 'requires' | 'parameters'> & { readonly isIdempotent: boolean },
+  route: Pick<HttpRoute, 'path' | 'requires' | 'parameters' | 'extraPermissions'> & {
+    readonly isIdempotent: boolean
+  },
   schema: PeerSchema<Body>,
   handle: (body: Body, request: HttpRequest) => Promise<object>,
 ): HttpRoute {

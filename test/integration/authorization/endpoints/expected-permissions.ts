@@ -376,7 +376,7 @@ export const EXPECTATIONS: readonly Expectation[] = [
     ['GET /v1/counters/$/c/top', 'read counter $'],
     ['POST /v1/counters/$/c/quantiles', 'write counter $', { body: [2] }],
     ['GET /v1/counters/$/c/quantiles', 'read counter $'],
-    ['POST /v1/counter-namespaces/$/changes', 'read counter $', fromLink({ cursor: [] })],
+    ['POST /v1/counter-namespaces/$/changes', 'read counter $, write counter $', fromLink({ cursor: [] })],
     ['GET /v1/counter-namespaces/$', 'describe counter $'],
     ['PUT /v1/counter-namespaces/$', 'alter counter $', { body: { windows: true } }],
     ['PUT /v1/counter-namespaces/$', 'alter counter $, delete counter $', { body: { ttl: '1d' } }],
