@@ -101,17 +101,14 @@ function alterationOf(context: LinkContext, link: Link, topic: DescribedTopic): 
   }
 }
 
-/**
- * Creates the missing mirror topics, and gives the others the source's partition count and configs. Topics in
- * `unverified` stay unchanged, because their records may differ from the source's.
- */
-export async function syncTopics(
+/** Returns the topics to change, by the operation that they need. Adds those that must not change to `problems`. */
+function planTopics(
   context: LinkContext,
   link: Link,
   topics: readonly DescribedTopic[],
   unverified: ReadonlySet<string>,
-): Promise<LinkProblem[]> {
-  const problems: LinkProblem[] = []
+  problems: LinkProblem[],
+): Map<Operation, DescribedTopic[]> {
   const plans = new Map<Operation, DescribedTopic[]>()
   let partitionsLeft = partitionsLeftOf(context)
   const plan = (operation: Operation, topic: DescribedTopic): void => {
@@ -136,6 +133,21 @@ export async function syncTopics(
         plan('alter-configs', topic)
     }
   }
+  return plans
+}
+
+/**
+ * Creates the missing mirror topics, and gives the others the source's partition count and configs. Topics in
+ * `unverified` stay unchanged, because their records may differ from the source's.
+ */
+export async function syncTopics(
+  context: LinkContext,
+  link: Link,
+  topics: readonly DescribedTopic[],
+  unverified: ReadonlySet<string>,
+): Promise<LinkProblem[]> {
+  const problems: LinkProblem[] = []
+  const plans = planTopics(context, link, topics, unverified, problems)
   const run = async (
     operation: Operation,
     api: string,
