@@ -1,5 +1,5 @@
 import type { Environment } from '../../base/environment.ts'
-import { InvalidOperationError } from '../../kafka-client/client-error.ts'
+import { InvalidOperationError, KafkaError, SecurityError } from '../../kafka-client/client-error.ts'
 import { Cluster } from '../../kafka-client/cluster.ts'
 import { formatAddress, parseAddress } from '../../kafka-client/connection/address.ts'
 import type { ClientSecurity } from '../../kafka-client/connection/client-security.ts'
@@ -60,6 +60,14 @@ export async function openSourceCluster(
   if (bootstrap.length === 0) throw new InvalidOperationError(`link ${link.name} has no valid source address`)
   const clientId = `millrace-link-${link.name}`
   return await Cluster.open({ bootstrap, environment, clientId, open, ...securityOf(link, keyring) })
+}
+
+/** Returns the message of a failed request to a source, with advice that applies to a link. */
+export function sourceErrorMessage(error: unknown): string {
+  if (error instanceof KafkaError && error.name.endsWith('_AUTHORIZATION_FAILED'))
+    return error.withHint("grant the link's user access at the source").message
+  if (error instanceof SecurityError) return `${error.message} (see --source-config)`
+  return error instanceof Error ? error.message : String(error)
 }
 
 function securityOf({ name, tls, login }: SourceAccess, keyring: Keyring): ClientSecurity {

@@ -50,6 +50,24 @@ function intercepting(intercept: (api: string, response: Response) => unknown) {
 }
 
 describe('the sync', () => {
+  it('skips the records that Kafka Streams has deleted from a repartition topic, and no others', async () => {
+    const [a, b] = await Promise.all([LinkedCluster.start(), LinkedCluster.start()])
+    const topics = { 'app-repartition': '-1', 'expiring-repartition': '60000', orders: '-1' }
+    for (const [name, ms] of Object.entries(topics)) await a.create(name, 2, { 'retention.ms': ms })
+    await b.mirror(a)
+    await b.link('pause l')
+    for (const name of Object.keys(topics)) {
+      for (const count of [4, 1]) await a.produce(name, count)
+      const partitions = [{ partitionIndex: 0, offset: 6 }]
+      await a.kafka.sendToAny('DeleteRecords', { timeoutMs: 5_000, topics: [{ name, partitions }] })
+    }
+    await b.link('resume l')
+    const states = ['mirroring', 'overtaken', 'overtaken'].map((state) => ({ partitions: [{ state }] }))
+    await b.expectStatus({ mirror_topics: states })
+    expect(await b.link(`${PROMOTE} --topics app-repartition`)).toMatchObject({ exitCode: 0 })
+    expect(await b.produce('app-repartition')).toBe(7)
+  })
+
   it('copies new topics, partitions and allowed configs, including the defaults of the source', async () => {
     const [a, b] = await Promise.all([
       LinkedCluster.start({ settings: { 'log.retention.ms': '-1' } }),

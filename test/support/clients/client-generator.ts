@@ -104,11 +104,13 @@ async function cacheTagOf(python: string): Promise<string> {
   return (await run(python, ['-c', 'import sys; print(sys.implementation.cache_tag)'])).stdout.trim()
 }
 
-/** Downloads Kafka's Java client from Maven Central, unless cached. Resolves to its class path. */
-export async function fetchJavaClient(): Promise<string> {
-  const pom = join(packageRoot, 'test/interop/clients/kafka-clients.pom.xml')
+/** Downloads one of Kafka's Java libraries from Maven Central, unless cached. Resolves to its class path. */
+export async function fetchJavaClient(
+  library: 'kafka-clients' | 'kafka-streams' = 'kafka-clients',
+): Promise<string> {
+  const pom = join(packageRoot, `test/interop/clients/${library}.pom.xml`)
   const [, version] = /<version>(.+?)<\/version>/.exec(readFileSync(pom, 'utf8'))!
-  const directory = await cachedDirectory(`kafka-clients-${version}`, (path) =>
+  const directory = await cachedDirectory(`${library}-${version}`, (path) =>
     maven('-f', pom, 'dependency:copy-dependencies', `-DoutputDirectory=${path}`),
   )
   return join(directory, '*')

@@ -5,6 +5,7 @@ import type { Cluster } from '../../../kafka-client/cluster.ts'
 import type { Link } from '../../../model/broker/link.ts'
 import { CLUSTER_RESOURCE_NAME } from '../../../model/security/access-control.ts'
 import type { Permission } from '../../../model/security/permissions.ts'
+import { ERROR_CODES } from '../../../protocol/error-codes.ts'
 import {
   ACL_WILDCARD,
   type AclBinding,
@@ -48,7 +49,9 @@ export async function readSourceAcls(source: Cluster): Promise<AclBinding[]> {
       operation: ACL_CODE_ANY,
       permissionType: ACL_CODE_ANY,
     })
-    throwOnError(errorCode, "read the source's ACLs", errorMessage)
+    // For a denial, Kafka's message is a dump of its request object.
+    const isDenied = errorCode === ERROR_CODES.CLUSTER_AUTHORIZATION_FAILED
+    throwOnError(errorCode, 'list ACLs', isDenied ? 'the user may not describe the cluster' : errorMessage)
     for (const { resourceType, resourceName: name, patternType, acls: entries } of resources)
       for (const { principal, host, ...codes } of ACL_RESOURCE_CODES.valueOf(resourceType) === type
         ? entries

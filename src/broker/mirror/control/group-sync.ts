@@ -13,6 +13,7 @@ import {
 import { partitionKey, topicsOf } from '../../../kafka-client/topic-partition.ts'
 import type { Link } from '../../../model/broker/link.ts'
 import type { Permission } from '../../../model/security/permissions.ts'
+import { sourceErrorMessage } from '../source-cluster.ts'
 import {
   type LinkContext,
   LinkError,
@@ -89,7 +90,7 @@ export async function readGroupOffsets(
     return { groupId, offsets, hasMembers }
   } catch (error) {
     if (!isKafkaError(error)) throw error
-    return linkError('group', groupId, `at the source: ${error.message}`)
+    return linkError('group', groupId, `at the source: ${sourceErrorMessage(error)}`)
   }
 }
 

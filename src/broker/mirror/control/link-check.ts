@@ -19,6 +19,7 @@ import type { Permission } from '../../../model/security/permissions.ts'
 import { batchMagic, batchRecordCount } from '../../../protocol/record-batch.ts'
 import { mirrorOf } from '../../options/mirror-configs.ts'
 import { isSameBatch } from '../fetch/source-batches.ts'
+import { sourceErrorMessage } from '../source-cluster.ts'
 import { ALTER_CLUSTER, readSourceAcls } from './acl-sync.ts'
 import { commitPermissions, listSourceGroups, readGroupOffsets } from './group-sync.ts'
 import {
@@ -101,7 +102,7 @@ export async function checkLink(
     })
   } catch (error) {
     if (!(error instanceof ClientError)) throw error
-    throw new LinkError('conflict', sanitize(`cannot read the source: ${error.message}`))
+    throw new LinkError('conflict', sanitize(`cannot read the source: ${sourceErrorMessage(error)}`))
   } finally {
     session.close()
   }
@@ -181,7 +182,7 @@ async function probeTopic(source: Cluster, { name, sourceName }: DescribedTopic)
       (error.name.endsWith('AUTHORIZATION_FAILED') ? linkError : linkWarning)(
         'topic',
         name,
-        `at the source: ${error.message}`,
+        `at the source: ${sourceErrorMessage(error)}`,
       ),
     ]
   }

@@ -5,6 +5,7 @@ import type { HealthProblem } from '../../../model/broker/health-report.ts'
 import type { Link } from '../../../model/broker/link.ts'
 import { LINK_DEFINITION, linkOf } from '../../metadata/links.ts'
 import { isWriteFenced } from '../../metadata/write-fence.ts'
+import { sourceErrorMessage } from '../source-cluster.ts'
 import { checkLink } from './link-check.ts'
 import {
   changeMirrors,
@@ -278,7 +279,7 @@ export class LinkController {
         return found
       } catch (error) {
         if (!(error instanceof ClientError)) throw error
-        return [linkError('link', name, sanitize(`cannot read the source: ${error.message}`))]
+        return [linkError('link', name, sanitize(`cannot read the source: ${sourceErrorMessage(error)}`))]
       }
     })
     return worstOf(problems.some(isError) ? problems : [...problems, ...(await this.#seal(name))])

@@ -200,7 +200,11 @@ export class LinkSync {
         mapConcurrently(results, async (group) => {
           if ('severity' in group) return group
           if (isFinal && group.hasMembers && group.offsets.length > 0)
-            return linkError('group', group.groupId, 'it still has members at the source: stop its consumers')
+            return linkError(
+              'group',
+              group.groupId,
+              'it still has members at the source: stop them, or wait for their session timeout',
+            )
           if (
             isFinal &&
             group.offsets.some(({ topic, partition }) => !endOffsets.has(partitionKey(topic, partition)))

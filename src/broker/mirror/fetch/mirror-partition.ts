@@ -18,6 +18,7 @@ import {
 import { tombstoneLagMsMax } from '../../options/mirror-configs.ts'
 import type { Partition } from '../../partition/partition.ts'
 import type { MirrorDependencies } from '../mirror-dependencies.ts'
+import { sourceErrorMessage } from '../source-cluster.ts'
 import {
   attach,
   isFollowingSource,
@@ -39,6 +40,8 @@ const OFFSET_SPAN_MAX = 2 ** 41
 /** The highest offset at which a mirror can start, and how far it moves its empty log at a time. */
 const START_OFFSET_MAX = 2 ** 46
 const START_STEP = 2 ** 37
+/** The topics from which Kafka Streams deletes each record once it has processed it. Joins use the second form. */
+const REPARTITION_TOPIC = /-repartition$|-subscription-(registration|response)-(\d+-)?topic$/i
 
 /** A condition that retries cannot fix. */
 export class MirrorStopped extends Error {
@@ -168,7 +171,7 @@ export class MirrorPartition {
     this.fetchOffset = null
     this.retryAtMs = this.#dependencies.environment.monotonicMs() + this.#retryMs
     this.#retryMs = Math.min(2 * this.#retryMs, RETRY_MS_MAX)
-    const message = error instanceof Error ? error.message : String(error)
+    const message = sourceErrorMessage(error)
     this.#report(
       error instanceof MirrorStopped ? error.state : 'unavailable',
       message.slice(0, ERROR_LENGTH_MAX),
@@ -328,11 +331,17 @@ export class MirrorPartition {
     return isFollowingSource(this.partition) && isMirrorMarkCommitted(this.partition)
   }
 
+  /** Whether the source deletes only records that nobody needs any more, so that the mirror may skip them. */
+  get #isRepartition(): boolean {
+    const { topic, config } = this.partition
+    return config.retentionMs < 0 && config.retentionBytes < 0 && REPARTITION_TOPIC.test(topic)
+  }
+
   /** Makes the log ready for a source whose records start at `offset` or below. */
   async #prepareAppend(offset: number): Promise<void> {
     const { partition } = this
     const { log, replica, producers } = partition
-    if (offset > log.endOffset && !this.#isNew)
+    if (offset > log.endOffset && !this.#isNew && !this.#isRepartition)
       throw new MirrorStopped(
         'overtaken',
         `the source deleted offsets ${log.endOffset} to ${offset - 1} before they were copied`,
