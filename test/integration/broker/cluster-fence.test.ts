@@ -319,6 +319,14 @@ it('does not acknowledge the records of a share group', async () => {
   await expect(group.fetch().then(() => group.acknowledge(0, ACCEPT))).resolves.toBeUndefined()
 })
 
+it('rejects a reset of the offsets of a share group with an error that clients do not retry', async () => {
+  const group = await ShareStateFixture.start(1, HTTP)
+  const { environment, members } = group.cluster
+  expect(await group.reset(0)).toBe(0)
+  await slowly(environment, request(members[0]!.broker, FENCE, REASON))
+  expect(await group.reset(0)).toBe(ERROR_CODES.POLICY_VIOLATION)
+})
+
 it('succeeds in a cluster only when every broker has confirmed it and has committed its acks=1 writes', async () => {
   const cluster = new NetworkedCluster()
   onTestFinished(() => cluster.stop(...cluster.running.keys()))

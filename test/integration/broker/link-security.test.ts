@@ -74,6 +74,10 @@ it('keeps a password only for the same servers and owner, and never returns, sto
   ])
     expect(await put(changes)).toMatchObject(problem(400, /login.password is required/))
   expect(await put({ topics: ['*'] }, 'alice')).toMatchObject(problem(400, /login.password is required/))
+  // Only the source can confirm a guess of the password.
+  await a.api.call('PUT', `/v1/users/${login.username}/password`, { password: 'another password' })
+  expect(await put({ login: LOGIN, bytes_per_second_max: 2000 })).toMatchObject({ status: 409 })
+  expect(await put({ bytes_per_second_max: 2000 })).toMatchObject({ status: 200 })
   for (const action of ['pause', 'resume', 'failover']) await b.api.call('POST', `/v1/links/l/${action}`)
   await b.api.call('DELETE', '/v1/links/l')
   await eventually(async () => {

@@ -32,6 +32,14 @@ const REPORTED_PROBLEMS_MAX = 100
 /** A link's topics to promote, by local name. Null selects the whole link. */
 type Selection = { readonly name: string; readonly topics: readonly string[] | null }
 
+interface SaveRequest {
+  readonly link: Link
+  readonly previous: Link | null
+  readonly attaches: boolean
+  /** Whether the client sent a secret. Only the source may then decide, or a client could test guesses here. */
+  readonly hasSecret: boolean
+}
+
 /**
  * Executes the operations on links, and runs their periodic work, while this broker is the controller. The
  * arguments and results of the operations cross the peer network as JSON.
@@ -63,8 +71,7 @@ export class LinkController {
         problems: worstOf(problems, 1_000),
       }
     },
-    save: (request: { link: Link; previous: Link | null; attaches: boolean }) =>
-      this.#save(request.link, request.previous, request.attaches),
+    save: (request: SaveRequest) => this.#save(request),
     setPaused: ({ name, isPaused }: { name: string; isPaused: boolean }) =>
       this.#update(name, ({ pausedByRestore: _, ...link }) => ({ ...link, isPaused })),
     remove: ({ name }: { name: string }) =>
@@ -199,7 +206,7 @@ export class LinkController {
   }
 
   /** Verifies and stores `link`, unless the stored link is no longer `previous`. Resolves to the warnings. */
-  async #save(link: Link, previous: Link | null, attaches: boolean): Promise<readonly LinkProblem[]> {
+  async #save({ link, previous, attaches, hasSecret }: SaveRequest): Promise<readonly LinkProblem[]> {
     const context = this.#context
     const { name } = link
     const keeps = (...fields: readonly (keyof Link)[]) =>
@@ -209,7 +216,10 @@ export class LinkController {
     const keepsSelection = keeps('topics', 'excludedTopics', 'prefix', 'groups', 'copiesAcls')
     // You can change the throttle while the source is down, and the credentials while a topic has a problem.
     const isThrottleChange =
-      keepsSelection && keeps('bootstrap', 'tls', 'login', 'services') && !keeps('bytesPerSecondMax')
+      !hasSecret &&
+      keepsSelection &&
+      keeps('bootstrap', 'tls', 'login', 'services') &&
+      !keeps('bytesPerSecondMax')
     const check = isThrottleChange
       ? null
       : await checkLink(context, link, attaches ? 'attach' : keepsSelection ? 'access' : 'create')

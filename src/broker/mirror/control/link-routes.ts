@@ -181,7 +181,9 @@ const ROUTES = {
         throw new LinkError('already-exists', `link ${name} already exists`)
       const link = linkFromDefinition(client.context, request, name, request.body, previous)
       auditCheck(client, request, link)
-      const saving = client.call('save', { link, previous, attaches: request.body.attach ?? false })
+      const { attach: attaches = false, login, tls } = request.body
+      const hasSecret = (login?.password ?? tls?.key) !== undefined
+      const saving = client.call('save', { link, previous, attaches, hasSecret })
       const names = [name, ...link.bootstrap, ...(link.services?.urls ?? []), ...link.topics]
       const warnings = await audited(
         client,

@@ -3,6 +3,7 @@ import type { Environment } from '../../../base/environment.ts'
 import { TimeSlice } from '../../../base/time-slice.ts'
 import { sleep, withTimeout } from '../../../base/timing.ts'
 import type { Uuid } from '../../../base/uuid.ts'
+import { WRITE_FENCED_MESSAGE } from '../../../model/broker/write-fence.ts'
 import { type ApiError, apiError } from '../../../protocol/error-codes.ts'
 import type { CommandOrigin } from '../../../state-machine/service/define-service.ts'
 import type { PartitionId } from '../../../state-machine/service/service-machine.ts'
@@ -168,6 +169,7 @@ export const CONCURRENT_CHANGE = apiError(
 
 function toApiError({ error, message }: ShareStateFailure): ApiError {
   if (error === 'fenced') return CONCURRENT_CHANGE
+  if (error === 'write-fenced') return apiError('POLICY_VIOLATION', WRITE_FENCED_MESSAGE)
   return apiError(
     'COORDINATOR_NOT_AVAILABLE',
     message ?? 'The share group state or a partition leader is unavailable. Try again.',

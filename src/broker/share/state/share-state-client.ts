@@ -58,7 +58,8 @@ export class ShareStateClient {
     { groupId }: Request,
     reply: ShareStateReply | Rejected,
   ): ResultOf<Request> {
-    if (isRejected(reply)) return { error: 'unavailable' }
+    if (isRejected(reply))
+      return { error: reply.rejected === 'write-fenced' ? reply.rejected : 'unavailable' }
     if ('message' in reply)
       this.#log.log('warn', 'failed to store share group state', { groupId, reason: reply.message })
     return reply as ResultOf<Request>

@@ -92,7 +92,7 @@ export interface ShareStateResults {
 
 /** The reply to a share state request that did not succeed. */
 export interface ShareStateFailure {
-  readonly error: 'fenced' | 'uninitialized' | 'blocked' | 'unavailable'
+  readonly error: 'fenced' | 'uninitialized' | 'blocked' | 'unavailable' | 'write-fenced'
   readonly message?: string
 }
 
