@@ -317,14 +317,18 @@ export async function readAllRecords(
   await consumer.subscribe({ topic, fromBeginning: true })
   await new Promise<void>((resolve, reject) => {
     consumer.on('consumer.crash', ({ payload }) => reject(payload.error))
+    // After a leader change, kafkajs rejoins its group and reads every partition from the start again.
+    let joinCount = 0
+    consumer.on('consumer.group_join', () => joinCount++)
     const eachBatch = async ({
       batch,
     }: {
       batch: { partition: number; messages: readonly FetchedMessage[] }
     }) => {
       const found = records.get(batch.partition)!
+      const readUpTo = joinCount > 1 ? (found.at(-1)?.offset ?? -1) : -1
       for (const { offset, value } of batch.messages)
-        found.push({ offset: Number(offset), value: String(value) })
+        if (Number(offset) > readUpTo) found.push({ offset: Number(offset), value: String(value) })
       if (found.at(-1)!.offset + 1 >= ends.get(batch.partition)!) unread.delete(batch.partition)
       if (unread.size === 0) resolve()
     }
