@@ -1,8 +1,10 @@
 import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { BACKUP_MS_MAX, PrimarySite, resultOf } from '../../test/support/brokers/primary-site.ts'
+import { SlowLink } from '../../test/support/brokers/slow-link.ts'
 import { createTopic } from '../../test/support/clients/create-topic.ts'
 import { uniqueName } from '../../test/support/data/unique-names.ts'
+import { findMinio, MINIO_LOGIN, Minio } from '../../test/support/runtime/minio.ts'
 import { runWireLoad, WireLoad } from '../load/wire-load.ts'
 import type { Row } from '../report/result.ts'
 import type { Plan, Suite, SuiteOutput } from './suite.ts'
@@ -17,21 +19,26 @@ const WRITE = {
 const BATCH_BYTES = WRITE.recordBytes * WRITE.batchRecords
 const LOAD_BYTES_PER_SECOND = 10e6
 const MEASURED_BACKUPS = 6
+const ROUND_TRIP_MS = 100
 const RUNS_MAX = 3
 const AGE_SECONDS_MAX = 15
 const PROMOTION_SECONDS_MAX = 10
 
-/** Measures how far a standby is behind under load, and how long a failover to it takes. */
+/**
+ * Measures how far a standby is behind under load, and how long a failover to it takes. If MinIO is installed, the
+ * repository is a bucket that is far from both the primary and the standby.
+ */
 export const standbySuite: Suite = { name: 'standby', title: 'Standby', run: runStandby }
 
 async function runStandby(plan: Plan): Promise<SuiteOutput> {
   const runs = Math.min(plan.runs, RUNS_MAX)
+  const minio = findMinio()
   const rows: Row[] = []
   for (const sizeGb of SIZES_GB) {
     const results = []
     for (let run = 0; run < runs; run++) {
       plan.log(`standby: ${sizeGb} GB, run ${run + 1} of ${runs}`)
-      results.push(await measureFailover(plan, sizeGb * 1e9 * plan.scale))
+      results.push(await measureFailover(plan, sizeGb * 1e9 * plan.scale, minio))
     }
     const row = (what: string, ours: number[], atMost: number): Row => {
       return { what: `${what}, ${sizeGb} GB`, unit: 's', ours, bars: [{ of: 'value', atMost }] }
@@ -49,21 +56,40 @@ async function runStandby(plan: Plan): Promise<SuiteOutput> {
       ),
     )
   }
+  const repository =
+    minio === null ? 'on the local disk' : `in MinIO behind ${ROUND_TRIP_MS} ms of round trip`
   const notes = [
-    `${PARTITIONS} partitions, 10 MB/s of new records, a backup every 5 s, and a repository on the local disk. The age is ` +
+    `${PARTITIONS} partitions, 10 MB/s of new records, a backup every 5 s, and a repository ${repository}. The age is ` +
       'measured just before the standby has applied the next backup. The primary is then killed. The promotion is ' +
       `timed from the start of backup promote until the new broker has acknowledged a write to each partition. ${runs} runs.`,
   ]
   return { sections: [{ title: 'Age and failover time', reference: null, rows, notes }] }
 }
 
-async function measureFailover({ directory, scale }: Plan, byteLength: number) {
+async function openDistantBucket(command: string, directory: string) {
+  const minio = await Minio.start(command, directory)
+  const link = await SlowLink.open(Number(new URL(minio.endpoint).port), ROUND_TRIP_MS)
+  const environment = {
+    ...MINIO_LOGIN,
+    AWS_REGION: 'us-east-1',
+    AWS_ENDPOINT_URL: `http://127.0.0.1:${link.port}`,
+  }
+  const close = () => {
+    link.close()
+    return minio.stop()
+  }
+  return { site: { repository: 's3://backups/primary', environment }, close }
+}
+
+async function measureFailover({ directory, scale }: Plan, byteLength: number, minio: string | null) {
   const root = join(directory, uniqueName('standby'))
   const standby = join(root, 'standby')
-  const sites = [await PrimarySite.start(join(root, 'primary'))]
+  const bucket = minio === null ? null : await openDistantBucket(minio, join(root, 'bucket'))
+  const sites = [await PrimarySite.prepare(join(root, 'primary'), bucket?.site ?? {})]
   const primary = sites[0]!
   let writer: { kill(): Promise<void> } | undefined
   try {
+    await primary.startBroker()
     await createTopic(primary.bootstrap, WRITE.topic, PARTITIONS)
     await runWireLoad({ ...WRITE, port: primary.port, batches: Math.ceil(byteLength / BATCH_BYTES) })
     await primary.schedule('5s')
@@ -93,6 +119,7 @@ async function measureFailover({ directory, scale }: Plan, byteLength: number) {
   } finally {
     await writer?.kill()
     for (const site of sites) await site.kill()
+    await bucket?.close()
     await rm(root, { recursive: true, force: true })
   }
 }

@@ -8,6 +8,7 @@ import { FAILOVER_MUTANTS } from '../process/chaos/keyspace/mutants.ts'
 import { CHAOS_MUTANTS } from '../process/chaos/mutants.ts'
 import { NEXT_RELEASE, UNGATED_MUTANTS } from '../process/crash/rolling/simulated-next-release.ts'
 import { LEAKING, SMALL_CACHE } from '../process/crash/soak/soak-runner.ts'
+import { STANDBY_MUTANTS } from '../process/crash/standby/mutants.ts'
 import { SIM_MUTANTS } from '../simulation/cluster/mutants.ts'
 import { MUTANTS as EFFECT_MUTANTS } from '../simulation/effects/mutants.ts'
 import { DISK_MUTANTS } from '../simulation/raft/disk-mutants.ts'
@@ -31,6 +32,7 @@ const MUTANTS_BY_LIST: Readonly<Record<string, readonly Mutant[]>> = {
   rolling: UNGATED_MUTANTS.map(({ name, edits }) => ({ name, edits: [...NEXT_RELEASE.edits, ...edits] })),
   sessions: SESSION_MUTANTS,
   soak: [{ name: LEAKING.name, edits: [SMALL_CACHE, ...LEAKING.edits] }],
+  standby: STANDBY_MUTANTS,
   storage: STORAGE_MUTANTS,
   webhooks: WEBHOOK_MUTANTS,
 }

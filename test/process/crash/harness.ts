@@ -31,6 +31,7 @@ import { runSchedulingRounds } from './scheduling/crash-runner.ts'
 import { runWordCountRounds } from './service/crash-runner.ts'
 import { LEAKING, runSoak } from './soak/soak-runner.ts'
 import { runFailovers } from './standby/failover-runner.ts'
+import { STANDBY_MUTANTS } from './standby/mutants.ts'
 import type { Violation } from './violations.ts'
 import { runWebhookRounds } from './webhooks/crash-runner.ts'
 
@@ -46,7 +47,7 @@ const WORKLOADS: Readonly<Record<string, readonly [run: Workload, help: string]>
   drain: [drain, 'drain four brokers in turn'],
   webhooks: [webhooks, 'kill leaders among three brokers that deliver webhooks'],
   'backup-restore': [backupRestore, 'back up three brokers under load, and restore each backup'],
-  standby: [standby, 'fail over to a standby and back, with kills of the primary, follower and promotion'],
+  standby: [standby, 'fail over to a standby and back, with kills on both sides; has mutants'],
   rolling: [rolling, 'do rolling restarts of three brokers'],
   releases: [releases, 'do a rolling upgrade, roll back, upgrade again and finalise; has mutants'],
   soak: [soak, 'change leaders under load; heap, descriptors and journal must not grow; has mutants'],
@@ -91,9 +92,13 @@ export const harness = defineHarness({
   },
   mutants: (options) => ({
     list:
-      { groups: GROUP_MUTANTS, jobs: JOB_MUTANTS, releases: UNGATED_MUTANTS, soak: [LEAKING] }[
-        options.workload
-      ] ?? [],
+      {
+        groups: GROUP_MUTANTS,
+        jobs: JOB_MUTANTS,
+        releases: UNGATED_MUTANTS,
+        soak: [LEAKING],
+        standby: STANDBY_MUTANTS,
+      }[options.workload] ?? [],
     async detect(mutant: Mutant) {
       const plan = await createPlan(options)
       const finding =
@@ -275,8 +280,8 @@ async function backupRestore(plan: Plan): Promise<readonly Violation[]> {
   return violations
 }
 
-async function standby(plan: Plan): Promise<readonly Violation[]> {
-  const { violations, counts } = await runFailovers(plan)
+async function standby(plan: Plan, entry?: string): Promise<readonly Violation[]> {
+  const { violations, counts } = await runFailovers(plan, entry)
   console.log(counts)
   console.log(violations.length === 0 ? 'only writes after the last backup were lost' : 'violations found')
   return violations

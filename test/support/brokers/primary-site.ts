@@ -3,10 +3,20 @@ import { join } from 'node:path'
 import { Child } from '../runtime/child-process.ts'
 import { freePorts } from '../runtime/free-ports.ts'
 import { builtFile } from '../runtime/package-root.ts'
-import { type BrokerProcess, startBroker } from './broker-process.ts'
+import { type BrokerProcess, killWhileStarting, startBroker } from './broker-process.ts'
 
 /** Backups run at a low CPU priority, so a busy machine can delay them for minutes. */
 export const BACKUP_MS_MAX = 240_000
+
+interface SiteOptions {
+  readonly settings?: Readonly<Record<string, string>>
+  /** The arguments with which Node.js runs `millrace`. Default: the local build. */
+  readonly nodeArguments?: readonly string[]
+  /** Default: a directory next to the data directory. */
+  readonly repository?: string
+  /** Environment variables of the commands. */
+  readonly environment?: Readonly<Record<string, string>>
+}
 
 /** A broker process with its backup repository, and the commands that keep and promote its standbys. */
 export class PrimarySite {
@@ -14,23 +24,36 @@ export class PrimarySite {
   readonly repository: string
   readonly port: number
   readonly http: string
-  readonly #settings: Readonly<Record<string, string>>
+  readonly #options: SiteOptions
+  readonly #nodeArguments: readonly string[]
   readonly #children: Child[] = []
   #broker: BrokerProcess | null = null
 
-  private constructor(data: string, [port, httpPort]: readonly number[], settings: Record<string, string>) {
+  private constructor(data: string, [port, httpPort]: readonly number[], options: SiteOptions) {
     this.data = data
-    this.repository = `${data}-backups`
+    this.repository = options.repository ?? `${data}-backups`
     this.port = port!
     this.http = `127.0.0.1:${httpPort}`
-    this.#settings = { ...settings, 'http.listener': this.http }
+    this.#options = options
+    this.#nodeArguments = options.nodeArguments ?? [builtFile('bin/millrace.cjs')]
   }
 
   /** Starts a broker on a new or promoted data directory. */
-  static async start(data: string, settings: Record<string, string> = {}): Promise<PrimarySite> {
-    const site = new PrimarySite(data, await freePorts(2), settings)
+  static async start(data: string, options: SiteOptions = {}): Promise<PrimarySite> {
+    const site = await PrimarySite.prepare(data, options)
     await site.startBroker()
     return site
+  }
+
+  /** Chooses the ports, but starts no broker. */
+  static async prepare(data: string, options: SiteOptions): Promise<PrimarySite> {
+    return new PrimarySite(data, await freePorts(2), options)
+  }
+
+  get #brokerOptions() {
+    const settings = { ...this.#options.settings, 'http.listener': this.http }
+    const program = [process.execPath, ...this.#nodeArguments]
+    return { dataDirectory: this.data, port: this.port, settings, program, readyMs: BACKUP_MS_MAX }
   }
 
   get bootstrap(): string {
@@ -38,7 +61,11 @@ export class PrimarySite {
   }
 
   async startBroker(): Promise<void> {
-    this.#broker = await startBroker({ dataDirectory: this.data, port: this.port, settings: this.#settings })
+    this.#broker = await startBroker(this.#brokerOptions)
+  }
+
+  async killWhileStarting(afterMs: number): Promise<void> {
+    await killWhileStarting(this.#brokerOptions, afterMs)
   }
 
   async killBroker(): Promise<void> {
@@ -47,8 +74,12 @@ export class PrimarySite {
 
   /** Starts a `millrace` command with JSON output. */
   run(...args: readonly string[]): Child {
-    const environment = { MILLRACE_BOOTSTRAP: this.bootstrap, MILLRACE_HTTP: this.http }
-    const child = new Child(process.execPath, [builtFile('bin/millrace.cjs'), ...args, '--json'], {
+    const environment = {
+      ...this.#options.environment,
+      MILLRACE_BOOTSTRAP: this.bootstrap,
+      MILLRACE_HTTP: this.http,
+    }
+    const child = new Child(process.execPath, [...this.#nodeArguments, ...args, '--json'], {
       environment,
     })
     this.#children.push(child)

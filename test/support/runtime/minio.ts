@@ -24,9 +24,8 @@ export class Minio {
     this.#child = child
   }
 
-  static async start(command: string): Promise<Minio> {
+  static async start(command: string, directory = testDirectory()): Promise<Minio> {
     const [port, consolePort] = await freePorts(2)
-    const directory = testDirectory()
     const address = `127.0.0.1:${port}`
     const args = ['server', directory, '--address', address, '--console-address', `127.0.0.1:${consolePort}`]
     const environment = {

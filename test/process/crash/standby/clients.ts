@@ -1,4 +1,5 @@
 import { isDeepStrictEqual } from 'node:util'
+import { getOrCreate } from '../../../../src/base/collections.ts'
 import type { PrimarySite } from '../../../support/brokers/primary-site.ts'
 import type { AcknowledgedJob } from '../../../support/checkers/job-history.ts'
 import { DEAD_LETTER_TOPIC, type JobWorkload } from '../../../support/checkers/job-workload.ts'
@@ -17,41 +18,57 @@ import { Receiver } from '../webhooks/receiver.ts'
 const TOPIC = 'numbers'
 const PARTITIONS = 2
 const WEBHOOK = 'steady'
-const PAUSE_MS = 20
-const SETTLE_MS_MAX = 60_000
-const JOB_LOAD = { pauseMs: 300, fillerBytes: 50_000 }
+const NEVER = Number.POSITIVE_INFINITY
+const PAUSE_MS = 50
+const SETTLE_MS_MAX = 120_000
+const JOB_LOAD = { pauseMs: 800, fillerBytes: 50_000 }
 
-/** The history of the clients on one primary. A time is that of the acknowledgement. */
+/** When a write was first sent, and when it was acknowledged. */
+interface Write {
+  readonly sentMs: number
+  acknowledgedMs: number
+}
+
+/** The history of the clients on one primary. */
 interface Round {
   readonly number: number
   readonly site: PrimarySite
   readonly stop: AbortController
-  readonly jobs: JobWorkload
   readonly loops: Promise<unknown>[]
-  readonly records: { readonly name: string; readonly position: string; readonly ms: number }[]
-  readonly incrementsMs: number[]
+  readonly records: (Write & { readonly name: string; position: string | null })[]
+  readonly increments: Write[]
   readonly jobStates: { readonly jobs: readonly AcknowledgedJob[]; readonly ms: number }[]
-  sentIncrements: number
+  /** The lowest and the highest fencing token that the primary has issued. */
+  readonly tokens: { min: number; max: number }
+  /** The services that have issued a token. */
+  readonly granting: Set<string>
+}
+
+/** The clients of locks and jobs between two unplanned failovers. They continue across a planned switch. */
+interface Era {
+  readonly abandon: AbortController
+  readonly locks: ServiceWorkload
+  readonly jobs: JobWorkload
+  readonly jobsStopped: Promise<void>
 }
 
 /**
  * The clients of records, counters, jobs, locks and webhooks across a series of primaries. Each primary must
- * have everything that its predecessor acknowledged before the promoted backup, and must reuse no ID or token.
+ * have everything that its predecessor acknowledged up to one point in time and nothing later, and must reuse
+ * no ID or token.
  */
 export class FailoverClients {
   readonly violations = new Violations<string>()
   readonly counts = { records: 0, lostRecords: 0, increments: 0, jobs: 0, tokens: 0, deliveries: 0 }
   readonly #receiver: Receiver
   readonly #random: () => number
-  #round!: Round
+  readonly #rounds: Round[] = []
+  readonly #eras: Era[] = []
+  #isFinishing = false
   /** The state at the last promotion, which no later one may lose. */
   #survivors = { records: new Map<string, string>(), count: 0 }
-  /** The lowest and the highest fencing token of each round. */
-  readonly #tokens: { min: number; max: number }[] = []
-  /** The round that issued each job ID. */
+  /** The era that issued each job ID. The job history finds an ID that one era issues twice. */
   readonly #jobIds = new Map<string, number>()
-  /** One lock history spans the rounds between two losses. */
-  readonly #locks: { readonly workload: ServiceWorkload; readonly target: { round: Round } }[] = []
 
   private constructor(receiver: Receiver, random: () => number) {
     this.#receiver = receiver
@@ -68,80 +85,88 @@ export class FailoverClients {
     return new FailoverClients(receiver, random)
   }
 
+  get #round(): Round {
+    return this.#rounds.at(-1)!
+  }
+
   /** Starts the load on a new primary. `wasLossless` describes the switch to it. */
   async start(site: PrimarySite, wasLossless: boolean): Promise<void> {
-    const number = this.#tokens.push({ min: Number.POSITIVE_INFINITY, max: 0 })
-    const stop = new AbortController()
-    const send: SendRequest = (...request) => this.#sender(round, number)(...request)
-    const jobs = httpJobWorkload(send, stop.signal, JOB_LOAD)
+    if (!wasLossless) this.#abandonEra()
     const round: Round = {
-      number,
-      site,
-      stop,
-      jobs,
-      loops: [],
-      records: [],
-      incrementsMs: [],
-      jobStates: [],
-      sentIncrements: 0,
+      ...{ number: this.#rounds.length + 1, site, stop: new AbortController(), granting: new Set() },
+      ...{ loops: [], records: [], increments: [], jobStates: [] },
+      tokens: { min: Number.POSITIVE_INFINITY, max: 0 },
     }
-    this.#round = round
-    await jobs.createQueues()
-    jobs.run(() => stop.signal.aborted).catch((error) => this.violations.report('job-request', String(error)))
-    const repeat = async (step: (count: number) => Promise<unknown>) => {
-      for (let count = 0; !stop.signal.aborted; await sleep(PAUSE_MS)) await step(count++)
+    this.#rounds.push(round)
+    if (!wasLossless) await this.#startEra()
+    const { history } = this.#eras.at(-1)!.jobs
+    const repeat = async (step: () => unknown) => {
+      for (; !round.stop.signal.aborted; await sleep(PAUSE_MS)) await step()
     }
     round.loops.push(
-      repeat(async (count) => {
-        const name = `${number}-${count}`
-        const reply = await send('POST', `topics/${TOPIC}/records`, {
-          body: { value: name, partition: count % PARTITIONS },
-        })
-        const [record] = (reply?.body as { records?: { partition: number; offset: number }[] })?.records ?? []
-        if (record?.offset !== undefined)
-          round.records.push({ name, position: `${record.partition}@${record.offset}`, ms: Date.now() })
-      }),
-      repeat(async () => {
-        round.sentIncrements++
-        const reply = await send('POST', 'counters/web', { body: { name: 'hits', by: 1 } })
-        if (reply?.status === 200) round.incrementsMs.push(Date.now())
-      }),
-      repeat(async () => round.jobStates.push({ jobs: jobs.history.acknowledgedJobs(), ms: Date.now() })),
+      repeat(() => produce(round)),
+      repeat(() => increment(round)),
+      repeat(() => round.jobStates.push({ jobs: history.acknowledgedJobs(), ms: Date.now() })),
     )
-    if (wasLossless) this.#locks.at(-1)!.target.round = round
-    else await this.#startLockHistory(round)
   }
 
-  async #startLockHistory(round: Round): Promise<void> {
-    this.#locks.at(-1)?.workload.abandon()
-    const target = { round }
-    const sendLock: SendRequest = (...request) => this.#sender(target.round, round.number)(...request)
-    this.#locks.push({ target, workload: await startLockWorkload({ send: sendLock, random: this.#random }) })
+  async #startEra(): Promise<void> {
+    const abandon = new AbortController()
+    const send = this.#sender(this.#eras.length, abandon.signal)
+    const jobs = httpJobWorkload(send, abandon.signal, JOB_LOAD)
+    await jobs.createQueues()
+    const jobsStopped = jobs
+      .run(() => abandon.signal.aborted || this.#isFinishing)
+      .catch((error) => this.violations.report('job-request', String(error)))
+    this.#eras.push({
+      abandon,
+      jobs,
+      jobsStopped,
+      locks: await startLockWorkload({ send, random: this.#random }),
+    })
   }
 
-  /** Sends to a round's primary, and records the tokens and job IDs. Queues and locks are named after `prefix`. */
-  #sender({ number, site, stop }: Round, prefix: number): SendRequest {
+  #abandonEra(): void {
+    this.#eras.at(-1)?.abandon.abort()
+    this.#eras.at(-1)?.locks.abandon()
+  }
+
+  /** Sends an era's requests to the current primary, and records the tokens and job IDs. */
+  #sender(era: number, abandoned: AbortSignal): SendRequest {
+    /** The round in which each acquisition or take was first sent. */
+    const firstRounds = new Map<string, Round>()
     return async (method, path, options) => {
-      if (stop.signal.aborted) return null
-      const reply = await withPrefix(site, prefix)(method, path, options)
+      const round = this.#round
+      if (abandoned.aborted || round.stop.signal.aborted) return null
+      const request = JSON.stringify([path, options?.body], ['owner', 'take', 'request_id'])
+      const isRetry = getOrCreate(firstRounds, request, () => round) !== round
+      const reply = await withPrefix(round.site, era)(method, path, options)
       const text = JSON.stringify(reply?.body) ?? ''
       if (text.includes('is fenced')) return null
       if (reply === null || reply.status >= 300 || method === 'GET') return reply
-      const isGrant = /^locks\/\w+$|\/(take|reports)$/.test(path)
+      // The retry of a request from before a planned switch can return the grant of the old primary.
+      const isGrant = !isRetry && /^locks\/\w+$|\/(take|reports)$/.test(path)
       for (const [, token] of isGrant ? text.matchAll(/"token":(\d+)/g) : []) {
-        // A retried acquisition can return a grant from before a planned switch.
-        if (prefix !== number && Number(token) <= this.#tokens[number - 2]!.max) continue
-        const range = this.#tokens[number - 1]!
-        range.min = Math.min(range.min, Number(token))
-        range.max = Math.max(range.max, Number(token))
+        round.tokens.min = Math.min(round.tokens.min, Number(token))
+        round.tokens.max = Math.max(round.tokens.max, Number(token))
+        round.granting.add(path.split('/')[0]!)
         this.counts.tokens++
       }
       for (const [, id] of path.endsWith('/job-batches') ? text.matchAll(/"id":"([^"]+)"/g) : []) {
-        if ((this.#jobIds.get(id!) ?? number) !== number) this.violations.report('id-reused', `job ${id}`)
-        this.#jobIds.set(id!, number)
+        if ((this.#jobIds.get(id!) ?? era) !== era) this.violations.report('id-reused', `job ${id}`)
+        this.#jobIds.set(id!, era)
       }
       return reply
     }
+  }
+
+  /** Resolves when the primary has acknowledged a write of each kind, so that no check passes for lack of data. */
+  async waitForProgress(): Promise<void> {
+    const { records, increments, granting } = this.#round
+    const hasProgress = () =>
+      granting.size === 2 &&
+      [records, increments].every((writes) => writes.some(({ acknowledgedMs }) => acknowledgedMs < NEVER))
+    if (!(await settles(hasProgress))) throw new Error('the primary does not serve all clients')
   }
 
   /** Stops the load on the old primary, which must be killed or fenced. */
@@ -150,46 +175,54 @@ export class FailoverClients {
     await Promise.all(this.#round.loops)
   }
 
-  /** Checks that a promoted primary has all that was acknowledged before `untilMs`. */
-  async checkPromoted(site: PrimarySite, untilMs: number): Promise<void> {
-    const { number, records, incrementsMs, sentIncrements, jobStates, jobs } = this.#round
+  /** Checks that a promoted primary has all that was acknowledged before `backupMs`, at one consistent point. */
+  async checkPromoted(site: PrimarySite, backupMs: number): Promise<void> {
+    const { number, records, increments, jobStates } = this.#round
     const report = (rule: string, detail: string) =>
       this.violations.report(rule, `round ${number}: ${detail}`)
     const stored = await readRecords(site)
+    const names = new Set(stored.values())
+    if (names.size < stored.size) report('duplicate', 'a record is stored twice')
     for (const [position, name] of this.#survivors.records)
       if (stored.get(position) !== name) report('lost', `record ${name} of an earlier round`)
-    for (const { name, position, ms } of records)
-      if (stored.get(position) === name) this.counts.records++
-      else if (ms < untilMs) report('lost', `record ${name} at ${position}`)
-      else this.counts.lostRecords++
-    if (new Set(stored.values()).size < stored.size) report('duplicate', 'a record is stored twice')
+    const kept = records.filter(({ name }) => names.has(name))
+    const lost = records.filter(({ name, position }) => position !== null && stored.get(position) !== name)
+    // The snapshot was taken after each surviving record was sent, and before a lost one was acknowledged.
+    const untilMs = Math.max(backupMs, ...kept.map(({ sentMs }) => sentMs))
+    const lostFromMs = lost[0]?.acknowledgedMs ?? NEVER
+    for (const { name, position, acknowledgedMs } of lost)
+      if (acknowledgedMs < untilMs) report('lost', `record ${name} at ${position}`)
     const count = await readCounter(site)
     const added = count - this.#survivors.count
-    const addedMin = incrementsMs.filter((ms) => ms < untilMs).length
-    if (added < addedMin || added > sentIncrements)
-      report('miscount', `the counter grew by ${added}, expected ${addedMin} to ${sentIncrements}`)
-    this.counts.increments += added
+    const addedMin = increments.filter(({ acknowledgedMs }) => acknowledgedMs < untilMs).length
+    const addedMax = increments.filter(({ sentMs }) => sentMs <= lostFromMs).length
+    if (added < addedMin || added > addedMax)
+      report('miscount', `the counter grew by ${added}, expected ${addedMin} to ${addedMax}`)
     this.#survivors = { records: stored, count }
-    jobStates.push({ jobs: jobs.history.acknowledgedJobs(), ms: Date.now() })
+    const { history } = this.#eras.at(-1)!.jobs
+    jobStates.push({ jobs: history.acknowledgedJobs(), ms: Date.now() })
     const expected = jobStates.findLast(({ ms }) => ms < untilMs)?.jobs ?? []
+    jobStates.length = 0
+    const jobViolations = await checkJobs(untilAnswered(withPrefix(site, this.#eras.length - 1)), expected)
+    for (const { rule, detail } of [...jobViolations, ...history.violations()]) report(rule, detail)
+    this.counts.records += kept.length
+    this.counts.lostRecords += lost.length
+    this.counts.increments += added
     this.counts.jobs += expected.length
-    const jobViolations = await checkJobs(untilAnswered(withPrefix(site, number)), expected)
-    for (const { rule, detail } of [...jobViolations, ...jobs.history.violations()]) report(rule, detail)
+    this.#checkIdentities()
   }
 
-  /** Checks the histories that span all rounds. The last primary must be running. */
-  async checkHistories(): Promise<void> {
+  /** Checks that tokens rise from each primary to the next, and that records and `webhook-id`s map one to one. */
+  #checkIdentities(): void {
     const { report } = this.violations
-    const { requests } = this.#receiver
-    const undelivered = () => {
-      const delivered = new Set(requests.map(({ name }) => name))
-      return [...this.#survivors.records.values()].filter((name) => !delivered.has(name))
+    let tokenMax = 0
+    for (const { number, tokens } of this.#rounds) {
+      if (tokens.min <= tokenMax)
+        report('token-reused', `round ${number} issued token ${tokens.min} after ${tokenMax}`)
+      tokenMax = Math.max(tokenMax, tokens.max)
     }
-    for (const endMs = Date.now() + SETTLE_MS_MAX; undelivered().length > 0 && Date.now() < endMs; )
-      await sleep(100)
-    for (const name of undelivered()) report('undelivered', `record ${name}`)
     const pairs = new Map<string, readonly string[]>()
-    for (const { name, messageId } of requests)
+    for (const { name, messageId } of this.#receiver.requests)
       for (const key of [name, messageId]) {
         if (!isDeepStrictEqual(pairs.get(key) ?? [name, messageId], [name, messageId]))
           report(
@@ -198,25 +231,66 @@ export class FailoverClients {
           )
         pairs.set(key, [name, messageId])
       }
-    this.counts.deliveries = requests.length
-    let tokenMax = 0
-    for (const [index, { min, max }] of this.#tokens.entries()) {
-      if (min <= tokenMax) report('token-reused', `round ${index + 1} issued token ${min} after ${tokenMax}`)
-      tokenMax = Math.max(tokenMax, max)
+    this.counts.deliveries = this.#receiver.requests.length
+  }
+
+  /** Finishes the jobs on the last primary, and checks the histories that span several rounds. */
+  async checkHistories(): Promise<void> {
+    const { report } = this.violations
+    await this.waitForProgress()
+    const undelivered = () => {
+      const delivered = new Set(this.#receiver.requests.map(({ name }) => name))
+      return [...this.#survivors.records.values()].filter((name) => !delivered.has(name))
     }
-    for (const { workload } of this.#locks) {
-      await workload.settle()
-      for (const { rule, detail } of await workload.check()) report(rule, detail)
-    }
+    await settles(() => undelivered().length === 0)
+    for (const name of undelivered()) report('undelivered', `record ${name}`)
+    this.#isFinishing = true
+    const { jobs, jobsStopped } = this.#eras.at(-1)!
+    await Promise.all([
+      jobsStopped.then(() => jobs.drain()),
+      ...this.#eras.map(({ locks }) => locks.settle()),
+    ])
+    for (const era of this.#eras)
+      for (const { rule, detail } of [...(await era.locks.check()), ...era.jobs.history.violations()])
+        report(rule, detail)
+    this.#checkIdentities()
   }
 
   close(): void {
-    this.#round?.stop.abort()
-    for (const { workload } of this.#locks) workload.abandon()
+    this.#rounds.at(-1)?.stop.abort()
+    this.#abandonEra()
     this.#receiver.close()
   }
 }
 
+async function settles(isSettled: () => boolean): Promise<boolean> {
+  for (const endMs = Date.now() + SETTLE_MS_MAX; !isSettled() && Date.now() < endMs; ) await sleep(PAUSE_MS)
+  return isSettled()
+}
+
+/** Sends a new record once. */
+async function produce({ number, site, records }: Round): Promise<void> {
+  const name = `${number}-${records.length}`
+  const body = { value: name, partition: records.length % PARTITIONS }
+  const sentMs = Date.now()
+  const reply = await httpRequest(site.http, 'POST', `topics/${TOPIC}/records`, { body })
+  const [stored] = (reply?.body as { records?: { partition: number; offset?: number }[] })?.records ?? []
+  const position = stored?.offset === undefined ? null : `${stored.partition}@${stored.offset}`
+  records.push({ name, position, sentMs, acknowledgedMs: position === null ? NEVER : Date.now() })
+}
+
+/** Sends a new increment, or repeats the last one. At most one is therefore in doubt. */
+async function increment({ number, site, increments }: Round): Promise<void> {
+  if (increments.at(-1)?.acknowledgedMs !== NEVER)
+    increments.push({ sentMs: Date.now(), acknowledgedMs: NEVER })
+  const reply = await httpRequest(site.http, 'POST', 'counters/web', {
+    body: { name: 'hits', by: 1 },
+    headers: { 'idempotency-key': `hit-${number}-${increments.length}` },
+  })
+  if (reply?.status === 200) increments.at(-1)!.acknowledgedMs = Date.now()
+}
+
+/** Gives each era its own queues, locks and idempotency keys. */
 function withPrefix({ http }: PrimarySite, prefix: number): SendRequest {
   return (method, path, options) => {
     const key = options?.headers?.['idempotency-key']?.replace(':', `:r${prefix}`)

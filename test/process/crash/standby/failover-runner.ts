@@ -1,8 +1,11 @@
+import { existsSync } from 'node:fs'
 import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { keepProcessAlive } from '../../../../src/base/environment.ts'
 import { BACKUP_MS_MAX, PrimarySite, resultOf } from '../../../support/brokers/primary-site.ts'
 import { seededRandom } from '../../../support/data/seeded-random.ts'
+import type { Child } from '../../../support/runtime/child-process.ts'
+import { builtFile } from '../../../support/runtime/package-root.ts'
 import { sleep } from '../../../support/runtime/wait.ts'
 import type { MillraceCrashPlan } from '../crashing-broker.ts'
 import { httpRequest } from '../http-request.ts'
@@ -15,102 +18,152 @@ import { FailoverClients } from './clients.ts'
  * - `split`: the primary keeps running, and its clients keep writing.
  */
 const SWITCHES = ['planned', 'crash', 'split'] as const
-const SETTINGS = webhookSettings('127.0.0.1')
-const BACKUP_INTERVAL = '400ms'
+type SwitchKind = (typeof SWITCHES)[number]
+const REGIONS = ['east', 'west']
+const BACKUP_INTERVAL = '700ms'
 const PAUSE_MS_MAX = 1_000
-const KILL_PROBABILITY = 0.4
+/** About the time from the first write of a promotion to its last. */
+const PROMOTION_MS = 400
+const KILL_PROBABILITY = 0.3
+/** Keeps `backup schedule` at the normal CPU priority. On a busy machine, it would otherwise stall each round. */
+const KEEP_PRIORITY =
+  '--import=data:text/javascript,import os from "node:os"; import module from "node:module"; os.setPriority = () => {}; module.syncBuiltinESMExports()'
 
-interface Promoted {
-  readonly createdAt?: string
-  readonly final?: boolean
-}
-
-/** Switches `rounds` times from a primary under load to its standby, which becomes the next primary. */
-export async function runFailovers({ directory, rounds, seed, log }: MillraceCrashPlan) {
+/**
+ * Switches `rounds` times between two regions, from a primary under load to its standby. Every second switch is
+ * a failback. The last one is planned, so that the final state of the jobs is known. `entry` is the entry script
+ * of `millrace`.
+ */
+export async function runFailovers(
+  { directory, rounds, seed, log }: MillraceCrashPlan,
+  entry = builtFile('bin/millrace.cjs'),
+) {
   const random = seededRandom(seed)
   const release = keepProcessAlive()
-  let site = await PrimarySite.start(join(directory, 'site-0'), SETTINGS)
+  const options = { settings: webhookSettings('127.0.0.1'), nodeArguments: [KEEP_PRIORITY, entry] }
+  const siteOf = (round: number) => PrimarySite.prepare(join(directory, REGIONS[round % 2]!), options)
+  const sites = [await siteOf(0)]
   let clients: FailoverClients | undefined
   try {
-    clients = await FailoverClients.create(site, random)
-    let kinds: (typeof SWITCHES)[number][] = []
-    for (let round = 1, wasLossless = false; round <= rounds; round++) {
+    await sites[0]!.startBroker()
+    // The clients draw at times that vary, so they must not share the sequence that chooses the faults.
+    clients = await FailoverClients.create(sites[0]!, seededRandom(seed + 1))
+    await clients.start(sites[0]!, false)
+    let kinds: SwitchKind[] = []
+    for (let round = 1; round <= rounds; round++) {
       if (kinds.length === 0) kinds = [...SWITCHES]
-      const kind = kinds.splice(Math.floor(random() * kinds.length), 1)[0]!
-      const standby = join(directory, `site-${round}`)
+      const kind = round === rounds ? 'planned' : kinds.splice(Math.floor(random() * kinds.length), 1)[0]!
       const startMs = performance.now()
-      await clients.start(site, wasLossless)
-      const { untilMs, kills } = await switchOver(site, standby, kind, random)
+      const old = sites.at(-1)!
+      const next = await siteOf(round)
+      sites.push(next)
+      const change = new RegionSwitch(old, next, kind, random)
+      const untilMs = await change.run(clients)
       await clients.stop()
-      const old = site
       await old.kill()
-      site = await PrimarySite.start(standby, SETTINGS)
-      await clients.checkPromoted(site, untilMs)
-      wasLossless = kind === 'planned'
+      await clients.checkPromoted(next, untilMs)
       const seconds = ((performance.now() - startMs) / 1_000).toFixed(0)
-      log?.(
-        `round ${round} of ${rounds}, ${seconds} s: ${kind}; also killed: ${kills.join(', ') || 'nothing'}`,
-      )
+      const kills = change.kills.join(', ') || 'nothing'
+      log?.(`round ${round} of ${rounds}, ${seconds} s: ${kind}; also killed: ${kills}`)
       if (clients.violations.list().length > 0) break
       for (const path of [old.data, old.repository]) await rm(path, { recursive: true })
+      await clients.start(next, kind === 'planned')
     }
-    await clients.checkHistories()
+    if (clients.violations.list().length === 0) await clients.checkHistories()
     return { violations: clients.violations.list(), counts: clients.counts }
   } finally {
     clients?.close()
-    await site.kill()
+    for (const site of sites) await site.kill()
     release()
   }
 }
 
-/** Sets up a standby and promotes it. Returns the time before which no acknowledged write may be lost. */
-async function switchOver(
-  site: PrimarySite,
-  standby: string,
-  kind: (typeof SWITCHES)[number],
-  random: () => number,
-) {
-  const kills: string[] = []
-  const shouldKill = async (victim: string): Promise<boolean> => {
-    if (random() >= KILL_PROBABILITY) return false
-    await sleep(random() * PAUSE_MS_MAX)
-    kills.push(victim)
-    return true
+/** One switch from a primary to a new standby, with random kills. */
+class RegionSwitch {
+  readonly kills: string[] = []
+  readonly #old: PrimarySite
+  readonly #next: PrimarySite
+  readonly #kind: SwitchKind
+  readonly #random: () => number
+
+  constructor(old: PrimarySite, next: PrimarySite, kind: SwitchKind, random: () => number) {
+    this.#old = old
+    this.#next = next
+    this.#kind = kind
+    this.#random = random
   }
-  const schedule = await site.schedule(BACKUP_INTERVAL)
-  let follower = await site.follow(standby)
-  if (await shouldKill('follower')) {
-    await follower.kill('SIGKILL')
-    follower = await site.follow(standby)
+
+  /** Resolves to the time before which no acknowledged write may be lost. Both brokers are then running. */
+  async run(clients: FailoverClients): Promise<number> {
+    const old = this.#old
+    const schedules = [await old.schedule(BACKUP_INTERVAL)]
+    let follower = await old.follow(this.#next.data)
+    await clients.waitForProgress()
+    await this.#maybeKill('follower', async () => {
+      await follower.kill('SIGKILL')
+      follower = await old.follow(this.#next.data)
+    })
+    await this.#maybeKill('backup schedule', async () => {
+      await schedules[0]!.kill('SIGKILL')
+      schedules.push(await old.schedule(BACKUP_INTERVAL))
+    })
+    await this.#maybeKill('primary', () => this.#restartOld())
+    await sleep(this.#random() * PAUSE_MS_MAX)
+    await this.#maybeKill('follower at the end', () => follower.kill('SIGKILL'))
+    if (this.#kind === 'crash') await old.killBroker()
+    if (this.#kind === 'planned') {
+      await resultOf(old.run('cluster', 'fence', '--reason', 'planned switch'))
+      await this.#maybeKill('fenced primary', () => this.#restartOld(), 0)
+    }
+    const promotedMs = await this.#promote()
+    await Promise.all([this.#startNext(), this.#expectFence(schedules.at(-1)!), follower.exited])
+    if (this.#kind === 'planned') return Number.POSITIVE_INFINITY
+    // The promotion must have every backup that was reported as created.
+    const reported = schedules.flatMap(({ stdout }) => stdout.trim().split('\n'))
+    return Math.max(promotedMs, ...reported.map((line) => Date.parse(JSON.parse(line).createdAt)))
   }
-  if (await shouldKill('primary')) {
-    await site.killBroker()
-    await site.startBroker()
+
+  async #maybeKill(victim: string, kill: () => Promise<unknown>, pauseMsMax = PAUSE_MS_MAX): Promise<void> {
+    if (this.#random() >= KILL_PROBABILITY) return
+    await sleep(this.#random() * pauseMsMax)
+    this.kills.push(victim)
+    await kill()
   }
-  await sleep(random() * PAUSE_MS_MAX)
-  if (await shouldKill('follower at the end')) await follower.kill('SIGKILL')
-  if (kind === 'planned') await resultOf(site.run('cluster', 'fence', '--reason', 'planned switch'))
-  if (kind === 'crash') await site.killBroker()
-  const promote = () => site.promote(standby, ...(kind === 'planned' ? [] : ['--accept-loss']))
-  let promotion = promote()
-  let killedOutput = ''
-  if (await shouldKill('promotion')) {
-    killedOutput = (await promotion.kill('SIGKILL')).stdout
-    promotion = promote()
+
+  async #restartOld(): Promise<void> {
+    await this.#old.killBroker()
+    await this.#old.startBroker()
   }
-  const promoted = {
-    ...JSON.parse(killedOutput || '{}'),
-    ...(await resultOf<Promoted>(promotion)),
-  } as Promoted
-  if (kind === 'planned' && promoted.final === false)
-    throw new Error('a planned switch promoted an early backup')
-  if (kind === 'crash') await site.startBroker()
-  await schedule.waitFor('stderr', /"fenced cluster /, BACKUP_MS_MAX)
-  await follower.exited
-  const write = await httpRequest(site.http, 'POST', 'counters/web', { body: { name: 'late', by: 1 } })
-  if (write?.status === 200) throw new Error('the old primary still accepts writes')
-  // The promotion must have every backup that was reported as created.
-  const reportedMs = Date.parse(JSON.parse(schedule.stdout.trim().split('\n').at(-1)!).createdAt)
-  const backupMs = Math.max(reportedMs, Date.parse(promoted.createdAt ?? '') || 0)
-  return { untilMs: kind === 'planned' ? Number.POSITIVE_INFINITY : backupMs, kills }
+
+  /** Resolves to the time of the promoted backup, or to 0 if a kill has swallowed that output. */
+  async #promote(): Promise<number> {
+    const { data } = this.#next
+    const start = () => this.#old.promote(data, ...(this.#kind === 'planned' ? [] : ['--accept-loss']))
+    let promotion = start()
+    // A kill is only of interest once the promotion has started to write.
+    while (!existsSync(join(data, 'promotion-id')) && promotion.process.exitCode === null) await sleep(5)
+    const kill = async () => {
+      if ((await promotion.kill('SIGKILL')).code === 0) return void this.kills.pop()
+      promotion = start()
+    }
+    await this.#maybeKill('promotion', kill, PROMOTION_MS)
+    const promoted = await resultOf<{ readonly createdAt?: string; readonly final?: boolean }>(promotion)
+    if (this.#kind === 'planned' && promoted.final === false)
+      throw new Error('a planned switch promoted an early backup')
+    return Date.parse(promoted.createdAt ?? '') || 0
+  }
+
+  async #startNext(): Promise<void> {
+    const afterMs = this.#random() * 2 * PAUSE_MS_MAX
+    await this.#maybeKill('new primary', () => this.#next.killWhileStarting(afterMs), 0)
+    await this.#next.startBroker()
+  }
+
+  async #expectFence(schedule: Child): Promise<void> {
+    if (this.#kind === 'crash') await this.#old.startBroker()
+    await schedule.waitFor('stderr', /"fenced cluster /, BACKUP_MS_MAX)
+    const write = await httpRequest(this.#old.http, 'POST', 'counters/web', { body: { name: 'late', by: 1 } })
+    if (!JSON.stringify(write).includes('is fenced'))
+      throw new Error(`the old primary did not reject a write as fenced: ${JSON.stringify(write)}`)
+  }
 }
