@@ -19,6 +19,7 @@ import { startBroker } from '../../support/brokers/broker-process.ts'
 import { MemoryCluster } from '../../support/brokers/memory-cluster.ts'
 import { createTopics } from '../../support/clients/kafka-request-helpers.ts'
 import { DelayTopicFixture } from '../../support/fixtures/delay-topic-fixture.ts'
+import { builtFile } from '../../support/runtime/package-root.ts'
 
 const BROKER_RESOURCE = 4
 
@@ -50,6 +51,18 @@ it('an idle broker loads no service code, and no command other than start', asyn
     ...machines,
     'addStartCommand',
   ])
+})
+
+it('a broker without links loads no code that runs a link or a standby, even with its HTTP routes', async () => {
+  const classes = ['Mirrors', 'LinkController', 'LinkSync', 'LinkedServices', 'Repository', 'Restore']
+  const classesIn = (code: string) =>
+    classes.filter((name) => new RegExp(`\\b${name}\\d*\\s*=\\s*class\\b`).test(code))
+  const bundle = builtFile('bundle')
+  const files = readdirSync(bundle).filter((name) => name.endsWith('.js'))
+  expect(classesIn(files.map((name) => readFileSync(join(bundle, name), 'utf8')).join())).toEqual(classes)
+  const code = await loadedCode({ 'peer.listener': '127.0.0.1:0', 'http.listener': '127.0.0.1:0' })
+  expect(code).toContain('function linkRoutes')
+  expect(classesIn(code)).toEqual([])
 })
 
 it('a service fails to load if its metrics are missing from the manifest', async () => {

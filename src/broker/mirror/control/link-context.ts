@@ -68,6 +68,10 @@ export function linkError(type: LinkProblem['type'], name: string, message: stri
   return { severity: 'error', type, name: sanitize(name), message: sanitize(message) }
 }
 
+export function isError({ severity }: LinkProblem): boolean {
+  return severity === 'error'
+}
+
 export function linkWarning(type: LinkProblem['type'], name: string, message: string): LinkProblem {
   return { ...linkError(type, name, message), severity: 'warning' }
 }

@@ -10,6 +10,7 @@ import { checkLink } from './link-check.ts'
 import {
   changeMirrors,
   formatProblems,
+  isError,
   type LinkContext,
   LinkError,
   type LinkProblem,
@@ -317,10 +318,6 @@ export class LinkController {
       await sleep(context.environment, SEAL_POLL_MS)
     }
   }
-}
-
-export function isError({ severity }: LinkProblem): boolean {
-  return severity === 'error'
 }
 
 function worstOf(problems: readonly LinkProblem[], count = REPORTED_PROBLEMS_MAX): readonly LinkProblem[] {

@@ -9,8 +9,7 @@ import type { Link } from '../../../model/broker/link.ts'
 import { linkOf } from '../../metadata/links.ts'
 import type { LazyLinkControl } from './lazy-link-control.ts'
 import type { LinkClient } from './link-client.ts'
-import { LinkError, type LinkProblem, mirrorTopicsOf } from './link-context.ts'
-import { isError } from './link-controller.ts'
+import { isError, LinkError, type LinkProblem, mirrorTopicsOf } from './link-context.ts'
 import { linkFromDefinition } from './link-definition.ts'
 import {
   CHECK_SCHEMA,

@@ -5,6 +5,7 @@ import type { PermissionCheck } from '../../../model/security/permissions.ts'
 import { isWriteFenced } from '../../metadata/write-fence.ts'
 import type { LinkClient } from './link-client.ts'
 import {
+  isError,
   type LinkContext,
   LinkError,
   type LinkProblem,
@@ -15,7 +16,6 @@ import {
   partitionStatusOf,
   sanitize,
 } from './link-context.ts'
-import { isError } from './link-controller.ts'
 import { PARTITION_STATES } from './link-schemas.ts'
 
 interface Lag {
