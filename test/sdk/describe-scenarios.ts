@@ -12,7 +12,7 @@ import { FAILOVER_SCENARIOS } from './scenarios/failover.ts'
 import { LOCK_SCENARIOS } from './scenarios/locks.ts'
 import { MIDDLEWARE_SCENARIOS } from './scenarios/middleware.ts'
 import { ROUTING_SCENARIOS } from './scenarios/routing.ts'
-import type { Fixture, Scenarios } from './scenarios/scenario.ts'
+import { type Fixture, PATIENT_MS, type Scenarios } from './scenarios/scenario.ts'
 import { SECURITY_SCENARIOS } from './scenarios/security.ts'
 import { SERVICE_SCENARIOS } from './scenarios/services.ts'
 import { TRANSPORT_SCENARIOS } from './scenarios/transport.ts'
@@ -36,7 +36,9 @@ export function describeScenarios(...variants: readonly Variant[]): void {
 
   async function createFixture(variant: Variant, defer: Fixture['defer']): Promise<Fixture> {
     const connect = async (options: Fields) => {
-      const client = await drivers.get(variant)!.connect({ urls: [broker.url], ...options })
+      const client = await drivers
+        .get(variant)!
+        .connect({ urls: [broker.url], check_timeout_ms: PATIENT_MS, ...options })
       defer(() => client.call('close'))
       return client
     }
@@ -87,7 +89,6 @@ function describeGroups(
           it(`${variant.title}: ${behaviour}`, {
             concurrent,
             sequential: !concurrent,
-            timeout: 120_000,
           }, async ({ onTestFinished }) => {
             await scenario(
               await createFixture(variant, (cleanUp) => onTestFinished(async () => void (await cleanUp()))),
@@ -95,7 +96,6 @@ function describeGroups(
           })
     }
 
-  // Limit checks time out after 1 s, so they must not compete with other scenarios for the CPU.
   describe('services', define(SERVICE_SCENARIOS))
   describe('middleware', define(MIDDLEWARE_SCENARIOS))
   // The variants of an SDK share one transport.

@@ -30,6 +30,7 @@ export class FaultProxy {
   readonly #lastingFaults = new Map<RegExp, Fault>()
   readonly #server
   #url = ''
+  #released: Promise<unknown> | undefined
 
   private constructor(pem?: Buffer) {
     this.#server = pem === undefined ? createServer() : createTlsServer({ key: pem, cert: pem })
@@ -61,6 +62,11 @@ export class FaultProxy {
     this.#lastingFaults.set(pattern, fault)
   }
 
+  /** Delays new requests until `released` settles. */
+  holdUntil(released: Promise<unknown>): void {
+    this.#released = released
+  }
+
   /** Returns the number of requests so far whose text matches. */
   count(pattern: RegExp): number {
     return this.requests.filter(({ text }) => pattern.test(text)).length
@@ -82,6 +88,7 @@ export class FaultProxy {
     const received: ProxiedRequest = { text, idempotencyKey, authorization, receivedAtMs: performance.now() }
     this.requests.push(received)
     const fault = this.#takeFault(text)
+    if (this.#released !== undefined) await this.#released
     if (fault === 'hang') return
     if (fault === 'disconnect') return void outgoing.destroy()
     if (typeof fault === 'object') return void outgoing.writeHead(fault.status, fault.headers).end(fault.body)

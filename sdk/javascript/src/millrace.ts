@@ -40,6 +40,7 @@ export class Millrace<Types extends QueueTypes<Types> = UntypedQueues> {
       'tls',
       'requestTimeoutMs',
       'retryTimeoutMs',
+      'checkTimeoutMs',
       'routing',
     ])
     const transport = new Transport(settings, runtime)

@@ -47,7 +47,7 @@ def flask_app(client: Millrace, **options: Any) -> Any:
 
 @pytest.fixture(params=[flask_app, django_app])
 def serve(request: pytest.FixtureRequest, broker: FakeBroker) -> Iterator[Serve]:
-    with Millrace("http://a") as client:
+    with Millrace("http://a", check_timeout=60) as client:
         yield lambda **options: Client(request.param(client, **options))
 
 

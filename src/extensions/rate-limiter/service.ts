@@ -31,6 +31,7 @@ export const rateLimiterService = defineService<
   codec: messagePackCodec(),
   createMachine: (_timerQueue, tokenFloor, { state }, _timeline, shard) =>
     new LimiterMachine(state, shard, tokenFloor),
+  isBackground: ({ kind }) => kind === 'sync-usage',
   startWorker: ({ partitioning }, { environment }, port) =>
     new DefinitionCopier(partitioning, port, environment),
   endpoints: (port) => {

@@ -120,6 +120,8 @@ interface ServiceCode<Command, Event, Reply, Query, Machine = ServiceMachine<Com
    * cancel. It runs if the broker that forwarded `command` disconnects before the reply.
    */
   cancellationOf?(command: Command): Command | null
+  /** Returns whether a broker sends `command` for itself. Such a command never marks a response as forwarded. */
+  isBackground?(command: Command): boolean
   /**
    * Resolves to the range of a lock's valid fencing tokens, or to null if that is currently unknown. Only the
    * lock service implements this method.
@@ -493,6 +495,7 @@ function createService<Command, Event, Reply, Query>(
         },
         createMachine: (...args) => code().createMachine(...args),
         cancellationOf: (command) => code().cancellationOf?.(command) ?? null,
+        isBackground: (command) => code().isBackground?.(command) ?? false,
         startWorker: (machine, context) => code().startWorker?.(machine, context, port),
       })
       port.attach(router, dependencies)

@@ -197,6 +197,7 @@ final class Driver {
         .ifPresent(file -> builder.clientCertificate(Path.of(file), Path.of(text("key_file"))));
     duration("request_timeout_ms").ifPresent(builder::requestTimeout);
     duration("retry_timeout_ms").ifPresent(builder::retryTimeout);
+    duration("check_timeout_ms").ifPresent(builder::checkTimeout);
     optional("routing").map(Boolean::valueOf).ifPresent(builder::routing);
     CLIENTS.put(number("id"), builder.build());
   }

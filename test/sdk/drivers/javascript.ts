@@ -97,6 +97,7 @@ const OPERATIONS: Record<string, (client: Millrace, request: Request) => unknown
       routing: request.routing,
       requestTimeoutMs: request.request_timeout_ms,
       retryTimeoutMs: request.retry_timeout_ms,
+      checkTimeoutMs: request.check_timeout_ms,
     }
     clients.set(id, new Millrace({ url, token, username, password, tls: { ca, cert, key }, ...settings }))
   },

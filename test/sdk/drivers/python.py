@@ -23,6 +23,7 @@ IS_SYNC = sys.argv[1] == "sync"
 DURATIONS = {
     "request_timeout_ms": "request_timeout",
     "retry_timeout_ms": "retry_timeout",
+    "check_timeout_ms": "check_timeout",
     "stop_timeout_ms": "stop_timeout",
     "delay_ms": "delay",
     "timeout_ms": "timeout",

@@ -2,6 +2,8 @@ import { expect } from 'vitest'
 import type { Client, Fields } from '../driver.ts'
 import { DEAD_URLS, eventually, HOUR_MS, type Scenarios } from './scenario.ts'
 
+const DEFAULT_CHECK_TIMEOUT = { check_timeout_ms: undefined }
+
 /** Starts a web server behind the middleware. `get` sends a request with the header `x-user`. */
 async function serve(client: Client, options: Fields) {
   const server = client.start('serve', options)
@@ -61,6 +63,7 @@ export const MIDDLEWARE_SCENARIOS: Scenarios = {
     const { client, proxy } = await connectViaProxy({
       request_timeout_ms: HOUR_MS,
       retry_timeout_ms: HOUR_MS,
+      ...DEFAULT_CHECK_TIMEOUT,
     })
     await client.call('limits.set', { name, limit: 1, window_ms: HOUR_MS })
     const { server, statusOf } = await serve(client, { limit: name })
@@ -73,7 +76,7 @@ export const MIDDLEWARE_SCENARIOS: Scenarios = {
   },
 
   async 'fails closed with 503'({ connect, name }) {
-    const { server, statusOf } = await serve(await connect({ urls: DEAD_URLS }), {
+    const { server, statusOf } = await serve(await connect({ urls: DEAD_URLS, ...DEFAULT_CHECK_TIMEOUT }), {
       limit: name,
       fail_closed: true,
     })

@@ -3,11 +3,12 @@ import { expect } from 'vitest'
 import type { RoutingMap } from '../../../sdk/javascript/src/generated/paths.ts'
 import type { Client, Fields } from '../driver.ts'
 import { FaultProxy } from '../fault-proxy.ts'
-import { DEAD_URLS, eventually, type Fixture, HOUR_MS, type Scenarios } from './scenario.ts'
+import { DEAD_URLS, eventually, type Fixture, HOUR_MS, PATIENT_MS, type Scenarios } from './scenario.ts'
 
 const MAP_REQUEST = /^GET \/v1\/routing $/
 const PROBE = /^GET \/v1\/routing\/instance $/
 const CALL = /^\w+ \/v1\/(?!routing)/
+const ROUTED_CALL = /^\w+ \/v1\/(limit-checks|counters|locks|queues)/
 const ROUNDS_MAX = 2_000
 /** Consecutive digits have consecutive hashes, so these keys are in four partitions. */
 const KEYS = ['0', '1', '2', '3']
@@ -97,16 +98,22 @@ const countOf = (proxies: readonly FaultProxy[], pattern: RegExp) =>
 const takeForwarded = (proxies: readonly FaultProxy[]) =>
   proxies.flatMap(({ requests }) => requests.splice(0)).filter(({ wasForwarded }) => wasForwarded)
 
-/** Repeats calls until none is forwarded. A broker forwards its first check in a domain, to learn the limits. */
-function untilNotForwarded(leaders: readonly FaultProxy[], round: () => Promise<void>): Promise<void> {
-  return repeatUntil(() => round().then(() => takeForwarded(leaders).length === 0))
+/**
+ * Repeats calls until a round of them bypasses `entry`, and no broker forwards any. A broker forwards its first
+ * check in a domain, to learn the limits.
+ */
+async function untilDirect(setup: Awaited<ReturnType<typeof connectToCluster>>) {
+  await repeatUntil(() => untilRouted(setup).then(() => takeForwarded(setup.leaders).length === 0))
 }
 
 export const ROUTING_SCENARIOS: Scenarios = {
   async 'replaces a stale map, and then sends batches that no broker forwards'(fixture) {
     const { name } = fixture
-    const setup = await connectToCluster(fixture, { unit: 'key' })
-    const { client, entry, leaders, map, advertise, useServices } = setup
+    const setup = await connectToCluster(fixture, {
+      unit: 'key',
+      options: { request_timeout_ms: PATIENT_MS },
+    })
+    const { client, entry, leaders, map, advertise } = setup
     const rotated = Object.entries(map.services).map(([service, ids]) => [
       service,
       ids.map((id) => (id! % leaders.length) + 1),
@@ -116,35 +123,40 @@ export const ROUTING_SCENARIOS: Scenarios = {
     expect(takeForwarded(leaders)).not.toEqual([])
 
     advertise(urlsOf(leaders))
-    await untilNotForwarded(leaders, useServices)
-    const keys = Array.from({ length: 200 }, (_, index) => `burst-${index}`)
+    await untilDirect(setup)
+    const entryCallCount = entry.count(ROUTED_CALL)
+    const keys = Array.from({ length: 100 }, (_, index) => `burst-${index}`)
+    /** The leaders wait for a later call through `entry`, so most of these calls find a request in flight. */
+    const burst = (call: (key: string, index: number) => Promise<unknown>) => {
+      const results = Promise.all(keys.map(call))
+      const laterCall = client.call('limits.get', { name })
+      for (const leader of leaders) leader.holdUntil(laterCall)
+      return results
+    }
     const increment = (key: string, by: number) =>
       client.call('counters.increment', { namespace: name, name: key, by: String(by) })
-    const worker = client.start('jobs.work', { queue: name })
-    let roundCount = 0
-    // A round can fail on a busy machine, where a check times out or is sent again through `entry`.
-    await repeatUntil(async () => {
-      const entryCallCount = entry.count(CALL)
-      roundCount++
-      const values = await Promise.all(keys.map(increment))
-      expect(values).toEqual(keys.map((_, index) => String(index * roundCount)))
-      const checks = await Promise.allSettled(keys.map((key) => client.call('limits.check', { name, key })))
-      await client.enqueue(name)
-      await client.finish(await worker.next('started'))
-      const isBatched = [/counters/, /limit-checks/].every((path) => countOf(leaders, path) < keys.length)
-      const hasReported = countOf(leaders, /\/reports/) > 0
-      const isDirect = takeForwarded(leaders).length === 0 && entry.count(CALL) === entryCallCount
-      return checks.every(({ status }) => status === 'fulfilled') && isBatched && hasReported && isDirect
-    })
+    expect(await burst(increment)).toEqual(keys.map((_, index) => String(index)))
+    expect(await burst((key) => client.call('limits.check', { name, key }))).toMatchObject(
+      keys.map(() => ({ allowed: true })),
+    )
+    for (const path of [/counters/, /limit-checks/]) expect(countOf(leaders, path)).toBeLessThan(keys.length)
+
+    await client.finish(await client.start('jobs.work', { queue: name }).next('started'))
+    await eventually(() =>
+      expect(leaders.flatMap(({ requests }) => requests)).toContainEqual(
+        expect.objectContaining({ text: expect.stringContaining('/reports'), wasForwarded: false }),
+      ),
+    )
+    expect(takeForwarded(leaders)).toEqual([])
+    expect(entry.count(ROUTED_CALL)).toBe(entryCallCount)
   },
 
   async 'falls back to its URL if a leader fails, and applies a change once'(fixture) {
     const { name } = fixture
     const setup = await connectToCluster(fixture)
-    const { client, entry, leaders, advertise, useServices } = setup
+    const { client, entry, leaders, advertise } = setup
     advertise(urlsOf(leaders))
-    await untilRouted(setup)
-    await untilNotForwarded(leaders, useServices)
+    await untilDirect(setup)
     for (const leader of leaders) {
       leader.failOnce(/limit-checks/, 'hang')
       leader.failOnce(/^POST \/v1\/counters/, 'drop-response')

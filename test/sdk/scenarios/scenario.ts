@@ -11,7 +11,7 @@ export interface Fixture {
   readonly secureBroker: SecureBroker
   /** Only for the routing and failover scenarios, which run one at a time. */
   readonly sharedCluster: SharedCluster
-  /** A client of `broker` with the default options. */
+  /** A client of `broker` with the default options, except that its check timeout is `PATIENT_MS`. */
   readonly client: Client
   /** Creates another client. `urls` defaults to `broker`. */
   connect(options: Fields): Promise<Client>
@@ -28,6 +28,9 @@ export type Scenarios = Readonly<Record<string, (fixture: Fixture) => Promise<vo
 
 /** A lease that is short enough to wait for, and long enough to renew on a busy machine. */
 export const LEASE_MS = 4_000
+
+/** A timeout that a working broker meets even on a busy machine. */
+export const PATIENT_MS = 60_000
 
 /** Longer than any test runs. */
 export const HOUR_MS = 3_600_000

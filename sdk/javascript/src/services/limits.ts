@@ -41,14 +41,15 @@ interface EncodedCheck {
   readonly key: string | undefined
 }
 
-const POLICY = { resend: 'as-is', isUrgent: true, attemptTimeoutMs: 1_000, retryTimeoutMs: 1_000 } as const
+const POLICY = { resend: 'as-is', isUrgent: true } as const
 
 /**
  * Returns a batcher of rate limit checks, keyed by domain. Checks have no Idempotency-Key, which would cost a
  * disk write, so a check that is sent again can count twice.
  */
 function checkBatcher(transport: Transport, headers?: 'ratelimit'): Batcher<BatchCheckResult, EncodedCheck> {
-  const { runtime, router } = transport
+  const { runtime, router, checkTimeoutMs } = transport
+  const timeouts = { attemptTimeoutMs: checkTimeoutMs, retryTimeoutMs: checkTimeoutMs }
   const routeOf = (domain: string, { key }: EncodedCheck) => router.routeOfCheck(domain, key)
   return new Batcher({
     runtime,
@@ -57,7 +58,7 @@ function checkBatcher(transport: Transport, headers?: 'ratelimit'): Batcher<Batc
     queuedMax: 100_000,
     async send(domain, body, checks) {
       const query = { domain, headers }
-      const policy = { ...POLICY, route: routeOf(domain, checks[0]!) }
+      const policy = { ...POLICY, ...timeouts, route: routeOf(domain, checks[0]!) }
       const response = await transport.call('post', '/v1/limit-checks', { query, body }, policy)
       return (response as BatchCheckResponse).results
     },
@@ -137,7 +138,7 @@ export class Limits {
   /**
    * Consumes quota for a key of up to 256 characters. If too little is left, the result has `allowed: false`.
    * Concurrent checks share a request.
-   * @throws UnavailableError if no broker responds within 1 s
+   * @throws UnavailableError if no broker responds within `checkTimeoutMs`
    */
   check(name: string, key = '', options: CheckOptions = {}): Promise<LimitCheckResult> {
     return this.#check(name, key, undefined, options)

@@ -18,6 +18,8 @@ export interface MillraceOptions {
   readonly requestTimeoutMs?: number | undefined
   /** How long a call keeps retrying before it throws `UnavailableError`. Default: 15 s. */
   readonly retryTimeoutMs?: number | undefined
+  /** How long a rate limit check may take, including its retries. Default: 1 s. */
+  readonly checkTimeoutMs?: number | undefined
   /** Whether calls go directly to the leader of their partition. If false, only `url` is used. Default: true. */
   readonly routing?: boolean | undefined
 }

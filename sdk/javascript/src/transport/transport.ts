@@ -91,6 +91,7 @@ export class Transport {
   /** One function for each running worker and election, which stops it before the client closes. */
   readonly stoppers = new Set<() => Promise<void>>()
   readonly router: Router
+  readonly checkTimeoutMs: number
   readonly #isRouting: boolean
   readonly #endpoints: readonly Endpoint[]
   readonly #interpret: Interpreter<object>
@@ -128,6 +129,7 @@ export class Transport {
     })
     this.#requestTimeoutMs = validInteger('requestTimeoutMs', options.requestTimeoutMs ?? 5_000, 1)
     this.#retryTimeoutMs = validInteger('retryTimeoutMs', options.retryTimeoutMs ?? 15_000, 0)
+    this.checkTimeoutMs = validInteger('checkTimeoutMs', options.checkTimeoutMs ?? 1_000, 1)
     setMaxListeners(0, this.closed)
   }
 

@@ -28,6 +28,8 @@ class ClientOptions(TypedDict, total=False):
     """The timeout of one attempt, in seconds. Default: 5."""
     retry_timeout: float
     """How long to retry a call, in seconds. Default: 15."""
+    check_timeout: float
+    """How long a rate limit check may take, including its retries, in seconds. Default: 1."""
     routing: bool
     """Whether calls go directly to the leader of their partition. Default: True."""
 

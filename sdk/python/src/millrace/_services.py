@@ -53,8 +53,6 @@ from .settings import (
     WebhookSettings,
 )
 
-# An idempotency key would make each check wait for a disk write, so a retried check can count twice.
-_CHECK_POLICY = Policy("freely", "checks", attempt_timeout=1, retry_timeout=1)
 _WEBHOOK_TIMEOUT_SECONDS_MAX = 30
 _TENANT = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]{0,199}")
 
@@ -140,7 +138,7 @@ class AsyncLimits(Service):
     ) -> LimitCheck:
         """Consumes `cost` units of a key's quota if available. A rejection is a result, not an error.
 
-        Raises `NotFoundError` for an unknown limit, and `UnavailableError` after 1 s without a response.
+        Raises `NotFoundError` for an unknown limit, and `UnavailableError` after `check_timeout`.
         """
         result = await self._submit(domain, present(name=name, key=key, cost=cost, priority=priority))
         return decode(LimitCheck, {"headers": {}, **result})
@@ -195,10 +193,11 @@ class AsyncLimits(Service):
     async def _submit(self, domain: str | None, check: JsonObject) -> JsonObject:
         target = path("/v1/limit-checks", domain=domain, headers="ratelimit")
         route = self._transport.router.route_of_check(str(domain or "default"), check.get("key", ""))
+        policy = self._transport.check_policy
 
         async def send(checks: list[JsonObject]) -> list[JsonObject]:
             # Only the response to a batch distinguishes `on_error: deny` from an unavailable broker.
-            return [*(await self._call("POST", target, checks, _CHECK_POLICY, route)).get("results", ())]
+            return [*(await self._call("POST", target, checks, policy, route)).get("results", ())]
 
         match await self._batched(route, target, check, send):
             case {"allowed": _} as result:

@@ -47,6 +47,13 @@ class Transport:
         self._retry_timeout = options.get("retry_timeout", 15)
         if not (self._request_timeout > 0 and self._retry_timeout >= 0):
             raise InvalidRequestError("request_timeout must be positive, and retry_timeout at least 0")
+        check_timeout = options.get("check_timeout", 1)
+        if not check_timeout > 0:
+            raise InvalidRequestError("check_timeout must be positive")
+        # An idempotency key would make each check wait for a disk write, so a retried check can count twice.
+        self.check_policy = Policy(
+            "freely", "checks", attempt_timeout=check_timeout, retry_timeout=check_timeout
+        )
         self._current = 0
         self._causes: dict[str, str] = {}
         self._responded_at = -math.inf

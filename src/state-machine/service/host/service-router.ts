@@ -47,6 +47,8 @@ export interface ServiceRouterOptions<Command, Event, Reply, Query>
    * there is nothing to cancel.
    */
   readonly cancellationOf?: ((command: Command) => Command | null) | undefined
+  /** Returns whether `forwardedCount` ignores a command. */
+  readonly isBackground?: (command: Command) => boolean
   /** Looks up a lock's valid fencing tokens. Omitted if there is no lock service. */
   readonly lockTokensOf?: LockTokenLookup
   /** The service's memory budget. Default: unlimited. */
@@ -145,7 +147,7 @@ export class ServiceRouter<Command, Event, Reply, Query = never> {
     if (idempotency !== undefined)
       adapterCommand.idempotency = { ...idempotency, key: `${idempotency.key}\n${key}` }
     if (fence !== undefined) adapterCommand.fence = await this.#resolveFence(fence)
-    this.#countIfForwarded(key)
+    if (!this.#options.isBackground?.(command)) this.#countIfForwarded(key)
     const reply = await this.partitions.submit(key, adapterCommand, null, queueOf(key, principal))
     if (isIdempotencyRejection(reply)) throw new ProblemError(idempotencyProblem(reply))
     if (fence !== undefined && isFenceRejection(reply)) throw new ProblemError(fenceProblem(reply))

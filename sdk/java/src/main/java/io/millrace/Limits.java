@@ -18,8 +18,6 @@ public final class Limits {
     KEY
   }
 
-  private static final Duration CHECK_TIMEOUT = Duration.ofSeconds(1);
-
   private final Transport transport;
   private final String domain;
 
@@ -83,7 +81,7 @@ public final class Limits {
   /**
    * Uses one unit of a key's quota, if the limit allows it. A denial is a result, not an exception.
    *
-   * @throws UnavailableException if no broker responded within 1 s
+   * @throws UnavailableException if no broker responded within the check timeout
    */
   public LimitResult check(String name, String key) {
     return check(name, key, 1);
@@ -93,7 +91,7 @@ public final class Limits {
    * Uses {@code cost} units of a key's quota, if the limit allows it. A cost of 0 reads the quota.
    *
    * @param key what to limit by, such as a user ID, of up to 256 characters
-   * @throws UnavailableException if no broker responded within 1 s
+   * @throws UnavailableException if no broker responded within the check timeout
    */
   public LimitResult check(String name, String key, int cost) {
     JsonNode result = resultOf(Map.of("name", name, "key", key, "cost", cost));
@@ -109,7 +107,7 @@ public final class Limits {
    * Uses {@code cost} units of every limit whose {@code match} these attributes satisfy. If none
    * matches, the check is allowed.
    *
-   * @throws UnavailableException if no broker responded within 1 s
+   * @throws UnavailableException if no broker responded within the check timeout
    */
   public LimitResult checkDescriptor(Map<String, String> descriptor, int cost) {
     JsonNode result = resultOf(Map.of("descriptor", descriptor, "cost", cost));
@@ -171,8 +169,8 @@ public final class Limits {
         .query("headers", "ratelimit")
         .body(checks)
         .repeat(Call.Repeat.FREELY)
-        .attemptWithin(CHECK_TIMEOUT)
-        .retryFor(CHECK_TIMEOUT)
+        .attemptWithin(transport.checkTimeout)
+        .retryFor(transport.checkTimeout)
         .singlePass()
         .routedBy(route)
         .read(JsonNode.class)

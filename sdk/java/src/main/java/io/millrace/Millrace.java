@@ -115,6 +115,7 @@ public final class Millrace implements AutoCloseable {
     private SSLContext sslContext;
     private Duration requestTimeout = Duration.ofSeconds(5);
     private Duration retryTimeout = Duration.ofSeconds(15);
+    private Duration checkTimeout = Duration.ofSeconds(1);
     private Codec codec = Codec.DEFAULT;
     private boolean isRouting = true;
 
@@ -181,6 +182,12 @@ public final class Millrace implements AutoCloseable {
       return this;
     }
 
+    /** Sets how long a rate limit check may take, including its retries. Default: 1 s. */
+    public Builder checkTimeout(Duration timeout) {
+      checkTimeout = Arguments.duration("checkTimeout", timeout, Duration.ofMillis(1));
+      return this;
+    }
+
     /** Sets whether calls go directly to the leader of their partition. Default: true. */
     public Builder routing(boolean isEnabled) {
       isRouting = isEnabled;
@@ -219,6 +226,7 @@ public final class Millrace implements AutoCloseable {
               authorization,
               requestTimeout,
               retryTimeout,
+              checkTimeout,
               codec,
               isRouting));
     }

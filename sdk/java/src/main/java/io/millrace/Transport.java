@@ -47,6 +47,7 @@ final class Transport {
   final Router router = new Router(this::fetchRoutingMap, this::instanceAt);
   final Duration requestTimeout;
   final Duration retryTimeout;
+  final Duration checkTimeout;
   final Codec codec;
 
   /** The workers and elections that must stop before the transport closes. */
@@ -70,6 +71,7 @@ final class Transport {
       String authorization,
       Duration requestTimeout,
       Duration retryTimeout,
+      Duration checkTimeout,
       Codec codec,
       boolean isRouting) {
     this.isRouting = isRouting;
@@ -78,6 +80,7 @@ final class Transport {
     this.authorization = authorization;
     this.requestTimeout = requestTimeout;
     this.retryTimeout = retryTimeout;
+    this.checkTimeout = checkTimeout;
     this.codec = codec;
   }
 

@@ -130,7 +130,14 @@ class OpenApiTest {
   void workerRequestsMatchTheirOperations() throws Exception {
     var transport =
         new Transport(
-            HttpClient.newHttpClient(), List.of(broker.url), null, HOUR, HOUR, Codec.DEFAULT, true);
+            HttpClient.newHttpClient(),
+            List.of(broker.url),
+            null,
+            HOUR,
+            HOUR,
+            HOUR,
+            Codec.DEFAULT,
+            true);
     var api = new WorkerApi(transport, "emails", "ann", HOUR);
     var taken = inBackground(() -> api.poll(UUID.randomUUID(), 1).read(Reply.class));
     serveNext();
