@@ -182,8 +182,7 @@ describe('a hostile cluster that shares services', () => {
   })
 
   it('cannot stop a namespace with one counter, also not in the clusters that it reaches indirectly', async () => {
-    const timelines = Array.from({ length: 100 }, () => ({ timeline: 1, up: 0, down: 0 }))
-    const expensive = Array(100).fill(['x', { epoch: 1, up: 0, down: 0, timelines }])
+    const expensive = Array(1_000).fill(ONE)
     let body = pageOf([])
     const local = await startPeer({ counters: ['web'] }, () => body)
     // A reset in an honest cluster takes the highest valid `resetCount` out of range.

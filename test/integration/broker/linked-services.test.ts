@@ -59,6 +59,10 @@ class Region {
 
   add = (by: number, name = 'home') => this.http('POST', 'counters/web', { name, by })
   value = async () => (await this.http('GET', 'counters/web/home')).value
+  values = () =>
+    Promise.all(
+      ['home', 'unshared', 'new'].map(async (name) => (await this.http('GET', `counters/web/${name}`)).value),
+    )
   status = async () => (await this.http('GET', 'links/other')).services_status[0]
   check = (body: object, headers = {}) => this.http('POST', 'limit-checks?domain=global', body, headers)
 }
@@ -110,14 +114,19 @@ describe('counters', { timeout: 60_000 }, () => {
     const [a, b] = await Promise.all([Region.start(), Region.start()])
     await Promise.all([a.link(b, WEB), b.link(a, WEB), a.add(80), b.add(1)])
     for (const region of [a, b]) await eventually(region.value).toBe('81')
+    for (const { proxy } of [a, b]) proxy.cut()
+    await a.add(3, 'unshared')
     const backups = new MemoryBackups()
     await backups.takeFrom(a.broker)
-    await a.add(20)
-    await eventually(b.value).toBe('101')
+    await Promise.all([a.add(20), a.add(20, 'unshared'), a.add(20, 'new')])
+    for (const { proxy } of [a, b]) proxy.heal()
+    await eventually(b.values).toEqual(['101', '23', '20'])
+    for (const { proxy } of [a, b]) proxy.cut()
     await a.broker.stop()
     await a.boot({}, await backups.restore())
-    await Promise.all([a.add(5), b.add(1)])
-    for (const region of [a, b]) await eventually(region.value).toBe('107')
+    await Promise.all([a.add(5), a.add(5, 'unshared'), a.add(5, 'new'), b.add(1)])
+    for (const { proxy } of [a, b]) proxy.heal()
+    for (const region of [a, b]) await eventually(region.values).toEqual(['107', '28', '25'])
   })
 
   it('converge after the broker that pulls and serves them stops', async () => {

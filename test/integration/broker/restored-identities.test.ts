@@ -197,8 +197,7 @@ it('another cluster merges each increment once, before and after restores', () =
     return other.machine.query({ namespace: 'web', name: 'home', source: null, windowS: null }, other.context)
       .value
   })
-  // The fifth part is from a backup without the counter, which counts as a reset.
-  expect(values.map(Number)).toEqual([1, 2, 3, 4, 1, 2, 3, 3])
+  expect(values.map(Number)).toEqual([1, 2, 3, 4, 5, 6, 7, 7])
 })
 
 it('a restore does not bring back a portal link that was revoked after the backup', async () => {

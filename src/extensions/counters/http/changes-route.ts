@@ -4,7 +4,7 @@ import type { HttpRequest, HttpRoute } from '../../../endpoint/http-route.ts'
 import { isRejected } from '../../../state-machine/pending-requests.ts'
 import { defineLinkRoute } from '../../../state-machine/service/requests/link-route.ts'
 import type { CounterPort, ReplyWith } from '../state/counter-command.ts'
-import type { ByOrigin } from '../state/multi-cluster/contributions.ts'
+import { allContributions, type ByOrigin, LOCAL_ORIGIN } from '../state/multi-cluster/contributions.ts'
 import { namespaceAccess } from './counter-routes.ts'
 import { countersUnavailableProblem } from './problems.ts'
 
@@ -86,6 +86,10 @@ export function toShared(
   { name, parts, uniques }: ReplyWith<'exported'>['exported'][number],
   origin: string,
 ): SharedCounter {
-  const { own, imported, resetCount = 0 } = parts
-  return { name, parts: [[origin, own!], ...imported], resetCount, uniques: uniques.toString('base64') }
+  return {
+    name,
+    parts: allContributions(parts).map(([from, part]) => [from === LOCAL_ORIGIN ? origin : from, part]),
+    resetCount: parts.resetCount ?? 0,
+    uniques: uniques.toString('base64'),
+  }
 }

@@ -31,11 +31,15 @@ export type AuxiliaryEvent = { readonly namespace: string } & (
    * counter.
    */
   | { readonly kind: 'own-part'; readonly name: string; readonly part: Contribution }
-  /**
-   * Records the highest epoch (reset generation) of this cluster's contributions to deleted multi-cluster
-   * counters. The namespace is the empty string.
-   */
-  | { readonly kind: 'epoch'; readonly epoch: number }
+  /** Records the highest epoch that this cluster has issued on a timeline. The namespace is the empty string. */
+  | { readonly kind: 'epoch'; readonly timeline?: number; readonly epoch: number }
+  /** Records the values with which counters that are not shared ended an earlier timeline. */
+  | {
+      readonly kind: 'inherited'
+      readonly timeline: number
+      readonly counts: readonly (readonly [name: string, value: Int64])[]
+    }
+  | { readonly kind: 'inherited-dropped'; readonly name: string }
   | DistinctWindowEvent
 )
 
@@ -55,6 +59,8 @@ const TYPE_IDS = {
   'distinct-window': 23,
   seen: 24,
   'elements-merged': 25,
+  inherited: 26,
+  'inherited-dropped': 27,
   owned: 30,
 } satisfies Readonly<Record<AuxiliaryEvent['kind'], number>>
 const KIND_BY_TYPE_ID = new Map(

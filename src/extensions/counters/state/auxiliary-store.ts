@@ -6,6 +6,8 @@ import { historyBytes, withDirectIncrement } from './history/counter-history.ts'
 import type { MemoryReservations } from './memory-reservations.ts'
 import { ContributionChanges } from './multi-cluster/contribution-changes.ts'
 import { type Contributions, contributionsBytes } from './multi-cluster/contributions.ts'
+import { inherit, removeInherited } from './multi-cluster/inherited-values.ts'
+import { LocalEpochs } from './multi-cluster/local-epochs.ts'
 import type { NamespaceState } from './namespace-state.ts'
 import { applyDistinctWindowEvent, removeDistinctWindow } from './windows/distinct-window-store.ts'
 import { CalendarCache } from './windows/window-changes.ts'
@@ -20,15 +22,10 @@ const TOUCH_BYTES = 72
  */
 export class AuxiliaryStore {
   readonly #calendars = new CalendarCache()
-  /**
-   * The highest epoch (reset generation) of this cluster's contributions to deleted multi-cluster counters. A
-   * re-created counter gets a higher epoch.
-   */
-  #lastDeletedEpoch = 0
-  readonly timeline: number
+  readonly epochs: LocalEpochs
 
   constructor(timeline: number) {
-    this.timeline = timeline
+    this.epochs = new LocalEpochs(timeline)
   }
 
   /**
@@ -36,13 +33,8 @@ export class AuxiliaryStore {
    * false for topic records.
    */
   createChanges(context: ServiceContext, isDirect: boolean, memory: MemoryReservations): AuxiliaryChanges {
-    const parts = new ContributionChanges(this.nextEpoch(context), this.timeline)
+    const parts = new ContributionChanges(this.epochs)
     return new AuxiliaryChanges(this.#calendars, memory, context, isDirect, parts)
-  }
-
-  /** Returns the epoch for a new local contribution to a multi-cluster counter. */
-  nextEpoch({ wallMs }: ServiceContext): number {
-    return Math.max(Math.floor(wallMs), this.#lastDeletedEpoch + 1)
   }
 
   /**
@@ -103,7 +95,13 @@ export class AuxiliaryStore {
         return
       }
       case 'epoch':
-        this.#lastDeletedEpoch = Math.max(this.#lastDeletedEpoch, event.epoch)
+        this.epochs.observe(event)
+        return
+      case 'inherited':
+        if (event.timeline < this.epochs.timeline) inherit(stored, event.timeline, event.counts)
+        return
+      case 'inherited-dropped':
+        removeInherited(stored, event.name)
     }
   }
 
@@ -111,7 +109,7 @@ export class AuxiliaryStore {
   remove(stored: NamespaceState, name: string): void {
     this.#removeWindows(stored, name)
     stored.memory.add(-contributionsBytes(stored.parts.get(name)))
-    this.#lastDeletedEpoch = Math.max(this.#lastDeletedEpoch, stored.parts.get(name)?.own?.epoch ?? 0)
+    removeInherited(stored, name)
     stored.parts.delete(name)
     stored.memory.add(-historyBytes(stored.histories.get(name) ?? []))
     stored.histories.delete(name)
@@ -121,6 +119,8 @@ export class AuxiliaryStore {
   #setParts(stored: NamespaceState, name: string, parts: Contributions): void {
     stored.memory.add(contributionsBytes(parts) - contributionsBytes(stored.parts.get(name)))
     stored.parts.set(name, parts)
+    removeInherited(stored, name)
+    if (parts.own !== null) this.epochs.observe(parts.own)
   }
 
   #updateSums(
@@ -156,10 +156,5 @@ export class AuxiliaryStore {
       yield { kind: 'history', namespace, name, history }
     for (const [name, parts] of stored.parts.checkpointEntries())
       yield { kind: 'parts', namespace, name, parts }
-  }
-
-  /** Yields the checkpoint event that preserves the highest epoch of deleted counters. */
-  *checkpointDeleted(): Generator<CounterEvent, void, undefined> {
-    if (this.#lastDeletedEpoch > 0) yield { kind: 'epoch', namespace: '', epoch: this.#lastDeletedEpoch }
   }
 }

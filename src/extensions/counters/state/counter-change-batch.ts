@@ -1,13 +1,13 @@
 import { textBytes } from '../../../base/byte-account.ts'
-import { sumBy } from '../../../base/collections.ts'
 import { addInt64, type Int64, parseInt64 } from '../../../base/int64.ts'
 import type { AuxiliaryChanges, CounterDelta } from './auxiliary-changes.ts'
-import type { CounterEntry, CounterEvent } from './counter-event.ts'
+import { type CounterEntry, type CounterEvent, countedEvent } from './counter-event.ts'
 import { ExpirationChanges } from './expiration/expiration-changes.ts'
 import { touchesToPersist } from './expiration/idle-expiry.ts'
 import type { CounterLimitError, MemoryReservations } from './memory-reservations.ts'
 import type { ContributionMerge } from './multi-cluster/contribution-changes.ts'
-import { ORIGINS_MAX, TIMELINES_MAX } from './multi-cluster/contributions.ts'
+import { CONTRIBUTIONS_MAX } from './multi-cluster/contributions.ts'
+import { inheritedValuesOf } from './multi-cluster/inherited-values.ts'
 import type { NamespaceState, Namespaces } from './namespace-state.ts'
 import type { SketchKind } from './sketches/sketch-kind.ts'
 import type { SketchChanges, SketchUnion, SketchUpdate } from './sketches/sketch-store.ts'
@@ -80,9 +80,9 @@ export function changeWeight(change: CounterChange): number {
   )
 }
 
-const TOO_MANY_ORIGINS: CounterLimitError = {
+const TOO_MANY_CONTRIBUTIONS: CounterLimitError = {
   error: 'limit-exceeded',
-  detail: `a counter can have parts from at most ${ORIGINS_MAX} other clusters, with ${TIMELINES_MAX} timelines in total`,
+  detail: `a counter can have at most ${CONTRIBUTIONS_MAX} contributions, one for each cluster and restore`,
 }
 /** The placeholder time for increments from records without a timestamp. */
 export const UNKNOWN_TIME_S = -1
@@ -139,6 +139,7 @@ export class CounterChangeBatch {
 
   readonly #sketches: SketchChanges
   readonly #expirations: ExpirationChanges
+  readonly #timeline: number
   #hasMerged = false
 
   /**
@@ -150,7 +151,9 @@ export class CounterChangeBatch {
     memory: MemoryReservations,
     auxiliary: AuxiliaryChanges,
     sketches: SketchChanges,
+    timeline: number,
   ) {
+    this.#timeline = timeline
     this.#namespaces = namespaces
     this.#memory = memory
     this.#auxiliary = auxiliary
@@ -221,7 +224,12 @@ export class CounterChangeBatch {
     this.#values.in(namespace).set(name, kind === 'reset' ? 0 : undefined)
     this.#sketches.clear(namespace, name)
     this.#auxiliary.resetOrDelete(namespace, stored, name, kind)
-    if (kind === 'reset') return
+    if (kind === 'reset') {
+      // Otherwise the reset would count as a decrement, in addition to a reset in another cluster.
+      if (inheritedValuesOf(stored, name).length > 0)
+        this.#deleted.push({ kind: 'inherited-dropped', namespace, name })
+      return
+    }
     this.#deleted.push({ kind: 'deleted', namespace, name })
     this.#expirations.persist(namespace, stored, name)
   }
@@ -249,9 +257,7 @@ export class CounterChangeBatch {
     // Skip merges that change nothing. Otherwise clusters would send them back and forth, and idle counters
     // would never expire.
     if (hasChanged) {
-      const timelineCount =
-        sumBy(parts.imported, ([, part]) => part.timelines?.length ?? 0) + (parts.own?.timelines?.length ?? 0)
-      if (parts.imported.length > ORIGINS_MAX || timelineCount > TIMELINES_MAX) return TOO_MANY_ORIGINS
+      if (growthBytes > 0 && parts.imported.length > CONTRIBUTIONS_MAX) return TOO_MANY_CONTRIBUTIONS
       const amount = parseInt64(String(by))
       if (amount === null) return { error: 'overflow' }
       result =
@@ -343,7 +349,7 @@ export class CounterChangeBatch {
     for (const [namespace, values] of this.#values) {
       const counts: CounterEntry[] = []
       for (const [name, value] of values) if (value !== undefined) counts.push([name, value])
-      if (counts.length > 0) events.push({ kind: 'counted', namespace, counts })
+      if (counts.length > 0) events.push(countedEvent(namespace, counts, this.#timeline))
       const touched = touchesToPersist(this.#namespaces.get(namespace), counts, nowMs)
       if (touched.length > 0) events.push({ kind: 'touched', namespace, touched })
     }

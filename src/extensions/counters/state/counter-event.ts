@@ -16,7 +16,7 @@ export type CounterEntry = readonly [name: string, value: Int64]
 
 /** An event in the log of the counter service. Each event applies to one namespace. */
 export type CounterEvent = { readonly namespace: string } & (
-  | { readonly kind: 'counted'; readonly counts: readonly CounterEntry[] }
+  | { readonly kind: 'counted'; readonly counts: readonly CounterEntry[]; readonly timeline?: number }
   | { readonly kind: 'deleted'; readonly name: string }
   /** Sets all time-window sums of a counter. */
   | {
@@ -40,12 +40,23 @@ export type WindowIncrement = readonly [name: string, atS: number, by: Int64, da
 /** The maximum number of counters in one checkpoint event. */
 export const CHECKPOINT_ENTRIES_MAX = 100
 
+/** Returns the event with which a state machine on `timeline` logs the values of counters. */
+export function countedEvent(
+  namespace: string,
+  counts: readonly CounterEntry[],
+  timeline: number,
+): CounterEvent {
+  return timeline === 0
+    ? { kind: 'counted', namespace, counts }
+    : { kind: 'counted', namespace, counts, timeline }
+}
+
 const packr = new Packr({ useRecords: false })
 
 /**
  * Encodes counter events as log records. The record value is a MessagePack array of the event type ID, the
  * namespace, and then:
- * - `counted` (0): repeated name and value
+ * - `counted` (0): repeated name and value. The record key is the writer's timeline in decimal, unless that is 0.
  * - `deleted` (1): name
  * - `window-sums` (2): name, sums and time zone
  * - `window-increments` (3): repeated name, time, amount and day
@@ -54,9 +65,10 @@ const packr = new Packr({ useRecords: false })
  */
 export const counterCodec: EventCodec<CounterEvent> = {
   encode(event) {
-    return { key: null, value: packr.pack(encodeFields(event)) }
+    const key = event.kind === 'counted' && event.timeline ? Buffer.from(`${event.timeline}`) : null
+    return { key, value: packr.pack(encodeFields(event)) }
   },
-  decode(_key, value) {
+  decode(key, value) {
     if (value === null) return null
     const fields = packr.unpack(value) as [number, string, ...Int64[]]
     const [kind, namespace] = fields
@@ -65,7 +77,7 @@ export const counterCodec: EventCodec<CounterEvent> = {
         const counts: CounterEntry[] = []
         for (let index = 2; index < fields.length; index += 2)
           counts.push([fields[index] as string, fields[index + 1]!])
-        return { kind: 'counted', namespace, counts }
+        return countedEvent(namespace, counts, key === null ? 0 : Number(key.toString()))
       }
       case 1:
         return { kind: 'deleted', namespace, name: fields[2] as string }

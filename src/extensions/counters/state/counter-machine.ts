@@ -29,12 +29,13 @@ import {
   type TopicIncrements,
 } from './counter-change-batch.ts'
 import type { CounterCommand, CounterQuery, CounterReply, CounterValue } from './counter-command.ts'
-import { CHECKPOINT_ENTRIES_MAX, type CounterEvent } from './counter-event.ts'
+import { CHECKPOINT_ENTRIES_MAX, type CounterEvent, countedEvent } from './counter-event.ts'
 import { scanCounterPage } from './counter-page-scan.ts'
 import { ExpirationScheduler } from './expiration/expiration-scheduler.ts'
 import { expireIdleCounters, firstExpiryTimer } from './expiration/idle-expiry.ts'
 import { MemoryReservations } from './memory-reservations.ts'
 import { exportChanges, recordInFeed } from './multi-cluster/export-changes.ts'
+import { checkpointInherited, inherit } from './multi-cluster/inherited-values.ts'
 import { namespacePage } from './namespace-pagination.ts'
 import { NamespaceState, openNamespaceAccount } from './namespace-state.ts'
 import { packResult, unpackChange } from './packed-changes.ts'
@@ -77,6 +78,7 @@ export class CounterMachine
   readonly status: StatusCapability = this
   readonly #namespaces = new StateMap<string, NamespaceState>()
   readonly #memory: MemoryPool
+  readonly #timeline: number
   readonly #reservations: MemoryReservations
   readonly #sketches = new SketchStore()
   readonly #auxiliary: AuxiliaryStore
@@ -97,6 +99,7 @@ export class CounterMachine
    */
   constructor(timerQueue: TimerQueue = { add: () => {} }, memory = unlimitedMemory(), timeline = 0) {
     this.#auxiliary = new AuxiliaryStore(timeline)
+    this.#timeline = timeline
     this.#memory = memory.state
     this.#reservations = new MemoryReservations(memory.state, this.#namespaces)
     this.settings = new CounterSettingsStore(this.#namespaces, memory.settings, idFloorForTerm(timeline))
@@ -118,7 +121,13 @@ export class CounterMachine
     }
     if (command.kind === 'export') {
       const stored = this.#namespaces.get(command.namespace)
-      const { reply, events } = exportChanges(command, stored, this.#sketches, this.#auxiliary, context)
+      const { reply, events } = exportChanges(
+        command,
+        stored,
+        this.#sketches,
+        this.#auxiliary.epochs,
+        context,
+      )
       return replyWith(requestId, reply, events)
     }
     if (command.kind === 'expire')
@@ -215,7 +224,7 @@ export class CounterMachine
     const memory = this.#reservations
     const sketches = new SketchChanges(this.#sketches, memory)
     const auxiliary = this.#auxiliary.createChanges(context, isDirect, memory)
-    return new CounterChangeBatch(this.#namespaces, memory, auxiliary, sketches)
+    return new CounterChangeBatch(this.#namespaces, memory, auxiliary, sketches, this.#timeline)
   }
 
   #catchUp(command: CatchUpCommand, requestId: number, context: ServiceContext): Decision {
@@ -309,13 +318,15 @@ export class CounterMachine
       const { usedBytes } = stored.memory
       stored.memory.clear()
       stored.memory = openNamespaceAccount(this.#memory, event.user, event.namespace, usedBytes)
-    } else if (event.kind === 'counted')
+    } else if (event.kind === 'counted') {
+      const { timeline = 0 } = event
+      if (timeline < this.#timeline) inherit(stored, timeline, event.counts)
       for (const [name, value] of event.counts) {
         const { size } = stored.counts
         stored.counts.set(name, value)
         if (stored.counts.size > size) stored.memory.add(counterBytes(name))
       }
-    else if (event.kind === 'deleted') {
+    } else if (event.kind === 'deleted') {
       // During replay, a counter can have auxiliary state before the event that sets its value.
       if (stored.counts.delete(event.name)) stored.memory.add(-counterBytes(event.name))
       this.#auxiliary.remove(stored, event.name)
@@ -340,8 +351,9 @@ export class CounterMachine
     yield* this.settings.checkpointDeleted()
     for (const [namespace, stored] of this.#namespaces.checkpointEntries()) {
       yield* this.settings.checkpoint(namespace, stored)
+      yield* checkpointInherited(stored)
       for (const counts of chunksOf(stored.counts.checkpointEntries(), CHECKPOINT_ENTRIES_MAX))
-        yield { kind: 'counted', namespace, counts }
+        yield countedEvent(namespace, counts, this.#timeline)
       yield* this.#auxiliary.checkpoint(namespace, stored)
       yield* this.#expirations.checkpoint(namespace, stored)
       // The namespace may have been deleted and created again by another user in the meantime.
@@ -349,7 +361,7 @@ export class CounterMachine
       if (user !== NO_USER) yield { kind: 'owned', namespace, user }
     }
     // This comes last because counters may have been deleted before the checkpoint reached them.
-    yield* this.#auxiliary.checkpointDeleted()
+    yield* this.#auxiliary.epochs.checkpoint()
   }
 
   *samples(metric: string): Iterable<ServiceSample> {

@@ -30,6 +30,14 @@ export function openNamespaceAccount(
 /** Looks up the state of a partition's counter namespaces by name. */
 export type Namespaces = Pick<ReadonlyMap<string, NamespaceState>, 'get'>
 
+/** The values with which counters ended an earlier timeline, by name. See `timelineOf`. */
+interface InheritedValues {
+  readonly timeline: number
+  readonly values: StateMap<string, Int64>
+}
+
+const NOTHING_INHERITED: readonly InheritedValues[] = []
+
 /** The in-memory state of one counter namespace on one partition. All maps are keyed by counter name. */
 export class NamespaceState {
   readonly name: string
@@ -53,6 +61,11 @@ export class NamespaceState {
   readonly histories = new StateMap<string, CounterHistory>()
   /** The per-cluster contributions of counters that are shared with other clusters. */
   readonly parts = new StateMap<string, Contributions>()
+  /**
+   * What the counters without `parts` had counted before each restore, oldest first. Another cluster may have got
+   * a later value of that timeline, which must replace exactly this amount.
+   */
+  inherited = NOTHING_INHERITED
   /** The expiration times of individual counters, set with Redis EXPIRE. */
   readonly expirations = new StateMap<string, CounterExpiration>()
   /** The order in which the counters changed. Null until another cluster reads the namespace from this leader. */
@@ -127,6 +140,7 @@ export class NamespaceState {
     const { counts, windowSums, distinctWindows, lastChangedS, histories, parts, expirations, settings } =
       this
     const maps = [counts, windowSums, distinctWindows, lastChangedS, histories, parts, expirations]
-    return settings === null && this.sketchCount === 0 && maps.every(({ size }) => size === 0)
+    const hasOthers = settings !== null || this.sketchCount > 0 || this.inherited.length > 0
+    return !hasOthers && maps.every(({ size }) => size === 0)
   }
 }

@@ -1,4 +1,4 @@
-import { chunksOf, sumBy } from '../../../base/collections.ts'
+import { chunksOf } from '../../../base/collections.ts'
 import {
   anyValue,
   booleanValue,
@@ -22,7 +22,7 @@ import { CounterRouter } from '../http/counter-router.ts'
 import { changeErrorMessage } from '../http/counter-routes.ts'
 import type { CounterPort } from '../state/counter-command.ts'
 import type { ContributionMerge } from '../state/multi-cluster/contribution-changes.ts'
-import { type Contribution, ORIGINS_MAX, TIMELINES_MAX } from '../state/multi-cluster/contributions.ts'
+import { CONTRIBUTIONS_MAX, type Contribution, LOCAL_ORIGIN } from '../state/multi-cluster/contributions.ts'
 
 const TIMEOUT_MS = 5_000
 /** The delay before a full pass retries the counters that could not be merged. */
@@ -41,20 +41,17 @@ const isContribution = objectOf<Contribution>({
   ...TOTALS,
   epoch: integerInRange(0),
   cleared: optional(objectOf(TOTALS)),
-  timelines: optional(listOf(objectOf({ ...TOTALS, timeline: integerInRange(1) }), TIMELINES_MAX)),
+  timeline: optional(integerInRange(1)),
 })
-const hasCounterFields = objectOf<SharedCounter>({
+const isCounter = objectOf<SharedCounter>({
   name: matching(COUNTER_NAME),
-  parts: listOf(tupleOf(matching(/^[\w-]{1,64}$/), isContribution), ORIGINS_MAX + 1),
+  // The sender's own restores add contributions beyond the limit.
+  parts: listOf(tupleOf(matching(/^[\w-]{1,64}$/), isContribution), 2 * CONTRIBUTIONS_MAX),
   resetCount: integerInRange(0, 2 ** 48),
   // A full-precision sketch has at most 12 KB, in units of 4 bytes.
   uniques: (value): value is string =>
     boundedString(16_384)(value) && Buffer.from(value, 'base64').length % 4 === 0,
 })
-/** The sender's own contribution can have timelines in addition to those that it has imported. */
-const isCounter = (value: unknown): value is SharedCounter =>
-  hasCounterFields(value) &&
-  sumBy(value.parts, ([, part]) => part.timelines?.length ?? 0) <= 2 * TIMELINES_MAX
 
 /** Counters are validated one by one. An honest cluster can pass on an invalid one, which must not stop the others. */
 type Page = Omit<ChangesPage, 'counters'> & { readonly counters: readonly unknown[] }
@@ -157,25 +154,24 @@ export function toMerge(
   { name, parts, resetCount, uniques }: SharedCounter,
   localOrigin: string,
 ): ContributionMerge {
-  const copies = parts.map(([origin, part]) => [origin, copyOf(part)] as const)
-  const own = copies.find(([origin]) => origin === localOrigin)?.[1] ?? null
+  const imported = parts.map(
+    ([origin, part]) => [origin === localOrigin ? LOCAL_ORIGIN : origin, copyOf(part)] as const,
+  )
   return {
     kind: 'merge',
     name,
-    parts: { own, imported: copies.filter(([origin]) => origin !== localOrigin), resetCount },
+    parts: { imported, resetCount },
     ...(uniques !== '' && { uniques: Buffer.from(uniques, 'base64') }),
   }
 }
 
 /** Drops unknown fields, which would otherwise be stored without being charged to a memory budget. */
-function copyOf({ epoch, up, down, cleared, timelines }: Contribution): Contribution {
+function copyOf({ epoch, up, down, cleared, timeline }: Contribution): Contribution {
   return {
     epoch,
     up,
     down,
     ...(cleared && { cleared: { up: cleared.up, down: cleared.down } }),
-    ...(timelines && {
-      timelines: timelines.map((one) => ({ timeline: one.timeline, up: one.up, down: one.down })),
-    }),
+    ...(timeline && { timeline }),
   }
 }

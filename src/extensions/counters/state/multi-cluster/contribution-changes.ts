@@ -3,21 +3,20 @@ import type { CounterEvent } from '../counter-event.ts'
 import type { NamespaceState } from '../namespace-state.ts'
 import { StagedMap } from '../staged-map.ts'
 import {
-  addToContribution,
   type Contributions,
   contributionsBytes,
   importContributions,
-  NO_CONTRIBUTIONS,
-  onTimeline,
   resetContributions,
+  withIncrement,
 } from './contributions.ts'
+import type { LocalEpochs } from './local-epochs.ts'
 
 /** Merges what another cluster knows of a counter. Repeated or late merges are harmless. */
 export interface ContributionMerge {
   readonly kind: 'merge'
   readonly name: string
-  /** `own` is the other cluster's copy of the local cluster's contribution. */
-  readonly parts: Contributions
+  /** The other cluster's copies of the local cluster's contributions have the origin `LOCAL_ORIGIN`. */
+  readonly parts: Omit<Contributions, 'own'>
   /** The other cluster's distinct count, as a valid serialized HyperLogLog. */
   readonly uniques?: Buffer
 }
@@ -34,31 +33,28 @@ interface StagedContributions {
 
 /** Stages the updates to per-cluster contributions for one batch of counter operations. */
 export class ContributionChanges {
-  /**
-   * The epoch for this cluster's contributions to multi-cluster counters, if they start in
-   * this batch.
-   */
-  readonly #epoch: number
-  readonly #timeline: number
-  /** The staged contributions by namespace and counter name. Null marks a deleted counter. */
+  readonly #epochs: LocalEpochs
+  /** The staged contributions by namespace and counter name. Null marks a counter that starts again, unshared. */
   readonly #staged = new StagedMap<StagedContributions | null>()
 
-  constructor(epoch: number, timeline: number) {
-    this.#timeline = timeline
-    this.#epoch = epoch
+  constructor(epochs: LocalEpochs) {
+    this.#epochs = epochs
   }
 
-  /** Returns whether any counter in the namespace may have per-cluster contributions. */
+  /** Returns whether any counter in the namespace may have per-cluster contributions or inherited values. */
   isTracked(namespace: string, stored: NamespaceState | undefined): boolean {
-    return (stored !== undefined && stored.parts.size > 0) || this.#staged.has(namespace)
+    return (
+      (stored !== undefined && stored.parts.size + stored.inherited.length > 0) || this.#staged.has(namespace)
+    )
   }
 
   /** Adds an increment to the local cluster's contribution, if that is tracked for the counter. */
   add(namespace: string, stored: NamespaceState | undefined, name: string, by: Int64): void {
     const staged = this.#find(namespace, stored, name)
-    if (staged === null || staged.parts.own === null) return
-    const own = addToContribution(onTimeline(staged.parts.own, this.#timeline), by)
-    this.#staged.in(namespace).set(name, { parts: { ...staged.parts, own }, isReplaced: staged.isReplaced })
+    if (staged === null) return
+    const parts = withIncrement(staged.parts, by, this.#epochs.emptyContribution())
+    const isReplaced = staged.isReplaced || parts.imported !== staged.parts.imported
+    this.#staged.in(namespace).set(name, { parts, isReplaced })
   }
 
   /**
@@ -72,10 +68,13 @@ export class ContributionChanges {
     value?: Int64,
   ) {
     const before = this.#find(namespace, stored, change.name)?.parts
-    const local = { epoch: this.#epoch, timeline: this.#timeline }
-    const merged = importContributions(before ?? NO_CONTRIBUTIONS, value, change.parts, local)
+    const isCleared = this.#staged.in(namespace).has(change.name)
+    const start =
+      before ?? this.#epochs.firstContributions(isCleared ? undefined : stored, change.name, value ?? 0)
+    const merged = importContributions(start, change.parts, this.#epochs.timeline)
     return {
       ...merged,
+      hasChanged: merged.hasChanged || before === undefined,
       growthBytes: contributionsBytes(merged.parts) - contributionsBytes(before),
       /** Positive if the other cluster has seen more resets, and negative if it has seen fewer. */
       resetLead: (change.parts.resetCount ?? 0) - (before?.resetCount ?? 0),
@@ -89,7 +88,8 @@ export class ContributionChanges {
   /** Resets the per-cluster contributions of a counter that was reset to 0. */
   reset(namespace: string, stored: NamespaceState | undefined, name: string): void {
     const staged = this.#find(namespace, stored, name)
-    if (staged !== null) this.set(namespace, name, resetContributions(staged.parts))
+    if (staged === null) this.delete(namespace, stored, name)
+    else this.set(namespace, name, resetContributions(staged.parts))
   }
 
   delete(namespace: string, _stored: NamespaceState | undefined, name: string): void {

@@ -3,7 +3,11 @@ import { expectCheckpointEquivalence } from '../../../../../test/support/checker
 import { seededRandom } from '../../../../../test/support/data/seeded-random.ts'
 import { fakeServiceContext } from '../../../../../test/support/fakes/service-context.ts'
 import { limitedMemory } from '../../../../../test/support/fakes/service-memory-budget.ts'
-import { CounterFixture, mergeOf } from '../../../../../test/support/fixtures/counter-fixture.ts'
+import {
+  CounterFixture,
+  mergeOf,
+  throughCodec,
+} from '../../../../../test/support/fixtures/counter-fixture.ts'
 import { elementHash } from '../../../../base/sketch/element-hash.ts'
 import { HyperLogLog } from '../../../../base/sketch/hyperloglog.ts'
 import { toShared } from '../../http/changes-route.ts'
@@ -36,10 +40,12 @@ it('merging counter parts is commutative, associative and idempotent', () => {
 })
 
 let feedCount = 0
+let lastTimeline = 0
 
 /** A cluster with one partition. Its methods use the counter `home`. */
 class Cluster extends CounterFixture {
   readonly origin: string
+  timeline = 0
   readonly #cursors = new Map<string, string>()
 
   constructor(origin: string, machine?: CounterMachine) {
@@ -52,9 +58,21 @@ class Cluster extends CounterFixture {
   }
 
   /** Returns the cluster that a restore of the first `eventCount` events creates. */
-  restored(eventCount: number): Cluster {
-    const copy = new Cluster(this.origin, new CounterMachine(undefined, undefined, 250_000))
-    for (const event of this.events.slice(0, eventCount)) copy.machine.apply(event)
+  restored(eventCount = this.events.length): Cluster {
+    lastTimeline += 250_000
+    return this.#replayed(this.events.slice(0, eventCount), lastTimeline)
+  }
+
+  /** Returns this cluster after a checkpoint and a restart. */
+  restarted(): Cluster {
+    return this.#replayed([...this.machine.checkpoint()].map(throughCodec), this.timeline)
+  }
+
+  #replayed(events: readonly CounterEvent[], timeline: number): Cluster {
+    const copy = new Cluster(this.origin, new CounterMachine(undefined, undefined, timeline))
+    copy.timeline = timeline
+    copy.events.push(...events)
+    for (const event of events) copy.machine.apply(event)
     return copy
   }
 
@@ -196,25 +214,108 @@ describe('counters of linked clusters', () => {
   })
 
   it.each([
-    ['lacks the counter', 0, 100],
-    ['is older than the link', 1, 80],
-  ])('count nothing twice after the restore of a backup that %s', (_, eventCount, total) => {
+    ['lacks the counter', 0],
+    ['is older than the link', 1],
+  ])('lose and repeat nothing after the restore of a backup that %s', (_, eventCount) => {
     const [a, b] = threeClusters()
     a.add(80)
-    a.add(20)
+    a.add(-10)
     settle(a, b)
     const restored = a.restored(eventCount)
-    restored.nowS = 2
-    expect(settle(restored, b)).toEqual([total, total])
+    restored.add(5)
+    expect(settle(restored, b)).toEqual([75, 75])
   })
 
-  it('do not let another cluster exhaust the epochs of a restored one', () => {
-    const restored = new Cluster('a').restored(0)
-    const own = { epoch: Number.MAX_SAFE_INTEGER, up: 1, down: 0 }
-    restored.change({ kind: 'merge', name: 'home', parts: { own, imported: [] } })
-    restored.clear('delete')
-    restored.add(1, 'other')
-    expect(restored.export().exported[0]!.parts.own!.epoch).toBeLessThan(2 ** 48)
+  it('keep every increment that any cluster still has, through random restores and restarts', () => {
+    const random = seededRandom(17)
+    const below = (count: number) => Math.floor(random() * count)
+    for (let round = 0; round < 60; round++) {
+      const clusters: Cluster[] = [...threeClusters()]
+      // Each increment is one bit, so the value of a counter is the set of increments that it includes.
+      const backups = clusters.map((cluster) => [{ cluster, eventCount: 0 }])
+      for (let bit = 0; bit < 30; bit++) {
+        const index = below(3)
+        const [cluster, action] = [clusters[index]!, below(10)]
+        cluster.add(2 ** bit)
+        if (action < 2) cluster.change(...cluster.read(clusters[(index + 1 + action) % 3]!))
+        else if (action < 5) backups[index]!.push({ cluster, eventCount: cluster.events.length })
+        else if (action < 7) clusters[index] = cluster.restarted()
+        else if (action < 8) {
+          const backup = backups[index]![below(backups[index]!.length)]!
+          clusters[index] = backup.cluster.restored(backup.eventCount)
+        }
+      }
+      const union = clusters.reduce((bits, { value }) => bits | Number(value), 0)
+      expect(settle(...clusters)).toEqual([union, union, union])
+    }
+  })
+
+  it.each(['before', 'after'])('stay recreated if that happened %s the backup', (when) => {
+    const [a, b] = threeClusters()
+    a.add(100)
+    settle(a, b)
+    const earlyBackup = a.events.length
+    a.clear('delete')
+    a.add(7)
+    if (when === 'after') settle(a, b)
+    const restored = a.restored(when === 'after' ? earlyBackup : undefined).restarted()
+    restored.add(1)
+    expect(settle(restored, b)).toEqual([8, 8])
+  })
+
+  it('get back the increments of a counter that expires only because the restore lost them', () => {
+    const [a, b] = threeClusters()
+    a.add(80)
+    a.change({ kind: 'expire', name: 'home', seconds: 5 })
+    settle(a, b)
+    const restored = a.restored()
+    a.change({ kind: 'persist', name: 'home' })
+    a.add(20)
+    settle(a, b)
+    restored.nowS += 10
+    restored.add(5)
+    expect(settle(restored, b)).toEqual([105, 105])
+  })
+
+  it('subtract nothing twice if a restored cluster repeats a reset', () => {
+    const [a, b] = threeClusters()
+    a.add(80)
+    const [first, second] = [a.restored(), a.restored()]
+    settle(a, b)
+    a.clear('reset')
+    settle(a, b)
+    first.clear('reset')
+    first.add(5)
+    expect(settle(first, b)).toEqual([5, 5])
+    second.change({ kind: 'reset', name: 'home' }, ...second.read(b))
+    expect(second.value).toBe(5)
+  })
+
+  it('release the memory of inherited values', () => {
+    const memory = limitedMemory(100_000)
+    let [a] = threeClusters()
+    for (let restore = 0; restore < 6; restore++) {
+      a.add(1)
+      a = a.restored()
+    }
+    const last = new Cluster('a', new CounterMachine(undefined, memory, a.timeline))
+    for (const event of a.events) last.machine.apply(event)
+    last.add(1, 'other')
+    const { parts } = last.export().exported[0]!
+    expect(parts.imported.map(([, { up }]) => up)).toEqual([1, 1, 4])
+    last.clear('delete')
+    const fresh = limitedMemory(100_000)
+    const expected = new Cluster('a', new CounterMachine(undefined, fresh))
+    expected.add(1, 'other')
+    expected.export()
+    expect(memory.state.usedBytes).toBe(fresh.state.usedBytes)
+  })
+
+  it('do not let another cluster exhaust the local epochs', () => {
+    const [a] = threeClusters()
+    a.change(mergeOf('home', '', { epoch: Number.MAX_SAFE_INTEGER, up: 1, down: 0 }))
+    a.add(1, 'other')
+    for (const { parts } of a.export().exported) expect(parts.own!.epoch).toBeLessThan(100)
   })
 
   it('write no events for duplicate or stale contributions', () => {
@@ -279,7 +380,19 @@ it('restores the same contributions from a checkpoint taken at any point', () =>
   a.add(1)
   const observe = (machine: CounterMachine) => {
     const command = { kind: 'export', namespace: 'web', cursor: '', bytesMax: 1e6 } as const
-    return (machine.decide(command, 0, fakeServiceContext()).replies![0]!.reply as ExportReply).exported
+    const { exported } = machine.decide(command, 0, fakeServiceContext()).replies![0]!.reply as ExportReply
+    return new Map(exported.map((counter) => [counter.name, counter]))
   }
   expectCheckpointEquivalence<CounterEvent, CounterMachine>(() => new CounterMachine(), a.events, observe)
+  const restored = b.restored(1)
+  restored.add(2)
+  restored.add(3, 'other')
+  const again = restored.restored()
+  again.add(-6)
+  again.change({ kind: 'reset', name: 'other' })
+  expectCheckpointEquivalence<CounterEvent, CounterMachine>(
+    () => new CounterMachine(undefined, undefined, again.timeline),
+    again.events,
+    observe,
+  )
 })

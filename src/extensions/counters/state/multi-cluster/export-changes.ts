@@ -1,16 +1,10 @@
 import type { ServiceContext } from '../../../../state-machine/service/service-machine.ts'
-import type { AuxiliaryStore } from '../auxiliary-store.ts'
 import type { CounterEvent } from '../counter-event.ts'
 import type { NamespaceState } from '../namespace-state.ts'
 import type { SketchStore } from '../sketches/sketch-store.ts'
 import { ChangeFeed } from './change-feed.ts'
-import {
-  type Contributions,
-  contributionsBytes,
-  NO_CONTRIBUTIONS,
-  onTimeline,
-  withLocalContribution,
-} from './contributions.ts'
+import { type Contributions, contributionsBytes } from './contributions.ts'
+import type { LocalEpochs } from './local-epochs.ts'
 
 /** Lists the counters that changed after `cursor`, and starts tracking the local cluster's contribution to them. */
 export interface ExportCommand {
@@ -39,7 +33,7 @@ export function exportChanges(
   command: ExportCommand,
   stored: NamespaceState | undefined,
   sketches: SketchStore,
-  auxiliary: AuxiliaryStore,
+  epochs: LocalEpochs,
   context: ServiceContext,
 ): { readonly reply: ExportReply; readonly events: readonly CounterEvent[] } {
   const { namespace, bytesMax } = command
@@ -50,17 +44,19 @@ export function exportChanges(
   stored.feed ??= new ChangeFeed(context.uniqueId(), stored.counts.checkpointEntries())
   const postponed: string[] = []
   let bytes = 0
+  let growthBytes = 0
   for (const [name, cursor] of stored.feed.after(command.cursor)) {
     reply.hasMore = bytes >= bytesMax
     if (reply.hasMore) break
     reply.cursor = cursor
     const before = stored.parts.get(name)
     const value = stored.valueAt(name, context.wallMs)
-    bytes += contributionsBytes(before ?? NO_CONTRIBUTIONS) / 2 + 3 * name.length
+    const parts = before ?? epochs.firstContributions(stored, name, value ?? 0)
+    bytes += contributionsBytes(parts) / 2 + 3 * name.length
     if (value === null) continue
-    const parts = withLocalContribution(before ?? NO_CONTRIBUTIONS, value, auxiliary.nextEpoch(context))
     if (before === undefined) {
-      reply.limit ??= stored.memory.rejection((events.length + 1) * contributionsBytes(parts))
+      growthBytes += contributionsBytes(parts)
+      reply.limit ??= stored.memory.rejection(growthBytes)
       if (reply.limit !== null) {
         postponed.push(name)
         continue
@@ -69,7 +65,7 @@ export function exportChanges(
     }
     const uniques = sketches.encode('uniques', namespace, name)
     bytes += uniques.length
-    exported.push({ name, parts: { ...parts, own: onTimeline(parts.own, auxiliary.timeline) }, uniques })
+    exported.push({ name, parts, uniques })
   }
   for (const name of postponed) stored.feed.touch(name)
   return { reply, events }
