@@ -89,6 +89,15 @@ export function credentialsOf(definition: WebhookDefinition): ReadonlyMap<string
   return credentials
 }
 
+function isRedacted(value: string): boolean {
+  return value === REDACTED || value === encodeURIComponent(REDACTED)
+}
+
+/** Returns whether a client's definition has the actual value of any credential. */
+export function hasPlaintextCredential(definition: WebhookDefinition): boolean {
+  return ![...credentialsOf(definition).values()].every(isRedacted)
+}
+
 /**
  * Returns the scheme, host and port to which a webhook sends its credentials, or null if the URL is invalid.
  */
@@ -120,7 +129,7 @@ export function restoreRedactedCredentials(
   const isSameCa = tls?.ca === previous?.tls?.ca
   let error: string | null = null
   const restored = mapCredentials(input, (value, field) => {
-    if (value !== REDACTED && value !== encodeURIComponent(REDACTED)) {
+    if (!isRedacted(value)) {
       if (field === URL_PATH && value.includes(REDACTED))
         error ??= "cannot keep a part of the webhook's URL path: send the whole path"
       return value

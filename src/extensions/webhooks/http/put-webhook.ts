@@ -3,7 +3,12 @@ import { parseVersionCondition } from '../../../endpoint/conditional-requests.ts
 import { requireAccess } from '../../../endpoint/http-problem.ts'
 import type { HttpRequest } from '../../../endpoint/http-route.ts'
 import { isRejected } from '../../../state-machine/pending-requests.ts'
-import { credentialsOf, REDACTED, restoreRedactedCredentials } from '../credentials.ts'
+import {
+  credentialsOf,
+  hasPlaintextCredential,
+  REDACTED,
+  restoreRedactedCredentials,
+} from '../credentials.ts'
 import type { WebhookDefinition } from '../definition.ts'
 import { formatSigningSecret, validateSigningSecret } from '../message/signing-secret.ts'
 import { putWebhookPermission, webhookOwnerPermissions } from '../permissions.ts'
@@ -67,9 +72,11 @@ export async function saveWebhook(
   let { definition } = checked
   const error = await sender.validateUrl(definition.url, definition.tenant !== undefined)
   if (error !== null) throw badRequest(error)
+  // A credential is never compared here. A request that fails later could test guesses without changing anything.
   if (
     definition.handshake === true &&
-    !isSameDefinition(definition, (previous && cipher.decrypt(previous))?.definition)
+    (hasPlaintextCredential(definitionFromInput(input)) ||
+      !isSameDefinition(definition, (previous && cipher.decrypt(previous))?.definition))
   ) {
     const agreed = await performCloudEventsHandshake(definition, sender)
     if (typeof agreed === 'string') throw new WebhookError('handshake-rejected', agreed)

@@ -248,6 +248,15 @@ describe('CloudEvents handshake', () => {
     expect((await request('PUT', '/asked', events(custom))).body).toMatchObject(custom)
   })
 
+  it('does not reveal whether a request that changes nothing has guessed a credential', async () => {
+    fixture.receiver.respond = () => ({ headers: { 'WebHook-Allowed-Origin': '*' } })
+    const withToken = (token: string) => events({ headers: { origin: 'millrace', 'x-token': token } })
+    expect((await request('PUT', '/guessed', withToken('right'))).status).toBe(201)
+    fixture.receiver.respond = () => ({ status: 405 })
+    for (const guess of ['wrong', 'right'])
+      expect((await request('PUT', '/guessed', withToken(guess), { 'if-match': '"0"' })).status).toBe(409)
+  })
+
   it.each([
     [{ status: 405 }, 'it responded to the OPTIONS handshake with status 405 and no WebHook-Allowed-Origin'],
     [{ headers: { 'WebHook-Allowed-Origin': 'other.example' } }, 'WebHook-Allowed-Origin: other.example'],
