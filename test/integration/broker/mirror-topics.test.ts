@@ -26,7 +26,6 @@ import { FakeCluster } from '../../support/fakes/fake-cluster.ts'
 import { MemoryBackups } from '../../support/fixtures/memory-backups.ts'
 import { MemoryStandby } from '../../support/fixtures/memory-standby.ts'
 import { batchesOf, LINK_NAME, MirrorControl, withoutEpoch } from '../../support/fixtures/mirror-control.ts'
-import { sleep } from '../../support/runtime/wait.ts'
 
 /** The logs of the scripted source, which returns the same bytes for any fetch below `endOffset`. */
 const logs = new Map<string, { bytes: Buffer; endOffset: number; startOffset: number }>()
@@ -76,10 +75,7 @@ afterAll(() => source.broker(1).close())
 async function started(starting: Promise<MemoryBroker>) {
   const broker = await starting
   brokers.push(broker)
-  const control = new MirrorControl(
-    () => broker.broker,
-    () => sleep(5),
-  )
+  const control = new MirrorControl(() => broker.broker)
   onTestFailed(() => console.error('the last status was', control.lastStatus))
   const partitionOf = (topic: string) => broker.broker.mirrors.dependencies.registry.get(topic, 0)!
   return { broker, control, partitionOf, client: await broker.connect() }

@@ -34,7 +34,7 @@ export class Region {
     this.hosts = hosts
     this.client = client
     const anyBroker = () => hosts[Math.floor(client.process.random() * hosts.length)]!.broker
-    this.control = new MirrorControl(anyBroker, () => client.process.sleep(POLL_MS))
+    this.control = new MirrorControl(anyBroker, () => client.process.sleep(POLL_MS), 200)
   }
 
   /** The replicas of a partition on the running brokers. */
