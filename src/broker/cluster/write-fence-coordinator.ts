@@ -61,10 +61,9 @@ export class WriteFenceCoordinator {
   }
 
   /** Fences the cluster, and waits until all brokers have confirmed that. An existing fence keeps its reason. */
-  async set(reason: string): Promise<WriteFenceOutcome> {
+  async set(reason: string, isReplaced: boolean): Promise<WriteFenceOutcome> {
     const { environment } = this.#dependencies
     if (!(await this.catchUp())) return UNAVAILABLE
-    if (this.fence?.isConfirmed) return { unconfirmedBrokers: [] }
     const fields = {
       id: environment.randomBytes(12).toString('hex'),
       reason,
@@ -73,6 +72,8 @@ export class WriteFenceCoordinator {
     if (this.fence === null && !(await this.#store(fields, true))) return UNAVAILABLE
     const id = this.fence?.id
     if (id === undefined) return UNAVAILABLE
+    if (isReplaced && !(await this.#store({ replaced: id }, false))) return UNAVAILABLE
+    if (this.fence?.isConfirmed) return { unconfirmedBrokers: [] }
     const unconfirmedBrokers = await this.#findUnconfirmed(id)
     if (unconfirmedBrokers.length > 0) return { unconfirmedBrokers }
     await this.#store({ confirmed: id }, false)

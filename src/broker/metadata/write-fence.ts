@@ -10,7 +10,8 @@ import type { MetadataImage } from './metadata-image.ts'
 
 /**
  * The entry of `MetadataImage.clusterState` that holds the fence, in the configs `id`, `reason` and `since`. The
- * config `confirmed` repeats the ID once all brokers have confirmed that fence.
+ * config `confirmed` repeats the ID once all brokers have confirmed that fence, and `replaced` does once a standby
+ * has replaced the cluster.
  */
 export const WRITE_FENCE_ENTRY = 'fence'
 
@@ -28,7 +29,14 @@ export function writeFenceOf({ clusterState }: ClusterState): WriteFence | null 
   const id = fields?.get('id')
   if (fields === undefined || id === undefined) return null
   const isConfirmed = fields.get('confirmed') === id
-  return { id, reason: fields.get('reason') ?? '', sinceMs: Number(fields.get('since')), isConfirmed }
+  const isReplaced = fields.get('replaced') === id
+  return {
+    id,
+    reason: fields.get('reason') ?? '',
+    sinceMs: Number(fields.get('since')),
+    isConfirmed,
+    isReplaced,
+  }
 }
 
 /** Returns the outcome of a client's command that changes topics in a fenced cluster, or null for other commands. */

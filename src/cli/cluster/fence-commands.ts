@@ -18,8 +18,11 @@ async function clusterFence(
   await output.data(data, formatFence(data))
 }
 
-async function clusterUnfence({ output, http }: HttpContext): Promise<void> {
-  const { data } = await http.DELETE('/v1/cluster/fence')
+async function clusterUnfence(
+  { output, http }: HttpContext,
+  { force = false }: { readonly force?: boolean },
+): Promise<void> {
+  const { data } = await http.DELETE('/v1/cluster/fence', { params: { query: { force } } })
   await output.data(data, formatFence(data))
 }
 
@@ -42,9 +45,10 @@ export function addClusterFenceCommands(cluster: CliCommand): void {
     .examples("millrace cluster fence --reason 'switch to eu-west'", 'millrace cluster fence --status')
   withHttpOption(cluster.command('unfence'))
     .description('make a fenced cluster accept writes and run its services again')
+    .option('--force', 'unfence even if a promoted standby has replaced the cluster')
     .httpAction(clusterUnfence)
     .details(
-      'Do not unfence a cluster whose standby was promoted: both clusters would run the same services.',
+      'Do not unfence a cluster whose standby was promoted: both clusters would run the same services. The command fails if a backup command has reported the promotion to this cluster.',
     )
     .examples('millrace cluster unfence')
 }

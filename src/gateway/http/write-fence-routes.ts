@@ -20,7 +20,7 @@ interface Components {
     readonly clusterId: string
     readonly fence: WriteFence | null
     catchUp(): Promise<boolean>
-    set(reason: string): Promise<WriteFenceOutcome>
+    set(reason: string, isReplaced: boolean): Promise<WriteFenceOutcome>
     remove(): Promise<WriteFenceOutcome>
   }
   readonly security: {
@@ -65,7 +65,7 @@ const DOCS = {
   unfenceCluster: {
     summary: 'Unfence the cluster',
     description:
-      'Makes the cluster accept writes again, and restarts its services. Succeeds even if the cluster is not fenced.',
+      'Makes the cluster accept writes again, and restarts its services. Succeeds even if the cluster is not fenced. The status is 409 if a promoted standby has replaced the cluster, unless you set `force`.',
     example: { response: fenceJson(null) },
   },
 } as const
@@ -113,7 +113,7 @@ const fenceCluster = defineRoute('PUT', '/v1/cluster/fence', {
         'the reason is blank: state why the cluster rejects writes',
       )
     getComponents().security.audit?.recordChange(request, 'fenceCluster', [request.body.reason])
-    return setFence(getComponents(), request.body.reason)
+    return setFence(getComponents(), request.body.reason, false)
   },
 })
 
@@ -132,12 +132,12 @@ const fenceReplacedCluster = defineRoute('PUT', '/v1/backups/fence', {
     if (request.body.cluster_id !== writeFence.clusterId)
       return gatewayProblemResponse('conflict', `this is another cluster: its ID is ${writeFence.clusterId}`)
     security.audit?.recordChange(request, 'fenceReplacedCluster', [request.body.reason])
-    return setFence(getComponents(), request.body.reason)
+    return setFence(getComponents(), request.body.reason, true)
   },
 })
 
-async function setFence({ writeFence }: Components, reason: string) {
-  const outcome = await writeFence.set(reason)
+async function setFence({ writeFence }: Components, reason: string, isReplaced: boolean) {
+  const outcome = await writeFence.set(reason, isReplaced)
   if ('rejected' in outcome) return NO_CONTROLLER
   const brokers = outcome.unconfirmedBrokers
   if (brokers.length === 0) return jsonResponse(200, fenceJson(writeFence.fence))
@@ -147,9 +147,18 @@ async function setFence({ writeFence }: Components, reason: string) {
 
 const unfenceCluster = defineRoute('DELETE', '/v1/cluster/fence', {
   ...CHANGE,
+  query: {
+    force: boolean('Unfences even a cluster that a promoted standby has replaced.', { default: false }),
+  },
   responseSchemas: { 200: FENCE },
   async handle(request, getComponents: () => Components) {
     const { writeFence, security } = getComponents()
+    if (!(await writeFence.catchUp())) return NO_CONTROLLER
+    if (writeFence.fence?.isReplaced && !request.query.force)
+      return gatewayProblemResponse(
+        'conflict',
+        'a promoted standby has replaced this cluster, and both would accept writes and run the same schedules and webhooks. If the new cluster is shut down for good, unfence with --force',
+      )
     security.audit?.recordChange(request, 'unfenceCluster', [])
     const outcome = await writeFence.remove()
     return 'rejected' in outcome ? NO_CONTROLLER : jsonResponse(200, fenceJson(writeFence.fence))

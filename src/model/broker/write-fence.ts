@@ -6,6 +6,8 @@ export interface WriteFence {
   readonly sinceMs: number
   /** Whether every broker has stopped acknowledging writes, and has committed those that it acknowledged. */
   readonly isConfirmed: boolean
+  /** Whether a backup command has reported that a standby of this cluster was promoted. */
+  readonly isReplaced: boolean
 }
 
 /** The outcome of setting or removing the fence. */

@@ -271,6 +271,12 @@ it('is set from the command line, marks its snapshots, and is dropped by a resto
   onTestFinished(() => restored.stop())
   expect(await createTopics(await restored.connect(), ['orders'])).toBe(0)
   expect(await cli('unfence')).toBe('the cluster is not fenced\n')
+  // In a planned switch, the fence exists before the promotion.
+  await cli('fence --reason switch')
+  await request(broker, 'PUT /v1/backups/fence', { reason: 'replaced', cluster_id: broker.broker.clusterId })
+  expect((await request(broker, UNFENCE)).text).toContain('a promoted standby has replaced this cluster')
+  expect(await cli('unfence')).toBe('')
+  expect(await cli('unfence --force')).toBe('the cluster is not fenced\n')
 })
 
 it('lets users sign in and audits the fence, but rejects new ACLs and API keys', async () => {

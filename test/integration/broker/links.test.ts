@@ -64,6 +64,9 @@ describe('the sync', () => {
     await b.link('resume l')
     const states = ['mirroring', 'overtaken', 'overtaken'].map((state) => ({ partitions: [{ state }] }))
     await b.expectStatus({ mirror_topics: states })
+    expect(await b.link(`${PROMOTE} --timeout 1h`)).toMatchObject(
+      failure(/cannot promote .* partition 0 is overtaken/),
+    )
     expect(await b.link(`${PROMOTE} --topics app-repartition`)).toMatchObject({ exitCode: 0 })
     expect(await b.produce('app-repartition')).toBe(7)
   })

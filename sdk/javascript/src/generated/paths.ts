@@ -5579,7 +5579,10 @@ export interface Paths {
     post?: never
     /** Unfence the cluster */
     delete: {
-      parameters: { query?: never; header?: never; path?: never; cookie?: never }
+      parameters: { query?: {
+        /** Unfences even a cluster that a promoted standby has replaced. */
+        "force"?: boolean
+      }; header?: never; path?: never; cookie?: never }
       requestBody?: never
       responses: {
         200: { headers: { [name: string]: unknown }; content: { "application/json": ClusterFence } }

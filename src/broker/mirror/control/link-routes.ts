@@ -246,7 +246,7 @@ const ROUTES = {
   promoteLink: defineRoute('POST', '/v1/links/:name/promote', {
     summary: 'Promote mirror topics',
     description:
-      'Makes one attempt at a planned switch. If the source is idle and completely mirrored, copies the offsets and configs once more and makes the topics writable. Also needs `alter-configs` on the topics.',
+      'Makes one attempt at a planned switch. If the source is idle and completely mirrored, copies the offsets and configs once more and makes the topics writable. The status is 409 if a partition is `diverged` or `overtaken`. Also needs `alter-configs` on the topics.',
     ...PROMOTES,
     body: exactObject('LinkPromotionRequest', {
       properties: {

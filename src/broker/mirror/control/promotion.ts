@@ -1,10 +1,12 @@
 import { sleep } from '../../../base/timing.ts'
 import { offsetsAt, READ_COMMITTED } from '../../../kafka-client/consume/offset-lookup.ts'
 import { partitionKey } from '../../../kafka-client/topic-partition.ts'
-import type { Link } from '../../../model/broker/link.ts'
+import type { Link, MirrorPartitionStatus } from '../../../model/broker/link.ts'
 import {
   changeMirrors,
+  formatProblems,
   type LinkContext,
+  LinkError,
   type LinkProblem,
   linkError,
   type MirrorTopic,
@@ -17,6 +19,7 @@ import type { LinkSync } from './link-sync.ts'
  * Makes one attempt to prepare a planned promotion: verifies that the source has been idle for `quietMs` and is
  * completely mirrored, and copies the groups and configs once more. It succeeded if no problem is an error.
  * @param names the local topics to promote, or null for all that the link selects
+ * @throws LinkError if no later attempt can succeed either
  */
 export async function preparePromotion(
   context: LinkContext,
@@ -36,10 +39,13 @@ export async function preparePromotion(
   const readEnds = (isolation: 0 | 1) =>
     sync.read(link, (source) => offsetsAt(source, partitions, { kind: 'latest' }, isolation))
   const stopped = (await partitionStatusOf(context, topics)).filter(({ state }) => state !== 'mirroring')
-  if (stopped.length > 0)
-    return stopped.map(({ topic, partition, state, error }) =>
-      linkError('topic', topic, `partition ${partition} is ${state}${error === null ? '' : `: ${error}`}`),
+  const permanent = stopped.filter(isStoppedForGood)
+  if (permanent.length > 0)
+    throw new LinkError(
+      'conflict',
+      `cannot promote link ${link.name}: ${formatProblems(permanent.map(stoppedProblem))}. Delete the mirror to copy it again, or run 'millrace link failover' to keep what it has`,
     )
+  if (stopped.length > 0) return stopped.map(stoppedProblem)
   const ends = await readEnds(0)
   await sleep(context.environment, quietMs)
   const statuses = await partitionStatusOf(context, topics)
@@ -82,6 +88,14 @@ export async function preparePromotion(
     ...waiting,
     ...copied.filter(({ type, name }) => type !== 'topic' || (names?.includes(name) ?? true)),
   ]
+}
+
+function isStoppedForGood({ state }: MirrorPartitionStatus): boolean {
+  return state === 'diverged' || state === 'overtaken'
+}
+
+function stoppedProblem({ topic, partition, state, error }: MirrorPartitionStatus): LinkProblem {
+  return linkError('topic', topic, `partition ${partition} is ${state}${error === null ? '' : `: ${error}`}`)
 }
 
 /**
