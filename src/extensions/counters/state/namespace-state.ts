@@ -62,7 +62,7 @@ export class NamespaceState {
   /** The per-cluster contributions of counters that are shared with other clusters. */
   readonly parts = new StateMap<string, Contributions>()
   /**
-   * What the counters without `parts` had counted before each restore, oldest first. Another cluster may have got
+   * The values that the counters without `parts` had before each restore, oldest first. Another cluster may have got
    * a later value of that timeline, which must replace exactly this amount.
    */
   inherited = NOTHING_INHERITED

@@ -8,7 +8,7 @@ interface Totals {
 }
 
 /**
- * What one cluster has counted on one timeline, as part of a multi-cluster counter (a PN-counter CRDT). Its totals
+ * One cluster's increments on one timeline, as part of a multi-cluster counter (a PN-counter CRDT). The totals
  * only grow within an epoch. A restored cluster is on a new timeline, so it cannot overwrite what it has lost.
  */
 export interface Contribution extends Totals {
