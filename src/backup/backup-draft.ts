@@ -1,10 +1,10 @@
 import type { NamedPartition } from '../model/broker/cluster-snapshot.ts'
 import { addChecksums } from '../storage/log/range-checksum.ts'
+import type { ObjectStore } from '../storage/objects/object-store.ts'
 import { type BatchRange, checksumOf, lastChecksumOf } from './repository/batch-ranges.ts'
 import { type BackupManifest, type ManifestPartition, packKindOf } from './repository/manifest.ts'
 import { PackRewriter, partitionRefKey } from './repository/pack-file-compaction.ts'
 import { type PackRef, PackWriter, type PartitionRef, packBytesMax } from './repository/pack-file-writer.ts'
-import type { ObjectStore } from './store/object-store.ts'
 
 /** The content of a backup that is being created: the previous backup with the changes made so far. */
 export class BackupDraft {

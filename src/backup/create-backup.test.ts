@@ -9,12 +9,12 @@ import { uuidFromRandom } from '../base/uuid.ts'
 import type { DataDirectory } from '../storage/directory/data-directory.ts'
 import { MemoryFileSystem } from '../storage/files/memory-file-system.ts'
 import type { Log } from '../storage/log/log.ts'
+import { DirectoryStore } from '../storage/objects/directory-store.ts'
+import { listObjects, StoreError } from '../storage/objects/object-store.ts'
 import { PartitionReadError } from './cluster-source.ts'
 import { LiveExtents } from './repository/pack-file-compaction.ts'
 import { readExtents } from './repository/pack-file-writer.ts'
 import { PackReader } from './repository/pack-reader.ts'
-import { DirectoryStore } from './store/directory-store.ts'
-import { StoreError } from './store/object-store.ts'
 import { verifyRepository } from './verify-repository.ts'
 
 /** An environment whose timers fire without delay. */
@@ -404,9 +404,9 @@ describe('incremental backup', () => {
     }
     await expect(backups.take(source)).rejects.toThrow('gone')
     backups.store.put = put
-    expect(await backups.store.list('packs/')).toHaveLength(2)
+    expect(await listObjects(backups.store, 'packs/')).toHaveLength(2)
     expect(await backups.repository.delete([], () => true)).toBeGreaterThan(0)
-    expect(await backups.store.list('packs/')).toHaveLength(1)
+    expect(await listObjects(backups.store, 'packs/')).toHaveLength(1)
     expect((await backups.take(source)).sequence).toBe(2)
     expect(await backedUpBytes(backups, first)).toEqual(await readAll(first))
   })
@@ -445,7 +445,7 @@ describe('incremental backup', () => {
     await appendFlushed(first)
     await backups.store.delete(`packs/${packs[0]!.name}`)
     await expect(backups.take(source)).rejects.toThrow('back up to a new repository')
-    expect(await backups.store.list('packs/')).toEqual([])
+    expect(await listObjects(backups.store, 'packs/')).toEqual([])
   })
 
   it('fails verification if a pack is corrupt or missing', async () => {

@@ -4,6 +4,7 @@ import type { Environment } from '../base/environment.ts'
 import { PeriodicTask, sleep } from '../base/timing.ts'
 import { isReservedTopic, METADATA_TOPIC } from '../broker/metadata/internal-topics.ts'
 import type { ClusterSnapshot, SnapshotPartition } from '../model/broker/cluster-snapshot.ts'
+import { StoreError, type StoreLock } from '../storage/objects/object-store.ts'
 import { BackupDraft } from './backup-draft.ts'
 import { type ClusterSource, PartitionReadError } from './cluster-source.ts'
 import { CompactionFollower, type FailedReads } from './compaction-follower.ts'
@@ -15,7 +16,6 @@ import { comparePartitionRefs, type PackKind, type PackRef } from './repository/
 import { throwIfPromoted } from './repository/promotion.ts'
 import { mapConcurrently, type Repository } from './repository/repository.ts'
 import { wasRolledBack } from './rollback-check.ts'
-import { StoreError, type StoreLock } from './store/object-store.ts'
 
 /**
  * Maximum number of cluster snapshots per backup. Retries are needed because a log can be reset while it is

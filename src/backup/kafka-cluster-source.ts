@@ -22,13 +22,13 @@ import {
   validateBatchHeader,
 } from '../protocol/record-batch.ts'
 import { metadataFormatVersion } from '../storage/directory/directory-format.ts'
+import { StoreError } from '../storage/objects/object-store.ts'
 import {
   type ClusterSnapshotApi,
   type ClusterSource,
   type FetchedBatches,
   PartitionReadError,
 } from './cluster-source.ts'
-import { StoreError } from './store/object-store.ts'
 
 /**
  * The Fetch size for backups. A response fits a 1 MiB buffer, which stays in the CPU cache while it is

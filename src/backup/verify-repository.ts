@@ -2,13 +2,13 @@ import { sumBy } from '../base/collections.ts'
 import { uuidToString } from '../base/uuid.ts'
 import { METADATA_TOPIC_ID } from '../broker/metadata/internal-topics.ts'
 import { addChecksums } from '../storage/log/range-checksum.ts'
+import { StoreError } from '../storage/objects/object-store.ts'
 import { areBatchesValid, type BatchRange, checksumOf, isGapless } from './repository/batch-ranges.ts'
 import type { BackupManifest, ManifestHeader, ManifestPartition } from './repository/manifest.ts'
 import { LiveExtents, partitionRefKey } from './repository/pack-file-compaction.ts'
 import { corruptPackError, type Extent, type PackRef, readExtents } from './repository/pack-file-writer.ts'
 import { PackReader } from './repository/pack-reader.ts'
 import { mapConcurrently, type Repository } from './repository/repository.ts'
-import { StoreError } from './store/object-store.ts'
 
 type PackError = readonly [packName: string, message: string]
 

@@ -8,6 +8,7 @@ import type { openNegotiated } from '../kafka-client/connection/version-negotiat
 import type { saltPassword } from '../protocol/scram/keys.ts'
 import type { BuiltInService } from '../state-machine/service/define-service.ts'
 import type { FileSystem } from '../storage/files/file-system.ts'
+import type { ObjectStore } from '../storage/objects/object-store.ts'
 import type { RequestDispatcher } from './net/request-dispatcher.ts'
 import type { SaslServerOptions } from './net/sasl-server-authenticator.ts'
 import type { BrokerOptions } from './options/broker-options.ts'
@@ -44,6 +45,8 @@ export interface BrokerSettings {
   ) => Promise<readonly ClientListener[]>
   /** Opens a connection to a broker of a link's source. Default: real TCP sockets. */
   readonly openSourceConnection?: typeof openNegotiated
+  /** Replaces the store at `remote.storage.url`, which must still be set. */
+  readonly archiveStore?: ObjectStore
   /** Hashes client passwords. Default: hashing on a worker thread. */
   readonly hashPassword?: typeof saltPassword
   /** Additional routes to serve if the broker has an HTTP listener. */

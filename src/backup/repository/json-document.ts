@@ -2,7 +2,7 @@ import { createRequire } from 'node:module'
 import { gunzipSync } from 'node:zlib'
 import type { Ajv } from 'ajv'
 import type { JsonSchema } from '../../endpoint/json-schemas.ts'
-import { StoreError } from '../store/object-store.ts'
+import { StoreError } from '../../storage/objects/object-store.ts'
 
 /** The largest manifest or pack index, stored or decompressed. Enough for about a million partitions. */
 export const DOCUMENT_BYTES_MAX = 64 * 1024 * 1024

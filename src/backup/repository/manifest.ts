@@ -4,7 +4,7 @@ import { FORMAT_VERSION, unsupportedFormatMessage } from '../../base/format-vers
 import { isReservedTopic } from '../../broker/metadata/internal-topics.ts'
 import { validateTopicName } from '../../broker/metadata/topic-name.ts'
 import { exactObject } from '../../endpoint/json-schemas.ts'
-import { StoreError } from '../store/object-store.ts'
+import { StoreError } from '../../storage/objects/object-store.ts'
 import {
   BACKUP_OFFSET_MAX,
   CHECKSUM_SCHEMA,

@@ -1,5 +1,5 @@
 import { sumBy } from '../../base/collections.ts'
-import type { ObjectStore } from '../store/object-store.ts'
+import type { ObjectStore } from '../../storage/objects/object-store.ts'
 import { type BatchRange, trimRange } from './batch-ranges.ts'
 import { type BackupManifest, type ManifestPartition, packKindOf } from './manifest.ts'
 import {

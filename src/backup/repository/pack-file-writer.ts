@@ -1,7 +1,7 @@
 import { createHash, type Hash } from 'node:crypto'
 import { gzipSync } from 'node:zlib'
 import { addChecksums } from '../../storage/log/range-checksum.ts'
-import { type ObjectStore, StoreError } from '../store/object-store.ts'
+import { type ObjectStore, StoreError } from '../../storage/objects/object-store.ts'
 import { type BatchRange, checksumOf } from './batch-ranges.ts'
 import { ByteChannel } from './byte-channel.ts'
 import {

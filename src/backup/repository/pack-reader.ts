@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto'
-import { type ObjectStore, StoreError } from '../store/object-store.ts'
+import { type ObjectStore, StoreError } from '../../storage/objects/object-store.ts'
 import type { BatchRange } from './batch-ranges.ts'
 import { corruptPackError, type Extent, PACKS_PREFIX, type PackRef } from './pack-file-writer.ts'
 

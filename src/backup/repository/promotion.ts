@@ -1,7 +1,7 @@
 import type { Environment } from '../../base/environment.ts'
 import { sleep } from '../../base/timing.ts'
 import { exactObject } from '../../endpoint/json-schemas.ts'
-import { nullIfObjectMissing, type ObjectStore, StoreError } from '../store/object-store.ts'
+import { nullIfObjectMissing, type ObjectStore, StoreError } from '../../storage/objects/object-store.ts'
 import { invalidFieldError, matching, validateDocument } from './json-document.ts'
 
 const PROMOTION_KEY = 'promoted'

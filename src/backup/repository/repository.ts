@@ -1,11 +1,12 @@
-import { BACKUP_KEY_BYTES, EncryptedStore } from '../store/encrypted-store.ts'
+import { listWrappedKeys, unwrapDataKey, wrapDataKey } from '../../storage/objects/data-encryption-key.ts'
+import { BACKUP_KEY_BYTES, EncryptedStore } from '../../storage/objects/encrypted-store.ts'
 import {
+  listObjects,
   nullIfObjectMissing,
   type ObjectStore,
   type StoredObject,
   StoreError,
-} from '../store/object-store.ts'
-import { listWrappedKeys, unwrapDataKey, wrapDataKey } from './data-encryption-key.ts'
+} from '../../storage/objects/object-store.ts'
 import { DOCUMENT_BYTES_MAX } from './json-document.ts'
 import {
   type BackupManifest,
@@ -136,11 +137,11 @@ export class Repository {
   }
 
   async #listManifests(): Promise<StoredObject[]> {
-    return (await this.store.list(MANIFESTS_PREFIX)).filter(({ key }) => isManifestKey(key))
+    return (await listObjects(this.store, MANIFESTS_PREFIX)).filter(({ key }) => isManifestKey(key))
   }
 
   async #sizesByKey(prefix: string): Promise<ReadonlyMap<string, number>> {
-    return new Map((await this.store.list(prefix)).map(({ key, byteLength }) => [key, byteLength]))
+    return new Map((await listObjects(this.store, prefix)).map(({ key, byteLength }) => [key, byteLength]))
   }
 
   #urlOf(key: string): string {
@@ -230,7 +231,7 @@ export class Repository {
       const backup = await nullIfCorrupt(() => this.#readManifest(key, byteLength), undefined)
       for (const { name } of backup!.packs) needed.add(`${PACKS_PREFIX}${name}`)
     })
-    const unneeded = (await this.store.list(PACKS_PREFIX)).filter(
+    const unneeded = (await listObjects(this.store, PACKS_PREFIX)).filter(
       ({ key }) => isPackKey(key) && !needed.has(key),
     )
     await mapConcurrently([...deleted], deleteObject)

@@ -12,6 +12,7 @@ import { DirectorySource } from '../../../test/support/fakes/directory-backup-so
 import { MemoryBackups } from '../../../test/support/fixtures/memory-backups.ts'
 import { openDirectory } from '../../../test/support/fixtures/storage.ts'
 import { MemoryFileSystem } from '../../storage/files/memory-file-system.ts'
+import { listObjects } from '../../storage/objects/object-store.ts'
 
 /** Stops a broker and backs up its data directory. */
 async function backUp(broker: MemoryBroker, backups = new MemoryBackups()): Promise<MemoryBackups> {
@@ -112,7 +113,7 @@ describe('restore', () => {
     await expect(backups.restore(undefined, broker.fileSystem)).rejects.toThrow(/the directory is not empty/)
     const backup = (await backups.repository.latest())!
     const fileSystem = new MemoryFileSystem()
-    for (const { key } of await backups.store.list('packs/')) await backups.store.delete(key)
+    for (const { key } of await listObjects(backups.store, 'packs/')) await backups.store.delete(key)
     await expect(backups.restore(backup, fileSystem)).rejects.toThrow(/./)
     await expect(openDirectory(fileSystem)).rejects.toThrow(/a restore into this directory was interrupted/)
     await expect(MemoryBroker.start({}, { fileSystem })).rejects.toThrow(

@@ -18,8 +18,8 @@ import { batchIsCompressed, isBatchCrcValid } from '../../protocol/record-batch.
 import type { ReplicaId } from '../../raft/model/replica-id.ts'
 import { EventBatcher } from '../../state-machine/event-batcher.ts'
 import { visitEventBatch } from '../../state-machine/log-replay.ts'
+import { StoreError, sanitizeForTerminal } from '../../storage/objects/object-store.ts'
 import type { ManifestPartition } from '../repository/manifest.ts'
-import { StoreError, sanitizeForTerminal } from '../store/object-store.ts'
 
 /** The size of the batches that a broker writes to its metadata log. */
 const BATCH_BYTES_MAX = 1024 * 1024

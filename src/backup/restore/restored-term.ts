@@ -1,6 +1,6 @@
 import { effectiveTerm } from '../../raft/model/unsafe-recovery-term-gap.ts'
+import { listObjects, type ObjectStore, StoreError } from '../../storage/objects/object-store.ts'
 import { BACKUP_EPOCH_MAX, type BackupManifest } from '../repository/manifest.ts'
-import { type ObjectStore, StoreError } from '../store/object-store.ts'
 
 /** Key prefix of one object per restore, which is named after the restore's term. */
 const RESTORES_PREFIX = 'restores/'
@@ -38,7 +38,7 @@ export async function claimRestoredTerm(
   let highest = 0
   for (const { leaderEpoch } of partitions)
     highest = Math.max(highest, effectiveTerm(leaderEpoch, previousTerm))
-  for (const { key } of await store.list(RESTORES_PREFIX).catch(tolerate))
+  for (const { key } of await listObjects(store, RESTORES_PREFIX).catch(tolerate))
     highest = Math.max(highest, Number(RESTORE_KEY.exec(key)?.[1] ?? 0))
   const term = highest + TERMS_SKIPPED_MIN + Math.floor(random() * RANDOM_TERMS_MAX)
   if (term > BACKUP_EPOCH_MAX)

@@ -1,5 +1,5 @@
 import { batchBytes, LOG_OVERHEAD_BYTES, validateBatchHeader } from '../../protocol/record-batch.ts'
-import { StoreError } from '../store/object-store.ts'
+import { StoreError } from '../../storage/objects/object-store.ts'
 
 /**
  * Splits a byte stream into record batches and validates each batch header. `name` identifies the partition

@@ -7,9 +7,9 @@ import { DirectorySource } from '../../../test/support/fakes/directory-backup-so
 import { MemoryBackups } from '../../../test/support/fixtures/memory-backups.ts'
 import { copyDirectory, MemoryStandby, restoredLogs } from '../../../test/support/fixtures/memory-standby.ts'
 import { MemoryFileSystem } from '../../storage/files/memory-file-system.ts'
+import { StoreError } from '../../storage/objects/object-store.ts'
 import { manifestKey } from '../repository/manifest.ts'
 import { PromotedError, readPromotion } from '../repository/promotion.ts'
-import { StoreError } from '../store/object-store.ts'
 
 const SEED = Number(process.env['MILLRACE_SEED'] ?? 1)
 const SETTINGS = { 'offsets.topic.num.partitions': '1', 'transaction.state.log.num.partitions': '1' }
@@ -62,7 +62,9 @@ it('retries if the repository is unreachable, or a backup is pruned while it is 
   const { store } = backups
   const get = store.get.bind(store)
   await writeAndBackUp('second')
-  vi.spyOn(store, 'list').mockRejectedValueOnce(new StoreError('unavailable', 'no route'))
+  vi.spyOn(store, 'scan').mockImplementationOnce(() => {
+    throw new StoreError('unavailable', 'no route')
+  })
   let hasPruned = false
   vi.spyOn(store, 'get').mockImplementation(async (key, ...range) => {
     if (key.startsWith('packs/') && !hasPruned) {

@@ -3,10 +3,10 @@ import { uuidFromRandom, uuidToString } from '../../base/uuid.ts'
 import { readMetaProperties } from '../../storage/directory/directory-identity.ts'
 import { readFileIfExists, replaceFileAtomically } from '../../storage/files/file-system.ts'
 import { isStorageError, StorageError } from '../../storage/files/storage-error.ts'
+import { StoreError } from '../../storage/objects/object-store.ts'
 import type { BackupManifest, ManifestHeader } from '../repository/manifest.ts'
 import { claimPromotion, PromotedError, throwIfPromoted } from '../repository/promotion.ts'
 import type { Repository } from '../repository/repository.ts'
-import { StoreError } from '../store/object-store.ts'
 import { isFinalBackup, readMetadata } from './backup-reader.ts'
 import {
   beginRestore,

@@ -33,7 +33,7 @@ export function localLogBounds(registry: PartitionRegistry) {
     const partition = registry.getById(topicId, index)
     if (!partition?.replica.isHighWatermarkCurrent) return undefined
     const { leaderEpoch, highWatermark } = partition.replica
-    return { leaderEpoch, startOffset: partition.log.startOffset, endOffset: highWatermark }
+    return { leaderEpoch, startOffset: partition.startOffset, endOffset: highWatermark }
   }
 }
 

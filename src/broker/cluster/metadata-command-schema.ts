@@ -118,6 +118,7 @@ const COMMAND_SCHEMAS: { readonly [Kind in MetadataCommand['kind']]: PeerSchema<
             name: isKafkaString,
             operation: oneOf('set', 'delete', 'append', 'subtract'),
             value: nullOr(isKafkaString),
+            expected: optional(nullOr(isKafkaString)),
           }),
           ITEMS_MAX,
         ),

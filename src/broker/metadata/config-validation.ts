@@ -30,6 +30,12 @@ import {
   removalChanges,
   sourceValueOf,
 } from '../options/service-topic-configs.ts'
+import {
+  ARCHIVE_ENTRY_PREFIX,
+  ARCHIVE_EPOCH_CONFIG,
+  archiveEpochOf,
+  isEnabled,
+} from '../options/tiered-configs.ts'
 import { validateTopicDefaults } from '../options/topic-config.ts'
 import { topicOptions } from '../options/topic-options.ts'
 import { validateReplacements } from './broker-replacement.ts'
@@ -61,6 +67,7 @@ const RESERVE_LENGTH = 8 * 1024 * 1024
  */
 export function reservedLengthFor({ resource, name }: ConfigAlteration): number {
   if (resource === 'topic' || resource === 'group') return 0
+  if (resource === 'cluster' && name.startsWith(ARCHIVE_ENTRY_PREFIX)) return RESERVE_LENGTH / 2
   const isSelfService = DERIVED_CREDENTIAL_TABLES.some((table) => name.startsWith(`${table}:`))
   return isSelfService ? RESERVE_LENGTH : 2 * RESERVE_LENGTH
 }
@@ -104,7 +111,42 @@ export function validateTopicConfigs(
   const lagMsMax = effective('max.compaction.lag.ms')
   if (lagMsMin > lagMsMax)
     return `min.compaction.lag.ms (${lagMsMin}) exceeds max.compaction.lag.ms (${lagMsMax})`
+  return archiveEpochOf(overrides) === null ? null : validateTiering(overrides, options, dynamic)
+}
+
+/** Applies Kafka's rules for the configs of a tiered topic (KIP-405, KIP-950). */
+function validateTiering(
+  overrides: ReadonlyMap<string, string>,
+  options: StaticSettings,
+  dynamic: DynamicBrokerConfigs,
+): string | null {
+  if (hasCompactPolicy(overrides, options, dynamic))
+    return 'A tiered topic cannot be compacted: remove compact from cleanup.policy, or remote.storage.enable'
+  for (const unit of ['ms', 'bytes'] as const) {
+    const [local, total] = ([`local.retention.${unit}`, `retention.${unit}`] as const).map((name) =>
+      Number(resolveTopicOption(name, overrides, options, dynamic).value),
+    ) as [number, number]
+    if (local === -2 || local === total) continue
+    if (total >= 0 && (local === -1 || local > total))
+      return `local.retention.${unit} (${local}) must not exceed retention.${unit} (${total})`
+    if (isEnabled(overrides, 'remote.log.copy.disable'))
+      return `With remote.log.copy.disable, local.retention.${unit} must be -2 or equal retention.${unit}`
+  }
   return null
+}
+
+/** Returns an error message if tiering cannot be turned on or off for a topic, otherwise null. */
+export function validateTieringChange(
+  before: ReadonlyMap<string, string>,
+  after: ReadonlyMap<string, string>,
+  options: StaticSettings,
+): string | null {
+  const [wasTiered, isTiered] = [before, after].map((configs) => archiveEpochOf(configs) !== null)
+  if (isTiered && !wasTiered && options.configuredText('remote.storage.url') === null)
+    return 'remote.storage.enable needs an archive: start all brokers with remote.storage.url'
+  return wasTiered && !isTiered && !isEnabled(after, 'remote.log.delete.on.disable')
+    ? 'Turning off remote.storage.enable deletes the archived records: confirm that with remote.log.delete.on.disable=true, or keep them with remote.log.copy.disable=true'
+    : null
 }
 
 /**
@@ -177,7 +219,9 @@ export function planConfigChanges(
   const { resource } = alteration
   const planned = new Map<string, string | null>()
   const seenNames = new Set<string>()
-  for (const { name, operation, value } of alteration.changes) {
+  for (const { name, operation, value, expected } of alteration.changes) {
+    if (expected !== undefined && expected !== (current.get(name) ?? null))
+      return reject('INVALID_REQUEST', `Config ${name} has changed in the meantime`)
     if (seenNames.has(name))
       return reject('INVALID_REQUEST', `Config ${name} appears more than once in the request`)
     seenNames.add(name)
@@ -212,6 +256,9 @@ export function planConfigChanges(
   if (resource === 'topic') {
     planOwners(planned, alteration.owner)
     for (const [name, value] of removalChanges(current, planned)) planned.set(name, value)
+    const epoch = archiveEpochOf(current)
+    if (epoch !== null && archiveEpochOf(new Map([...current, ...planned])) === null)
+      planned.set(ARCHIVE_EPOCH_CONFIG, String(epoch + 1))
     if (alteration.mirror && !planMirror(planned, mirrorOf(current), alteration.mirror))
       return reject('INVALID_REQUEST', `The link of topic ${alteration.name} has changed in the meantime`)
   }
@@ -285,7 +332,8 @@ function validateCombination(
   switch (resource) {
     case 'topic': {
       const before = image.topics.get(name)?.configs ?? configs
-      const error = validateTopicConfigs(configs, options, dynamic)
+      const error =
+        validateTopicConfigs(configs, options, dynamic) ?? validateTieringChange(before, configs, options)
       if (error !== null || !hasCompactPolicy(before, options, dynamic)) return error
       const added = enabledSourceOptions(configs).filter((option) => !sourceValueOf(option, before))
       return added.find((option) => option.alreadyCompactedError)?.alreadyCompactedError ?? null

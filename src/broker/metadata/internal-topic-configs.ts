@@ -12,7 +12,13 @@ const RETENTION_CONFIG_NAMES = ['retention.ms', 'retention.bytes', 'segment.ms',
  * Configs that cannot be changed on Kafka's internal topics, because they would delete offsets and
  * transactions or copy them to another topic.
  */
-const FIXED_ON_KAFKA_TOPICS = ['cleanup.policy', 'fence.enable', 'fence.required', ...SOURCE_CONFIG_NAMES]
+const FIXED_ON_KAFKA_TOPICS = [
+  'cleanup.policy',
+  'fence.enable',
+  'fence.required',
+  'remote.storage.enable',
+  ...SOURCE_CONFIG_NAMES,
+]
 
 const STATE_SEGMENT_BYTES = 64 * 1024 * 1024
 const COPIES_RETENTION_MS = 3_600_000

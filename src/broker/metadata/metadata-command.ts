@@ -83,6 +83,8 @@ export interface ConfigAlteration {
     readonly name: string
     readonly operation: ConfigOperation
     readonly value: string | null
+    /** The alteration is rejected unless the config has this value, or is not set if this is null. */
+    readonly expected?: string | null | undefined
   }[]
   /**
    * Attaches a topic to a link, changes its phase, or with a null `to` makes it writable. Only a link sets this.

@@ -7,7 +7,7 @@ import { mirrorConfigsOf, mirrorOf, mirrorReadOnlyMessage } from '../options/mir
 import { isHiddenTopicConfig, ownerChanges } from '../options/service-topic-configs.ts'
 import { unfencedBrokers } from './broker-image.ts'
 import { brokerStatesOf, isBeingDrained, placeableBrokers } from './broker-states.ts'
-import { validateTopicConfigs } from './config-validation.ts'
+import { validateTieringChange, validateTopicConfigs } from './config-validation.ts'
 import { isInternalTopic, isReservedTopic } from './internal-topics.ts'
 import {
   BROKER_DEFAULT,
@@ -72,7 +72,9 @@ export function planTopicCreation(
   for (const [option, value] of ownerChanges(configs, creation.owner)) configs.set(option, value)
   if (creation.mirror)
     for (const [option, value] of mirrorConfigsOf(creation.mirror)) configs.set(option, value)
-  const configError = validateTopicConfigs(configs, options, state.dynamicConfigs)
+  const configError =
+    validateTopicConfigs(configs, options, state.dynamicConfigs) ??
+    validateTieringChange(new Map(), configs, options)
   if (configError !== null) return reject('INVALID_CONFIG', configError)
   return {
     kind: 'topic-created',

@@ -1,5 +1,6 @@
 import { BROKER_LIST_OPTIONS } from '../../model/broker/broker-state.ts'
 import { WRITE_FENCED_MESSAGE, type WriteFence } from '../../model/broker/write-fence.ts'
+import { ARCHIVE_ENTRY_PREFIX } from '../options/tiered-configs.ts'
 import {
   type ConfigAlteration,
   type MetadataCommand,
@@ -55,6 +56,6 @@ export function rejectTopicChange(command: MetadataCommand): MetadataOutcome | n
  */
 export function isAllowedWhileFenced({ resource, name, replace, changes }: ConfigAlteration): boolean {
   if (resource === 'access') return name.startsWith('session:') || name.startsWith('cluster-key:')
-  if (resource !== 'broker') return resource === 'cluster'
+  if (resource !== 'broker') return resource === 'cluster' && !name.startsWith(ARCHIVE_ENTRY_PREFIX)
   return name !== '' || (!replace && changes.every((change) => BROKER_LIST_OPTIONS.includes(change.name)))
 }

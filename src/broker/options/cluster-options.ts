@@ -1,10 +1,10 @@
 import { boolean, int, list, long, string } from '../../base/options.ts'
 import {
+  BUILT_IN_TIERED_STORAGE,
   ignored,
   MANAGED_INTERNALLY,
   NO_KRAFT,
   NO_THREAD_POOLS,
-  NO_TIERED_STORAGE,
   PUSH_REPLICATION,
   SHARED_CHECKPOINT,
   SINGLE_DATA_DIR,
@@ -111,7 +111,7 @@ export const clusterOptions = {
   'follower.fetch.last.tiered.offset.enable': boolean(
     'false',
     'Lets a new follower start at the last tiered offset.',
-    { dynamic: true, ignoredReason: NO_TIERED_STORAGE },
+    { dynamic: true, ignoredReason: BUILT_IN_TIERED_STORAGE },
   ),
   'initial.broker.registration.timeout.ms': int(
     '60000',

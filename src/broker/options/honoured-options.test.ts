@@ -45,7 +45,7 @@ it('every supported broker option is read by production code', () => {
 
 it('every supported topic option is mapped into TopicConfig', () => {
   const text = readFileSync(join(packageRoot, 'src/broker/options/topic-config.ts'), 'utf8')
-  const readFromMetadata = [...SOURCE_CONFIG_NAMES, DEAD_LETTER_TOPIC_CONFIG]
+  const readFromMetadata = [...SOURCE_CONFIG_NAMES, DEAD_LETTER_TOPIC_CONFIG, 'remote.log.delete.on.disable']
   const withoutField = honoured(topicOptions)
     .filter(isTopicOption)
     .filter((name) => topicOptions[name].field === undefined && !readFromMetadata.includes(name))

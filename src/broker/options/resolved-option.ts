@@ -6,6 +6,7 @@ import {
   brokerOptions,
   isBrokerOption,
 } from './broker-option-table.ts'
+import { archiveEpochOf, TIERED_SEGMENT_BYTES } from './tiered-configs.ts'
 import { topicOptions } from './topic-options.ts'
 
 export type TopicOptionName = keyof typeof topicOptions
@@ -85,6 +86,8 @@ export function resolveTopicOption(
   for (const [position, fallback] of brokerSynonymNames(name).entries())
     synonyms.push(...brokerCandidates(fallback, options, dynamic, position === 0))
   const first = synonyms[0]
+  if (name === 'segment.bytes' && first?.source === 'default' && archiveEpochOf(overrides) !== null)
+    return { value: String(TIERED_SEGMENT_BYTES), source: 'default', synonyms: [] }
   if (first === undefined) return { value: topicOptions[name].default, source: 'default', synonyms }
   const multiplier = topicOptions[name].brokerSynonyms?.[first.name] ?? 1
   return { value: convertUnit(first.value, multiplier), source: first.source, synonyms }

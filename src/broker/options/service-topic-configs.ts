@@ -2,6 +2,7 @@ import { SOURCE_OPTIONS } from '../../extensions/service-topics-and-configs.ts'
 import type { Owner } from '../../model/security/owner.ts'
 import type { SourceConfig, SourceOption } from '../../model/service-topic-option.ts'
 import { MIRROR_CONFIG_NAMES } from './mirror-configs.ts'
+import { ARCHIVE_EPOCH_CONFIG } from './tiered-configs.ts'
 
 /** The names of the topic configs that make a built-in service consume a topic. */
 export const SOURCE_CONFIG_NAMES: readonly string[] = SOURCE_OPTIONS.map(({ name }) => name)
@@ -111,11 +112,11 @@ export function removalChanges(
 }
 
 /**
- * Returns whether `name` is a topic config in which the controller tracks how a service or a link uses the topic.
+ * Returns whether `name` is a topic config in which the controller tracks how a service, a link or the archive uses the topic.
  * Clients cannot set or delete these configs, and can read only those of a link.
  */
 export function isHiddenTopicConfig(name: string): boolean {
-  if (MIRROR_CONFIG_NAMES.includes(name)) return true
+  if (MIRROR_CONFIG_NAMES.includes(name) || name === ARCHIVE_EPOCH_CONFIG) return true
   return SOURCE_OPTIONS.some((option) =>
     [ownerConfigOf(option), removalsConfigOf(option.name), drainedConfigOf(option.name)].includes(name),
   )

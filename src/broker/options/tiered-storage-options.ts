@@ -1,12 +1,8 @@
-import { boolean, int, long, string } from '../../base/options.ts'
-import { ignored, NO_TIERED_STORAGE } from './ignored-option-reasons.ts'
-import { mustBeFalse } from './validators.ts'
+import { boolean, int, long, millraceOnly, string } from '../../base/options.ts'
+import { BUILT_IN_TIERED_STORAGE, ignored } from './ignored-option-reasons.ts'
 
-/**
- * Kafka's broker options for tiered storage. They are accepted for compatibility, but tiered storage cannot
- * be enabled.
- */
-export const tieredStorageOptions = ignored(NO_TIERED_STORAGE, {
+/** Kafka's broker options for its tiered storage plugins. They are accepted for compatibility. */
+const kafkaOptions = ignored(BUILT_IN_TIERED_STORAGE, {
   'remote.fetch.max.wait.ms': int('500', 'Time a fetch waits for the remote tier, in milliseconds.', {
     min: 1,
     dynamic: true,
@@ -104,7 +100,34 @@ export const tieredStorageOptions = ignored(NO_TIERED_STORAGE, {
     'rsm.config.',
     "Prefix of the settings of the remote tier's storage class.",
   ),
-  'remote.log.storage.system.enable': boolean('false', 'Enables tiered storage.', {
-    check: mustBeFalse(NO_TIERED_STORAGE),
-  }),
+  'remote.log.storage.system.enable': boolean('false', 'Enables tiered storage.'),
 })
+
+/** The broker options for tiered storage. */
+export const tieredStorageOptions = {
+  ...kafkaOptions,
+  ...millraceOnly({
+    'remote.storage.url': string(
+      null,
+      'The archive of tiered topics: s3://BUCKET/PREFIX, or the absolute path of a directory that all brokers share. For another S3 service than AWS, append ?endpoint=URL. Must be the same on all brokers.',
+      { check: validateArchiveUrl },
+    ),
+    'remote.storage.key.file': string(
+      null,
+      'File with the 32-byte key that encrypts the archive, in base64 or hex. An archive is encrypted from its creation, or never.',
+    ),
+    'remote.delete.delay.ms': long(
+      '604800000',
+      'How long archived objects are kept after their records were deleted, in milliseconds. Backups that are younger than this stay complete.',
+      { min: 0 },
+    ),
+  }),
+}
+
+function validateArchiveUrl(text: string): string | null {
+  const isValid =
+    /^(s3:\/\/[^/?@]+(\/[^?]*)?(\?((endpoint=https?:\/\/[^&@]+|region=[\w-]+)(&|$))+)?|\/.*[^/])$/.test(text)
+  return isValid
+    ? null
+    : 'Value must be s3://BUCKET/PREFIX, optionally with ?endpoint=URL&region=NAME, or an absolute path without a final slash'
+}

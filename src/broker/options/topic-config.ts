@@ -19,6 +19,7 @@ import {
   sourceValuesOf,
   undrainedRemovalsOf,
 } from './service-topic-configs.ts'
+import { archiveEpochOf } from './tiered-configs.ts'
 import { type TopicOption, type TopicOptionFields, topicOptions } from './topic-options.ts'
 
 /**
@@ -28,6 +29,11 @@ import { type TopicOption, type TopicOptionFields, topicOptions } from './topic-
 export interface TopicConfig extends TopicOptionFields, SourceConfig {
   /** The source of a mirror topic, which only its link can write. Null for an ordinary topic. */
   readonly mirror: MirrorSource | null
+  /** How often tiering was turned off for the topic, or null if the topic is not tiered now. */
+  readonly archiveEpoch: number | null
+  /** The retention limits of the local log. They differ from the topic's only if it is tiered. */
+  readonly localRetentionMs: number
+  readonly localRetentionBytes: number
   /** Whether records without a key are rejected. */
   readonly requiresKeys: boolean
   /** The rules that built-in services impose on produced records. */
@@ -75,12 +81,18 @@ export function topicConfigOf(
   )
   const sources = enabledSourceOptions(overrides)
   const policies = value('cleanup.policy')
-  // A change to the broker's default policy must not compact a topic whose service forbids compaction.
-  const isCompacted = policies.includes('compact') && sources.every((option) => !option.compactionError)
+  const isTiered = value('remote.storage.enable')
+  const localLimit = (local: number, total: number) => (isTiered && local !== -2 ? local : total)
+  // A change to the broker's default policy must not compact a tiered topic, or one whose service forbids it.
+  const isCompacted =
+    policies.includes('compact') && !isTiered && sources.every((option) => !option.compactionError)
   const checksFencingTokens = value('fence.enable') || value('fence.required')
   return {
     ...(Object.fromEntries(fields) as TopicOptionFields),
     mirror: mirrorOf(overrides),
+    archiveEpoch: archiveEpochOf(overrides),
+    localRetentionMs: localLimit(value('local.retention.ms'), value('retention.ms')),
+    localRetentionBytes: localLimit(value('local.retention.bytes'), value('retention.bytes')),
     sourceValues: sourceValuesOf(overrides),
     serviceRules: recordRulesFor(sources),
     requiresKeys: isCompacted,

@@ -1,7 +1,7 @@
 import type { OptionDefinition, OptionDetails, OptionType, OptionValue } from '../../base/options.ts'
 import { SOURCE_OPTIONS } from '../../extensions/service-topics-and-configs.ts'
-import { NO_TIERED_STORAGE, USES_DURABILITY } from './ignored-option-reasons.ts'
-import { mustBeFalse, validateGzipLevel, validateThrottledReplicas } from './validators.ts'
+import { USES_DURABILITY } from './ignored-option-reasons.ts'
+import { validateGzipLevel, validateThrottledReplicas } from './validators.ts'
 
 /** The optional attributes of a topic config. */
 interface TopicOptionDetails<Field, BrokerName, Choice extends string> extends OptionDetails {
@@ -116,13 +116,13 @@ export const topicOptions = {
   ),
   'local.retention.bytes': long(
     '-2',
-    'Bytes kept on local disk of a tiered topic; -2 means retention.bytes.',
-    { min: -2, ignoredReason: NO_TIERED_STORAGE, brokerOption: 'log.local.retention.bytes' },
+    'Size of a tiered partition on local disk above which archived segments are deleted there, in bytes. -2 means retention.bytes.',
+    { min: -2, brokerOption: 'log.local.retention.bytes' },
   ),
   'local.retention.ms': long(
     '-2',
-    'Local retention time of a tiered topic, in milliseconds. -2 means retention.ms.',
-    { min: -2, ignoredReason: NO_TIERED_STORAGE, brokerOption: 'log.local.retention.ms' },
+    'Age after which an archived segment of a tiered topic is deleted from local disk, in milliseconds. -2 means retention.ms.',
+    { min: -2, brokerOption: 'log.local.retention.ms' },
   ),
   'max.compaction.lag.ms': long(
     '9223372036854775807',
@@ -172,18 +172,21 @@ export const topicOptions = {
     brokerOption: 'log.preallocate',
     field: 'shouldPreallocate',
   }),
-  'remote.log.copy.disable': boolean('false', 'Stops copying segments to the remote tier.', {
-    ignoredReason: NO_TIERED_STORAGE,
-  }),
+  'remote.log.copy.disable': boolean(
+    'false',
+    'Stops the uploads of a tiered topic. Its archived records stay readable until they expire.',
+    { field: 'isArchiveReadOnly' },
+  ),
   'remote.log.delete.on.disable': boolean(
     'false',
-    'Deletes remote segments when tiered storage is disabled for the topic.',
-    { ignoredReason: NO_TIERED_STORAGE },
+    'Allows setting remote.storage.enable to false, which deletes the records that are only in the archive.',
+    {},
   ),
-  'remote.storage.enable': boolean('false', 'Keeps older segments on a remote tier.', {
-    check: mustBeFalse(NO_TIERED_STORAGE),
-    ignoredReason: NO_TIERED_STORAGE,
-  }),
+  'remote.storage.enable': boolean(
+    'false',
+    'Turns on tiered storage: closed segments are copied to the archive at remote.storage.url.',
+    {},
+  ),
   'retention.bytes': long(
     '-1',
     'Maximum size of a partition before its oldest segments are deleted, in bytes. -1 means no limit.',
@@ -202,11 +205,15 @@ export const topicOptions = {
       field: 'retentionMs',
     },
   ),
-  'segment.bytes': int('1073741824', 'Maximum size of one segment file, in bytes.', {
-    min: 1048576,
-    brokerOption: 'log.segment.bytes',
-    field: 'segmentBytesMax',
-  }),
+  'segment.bytes': int(
+    '1073741824',
+    'Maximum size of one segment file, in bytes. A tiered topic has a default of 128 MiB.',
+    {
+      min: 1048576,
+      brokerOption: 'log.segment.bytes',
+      field: 'segmentBytesMax',
+    },
+  ),
   'segment.index.bytes': int('10485760', 'Maximum size of one index file, in bytes.', {
     min: 4,
     brokerOption: 'log.index.size.max.bytes',

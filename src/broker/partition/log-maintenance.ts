@@ -35,7 +35,7 @@ export class LogMaintenance {
   failures = 0
   readonly #options: LogMaintenanceOptions
   readonly #task: PeriodicTask
-  /** The partitions whose retention is waiting for a service's response. */
+  /** The partitions whose retention is waiting for a service or the archive. */
   readonly #waiting = new Set<Partition>()
   /** The partitions that keep expired records for a service, and the level at which that was logged. */
   readonly #holds = new Map<Partition, 'info' | 'warn'>()
@@ -102,7 +102,7 @@ export class LogMaintenance {
     // adopted.
     const limit = partition.replica.isReadyLeader ? firstNeededOffset(partition) : partition.log.startOffset
     const applied = this.#applyRetention(partition, nowMs, limit)
-    if (!(limit instanceof Promise)) return applied
+    if (!(limit instanceof Promise) && partition.config.archiveEpoch === null) return applied
     this.#waiting.add(partition)
     // Unlike the timeout, this lets a late AssertionError stop the process.
     void applied.then(() => this.#waiting.delete(partition))
@@ -117,10 +117,16 @@ export class LogMaintenance {
     const { topic, index, log } = partition
     const { logger } = this.#options
     try {
+      // The services were not queried about archived records that are listed or uploaded from now on.
+      const isTiered = partition.config.archiveEpoch !== null
+      const expiredEnd = isTiered ? partition.startOffsetAfterRetention(nowMs) : Number.POSITIVE_INFINITY
       const firstNeededOffset = await limit
       this.#trackHold(partition, nowMs, firstNeededOffset)
       const { startOffset } = log
-      const deleted = await log.applyRetention(nowMs, firstNeededOffset ?? undefined)
+      const deleted = await partition.applyRetention(
+        nowMs,
+        Math.min(firstNeededOffset ?? expiredEnd, expiredEnd),
+      )
       if (deleted === 0 && log.startOffset === startOffset) return
       this.deletedSegments += deleted
       partition.replica.onLogStartMoved()
@@ -134,11 +140,11 @@ export class LogMaintenance {
   }
 
   #trackHold(partition: Partition, nowMs: number, firstNeededOffset: number | null): void {
-    const { topic, index, log, replica } = partition
+    const { topic, index, replica } = partition
     const isHeld =
       replica.isReadyLeader &&
       firstNeededOffset !== null &&
-      Math.max(firstNeededOffset, log.startOffset) < log.startOffsetAfterRetention(nowMs)
+      Math.max(firstNeededOffset, partition.startOffset) < partition.startOffsetAfterRetention(nowMs)
     const level = this.#options.isDiskSpaceLow?.() ? 'warn' : 'info'
     if (!isHeld) this.#holds.delete(partition)
     if (!isHeld || this.#holds.get(partition) === level) return
@@ -153,6 +159,6 @@ export class LogMaintenance {
 }
 
 /** Returns whether a partition has no records or producer state that could expire. */
-function isEmpty({ log, producers }: Partition): boolean {
-  return log.segmentCount === 1 && log.sizeBytes === 0 && producers.isEmpty
+function isEmpty({ log, producers, startOffset }: Partition): boolean {
+  return log.segmentCount === 1 && log.sizeBytes === 0 && producers.isEmpty && startOffset === log.startOffset
 }

@@ -14,6 +14,7 @@ import type { ProducerStateManager } from '../../storage/producers/producer-stat
 import type { MetadataImage } from '../metadata/metadata-image.ts'
 import { isWriteFenced } from '../metadata/write-fence.ts'
 import type { TopicConfig } from '../options/topic-config.ts'
+import type { ArchiveTier } from './archive-tier.ts'
 import type { ReplicaNetwork } from './consensus.ts'
 import { DamageReports } from './damage-reports.ts'
 import { LogTrimmer } from './log-trimmer.ts'
@@ -99,6 +100,8 @@ export class PartitionRegistry {
   #directory: DataDirectory | null = null
   /** The cluster metadata, used to look up partitions on other brokers. Null until it is loaded. */
   image: MetadataImage | null = null
+  /** Null unless the broker has loaded tiered storage. */
+  createArchiveTier: ((partition: Partition) => ArchiveTier) | null = null
   #isDraining = false
   readonly #waiterExpiry: PeriodicTask
   readonly damageReports = new DamageReports()
@@ -468,6 +471,7 @@ export class PartitionRegistry {
       rebuild: () => this.rebuildReplica(partition),
       tokensOf: (lock) => this.#services()?.tokensOf(lock) ?? Promise.resolve(null),
       isWriteFenced: this.isWriteFenced,
+      createArchiveTier: (created) => (topic.internal ? null : (this.createArchiveTier?.(created) ?? null)),
       onLeadershipChanged: (isLeader) => {
         // Listeners are notified only once the partition can be looked up.
         if (topic.partitions[index] === partition) this.#notifyLeadership(partition, isLeader)

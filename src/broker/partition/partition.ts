@@ -19,12 +19,13 @@ import {
 } from '../../protocol/record-batch.ts'
 import { DIVERGED_MIRROR } from '../../raft/model/term-marks.ts'
 import { isCorruptOrUnreadable, StorageError } from '../../storage/files/storage-error.ts'
-import type { Log, LogReadResult } from '../../storage/log/log.ts'
+import type { Log, LogReadResult, TimestampLookupResult } from '../../storage/log/log.ts'
 import type { AbortedTransaction } from '../../storage/log/transaction-index.ts'
 import type { ProducerStateManager } from '../../storage/producers/producer-state-manager.ts'
 import type { TransactionMarker } from '../coordinator/transactions/transaction-marker-sender.ts'
 import { mirrorReadOnlyMessage } from '../options/mirror-configs.ts'
 import type { TopicConfig } from '../options/topic-config.ts'
+import type { ArchiveTier } from './archive-tier.ts'
 import {
   type BatchRejection,
   batchSizeRejection,
@@ -59,6 +60,8 @@ export interface PartitionRead {
    * read_uncommitted fetch.
    */
   readonly abortedTransactions: readonly AbortedTransaction[] | null
+  /** Set if the result is empty because the records are being downloaded. Resolves when it is worth reading again. */
+  readonly download?: Promise<void>
 }
 
 /**
@@ -132,6 +135,8 @@ interface PartitionOptions
   tokensOf: LockTokenLookup
   /** Returns whether the cluster is fenced. Default: never. */
   isWriteFenced?: () => boolean
+  /** Returns null if the broker has no archive, or the topic is internal. */
+  createArchiveTier?: (partition: Partition) => ArchiveTier | null
 }
 
 /**
@@ -165,6 +170,8 @@ export class Partition {
    */
   #tokenValidator: FencingTokenValidator | null = null
   #isDraining = false
+  readonly #createArchiveTier: PartitionOptions['createArchiveTier']
+  #archive: ArchiveTier | null = null
 
   constructor(options: PartitionOptions) {
     this.topic = options.topic
@@ -208,6 +215,70 @@ export class Partition {
     this.isWriteFenced = options.isWriteFenced ?? (() => false)
     this.recentRejections = new RecentRejections(options.environment)
     this.#onDamage = options.onDamage
+    this.#createArchiveTier = options.createArchiveTier
+  }
+
+  /** The records below the local log. Null if the broker has no archive, or the topic is internal. */
+  get archive(): ArchiveTier | null {
+    this.#archive ??= this.#createArchiveTier?.(this) ?? null
+    return this.#archive
+  }
+
+  /**
+   * The first offset that can be read, from the archive or the local log. It is 0 while that is unknown, so that no
+   * reader skips records.
+   */
+  get startOffset(): number {
+    return this.#knownStartOffset ?? 0
+  }
+
+  get #knownStartOffset(): number | null {
+    const { archive } = this
+    return archive !== null
+      ? archive.startOffset
+      : this.config.archiveEpoch === null
+        ? this.log.startOffset
+        : null
+  }
+
+  /** The start offset to report to clients, or -1 if it is unknown. See `LeaderLogStart.reportedOffset`. */
+  get reportedStartOffset(): number {
+    return Math.min(this.replica.reportedStartOffset, this.#knownStartOffset ?? -1)
+  }
+
+  /** Like `Log.offsetForTimestamp`, over both tiers. @throws StorageError */
+  offsetForTimestamp(timestampMs: number, limitOffset: number): Promise<TimestampLookupResult | null> {
+    return (this.archive ?? this.log).offsetForTimestamp(timestampMs, limitOffset)
+  }
+
+  /** Like `Log.maxTimestampOffset`, over both tiers. @throws StorageError */
+  maxTimestampOffset(limitOffset: number): Promise<TimestampLookupResult | null> {
+    return (this.archive ?? this.log).maxTimestampOffset(limitOffset)
+  }
+
+  /** Returns the value that retention would give `startOffset` now. `factor` multiplies the time and size limits. */
+  startOffsetAfterRetention(nowMs: number, factor = 1): number {
+    return (this.archive ?? this.log).startOffsetAfterRetention(nowMs, factor)
+  }
+
+  /**
+   * Deletes the expired records below `firstNeededOffset`, and the local segments that a tiered topic no longer
+   * needs. Resolves to the number of deleted segments.
+   */
+  applyRetention(nowMs: number, firstNeededOffset: number): Promise<number> {
+    if (this.#knownStartOffset === null) return Promise.resolve(0)
+    return (this.archive ?? this.log).applyRetention(nowMs, firstNeededOffset)
+  }
+
+  /**
+   * Advances `startOffset` to `offset`, which must not exceed the high watermark. Resolves when that is durable on
+   * this broker.
+   */
+  deleteBefore(offset: number): Promise<void> {
+    const { archive, config, replica } = this
+    if (archive === null && config.archiveEpoch !== null)
+      return Promise.reject(new Error('the archive is not open'))
+    return (archive ?? replica).deleteBefore(offset)
   }
 
   /**
@@ -349,6 +420,8 @@ export class Partition {
    * uncommitted offsets. Beyond the log end, a leader returns OFFSET_OUT_OF_RANGE, and a follower
    * OFFSET_NOT_AVAILABLE.
    * @param limitOffset A batch boundary above `offset` at which the read ends at the latest.
+   * @param client The connection that reads. If given, the call does not wait for the archive, but returns an empty
+   * result with `download`.
    */
   read(
     offset: number,
@@ -356,10 +429,15 @@ export class Partition {
     isolation: Isolation,
     atLeastOne: boolean,
     limitOffset = Number.POSITIVE_INFINITY,
+    client?: object,
   ): PartitionRead | Promise<PartitionRead> {
     // A new leader serves no records until it has learned the log start offset from a majority.
     const end = this.replica.consensus.role === 'elected' ? offset : this.replica.readEnd(isolation)
-    if (offset < this.log.startOffset) return failedRead()
+    if (offset < this.log.startOffset)
+      return (
+        this.archive?.read({ offset, maxBytes, isolation, atLeastOne, limitOffset, client }) ??
+        failedRead(this.#knownStartOffset === null ? ERROR_CODES.OFFSET_NOT_AVAILABLE : undefined)
+      )
     // Before the range check: OFFSET_OUT_OF_RANGE would make a consumer reset its position.
     if (offset >= this.replica.highWatermark && this.replica.isDamagedSoleReplica)
       return failedRead(ERROR_CODES.CORRUPT_MESSAGE)
@@ -374,16 +452,21 @@ export class Partition {
     )
       return failedRead(ERROR_CODES.CORRUPT_MESSAGE)
     if (offset >= end || (maxBytes <= 0 && !atLeastOne))
-      return this.#createRead(EMPTY_SOURCE, offset, isReadCommitted ? NO_TRANSACTIONS : null)
+      return this.createRead(EMPTY_SOURCE, offset, isReadCommitted ? NO_TRANSACTIONS : null)
     const limit = Math.min(end, limitOffset, this.log.corruptRanges.readableEndOffset(offset))
     if (limit <= offset) return failedRead(ERROR_CODES.CORRUPT_MESSAGE)
     const read = this.log.read(offset, maxBytes, limit, atLeastOne)
-    return read instanceof Promise
-      ? read.then(
-          (result) => this.#fromLogRead(result, offset, isReadCommitted),
-          (error: unknown) => failedRead(this.reportReadError(error)),
-        )
-      : this.#fromLogRead(read, offset, isReadCommitted)
+    if (!(read instanceof Promise)) return this.#fromLogRead(read, offset, isReadCommitted)
+    return read.then(
+      (result) => {
+        const isUsable = offset >= this.log.startOffset || ('source' in result && !isReadCommitted)
+        if (isUsable) return this.#fromLogRead(result, offset, isReadCommitted)
+        // The records have left the local log during the read, and their aborted transactions with them.
+        if ('source' in result) releaseSource(result.source)
+        return this.read(offset, maxBytes, isolation, atLeastOne, limitOffset, client)
+      },
+      (error: unknown) => failedRead(this.reportReadError(error)),
+    )
   }
 
   /**
@@ -475,21 +558,18 @@ export class Partition {
   #fromLogRead(read: LogReadResult, offset: number, isReadCommitted: boolean): PartitionRead {
     // A replica that was reset during the read may not have reached this offset again.
     if ('outOfRange' in read)
-      return failedRead(
-        offset < this.log.startOffset || this.replica.isLeaderForClients
-          ? undefined
-          : ERROR_CODES.OFFSET_NOT_AVAILABLE,
-      )
+      return failedRead(this.replica.isLeaderForClients ? undefined : ERROR_CODES.OFFSET_NOT_AVAILABLE)
     const { source, endOffset } = read
     if (isReadCommitted && this.log.replica.isTruncating) {
       releaseSource(source)
       return failedRead(ERROR_CODES.OFFSET_NOT_AVAILABLE)
     }
     const aborted = isReadCommitted ? this.log.abortedTransactionsBetween(offset, endOffset) : null
-    return this.#createRead(source, endOffset, aborted)
+    return this.createRead(source, endOffset, aborted)
   }
 
-  #createRead(
+  /** Returns a successful read result with the partition's current watermarks. */
+  createRead(
     source: ByteSource,
     endOffset: number,
     aborted: PartitionRead['abortedTransactions'],
@@ -498,7 +578,7 @@ export class Partition {
       errorCode: 0,
       highWatermark: this.replica.highWatermark,
       lastStableOffset: this.replica.lastStableOffset,
-      logStartOffset: this.replica.reportedStartOffset,
+      logStartOffset: this.reportedStartOffset,
       source,
       endOffset,
       abortedTransactions: aborted,

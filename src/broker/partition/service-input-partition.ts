@@ -85,7 +85,7 @@ export class SourcePartition implements SourceLog {
   }
 
   get startOffset(): number {
-    return this.partition.log.startOffset
+    return this.partition.startOffset
   }
 
   get lastStableOffset(): number {

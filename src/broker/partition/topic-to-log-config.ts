@@ -10,12 +10,12 @@ export function logConfigOf(config: TopicConfig): LogConfig {
     segmentJitterMs: config.segmentJitterMs,
     indexIntervalBytes: config.indexIntervalBytes,
     segmentIndexBytesMax: config.segmentIndexBytesMax,
-    retentionMs: config.retentionMs,
-    retentionBytes: config.retentionBytes,
+    retentionMs: config.localRetentionMs,
+    retentionBytes: config.localRetentionBytes,
     fileDeleteDelayMs: config.fileDeleteDelayMs,
     shouldPreallocate: config.shouldPreallocate,
-    // A mirror follows the log start offset of its source instead.
-    hasDeletePolicy: config.hasDeletePolicy && config.mirror === null,
+    // A mirror follows the log start offset of its source instead. Archived records can always be deleted here.
+    hasDeletePolicy: config.archiveEpoch !== null || (config.hasDeletePolicy && config.mirror === null),
     durability: config.durability,
   }
 }

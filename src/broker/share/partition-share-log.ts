@@ -75,7 +75,7 @@ export class PartitionShareLog implements ShareLog {
   }
 
   get startOffset(): number {
-    return this.#partition.log.startOffset
+    return this.#partition.startOffset
   }
 
   get readEndOffset(): number {
@@ -89,7 +89,7 @@ export class PartitionShareLog implements ShareLog {
     if (offsetReset === 'earliest') return this.startOffset
     if (offsetReset === 'latest') return highWatermark
     const timestampMs = Math.max(0, calendarMs(this.#context.environment) - offsetReset.durationMs)
-    return this.#partition.log.offsetForTimestamp(timestampMs, highWatermark).then(
+    return this.#partition.offsetForTimestamp(timestampMs, highWatermark).then(
       (found) => found?.offset ?? highWatermark,
       (error: unknown) => this.#reportError(error),
     )

@@ -7,6 +7,7 @@ import type { TlsTerminator } from '../../security/tls/tls-terminator.ts'
 import type { BuiltInService } from '../../state-machine/service/define-service.ts'
 import type { DataDirectory } from '../../storage/directory/data-directory.ts'
 import type { FileSystem } from '../../storage/files/file-system.ts'
+import type { LazyArchive } from '../archive/lazy-archive.ts'
 import type { BrokerSecurity } from '../auth/broker-security.ts'
 import type { BrokerSettings, ClientListener } from '../broker-settings.ts'
 import type { BrokerHealth } from '../cluster/broker-health.ts'
@@ -65,6 +66,7 @@ export interface BrokerComponents {
   readonly metadata: MetadataNode
   readonly claims: AddressClaimReceiver | null
   readonly localTopics: LocalTopics
+  readonly archive: LazyArchive
   /** Sends requests to partition leaders on other brokers. Null for a standalone broker. */
   readonly calls: PartitionLeaderRpc | null
   readonly coordinator: GroupCoordinator

@@ -12,6 +12,7 @@ import { checkDirectoryFormat } from '../../storage/directory/directory-format.t
 import { throwIfRestoreUnfinished } from '../../storage/directory/restore-marker.ts'
 import { nodeFileSystem } from '../../storage/files/node-file-system.ts'
 import { TailCache } from '../../storage/log/tail-cache.ts'
+import { LazyArchive } from '../archive/lazy-archive.ts'
 import { AuditTopicWriter } from '../auth/audit-topic-writer.ts'
 import { BrokerSecurity } from '../auth/broker-security.ts'
 import { openPeerTls } from '../auth/listener-tls.ts'
@@ -212,6 +213,11 @@ export class Broker {
     return this.#components.mirrors
   }
 
+  /** The entry point to tiered storage. */
+  get archive(): LazyArchive {
+    return this.#components.archive
+  }
+
   /** Takes consistent cluster snapshots for backups. */
   get clusterSnapshots(): ClusterSnapshotCoordinator {
     return this.#components.clusterSnapshots
@@ -283,6 +289,8 @@ async function openComponents(
   registry.image = metadata.image
   add(opened, { localTopics: new LocalTopics({ registry, metadata, environment, logger }) })
   await opened.localTopics.start(await reconcileLogs(settings, directory, metadata))
+  add(opened, { archive: new LazyArchive({ ...initial, options: settings.options, registry, metadata }) })
+  await opened.archive.start()
 
   add(opened, { calls: member && new PartitionLeaderRpc(member.peers, registry) })
   add(opened, await openCoordinators(settings, opened, defaults))
@@ -359,6 +367,7 @@ async function closeComponents(opened: Partial<OpenComponents>): Promise<void> {
   if (opened.gateways !== undefined) await member?.prepareShutdown()
   opened.mirrors?.close()
   opened.logMaintenance?.close()
+  opened.archive?.close()
   opened.localTopics?.close()
   registry?.drain()
   opened.shareDelivery?.close()

@@ -1,5 +1,6 @@
 import { exec } from 'node:child_process'
 import { createReadStream } from 'node:fs'
+import { parseEncryptionKey } from '../../storage/objects/encrypted-store.ts'
 import { CliError, usageError } from '../common/cli-error.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import type { Io } from '../common/io/io.ts'
@@ -63,14 +64,9 @@ export async function readEncryptionKey({
     : parseKey(await runKeyCommand(keyCommand), 'output of the key command')
 }
 
-/**
- * Parses a 32-byte key in hex or base64. Passphrases are rejected, because no slow hash protects the key
- * against guessing.
- */
 function parseKey(text: string, source: string): Buffer {
-  const key = text.trim()
-  if (/^[0-9a-f]{64}$/i.test(key)) return Buffer.from(key, 'hex')
-  if (/^[\w+/-]{43}=?$/.test(key)) return Buffer.from(key, 'base64')
+  const key = parseEncryptionKey(text)
+  if (key !== null) return key
   throw usageError(
     `the ${source} is not an encryption key: expected 32 random bytes in base64 or hex, such as the output of 'openssl rand -base64 32'`,
   )

@@ -1,4 +1,4 @@
-import { keyIdOf, rotateKey } from '../../backup/repository/data-encryption-key.ts'
+import { keyIdOf, rotateKey } from '../../storage/objects/data-encryption-key.ts'
 import { usageError } from '../common/cli-error.ts'
 import type { CommandContext } from '../common/command-context.ts'
 import type { CliCommand } from '../common/command-runner.ts'

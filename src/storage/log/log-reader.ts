@@ -438,12 +438,8 @@ export class LogReader {
       // The CRC does not cover the base offset. A lookup by offset checks it against the neighbouring batches.
       if ((await this.#findBatch(segment, shared, batchBaseOffset(batch, 0), fileEnd))?.position !== at)
         throw new StorageError('corrupt', segment.logPath, 'the batch has a wrong offset', { position: at })
-      const readableBatch = await decompressIfExpensive(batch)
-      const record =
-        readableBatch === null
-          ? { offset: Math.max(this.#log.startOffset, batchBaseOffset(batch, 0)), timestamp: timestampMs }
-          : firstRecordAtOrAfter(readableBatch, 0, timestampMs, this.#log.startOffset)
-      if (record !== null) return { ...record, leaderEpoch: batchLeaderEpoch(batch, 0) }
+      const record = await findRecordByTimestamp(batch, timestampMs, this.#log.startOffset)
+      if (record !== null) return record
       from = at + batch.length
     }
     return null
@@ -543,6 +539,21 @@ async function readSegmentBatch(segment: Segment, { file }: RefCountedFile, at: 
     throw new StorageError('corrupt', segment.logPath, 'the batch fails its CRC check', { position: at })
   await loadCodecIfNeeded(batchCompression(batch, 0))
   return batch
+}
+
+/** Finds a verified batch's first record from `minOffset` on whose timestamp is at least `timestampMs`. */
+export async function findRecordByTimestamp(
+  batch: Buffer,
+  timestampMs: number,
+  minOffset: number,
+): Promise<TimestampLookupResult | null> {
+  await loadCodecIfNeeded(batchCompression(batch, 0))
+  const readableBatch = await decompressIfExpensive(batch)
+  const record =
+    readableBatch === null
+      ? { offset: Math.max(minOffset, batchBaseOffset(batch, 0)), timestamp: timestampMs }
+      : firstRecordAtOrAfter(readableBatch, 0, timestampMs, minOffset)
+  return record && { ...record, leaderEpoch: batchLeaderEpoch(batch, 0) }
 }
 
 /**

@@ -7,6 +7,7 @@ import { encodeBatch } from '../../../src/protocol/records.ts'
 import { encodeFormatFile } from '../../../src/storage/directory/directory-format.ts'
 import { writeFileAndSync } from '../../../src/storage/files/file-system.ts'
 import type { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.ts'
+import { listObjects } from '../../../src/storage/objects/object-store.ts'
 import { MemoryBroker } from '../../support/brokers/memory-broker.ts'
 import { MemoryBackups } from '../../support/fixtures/memory-backups.ts'
 import { openDirectory } from '../../support/fixtures/storage.ts'
@@ -86,8 +87,8 @@ it.each([1, FORMAT_VERSION - 1, FORMAT_VERSION + 1])(
     await expect(repository.listHeaders(() => {})).rejects.toMatchObject(error)
     await expect(backups.restore()).rejects.toMatchObject(error)
     await expect(repository.delete([], () => true)).rejects.toMatchObject(error)
-    expect(await store.list('backups/')).toHaveLength(1)
-    expect(await store.list('packs/')).toHaveLength(1)
+    expect(await listObjects(store, 'backups/')).toHaveLength(1)
+    expect(await listObjects(store, 'packs/')).toHaveLength(1)
   },
 )
 

@@ -22,6 +22,7 @@ interface Dependencies {
   /** The network between brokers. Clients always use real sockets. */
   readonly network?: Network
   readonly openSourceConnection?: BrokerSettings['openSourceConnection']
+  readonly archiveStore?: BrokerSettings['archiveStore']
   /** Replaces the thread that hashes passwords. */
   readonly hashPassword?: BrokerSettings['hashPassword']
 }
@@ -134,6 +135,7 @@ function startBroker(
     network,
     hashPassword,
     openSourceConnection,
+    archiveStore,
   }: Dependencies,
 ): Promise<Broker> {
   const options = BrokerOptions.from({
@@ -146,6 +148,7 @@ function startBroker(
   return Broker.start({
     ...dependencies,
     ...(sender && { sender }),
+    ...(archiveStore && { archiveStore }),
     ...(hashPassword && { hashPassword }),
     ...(openSourceConnection && { openSourceConnection }),
   })

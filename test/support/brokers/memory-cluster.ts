@@ -4,6 +4,7 @@ import { defaultApiVersionsRequest } from '../../../src/protocol/generated/conne
 import { defaultMetadataRequest } from '../../../src/protocol/generated/metadata.ts'
 import type { BuiltInService } from '../../../src/state-machine/service/define-service.ts'
 import { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.ts'
+import type { ObjectStore } from '../../../src/storage/objects/object-store.ts'
 import { batchOf, createTopics, produce } from '../clients/kafka-request-helpers.ts'
 import { replacementRequest } from '../clients/replacement-request.ts'
 import type { WireClient } from '../clients/wire-client.ts'
@@ -28,7 +29,9 @@ export interface Member {
 export class MemoryCluster {
   readonly environment = new ManualEnvironment({ wallMs: Date.now() })
   readonly members: Member[] = []
-  readonly #settings: Readonly<Record<string, string>>
+  /** The archive of the brokers that join from now on. */
+  archiveStore: ObjectStore | undefined
+  readonly #settings: Record<string, string>
   /** The services that each broker hosts. */
   readonly #services: readonly BuiltInService[]
 
@@ -47,6 +50,11 @@ export class MemoryCluster {
     return cluster
   }
 
+  /** Removes an option from the brokers that join from now on. */
+  unset(option: string): void {
+    delete this.#settings[option]
+  }
+
   /** Adds a broker. Pass `fileSystem` to reuse an existing disk, and `network` to simulate its peer links. */
   async join(
     overrides: Readonly<Record<string, string>> = {},
@@ -59,7 +67,14 @@ export class MemoryCluster {
     const joined = first === undefined ? {} : { 'peer.join': `127.0.0.1:${first.broker.peerPort}` }
     const settings = { ...this.#settings, ...joined, ...overrides }
     const services = this.#services.map((service) => service.clone())
-    const dependencies = { environment, logger, fileSystem, services, ...(network && { network }) }
+    const dependencies = {
+      environment,
+      logger,
+      fileSystem,
+      services,
+      archiveStore: this.archiveStore,
+      ...(network && { network }),
+    }
     const broker = await this.done(MemoryBroker.start(settings, dependencies))
     const member = { broker, client: await broker.connect(), lines, system: environment }
     // The broker closes a connection that stays silent after it is opened.

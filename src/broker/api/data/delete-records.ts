@@ -99,12 +99,11 @@ async function deleteBefore(
     return errorResult(partitionIndex, ERROR_CODES.NOT_LEADER_OR_FOLLOWER)
   if (partition.isWriteFenced()) return errorResult(partitionIndex, ERROR_CODES.POLICY_VIOLATION)
   try {
-    await partition.replica.deleteBefore(offset)
+    await partition.deleteBefore(offset)
   } catch {
     return errorResult(partitionIndex, ERROR_CODES.KAFKA_STORAGE_ERROR)
   }
-  const { replica, log } = partition
-  const lowWatermark = log.startOffset
+  const { replica, startOffset: lowWatermark } = partition
   // Sends the heartbeat that carries the new start now, instead of at the next interval.
   void replica.confirmLeadership()
   const [errorCode] = await Promise.all([

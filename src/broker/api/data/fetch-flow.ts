@@ -23,6 +23,8 @@ const PARKED_TARGET_BYTES = 512
  * waiting.
  */
 const THROTTLE_MS_MAX = 500
+/** How long an otherwise empty fetch waits for the archive at least. Kafka's `remote.fetch.max.wait.ms` has this default. */
+const DOWNLOAD_WAIT_MS = 500
 
 /**
  * The flow control of one Fetch or ShareFetch request: size limits, quota, deadline and waiting. It does not
@@ -36,6 +38,7 @@ export class FetchFlow {
   readonly #options: FetchFlowOptions
   readonly #context: RequestContext
   #deadlineMs: number
+  #hasWaitedForDownload = false
 
   constructor(
     options: FetchFlowOptions,
@@ -63,6 +66,15 @@ export class FetchFlow {
     this.#deadlineMs = Math.min(this.#deadlineMs, this.#options.environment.monotonicMs() + waitMs)
   }
 
+  /** Lets the fetch wait for the archive, even if the client has requested no wait. Only the first call counts. */
+  allowDownloadWait(): void {
+    if (this.#hasWaitedForDownload) return
+    this.#hasWaitedForDownload = true
+    const sessionEndsMs = this.#context.connection.session?.expiresAtMs ?? Number.POSITIVE_INFINITY
+    const deadlineMs = Math.min(this.#options.environment.monotonicMs() + DOWNLOAD_WAIT_MS, sessionEndsMs)
+    this.#deadlineMs = Math.max(this.#deadlineMs, deadlineMs)
+  }
+
   /** Whether the connection is closed or its SASL session was revoked, so that no records may be sent. */
   get isClientGone(): boolean {
     const { closed, session } = this.#context.connection
@@ -74,12 +86,17 @@ export class FetchFlow {
     return this.#context.tryPark(PARKED_BYTES + partitionCount * PARKED_TARGET_BYTES)
   }
 
-  /** Waits for `neededBytes`, a wake-up from a purgatory, the deadline or the end of the connection. */
-  async park(purgatories: readonly FetchPurgatory[], neededBytes: number): Promise<void> {
+  /** Waits for `neededBytes`, a wake-up from a purgatory, a download of `reads`, the deadline or the end of the connection. */
+  async park(
+    purgatories: readonly FetchPurgatory[],
+    neededBytes: number,
+    reads: readonly { readonly download?: Promise<void> | undefined }[] = [],
+  ): Promise<void> {
     let unsubscribe = (): void => {}
     await new Promise<void>((resolve) => {
       const watch = new DelayedFetch(neededBytes, resolve)
       for (const purgatory of purgatories) watch.watch(purgatory)
+      for (const { download } of reads) void download?.then(() => watch.wake())
       watch.start(this.#options.environment, this.waitMs)
       unsubscribe = this.#context.connection.onClose(() => watch.wake())
     })

@@ -56,6 +56,7 @@ const NO_SNAPSHOT = { endOffset: -1, epoch: -1 }
  * - A fetch with less than `minBytes` waits for the high watermark to advance or a transaction to end (E1,
  *   E2). If there is no memory to keep it waiting, it returns immediately and the client is throttled
  *   (KIP-219).
+ * - A partition whose records are being downloaded from the archive is empty in the response, and delays no other.
  * - The first batch is always returned in full. Later batches are subject to the size limits (E3, E4, E5).
  * - The response lists partitions in the order in which they were read, even if that repeats a topic. The
  *   Java consumer derives the order of its next request from it (KIP-74).
@@ -114,6 +115,8 @@ interface ReadResult {
   readonly response: PartitionResponse
   /** The offset after the last record in the response. */
   endOffset: number
+  /** Set if the partition's next records are being downloaded from the archive. */
+  download?: Promise<void> | undefined
 }
 
 /**
@@ -184,7 +187,10 @@ class PendingFetch {
         releaseRecords(results)
         return CLOSE_CONNECTION
       }
-      const isEnough = bytes >= flow.minBytes || results.length === 0 || results.some(needsImmediateResponse)
+      const isDownloading = bytes === 0 && results.some(({ download }) => download !== undefined)
+      if (isDownloading) flow.allowDownloadWait()
+      const minBytes = Math.max(flow.minBytes, isDownloading ? 1 : 0)
+      const isEnough = bytes >= minBytes || results.length === 0 || results.some(needsImmediateResponse)
       const isComplete = isEnough || flow.waitMs <= 0
       if (isComplete || !flow.reserveWaitMemory(this.#plan.targets.size)) {
         return this.#buildResponse(
@@ -195,7 +201,7 @@ class PendingFetch {
       releaseRecords(results)
       if (this.#hasChangedSinceRead(results)) continue
       const purgatories = results.map(({ partition }) => partition!.replica.fetchPurgatory(this.#isolation))
-      await flow.park(purgatories, flow.minBytes - bytes)
+      await flow.park(purgatories, minBytes - bytes, results)
     }
   }
 
@@ -224,12 +230,20 @@ class PendingFetch {
       const pending =
         partition.topic === METADATA_TOPIC
           ? readMetadataLog(partition, target.fetchOffset, bytesMax, bytes === 0)
-          : partition.read(target.fetchOffset, bytesMax, this.#isolation, bytes === 0)
+          : partition.read(
+              target.fetchOffset,
+              bytesMax,
+              this.#isolation,
+              bytes === 0,
+              undefined,
+              this.#context.connection,
+            )
       const read = pending instanceof Promise ? await pending : pending
       fillResponse(response, read)
       if (read.errorCode === ERROR_CODES.OFFSET_OUT_OF_RANGE && target.fetchOffset > partition.log.endOffset)
         response.errorCode = await this.#confirmOutOfRange(partition)
       result.endOffset = read.endOffset
+      result.download = read.download
       const readBytes = read.source.byteLength
       bytes += readBytes
       remainingBytes = Math.max(0, remainingBytes - readBytes)
@@ -335,7 +349,7 @@ class PendingFetch {
     response.preferredReadReplica = preferred
     response.highWatermark = replica.highWatermark
     response.lastStableOffset = replica.lastStableOffset
-    response.logStartOffset = replica.reportedStartOffset
+    response.logStartOffset = partition.reportedStartOffset
     return true
   }
 
@@ -357,7 +371,7 @@ class PendingFetch {
     response.divergingEpoch = { epoch, endOffset }
     response.highWatermark = partition.replica.highWatermark
     response.lastStableOffset = partition.replica.lastStableOffset
-    response.logStartOffset = partition.replica.reportedStartOffset
+    response.logStartOffset = partition.reportedStartOffset
     return true
   }
 

@@ -56,8 +56,7 @@ const DEFAULT_TIMEOUT_MS = 10_000
  *   has returned.
  * - With replica ID -2, any replica responds immediately from its own log, including uncommitted records.
  * - The earliest offset is returned only when a quorum has persisted it, so it never decreases.
- * - Tiered storage is not supported. Lookups of tiered offsets find nothing, as on a Kafka topic without
- *   tiering.
+ * - On a tiered topic, the earliest offset and timestamps cover the archive too (KIP-405, KIP-1005, KIP-1023).
  *
  * Versions:
  * - 4: the response includes the offset's leader epoch.
@@ -174,18 +173,19 @@ async function resolveOffset(
       return
     case EARLIEST:
     case EARLIEST_LOCAL:
-      result.offset = partition.replica.reportedStartOffset
-      result.leaderEpoch = log.marks.termAt(log.startOffset)
+      if (partition.archive?.startOffset === null) await partition.archive.confirmMetadata()
+      result.offset = (requested.timestamp === EARLIEST ? partition : replica).reportedStartOffset
+      result.leaderEpoch = log.marks.termAt(result.offset)
       if (result.offset < 0) result.errorCode = ERROR_CODES.OFFSET_NOT_AVAILABLE
       return
     case LATEST_TIERED:
     case EARLIEST_PENDING_UPLOAD:
-      return
+      return resolveTieredOffset(partition, requested.timestamp, result)
   }
   const lookup =
     requested.timestamp === MAX_TIMESTAMP
-      ? log.maxTimestampOffset(end)
-      : log.offsetForTimestamp(requested.timestamp, end)
+      ? partition.maxTimestampOffset(end)
+      : partition.offsetForTimestamp(requested.timestamp, end)
   const found = await lookup.catch((error: unknown) => {
     result.errorCode = partition.reportReadError(error)
     return null
@@ -194,4 +194,19 @@ async function resolveOffset(
   result.offset = found.offset
   result.timestamp = found.timestamp
   result.leaderEpoch = found.leaderEpoch
+}
+
+/** Looks up the last archived offset, or the one after it. Finds nothing if the topic is not tiered. */
+async function resolveTieredOffset(
+  partition: Partition,
+  timestamp: number,
+  result: PartitionResult,
+): Promise<void> {
+  if (partition.config.archiveEpoch === null) return
+  const endOffset = (await partition.archive?.endOffset()) ?? null
+  const { startOffset, log } = partition
+  if (endOffset === null) result.errorCode = ERROR_CODES.KAFKA_STORAGE_ERROR
+  else if (timestamp === EARLIEST_PENDING_UPLOAD) result.offset = Math.max(endOffset, startOffset)
+  else if (endOffset > startOffset) result.offset = endOffset - 1
+  if (result.offset >= 0) result.leaderEpoch = log.marks.termAt(result.offset)
 }

@@ -103,7 +103,7 @@ export class PartitionWrite implements OffsetWaiter {
     const appended = isStale
       ? (partition.appendRejection(acknowledgement) ?? LEADER_CHANGED)
       : partition.append(this.batch, acknowledgement, this.validation, this.admission)
-    response.logStartOffset = partition.replica.reportedStartOffset
+    response.logStartOffset = partition.reportedStartOffset
     if (!('endOffset' in appended)) {
       if (appended.retryAfter !== undefined) return appended.retryAfter
       const isSequenceGap = appended.errorCode === ERROR_CODES.OUT_OF_ORDER_SEQUENCE_NUMBER

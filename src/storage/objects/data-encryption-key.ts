@@ -1,5 +1,5 @@
-import { BACKUP_KEY_BYTES, deriveKey, EncryptedStore } from '../store/encrypted-store.ts'
-import { type ObjectStore, StoreError } from '../store/object-store.ts'
+import { BACKUP_KEY_BYTES, deriveKey, EncryptedStore } from './encrypted-store.ts'
+import { isStoreError, listObjects, type ObjectStore, StoreError } from './object-store.ts'
 
 /**
  * An encrypted repository has one random data key. It is stored as `keys/KEY_ID-RANDOM`, wrapped (encrypted)
@@ -23,7 +23,9 @@ export function keyIdOf(key: Buffer): string {
  * encrypted.
  */
 export async function listWrappedKeys(store: ObjectStore): Promise<string[]> {
-  return (await store.list(KEYS_PREFIX)).map(({ key }) => key).filter((name) => WRAPPED_KEY.test(name))
+  return (await listObjects(store, KEYS_PREFIX))
+    .map(({ key }) => key)
+    .filter((name) => WRAPPED_KEY.test(name))
 }
 
 /** Stores `dataKey` wrapped with `key` under a new name, and checks that it can be read back. */
@@ -36,6 +38,20 @@ export async function wrapDataKey(
   const name = `${KEYS_PREFIX}${keyIdOf(key)}-${randomBytes(ID_BYTES).toString('hex')}`
   await new EncryptedStore(store, key, randomBytes).put(name, dataKey)
   await unwrapDataKey(store, [name], key, randomBytes)
+}
+
+/** Gives a new store a random data key. If several processes do that with the same `key`, only one succeeds. */
+export async function createDataKey(
+  store: ObjectStore,
+  key: Buffer,
+  randomBytes: RandomBytes,
+): Promise<void> {
+  const name = `${KEYS_PREFIX}${keyIdOf(key)}-${'00'.repeat(ID_BYTES)}`
+  try {
+    await new EncryptedStore(store, key, randomBytes).put(name, randomBytes(BACKUP_KEY_BYTES))
+  } catch (error) {
+    if (!isStoreError(error, 'exists')) throw error
+  }
 }
 
 /**

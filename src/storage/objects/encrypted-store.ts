@@ -1,5 +1,11 @@
 import { createCipheriv, createDecipheriv, hkdfSync } from 'node:crypto'
-import { type ObjectStore, type StoredObject, StoreError, type StoreLock } from './object-store.ts'
+import {
+  type ObjectContent,
+  type ObjectStore,
+  type StoredObject,
+  StoreError,
+  type StoreLock,
+} from './object-store.ts'
 
 /** The length of every key: AES-256. */
 export const BACKUP_KEY_BYTES = 32
@@ -38,19 +44,22 @@ export class EncryptedStore implements ObjectStore {
     this.#randomBytes = randomBytes
   }
 
-  put(name: string, content: AsyncIterable<Buffer> | Buffer): Promise<void> {
+  put(name: string, content: ObjectContent, signal?: AbortSignal): Promise<void> {
     const writer = new ChunkWriter(this.#keyOf(name), this.#randomBytes)
-    // A Buffer stays a Buffer: S3 writes only those conditionally.
-    if (Buffer.isBuffer(content))
-      return this.#store.put(name, Buffer.concat([...writer.write(content), writer.end()]))
-    return this.#store.put(name, encryptStream(content, writer))
+    if (Symbol.asyncIterator in content) return this.#store.put(name, encryptStream(content, writer), signal)
+    // S3 writes a stream with several requests.
+    return this.#store.put(
+      name,
+      [...[content].flat().flatMap((part) => writer.write(part)), writer.end()],
+      signal,
+    )
   }
 
-  async get(name: string, position: number, byteLength: number): Promise<Buffer> {
+  async get(name: string, position: number, byteLength: number, signal?: AbortSignal): Promise<Buffer> {
     if (byteLength === 0) return Buffer.alloc(0)
     const first = Math.floor(position / CHUNK_BYTES)
     const count = Math.ceil((position + byteLength) / CHUNK_BYTES) - first
-    const stored = await this.#store.get(name, first * STORED_CHUNK_BYTES, count * STORED_CHUNK_BYTES)
+    const stored = await this.#store.get(name, first * STORED_CHUNK_BYTES, count * STORED_CHUNK_BYTES, signal)
     const key = this.#keyOf(name)
     const chunks: Buffer[] = []
     for (let index = 0; index < count; index++) {
@@ -68,15 +77,16 @@ export class EncryptedStore implements ObjectStore {
     return Buffer.concat(chunks).subarray(start, start + byteLength)
   }
 
-  async list(prefix: string): Promise<StoredObject[]> {
-    return (await this.#store.list(prefix)).map(({ key, byteLength }) => {
-      const chunkCount = Math.floor(byteLength / STORED_CHUNK_BYTES) + 1
-      return { key, byteLength: Math.max(0, byteLength - chunkCount * OVERHEAD_BYTES) }
-    })
+  async *scan(prefix: string, signal?: AbortSignal): AsyncGenerator<StoredObject[]> {
+    for await (const page of this.#store.scan(prefix, signal))
+      yield page.map(({ key, byteLength }) => {
+        const chunkCount = Math.floor(byteLength / STORED_CHUNK_BYTES) + 1
+        return { key, byteLength: Math.max(0, byteLength - chunkCount * OVERHEAD_BYTES) }
+      })
   }
 
-  delete(name: string): Promise<void> {
-    return this.#store.delete(name)
+  delete(name: string, signal?: AbortSignal): Promise<void> {
+    return this.#store.delete(name, signal)
   }
 
   lock(holder: string, timeoutMs: number, onWait: (message: string) => void): Promise<StoreLock> {
@@ -86,6 +96,16 @@ export class EncryptedStore implements ObjectStore {
   #keyOf(name: string): Buffer {
     return deriveKey(this.#key, `object ${name}`)
   }
+}
+
+/**
+ * Parses a 32-byte key in hex or base64, or returns null. Passphrases are rejected, because no slow hash protects
+ * the key against guessing.
+ */
+export function parseEncryptionKey(text: string): Buffer | null {
+  const key = text.trim()
+  if (/^[0-9a-f]{64}$/i.test(key)) return Buffer.from(key, 'hex')
+  return /^[\w+/-]{43}=?$/.test(key) ? Buffer.from(key, 'base64') : null
 }
 
 /** Derives an independent key for one purpose (HKDF-SHA-256, RFC 5869). */

@@ -4,10 +4,11 @@ import { findMinio, MINIO_LOGIN, Minio } from '../../../test/support/runtime/min
 import { testDirectory } from '../../../test/support/runtime/test-directory.ts'
 import { systemEnvironment } from '../../base/environment.ts'
 import { MemoryFileSystem } from '../../storage/files/memory-file-system.ts'
-import { claimPromotion, type PromotedError, readPromotion } from '../repository/promotion.ts'
-import { DirectoryStore } from './directory-store.ts'
-import type { ObjectStore } from './object-store.ts'
-import { openObjectStore } from './open-store.ts'
+import { DirectoryStore } from '../../storage/objects/directory-store.ts'
+import type { ObjectStore } from '../../storage/objects/object-store.ts'
+import { listObjects } from '../../storage/objects/object-store.ts'
+import { openObjectStore } from '../../storage/objects/open-store.ts'
+import { claimPromotion, type PromotedError, readPromotion } from './promotion.ts'
 
 const command = findMinio()
 let minio: Minio | null = null
@@ -40,11 +41,11 @@ for (const [name, open] of Object.entries(stores)) {
   describe.skipIf(isMissing)(`object store in ${title}`, () => {
     it('writes, lists, reads and deletes objects', async () => {
       const store = await open()
-      expect(await store.list('packs/')).toEqual([])
+      expect(await listObjects(store, 'packs/')).toEqual([])
       await store.put('packs/b', pieces())
       await store.put('packs/a', Buffer.from('hello'))
       await store.put('backups/a', Buffer.from('other'))
-      expect(await store.list('packs/')).toEqual([
+      expect(await listObjects(store, 'packs/')).toEqual([
         { key: 'packs/a', byteLength: 5 },
         { key: 'packs/b', byteLength: 40_000_000 },
       ])
@@ -96,7 +97,7 @@ for (const [name, open] of Object.entries(stores)) {
         throw new Error('the source is gone')
       }
       await expect(store.put('packs/a', failing())).rejects.toThrow('the source is gone')
-      expect(await store.list('packs/')).toEqual([])
+      expect(await listObjects(store, 'packs/')).toEqual([])
     })
 
     it('grants the lock to one writer at a time', async () => {

@@ -1,16 +1,17 @@
 import type { Environment } from '../../base/environment.ts'
 import { sleep } from '../../base/timing.ts'
-import { baseName, parentDirectory } from '../../storage/files/file-names.ts'
+import { baseName, parentDirectory } from '../files/file-names.ts'
 import {
   type FileSystem,
   type OpenFile,
   replaceFileAtomically,
   withFile,
   writeFully,
-} from '../../storage/files/file-system.ts'
-import { StorageError } from '../../storage/files/storage-error.ts'
+} from '../files/file-system.ts'
+import { StorageError } from '../files/storage-error.ts'
 import {
   nullIfObjectMissing,
+  type ObjectContent,
   type ObjectStore,
   type StoredObject,
   StoreError,
@@ -20,6 +21,8 @@ import {
 
 const LOCK_NAME = 'lock'
 const LOCK_RETRY_MS = 250
+const LOCK_SUFFIX = '.lock'
+const PAGE_OBJECTS_MAX = 1000
 const TEMP_SUFFIX = '.tmp'
 /** The folders that hold repository objects. Other content of the directory is left untouched. */
 const OBJECT_FOLDERS = ['backups', 'packs', 'keys']
@@ -46,19 +49,17 @@ export class DirectoryStore implements ObjectStore {
     return `${this.url}/${key}`
   }
 
-  async put(key: string, content: AsyncIterable<Buffer> | Buffer): Promise<void> {
+  async put(key: string, content: ObjectContent): Promise<void> {
     const path = this.#pathOf(key)
     const directory = parentDirectory(path)
     await this.#translateErrors(path, async () => {
-      // Processes that do not hold the store's lock compete for the objects outside the folders.
-      const lock = key.includes('/') ? null : await this.#fileSystem.lock(`${path}.${LOCK_NAME}`, '')
+      // Processes that do not hold the store's lock compete for all objects but those of backups.
+      const lockPath = `${key.includes('/') ? directory : path}${LOCK_SUFFIX}`
+      await this.#makeDirectory(directory)
+      const lock = /^(backups|packs)\//.test(key) ? null : await this.#fileSystem.lock(lockPath, '')
       try {
         if ((await this.#fileSystem.stat(path)) !== null)
           throw new StoreError('exists', `${path} already exists`)
-        if (lock === null) {
-          await this.#fileSystem.makeDirectory(directory)
-          await this.#fileSystem.syncDirectory(parentDirectory(directory))
-        }
         const write = Buffer.isBuffer(content) ? content : (file: OpenFile) => writeAll(file, content)
         await replaceFileAtomically(this.#fileSystem, directory, baseName(path), write)
       } finally {
@@ -76,17 +77,29 @@ export class DirectoryStore implements ObjectStore {
     })
   }
 
-  async list(prefix: string): Promise<StoredObject[]> {
-    const directory = this.#pathOf(prefix.slice(0, -1))
-    return this.#translateErrors(directory, async () => {
-      if ((await this.#fileSystem.stat(directory)) === null) return []
-      const objects: StoredObject[] = []
-      for (const name of await this.#fileSystem.list(directory)) {
-        const stat = name.endsWith(TEMP_SUFFIX) ? null : await this.#fileSystem.stat(`${directory}/${name}`)
-        if (stat !== null) objects.push({ key: `${prefix}${name}`, byteLength: stat.byteLength })
+  async #makeDirectory(path: string): Promise<void> {
+    if ((await this.#fileSystem.stat(path)) !== null) return
+    if (path !== this.url) await this.#makeDirectory(parentDirectory(path))
+    await this.#fileSystem.makeDirectory(path)
+    await this.#fileSystem.syncDirectory(parentDirectory(path))
+  }
+
+  async *scan(prefix: string): AsyncGenerator<StoredObject[]> {
+    const directory = this.#pathOf(prefix).slice(0, -1)
+    const statOf = (path: string) => this.#translateErrors(path, () => this.#fileSystem.stat(path))
+    if ((await statOf(directory)) === null) return
+    let page: StoredObject[] = []
+    for (const name of await this.#translateErrors(directory, () => this.#fileSystem.list(directory))) {
+      if (name.endsWith(TEMP_SUFFIX) || name.endsWith(LOCK_SUFFIX)) continue
+      const stat = await statOf(`${directory}/${name}`)
+      if (stat?.isDirectory === false) page.push({ key: `${prefix}${name}`, byteLength: stat.byteLength })
+      if (page.length === PAGE_OBJECTS_MAX || (stat?.isDirectory && page.length > 0)) {
+        yield page
+        page = []
       }
-      return objects
-    })
+      if (stat?.isDirectory) yield* this.scan(`${prefix}${name}/`)
+    }
+    yield page
   }
 
   async delete(key: string): Promise<void> {
@@ -152,7 +165,7 @@ export class DirectoryStore implements ObjectStore {
   }
 }
 
-async function writeAll(file: OpenFile, content: AsyncIterable<Buffer>): Promise<void> {
+async function writeAll(file: OpenFile, content: AsyncIterable<Buffer> | readonly Buffer[]): Promise<void> {
   let position = 0
   let unsyncedBytes = 0
   for await (const bytes of content) {

@@ -10,6 +10,7 @@ import {
 import { Upload } from '@aws-sdk/lib-storage'
 import type { Environment } from '../../base/environment.ts'
 import {
+  type ObjectContent,
   type ObjectStore,
   type StoredObject,
   StoreError,
@@ -82,11 +83,11 @@ export class S3Store implements ObjectStore {
     return { Bucket: this.#location.bucket, Key: `${this.#location.prefix}${key}` }
   }
 
-  async put(key: string, content: AsyncIterable<Buffer> | Buffer): Promise<void> {
+  async put(key: string, content: ObjectContent, signal?: AbortSignal): Promise<void> {
     const params = { ...this.#objectParams(key), IfNoneMatch: '*' }
-    if (Buffer.isBuffer(content)) {
-      const command = new PutObjectCommand({ ...params, Body: content })
-      await this.#translateErrors(key, () => this.#client.send(command))
+    if (!(Symbol.asyncIterator in content)) {
+      const command = new PutObjectCommand({ ...params, Body: Buffer.concat([content].flat()) })
+      await this.#translateErrors(key, () => this.#client.send(command, optionsFor(signal)))
       return
     }
     const upload = new Upload({
@@ -98,32 +99,33 @@ export class S3Store implements ObjectStore {
     await this.#translateErrors(key, () => upload.done())
   }
 
-  async get(key: string, position: number, byteLength: number): Promise<Buffer> {
+  async get(key: string, position: number, byteLength: number, signal?: AbortSignal): Promise<Buffer> {
     if (byteLength === 0) return Buffer.alloc(0)
     const Range = `bytes=${position}-${position + byteLength - 1}`
     return this.#translateErrors(key, async () => {
-      const { Body } = await this.#client.send(new GetObjectCommand({ ...this.#objectParams(key), Range }))
+      const command = new GetObjectCommand({ ...this.#objectParams(key), Range })
+      const { Body } = await this.#client.send(command, optionsFor(signal))
       return Buffer.from(await Body!.transformToByteArray())
     })
   }
 
-  async list(prefix: string): Promise<StoredObject[]> {
+  async *scan(prefix: string, signal?: AbortSignal): AsyncGenerator<StoredObject[]> {
     const { Bucket, Key: Prefix } = this.#objectParams(prefix)
-    const objects: StoredObject[] = []
-    for (let ContinuationToken: string | undefined; ; ) {
+    let ContinuationToken: string | undefined
+    do {
       const command = new ListObjectsV2Command({ Bucket, Prefix, ContinuationToken })
-      const page = await this.#translateErrors(prefix, () => this.#client.send(command))
-      for (const { Key = '', Size = 0 } of page.Contents ?? [])
-        objects.push({ key: Key.slice(this.#location.prefix.length), byteLength: Size })
+      const page = await this.#translateErrors(prefix, () => this.#client.send(command, optionsFor(signal)))
+      yield (page.Contents ?? []).map(({ Key = '', Size = 0 }) => ({
+        key: Key.slice(this.#location.prefix.length),
+        byteLength: Size,
+      }))
       ContinuationToken = page.NextContinuationToken
-      if (ContinuationToken === undefined) return objects
-    }
+    } while (ContinuationToken !== undefined)
   }
 
-  async delete(key: string): Promise<void> {
-    await this.#translateErrors(key, () =>
-      this.#client.send(new DeleteObjectCommand(this.#objectParams(key))),
-    )
+  async delete(key: string, signal?: AbortSignal): Promise<void> {
+    const command = new DeleteObjectCommand(this.#objectParams(key))
+    await this.#translateErrors(key, () => this.#client.send(command, optionsFor(signal)))
   }
 
   lock(holder: string, timeoutMs: number, onWait: (message: string) => void): Promise<StoreLock> {
@@ -163,6 +165,10 @@ export class S3Store implements ObjectStore {
       throw toStoreError(error, `${this.url}/${key}`)
     }
   }
+}
+
+function optionsFor(abortSignal: AbortSignal | undefined) {
+  return abortSignal === undefined ? {} : { abortSignal }
 }
 
 /**

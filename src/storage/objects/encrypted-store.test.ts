@@ -1,9 +1,10 @@
 import { randomBytes } from 'node:crypto'
 import { expect, it } from 'vitest'
 import { systemEnvironment } from '../../base/environment.ts'
-import { MemoryFileSystem } from '../../storage/files/memory-file-system.ts'
+import { MemoryFileSystem } from '../files/memory-file-system.ts'
 import { DirectoryStore } from './directory-store.ts'
 import { CHUNK_BYTES, EncryptedStore } from './encrypted-store.ts'
+import { listObjects } from './object-store.ts'
 
 const STORED_CHUNK_BYTES = CHUNK_BYTES + 28
 const ALL = 4 * CHUNK_BYTES
@@ -26,7 +27,10 @@ it.each([0, 1, CHUNK_BYTES - 1, CHUNK_BYTES, CHUNK_BYTES + 1, 3 * CHUNK_BYTES])(
     const bytes = randomBytes(byteLength)
     await store.put('packs/a', bytes)
     await store.put('packs/b', piecesInSharedBuffer(bytes))
-    expect((await store.list('packs/')).map((object) => object.byteLength)).toEqual([byteLength, byteLength])
+    expect((await listObjects(store, 'packs/')).map((object) => object.byteLength)).toEqual([
+      byteLength,
+      byteLength,
+    ])
     for (const name of ['packs/a', 'packs/b'])
       for (const position of [0, 1, CHUNK_BYTES - 1, CHUNK_BYTES, byteLength].filter(
         (at) => at <= byteLength,

@@ -1,5 +1,5 @@
 import type { Environment } from '../../base/environment.ts'
-import { confinedFileSystem } from '../../storage/files/node-file-system.ts'
+import { confinedFileSystem } from '../files/node-file-system.ts'
 import { DirectoryStore } from './directory-store.ts'
 import type { ObjectStore } from './object-store.ts'
 
@@ -9,19 +9,22 @@ interface S3Options {
   readonly region?: string | undefined
 }
 
-const S3_URL = /^s3:\/\/([^/]+)\/?(.*?)\/*$/
+const S3_URL = /^s3:\/\/([^/?]+)\/?([^?]*?)\/*(?:\?(.*))?$/
 
 /**
- * Opens the object store at `location`, which is `s3://BUCKET/PREFIX` or a directory path. The AWS SDK is
- * loaded only for S3.
+ * Opens the object store at `location`, which is `s3://BUCKET/PREFIX` or a directory path. An S3 URL can
+ * end in `?endpoint=URL&region=NAME`. The AWS SDK is loaded only for S3.
  */
 export async function openObjectStore(
   location: string,
-  { endpoint, region }: S3Options,
+  options: S3Options,
   environment: Environment,
 ): Promise<ObjectStore> {
-  const [, bucket, prefix] = S3_URL.exec(location) ?? []
+  const [, bucket, prefix, query] = S3_URL.exec(location) ?? []
   if (bucket === undefined) return new DirectoryStore(location, confinedFileSystem(location), environment)
+  const parameters = new URLSearchParams(query)
+  const endpoint = parameters.get('endpoint') ?? options.endpoint
+  const region = parameters.get('region') ?? options.region
   const { S3Store } = await import('./s3-store.ts')
   return new S3Store({ bucket, prefix: prefix === '' ? '' : `${prefix}/`, endpoint, region }, environment)
 }

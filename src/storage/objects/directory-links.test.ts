@@ -5,6 +5,7 @@ import { expect, it } from 'vitest'
 import { testDirectory } from '../../../test/support/runtime/test-directory.ts'
 import { systemEnvironment } from '../../base/environment.ts'
 import type { ObjectStore } from './object-store.ts'
+import { listObjects } from './object-store.ts'
 import { openObjectStore } from './open-store.ts'
 
 const lock = async (store: ObjectStore) => (await store.lock('test', 0, () => {})).release()
@@ -23,7 +24,7 @@ it.each<[string, string, (store: ObjectStore) => Promise<unknown>]>([
   ['packs', '.', (store) => store.put('packs/a', Buffer.from('new'))],
   ['packs', '.', (store) => store.get('packs/file', 0, 9)],
   ['packs', '.', (store) => store.delete('packs/file')],
-  ['packs', '.', (store) => store.list('packs/')],
+  ['packs', '.', (store) => listObjects(store, 'packs/')],
   ['packs', '.', lock],
 ])('does not follow a symbolic link (%#) at %s', async (link, target, use) => {
   const { path, outside, store } = await repository()

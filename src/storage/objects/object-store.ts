@@ -4,6 +4,9 @@ export interface StoredObject {
   readonly byteLength: number
 }
 
+/** The bytes of an object: one buffer, consecutive parts, or a stream of unknown length. */
+export type ObjectContent = Buffer | readonly Buffer[] | AsyncIterable<Buffer>
+
 /** The exclusive write lock of a backup object store. */
 export interface StoreLock {
   /**
@@ -14,24 +17,28 @@ export interface StoreLock {
 }
 
 /**
- * Storage backend for backups: immutable objects with slash-separated keys. Writes are atomic and durable.
- * Every method throws StoreError on failure.
+ * The storage of backups and of the archive: immutable objects with slash-separated keys. Writes are atomic and
+ * durable. Every method throws StoreError on failure. A cancelled write can still take effect.
  */
 export interface ObjectStore {
   /** The store's directory path or S3 URL, for use in messages. */
   readonly url: string
   /**
-   * Writes an object. Each chunk of `content` is valid only until the next chunk is requested.
+   * Writes an object. Each chunk of a stream is valid only until the next chunk is requested. Other content must
+   * not change, and is written with one request.
    * @throws StoreError `exists` if the key is in use; the existing object is unchanged
    * @throws StoreError `locked` if another process is writing the same key
    */
-  put(key: string, content: AsyncIterable<Buffer> | Buffer): Promise<void>
+  put(key: string, content: ObjectContent, signal?: AbortSignal): Promise<void>
   /** Reads `byteLength` bytes at `position`, or fewer if the object ends first. */
-  get(key: string, position: number, byteLength: number): Promise<Buffer>
-  /** Lists the objects whose keys start with `prefix`, sorted by key. `prefix` must end with a slash. */
-  list(prefix: string): Promise<StoredObject[]>
+  get(key: string, position: number, byteLength: number, signal?: AbortSignal): Promise<Buffer>
+  /**
+   * Yields the objects whose keys start with `prefix`, in pages and sorted by key. `prefix` is empty or ends with a
+   * slash.
+   */
+  scan(prefix: string, signal?: AbortSignal): AsyncIterable<readonly StoredObject[]>
   /** Deletes an object. Succeeds if the object does not exist. */
-  delete(key: string): Promise<void>
+  delete(key: string, signal?: AbortSignal): Promise<void>
   /**
    * Acquires the write lock. `holder` identifies this process to other processes. While the lock is busy,
    * calls `onWait` with a message that names the current holder.
@@ -70,4 +77,15 @@ export function nullIfObjectMissing(error: unknown): null {
 /** Replaces control characters, so that text from a repository cannot send escape sequences to a terminal. */
 export function sanitizeForTerminal(text: string): string {
   return text.replace(/\p{Cc}/gu, '?')
+}
+
+export function isStoreError(error: unknown, ...kinds: readonly StoreErrorKind[]): error is StoreError {
+  return error instanceof StoreError && kinds.includes(error.kind)
+}
+
+/** Returns all pages of `ObjectStore.scan` as one list. */
+export async function listObjects(store: Pick<ObjectStore, 'scan'>, prefix: string): Promise<StoredObject[]> {
+  const objects: StoredObject[] = []
+  for await (const page of store.scan(prefix)) objects.push(...page)
+  return objects
 }

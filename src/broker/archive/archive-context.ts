@@ -1,0 +1,20 @@
+import type { ByteBudget } from '../../base/byte-budget.ts'
+import type { Environment } from '../../base/environment.ts'
+import type { LogThrottle } from '../../base/log-throttle.ts'
+import type { MetadataNode } from '../metadata/metadata-node.ts'
+import type { ArchiveStore } from './archive-store.ts'
+import type { BlockCache } from './block-cache.ts'
+
+/** What all tiered partitions of a broker share. */
+export interface ArchiveContext {
+  readonly environment: Environment
+  readonly metadata: MetadataNode
+  readonly store: ArchiveStore
+  readonly cache: BlockCache
+  readonly log: LogThrottle
+  /** Limit how many partitions list and upload at once. Each takes one unit. */
+  readonly listingSlots: ByteBudget
+  readonly uploadSlots: ByteBudget
+  /** The failures since the broker started. */
+  readonly failures: { upload: number; read: number; delete: number }
+}

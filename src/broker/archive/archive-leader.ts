@@ -1,0 +1,266 @@
+import { rethrowAssertion } from '../../base/assert.ts'
+import { backoffMs } from '../../base/backoff.ts'
+import { messageOf } from '../../base/errors.ts'
+import type { SerialQueue } from '../../base/serial-queue.ts'
+import { uuidToString } from '../../base/uuid.ts'
+import { segmentIndexOf } from '../../storage/log/log-reader.ts'
+import { isStoreError } from '../../storage/objects/object-store.ts'
+import type { Partition } from '../partition/partition.ts'
+import type { ArchiveContext } from './archive-context.ts'
+import { decodeHeader, readHeader } from './archive-object.ts'
+import {
+  type ArchiveState,
+  archiveIdOf,
+  archiveStateOf,
+  updateArchiveState,
+  writerOf,
+} from './archive-state.ts'
+import { type Attempt, Download, untilLoaded } from './block-cache.ts'
+import { buildObject } from './build-object.ts'
+import type { FolderIndex } from './folder-index.ts'
+import { PartitionIndex } from './partition-index.ts'
+
+const RETRY_MS_MIN = 1_000
+const RETRY_MS_MAX = 30_000
+const FOLDER_ID_BYTES = 6
+
+/**
+ * Lists and extends the archive of one tiered partition, during one leader epoch.
+ *
+ * Uploads continue the newest folder. If that is impossible, a new folder starts at the local log start offset. That
+ * happens after a restore, if the last objects are lost or corrupt, and if an unsafe recovery has reused offsets.
+ */
+export class ArchiveLeader {
+  readonly leaderEpoch: number
+  /** The name of the partition's `ArchiveState`. */
+  readonly name: string
+  /** Why the last attempt to list or upload failed, or null if it succeeded. */
+  error: string | null = null
+  readonly #archiveEpoch: number | null
+  readonly #partition: Partition
+  readonly #context: ArchiveContext
+  readonly #startChanges: SerialQueue
+  #listing: { readonly folder: string | undefined; readonly index: Download<PartitionIndex> } | null = null
+  #isUploading = false
+  #failureCount = 0
+  #retryAtMs = 0
+
+  /** `startChanges` runs everything that moves the local log start offset. */
+  constructor(partition: Partition, name: string, context: ArchiveContext, startChanges: SerialQueue) {
+    this.leaderEpoch = partition.replica.leaderEpoch
+    this.name = name
+    this.#archiveEpoch = partition.config.archiveEpoch
+    this.#partition = partition
+    this.#context = context
+    this.#startChanges = startChanges
+  }
+
+  get #state(): ArchiveState | null {
+    return archiveStateOf(this.#context.metadata.image, this.name)
+  }
+
+  get #isCurrent(): boolean {
+    const { replica, config } = this.#partition
+    return (
+      replica.isReadyLeader &&
+      replica.leaderEpoch === this.leaderEpoch &&
+      config.archiveEpoch === this.#archiveEpoch
+    )
+  }
+
+  /** The index, or null if it is not loaded. */
+  get loadedIndex(): PartitionIndex | null {
+    const state = this.#state
+    const index = this.#listing?.folder === state?.folders.at(-1)?.path ? this.#listing?.index.value : null
+    if (state !== null) index?.trimBelow(state.startOffset)
+    const { startOffset } = this.#partition.log
+    // A former leader has uploaded and deleted more since the listing.
+    return index && !(index.openFolder !== null && index.endOffset < startOffset) ? index : null
+  }
+
+  /** Returns the index, and loads it if necessary. @throws StoreError */
+  index(): Attempt<PartitionIndex> {
+    const loaded = this.loadedIndex
+    if (loaded !== null) return loaded
+    const { environment, listingSlots } = this.#context
+    const state = this.#state
+    const folder = state?.folders.at(-1)?.path
+    const previous = this.#listing
+    if (
+      previous === null ||
+      previous.folder !== folder ||
+      previous.index.value !== null ||
+      previous.index.isExpired
+    )
+      this.#listing = {
+        folder,
+        index: new Download(
+          environment,
+          listingSlots.run(1, () => this.#load(state)),
+        ),
+      }
+    return this.#listing!.index.get()
+  }
+
+  /** Makes the next read list the archive again, because an operator may have put back a missing object. */
+  forgetIndexAfter(ageMs: number): void {
+    if (!this.#isUploading && (this.#listing?.index.ageMs ?? 0) > ageMs) this.#listing = null
+  }
+
+  async #load(state: ArchiveState | null): Promise<PartitionIndex> {
+    const { store, metadata } = this.#context
+    const { log, index: partition } = this.#partition
+    const { startOffset } = log
+    const index = await PartitionIndex.load(store, state, partition)
+    const folder = index.openFolder
+    if (state === null || folder === null) return index
+    const isOwn = writerOf(state.folders.at(-1)!) === metadata.image.clusterId
+    const isUsable = !folder.isBroken && this.#matchesLog(folder)
+    index.trimBelow(state.startOffset)
+    if (isOwn && isUsable && index.endOffset >= startOffset && index.endOffset <= log.endOffset) return index
+    // Only a leader that has been deposed finds a valid archive beyond the end of its log.
+    await this.#confirmLeadership()
+    index.closeAt(startOffset)
+    if (isOwn)
+      this.#reportDamage(
+        `the last object in ${store.url}/${folder.path} is missing or does not match the log`,
+      )
+    return index
+  }
+
+  /** Returns whether the last archived offset has the same leader epoch in the log, which implies equal records. */
+  #matchesLog({ endOffset, lastEpoch }: FolderIndex): boolean {
+    const { log } = this.#partition
+    if (lastEpoch === null || endOffset <= log.startOffset) return true
+    return endOffset <= log.endOffset && log.marks.termAt(endOffset - 1) === lastEpoch
+  }
+
+  async #confirmLeadership(): Promise<void> {
+    const { replica } = this.#partition
+    if ((await replica.confirmLeadership()) === false || replica.leaderEpoch !== this.leaderEpoch)
+      throw new Error('the leader changed')
+  }
+
+  #reportDamage(reason: string): void {
+    const { topic, index } = this.#partition
+    const fields = { topic, partition: index, reason, action: "run 'millrace archive check'" }
+    this.#context.log.log('error', 'found damage in the archive; uploading the local records again', fields)
+  }
+
+  /** The end of the closed segments below the last stable offset. */
+  get uploadableEndOffset(): number {
+    const { log, replica } = this.#partition
+    const { list } = log.batches.segments
+    return list[segmentIndexOf(list, replica.lastStableOffset)]!.baseOffset
+  }
+
+  /** Starts to list the archive and to upload the pending segments, unless that is running or has just failed. */
+  poll(): void {
+    if (this.#isUploading || this.#context.environment.monotonicMs() < this.#retryAtMs) return
+    const index = this.loadedIndex
+    if (index === null || this.error !== null || this.#hasPendingRecords(index)) void this.#uploadAll()
+  }
+
+  #hasPendingRecords(index: PartitionIndex): boolean {
+    const { log, config } = this.#partition
+    const from = Math.max(index.openFolder?.endOffset ?? 0, log.startOffset)
+    return this.#isCurrent && !config.isArchiveReadOnly && this.uploadableEndOffset > from
+  }
+
+  async #uploadAll(): Promise<void> {
+    const { environment, uploadSlots, failures, log } = this.#context
+    this.#isUploading = true
+    try {
+      for (;;) {
+        const index = await untilLoaded(() => this.index())
+        if (!this.#hasPendingRecords(index)) break
+        if (index.openFolder === null) await this.#startFolder(index)
+        else await uploadSlots.run(1, () => this.#uploadNext(index))
+        this.error = null
+      }
+      this.error = null
+      this.#failureCount = 0
+    } catch (error) {
+      rethrowAssertion(error)
+      if (!this.#isCurrent) return
+      failures.upload++
+      this.error = messageOf(error)
+      const delayMs = backoffMs(this.#failureCount++, RETRY_MS_MIN, RETRY_MS_MAX, environment.random())
+      this.#retryAtMs = environment.monotonicMs() + delayMs
+      const fields = { topic: this.#partition.topic, partition: this.#partition.index, reason: this.error }
+      log.log('error', 'failed to upload to the archive; the records stay on the local disk', fields)
+    } finally {
+      this.#isUploading = false
+    }
+  }
+
+  async #startFolder(index: PartitionIndex): Promise<void> {
+    const { store, metadata, environment } = this.#context
+    const { topic, topicId, index: partition, log } = this.#partition
+    const archiveId = await store.identify(this.#state?.archiveId ?? archiveIdOf(metadata.image))
+    const id = environment.randomBytes(FOLDER_ID_BYTES).toString('hex')
+    const path = `${metadata.image.clusterId}/${uuidToString(topicId)}/${partition}/${id}/`
+    await this.#startChanges.run(async () => {
+      await this.#confirmLeadership()
+      await updateArchiveState(metadata, this.name, (state) => {
+        if (this.loadedIndex !== index) return state
+        const from = log.startOffset
+        const closed = state?.folders.map((folder) => ({
+          ...folder,
+          endOffset: Math.min(folder.endOffset ?? from, from),
+        }))
+        return {
+          topic,
+          archiveId,
+          startOffset: Math.min(state?.startOffset ?? from, from),
+          folders: [...(closed ?? []), { path, startOffset: from, endOffset: null }],
+          deletions: state?.deletions.map(([offset, atMs]) => [Math.min(offset, from), atMs] as const) ?? [],
+        }
+      })
+    })
+  }
+
+  async #uploadNext(index: PartitionIndex): Promise<void> {
+    const { store, environment } = this.#context
+    const folder = index.openFolder
+    if (folder === null || this.loadedIndex !== index || !this.#hasPendingRecords(index)) return
+    const location = folder.next
+    const archiveId = this.#state!.archiveId!
+    await store.checkConditionalWrites(archiveId)
+    const parts = await buildObject(this.#partition, location, this.uploadableEndOffset, environment)
+    // A deposed leader thus has at most one upload in flight, and that holds committed records.
+    await this.#confirmLeadership()
+    await store.identify(archiveId)
+    try {
+      const isStored = await store.putIfAbsent(location.key, parts)
+      const header = isStored ? decodeHeader(store, location, parts[0]!) : await readHeader(store, location)
+      if (folder.next.key === location.key) folder.add(header)
+    } catch (error) {
+      if (isStoreError(error, 'corrupt')) this.#listing = null
+      throw error
+    }
+    if (!this.#matchesLog(folder)) this.#listing = null
+  }
+
+  /**
+   * Resolves to the offset, at most `endOffset`, below which the local records can be deleted. Reads the headers of
+   * their objects, which may have disappeared since the upload.
+   * @throws StoreError
+   */
+  async verifiedEndOffset(endOffset: number): Promise<number> {
+    const state = this.#state
+    const index = this.loadedIndex
+    let offset = Math.max(this.#partition.log.startOffset, state?.startOffset ?? 0)
+    if (!index?.openFolder || offset >= Math.min(endOffset, index.endOffset)) return offset
+    const from = offset
+    try {
+      for await (const [, , end] of index.headers(from, Math.min(endOffset, index.endOffset))) offset = end
+    } catch (error) {
+      if (!isStoreError(error, 'missing', 'corrupt')) throw error
+      await this.#context.store.identify(state!.archiveId)
+      index.closeAt(this.#partition.log.startOffset)
+      this.#reportDamage(messageOf(error))
+    }
+    return this.loadedIndex === index && index.openFolder !== null ? offset : from
+  }
+}

@@ -1,0 +1,143 @@
+import { tryOrNull } from '../../base/errors.ts'
+import { batchBaseOffset, batchMaxTimestamp, batchNextOffset } from '../../protocol/record-batch.ts'
+import { findRecordByTimestamp, type TimestampLookupResult } from '../../storage/log/log-reader.ts'
+import type { AbortedTransaction } from '../../storage/log/transaction-index.ts'
+import type { ReadRequest } from '../partition/archive-tier.ts'
+import { BLOCK_BYTES, type Block, type BlockEntry } from './archive-object.ts'
+import { type Attempt, type BlockCache, untilLoaded } from './block-cache.ts'
+import type { PartitionIndex } from './partition-index.ts'
+
+/** How many blocks are downloaded ahead of a sequential reader, if its share of the memory allows. */
+const READ_AHEAD_BLOCKS_MAX = 8
+const READ_AHEAD_BYTES = 3 * BLOCK_BYTES
+/** A reader that is this far into a block is probably sequential. */
+const SEQUENTIAL_FRACTION = 0.2
+
+/** Batches from the archive. If `bytes` is null, there are no records below `endOffset`. */
+interface ArchivedBatches {
+  readonly bytes: Buffer | null
+  readonly endOffset: number
+  readonly aborted: readonly AbortedTransaction[]
+}
+
+/** A block of an object, and the offset at which its valid records end. */
+interface BlockLocation {
+  readonly key: string
+  readonly entry: BlockEntry
+  readonly endOffset: number
+}
+
+/** Looks up the records of one partition in the archive. Every method throws StoreError on failure. */
+export class ArchiveReader {
+  readonly #index: PartitionIndex
+  readonly #cache: BlockCache
+  /** Identifies whose share of the cache is used. */
+  readonly #reader: unknown
+
+  constructor(index: PartitionIndex, cache: BlockCache, reader: unknown) {
+    this.#index = index
+    this.#cache = cache
+    this.#reader = reader
+  }
+
+  /** Reads batches of one block as `Log.read` does, from an offset below `localStartOffset`. */
+  read(
+    { offset, maxBytes, atLeastOne, limitOffset }: ReadRequest,
+    localStartOffset: number,
+  ): Attempt<ArchivedBatches> {
+    const location = this.#locate(offset)
+    if (location instanceof Promise) return location
+    const { key, entry } = location
+    const block = this.#cache.block(key, entry, this.#reader)
+    if (block instanceof Promise) return block
+    const { bytes, positions } = block
+    const limit = Math.min(limitOffset, location.endOffset)
+    const first = block.indexOf(offset)
+    const startsBeforeLimit = (index: number) =>
+      index < positions.length && baseOffsetAt(block, index) < limit
+    let end = first
+    for (; startsBeforeLimit(end); end++) {
+      const byteLength = (positions[end + 1] ?? bytes.length) - positions[first]!
+      if (byteLength > maxBytes && !(atLeastOne && end === first)) break
+    }
+    const isFinished = end === positions.length || baseOffsetAt(block, end) >= location.endOffset
+    if (isFinished) this.#cache.finish(key, entry)
+    // Failures are reported when the reader gets there.
+    if (isFinished || positions[end]! > bytes.length * SEQUENTIAL_FRACTION)
+      tryOrNull(() => this.#readAhead(location.endOffset, localStartOffset))
+    if (!startsBeforeLimit(first)) return { bytes: null, endOffset: limit, aborted: [] }
+    const endOffset = end === first ? offset : batchNextOffset(bytes, positions[end - 1]!)
+    // Without the copy, a response that its client does not read would keep the whole block outside the budget.
+    return {
+      bytes: Buffer.from(block.slice(first, end)),
+      endOffset,
+      aborted: block.abortedBetween(offset, endOffset),
+    }
+  }
+
+  #locate(offset: number): Attempt<BlockLocation> {
+    const object = this.#index.objectAt(offset)
+    const header = this.#cache.header(object)
+    if (header instanceof Promise) return header
+    const entry = header.blocks.find(({ endOffset }) => offset < endOffset)
+    if (entry === undefined) throw this.#index.missingError(offset)
+    return { key: object.key, entry, endOffset: Math.min(entry.endOffset, object.endOffset) }
+  }
+
+  #readAhead(from: number, end: number): void {
+    for (let offset = from, count = 0, bytes = 0; offset < end && count < READ_AHEAD_BLOCKS_MAX; count++) {
+      const location = this.#locate(offset)
+      if (location instanceof Promise || bytes >= READ_AHEAD_BYTES) return
+      if (!this.#cache.prefetch(location.key, location.entry, this.#reader)) return
+      offset = location.endOffset
+      bytes += location.entry.byteLength
+    }
+  }
+
+  /** Finds the first record in the offsets `[from, end)` with a timestamp at or after `timestampMs` (E13). */
+  async offsetForTimestamp(
+    timestampMs: number,
+    from: number,
+    end: number,
+  ): Promise<TimestampLookupResult | null> {
+    for (let offset = from; offset < end; ) {
+      this.#index.every(offset, (object, firstOffset) => {
+        if (firstOffset > offset || object.timestampMs >= timestampMs) return false
+        offset = object.endOffset
+        return true
+      })
+      if (offset >= end) break
+      const location = await untilLoaded(() => this.#locate(offset))
+      const found =
+        location.entry.maxTimestamp < timestampMs ? null : await this.#search(location, timestampMs, offset)
+      if (found !== null && found.offset < location.endOffset) return found.offset < end ? found : null
+      offset = location.endOffset
+    }
+    return null
+  }
+
+  async #search({ key, entry }: BlockLocation, timestampMs: number, from: number) {
+    const block = await untilLoaded(() => this.#cache.block(key, entry, this.#reader))
+    this.#cache.finish(key, entry)
+    for (let index = block.indexOf(from); index < block.positions.length; index++) {
+      if (batchMaxTimestamp(block.bytes, block.positions[index]!) < timestampMs) continue
+      const found = await findRecordByTimestamp(block.slice(index, index + 1), timestampMs, from)
+      if (found !== null) return found
+    }
+    return null
+  }
+
+  /** Returns the largest timestamp of the objects that overlap the offsets `[from, end)`, or -1. */
+  maxTimestamp(from: number, end: number): number {
+    let maxTimestamp = -1
+    this.#index.every(from, ({ timestampMs }, firstOffset) => {
+      if (firstOffset < end) maxTimestamp = Math.max(maxTimestamp, timestampMs)
+      return firstOffset < end
+    })
+    return maxTimestamp
+  }
+}
+
+function baseOffsetAt({ bytes, positions }: Block, index: number): number {
+  return batchBaseOffset(bytes, positions[index]!)
+}

@@ -1,0 +1,259 @@
+import type { Environment } from '../../base/environment.ts'
+import { withTimeout } from '../../base/timing.ts'
+import { createDataKey, listWrappedKeys, unwrapDataKey } from '../../storage/objects/data-encryption-key.ts'
+import { EncryptedStore } from '../../storage/objects/encrypted-store.ts'
+import {
+  isStoreError,
+  nullIfObjectMissing,
+  type ObjectStore,
+  type StoredObject,
+  StoreError,
+} from '../../storage/objects/object-store.ts'
+import { LINEAGE_MAX } from '../metadata/cluster-lineage.ts'
+
+/** The object that makes a bucket or directory an archive. It holds a random ID. */
+export const IDENTITY_KEY = 'archive-id'
+/** The object in a cluster's folder that names the cluster which has taken over its objects. */
+export const ADOPTER_NAME = 'adopted-by'
+
+const ID_BYTES = 16
+const SHORT_TEXT = /^[\w-]{1,64}$/
+const TIMEOUTS_MS = { put: 120_000, get: 30_000, list: 30_000, delete: 30_000 } as const
+const TIMED_OUT = Symbol('timed out')
+
+type Operation = keyof typeof TIMEOUTS_MS
+
+/** The requests of one type that a broker has sent to its archive. */
+export interface RequestCounts {
+  count: number
+  /** Excludes the responses that an object does not exist, or already exists. */
+  failures: number
+  bytes: number
+}
+
+/**
+ * The bucket or directory of an archive, with timeouts, request counts and optional encryption. `identify` must
+ * succeed before any other method is called. Every method throws StoreError on failure.
+ */
+export class ArchiveStore {
+  readonly url: string
+  readonly requests: Readonly<Record<Operation, RequestCounts>>
+  readonly #plain: MeteredStore
+  readonly #key: Buffer | null
+  readonly #environment: Environment
+  #store: ObjectStore
+  #isIdentified = false
+  #hasConditionalWrites = false
+
+  /** `key` is the operator's encryption key, or null for an archive that is not encrypted. */
+  constructor(store: ObjectStore, key: Buffer | null, environment: Environment) {
+    this.url = store.url
+    this.#plain = new MeteredStore(store, environment)
+    this.#store = this.#plain
+    this.requests = this.#plain.requests
+    this.#key = key
+    this.#environment = environment
+  }
+
+  /**
+   * Resolves to the archive's ID, and rejects any other than `expectedId`. If that is null, creates an archive if
+   * there is none. An empty bucket or a failed mount thus never looks like an archive without records.
+   */
+  async identify(expectedId: string | null): Promise<string> {
+    try {
+      const store = this.#isIdentified ? this.#store : await this.#unlock(expectedId === null)
+      const newId = () => this.#environment.randomBytes(ID_BYTES).toString('hex')
+      const id =
+        expectedId === null ? await claim(store, IDENTITY_KEY, newId()) : await readText(store, IDENTITY_KEY)
+      if (id === null) throw this.#otherArchiveError(`it has no object ${IDENTITY_KEY}`)
+      if (expectedId !== null && id !== expectedId)
+        throw this.#otherArchiveError(`its ID is ${id} instead of ${expectedId}`)
+      this.#store = store
+      this.#isIdentified = true
+      return id
+    } catch (error) {
+      this.#isIdentified = false
+      throw error
+    }
+  }
+
+  #otherArchiveError(reason: string): StoreError {
+    const advice = 'check the URL of the archive, and that a directory is mounted'
+    return new StoreError('rejected', `${this.url} is not the archive of this cluster: ${reason}; ${advice}`)
+  }
+
+  async #unlock(mayCreate: boolean): Promise<ObjectStore> {
+    const [store, key] = [this.#plain, this.#key]
+    const randomBytes = (count: number) => this.#environment.randomBytes(count)
+    if ((await listWrappedKeys(store)).length === 0) {
+      if (key === null) return store
+      if ((await store.get(IDENTITY_KEY, 0, 1).catch(nullIfObjectMissing)) === null) {
+        if (!mayCreate) throw this.#otherArchiveError(`it has no object ${IDENTITY_KEY}`)
+        await createDataKey(store, key, randomBytes)
+      }
+    }
+    const names = await listWrappedKeys(store)
+    if (key === null)
+      throw new StoreError('rejected', `the archive ${this.url} is encrypted: specify its key file`)
+    if (names.length === 0)
+      throw new StoreError('rejected', `the archive ${this.url} is not encrypted: remove the key file option`)
+    return new EncryptedStore(store, await unwrapDataKey(store, names, key, randomBytes), randomBytes)
+  }
+
+  /** Checks once that the store rejects a second write to one key. Otherwise two leaders could replace records. */
+  async checkConditionalWrites(archiveId: string): Promise<void> {
+    if (this.#hasConditionalWrites) return
+    await this.identify(archiveId)
+    if (await putIfAbsent(this.#store, IDENTITY_KEY, Buffer.from(archiveId)))
+      throw new StoreError('rejected', `${this.url} cannot be an archive: it does not support If-None-Match`)
+    this.#hasConditionalWrites = true
+  }
+
+  /** Resolves to false if the key is in use. */
+  putIfAbsent(key: string, content: readonly Buffer[]): Promise<boolean> {
+    return putIfAbsent(this.#store, key, content)
+  }
+
+  get(key: string, position: number, byteLength: number): Promise<Buffer> {
+    return this.#store.get(key, position, byteLength)
+  }
+
+  scan(prefix: string): AsyncIterable<readonly StoredObject[]> {
+    return this.#store.scan(prefix)
+  }
+
+  delete(key: string): Promise<void> {
+    return this.#store.delete(key)
+  }
+
+  /** Resolves to the only cluster that may delete the objects which `clusterId` has written. */
+  async ownerOf(clusterId: string): Promise<string> {
+    let owner = clusterId
+    for (let count = 0; count <= LINEAGE_MAX; count++) {
+      const adopter = await readText(this.#store, `${owner}/${ADOPTER_NAME}`)
+      if (adopter === null) return owner
+      owner = adopter
+    }
+    throw new StoreError('corrupt', `the objects named ${ADOPTER_NAME} in ${this.url} form a loop`)
+  }
+
+  /** Transfers all objects that `owner` owns. Resolves to their new owner, which differs if another was first. */
+  transferOwnership(owner: string, adopter: string): Promise<string> {
+    return claim(this.#store, `${owner}/${ADOPTER_NAME}`, adopter)
+  }
+
+  /** Cancels all requests, and rejects later ones. */
+  close(): void {
+    this.#plain.close()
+  }
+}
+
+async function putIfAbsent(
+  store: ObjectStore,
+  key: string,
+  content: Buffer | readonly Buffer[],
+): Promise<boolean> {
+  try {
+    await store.put(key, content)
+    return true
+  } catch (error) {
+    if (isStoreError(error, 'exists')) return false
+    throw error
+  }
+}
+
+async function readText(store: ObjectStore, key: string): Promise<string | null> {
+  const text = (await store.get(key, 0, 65).catch(nullIfObjectMissing))?.toString() ?? null
+  if (text === null || SHORT_TEXT.test(text)) return text
+  throw new StoreError('corrupt', `${store.url}/${key} is corrupt: it does not hold an ID`)
+}
+
+/** Stores `text` unless the object exists. Resolves to the object's content. */
+async function claim(store: ObjectStore, key: string, text: string): Promise<string> {
+  const existing = await readText(store, key)
+  if (existing !== null) return existing
+  if (await putIfAbsent(store, key, Buffer.from(text))) return text
+  const winner = await readText(store, key)
+  if (winner === null) throw new StoreError('unavailable', `another process is writing ${store.url}/${key}`)
+  return winner
+}
+
+/** Counts the requests to another store, and cancels those that take too long. */
+class MeteredStore implements ObjectStore {
+  readonly url: string
+  readonly requests = {
+    put: { count: 0, failures: 0, bytes: 0 },
+    get: { count: 0, failures: 0, bytes: 0 },
+    list: { count: 0, failures: 0, bytes: 0 },
+    delete: { count: 0, failures: 0, bytes: 0 },
+  }
+  readonly lock: ObjectStore['lock']
+  readonly #store: ObjectStore
+  readonly #environment: Environment
+  readonly #running = new Set<AbortController>()
+  #isClosed = false
+
+  constructor(store: ObjectStore, environment: Environment) {
+    this.url = store.url
+    this.lock = (...args) => store.lock(...args)
+    this.#store = store
+    this.#environment = environment
+  }
+
+  async put(key: string, content: Parameters<ObjectStore['put']>[1]): Promise<void> {
+    await this.#request('put', key, (signal) => this.#store.put(key, content, signal))
+    for (const part of [content].flat()) if (Buffer.isBuffer(part)) this.requests.put.bytes += part.length
+  }
+
+  async get(key: string, position: number, byteLength: number): Promise<Buffer> {
+    const bytes = await this.#request('get', key, (signal) =>
+      this.#store.get(key, position, byteLength, signal),
+    )
+    this.requests.get.bytes += bytes.length
+    return bytes
+  }
+
+  async *scan(prefix: string): AsyncGenerator<readonly StoredObject[]> {
+    const controller = new AbortController()
+    const pages = this.#store.scan(prefix, controller.signal)[Symbol.asyncIterator]()
+    for (;;) {
+      const page = await this.#request('list', prefix, () => pages.next(), controller)
+      if (page.done) break
+      yield page.value
+    }
+    // The last step has sent no request.
+    this.requests.list.count--
+  }
+
+  delete(key: string): Promise<void> {
+    return this.#request('delete', key, (signal) => this.#store.delete(key, signal))
+  }
+
+  close(): void {
+    this.#isClosed = true
+    for (const controller of this.#running) controller.abort()
+  }
+
+  async #request<Result>(
+    operation: Operation,
+    key: string,
+    send: (signal: AbortSignal) => Promise<Result>,
+    controller = new AbortController(),
+  ): Promise<Result> {
+    if (this.#isClosed) throw new StoreError('unavailable', 'the broker is shutting down')
+    const [counts, timeoutMs] = [this.requests[operation], TIMEOUTS_MS[operation]]
+    counts.count++
+    this.#running.add(controller)
+    try {
+      const result = await withTimeout(this.#environment, timeoutMs, send(controller.signal), TIMED_OUT)
+      if (result !== TIMED_OUT) return result as Result
+      controller.abort()
+      throw new StoreError('unavailable', `${this.url}/${key}: no response within ${timeoutMs / 1000} s`)
+    } catch (error) {
+      if (!isStoreError(error, 'missing', 'exists')) counts.failures++
+      throw error
+    } finally {
+      this.#running.delete(controller)
+    }
+  }
+}

@@ -1,0 +1,116 @@
+import { rethrowAssertion } from '../../base/assert.ts'
+import { ByteBudget } from '../../base/byte-budget.ts'
+import { messageOf } from '../../base/errors.ts'
+import { LogThrottle } from '../../base/log-throttle.ts'
+import { PeriodicTask } from '../../base/timing.ts'
+import { readFileIfExists } from '../../storage/files/file-system.ts'
+import { parseEncryptionKey } from '../../storage/objects/encrypted-store.ts'
+import { type ObjectStore, StoreError } from '../../storage/objects/object-store.ts'
+import { openObjectStore } from '../../storage/objects/open-store.ts'
+import type { Partition } from '../partition/partition.ts'
+import { cleanArchive } from './archive-cleaner.ts'
+import type { ArchiveContext } from './archive-context.ts'
+import { archiveIdOf } from './archive-state.ts'
+import { ArchiveStore } from './archive-store.ts'
+import { BlockCache } from './block-cache.ts'
+import type { ArchiveDependencies } from './lazy-archive.ts'
+import { TieredLog } from './tiered-log.ts'
+
+const POLL_INTERVAL_MS = 1_000
+const CONCURRENT_LISTINGS = 8
+/** Each upload holds one object in memory. */
+const CONCURRENT_UPLOADS = 4
+
+/** Tiered storage on one broker: uploads and reads for the partitions that it leads, and deletions on the controller. */
+export class Archive {
+  readonly context: ArchiveContext
+  readonly #tasks: readonly PeriodicTask[]
+
+  private constructor(dependencies: ArchiveDependencies, store: ArchiveStore) {
+    const { environment, metadata, logger, options, registry } = dependencies
+    const cache = new BlockCache(store, environment)
+    this.context = {
+      ...{ environment, metadata, store, cache },
+      log: new LogThrottle(logger, environment),
+      listingSlots: new ByteBudget(CONCURRENT_LISTINGS),
+      uploadSlots: new ByteBudget(CONCURRENT_UPLOADS),
+      failures: { upload: 0, read: 0, delete: 0 },
+    }
+    const poll = (): void => {
+      cache.expire()
+      for (const partition of registry.partitions()) partition.archive?.poll()
+    }
+    const clean = () => cleanArchive(this.context, options.get('remote.delete.delay.ms'))
+    this.#tasks = [
+      new PeriodicTask(environment, POLL_INTERVAL_MS, poll).start(),
+      new PeriodicTask(environment, options.get('log.retention.check.interval.ms'), clean).start(),
+    ]
+  }
+
+  /**
+   * Reads the encryption key and loads the store's client. The first request is sent in the background.
+   * @throws StoreError `rejected` if the key file is missing or invalid
+   */
+  static async open(dependencies: ArchiveDependencies): Promise<Archive> {
+    const { options, environment, archiveStore } = dependencies
+    const url = options.get('remote.storage.url')
+    const store = url === null ? NO_STORE : (archiveStore ?? (await openObjectStore(url, {}, environment)))
+    const archive = new Archive(
+      dependencies,
+      new ArchiveStore(store, await readKey(dependencies), environment),
+    )
+    void archive.#check()
+    return archive
+  }
+
+  /** Reports a wrong URL or wrong credentials at startup. It does not stop the broker, since the fault can pass. */
+  async #check(): Promise<void> {
+    const { store, metadata, log } = this.context
+    try {
+      // With stale metadata, an empty bucket would be taken for a new archive.
+      if (!(await metadata.barrier.pass())) return
+      await store.checkConditionalWrites(await store.identify(archiveIdOf(metadata.image)))
+      log.log('info', 'opened the archive', { url: store.url })
+    } catch (error) {
+      rethrowAssertion(error)
+      if (!this.#tasks[0]!.isClosed)
+        log.log('error', 'failed to open the archive', { reason: messageOf(error) })
+    }
+  }
+
+  createTier(partition: Partition): TieredLog {
+    return new TieredLog(partition, this.context)
+  }
+
+  close(): void {
+    for (const task of this.#tasks) task.close()
+    this.context.store.close()
+  }
+}
+
+async function readKey({ options, fileSystem }: ArchiveDependencies): Promise<Buffer | null> {
+  const path = options.get('remote.storage.key.file')
+  if (path === null) return null
+  const key = parseEncryptionKey((await readFileIfExists(fileSystem, path))?.toString() ?? '')
+  if (key !== null) return key
+  const advice = "create it with 'openssl rand -base64 32'"
+  throw new StoreError(
+    'rejected',
+    `remote.storage.key.file ${path} is missing or is not a 32-byte key: ${advice}`,
+  )
+}
+
+const rejectRequest = () =>
+  Promise.reject(
+    new StoreError('rejected', 'the cluster has tiered topics, but this broker has no remote.storage.url'),
+  )
+
+/** The store of a broker whose operator has left out the URL. Local records are then kept. */
+const NO_STORE: ObjectStore = {
+  url: 'remote.storage.url',
+  put: rejectRequest,
+  get: rejectRequest,
+  delete: rejectRequest,
+  lock: rejectRequest,
+  scan: () => ({ [Symbol.asyncIterator]: () => ({ next: rejectRequest }) }),
+}

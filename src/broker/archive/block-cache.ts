@@ -1,0 +1,232 @@
+import { rethrowAssertion } from '../../base/assert.ts'
+import { ByteBudget } from '../../base/byte-budget.ts'
+import { setNewest } from '../../base/collections.ts'
+import type { Environment } from '../../base/environment.ts'
+import {
+  type Block,
+  type BlockEntry,
+  type ObjectHeader,
+  type ObjectLocation,
+  readBlock,
+  readHeader,
+} from './archive-object.ts'
+import type { ArchiveStore } from './archive-store.ts'
+
+/** The memory for all downloaded blocks of a broker. */
+export const READ_BUDGET_BYTES = 128 * 1024 * 1024
+/** The part of the budget that one reader can hold. */
+const READER_BYTES_MAX = READ_BUDGET_BYTES / 4
+/** Charging small blocks for this size limits their number. */
+const CHARGE_BYTES_MIN = 512 * 1024
+const QUEUED_DOWNLOADS_MAX = 256
+const HEADERS_MAX = 4096
+/** How long a downloaded block is safe from eviction, unless it has been read to its end. */
+const RESERVED_MS = 2_000
+const IDLE_MS_MAX = 10_000
+/** How long a failure is returned before the download is repeated. */
+const FAILURE_MS = 1_000
+
+/** A value, or a promise that resolves when the caller should request the value again. */
+export type Attempt<Value> = Value | Promise<void>
+
+/** Repeats `attempt` until it returns a value. */
+export async function untilLoaded<Value>(attempt: () => Attempt<Value>): Promise<Value> {
+  for (;;) {
+    const result = attempt()
+    if (!(result instanceof Promise)) return result
+    await result
+  }
+}
+
+/** The result of asynchronous work, for callers that must not wait for it. */
+export class Download<Value> {
+  /** Null until the work has succeeded. */
+  value: Value | null = null
+  readonly #environment: Environment
+  readonly #settled: Promise<void>
+  #failure: { readonly error: unknown } | null = null
+  #settledAtMs = Number.POSITIVE_INFINITY
+
+  constructor(environment: Environment, work: Promise<Value>) {
+    this.#environment = environment
+    this.#settled = this.#await(work)
+  }
+
+  async #await(work: Promise<Value>): Promise<void> {
+    try {
+      this.value = await work
+    } catch (error) {
+      rethrowAssertion(error)
+      this.#failure = { error }
+    }
+    this.#settledAtMs = this.#environment.monotonicMs()
+  }
+
+  /** The time since the work ended, which is negative while it runs. */
+  get ageMs(): number {
+    return this.#environment.monotonicMs() - this.#settledAtMs
+  }
+
+  /** Whether the work has failed, and should now be repeated. */
+  get isExpired(): boolean {
+    return this.#failure !== null && this.ageMs >= FAILURE_MS
+  }
+
+  /** @throws the error of the work */
+  get(): Attempt<Value> {
+    if (this.#failure !== null) throw this.#failure.error
+    return this.value ?? this.#settled
+  }
+}
+
+interface CachedBlock {
+  readonly download: Download<Block>
+  readonly reader: unknown
+  readonly bytes: number
+  usedAtMs: number
+  isFinished: boolean
+}
+
+/**
+ * Downloads the headers and blocks of archived objects, and keeps them while they are being read. Downloads start
+ * in FIFO order as memory becomes available. A reader, such as a connection, holds at most a quarter of the memory.
+ */
+export class BlockCache {
+  readonly #store: ArchiveStore
+  readonly #environment: Environment
+  readonly #budget = new ByteBudget(READ_BUDGET_BYTES)
+  readonly #headers = new Map<string, Download<ObjectHeader>>()
+  /** By object key and position, oldest first. */
+  readonly #blocks = new Map<string, CachedBlock>()
+  #change: { readonly promise: Promise<void>; readonly notify: () => void } | null = null
+
+  constructor(store: ArchiveStore, environment: Environment) {
+    this.#store = store
+    this.#environment = environment
+  }
+
+  get usedBytes(): number {
+    return this.#budget.usedBytes
+  }
+
+  /** @throws StoreError */
+  header(location: ObjectLocation): Attempt<ObjectHeader> {
+    let download = this.#headers.get(location.key)
+    if (download === undefined || download.isExpired)
+      download = new Download(this.#environment, readHeader(this.#store, location))
+    setNewest(this.#headers, location.key, download, HEADERS_MAX)
+    return download.get()
+  }
+
+  /** Returns a block, which the caller may use only until it yields. @throws StoreError */
+  block(key: string, entry: BlockEntry, reader: unknown): Attempt<Block> {
+    const id = idOf(key, entry)
+    if (this.#blocks.get(id)?.download.isExpired) this.#evict(id)
+    let cached = this.#blocks.get(id)
+    if (cached === undefined) {
+      const hasSpace = () => {
+        const heldBytes = this.#bytesOf((block) => block.reader === reader)
+        return heldBytes === 0 || heldBytes + chargeOf(entry) <= READER_BYTES_MAX
+      }
+      const isAdmitted = this.#evictUntil(hasSpace, (block) => block.reader === reader)
+      if (!isAdmitted || this.#budget.waitingCount >= QUEUED_DOWNLOADS_MAX) return this.#nextChange()
+      cached = this.#download(key, entry, reader)
+    }
+    cached.usedAtMs = this.#environment.monotonicMs()
+    return cached.download.get()
+  }
+
+  /** Starts to download a block that `reader` will need soon, if memory is plentiful. Returns false if it is not. */
+  prefetch(key: string, entry: BlockEntry, reader: unknown): boolean {
+    if (this.#blocks.has(idOf(key, entry))) return true
+    const unread = (block: CachedBlock) => !block.isFinished
+    const ownBytes = this.#bytesOf((block) => unread(block) && block.reader === reader) + chargeOf(entry)
+    if (ownBytes > READER_BYTES_MAX * 0.6 || this.#bytesOf(unread) > READ_BUDGET_BYTES * 0.6) return false
+    void this.block(key, entry, reader)
+    return true
+  }
+
+  /** Records that a block has been read to its end, so that it can be evicted. */
+  finish(key: string, entry: BlockEntry): void {
+    const cached = this.#blocks.get(idOf(key, entry))
+    if (cached === undefined || cached.isFinished) return
+    cached.isFinished = true
+    this.#onChange()
+  }
+
+  /** Evicts idle blocks, and those that delay other downloads. Must be called about once per second. */
+  expire(): void {
+    const nowMs = this.#environment.monotonicMs()
+    for (const [id, { download, usedAtMs }] of this.#blocks)
+      if (download.isExpired || Math.min(download.ageMs, nowMs - usedAtMs) > IDLE_MS_MAX) this.#evict(id)
+    this.#onChange()
+  }
+
+  #download(key: string, entry: BlockEntry, reader: unknown): CachedBlock {
+    const bytes = chargeOf(entry)
+    const work = this.#budget.reserve(bytes).then(() => readBlock(this.#store, key, entry))
+    // The object may be replaced by an intact copy.
+    work.catch(() => this.#headers.delete(key))
+    const usedAtMs = this.#environment.monotonicMs()
+    const cached = {
+      download: new Download(this.#environment, work),
+      reader,
+      bytes,
+      usedAtMs,
+      isFinished: false,
+    }
+    this.#blocks.set(idOf(key, entry), cached)
+    this.#evictUntil(() => this.#budget.waitingCount === 0)
+    return cached
+  }
+
+  /** Evicts finished blocks, and then other unreserved ones, until `isDone`. Returns whether that was reached. */
+  #evictUntil(isDone: () => boolean, isCandidate: (block: CachedBlock) => boolean = () => true): boolean {
+    if (isDone()) return true
+    for (const evictsUnfinished of [false, true])
+      for (const [id, block] of this.#blocks) {
+        const isEvictable = block.isFinished || (evictsUnfinished && block.download.ageMs > RESERVED_MS)
+        if (!isEvictable || !isCandidate(block)) continue
+        this.#evict(id)
+        if (isDone()) return true
+      }
+    return false
+  }
+
+  #evict(id: string): void {
+    const { bytes } = this.#blocks.get(id)!
+    this.#blocks.delete(id)
+    this.#budget.release(bytes)
+  }
+
+  #bytesOf(isCounted: (block: CachedBlock) => boolean): number {
+    let bytes = 0
+    for (const block of this.#blocks.values()) if (isCounted(block)) bytes += block.bytes
+    return bytes
+  }
+
+  #nextChange(): Promise<void> {
+    if (this.#change === null) {
+      let notify = () => {}
+      const promise = new Promise<void>((resolve) => {
+        notify = resolve
+      })
+      this.#change = { promise, notify }
+    }
+    return this.#change.promise
+  }
+
+  #onChange(): void {
+    this.#evictUntil(() => this.#budget.waitingCount === 0)
+    this.#change?.notify()
+    this.#change = null
+  }
+}
+
+function idOf(key: string, { position, firstOffset }: BlockEntry): string {
+  return `${key} ${position} ${firstOffset}`
+}
+
+function chargeOf({ byteLength }: BlockEntry): number {
+  return Math.max(CHARGE_BYTES_MIN, byteLength)
+}

@@ -1,0 +1,79 @@
+import { readByteSource } from '../../base/byte-source.ts'
+import type { Environment } from '../../base/environment.ts'
+import { TimeSlice } from '../../base/time-slice.ts'
+import { errorName } from '../../protocol/error-codes.ts'
+import { batchBytes, batchMaxTimestamp } from '../../protocol/record-batch.ts'
+import { findValidBatchPrefix } from '../../protocol/record-batch-prefix.ts'
+import { StorageError } from '../../storage/files/storage-error.ts'
+import { segmentIndexOf } from '../../storage/log/log-reader.ts'
+import type { AbortedTransaction } from '../../storage/log/transaction-index.ts'
+import type { Partition } from '../partition/partition.ts'
+import {
+  BLOCK_BYTES,
+  BLOCKS_MAX,
+  type BlockContent,
+  ObjectEncoder,
+  type ObjectLocation,
+} from './archive-object.ts'
+
+/**
+ * Encodes the next archived object from a partition's local log. It ends at `endOffset` at the latest, which must be
+ * a batch boundary at or below the last stable offset.
+ * @throws Error if the log cannot be read, or has corrupt batches
+ */
+export async function buildObject(
+  partition: Partition,
+  { key, firstOffset }: ObjectLocation,
+  endOffset: number,
+  environment: Environment,
+): Promise<Buffer[]> {
+  const { log } = partition
+  const encoder = new ObjectEncoder()
+  const timeSlice = new TimeSlice(environment)
+  let [offset, timestampMs] = [firstOffset, -1]
+  while (offset < endOffset && encoder.blockCount < BLOCKS_MAX) {
+    const block = await readLocalBlock(partition, offset, endOffset)
+    encoder.add(block)
+    offset = block.endOffset
+    timestampMs = Math.max(timestampMs, block.maxTimestamp)
+    if (timeSlice.isExpired) await timeSlice.next()
+  }
+  // In `cached` mode, a power failure could otherwise give these offsets to other records.
+  if (offset > log.durableEndOffset) await log.flushTo(offset)
+  const { list } = log.batches.segments
+  if (timestampMs < 0) timestampMs = Math.floor(list[segmentIndexOf(list, offset - 1)]!.createdMs)
+  return encoder.finish(key, log.marks.termAt(offset - 1), Math.min(timestampMs, Number.MAX_SAFE_INTEGER))
+}
+
+async function readLocalBlock(partition: Partition, from: number, end: number): Promise<BlockContent> {
+  const { log, replica } = partition
+  const batches: Buffer[] = []
+  const aborted = new Map<number, AbortedTransaction>()
+  let [offset, byteLength, maxTimestamp] = [from, 0, -1]
+  while (offset < end && byteLength < BLOCK_BYTES) {
+    if (offset < log.startOffset) throw new Error(`offset ${offset} was deleted during the upload`)
+    const limit = Math.min(end, log.corruptRanges.readableEndOffset(offset))
+    const isReadable = replica.isReadyLeader && replica.lastStableOffset >= end
+    const read = await partition.read(offset, BLOCK_BYTES - byteLength, 'committed', true, end)
+    if (read.errorCode !== 0) throw new Error(`failed to read offset ${offset}: ${errorName(read.errorCode)}`)
+    const bytes = await readByteSource(read.source)
+    if (!isReadable) throw new Error('the leader changed during the upload')
+    // A read skips empty batches, so an empty result means that there are no records up to its limit.
+    const to = bytes.length === 0 ? limit : read.endOffset
+    const valid = findValidBatchPrefix(bytes, 0, bytes.length, { from: offset, to, epoch: null })
+    if (valid.position < bytes.length) {
+      const message = `the records from offset ${valid.endOffset} are corrupt`
+      const error = new StorageError('corrupt', log.segmentPathOf(valid.endOffset), message)
+      partition.reportReadError(error)
+      throw error
+    }
+    for (let position = 0; position < bytes.length; position += batchBytes(bytes, position))
+      maxTimestamp = Math.max(maxTimestamp, batchMaxTimestamp(bytes, position))
+    for (const transaction of read.abortedTransactions!) aborted.set(transaction.lastOffset, transaction)
+    batches.push(bytes)
+    byteLength += bytes.length
+    offset = to
+  }
+  maxTimestamp = Math.min(maxTimestamp, Number.MAX_SAFE_INTEGER)
+  return { batches, aborted: [...aborted.values()], endOffset: offset, maxTimestamp }
+}

@@ -1,0 +1,151 @@
+import { partitionPoint } from '../../base/collections.ts'
+import { formatFileOffset } from '../../storage/files/file-names.ts'
+import { type ObjectStore, StoreError } from '../../storage/objects/object-store.ts'
+import { type ObjectHeader, type ObjectLocation, readHeader } from './archive-object.ts'
+import type { ArchiveFolder } from './archive-state.ts'
+
+/**
+ * An object's name is `FIRST_OFFSET.TIMESTAMP`, with the timestamp of the previous object. Every leader thus chooses
+ * the same name for the next object, and a listing shows the offsets, size and age of all objects but the last.
+ */
+const OBJECT_NAME = /^(\d{20})\.(0|[1-9]\d{0,15})$/
+
+/** An object as the listing of its folder describes it. */
+export interface ArchivedObject extends ObjectLocation {
+  /** The first offset of the next object. The header has a lower end offset if objects are missing. */
+  readonly endOffset: number
+  readonly timestampMs: number
+  readonly byteLength: number
+}
+
+type Source = Pick<ObjectStore, 'url' | 'get' | 'scan'>
+
+/** Returns the numbers in the name of a folder's object, or null for an object that no broker has written. */
+export function parseObjectKey(path: string, key: string) {
+  const [, firstOffset, timestampMs] = OBJECT_NAME.exec(key.slice(path.length))?.map(Number) ?? []
+  const isValid = Number.isSafeInteger(firstOffset) && Number.isSafeInteger(timestampMs)
+  return isValid ? { firstOffset: firstOffset!, previousTimestampMs: timestampMs! } : null
+}
+
+/** The objects of one folder, in offset order. It needs 24 bytes of memory per object. */
+export class FolderIndex {
+  readonly path: string
+  /** The leader epoch of the last offset, or null if the header of the last object was not read. */
+  lastEpoch: number | null = null
+  /** Whether the last object is corrupt, so that its end is unknown. The index then omits it. */
+  isBroken = false
+  /** These two hold the name of each object, and then the name of the next one. */
+  readonly #firstOffsets: number[] = []
+  readonly #previousTimestamps: number[] = []
+  readonly #byteLengths: number[] = []
+
+  private constructor(path: string) {
+    this.path = path
+  }
+
+  /** Lists the objects of a folder that start before its end offset. @throws StoreError */
+  static async load(store: Source, folder: ArchiveFolder): Promise<FolderIndex> {
+    const index = new FolderIndex(folder.path)
+    if (await index.#list(store, folder.endOffset ?? Number.POSITIVE_INFINITY)) return index
+    if (index.#firstOffsets.length === 0) index.#addName(folder.startOffset, 0)
+    else {
+      index.#byteLengths.pop()
+      try {
+        index.add(await readHeader(store, index.next))
+      } catch (error) {
+        if (!(error instanceof StoreError) || error.kind !== 'corrupt') throw error
+        index.isBroken = true
+      }
+    }
+    return index
+  }
+
+  /** Resolves to whether the listing ended at an object from `endOffset` on, whose name is then the last one. */
+  async #list(store: Source, endOffset: number): Promise<boolean> {
+    for await (const page of store.scan(this.path))
+      for (const { key, byteLength } of page) {
+        const name = parseObjectKey(this.path, key)
+        if (name === null) continue
+        const lastOffset = this.#firstOffsets.at(-1) ?? -1
+        if (name.firstOffset < lastOffset)
+          throw new StoreError(
+            'rejected',
+            `${store.url} does not list its objects in the order of their keys`,
+          )
+        // A deposed leader has finished an upload late. The larger object has all records of the smaller one.
+        if (name.firstOffset === lastOffset) {
+          if (byteLength <= this.#byteLengths.at(-1)!) continue
+          for (const list of [this.#firstOffsets, this.#previousTimestamps, this.#byteLengths]) list.pop()
+        }
+        this.#addName(name.firstOffset, name.previousTimestampMs)
+        if (name.firstOffset >= endOffset) return true
+        this.#byteLengths.push(byteLength)
+      }
+    return false
+  }
+
+  #addName(firstOffset: number, previousTimestampMs: number): void {
+    this.#firstOffsets.push(firstOffset)
+    this.#previousTimestamps.push(previousTimestampMs)
+  }
+
+  get endOffset(): number {
+    return this.#firstOffsets.at(-1)!
+  }
+
+  /** The location of the object that continues the folder. */
+  get next(): ObjectLocation {
+    return { key: this.#keyAt(this.#firstOffsets.length - 1), firstOffset: this.endOffset }
+  }
+
+  /** Adds the object that is stored at `next`. */
+  add({ endOffset, timestampMs, byteLength, lastEpoch }: ObjectHeader): void {
+    this.#byteLengths.push(byteLength)
+    this.#addName(endOffset, timestampMs)
+    this.lastEpoch = lastEpoch
+  }
+
+  /** Drops the objects that end at or below `offset`. If that is beyond the end, the folder continues there. */
+  trimBelow(offset: number): void {
+    if (offset > this.endOffset) {
+      this.#addName(offset, 0)
+      this.#byteLengths.push(0)
+      this.lastEpoch = null
+    }
+    const count = this.#indexAt(offset)
+    if (count <= 0) return
+    for (const list of [this.#firstOffsets, this.#previousTimestamps, this.#byteLengths])
+      list.splice(0, count)
+  }
+
+  /** Returns the object whose range in the listing contains `offset`, or null. */
+  objectAt(offset: number): ArchivedObject | null {
+    const index = this.#indexAt(offset)
+    if (index < 0 || index === this.#byteLengths.length) return null
+    return {
+      key: this.#keyAt(index),
+      firstOffset: this.#firstOffsets[index]!,
+      endOffset: this.#firstOffsets[index + 1]!,
+      timestampMs: this.#previousTimestamps[index + 1]!,
+      byteLength: this.#byteLengths[index]!,
+    }
+  }
+
+  /** Visits the objects in order until `visit` returns false. Returns whether it has visited them all. */
+  every(
+    visit: (firstOffset: number, endOffset: number, timestampMs: number, byteLength: number) => boolean,
+  ): boolean {
+    const offsets = this.#firstOffsets
+    return this.#byteLengths.every((byteLength, index) =>
+      visit(offsets[index]!, offsets[index + 1]!, this.#previousTimestamps[index + 1]!, byteLength),
+    )
+  }
+
+  #indexAt(offset: number): number {
+    return partitionPoint(this.#firstOffsets, (firstOffset) => firstOffset <= offset) - 1
+  }
+
+  #keyAt(index: number): string {
+    return `${this.path}${formatFileOffset(this.#firstOffsets[index]!)}.${this.#previousTimestamps[index]}`
+  }
+}

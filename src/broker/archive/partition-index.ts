@@ -1,0 +1,133 @@
+import type { SegmentRetentionInfo } from '../../storage/log/retention.ts'
+import { StoreError } from '../../storage/objects/object-store.ts'
+import { HEADER_BYTES, type ObjectHeader, readHeader } from './archive-object.ts'
+import type { ArchiveState } from './archive-state.ts'
+import type { ArchiveStore } from './archive-store.ts'
+import { type ArchivedObject, FolderIndex } from './folder-index.ts'
+
+/** The objects of one folder, and the offsets `[startOffset, endOffset)` for which they are valid. */
+interface Part {
+  readonly objects: FolderIndex
+  readonly startOffset: number
+  endOffset: number
+}
+
+/** The archived objects of one partition, from all its folders. */
+export class PartitionIndex {
+  readonly #store: ArchiveStore
+  readonly #parts: readonly Part[]
+  /** Names the partition in errors. */
+  readonly #label: string
+
+  private constructor(store: ArchiveStore, parts: readonly Part[], label: string) {
+    this.#store = store
+    this.#parts = parts
+    this.#label = label
+  }
+
+  /** Lists the folders that hold records from the state's start offset on. @throws StoreError */
+  static async load(
+    store: ArchiveStore,
+    state: ArchiveState | null,
+    partition: number,
+  ): Promise<PartitionIndex> {
+    const parts: Part[] = []
+    if (state?.archiveId) {
+      await store.identify(state.archiveId)
+      for (const folder of state.folders) {
+        const { startOffset } = folder
+        const endOffset = folder.endOffset ?? Number.POSITIVE_INFINITY
+        if (endOffset <= Math.max(startOffset, state.startOffset)) continue
+        parts.push({ objects: await FolderIndex.load(store, folder), startOffset, endOffset })
+      }
+      // A directory that was unmounted meanwhile has listed nothing.
+      await store.identify(state.archiveId)
+    }
+    return new PartitionIndex(store, parts, `${state?.topic}-${partition}`)
+  }
+
+  /** The folder that uploads continue, or null if a new one must be started. */
+  get openFolder(): FolderIndex | null {
+    const last = this.#parts.at(-1)
+    return last?.endOffset === Number.POSITIVE_INFINITY ? last.objects : null
+  }
+
+  /** The offset after the last archived record, or 0 if there is no folder. */
+  get endOffset(): number {
+    const last = this.#parts.at(-1)
+    return last === undefined ? 0 : Math.min(last.endOffset, last.objects.endOffset)
+  }
+
+  /** Ignores the archived records from `endOffset` on, and ends the uploads to the open folder. */
+  closeAt(endOffset: number): void {
+    for (const part of this.#parts) part.endOffset = Math.min(part.endOffset, endOffset)
+  }
+
+  /** Releases the memory for the objects below the partition's start offset. */
+  trimBelow(offset: number): void {
+    for (const { objects } of this.#parts) objects.trimBelow(offset)
+  }
+
+  /**
+   * Returns the object that should hold `offset`. Its `endOffset` is the end of its valid records.
+   * @throws StoreError `missing`
+   */
+  objectAt(offset: number): ArchivedObject {
+    const part = this.#parts.find(({ startOffset, endOffset }) => startOffset <= offset && offset < endOffset)
+    const object = part?.objects.objectAt(offset)
+    if (!object) throw this.missingError(offset)
+    return { ...object, endOffset: Math.min(object.endOffset, part!.endOffset) }
+  }
+
+  missingError(offset: number): StoreError {
+    return new StoreError(
+      'missing',
+      `${this.#store.url} has no object with offset ${offset} of ${this.#label}`,
+    )
+  }
+
+  /**
+   * Downloads the headers of the objects that hold the offsets `[from, end)`. Yields each with the range that it
+   * provides.
+   * @throws StoreError `missing` or `corrupt` at the first offset that no complete object holds
+   */
+  async *headers(from: number, end: number): AsyncGenerator<[ObjectHeader, from: number, end: number]> {
+    for (let offset = from; offset < end; ) {
+      const object = this.objectAt(offset)
+      const header = await readHeader(this.#store, object)
+      if (header.endOffset <= offset) throw this.missingError(offset)
+      if (header.byteLength !== object.byteLength)
+        throw new StoreError('corrupt', `${this.#store.url}/${object.key} is corrupt: it has the wrong size`)
+      const nextOffset = Math.min(end, header.endOffset, object.endOffset)
+      yield [header, offset, nextOffset]
+      offset = nextOffset
+    }
+  }
+
+  /**
+   * Visits the objects that hold records from `startOffset` on, until `visit` returns false. Returns whether it has
+   * visited them all. An object that a later folder repeats in part has no size, so that no record counts twice.
+   */
+  every(startOffset: number, visit: (object: SegmentRetentionInfo, firstOffset: number) => boolean): boolean {
+    return this.#parts.every(({ objects, endOffset: limit }) =>
+      objects.every((firstOffset, end, timestampMs, bytes) => {
+        const endOffset = Math.min(end, limit)
+        if (endOffset <= Math.max(firstOffset, startOffset)) return true
+        return visit(
+          { endOffset, timestampMs, byteLength: end > limit ? 0 : bytes - HEADER_BYTES },
+          firstOffset,
+        )
+      }),
+    )
+  }
+
+  /** Returns the size of the objects that hold records from `startOffset` on. */
+  byteLengthFrom(startOffset: number): number {
+    let bytes = 0
+    this.every(startOffset, ({ byteLength }) => {
+      bytes += byteLength
+      return true
+    })
+    return bytes
+  }
+}

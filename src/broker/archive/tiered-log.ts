@@ -1,0 +1,298 @@
+import { rethrowAssertion } from '../../base/assert.ts'
+import { EMPTY_SOURCE } from '../../base/byte-source.ts'
+import { sumBy } from '../../base/collections.ts'
+import { messageOf } from '../../base/errors.ts'
+import { SerialQueue } from '../../base/serial-queue.ts'
+import { ERROR_CODES } from '../../protocol/error-codes.ts'
+import { StorageError } from '../../storage/files/storage-error.ts'
+import type { TimestampLookupResult } from '../../storage/log/log.ts'
+import type { SegmentRetentionInfo } from '../../storage/log/retention.ts'
+import { isStoreError } from '../../storage/objects/object-store.ts'
+import type { ArchiveStatus, ArchiveTier, ReadRequest } from '../partition/archive-tier.ts'
+import { failedRead, type Partition, type PartitionRead } from '../partition/partition.ts'
+import type { ArchiveContext } from './archive-context.ts'
+import { ArchiveLeader } from './archive-leader.ts'
+import { ArchiveReader } from './archive-reader.ts'
+import { type ArchiveState, archiveStateName, archiveStateOf, updateArchiveState } from './archive-state.ts'
+import { untilLoaded } from './block-cache.ts'
+
+/** The minimum time between listings of a partition whose readers find an object missing. */
+const RELIST_INTERVAL_MS = 30_000
+
+/**
+ * Joins a partition's local log and its archive. Every partition of a broker with an archive has one, because stale
+ * metadata may not show that its topic is tiered.
+ */
+export class TieredLog implements ArchiveTier {
+  readonly #partition: Partition
+  readonly #context: ArchiveContext
+  /** A folder starts at the local log start offset, which must not move meanwhile. */
+  readonly #startChanges = new SerialQueue()
+  #stateName = { epoch: -1, name: '' }
+  #confirmedEpoch = -1
+  #confirming: Promise<boolean> | null = null
+  #leader: ArchiveLeader | null = null
+
+  constructor(partition: Partition, context: ArchiveContext) {
+    this.#partition = partition
+    this.#context = context
+  }
+
+  /** The name of the partition's state, or null if the topic is not tiered. */
+  get #name(): string | null {
+    const { config, topicId, index } = this.#partition
+    const epoch = config.archiveEpoch
+    if (epoch === null) return null
+    if (this.#stateName.epoch !== epoch)
+      this.#stateName = { epoch, name: archiveStateName(topicId, epoch, index) }
+    return this.#stateName.name
+  }
+
+  get #state(): ArchiveState | null {
+    const name = this.#name
+    return name === null ? null : archiveStateOf(this.#context.metadata.image, name)
+  }
+
+  /** Whether this replica is a leader whose metadata may lack what earlier leaders have archived. */
+  get #isUnconfirmed(): boolean {
+    const { replica } = this.#partition
+    return replica.isLeaderForClients && this.#confirmedEpoch !== replica.leaderEpoch
+  }
+
+  /** The leader's access to the archive. Null unless the topic is tiered and this replica is a confirmed leader. */
+  get #currentLeader(): ArchiveLeader | null {
+    const { replica } = this.#partition
+    const name = this.#name
+    if (name === null || !replica.isHighWatermarkCurrent || this.#isUnconfirmed) this.#leader = null
+    else if (this.#leader?.leaderEpoch !== replica.leaderEpoch || this.#leader.name !== name)
+      this.#leader = new ArchiveLeader(this.#partition, name, this.#context, this.#startChanges)
+    return this.#leader
+  }
+
+  get startOffset(): number | null {
+    const { startOffset } = this.#partition.log
+    if (startOffset > 0 && this.#isUnconfirmed) return null
+    return Math.min(startOffset, this.#state?.startOffset ?? startOffset)
+  }
+
+  confirmMetadata(): Promise<boolean> {
+    if (!this.#isUnconfirmed) return Promise.resolve(true)
+    const { leaderEpoch } = this.#partition.replica
+    this.#confirming ??= this.#context.metadata.barrier.passOrUseLocal().then((isCurrent) => {
+      if (isCurrent) this.#confirmedEpoch = leaderEpoch
+      this.#confirming = null
+      return !this.#isUnconfirmed
+    })
+    return this.#confirming
+  }
+
+  poll(): void {
+    if (this.#isUnconfirmed) void this.confirmMetadata()
+    this.#currentLeader?.poll()
+  }
+
+  read(request: ReadRequest): PartitionRead | Promise<PartitionRead> {
+    const { replica } = this.#partition
+    // OFFSET_OUT_OF_RANGE would make a consumer reset its position.
+    if (!replica.isLeaderForClients) return failedRead(ERROR_CODES.NOT_LEADER_OR_FOLLOWER)
+    if (!replica.isHighWatermarkCurrent) return failedRead(ERROR_CODES.OFFSET_NOT_AVAILABLE)
+    const { startOffset } = this
+    if (startOffset === null) {
+      void this.confirmMetadata()
+      return failedRead(ERROR_CODES.OFFSET_NOT_AVAILABLE)
+    }
+    if (request.offset < startOffset) return failedRead()
+    const leader = this.#currentLeader!
+    try {
+      return this.#readArchive(leader, request)
+    } catch (error) {
+      this.#reportReadError(leader, error)
+      return failedRead(ERROR_CODES.KAFKA_STORAGE_ERROR)
+    }
+  }
+
+  #readArchive(leader: ArchiveLeader, request: ReadRequest): PartitionRead | Promise<PartitionRead> {
+    const partition = this.#partition
+    const { maxBytes, isolation, atLeastOne, limitOffset, client } = request
+    const empty = () =>
+      partition.createRead(EMPTY_SOURCE, request.offset, isolation === 'committed' ? [] : null)
+    const readFrom = (offset: number) =>
+      partition.read(offset, maxBytes, isolation, atLeastOne, limitOffset, client)
+    const retryAfter = (download: Promise<void>) =>
+      client === undefined ? download.then(() => readFrom(request.offset)) : { ...empty(), download }
+    if (maxBytes <= 0 && !atLeastOne) return empty()
+    const index = leader.index()
+    if (index instanceof Promise) return retryAfter(index)
+    const reader = new ArchiveReader(index, this.#context.cache, client ?? partition.topicId)
+    for (let { offset } = request; offset < limitOffset; ) {
+      if (offset >= partition.log.startOffset) return readFrom(offset)
+      const read = reader.read({ ...request, offset }, partition.log.startOffset)
+      if (read instanceof Promise) return retryAfter(read)
+      const { bytes, endOffset, aborted } = read
+      if (bytes !== null) {
+        const source = bytes.length === 0 ? EMPTY_SOURCE : { byteLength: bytes.length, parts: [bytes] }
+        return partition.createRead(source, endOffset, isolation === 'committed' ? aborted : null)
+      }
+      offset = endOffset
+    }
+    return empty()
+  }
+
+  #reportReadError(leader: ArchiveLeader, error: unknown): void {
+    rethrowAssertion(error)
+    const { failures, log } = this.#context
+    const { topic, index } = this.#partition
+    failures.read++
+    log.log('error', 'failed to read from the archive', { topic, partition: index, reason: messageOf(error) })
+    if (isStoreError(error, 'missing', 'corrupt')) leader.forgetIndexAfter(RELIST_INTERVAL_MS)
+  }
+
+  async offsetForTimestamp(timestampMs: number, limitOffset: number): Promise<TimestampLookupResult | null> {
+    const { log } = this.#partition
+    // Local retention can move records to the archive while the local log is searched.
+    for (let from = 0; ; ) {
+      const { startOffset } = log
+      const archived = await this.#search(from, startOffset, (reader, start) =>
+        reader.offsetForTimestamp(timestampMs, start, startOffset),
+      )
+      const found = archived ?? (await log.offsetForTimestamp(timestampMs, limitOffset))
+      if (archived !== null || log.startOffset === startOffset) return found
+      from = startOffset
+    }
+  }
+
+  async maxTimestampOffset(limitOffset: number): Promise<TimestampLookupResult | null> {
+    const { log } = this.#partition
+    const local = await log.maxTimestampOffset(limitOffset)
+    const end = log.startOffset
+    const archived = await this.#search(0, end, async (reader, start) => {
+      const timestampMs = reader.maxTimestamp(start, end)
+      return timestampMs < (local?.timestamp ?? 0) ? null : reader.offsetForTimestamp(timestampMs, start, end)
+    })
+    return archived ?? local
+  }
+
+  /** Runs a lookup in the archived part of the offsets `[from, end)`. @throws StorageError */
+  async #search(
+    from: number,
+    end: number,
+    lookup: (reader: ArchiveReader, start: number) => Promise<TimestampLookupResult | null>,
+  ): Promise<TimestampLookupResult | null> {
+    const { cache, store } = this.#context
+    if (this.startOffset === null) await this.confirmMetadata()
+    const start = Math.max(from, this.startOffset ?? 0)
+    if (start >= end) return null
+    const leader = this.#currentLeader
+    try {
+      if (leader === null) throw new Error('only an established leader reads the archive')
+      const index = await untilLoaded(() => leader.index())
+      return await lookup(new ArchiveReader(index, cache, this.#partition.topicId), start)
+    } catch (error) {
+      if (leader !== null) this.#reportReadError(leader, error)
+      throw new StorageError('io', store.url, messageOf(error))
+    }
+  }
+
+  async endOffset(): Promise<number | null> {
+    await this.confirmMetadata()
+    const leader = this.#currentLeader
+    if (leader === null) return null
+    const index = await untilLoaded(() => leader.index()).catch(rethrowAssertion)
+    return index?.endOffset ?? null
+  }
+
+  get status(): ArchiveStatus | null {
+    const leader = this.#currentLeader
+    if (leader === null) return null
+    const { log, config } = this.#partition
+    const index = leader.loadedIndex
+    const startOffset = this.startOffset!
+    const archivedEnd = Math.max(index?.endOffset ?? 0, log.startOffset)
+    const closed = config.isArchiveReadOnly ? [] : log.batches.segments.list.slice(0, -1)
+    return {
+      startOffset,
+      localStartOffset: log.startOffset,
+      endOffset: index && Math.max(index.endOffset, startOffset),
+      archivedBytes: index?.byteLengthFrom(startOffset) ?? null,
+      pendingBytes: sumBy(closed, ({ endOffset, byteLength }) => (endOffset > archivedEnd ? byteLength : 0)),
+      error: leader.error,
+    }
+  }
+
+  startOffsetAfterRetention(nowMs: number, factor: number): number {
+    const { log, config } = this.#partition
+    if (config.archiveEpoch === null) return log.startOffsetAfterRetention(nowMs, factor)
+    let startOffset = this.startOffset ?? 0
+    const index = this.#currentLeader?.loadedIndex
+    // A mirror follows the log start offset of its source instead.
+    if (!index || !config.hasDeletePolicy || config.mirror !== null) return startOffset
+    const local = log.batches.segments
+      .retentionInfo()
+      .map((segment, position) => {
+        const isPartlyArchived = log.batches.segments.list[position]!.baseOffset < index.endOffset
+        return isPartlyArchived ? { ...segment, byteLength: 0 } : segment
+      })
+      .filter(({ endOffset }) => endOffset > index.endOffset)
+    const totalBytes = index.byteLengthFrom(startOffset) + sumBy(local, ({ byteLength }) => byteLength)
+    let excessBytes = config.retentionBytes < 0 ? -1 : totalBytes - config.retentionBytes * factor
+    const expire = ({ timestampMs, byteLength, endOffset }: SegmentRetentionInfo): boolean => {
+      const isTooOld = config.retentionMs >= 0 && nowMs - timestampMs > config.retentionMs * factor
+      if (endOffset > log.highWatermark || (!isTooOld && excessBytes < byteLength)) return false
+      excessBytes -= byteLength
+      startOffset = Math.max(startOffset, endOffset)
+      return true
+    }
+    // While uploads are on, records expire only after they were archived.
+    if (index.every(startOffset, expire) && config.isArchiveReadOnly) local.every(expire)
+    return startOffset
+  }
+
+  async applyRetention(nowMs: number, firstNeededOffset: number): Promise<number> {
+    const { log, config, replica } = this.#partition
+    if (config.archiveEpoch === null) return this.#applyLocalRetention(nowMs, firstNeededOffset, null)
+    const leader = this.#currentLeader
+    if (leader === null || !replica.isReadyLeader) return log.applyRetention(nowMs, log.startOffset)
+    const expiredEnd = Math.min(firstNeededOffset, this.startOffsetAfterRetention(nowMs, 1))
+    if (expiredEnd > this.startOffset! && !this.#partition.isWriteFenced())
+      await this.#deleteBefore(expiredEnd, leader.name)
+    const { active } = log.batches.segments
+    const localEnd = log.startOffsetAfterRetention(nowMs)
+    // Only closed segments are uploaded.
+    if (localEnd === log.endOffset && active.baseOffset < localEnd && active.byteLength > 0)
+      if (replica.isReadyLeader && log.appendRejection() === null) await log.rollSegment()
+    return this.#applyLocalRetention(nowMs, await leader.verifiedEndOffset(localEnd), leader.name)
+  }
+
+  /** `limit` is valid only while the partition's state has the name `name`. */
+  #applyLocalRetention(nowMs: number, limit: number, name: string | null): Promise<number> {
+    const { log, replica } = this.#partition
+    return this.#startChanges.run(() => {
+      const isValid = this.#name === name && replica.isReadyLeader && !this.#isUnconfirmed
+      return log.applyRetention(nowMs, isValid ? limit : log.startOffset)
+    })
+  }
+
+  async deleteBefore(offset: number): Promise<void> {
+    // Tiering may just have been turned on.
+    if (!(await this.#context.metadata.barrier.passOrUseLocal()))
+      throw new Error('the controller is unavailable')
+    await this.#deleteBefore(offset)
+  }
+
+  /** With `expectedName`, does nothing if tiering has been turned off since the caller chose `offset`. */
+  #deleteBefore(offset: number, expectedName?: string): Promise<void> {
+    const { topic, log, replica } = this.#partition
+    const { leaderEpoch } = replica
+    return this.#startChanges.run(async () => {
+      const name = this.#name
+      if (expectedName !== undefined && name !== expectedName) return
+      if (name !== null)
+        await updateArchiveState(this.#context.metadata, name, (state) => {
+          if (offset <= (state?.startOffset ?? log.startOffset)) return state
+          return { topic, archiveId: null, folders: [], deletions: [], ...state, startOffset: offset }
+        })
+      if (replica.checkLeader(leaderEpoch) !== 0) throw new Error('the leader changed')
+      await replica.deleteBefore(offset)
+    })
+  }
+}

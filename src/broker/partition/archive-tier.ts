@@ -1,0 +1,50 @@
+import type { TimestampLookupResult } from '../../storage/log/log.ts'
+import type { PartitionRead } from './partition.ts'
+import type { Isolation } from './replica.ts'
+
+/** The arguments of `Partition.read`. */
+export interface ReadRequest {
+  readonly offset: number
+  readonly maxBytes: number
+  readonly isolation: Isolation
+  readonly atLeastOne: boolean
+  readonly limitOffset: number
+  readonly client: object | undefined
+}
+
+/** The two tiers of a partition, as its leader sees them. A field is null until the archive has been listed. */
+export interface ArchiveStatus {
+  readonly startOffset: number
+  readonly localStartOffset: number
+  /** The offset after the last archived record. */
+  readonly endOffset: number | null
+  readonly archivedBytes: number | null
+  /** The size of the closed segments that are not completely archived. */
+  readonly pendingBytes: number
+  /** Why the last attempt to list or upload failed, or null if it succeeded. */
+  readonly error: string | null
+}
+
+/**
+ * The records of a partition below its local log. `Partition` delegates the methods of the same names to it, and
+ * documents them. See src/broker/archive/.
+ */
+export interface ArchiveTier {
+  /** Null while a new leader has not confirmed that its metadata is current. */
+  readonly startOffset: number | null
+  /** Null unless the topic is tiered and this replica is its leader. */
+  readonly status: ArchiveStatus | null
+  /** Resolves to whether this leader's metadata shows everything that earlier leaders have archived. */
+  confirmMetadata(): Promise<boolean>
+  /** Resolves to the offset after the last archived record, or to null if that is unknown now. */
+  endOffset(): Promise<number | null>
+  /** Starts the background work that is due. */
+  poll(): void
+  /** Reads from an offset below the local log. */
+  read(request: ReadRequest): PartitionRead | Promise<PartitionRead>
+  offsetForTimestamp(timestampMs: number, limitOffset: number): Promise<TimestampLookupResult | null>
+  maxTimestampOffset(limitOffset: number): Promise<TimestampLookupResult | null>
+  startOffsetAfterRetention(nowMs: number, factor: number): number
+  applyRetention(nowMs: number, firstNeededOffset: number): Promise<number>
+  deleteBefore(offset: number): Promise<void>
+}
