@@ -49,9 +49,10 @@ export class FolderIndex {
     if (await index.#list(store, folder.endOffset ?? Number.POSITIVE_INFINITY)) return index
     if (index.#firstOffsets.length === 0) index.#addName(folder.startOffset, 0)
     else {
-      index.#byteLengths.pop()
+      // The listed size, unlike that in the header, shows that the object was truncated.
+      const byteLength = index.#byteLengths.pop()!
       try {
-        index.add(await readHeader(store, index.next))
+        index.add({ ...(await readHeader(store, index.next)), byteLength })
       } catch (error) {
         if (!(error instanceof StoreError) || error.kind !== 'corrupt') throw error
         index.isBroken = true
@@ -87,6 +88,10 @@ export class FolderIndex {
   #addName(firstOffset: number, previousTimestampMs: number): void {
     this.#firstOffsets.push(firstOffset)
     this.#previousTimestamps.push(previousTimestampMs)
+  }
+
+  get startOffset(): number {
+    return this.#firstOffsets[0]!
   }
 
   get endOffset(): number {

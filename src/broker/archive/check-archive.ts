@@ -1,0 +1,192 @@
+import { isStoreError, StoreError } from '../../storage/objects/object-store.ts'
+import type { TopicImage } from '../metadata/metadata-image.ts'
+import { readBlock, readHeader } from './archive-object.ts'
+import {
+  type ArchiveFolder,
+  type ArchiveMetadata,
+  archiveStateNames,
+  archiveStateOf,
+  tieredPartitionsOf,
+  writerOf,
+} from './archive-state.ts'
+import { ADOPTER_NAME, type ArchiveStore, IDENTITY_KEY } from './archive-store.ts'
+import { type ArchivedObject, FolderIndex, parseObjectKey } from './folder-index.ts'
+
+/** Blocks are downloaded one at a time, so that a check holds one in memory. */
+const CONCURRENT_HEADERS = 8
+const OWN_OBJECT = new RegExp(`^(${IDENTITY_KEY}|keys/[0-9a-f-]+|[\\w-]+/${ADOPTER_NAME})$`)
+
+/** The offsets `[startOffset, endOffset)` of a partition, which cannot be read from the archive. */
+export interface ArchiveDamage {
+  readonly kind: 'missing' | 'corrupt'
+  readonly topic: string
+  readonly partition: number
+  readonly startOffset: number
+  readonly endOffset: number
+  /** Names the folder or object. */
+  readonly message: string
+}
+
+/** Objects that belong to no partition of the cluster. */
+interface UnaccountedObjects {
+  /** A folder, the prefix of a cluster whose objects this one does not use, or the key of a single object. */
+  readonly prefix: string
+  objects: number
+  bytes: number
+}
+
+export interface CheckOptions {
+  /**
+   * Returns the offset below which the archive must have a partition's records, which is at least its local start
+   * offset. If it is null, the partition is skipped.
+   */
+  readonly endOffsetOf: (topic: TopicImage, partition: number) => number | null
+  /** Whether to download and validate all blocks, instead of only the headers and sizes. */
+  readonly readsBlocks?: boolean
+  /** Called for each object. The check waits for it, and ends with its error. */
+  readonly onObject?: (byteLength: number) => void | Promise<void>
+}
+
+type Range = Omit<ArchiveDamage, 'topic' | 'partition'>
+
+/**
+ * Yields the offsets of tiered topics that the archive should have, but does not have intact. It only reads, and
+ * ignores the objects outside those offsets. `metadata` can be that of a backup, or change during the check.
+ * @throws StoreError if the store is unavailable, or is not the archive that `metadata` refers to
+ */
+export async function* checkArchive(
+  store: ArchiveStore,
+  metadata: ArchiveMetadata,
+  options: CheckOptions,
+): AsyncGenerator<ArchiveDamage> {
+  for (const { topic, partition, name } of [...tieredPartitionsOf(metadata)]) {
+    const [state, end] = [archiveStateOf(metadata, name), options.endOffsetOf(topic, partition)]
+    if (state === null || end === null || state.startOffset >= end) continue
+    const identify = () => (state.archiveId === null ? null : store.identify(state.archiveId))
+    await identify()
+    for await (const range of checkFolders(store, state.folders, state.startOffset, end, options)) {
+      // A directory may have been unmounted, or the records deleted, since the check started.
+      await identify()
+      const startOffset = Math.max(range.startOffset, archiveStateOf(metadata, name)?.startOffset ?? end)
+      if (startOffset < range.endOffset) yield { ...range, topic: topic.name, partition, startOffset }
+    }
+  }
+}
+
+async function* checkFolders(
+  store: ArchiveStore,
+  folders: readonly ArchiveFolder[],
+  from: number,
+  end: number,
+  options: CheckOptions,
+): AsyncGenerator<Range> {
+  let offset = from
+  for (const folder of folders) {
+    const [start, limit] = [Math.max(offset, folder.startOffset), Math.min(end, folder.endOffset ?? end)]
+    if (start >= limit) continue
+    if (offset < start) yield missing(offset, start, store.url)
+    yield* checkFolder(store, await FolderIndex.load(store, folder), start, limit, options)
+    offset = limit
+  }
+  if (offset < end) yield missing(offset, end, store.url)
+}
+
+async function* checkFolder(
+  store: ArchiveStore,
+  index: FolderIndex,
+  from: number,
+  end: number,
+  options: CheckOptions,
+): AsyncGenerator<Range> {
+  const url = `${store.url}/${index.path}`
+  let offset = Math.min(end, Math.max(from, index.startOffset))
+  if (from < offset) yield missing(from, offset, url)
+  const listedEnd = Math.min(end, index.endOffset)
+  while (offset < listedEnd) {
+    const checks: Promise<Range | null>[] = []
+    while (offset < listedEnd && checks.length < (options.readsBlocks ? 1 : CONCURRENT_HEADERS)) {
+      const object = index.objectAt(offset)!
+      const endOffset = Math.min(end, object.endOffset)
+      checks.push(checkObject(store, { ...object, endOffset }, offset, url, options))
+      offset = endOffset
+    }
+    for (const range of await Promise.all(checks)) if (range !== null) yield range
+  }
+  if (offset >= end) return
+  const message = `${store.url}/${index.next.key} is corrupt: its header is invalid`
+  yield index.isBroken
+    ? { kind: 'corrupt', startOffset: offset, endOffset: end, message }
+    : missing(offset, end, url)
+}
+
+async function checkObject(
+  store: ArchiveStore,
+  object: ArchivedObject,
+  startOffset: number,
+  folderUrl: string,
+  { readsBlocks, onObject }: CheckOptions,
+): Promise<Range | null> {
+  const { key, endOffset, byteLength } = object
+  await onObject?.(byteLength)
+  try {
+    const header = await readHeader(store, object)
+    if (header.byteLength !== byteLength)
+      throw new StoreError('corrupt', `${store.url}/${key} is corrupt: it has the wrong size`)
+    for (const entry of readsBlocks ? header.blocks : [])
+      if (entry.endOffset > startOffset && entry.firstOffset < endOffset) await readBlock(store, key, entry)
+    if (header.endOffset >= endOffset) return null
+    return missing(Math.max(startOffset, header.endOffset), endOffset, folderUrl)
+  } catch (error) {
+    if (isStoreError(error, 'missing')) return missing(startOffset, endOffset, folderUrl)
+    if (!isStoreError(error, 'corrupt')) throw error
+    return { kind: 'corrupt', startOffset, endOffset, message: error.message }
+  }
+}
+
+function missing(startOffset: number, endOffset: number, url: string): Range {
+  return { kind: 'missing', startOffset, endOffset, message: `${url} has no object with these offsets` }
+}
+
+/**
+ * Lists the whole archive, and yields the objects that are in no folder of any partition. `currentMetadata` must
+ * show every folder that existed when it was called, so a backup's metadata does not suffice.
+ * @throws StoreError
+ */
+export async function* findUnaccountedObjects(
+  store: ArchiveStore,
+  clusterId: string,
+  currentMetadata: () => Promise<ArchiveMetadata>,
+): AsyncGenerator<UnaccountedObjects> {
+  const [paths, writers] = [new Set<string>(), new Set([clusterId])]
+  const addFolders = (metadata: ArchiveMetadata): void => {
+    for (const name of archiveStateNames(metadata))
+      for (const folder of archiveStateOf(metadata, name)?.folders ?? []) {
+        paths.add(folder.path)
+        writers.add(writerOf(folder))
+      }
+  }
+  const unaccountedPrefixOf = (key: string): string | null => {
+    const [writer, path] = [key.split('/', 1)[0]!, key.slice(0, key.lastIndexOf('/') + 1)]
+    if (OWN_OBJECT.test(key)) return null
+    if (path !== '' && !writers.has(writer)) return `${writer}/`
+    if (parseObjectKey(path, key) === null || path.split('/').length !== 5) return key
+    return paths.has(path) ? null : path
+  }
+  addFolders(await currentMetadata())
+  let group = null as UnaccountedObjects | null
+  for await (const page of store.scan('')) {
+    // A folder is in the metadata before its first upload.
+    if (page.some(({ key }) => unaccountedPrefixOf(key) !== null)) addFolders(await currentMetadata())
+    for (const { key, byteLength } of page) {
+      const prefix = unaccountedPrefixOf(key)
+      if (prefix === null) continue
+      if (group?.prefix !== prefix) {
+        if (group !== null) yield group
+        group = { prefix, objects: 0, bytes: 0 }
+      }
+      group.objects++
+      group.bytes += byteLength
+    }
+  }
+  if (group !== null) yield group
+}
