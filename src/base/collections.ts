@@ -93,3 +93,8 @@ export function setNewest<Key, Value>(map: Map<Key, Value>, key: Key, value: Val
   map.set(key, value)
   if (map.size > sizeMax) map.delete(map.keys().next().value!)
 }
+
+/** Whether two values have the same JSON text. The order of their fields counts. */
+export function isSameJson(a: unknown, b: unknown): boolean {
+  return a === b || JSON.stringify(a) === JSON.stringify(b)
+}

@@ -25,6 +25,11 @@ export function truncatePeerMessage(value: unknown): string {
   return typeof value === 'string' ? value.slice(0, TEXT_LENGTH_MAX) : ''
 }
 
+/** Like `truncatePeerMessage`, but for a message from another cluster, whose control characters become spaces. */
+export function printablePeerMessage(value: unknown): string {
+  return truncatePeerMessage(value).replace(/\p{Cc}/gu, ' ')
+}
+
 /** A type guard that validates an untrusted MessagePack value, from another broker or the metadata log. */
 export type PeerSchema<Type> = (value: unknown) => value is Type
 

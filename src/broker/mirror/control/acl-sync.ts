@@ -23,14 +23,8 @@ import {
   ACL_PERMISSION_CODES,
   ACL_RESOURCE_CODES,
 } from '../../api/security/acl-codes.ts'
-import {
-  auditAsOwner,
-  type LinkContext,
-  LinkError,
-  matchesAny,
-  mirrorTopicsOf,
-  ownerDenial,
-} from './link-context.ts'
+import { auditAsOwner, type LinkContext, matchesAny, mirrorTopicsOf, ownerDenial } from './link-context.ts'
+import { LinkError } from './link-problem.ts'
 
 const ACLS_MAX = 50_000
 const TEXT_LENGTH_MAX = 1_000

@@ -14,16 +14,8 @@ import { partitionKey, topicsOf } from '../../../kafka-client/topic-partition.ts
 import type { Link } from '../../../model/broker/link.ts'
 import type { Permission } from '../../../model/security/permissions.ts'
 import { sourceErrorMessage } from '../source-cluster.ts'
-import {
-  type LinkContext,
-  LinkError,
-  type LinkProblem,
-  linkError,
-  linkWarning,
-  matchesAny,
-  onTopic,
-  ownerDenial,
-} from './link-context.ts'
+import { type LinkContext, matchesAny, onTopic, ownerDenial } from './link-context.ts'
+import { errorProblem, LinkError, type LinkProblem, warningProblem } from './link-problem.ts'
 import { checkSize } from './source-session.ts'
 
 const GROUPS_MAX = 20_000
@@ -90,7 +82,7 @@ export async function readGroupOffsets(
     return { groupId, offsets, hasMembers }
   } catch (error) {
     if (!isKafkaError(error)) throw error
-    return linkError('group', groupId, `at the source: ${sourceErrorMessage(error)}`)
+    return errorProblem('group', groupId, `at the source: ${sourceErrorMessage(error)}`)
   }
 }
 
@@ -132,7 +124,7 @@ export class OffsetCopier {
     }
     if (targets.size === 0) return null
     const denial = ownerDenial(context, link, commitPermissions(group))
-    if (denial !== null) return linkError('group', groupId, denial)
+    if (denial !== null) return errorProblem('group', groupId, denial)
     try {
       const committed = await fetchCommittedOffsets(local, groupId, [...targets.values()], false)
       const current = new Map(committed.map((entry) => [keyOf(entry), entry]))
@@ -145,7 +137,7 @@ export class OffsetCopier {
           current.get(key)?.offset !== offset || current.get(key)?.metadata !== metadata,
       )
       if (!context.metadata.isActiveController)
-        return linkError('group', groupId, 'the controller has changed')
+        return errorProblem('group', groupId, 'the controller has changed')
       await commitOffsets(
         local,
         groupId,
@@ -154,16 +146,20 @@ export class OffsetCopier {
       for (const [key, { offset }] of targets) copied.set(key, offset)
       return targets.size === targetCount
         ? null
-        : linkWarning(
+        : warningProblem(
             'group',
             groupId,
             "its offsets in this cluster are ahead of the source's, and were kept",
           )
     } catch (error) {
       if (isKafkaError(error, 'UNKNOWN_MEMBER_ID', 'ILLEGAL_GENERATION', 'REBALANCE_IN_PROGRESS'))
-        return linkWarning('group', groupId, 'it has members in this cluster, so its offsets were not copied')
+        return warningProblem(
+          'group',
+          groupId,
+          'it has members in this cluster, so its offsets were not copied',
+        )
       if (!(error instanceof ClientError)) throw error
-      return linkError('group', groupId, error.message)
+      return errorProblem('group', groupId, error.message)
     }
   }
 }

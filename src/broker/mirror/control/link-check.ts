@@ -16,7 +16,7 @@ import { offsetsAt, resolveOffsetRanges } from '../../../kafka-client/consume/of
 import { partitionKey, type TopicPartition } from '../../../kafka-client/topic-partition.ts'
 import { type Link, linkServicePermissions } from '../../../model/broker/link.ts'
 import type { Permission } from '../../../model/security/permissions.ts'
-import { batchMagic, batchRecordCount } from '../../../protocol/record-batch.ts'
+import { BATCH_HEADER_BYTES, batchMagic, batchRecordCount } from '../../../protocol/record-batch.ts'
 import { mirrorOf } from '../../options/mirror-configs.ts'
 import { isSameBatch } from '../fetch/source-batches.ts'
 import { sourceErrorMessage } from '../source-cluster.ts'
@@ -25,18 +25,20 @@ import { commitPermissions, listSourceGroups, readGroupOffsets } from './group-s
 import {
   asOwner,
   type LinkContext,
-  LinkError,
-  type LinkProblem,
-  linkError,
-  linkWarning,
   mapConcurrently,
   onTopic,
   ownerDenial,
-  sanitize,
   submitEach,
-  topicErrors,
 } from './link-context.ts'
-import { SourceSession } from './source-session.ts'
+import {
+  errorProblem,
+  LinkError,
+  type LinkProblem,
+  sanitize,
+  topicErrors,
+  warningProblem,
+} from './link-problem.ts'
+import { SourceSession, unreadableSource } from './source-session.ts'
 import {
   CLUSTER_ID_PATTERN,
   configWarningsOf,
@@ -55,7 +57,6 @@ import {
 const CHECK_TIMEOUT_MS = 25_000
 /** A check reads the offsets of at most this many groups, and a record of at most this many topics. */
 const PROBES_MAX = 250
-const BATCH_HEADER_BYTES = 61
 
 /** The result of checking a link. `sizeBytes` is the size of one replica, or null if the source does not report it. */
 interface LinkCheck {
@@ -86,14 +87,14 @@ export async function checkLink(
         throw new LinkError('conflict', 'the source has no valid cluster ID')
       if (clusterId === context.metadata.image.clusterId)
         throw new LinkError('conflict', 'the source is this cluster: a link must read another one')
+      const verified = { ...link, sourceClusterId: clusterId }
       const check: LinkCheck = {
         sourceClusterId: clusterId,
         topics: [],
         groups: [],
-        problems: await checkServices(context, { ...link, sourceClusterId: clusterId }),
+        problems: await checkServices(context, verified),
       }
       if (mode === 'access' || link.topics.length === 0) return check
-      const verified = { ...link, sourceClusterId: clusterId }
       await checkTopics(context, verified, source, check, mode === 'attach')
       await checkGroups(context, verified, source, check)
       await checkCapacity(context, verified, source, check)
@@ -102,7 +103,7 @@ export async function checkLink(
     })
   } catch (error) {
     if (!(error instanceof ClientError)) throw error
-    throw new LinkError('conflict', sanitize(`cannot read the source: ${sourceErrorMessage(error)}`))
+    throw new LinkError('conflict', unreadableSource(error))
   } finally {
     session.close()
   }
@@ -118,7 +119,7 @@ async function checkServices(context: LinkContext, link: Link): Promise<LinkProb
       ? 'this cluster has no authorizer, so it cannot use copied ACLs'
       : (ownerDenial(context, link, permissions) ??
         (link.services ? await (await context.services.loadLinks()).probe(link) : null))
-  return error === null ? [] : [linkError('link', link.name, error)]
+  return error === null ? [] : [errorProblem('link', link.name, error)]
 }
 
 async function checkTopics(
@@ -130,7 +131,9 @@ async function checkTopics(
 ): Promise<void> {
   const listed = await listSourceTopics(context, link, source, problems)
   if (listed.length === 0)
-    problems.push(linkWarning('link', link.name, "no topic matches, or the source's user may describe none"))
+    problems.push(
+      warningProblem('link', link.name, "no topic matches, or the source's user may describe none"),
+    )
   for (const topic of await describeSourceTopics(context, link, source, listed, problems)) {
     const local = context.metadata.image.topics.get(topic.name)
     const action =
@@ -146,17 +149,12 @@ async function checkTopics(
       error = cause.message
     }
     error ??= ownerDenial(context, link, servicePermissionsOf(context, topic))
-    if (error !== null) problems.push(linkError('topic', topic.name, error))
+    if (error !== null) problems.push(errorProblem('topic', topic.name, error))
     else topics.push({ ...topic, action, sizeBytes: null })
     problems.push(...configWarningsOf(topic))
   }
   const created = topics.filter(({ action }) => action === 'create')
-  const errors = await submitEach(context, created, (chunk) => ({
-    kind: 'create-topics',
-    topics: chunk.map((topic) => creationOf(context, link, topic)),
-    validateOnly: true,
-    internal: false,
-  }))
+  const errors = await submitEach(context, created, (chunk) => creationOf(context, link, chunk, true))
   problems.push(...topicErrors(created, errors))
   const probes = await mapConcurrently(created.slice(0, PROBES_MAX), (topic) => probeTopic(source, topic))
   problems.push(...probes.flat())
@@ -170,7 +168,7 @@ async function probeTopic(source: Cluster, { name, sourceName }: DescribedTopic)
     const header = await readBatchHeader(source, partition, startOffset!)
     if (header === null || batchMagic(header, 0) >= 2) return []
     return [
-      linkError(
+      errorProblem(
         'topic',
         name,
         'it has records in the message format of Kafka 0.10 or older, which cannot be mirrored',
@@ -179,7 +177,7 @@ async function probeTopic(source: Cluster, { name, sourceName }: DescribedTopic)
   } catch (error) {
     if (!isKafkaError(error)) throw error
     return [
-      (error.name.endsWith('AUTHORIZATION_FAILED') ? linkError : linkWarning)(
+      (error.name.endsWith('AUTHORIZATION_FAILED') ? errorProblem : warningProblem)(
         'topic',
         name,
         `at the source: ${sourceErrorMessage(error)}`,
@@ -258,12 +256,12 @@ async function checkGroups(
   const topics = new Set(check.topics.map(({ name }) => name))
   if (groups.length > PROBES_MAX)
     check.problems.push(
-      linkWarning('link', link.name, `only ${PROBES_MAX} of ${groups.length} groups were checked`),
+      warningProblem('link', link.name, `only ${PROBES_MAX} of ${groups.length} groups were checked`),
     )
   await mapConcurrently(groups.slice(0, PROBES_MAX), async (group) => {
     const result =
       group.type === 'share'
-        ? linkWarning(
+        ? warningProblem(
             'group',
             group.groupId,
             "the state of a share group is not copied: set it with 'millrace group reset-offsets --share'",
@@ -274,7 +272,7 @@ async function checkGroups(
     const denial = ownerDenial(context, link, commitPermissions(result))
     return denial === null
       ? check.groups.push(sanitize(group.groupId))
-      : check.problems.push(linkError('group', group.groupId, denial))
+      : check.problems.push(errorProblem('group', group.groupId, denial))
   })
   check.groups.sort()
 }
@@ -289,7 +287,7 @@ async function checkCapacity(
   const created = topics.filter(({ action }) => action === 'create')
   const partitionCount = sumBy(created, (topic) => topic.partitionCount)
   if (partitionCount > partitionsLeftOf(context)) {
-    problems.push(linkError('link', link.name, `${partitionCount} more partitions ${NO_PARTITIONS_LEFT}`))
+    problems.push(errorProblem('link', link.name, `${partitionCount} more partitions ${NO_PARTITIONS_LEFT}`))
     return
   }
   const directories = await describeLogDirectories(source).catch(ignoreClientError)
@@ -309,7 +307,7 @@ async function checkCapacity(
   const freeBytes = sumBy(local ?? [], ({ usableBytes }) => usableBytes ?? Number.POSITIVE_INFINITY)
   if (local?.length && neededBytes > freeBytes)
     problems.push(
-      linkWarning(
+      warningProblem(
         'link',
         link.name,
         `the replicas need about ${neededBytes} bytes of disk space, but only ${freeBytes} are free`,
@@ -324,7 +322,7 @@ async function checkSecurity(
   source: Cluster,
   { problems }: LinkCheck,
 ): Promise<void> {
-  const warn = (message: string) => problems.push(linkWarning('link', link.name, message))
+  const warn = (message: string) => problems.push(warningProblem('link', link.name, message))
   // An empty list also selects all users. Kafka 4.3 never responds to null if it denies the request.
   const users = await describeUsers(source, []).catch(ignoreClientError)
   if (link.login !== undefined || users?.length)

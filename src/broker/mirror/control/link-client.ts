@@ -1,13 +1,12 @@
 import { LINK_REQUEST } from '../../../model/broker/link.ts'
 import { nodeOfReplica } from '../../../raft/model/replica-id.ts'
 import { METADATA_TOPIC } from '../../metadata/internal-topics.ts'
-import { type LinkContext, LinkError } from './link-context.ts'
+import type { LinkContext } from './link-context.ts'
 import { LinkController } from './link-controller.ts'
+import { LinkError } from './link-problem.ts'
 
 type Operations = LinkController['operations']
-type Reply =
-  | { readonly result: unknown }
-  | { readonly problem: LinkError['problem']; readonly message: string }
+type Reply = { readonly result: unknown } | { readonly problem: LinkError['type']; readonly message: string }
 
 const TIMEOUT_MS = 300_000
 const REPORT_TIMEOUT_MS = 2_000
@@ -53,7 +52,7 @@ export class LinkClient {
       return JSON.stringify({ result: await operations[operation as keyof Operations](JSON.parse(json)) })
     } catch (error) {
       if (!(error instanceof LinkError)) throw error
-      return JSON.stringify({ problem: error.problem, message: error.message })
+      return JSON.stringify({ problem: error.type, message: error.message })
     }
   }
 }

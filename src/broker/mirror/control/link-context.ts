@@ -1,5 +1,6 @@
 import { chunksOf } from '../../../base/collections.ts'
 import type { ErrorBoundary } from '../../../base/error-boundary.ts'
+import { compileWildcardPattern } from '../../../base/wildcard-pattern.ts'
 import type { AdminBackend } from '../../../gateway/admin/admin-backend.ts'
 import { openCallerCluster } from '../../../gateway/admin/caller-cluster.ts'
 import type { Cluster } from '../../../kafka-client/cluster.ts'
@@ -14,6 +15,7 @@ import { findMissingServicePermission } from '../../../model/security/service-pe
 import { errorName } from '../../../protocol/error-codes.ts'
 import type { BrokerSecurity } from '../../auth/broker-security.ts'
 import { callerOf } from '../../auth/owner-authorizer.ts'
+import { linkOf } from '../../metadata/links.ts'
 import type { ItemOutcome, MetadataCommand } from '../../metadata/metadata-command.ts'
 import type { TopicImage } from '../../metadata/metadata-image.ts'
 import type { BrokerOptions } from '../../options/broker-options.ts'
@@ -21,6 +23,7 @@ import { mirrorOf } from '../../options/mirror-configs.ts'
 import type { HostedServices } from '../../service-host/hosted-services.ts'
 import type { LazyMirrors } from '../lazy-mirrors.ts'
 import type { MirrorDependencies } from '../mirror-dependencies.ts'
+import { LinkError, type LinkProblem, topicErrors } from './link-problem.ts'
 
 /** The broker components that the control of links uses. */
 export interface LinkContext extends MirrorDependencies {
@@ -32,74 +35,22 @@ export interface LinkContext extends MirrorDependencies {
   loadAdminBackend(): Promise<AdminBackend>
 }
 
-/** Something that a link does not copy. An error blocks a planned promotion, and a warning does not. */
-export interface LinkProblem {
-  readonly severity: 'error' | 'warning'
-  readonly type: 'link' | 'topic' | 'group'
-  /** The name of the link, local topic or group. */
-  readonly name: string
-  readonly message: string
-}
-
-/** The reason why a link operation failed. `problem` is the RFC 9457 problem type of the HTTP response. */
-export class LinkError extends Error {
-  override readonly name = 'LinkError'
-  readonly problem: 'bad-request' | 'not-found' | 'already-exists' | 'conflict' | 'unavailable'
-
-  constructor(problem: LinkError['problem'], message: string) {
-    super(message)
-    this.problem = problem
-  }
-}
-
 /** A local topic that a link writes. */
 export type MirrorTopic = TopicImage & { readonly mirror: MirrorSource }
 
-const TEXT_LENGTH_MAX = 600
 /** The events of a metadata command must fit in one batch. */
 const ITEMS_PER_COMMAND_MAX = 100
 
-/** Makes text that may come from a source safe for logs and terminals. */
-export function sanitize(text: string): string {
-  return text.slice(0, TEXT_LENGTH_MAX).replace(/\p{C}/gu, '?')
-}
-
-export function linkError(type: LinkProblem['type'], name: string, message: string): LinkProblem {
-  return { severity: 'error', type, name: sanitize(name), message: sanitize(message) }
-}
-
-export function isError({ severity }: LinkProblem): boolean {
-  return severity === 'error'
-}
-
-export function linkWarning(type: LinkProblem['type'], name: string, message: string): LinkProblem {
-  return { ...linkError(type, name, message), severity: 'warning' }
-}
-
-/** Formats the first few problems as part of an error message. */
-export function formatProblems(problems: readonly LinkProblem[]): string {
-  const listed = problems
-    .slice(0, 3)
-    .map(({ type, name, message }) => (type === 'link' ? message : `${type} ${name}: ${message}`))
-  const moreCount = problems.length - listed.length
-  return listed.join('; ') + (moreCount > 0 ? `; and ${moreCount} more` : '')
-}
-
 /** Returns whether a name matches any of the patterns, in which `*` matches any characters. */
 export function matchesAny(patterns: readonly string[], name: string): boolean {
-  return patterns.some((pattern) => {
-    const [first, ...parts] = pattern.split('*') as [string, ...string[]]
-    const last = parts.pop()
-    if (last === undefined) return name === pattern
-    if (!name.startsWith(first)) return false
-    let position = first.length
-    for (const part of parts) {
-      const found = name.indexOf(part, position)
-      if (found < 0) return false
-      position = found + part.length
-    }
-    return name.slice(position).endsWith(last)
-  })
+  return patterns.some((pattern) => compileWildcardPattern(pattern)(name) !== null)
+}
+
+/** @throws LinkError if the link does not exist */
+export function storedLink({ metadata }: LinkContext, name: string): Link {
+  const link = linkOf(metadata.image, name)
+  if (link === null) throw new LinkError('not-found', `link ${name} does not exist`)
+  return link
 }
 
 /** Returns the mirror topics of a link, sorted by name. */
@@ -118,6 +69,11 @@ export async function partitionStatusOf(
   topics: readonly { readonly name: string }[],
 ): Promise<MirrorPartitionStatus[]> {
   return (await mirrors.load()).status(topics.map(({ name }) => name))
+}
+
+/** Whether a mirror stays stopped until an operator acts. */
+export function isStoppedForGood({ state }: Pick<MirrorPartitionStatus, 'state'>): boolean {
+  return state === 'diverged' || state === 'overtaken'
 }
 
 export function onTopic(name: string, ...operations: readonly Operation[]): Permission[] {
@@ -211,16 +167,6 @@ export async function changeMirrors(
     })),
   }))
   return topicErrors(changes, errors)
-}
-
-/** Converts the result of `submitEach` for `topics` to problems. */
-export function topicErrors(
-  topics: readonly { readonly name: string }[],
-  errors: readonly (string | null)[],
-): LinkProblem[] {
-  return errors.flatMap((error, index) =>
-    error === null ? [] : linkError('topic', topics[index]!.name, error),
-  )
 }
 
 /** Maps items with a bounded number of concurrent requests, which hides most of the round trips to a source. */

@@ -1,34 +1,37 @@
-import { getOrCreate } from '../../../base/collections.ts'
+import { getOrCreate, isSameJson } from '../../../base/collections.ts'
 import { PeriodicTask, sleep } from '../../../base/timing.ts'
 import { ClientError } from '../../../kafka-client/client-error.ts'
 import type { HealthProblem } from '../../../model/broker/health-report.ts'
 import type { Link } from '../../../model/broker/link.ts'
 import { LINK_DEFINITION, linkOf } from '../../metadata/links.ts'
 import { isWriteFenced } from '../../metadata/write-fence.ts'
-import { sourceErrorMessage } from '../source-cluster.ts'
 import { checkLink } from './link-check.ts'
 import {
   changeMirrors,
-  formatProblems,
-  isError,
+  isStoppedForGood,
   type LinkContext,
-  LinkError,
-  type LinkProblem,
-  linkError,
   mirrorTopicsOf,
   onTopic,
   ownerDenial,
   partitionStatusOf,
-  sanitize,
+  storedLink,
   submitEach,
 } from './link-context.ts'
+import {
+  errorProblem,
+  formatProblems,
+  isError,
+  LinkError,
+  type LinkProblem,
+  worstOf,
+} from './link-problem.ts'
 import { LinkSync } from './link-sync.ts'
 import { advancePromotion, preparePromotion, promotingTopicsOf } from './promotion.ts'
+import { unreadableSource } from './source-session.ts'
 
 const SYNC_INTERVAL_MS = 5_000
 const SEAL_POLL_MS = 50
 const SEAL_WAIT_MS_MAX = 10_000
-const REPORTED_PROBLEMS_MAX = 100
 
 /** A link's topics to promote, by local name. Null selects the whole link. */
 type Selection = { readonly name: string; readonly topics: readonly string[] | null }
@@ -111,9 +114,7 @@ export class LinkController {
     for (const name of context.metadata.isActiveController ? [...context.metadata.image.links.keys()] : []) {
       if (linkOf(context.metadata.image, name)?.isPaused !== false) continue
       const statuses = await partitionStatusOf(context, mirrorTopicsOf(context, name))
-      const isStopped = statuses.some(
-        ({ state }) => state === 'diverged' || state === 'overtaken' || state === 'unavailable',
-      )
+      const isStopped = statuses.some((status) => isStoppedForGood(status) || status.state === 'unavailable')
       // The reader of the report may not be allowed to see the names of topics and groups.
       if (isStopped || this.#syncs.get(name)?.problems.some(isError))
         found.push({
@@ -133,12 +134,6 @@ export class LinkController {
     return getOrCreate(this.#syncs, name, () => new LinkSync(this.#context))
   }
 
-  #linkOf(name: string): Link {
-    const link = linkOf(this.#context.metadata.image, name)
-    if (link === null) throw new LinkError('not-found', `link ${name} does not exist`)
-    return link
-  }
-
   #tick(): void {
     const { image, isActiveController } = this.#context.metadata
     const isActive = isActiveController && !this.#task.isClosed
@@ -154,7 +149,7 @@ export class LinkController {
     const { metadata, logger, errorBoundary } = this.#context
     const sync = this.#syncOf(name)
     const round = async () => {
-      const link = this.#linkOf(name)
+      const link = storedLink(this.#context, name)
       if (
         link.isPaused ||
         link.isPromoted ||
@@ -173,14 +168,14 @@ export class LinkController {
         })
     }
     try {
-      await sync.changes.run(() => advancePromotion(this.#context, this.#linkOf(name)))
+      await sync.changes.run(() => advancePromotion(this.#context, storedLink(this.#context, name)))
       if (this.#busy.has(sync)) return
       this.#busy.add(sync)
       await sync.rounds.run(round).finally(() => this.#busy.delete(sync))
     } catch (error) {
       if (error instanceof LinkError) return
       errorBoundary.report(error, 'internal broker error in a link', { link: name })
-      sync.problems = [linkError('link', name, "internal error: see the controller's log")]
+      sync.problems = [errorProblem('link', name, "internal error: see the controller's log")]
     }
   }
 
@@ -200,8 +195,8 @@ export class LinkController {
   }
 
   async #update(name: string, change: (link: Link) => Link | null): Promise<null> {
-    this.#linkOf(name)
-    await this.#syncOf(name).changes.run(() => this.#store(name, change(this.#linkOf(name))))
+    storedLink(this.#context, name)
+    await this.#syncOf(name).changes.run(() => this.#store(name, change(storedLink(this.#context, name))))
     this.#tick()
     return null
   }
@@ -211,9 +206,7 @@ export class LinkController {
     const context = this.#context
     const { name } = link
     const keeps = (...fields: readonly (keyof Link)[]) =>
-      previous !== null &&
-      !attaches &&
-      fields.every((field) => JSON.stringify(link[field]) === JSON.stringify(previous[field]))
+      previous !== null && !attaches && fields.every((field) => isSameJson(link[field], previous[field]))
     const keepsSelection = keeps('topics', 'excludedTopics', 'prefix', 'groups', 'copiesAcls')
     // You can change the throttle while the source is down, and the credentials while a topic has a problem.
     const isThrottleChange =
@@ -229,7 +222,7 @@ export class LinkController {
       throw new LinkError('conflict', `cannot save link ${name}: ${formatProblems(errors)}`)
     const attached = check?.topics.filter(({ action }) => action === 'attach') ?? []
     await this.#syncOf(name).changes.run(async () => {
-      if (JSON.stringify(linkOf(context.metadata.image, name)) !== JSON.stringify(previous))
+      if (!isSameJson(linkOf(context.metadata.image, name), previous))
         throw new LinkError('conflict', `link ${name} was changed in the meantime: try again`)
       const mirrors = mirrorTopicsOf(context, name)
       if (mirrors.length > 0 && link.prefix !== previous?.prefix)
@@ -274,12 +267,11 @@ export class LinkController {
 
   async #promote({ name, topics }: Selection, quietMs: number): Promise<readonly LinkProblem[]> {
     const context = this.#context
-    const isDecided = (link: Link) =>
-      JSON.stringify(this.#withPromoted(link, topics)) === JSON.stringify(link)
-    if (isDecided(this.#linkOf(name))) return this.#seal(name)
+    const isDecided = (link: Link) => isSameJson(this.#withPromoted(link, topics), link)
+    if (isDecided(storedLink(this.#context, name))) return this.#seal(name)
     const sync = this.#syncOf(name)
     const problems = await sync.rounds.run(async () => {
-      const link = this.#linkOf(name)
+      const link = storedLink(this.#context, name)
       if (isDecided(link)) return []
       if (link.isPaused)
         throw new LinkError('conflict', `link ${name} is paused: resume it first, or fail it over`)
@@ -290,7 +282,7 @@ export class LinkController {
         return found
       } catch (error) {
         if (!(error instanceof ClientError)) throw error
-        return [linkError('link', name, sanitize(`cannot read the source: ${sourceErrorMessage(error)}`))]
+        return [errorProblem('link', name, unreadableSource(error))]
       }
     })
     return worstOf(problems.some(isError) ? problems : [...problems, ...(await this.#seal(name))])
@@ -301,13 +293,13 @@ export class LinkController {
     const context = this.#context
     const deadlineMs = context.environment.monotonicMs() + SEAL_WAIT_MS_MAX
     for (;;) {
-      await this.#syncOf(name).changes.run(() => advancePromotion(context, this.#linkOf(name)))
-      const pending = promotingTopicsOf(context, this.#linkOf(name))
+      await this.#syncOf(name).changes.run(() => advancePromotion(context, storedLink(this.#context, name)))
+      const pending = promotingTopicsOf(context, storedLink(this.#context, name))
       if (pending.length === 0 || context.environment.monotonicMs() > deadlineMs) {
         await context.metadata.waitForPropagation()
         return worstOf(
           pending.map((topic) =>
-            linkError(
+            errorProblem(
               'topic',
               topic.name,
               'it becomes writable when all its partitions have a leader and are sealed',
@@ -318,8 +310,4 @@ export class LinkController {
       await sleep(context.environment, SEAL_POLL_MS)
     }
   }
-}
-
-function worstOf(problems: readonly LinkProblem[], count = REPORTED_PROBLEMS_MAX): readonly LinkProblem[] {
-  return [...problems.filter(isError), ...problems.filter((problem) => !isError(problem))].slice(0, count)
 }

@@ -1,10 +1,12 @@
 import { createPrivateKey, X509Certificate } from 'node:crypto'
+import { isSameJson } from '../../../base/collections.ts'
 import { tryOrNull } from '../../../base/errors.ts'
 import type { JsonOf } from '../../../endpoint/json-schemas.ts'
 import { formatAddress, parseAddress } from '../../../kafka-client/connection/address.ts'
 import { type Link, type LinkServices, linkSecretContext } from '../../../model/broker/link.ts'
 import type { Caller } from '../../../model/security/access-control.ts'
-import { type LinkContext, LinkError } from './link-context.ts'
+import type { LinkContext } from './link-context.ts'
+import { LinkError } from './link-problem.ts'
 import type { LINK_DEFINITION_SCHEMA } from './link-schemas.ts'
 
 type Definition = JsonOf<typeof LINK_DEFINITION_SCHEMA>
@@ -84,7 +86,6 @@ function validateTls({ ca, cert = '', key }: NonNullable<Definition['tls']>): vo
 
 /** A stored secret goes only to the servers for which it was given, and only for the user who gave it. */
 function mayKeepSecrets(link: Link, definition: Definition, previous: Link): boolean {
-  const isSame = (a: unknown, b: unknown) => JSON.stringify(a) === JSON.stringify(b)
   const accessOf = ({ bootstrap, services }: Link, { tls, login }: Pick<Definition, 'tls' | 'login'>) => [
     bootstrap,
     services?.urls,
@@ -94,7 +95,8 @@ function mayKeepSecrets(link: Link, definition: Definition, previous: Link): boo
   ]
   const userOf = ({ owner }: Link) => [owner?.name, owner?.accountId, owner?.scope]
   return (
-    isSame(accessOf(link, definition), accessOf(previous, previous)) && isSame(userOf(link), userOf(previous))
+    isSameJson(accessOf(link, definition), accessOf(previous, previous)) &&
+    isSameJson(userOf(link), userOf(previous))
   )
 }
 

@@ -1,3 +1,4 @@
+import { isSameJson } from '../../../base/collections.ts'
 import { defineRoute, type UnboundRoute } from '../../../endpoint/define-route.ts'
 import { requireAccess } from '../../../endpoint/http-problem.ts'
 import { type HttpRequest, type HttpRoute, jsonResponse } from '../../../endpoint/http-route.ts'
@@ -9,8 +10,9 @@ import type { Link } from '../../../model/broker/link.ts'
 import { linkOf } from '../../metadata/links.ts'
 import type { LazyLinkControl } from './lazy-link-control.ts'
 import type { LinkClient } from './link-client.ts'
-import { isError, LinkError, type LinkProblem, mirrorTopicsOf } from './link-context.ts'
+import { mirrorTopicsOf, storedLink } from './link-context.ts'
 import { linkFromDefinition } from './link-definition.ts'
+import { isError, LinkError, type LinkProblem, visibleProblems } from './link-problem.ts'
 import {
   CHECK_SCHEMA,
   CHOSEN_TOPICS,
@@ -19,7 +21,7 @@ import {
   LINK_SCHEMA,
   PROMOTION_SCHEMA,
 } from './link-schemas.ts'
-import { describeLink, describeMirrorTopics, visibleProblems } from './link-status.ts'
+import { describeLink, describeMirrorTopics } from './link-status.ts'
 
 type Request = HttpRequest<{ readonly name: string }>
 
@@ -50,40 +52,40 @@ const PROMOTES = {
   example: { parameters, request: {}, response: { is_complete: true, topics: [], problems: [] } },
 }
 
-function storedLink({ context }: LinkClient, name: string): Link {
-  const link = linkOf(context.metadata.image, name)
-  if (link === null) throw new LinkError('not-found', `link ${name} does not exist`)
-  return link
-}
-
-/** Runs a change and audits it, unless it has certainly not happened. */
-async function audited<Result>(
+function audit(
   { context }: LinkClient,
   { principal, clientHost }: Request,
   api: string,
   names: readonly string[],
+): void {
+  context.security.audit?.recordChange({ principal, clientHost, listenerName: 'HTTP' }, api, names)
+}
+
+/** Runs a change and audits it, unless it has certainly not happened. */
+async function audited<Result>(
+  client: LinkClient,
+  request: Request,
+  api: string,
+  names: readonly string[],
   change: Promise<Result>,
 ): Promise<Result> {
-  const record = () =>
-    context.security.audit?.recordChange({ principal, clientHost, listenerName: 'HTTP' }, api, names)
   try {
     const result = await change
-    record()
+    audit(client, request, api, names)
     return result
   } catch (error) {
-    if (!(error instanceof LinkError) || error.problem === 'unavailable') record()
+    if (!(error instanceof LinkError) || error.type === 'unavailable') audit(client, request, api, names)
     throw error
   }
 }
 
-/** Audits the addresses that a broker is about to contact for a user, even if no link is stored afterwards. */
-function auditCheck({ context }: LinkClient, { principal, clientHost }: Request, link: Link): void {
-  const names = [link.name, ...link.bootstrap, ...(link.services?.urls ?? [])]
-  context.security.audit?.recordChange({ principal, clientHost, listenerName: 'HTTP' }, 'CheckLink', names)
+/** Returns a link's name and the addresses that a broker contacts for it. They are audited even if no link is stored. */
+function auditedNames({ name, bootstrap, services }: Link): readonly string[] {
+  return [name, ...bootstrap, ...(services?.urls ?? [])]
 }
 
 async function respondWithLink(client: LinkClient, { parameters, isVisible }: Request) {
-  return jsonResponse(200, await describeLink(client, storedLink(client, parameters.name), isVisible))
+  return jsonResponse(200, await describeLink(client, storedLink(client.context, parameters.name), isVisible))
 }
 
 /** Runs one attempt of a promotion or failover. Making a topic writable is a change of its configs. */
@@ -95,7 +97,7 @@ async function promote(
   attempt: () => Promise<readonly LinkProblem[]>,
 ) {
   const { name } = request.parameters
-  const before = JSON.stringify(storedLink(client, name))
+  const before = storedLink(client.context, name)
   const mirrors = mirrorTopicsOf(client.context, name).filter((topic) => chosen?.includes(topic.name) ?? true)
   for (const topic of mirrors)
     requireAccess(request, { operation: 'alter-configs', type: 'topic', name: topic.name })
@@ -103,7 +105,7 @@ async function promote(
   const running = attempt()
   // An attempt that only finds the source busy changes nothing.
   const isUnchanged = await running.then(
-    () => JSON.stringify(linkOf(client.context.metadata.image, name)) === before,
+    () => isSameJson(linkOf(client.context.metadata.image, name), before),
     () => false,
   )
   const problems = await (isUnchanged
@@ -151,7 +153,7 @@ const ROUTES = {
     async handle({ isVisible }, client: LinkClient) {
       const names = [...client.context.metadata.image.links.keys()].sort()
       const links = await Promise.all(
-        names.map((name) => describeLink(client, storedLink(client, name), isVisible)),
+        names.map((name) => describeLink(client, storedLink(client.context, name), isVisible)),
       )
       return jsonResponse(200, { links: links.map(({ mirror_topics: _, ...link }) => link) })
     },
@@ -179,11 +181,11 @@ const ROUTES = {
       if (previous !== null && request.query.create_only)
         throw new LinkError('already-exists', `link ${name} already exists`)
       const link = linkFromDefinition(client.context, request, name, request.body, previous)
-      auditCheck(client, request, link)
+      audit(client, request, 'CheckLink', auditedNames(link))
       const { attach: attaches = false, login, tls } = request.body
       const hasSecret = (login?.password ?? tls?.key) !== undefined
       const saving = client.call('save', { link, previous, attaches, hasSecret })
-      const names = [name, ...link.bootstrap, ...(link.services?.urls ?? []), ...link.topics]
+      const names = [...auditedNames(link), ...link.topics]
       const warnings = await audited(
         client,
         request,
@@ -222,7 +224,7 @@ const ROUTES = {
       const { name } = request.parameters
       // Without the stored link, a check cannot use stored secrets.
       const link = linkFromDefinition(client.context, request, name, request.body, null)
-      auditCheck(client, request, link)
+      audit(client, request, 'CheckLink', auditedNames(link))
       const { sourceClusterId, topics, groups, problems } = await client.call('check', {
         link,
         attaches: request.body.attach ?? false,
@@ -309,7 +311,7 @@ export function linkRoutes(loadBackend: LoadBackend, control: () => LazyLinkCont
           return await route.handle(request, await control().load())
         } catch (error) {
           if (!(error instanceof LinkError)) throw error
-          return gatewayProblemResponse(error.problem, error.message)
+          return gatewayProblemResponse(error.type, error.message)
         }
       },
     }

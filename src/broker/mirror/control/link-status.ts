@@ -5,17 +5,13 @@ import type { PermissionCheck } from '../../../model/security/permissions.ts'
 import { isWriteFenced } from '../../metadata/write-fence.ts'
 import type { LinkClient } from './link-client.ts'
 import {
-  isError,
+  isStoppedForGood,
   type LinkContext,
-  LinkError,
-  type LinkProblem,
-  linkError,
-  linkWarning,
   type MirrorTopic,
   mirrorTopicsOf,
   partitionStatusOf,
-  sanitize,
 } from './link-context.ts'
+import { errorProblem, isError, LinkError, sanitize, visibleProblems } from './link-problem.ts'
 import { PARTITION_STATES } from './link-schemas.ts'
 
 interface Lag {
@@ -57,16 +53,6 @@ export async function describeMirrorTopics(context: LinkContext, topics: readonl
   })
 }
 
-/** Hides the names of the topics and groups that a client may not describe. */
-export function visibleProblems(problems: readonly LinkProblem[], isVisible: PermissionCheck): LinkProblem[] {
-  const visible = problems.filter(({ type, name }) => type === 'link' || isVisible('describe', type, name))
-  if (visible.length === problems.length) return visible
-  const create = problems.some((problem) => isError(problem) && !visible.includes(problem))
-    ? linkError
-    : linkWarning
-  return [...visible, create('link', '', 'some topics or groups that you may not describe have problems')]
-}
-
 function describeService({ service, name, ageMs, error }: LinkServiceStatus, isVisible: PermissionCheck) {
   // An error can name a counter.
   const isHidden = service === 'counters' && !isVisible('read', 'counter', name)
@@ -86,22 +72,22 @@ export async function describeLink(client: LinkClient, link: Link, isVisible: Pe
   const topics = await describeMirrorTopics(context, mirrors)
   const report = await client.call('report', { name }).catch((error: unknown) => {
     if (!(error instanceof LinkError)) throw error
-    return { problems: [linkError('link', name, error.message)], syncAgeMs: null }
+    return { problems: [errorProblem('link', name, error.message)], syncAgeMs: null }
   })
   const fenced = isWriteFenced(context.metadata.image) && !link.isPromoted
   const problems = [
-    ...(fenced ? [linkError('link', name, 'this cluster is fenced')] : []),
+    ...(fenced ? [errorProblem('link', name, 'this cluster is fenced')] : []),
     ...report.problems,
   ]
   const services = (await context.services.links?.status(name)) ?? []
-  const has = (...states: readonly string[]) => topics.some(({ state }) => states.includes(state))
+  const has = (state: string) => topics.some((topic) => topic.state === state)
   const isStarting =
     (link.topics.length > 0 && report.syncAgeMs === null) || services.some(({ ageMs }) => ageMs === null)
   const states = [
     ['promoting', mirrors.some(({ mirror }) => link.isPromoted || mirror.phase === 'sealing')],
     ['promoted', link.isPromoted],
     ['paused', link.isPaused],
-    ['stopped', has('diverged', 'overtaken')],
+    ['stopped', topics.some(isStoppedForGood)],
     [
       'degraded',
       has('unavailable') || problems.some(isError) || services.some(({ error }) => error !== null),

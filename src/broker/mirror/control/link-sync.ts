@@ -1,4 +1,4 @@
-import { chunksOf } from '../../../base/collections.ts'
+import { chunksOf, isSameJson } from '../../../base/collections.ts'
 import { SerialQueue } from '../../../base/serial-queue.ts'
 import { TimeSlice } from '../../../base/time-slice.ts'
 import { ClientError } from '../../../kafka-client/client-error.ts'
@@ -12,14 +12,12 @@ import { listSourceGroups, OffsetCopier, readGroupOffsets } from './group-sync.t
 import {
   asOwner,
   type LinkContext,
-  LinkError,
-  type LinkProblem,
-  linkError,
   mapConcurrently,
   mirrorTopicsOf,
   partitionStatusOf,
   windowOf,
 } from './link-context.ts'
+import { errorProblem, LinkError, type LinkProblem } from './link-problem.ts'
 import { SourceSession } from './source-session.ts'
 import {
   configWarningsOf,
@@ -81,7 +79,7 @@ export class LinkSync {
   change<Result>(link: Link, change: () => Promise<Result>): Promise<Result> {
     return this.changes.run(() => {
       const { image } = this.#context.metadata
-      if (this.#isClosed || JSON.stringify(linkOf(image, link.name)) !== JSON.stringify(link))
+      if (this.#isClosed || !isSameJson(linkOf(image, link.name), link))
         throw new LinkError('unavailable', `link ${link.name} was changed in the meantime: try again`)
       if (isWriteFenced(image)) throw new LinkError('conflict', 'this cluster is fenced')
       return change()
@@ -108,7 +106,7 @@ export class LinkSync {
         return true
       } catch (error) {
         if (!(error instanceof ClientError || error instanceof LinkError)) throw error
-        round.problems.push(linkError('link', link.name, `failed to copy ${subject}: ${error.message}`))
+        round.problems.push(errorProblem('link', link.name, `failed to copy ${subject}: ${error.message}`))
         return false
       }
     }
@@ -152,7 +150,7 @@ export class LinkSync {
     const context = this.#context
     const isCopied = (topic: SourceTopic): boolean => {
       const obstacle = topicObstacle(context, link, topic)
-      if (obstacle !== null) problems.push(linkError('topic', topic.name, obstacle))
+      if (obstacle !== null) problems.push(errorProblem('topic', topic.name, obstacle))
       return obstacle === null
     }
     const listed = await this.read(link, (source) => listSourceTopics(context, link, source, problems))
@@ -170,7 +168,7 @@ export class LinkSync {
       )
       if (!round.isFinal) continue
       for (const name of unverified)
-        problems.push(linkError('topic', name, 'it has a partition that is not being mirrored'))
+        problems.push(errorProblem('topic', name, 'it has a partition that is not being mirrored'))
       problems.push(...described.flatMap(configWarningsOf))
     }
   }
@@ -200,7 +198,7 @@ export class LinkSync {
         mapConcurrently(results, async (group) => {
           if ('severity' in group) return group
           if (isFinal && group.hasMembers && group.offsets.length > 0)
-            return linkError(
+            return errorProblem(
               'group',
               group.groupId,
               'it still has members at the source: stop them, or wait for their session timeout',
@@ -209,7 +207,7 @@ export class LinkSync {
             isFinal &&
             group.offsets.some(({ topic, partition }) => !endOffsets.has(partitionKey(topic, partition)))
           )
-            return linkError(
+            return errorProblem(
               'group',
               group.groupId,
               'it has offsets in a partition that is not being mirrored',

@@ -4,15 +4,13 @@ import { partitionKey } from '../../../kafka-client/topic-partition.ts'
 import type { Link, MirrorPartitionStatus } from '../../../model/broker/link.ts'
 import {
   changeMirrors,
-  formatProblems,
+  isStoppedForGood,
   type LinkContext,
-  LinkError,
-  type LinkProblem,
-  linkError,
   type MirrorTopic,
   mirrorTopicsOf,
   partitionStatusOf,
 } from './link-context.ts'
+import { errorProblem, formatProblems, LinkError, type LinkProblem } from './link-problem.ts'
 import type { LinkSync } from './link-sync.ts'
 
 /**
@@ -56,16 +54,16 @@ export async function preparePromotion(
     const key = partitionKey(topic.slice(link.prefix.length), partition)
     const end = lastEnds.get(key)!
     if (end !== ends.get(key))
-      return linkError(
+      return errorProblem(
         'topic',
         topic,
         `producers are still writing to partition ${partition} at the source: stop them`,
       )
     if (stableEnds.get(key) !== end)
-      return linkError('topic', topic, `partition ${partition} has an open transaction at the source`)
+      return errorProblem('topic', topic, `partition ${partition} has an open transaction at the source`)
     return endOffset === end
       ? []
-      : linkError(
+      : errorProblem(
           'topic',
           topic,
           `partition ${partition} ends at offset ${endOffset}, and at ${end} at the source`,
@@ -74,7 +72,7 @@ export async function preparePromotion(
   for (const { name, configs } of currentTopics())
     if (configs.get('delayed.target') && statuses.some(({ topic, endOffset }) => topic === name && endOffset))
       waiting.push(
-        linkError(
+        errorProblem(
           'topic',
           name,
           `only the source can deliver the pending records of this delay topic: wait until 'millrace delayed count' shows 0 there, and then run 'millrace link failover ${link.name} --topics ${name}'`,
@@ -83,19 +81,19 @@ export async function preparePromotion(
   const layoutOf = (list: readonly MirrorTopic[]) =>
     list.map(({ id, partitions }) => `${id} ${partitions.length}`).join()
   if (layoutOf(currentTopics()) !== layoutOf(topics))
-    waiting.push(linkError('link', link.name, 'new topics or partitions are still being copied'))
+    waiting.push(errorProblem('link', link.name, 'new topics or partitions are still being copied'))
   return [
     ...waiting,
     ...copied.filter(({ type, name }) => type !== 'topic' || (names?.includes(name) ?? true)),
   ]
 }
 
-function isStoppedForGood({ state }: MirrorPartitionStatus): boolean {
-  return state === 'diverged' || state === 'overtaken'
-}
-
 function stoppedProblem({ topic, partition, state, error }: MirrorPartitionStatus): LinkProblem {
-  return linkError('topic', topic, `partition ${partition} is ${state}${error === null ? '' : `: ${error}`}`)
+  return errorProblem(
+    'topic',
+    topic,
+    `partition ${partition} is ${state}${error === null ? '' : `: ${error}`}`,
+  )
 }
 
 /**

@@ -2,8 +2,9 @@ import { ByteAccount } from '../../../base/byte-account.ts'
 import { withTimeout } from '../../../base/timing.ts'
 import type { Cluster } from '../../../kafka-client/cluster.ts'
 import type { Link } from '../../../model/broker/link.ts'
-import { openSourceCluster } from '../source-cluster.ts'
-import { type LinkContext, LinkError } from './link-context.ts'
+import { openSourceCluster, sourceErrorMessage } from '../source-cluster.ts'
+import type { LinkContext } from './link-context.ts'
+import { LinkError, sanitize } from './link-problem.ts'
 
 /** Connections are replaced after this time, which bounds the client's caches of topics and coordinators. */
 const LIFETIME_MS = 300_000
@@ -77,4 +78,9 @@ export class SourceSession {
 export function checkSize(source: Cluster): Cluster {
   if (source.nodeIds.length <= BROKERS_MAX) return source
   throw new LinkError('conflict', `the source has more than ${BROKERS_MAX} brokers`)
+}
+
+/** Returns the message for a request to a link's source that has failed as a whole. */
+export function unreadableSource(error: unknown): string {
+  return sanitize(`cannot read the source: ${sourceErrorMessage(error)}`)
 }

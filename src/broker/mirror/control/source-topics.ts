@@ -13,16 +13,8 @@ import { MIRROR_CONFIG_NAMES, mirrorOf } from '../../options/mirror-configs.ts'
 import { resolveTopicOption, type TopicOptionName } from '../../options/resolved-option.ts'
 import { SOURCE_CONFIG_NAMES } from '../../options/service-topic-configs.ts'
 import { topicOptions } from '../../options/topic-options.ts'
-import {
-  type LinkContext,
-  LinkError,
-  type LinkProblem,
-  linkError,
-  linkWarning,
-  matchesAny,
-  mirrorTopicsOf,
-  sanitize,
-} from './link-context.ts'
+import { type LinkContext, matchesAny, mirrorTopicsOf } from './link-context.ts'
+import { errorProblem, LinkError, type LinkProblem, sanitize, warningProblem } from './link-problem.ts'
 
 const TOPICS_MAX = 10_000
 const CONFIGS_PER_REQUEST_MAX = 100
@@ -118,7 +110,7 @@ export async function listSourceTopics(
       (errorCode !== 0 || partitions.length === 0
         ? `the source cannot describe its partitions (${errorName(errorCode)})`
         : null)
-    if (error !== null) problems.push(linkError('topic', name, error))
+    if (error !== null) problems.push(errorProblem('topic', name, error))
     else
       topics.push({
         name,
@@ -130,7 +122,7 @@ export async function listSourceTopics(
   for (const name of new Set([...mirrored, ...link.topics]))
     if (!name.includes('*') && !seen.has(name))
       problems.push(
-        linkError(
+        errorProblem(
           'topic',
           link.prefix + name,
           "it is internal or excluded, the source does not have it, or the source's user may not describe it",
@@ -162,7 +154,7 @@ export async function describeSourceTopics(
         errorCode === 0
           ? translateConfigs(context, link, topic, configs)
           : `cannot read its configs at the source, which needs the describe-configs permission (${errorName(errorCode)})`
-      if (typeof result === 'string') problems.push(linkError('topic', topic.name, result))
+      if (typeof result === 'string') problems.push(errorProblem('topic', topic.name, result))
       else described.push(result)
     }
   }
@@ -226,5 +218,5 @@ export function configWarningsOf({ name, configs, omittedConfigs }: DescribedTop
   return [
     ...(omittedConfigs.length > 0 ? [`configs that are not copied: ${omittedConfigs.join(', ')}`] : []),
     ...services.map((config) => `${config} applies only to records that are written after the promotion`),
-  ].map((message) => linkWarning('topic', name, message))
+  ].map((message) => warningProblem('topic', name, message))
 }

@@ -6,7 +6,7 @@ import { callerOf } from '../../auth/owner-authorizer.ts'
 import {
   type ConfigAlteration,
   defaultTopicCreation,
-  type TopicCreation,
+  type MetadataCommand,
 } from '../../metadata/metadata-command.ts'
 import { mirrorOf, tombstoneLagMsMax } from '../../options/mirror-configs.ts'
 import { enabledSourceOptions } from '../../options/service-topic-configs.ts'
@@ -14,15 +14,12 @@ import {
   auditAsOwner,
   changeMirrors,
   type LinkContext,
-  LinkError,
-  type LinkProblem,
-  linkError,
   mirrorTopicsOf,
   onTopic,
   ownerDenial,
   submitEach,
-  topicErrors,
 } from './link-context.ts'
+import { errorProblem, LinkError, type LinkProblem, topicErrors } from './link-problem.ts'
 import type { DescribedTopic, SourceTopic } from './source-topics.ts'
 
 /** Returns why a link cannot create or write the local topic of a source topic, or null if it can. */
@@ -71,17 +68,21 @@ function serviceOwnerOf(context: LinkContext, { owner }: Link, topic: DescribedT
   return JSON.stringify(context.owners.ownerOf(callerOf(owner), servicePermissionsOf(context, topic)))
 }
 
-/** Returns the request that creates the mirror of a source topic. */
-export function creationOf(context: LinkContext, link: Link, topic: DescribedTopic): TopicCreation {
-  const { name, partitionCount, mirror } = topic
-  const owner = serviceOwnerOf(context, link, topic)
-  return {
-    ...defaultTopicCreation(name),
-    partitionCount,
+/** Returns the command that creates the mirrors of source topics. */
+export function creationOf(
+  context: LinkContext,
+  link: Link,
+  topics: readonly DescribedTopic[],
+  validateOnly: boolean,
+): MetadataCommand {
+  const creations = topics.map((topic) => ({
+    ...defaultTopicCreation(topic.name),
+    partitionCount: topic.partitionCount,
     configs: configChangesOf(context, topic),
-    owner,
-    mirror,
-  }
+    owner: serviceOwnerOf(context, link, topic),
+    mirror: topic.mirror,
+  }))
+  return { kind: 'create-topics', topics: creations, validateOnly, internal: false }
 }
 
 function alterationOf(context: LinkContext, link: Link, topic: DescribedTopic): ConfigAlteration {
@@ -119,7 +120,7 @@ function planTopics(
     const localCount = context.metadata.image.topics.get(topic.name)?.partitions.length ?? 0
     const addedCount = operation === 'alter-configs' ? 0 : topic.partitionCount - localCount
     const error = denial ?? (addedCount > partitionsLeft ? `its partitions ${NO_PARTITIONS_LEFT}` : null)
-    if (error !== null) return void problems.push(linkError('topic', topic.name, error))
+    if (error !== null) return void problems.push(errorProblem('topic', topic.name, error))
     partitionsLeft -= addedCount
     getOrCreate(plans, operation, () => []).push(topic)
   }
@@ -151,7 +152,7 @@ export async function syncTopics(
   const run = async (
     operation: Operation,
     api: string,
-    commandOf: Parameters<typeof submitEach<DescribedTopic>>[2],
+    commandOf: (chunk: readonly DescribedTopic[]) => MetadataCommand,
   ) => {
     const planned = plans.get(operation) ?? []
     const errors = await submitEach(context, planned, commandOf)
@@ -164,12 +165,7 @@ export async function syncTopics(
     problems.push(...topicErrors(planned, errors))
   }
   const validateOnly = false
-  await run('create', 'CreateTopics', (chunk) => ({
-    kind: 'create-topics',
-    topics: chunk.map((topic) => creationOf(context, link, topic)),
-    validateOnly,
-    internal: false,
-  }))
+  await run('create', 'CreateTopics', (chunk) => creationOf(context, link, chunk, validateOnly))
   await run('alter', 'CreatePartitions', (chunk) => ({
     kind: 'create-partitions',
     topics: chunk.map(({ name, partitionCount }) => ({

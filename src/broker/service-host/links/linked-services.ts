@@ -27,7 +27,7 @@ import { serviceTopic } from '../../metadata/internal-topics.ts'
 import { linkOf } from '../../metadata/links.ts'
 import type { MetadataNode } from '../../metadata/metadata-node.ts'
 import type { PartitionLeaderQuery } from '../partition-leader-query.ts'
-import { LinkClient } from './link-client.ts'
+import { LinkHttpClient } from './link-http-client.ts'
 
 const SYNC_INTERVAL_MS = 250
 const STATUS_TIMEOUT_MS = 2_000
@@ -95,7 +95,7 @@ export class LinkedServices {
 
   #resourcesOf(link: Link | null): readonly Resource[] {
     if (link?.services === undefined) return []
-    const client = new LinkClient(
+    const client = new LinkHttpClient(
       link,
       this.#sender,
       this.#dependencies.keyring,
@@ -150,7 +150,7 @@ export class LinkedServices {
 }
 
 class Resource implements LinkedResource {
-  client: LinkClient
+  client: LinkHttpClient
   readonly linkable: LinkableService
   readonly link: string
   readonly name: string
@@ -163,7 +163,7 @@ class Resource implements LinkedResource {
   #syncedMs: number | null = null
   #error: string | null = null
 
-  constructor(client: LinkClient, linkable: LinkableService, name: string, dependencies: Dependencies) {
+  constructor(client: LinkHttpClient, linkable: LinkableService, name: string, dependencies: Dependencies) {
     this.client = client
     this.linkable = linkable
     this.link = client.link.name

@@ -10,7 +10,7 @@ import {
   objectOf,
   optional,
   type PeerSchema,
-  truncatePeerMessage,
+  printablePeerMessage,
   tupleOf,
 } from '../../../base/peer-schemas.ts'
 import { isRejected } from '../../../state-machine/pending-requests.ts'
@@ -101,8 +101,7 @@ export class CounterPuller implements LinkHandler {
       if (progress.retryAtMs === null) progress.error = null
       else if (environment.monotonicMs() >= progress.retryAtMs)
         Object.assign(progress, { cursor: [], retryAtMs: null })
-      const remoteError =
-        page.error && `in the other cluster, ${truncatePeerMessage(page.error).replace(/\p{Cc}/gu, ' ')}`
+      const remoteError = page.error && `in the other cluster, ${printablePeerMessage(page.error)}`
       return resource.report(progress.error ?? remoteError)
     }
   }

@@ -1,3 +1,4 @@
+import { isSameJson } from '../../../base/collections.ts'
 import type { Environment } from '../../../base/environment.ts'
 import { parseVersionCondition } from '../../../endpoint/conditional-requests.ts'
 import { requireAccess } from '../../../endpoint/http-problem.ts'
@@ -76,7 +77,7 @@ export async function saveWebhook(
   if (
     definition.handshake === true &&
     (hasPlaintextCredential(definitionFromInput(input)) ||
-      !isSameDefinition(definition, (previous && cipher.decrypt(previous))?.definition))
+      !isSameJson(definition, (previous && cipher.decrypt(previous))?.definition))
   ) {
     const agreed = await performCloudEventsHandshake(definition, sender)
     if (typeof agreed === 'string') throw new WebhookError('handshake-rejected', agreed)
@@ -129,10 +130,6 @@ function resolveInput(
   const error = validateWebhook(definition, secret, currentSecret)
   if (error !== null) throw badRequest(error)
   return { definition, secret }
-}
-
-function isSameDefinition(a: WebhookDefinition, b: WebhookDefinition | undefined): boolean {
-  return JSON.stringify(a) === JSON.stringify(b)
 }
 
 /**

@@ -1,3 +1,4 @@
+import { isSameJson } from '../../../base/collections.ts'
 import type { Environment } from '../../../base/environment.ts'
 import { createMeter, type LimitDefinition, windowMsOf } from '../../../base/rate/limit-definition.ts'
 import { createEmptyRow, type Meter, type MeterRow } from '../../../base/rate/meter.ts'
@@ -306,10 +307,6 @@ function evidenceOf(cause: Exclude<FailureCause, 'record'>, isDoubted: boolean):
 
 function isDisabled(webhook: Webhook): boolean {
   return webhookStatus(webhook, false) === 'disabled'
-}
-
-function isSameJson(a: object | null | undefined, b: object | null | undefined): boolean {
-  return a === b || JSON.stringify(a) === JSON.stringify(b)
 }
 
 function createBreaker({ breaker }: WebhookDefinition): CircuitBreaker | null {

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { compileWildcardPattern } from './descriptor-matcher.ts'
+import { compileWildcardPattern } from './wildcard-pattern.ts'
 
 it.each([
   ['*', 'ann', 'ann'],

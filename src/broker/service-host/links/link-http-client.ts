@@ -1,7 +1,7 @@
 import type { Environment } from '../../../base/environment.ts'
 import { tryOrNull } from '../../../base/errors.ts'
 import type { HttpSender, OutboundRequest, SendErrorCode } from '../../../base/http-sender.ts'
-import { boundedString, listOf, objectOf, truncatePeerMessage } from '../../../base/peer-schemas.ts'
+import { boundedString, listOf, objectOf, printablePeerMessage } from '../../../base/peer-schemas.ts'
 import { SerialQueue } from '../../../base/serial-queue.ts'
 import { sleep } from '../../../base/timing.ts'
 import { type Link, linkSecretContext } from '../../../model/broker/link.ts'
@@ -24,7 +24,7 @@ type Result<Response> = { readonly body: Response } | (LinkFailure & { readonly 
 type Credentials = Pick<OutboundRequest, 'headers' | 'identity'>
 
 /** Sends the HTTP requests of one version of a link. It keeps using a URL until a request to it fails. */
-export class LinkClient {
+export class LinkHttpClient {
   readonly link: Link
   readonly #sender: HttpSender
   readonly #keyring: Keyring
@@ -79,10 +79,7 @@ export class LinkClient {
     const isCheap = text.length <= INLINE_LENGTH_MAX || parseCost(text) <= PARSE_COST_MAX
     const json: unknown = isCheap ? tryOrNull(() => JSON.parse(text)) : null
     if (status !== 200) {
-      const detail = truncatePeerMessage((json as { detail?: unknown } | null)?.detail).replace(
-        /\p{Cc}/gu,
-        ' ',
-      )
+      const detail = printablePeerMessage((json as { detail?: unknown } | null)?.detail)
       return {
         failure: `${url} returned HTTP ${status}${detail && `: ${detail}`}`,
         status,
