@@ -34,7 +34,7 @@ const SHARED_PROCESS = { isolate: false, execArgv: [...LARGE_HEAP, '--no-turbo-i
 
 /** The folders whose tests take longest. They start first, so that no core is idle at the end of a run. */
 const LONGEST =
-  /\/test\/(process\/(chaos|crash\/(jobs|rolling))|simulation|fuzz|scale|sdk|console|interop|integration\/authorization)\//
+  /\/test\/(process\/(chaos|crash\/(jobs|rolling|backup|group))|simulation|fuzz|scale|sdk|console|interop|integration\/authorization)\//
 
 class LongestFirst extends BaseSequencer {
   override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {

@@ -25,6 +25,20 @@ jobs:
       - run: npm ci --no-audit --no-fund
       - run: npm run test:nightly
 
+  full-size:
+    name: The tests of CI with all seeds and variants
+    runs-on: ubuntu-24.04
+    timeout-minutes: 90
+    container:
+      image: node:26-bookworm
+      options: --init --privileged
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - run: MILLRACE_FULL_SIZE=1 .ci/run
+
   mutants:
     name: Mutants of ${{ matrix.harness }}
     runs-on: ubuntu-24.04

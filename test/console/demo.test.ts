@@ -2,10 +2,11 @@ import { existsSync } from 'node:fs'
 import { expect, onTestFinished, test } from 'vitest'
 import { DEMO_PAGES, startDemo } from '../support/brokers/demo-process.ts'
 import { useBrowser } from '../support/browser/console-page.ts'
+import { sized } from '../support/runtime/test-size.ts'
 
 const open = useBrowser()
 
-test.each([1, 3])(
+test.each(sized([1], [1, 3]))(
   'the demo with %i brokers fills every section, and deletes its data on Ctrl-C',
   async (count) => {
     const { child, http, dataDirectory } = await startDemo(count)

@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest'
 import { harnessTests } from '../harness/harness-tests.ts'
+import { sized } from '../support/runtime/test-size.ts'
 import { runCampaign } from './campaign.ts'
 
 const EXECUTIONS = 6000
@@ -42,4 +43,4 @@ test('a short fuzz campaign has no findings', async () => {
     expect([...report.outcomes.keys()].some((outcome) => outcome.startsWith(`${target}: `))).toBe(true)
 })
 
-harnessTests('fuzz --minutes 0.1 --seed 1 --untimed')
+harnessTests(...sized([], ['fuzz --minutes 0.1 --seed 1 --untimed']))

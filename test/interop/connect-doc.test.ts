@@ -13,6 +13,7 @@ import { runCli } from '../support/clients/run-cli.ts'
 import { run } from '../support/runtime/child-process.ts'
 import { packageRoot } from '../support/runtime/package-root.ts'
 import { applicationDirectory } from '../support/runtime/test-directory.ts'
+import { IS_FULL_SIZE } from '../support/runtime/test-size.ts'
 
 const page = readFileSync(join(packageRoot, 'docs/guides/connect.md'), 'utf8')
 const [, expected] = /^```text\n(.*?)^```/ms.exec(page)!
@@ -69,8 +70,9 @@ it.skipIf(java.missing)(
   },
 )
 
-// CI does not install Go, so this test is skipped without it even if all clients are required.
-it.skipIf(go.command === null)(
+// CI does not install Go, so this test is skipped without it even if all clients are required. The first build
+// takes about a minute.
+it.skipIf(go.command === null || !IS_FULL_SIZE)(
   `the Go program produces and consumes, with ${go.title}`,
   { timeout: COLD_MS },
   async (context) => {

@@ -6,4 +6,5 @@ harnessTests(
   'crash --workload releases',
   'crash --workload standby --runs 6 --seed 1',
   'crash --workload jobs --runs 2 --seed 1',
+  'crash --workload webhooks --runs 1 --seed 1',
 )

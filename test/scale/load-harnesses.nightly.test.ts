@@ -10,4 +10,5 @@ harnessTests(
   'scale-console --count 10 --pages /topics --seconds 0.2 --pairs 1 --untimed',
   'scale-timers --count 10000',
   'scale-acls --count 100',
+  'scale-memory',
 )

@@ -1,4 +1,5 @@
 import { afterAll, beforeAll, describe, it } from 'vitest'
+import { sized } from '../support/runtime/test-size.ts'
 import {
   type HttpBroker,
   type SecureBroker,
@@ -101,7 +102,10 @@ function describeGroups(
   // The variants of an SDK share one transport.
   describe('routing', define(ROUTING_SCENARIOS, { tested: variants.slice(0, 1) }))
   // These two groups mostly wait for elections and leases, so they overlap.
-  describe.concurrent('failover', define(FAILOVER_SCENARIOS))
+  describe.concurrent(
+    'failover',
+    define(FAILOVER_SCENARIOS, { tested: sized(variants.slice(0, 1), variants) }),
+  )
   describe.concurrent(
     'locks, workers and retries',
     define(

@@ -16,6 +16,7 @@ import {
   type SeenRecord,
   type Writer,
 } from '../../../test/support/fixtures/compaction.ts'
+import { IS_FULL_SIZE } from '../../../test/support/runtime/test-size.ts'
 import { settled } from '../../../test/support/runtime/wait.ts'
 import type { DiskFault, DiskOperationKind } from '../files/memory-file-system.ts'
 import { StorageError } from '../files/storage-error.ts'
@@ -97,8 +98,12 @@ describe('compaction with a fault injected into each disk operation', () => {
         }
         const kinds = await attempt(Number.POSITIVE_INFINITY)
         expect(kinds.length).toBeGreaterThan(20)
+        // A short run fails each operation with `io` once, and alternates between the stop modes.
+        const isSelected = (index: number) => IS_FULL_SIZE || index % 2 === (stopMode === 'crash' ? 0 : 1)
         for (const [faultIndex, kind] of kinds.entries())
-          if (AFFECTED_OPERATION[fault] === null || AFFECTED_OPERATION[fault] === kind)
+          if (
+            AFFECTED_OPERATION[fault] === null ? isSelected(faultIndex) : AFFECTED_OPERATION[fault] === kind
+          )
             expect((await attempt(faultIndex))[faultIndex]).toBe(kind)
       })
     }

@@ -1,3 +1,4 @@
 import { harnessTests } from '../../harness/harness-tests.ts'
+import { sized } from '../../support/runtime/test-size.ts'
 
-harnessTests('sessions --runs 15')
+harnessTests(`sessions --runs ${sized(4, 15)}`)

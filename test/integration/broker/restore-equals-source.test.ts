@@ -17,6 +17,7 @@ import type { WireClient } from '../../support/clients/wire-client.ts'
 import { seededRandom } from '../../support/data/seeded-random.ts'
 import { MemoryBackups } from '../../support/fixtures/memory-backups.ts'
 import { MemoryStandby, restoredLogs } from '../../support/fixtures/memory-standby.ts'
+import { sized } from '../../support/runtime/test-size.ts'
 import { advanceUntilSettled } from '../../support/runtime/wait.ts'
 
 const SEED = Number(process.env['MILLRACE_SEED'] ?? 1)
@@ -151,7 +152,7 @@ async function storedText({ store }: MemoryBackups, { packs }: BackupManifest): 
   ).join()
 }
 
-it.each(Array.from({ length: RUNS }, (_, run) => SEED * RUNS + run))(
+it.each(Array.from({ length: sized(1, RUNS) }, (_, run) => SEED * RUNS + run))(
   'each incremental backup, its restore and a promoted standby have exactly what the cluster had (seed %i)',
   async (seed) => {
     const environment = new ManualEnvironment()

@@ -2,6 +2,7 @@ import { describe, expect, test } from 'vitest'
 import { Reader } from '../../../src/protocol/reader.ts'
 import type { AnyField, Fields } from '../../../src/protocol/schema.ts'
 import { capturedLines } from '../../support/data/captured-file-reader.ts'
+import { sized } from '../../support/runtime/test-size.ts'
 import type { Codec, Values } from './message-codec-helpers.ts'
 import { CODEC_OF, CODECS, decodes, encode, fieldsAt, isNullable } from './message-codec-helpers.ts'
 
@@ -122,7 +123,7 @@ describe("messages encoded by Kafka's Java classes", () => {
   test('decodes or cleanly rejects a message with any bit flipped', () => {
     for (const golden of GOLDEN) {
       const bytes = Buffer.from(golden.bytes)
-      for (let bit = 0; bit < bytes.length * 8; bit++) {
+      for (let bit = 0; bit < bytes.length * 8; bit += sized(7, 1)) {
         bytes[bit >> 3]! ^= 1 << (bit & 7)
         readable(golden, bytes)
         bytes[bit >> 3]! ^= 1 << (bit & 7)

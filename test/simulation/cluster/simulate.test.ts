@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { harnessTests } from '../../harness/harness-tests.ts'
+import { sized } from '../../support/runtime/test-size.ts'
 import { scenarioOf } from './scenario.ts'
 import { simulate } from './simulate.ts'
 
@@ -42,7 +43,7 @@ describe('cluster simulation', () => {
 })
 
 harnessTests(
-  'cluster --runs 2',
+  `cluster --runs ${sized(1, 2)}`,
   'cluster --brokers 3 --hosts none --workloads consumer-group,share-group,dead-letters',
-  'cluster --brokers 3 --hosts jobs --workloads none',
+  ...sized([], ['cluster --brokers 3 --hosts jobs --workloads none']),
 )

@@ -1,5 +1,6 @@
 import { expect, it } from 'vitest'
 import { harnessTests } from '../../harness/harness-tests.ts'
+import { sized } from '../../support/runtime/test-size.ts'
 import { checkSchedules } from './cron-oracle.ts'
 
 const SEED = Number(process.env['MILLRACE_SEED'] ?? 1)
@@ -26,4 +27,4 @@ it.each([
   expect(runs).toBeGreaterThan(100)
 })
 
-harnessTests('schedules --years 1 --zones Lord_Howe --patterns 4')
+harnessTests(`schedules --years 1 --zones Lord_Howe --patterns ${sized(1, 4)}`)

@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import type { OutboundResponse } from '../../../src/base/http-sender.ts'
 import type { WebhookDefinition } from '../../../src/extensions/webhooks/definition.ts'
+import { sized } from '../../support/runtime/test-size.ts'
 import { DeliveryFixture, FAILED, OK } from './fixture.ts'
 import { simulate } from './simulation.ts'
 
@@ -290,7 +291,7 @@ it('does not copy a record to the dead letter topic if it is too large for one d
 })
 
 it('delivers or dead-letters every record once and in order under random faults', async () => {
-  for (let seed = 1; seed <= 20; seed++)
+  for (let seed = 1; seed <= sized(6, 20); seed++)
     await expect(
       simulate(seed, 100),
       `npm run harness -- webhooks --runs 1 --seed ${seed}`,

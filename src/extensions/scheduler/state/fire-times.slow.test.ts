@@ -1,6 +1,7 @@
 import { expect, it } from 'vitest'
 import { seededRandom } from '../../../../test/support/data/seeded-random.ts'
 import { SchedulerFixture } from '../../../../test/support/fixtures/scheduler-fixture.ts'
+import { sized } from '../../../../test/support/runtime/test-size.ts'
 import type { MisfireSettings } from '../definition.ts'
 import { MISFIRE_THRESHOLD_MS } from './schedules/misfire-resolver.ts'
 
@@ -80,7 +81,7 @@ it.each<MisfireSettings>([
   { policy: 'skip' },
   { policy: 'window', window_ms: 30 * MINUTE, max: 10 },
 ])('run times match the model under downtime, small clock steps and pattern changes: %j', (misfire) => {
-  for (let seed = 0; seed < 100; seed++) {
+  for (let seed = 0; seed < sized(20, 100); seed++) {
     const random = seededRandom(seed)
     const fixture = new SchedulerFixture(NOON)
     const model = new ScheduleModel(misfire)
@@ -110,7 +111,7 @@ it.each<MisfireSettings>([
 it.each<MisfireSettings>([{ policy: 'fire_once' }, { policy: 'fire_all', max: 7 }, { policy: 'skip' }])(
   'a schedule continues after the clock is set back and never repeats a run ID: %j',
   (misfire) => {
-    for (let seed = 0; seed < 100; seed++) {
+    for (let seed = 0; seed < sized(20, 100); seed++) {
       const random = seededRandom(seed)
       const fixture = new SchedulerFixture(NOON)
       const model = new ScheduleModel(misfire)

@@ -3,6 +3,7 @@ import { expectCheckpointEquivalence } from '../../../../test/support/checkers/c
 import fc from '../../../../test/support/data/seeded-fast-check.ts'
 import { fakeServiceContext } from '../../../../test/support/fakes/service-context.ts'
 import { limitedMemory } from '../../../../test/support/fakes/service-memory-budget.ts'
+import { sized } from '../../../../test/support/runtime/test-size.ts'
 import type { Uuid } from '../../../base/uuid.ts'
 import type { PartitionMemory } from '../../../state-machine/service/memory-budget.ts'
 import { partitionKey } from '../../../state-machine/service/outbox/outbox.ts'
@@ -357,6 +358,6 @@ it('restores the same webhooks from a checkpoint taken at any point', () => {
         observe,
       )
     }),
-    { numRuns: 1_000 },
+    { numRuns: sized(250, 1_000) },
   )
 })

@@ -7,6 +7,7 @@ import { HttpRoutes } from '../../../../src/gateway/http/http-routes.ts'
 import { Profiler } from '../../../../src/gateway/http/profiler.ts'
 import { OPERATIONS } from '../../../../src/model/security/access-control.ts'
 import { loadEndpoints } from '../../../../src/state-machine/service/define-service.ts'
+import { IS_FULL_SIZE } from '../../../support/runtime/test-size.ts'
 import type { Acl, Identity, Permission } from './access-model.ts'
 import { EndpointFixture } from './endpoint-fixture.ts'
 import { EXPECTATIONS, type Expectation } from './expected-permissions.ts'
@@ -63,12 +64,15 @@ function* plans(): Generator<Plan> {
   const restricted = EXPECTATIONS.filter(({ needs, lists }) => needs.length > 0 || lists !== undefined)
   for (const permission of [NAME, OTHER_NAME].flatMap(singlePermissions)) {
     const permissions = [permission]
-    yield { grant: 'user', permissions, expectations: restricted }
+    const [operation, type, name] = permission.split(' ')
     // Roles and scopes are tried on the endpoints of the permission's resource type.
-    const type = ` ${permission.split(' ')[1]}`
     const expectations = restricted.filter(({ needs, alternative, lists }) =>
-      `${[needs, alternative, lists?.permission]}`.includes(type),
+      `${[needs, alternative, lists?.permission]}`.includes(` ${type}`),
     )
+    // `all` includes each operation, so a short run tries only `all` on other types and on the other name.
+    const isExhaustive = IS_FULL_SIZE || operation === 'all'
+    if (!isExhaustive && name === OTHER_NAME) continue
+    yield { grant: 'user', permissions, expectations: isExhaustive ? restricted : expectations }
     if (expectations.length > 0)
       for (const grant of ['role', 'scoped key'] as const) yield { grant, permissions, expectations }
   }

@@ -1,6 +1,7 @@
 import { expect, it } from 'vitest'
 import { harnessTests } from '../../../harness/harness-tests.ts'
 import { testDirectory } from '../../../support/runtime/test-directory.ts'
+import { sized } from '../../../support/runtime/test-size.ts'
 import { runCounterRounds } from './crash-runner.ts'
 
 /**
@@ -16,4 +17,4 @@ it('applies every counter increment exactly once under kill -9', async () => {
   expect(report.completed).toBeGreaterThan(0)
 }, 120_000)
 
-harnessTests('crash --workload counters --brokers 3 --runs 2 --seed 12')
+harnessTests(`crash --workload counters --brokers 3 --runs ${sized(1, 2)} --seed 12`)

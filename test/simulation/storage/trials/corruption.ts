@@ -5,11 +5,14 @@ import { MemoryFileSystem as Disk } from '../../../../src/storage/files/memory-f
 import { StorageError } from '../../../../src/storage/files/storage-error.ts'
 import { LogScrubber } from '../../../../src/storage/recovery/log-scrubber.ts'
 import { startTerm } from '../../../support/fixtures/storage.ts'
+import { sized } from '../../../support/runtime/test-size.ts'
 import { type Trial, variation } from './fault-scenario.ts'
 import { LogModel } from './log-model.ts'
 
 const RECORDS = 60
 const POSITIONS_PER_FILE = 12
+/** Coprime with the number of cases per batch and of kinds, so that a short run has some of each. */
+const CASE_STEP = sized(4, 1)
 
 type Corruption = 'bit' | 'zeros' | 'cut' | 'gone'
 
@@ -145,7 +148,7 @@ async function corruptionCases(
       else cases.push(...randomCases(path, bytes, random))
     }
   }
-  return cases
+  return cases.filter(([, , kind], index) => kind === 'gone' || index % CASE_STEP === 0)
 }
 
 function randomCases(path: string, bytes: Buffer, random: () => number): [string, number, Corruption][] {

@@ -1,4 +1,5 @@
 import { ManualEnvironment } from '../../../../src/base/environment.ts'
+import { sized } from '../../../support/runtime/test-size.ts'
 // Preload the module that a broker imports lazily to host services. Loading takes real time, during which the
 // simulated clock would run ahead.
 import '../../../../src/broker/service-host/hosted-services.ts'
@@ -10,7 +11,7 @@ import { advanceUntilSettled, until } from '../../../support/runtime/wait.ts'
 import { failOnUncaught, variation } from './fault-scenario.ts'
 
 /** The number of operations to fail, one per run, for each fault and failure mode. */
-const SAMPLE_COUNT = 8
+const SAMPLE_COUNT = sized(3, 8)
 const FAULTS: readonly DiskFault[] = ['io', 'no-space', 'short']
 const FAILURE_MODES = ['crash', 'kill'] as const
 

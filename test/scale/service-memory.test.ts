@@ -1,3 +1,0 @@
-import { harnessTests } from '../harness/harness-tests.ts'
-
-harnessTests('scale-memory')
