@@ -13,11 +13,11 @@ beforeAll(async () => {
   const { child, match } = await startChild(process.execPath, program('3', '--port', '0'), ready)
   cluster = child
   port = match[1]!
-}, 60_000)
+})
 
 afterAll(async () => {
   await cluster.kill('SIGTERM')
-}, 30_000)
+})
 
 it('serves HTTP on every broker and shares rate limits between them', async () => {
   const [, ...addresses] = await cluster.waitFor('stdout', /HTTP +(\S+),(\S+),(\S+)\n/)
@@ -44,4 +44,4 @@ it('kills, pauses, partitions and restores brokers from the prompt and from anot
   expect(await runFromShell('pause')).toMatchObject({ code: 2 })
   for (const line of ['resume 3', 'reconnect', 'restart 2']) cluster.writeLine(line)
   await cluster.waitFor('stdout', /broker 3 has resumed\nno network partitions\nbroker 2 is ready/)
-}, 60_000)
+})

@@ -92,7 +92,7 @@ beforeAll(async () => {
     const response = await api.call(method, `/v1/${path}`, body)
     expect(response.status, `${path}: ${JSON.stringify(response.body)}`).toBeLessThan(300)
   }
-}, 120_000)
+})
 afterAll(() => api.stop())
 
 async function expectLoaded({ page }: ConsolePage): Promise<void> {

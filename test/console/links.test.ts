@@ -47,7 +47,7 @@ test('pauses, promotes, fails over and removes links, and shows an unknown lag a
   await restarted.audit('link')
   await restarted.act('Fail over', { 'Type west to confirm': 'west' })
   await restarted.see('No mirror topics')
-}, 120_000)
+})
 
 test('shows on every page that the cluster is fenced', async () => {
   await createClient(broker.httpUrl).PUT('/v1/cluster/fence', { body: { reason: `drill ${MARKUP}` } })

@@ -235,4 +235,4 @@ test('a session is valid on three brokers, survives a killed broker, and ends on
   await ui.click('Sign out')
   await ui.see('User name')
   await expect.poll(statuses).toEqual([401, 401])
-}, 120_000)
+})

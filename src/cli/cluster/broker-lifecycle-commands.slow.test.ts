@@ -30,7 +30,7 @@ beforeAll(async () => {
   ;({ follower } = await startWithFollower(addBroker))
   await cli('topic create t --partitions 12 --replication-factor 2')
   await cli('cluster health --brokers 3 --wait 20s')
-}, 30_000)
+})
 afterAll(() => Promise.all(brokers.map((broker) => broker.stop())))
 
 it('broker maintenance is idempotent and moves leadership away until disabled', async () => {

@@ -17,7 +17,7 @@ beforeAll(async () => {
   for (const _ of [2, 3])
     brokers.push(await MemoryBroker.start({ ...settings, 'peer.join': `127.0.0.1:${first.peerPort}` }))
   await cli('cluster health --wait 20s')
-}, 30_000)
+})
 afterAll(() => Promise.all(brokers.map((broker) => broker.stop())))
 
 it('partition move puts the replicas of a partition on the named brokers', async () => {

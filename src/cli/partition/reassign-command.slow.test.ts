@@ -24,7 +24,7 @@ beforeAll(async () => {
   await cli('cluster health --wait 20s')
   await cli('topic create t --partitions 2 --replication-factor 1')
   await cli('partition move t --to 1 --wait 20s')
-}, 30_000)
+})
 afterAll(() => Promise.all(brokers.map((broker) => broker.stop())))
 
 it('partition reassign reads and writes the file format of kafka-reassign-partitions.sh', async () => {

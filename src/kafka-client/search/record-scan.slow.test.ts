@@ -175,7 +175,7 @@ it('pages both ways from any cursor without gaps or duplicates, whatever the bud
       expectAll([...recordsOf(earlier).reverse(), ...recordsOf(after)])
     }),
   )
-}, 60_000)
+})
 
 it('merges partitions by time, and backward in exactly the reverse order', async () => {
   await fc.assert(
@@ -190,7 +190,7 @@ it('merges partitions by time, and backward in exactly the reverse order', async
       expect(await read('backward')).toEqual(forward.toReversed())
     }),
   )
-}, 60_000)
+})
 
 it('fills a page although a quota empties some fetches', async () => {
   await fc.assert(

@@ -39,7 +39,7 @@ test('sums the rates of all brokers without its own reads, and names a broker th
   )
   await api.brokers.pop()!.stop()
   expect(await rates()).toMatchObject({ brokers: [{ broker: 1 }, { broker: 2 }], unreachable_brokers: [3] })
-}, 60_000)
+})
 
 test('filters and pages the clients of all brokers', async () => {
   const api = await start()
@@ -60,4 +60,4 @@ test('filters and pages the clients of all brokers', async () => {
   // The bootstrap connection is the fourth.
   expect(brokers).toEqual([1, 1, 2, 3])
   expect((await api.call('GET', '/v1/cluster/clients?cursor=x')).status).toBe(400)
-}, 60_000)
+})

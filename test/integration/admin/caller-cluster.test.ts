@@ -77,7 +77,7 @@ describe('three secured brokers', { timeout: 60_000 }, () => {
     })
     const rule = { principal: 'User:alice', operation: 'delete', type: 'topic', name: 'mine', host: HOST }
     await setup.api.call('POST', '/v1/access/rules', { rules: [rule] })
-  }, 60_000)
+  })
   afterAll(() => setup.api.stop())
 
   test.each([1, 3])("broker %i applies the caller's ACLs, address and key scope", async (nodeId) => {
@@ -208,7 +208,7 @@ test("an API key's scope applies without an authorizer", async () => {
     expect(await mayDelete(cluster, nodeId, 'mine')).toBe(true)
     expect(await mayDelete(cluster, nodeId, 'other')).toBe(false)
   }
-}, 60_000)
+})
 
 test('an open HTTP listener does not bypass the authentication of the Kafka listeners', async () => {
   const { api } = await start({

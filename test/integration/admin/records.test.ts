@@ -226,7 +226,7 @@ describe('record search', () => {
     await expect
       .poll(() => search('t', '', three), WAIT)
       .toMatchObject({ records: [{}, {}], unavailable_partitions: [expect.any(Number)] })
-  }, 60_000)
+  })
 })
 
 describe('dead letters', () => {

@@ -57,7 +57,7 @@ test('an offset reset is audited although one of its topics is denied', async ()
   await expect
     .poll(() => read('/v1/audit-events?user=bob&event=change'), WAIT)
     .toMatchObject({ events: [{ summary: 'ResetOffsets mine' }] })
-}, 30_000)
+})
 
 test('a name that exceeds a Kafka string only in UTF-8 is a bad request, which clients do not retry', async () => {
   const quota = { entity: { user: '😀'.repeat(10_000) }, values: { producer_byte_rate: 1 } }

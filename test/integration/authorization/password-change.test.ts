@@ -141,7 +141,7 @@ beforeAll(async () => {
   admin = await api.kafka()
   const redis = api.redis()
   await vi.waitFor(() => redis.set('ready', 1), WAIT)
-}, 30_000)
+})
 afterAll(() => api.stop())
 
 it.each(Object.entries(CHANGES))('%s ends every session on every broker', async (user, change) => {

@@ -24,7 +24,7 @@ beforeAll(async () => {
   )
   await api.call('POST', '/v1/access/rules', { rules })
   for (const redis of connectToEach('alice')) await vi.waitFor(() => redis.set('write', 1), WAIT)
-}, 30_000)
+})
 afterAll(() => api.stop())
 
 /** One of the brokers leads the keyspace, and the other forwards commands to it. */

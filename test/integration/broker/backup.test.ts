@@ -29,7 +29,7 @@ beforeAll(async () => {
   while (brokers.length < 3)
     brokers.push(await MemoryBroker.start({ ...settings, 'peer.join': `127.0.0.1:${first.peerPort}` }))
   clients = await Promise.all(brokers.map((broker) => broker.connect()))
-}, 20_000)
+})
 afterAll(() => Promise.all(brokers.map((broker) => broker.stop())))
 
 /**
@@ -114,7 +114,7 @@ it('backs up a running three-broker cluster and restores it to a single broker',
   client.close()
   await Promise.all(others.map((other) => other.stop()))
   await copy.close()
-}, 60_000)
+})
 
 it('backup schedule survives a broker outage and reports the age of the last backup', async () => {
   const http = `127.0.0.1:${(await freePorts(1))[0]}`
@@ -135,7 +135,7 @@ it('backup schedule survives a broker outage and reports the age of the last bac
   expect(await running).toBe(0)
   expect(readFileSync(metrics, 'utf8')).toMatch(/^millrace_backup_last_timestamp_seconds 1\d{9}\.?\d*$/m)
   await broker.stop()
-}, 60_000)
+})
 
 it('backup verify fails for a repository without backups', async () => {
   const repository = `${testDirectory()}/not-mounted`
@@ -159,7 +159,7 @@ it('backup schedule exits immediately on a permanent error', async () => {
     notes: [expect.stringContaining('use a separate repository for each cluster')],
   })
   await other.stop()
-}, 30_000)
+})
 
 it('backup list fails for a missing directory, but not for an empty one', async () => {
   const empty = testDirectory()
@@ -203,7 +203,7 @@ it('a user can create backups only with the ACLs listed in docs/operations/backu
   await admin(`backup restore ${files}/place --data ${files}/data`)
   await expect(EmbeddedBroker.start({ dataDirectory: `${files}/data` })).rejects.toThrow('is secured')
   await broker.stop()
-}, 60_000)
+})
 
 it('a leaderless partition fails the backup unless --partial is passed', async () => {
   const { all, lostPartition } = await startUnreplicatedCluster()
@@ -247,4 +247,4 @@ it('a leaderless partition fails the backup unless --partial is passed', async (
   expect((await read(2)).records!.includes('new')).toBe(true)
   client.close()
   await copy.close()
-}, 90_000)
+})

@@ -32,4 +32,4 @@ test('/health/caught-up succeeds only when every local partition has a leader', 
     }),
   )
   while ((await checkCaughtUp()).status !== 200) await cluster.pass(100)
-}, 30_000)
+})

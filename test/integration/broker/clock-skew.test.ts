@@ -24,7 +24,7 @@ beforeAll(async () => {
     'offsets.topic.num.partitions': '1',
   }
   cluster = await MemoryCluster.start(settings, 3, [delayedService])
-}, 20_000)
+})
 afterEach(() => {
   for (const { system: systemClock } of cluster.members) systemClock.skewMs = 0
   return cluster.pass(CHECKED_MS)
@@ -62,7 +62,7 @@ it('delivers a delayed record on time, whichever clock is ahead', async () => {
   }
   expect(await recordCount('orders')).toBe(0)
   while ((await recordCount('orders')) === 0) await cluster.pass(500)
-}, 20_000)
+})
 
 it('keeps committed offsets if most clocks are ahead', async () => {
   await cluster.createTopic('read')
@@ -90,7 +90,7 @@ it('keeps committed offsets if most clocks are ahead', async () => {
   }
   const { topics } = await cluster.done(coordinator.client.call('OffsetFetch', 5, request))
   expect(topics[0]!.partitions[0]!.committedOffset).toBe(7)
-}, 20_000)
+})
 
 async function createTable(name: string, overrides = {}) {
   const configs = { 'cleanup.policy': 'compact', 'segment.ms': '1', 'min.cleanable.dirty.ratio': '0' }
@@ -114,7 +114,7 @@ it('keeps tombstones if most clocks are ahead', async () => {
   await cluster.pass(CHECKED_MS)
   for (const value of ['2', '3']) await put('other', Buffer.from(value))
   expect(await read()).toEqual(['deleted=null', 'other=2', 'other=3'])
-}, 20_000)
+})
 
 it('sets the delete horizon of a tombstone only when the clock is trusted', async () => {
   const { leader, put, read } = await createTable('brief', { 'delete.retention.ms': '0' })
@@ -126,7 +126,7 @@ it('sets the delete horizon of a tombstone only when the clock is trusted', asyn
   expect(await read()).toContain('deleted=null')
   await put('other', Buffer.from('3'))
   expect(await read()).not.toContain('deleted=null')
-}, 20_000)
+})
 
 it('deletes no records when a broker starts with a clock that is ahead, and reports the clock', async () => {
   await cluster.createTopic('kept')
@@ -145,7 +145,7 @@ it('deletes no records when a broker starts with a clock that is ahead, and repo
   const { topics } = await cluster.done(client.call('ListOffsets', 7, request))
   expect(topics[0]!.partitions).toMatchObject([{ errorCode: 0, offset: 0 }])
   expect(skewed.lines.join('\n')).toMatch(/clock problem.*259\d{4} s ahead of the cluster time/)
-}, 20_000)
+})
 
 function otherThan(member: Member): Member {
   return cluster.members.find((other) => other !== member)!

@@ -17,4 +17,4 @@ it('three brokers with the same peer.initial.brokers form one cluster that survi
   const [clusterId] = clusterIds()
   await Promise.all(brokers.map((broker) => broker.restartInPlace()))
   expect([...clusterIds()]).toEqual([clusterId])
-}, 30_000)
+})

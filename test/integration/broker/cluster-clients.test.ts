@@ -31,7 +31,7 @@ beforeAll(async () => {
     brokers.push(broker)
   }
   for (const broker of brokers) clients.push(await broker.connect())
-}, 20_000)
+})
 
 afterAll(async () => {
   await Promise.all(brokers.map((broker) => broker.stop()))
@@ -142,7 +142,7 @@ describe('clients of a three-broker cluster', () => {
         Promise.all(clients.map(async (other) => (await partitionOf(other, name)).leaderId))
       await expect.poll(leaders).toEqual([preferred, preferred, preferred])
     }
-  }, 20_000)
+  })
 
   it('C17: get the current leader with errors caused by stale metadata', async () => {
     const topic = await createTopicOn(2, 1)

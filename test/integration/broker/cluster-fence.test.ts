@@ -197,7 +197,7 @@ describe('one broker with all services', () => {
     await http('PUT /v1/limits/api', { limit: 100, window: '1s' })
     await http('PUT /v1/schedules/tick', { pattern: '* * * * *', target: { topic: 'ticks' } })
     await http('PUT /v1/webhooks/failing', { url: 'https://shop.example/', topics: ['orders'] })
-  }, 120_000)
+  })
   afterAll(() => done(broker.stop()))
 
   it('has a write of every service', () => {
@@ -233,7 +233,7 @@ describe('one broker with all services', () => {
     await pass(MINUTE_MS)
     for (const [index, count] of (await activity()).entries()) expect(count).toBeGreaterThan(before[index]!)
     expect(await unexpected(null)).toEqual([])
-  }, 120_000)
+  })
 
   it('lets a producer retry a stored batch and abort its transaction, but not continue or commit it', async () => {
     const client = new TransactionalClient(wire, 'open')
@@ -292,7 +292,7 @@ it('lets users sign in and audits the fence, but rejects new ACLs and API keys',
     )
   const audited = async () => JSON.stringify((await api.call('GET', '/v1/audit-events')).body)
   await expect.poll(audited, { timeout: 20_000 }).toMatch(/fenceCluster[^}]*a drill/)
-}, 60_000)
+})
 
 it('stops the links of a fenced cluster, and lets other clusters mirror it', async () => {
   const [source, target] = [await MemoryBroker.start(HTTP), await MemoryBroker.start(HTTP)]
@@ -310,7 +310,7 @@ it('stops the links of a fenced cluster, and lets other clusters mirror it', asy
   await request(source, FENCE, REASON)
   await request(target, UNFENCE)
   expect(await mirroredEnd(1, 20_000)).toBe(2)
-}, 60_000)
+})
 
 it('does not acknowledge the records of a share group', async () => {
   const group = await ShareStateFixture.start(1, HTTP)
@@ -408,4 +408,4 @@ it('succeeds in a cluster only when every broker has confirmed it and has commit
   expect(await writeEverywhere()).toEqual(['POLICY_VIOLATION'])
   expect((await http(2, UNFENCE)).status).toBe(200)
   expect(await writeEverywhere()).toEqual(['NONE'])
-}, 120_000)
+})

@@ -27,7 +27,7 @@ beforeAll(async () => {
   brokers.push(await MemoryBroker.start({ ...SETTINGS, 'peer.join': `127.0.0.1:${brokers[0]!.peerPort}` }))
   admin = await connectAs(brokers[0]!.port, 'admin')
   expect(await createTopics(admin, ['orders'], {}, { partitions: 2, replicationFactor: 1 })).toBe(0)
-}, 20_000)
+})
 afterAll(() => Promise.all(brokers.map((broker) => broker.stop())))
 
 function post(user: string, path: string, body: object = {}): Promise<Response> {

@@ -22,7 +22,7 @@ beforeAll(async () => {
   while (brokers.length < 3) brokers.push(await start({ 'peer.join': `127.0.0.1:${first.peerPort}` }))
   clients = await Promise.all(brokers.map((broker) => broker.connect()))
   expect(await createTopics(clients[0]!, ['chain'], {}, { partitions: 3, replicationFactor: 3 })).toBe(0)
-}, 20_000)
+})
 afterAll(() => Promise.all(brokers.map((broker) => broker.stop())))
 
 async function takeSnapshot(broker = brokers[0]!): Promise<Snapshot> {
@@ -80,7 +80,7 @@ describe('a cluster snapshot', () => {
     expect(await fetchErrors()).not.toContain(ERROR_CODES.OFFSET_OUT_OF_RANGE)
     await send('DELETE', 'backups/holds/slow')
     await expect.poll(fetchErrors).toContain(ERROR_CODES.OFFSET_OUT_OF_RANGE)
-  }, 30_000)
+  })
 
   it('is causally consistent across partitions during concurrent writes', async () => {
     let isFinished = false

@@ -20,7 +20,7 @@ beforeAll(async () => {
   })
   producer = kafka.producer({ createPartitioner: Partitioners.DefaultPartitioner, idempotent: true })
   await producer.connect()
-}, 20_000)
+})
 
 afterAll(async () => {
   await producer.disconnect()
@@ -109,5 +109,5 @@ describe('a three-broker cluster', () => {
       await send()
     }
     expect(await consumeValues(topic, sent.length)).toEqual(sent.sort())
-  }, 60_000)
+  })
 })

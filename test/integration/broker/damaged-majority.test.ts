@@ -19,7 +19,7 @@ beforeEach(async () => {
   await cluster.done(createTopics(cluster.clientOf(1), ['t'], {}, { replicationFactor: 3 }))
   for (let count = 0; count < 8; count++) leader = await cluster.write(1, 't')
   await cluster.pass(200)
-}, 30_000)
+})
 afterEach(() => cluster.stop(...cluster.running.keys()))
 
 /** Corrupts the header of a batch, given by its index in the file. */
@@ -48,7 +48,7 @@ test('replicas that are all corrupt at different batches repair each other', asy
   for (const id of BROKERS) await cluster.eventually(async () => (await countAt(id)) === 8)
   await cluster.write(1, 't')
   for (const [index, file] of files(PATH).entries()) expect(file).toContain(before[index])
-}, 30_000)
+})
 
 test('if the same batch is corrupt on every replica, the other records stay on disk', async () => {
   await cluster.stop(...BROKERS)
@@ -57,7 +57,7 @@ test('if the same batch is corrupt on every replica, the other records stay on d
   await start(...BROKERS)
   await cluster.pass(4000)
   expect(files(PATH)).toEqual(before)
-}, 30_000)
+})
 
 test('a corrupt metadata log stays on disk until the metadata quorum has a leader', async () => {
   const path = `/data/${METADATA_TOPIC}-0/${FIRST_SEGMENT}`
@@ -70,7 +70,7 @@ test('a corrupt metadata log stays on disk until the metadata quorum has a leade
   await start(1, 3)
   await cluster.done(started)
   await cluster.listsRunning(2)
-}, 30_000)
+})
 
 test.each([
   ['header', MAGIC_POSITION],
@@ -103,4 +103,4 @@ test('a follower that finds a corrupt batch during a truncation keeps running an
   for (const link of links) cluster.network.unblock(...link)
   await cluster.eventually(async () => cluster.failures.length > 0 || (await countAt(leader)) === 9)
   expect(cluster.failures).toEqual([])
-}, 30_000)
+})

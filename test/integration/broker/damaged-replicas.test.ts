@@ -98,5 +98,5 @@ describe('a replica whose log is damaged at startup', () => {
     await cluster.done(damaged!.broker.restartInPlace(async () => disk.unlink((await logFiles(disk))[0]!)))
     expect(damaged!.lines.some((line) => line.includes('corrupt'))).toBe(true)
     await waitUntilReplicated()
-  }, 30_000)
+  })
 })

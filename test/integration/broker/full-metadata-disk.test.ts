@@ -7,7 +7,7 @@ let cluster: NetworkedCluster
 beforeEach(async () => {
   cluster = new NetworkedCluster()
   await cluster.form('---', [1, 2, 3])
-}, 30_000)
+})
 afterEach(() => cluster.stop(...cluster.running.keys()))
 
 function fillDisk(id: number): void {
@@ -25,7 +25,7 @@ test('a broker that cannot store the metadata log deletes topics, also after a r
   await cluster.done(cluster.clientOf(1).call('DeleteTopics', 5, request))
   await cluster.pass(2000)
   expect(await cluster.disks.get(3)!.stat('/data/large-0')).toBeNull()
-}, 30_000)
+})
 
 test('retention continues while full disks keep the controller from committing', async () => {
   const client = cluster.clientOf(1)
@@ -46,4 +46,4 @@ test('retention continues while full disks keep the controller from committing',
   void createTopics(client, ['pending']).catch(() => {})
   await cluster.pass(4000)
   expect((await cluster.done(offsetAt(cluster.clientOf(3), 't', -2))).offset).toBe(1)
-}, 30_000)
+})

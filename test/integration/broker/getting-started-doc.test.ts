@@ -25,4 +25,4 @@ afterEach(() => broker.stop())
 it('the service and commands in docs/getting-started.md produce the output shown', async () => {
   const [receiverPort = 0] = await freePorts(1)
   await expectDocumentedOutput(PAGE, { port: broker.port, httpUrl: broker.httpUrl, receiverPort })
-}, 30_000)
+})

@@ -158,4 +158,4 @@ it('recognizes a retry on any broker, and after its leader has stopped', async (
   await api.brokers.pop()!.stop()
   expect(await post('events', 'one', KEYED, second)).toEqual(receipts)
   expect(await vi.waitFor(() => read('events', first))).toHaveLength(KEYED.length)
-}, 60_000)
+})

@@ -21,4 +21,4 @@ test('a broker shuts down cleanly while it discards a replica, and catches up af
   await cluster.done(cluster.start(id, id))
   await catchUp()
   await cluster.stop(1, 2, 3)
-}, 30_000)
+})

@@ -22,4 +22,4 @@ it('a delayed job does not hold back the log, and its payload survives a failove
   await expect.poll(async () => (await partition()).start_offset, { timeout: 10_000 }).toBeGreaterThan(50)
   await api.brokers[(await partition()).leader! - 1]!.stop()
   expect((await jobs.get('kept', id)).payload).toBe(PAYLOAD)
-}, 30_000)
+})

@@ -23,4 +23,4 @@ test('a partition accepts writes again within 200 ms after its leader shuts down
     await cluster.pass(SETTLE_MS)
   }
   await cluster.stop()
-}, 60_000)
+})

@@ -16,7 +16,7 @@ beforeEach(async () => {
   )
   ;[first, second, third] = cluster.members as [Member, Member, Member]
   while ((await currentVoters()).length < 3) await cluster.pass(100)
-}, 30_000)
+})
 afterEach(() => cluster.stop())
 
 async function currentVoters({ client } = first): Promise<number[]> {
@@ -36,14 +36,14 @@ test('two of three metadata voters that stop together are replaced and can be un
   }
   const created = createTopics(first.client, ['t'], {}, { replicationFactor: 3 })
   expect(await cluster.done(created)).toBe(0)
-}, 30_000)
+})
 
 test('a second voter that stops hands over its vote before it exits', async () => {
   await cluster.done(third.broker.stop())
   expect(await currentVoters()).toEqual([1, 2, 3])
   await cluster.done(second.broker.stop())
   expect(await currentVoters()).toEqual([1, 4, 5])
-}, 30_000)
+})
 
 test('the quorum survives if the controller is one of two voters that stop together', async () => {
   await cluster.done(Promise.all([first.broker.stop(), second.broker.stop()]))
@@ -52,4 +52,4 @@ test('the quorum survives if the controller is one of two voters that stop toget
   expect(voters.filter((id) => id > 2).length).toBeGreaterThan(1)
   const created = createTopics(client, ['t'], {}, { replicationFactor: 1 })
   expect(await cluster.done(created)).toBe(0)
-}, 30_000)
+})

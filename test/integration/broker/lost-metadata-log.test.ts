@@ -10,7 +10,7 @@ let cluster: NetworkedCluster
 beforeEach(async () => {
   cluster = new NetworkedCluster()
   await cluster.form('---', [1, 2, 3])
-}, 30_000)
+})
 afterEach(() => cluster.stop(...cluster.running.keys()))
 
 test('a member that lost the directory of its metadata log copies it again without --join', async () => {
@@ -20,7 +20,7 @@ test('a member that lost the directory of its metadata log copies it again witho
   await cluster.done(cluster.start(1, 1))
   await cluster.listsRunning(1)
   for (const index of [0, 1, 2]) await cluster.write(1, 'single', index)
-}, 30_000)
+})
 
 test('a member that also lost its journal does not create a second cluster with the same ID', async () => {
   await cluster.stop(1, 2, 3)
@@ -29,7 +29,7 @@ test('a member that also lost its journal does not create a second cluster with 
   for (const name of await disk.list('/data'))
     if (name.startsWith('raft.')) await disk.unlink(`/data/${name}`)
   await expect(cluster.done(cluster.start(1, 1))).rejects.toThrow('the journal file is missing')
-}, 30_000)
+})
 
 test('a broker that was killed during its first join resumes the join without --join', async () => {
   const disk = new MemoryFileSystem()
@@ -43,4 +43,4 @@ test('a broker that was killed during its first join resumes the join without --
   cluster.disks.set(4, disk.kill())
   await cluster.done(cluster.start(4, 4))
   expect(await cluster.done(cluster.voters(4))).toEqual([1, 2, 3])
-}, 30_000)
+})

@@ -26,10 +26,10 @@ test('a broker whose metadata log was imported can restart after it has left the
   await cluster.pass(1000)
   await cluster.done(cluster.start(1, 1))
   expect(await cluster.write(1, 't')).toBe(1)
-}, 30_000)
+})
 
 test('a single broker serves its partitions after losing both the journal and meta.properties', async () => {
   await loseFiles(/^raft|^meta\.properties$/)
   await cluster.done(cluster.start(1, 1))
   expect((await cluster.done(offsetAt(cluster.clientOf(1), 't', -1))).offset).toBe(1)
-}, 30_000)
+})

@@ -39,7 +39,7 @@ test('a broker without a link to the controller serves clients, also after a res
   }
   expect((await cluster.done(producer.end(true))).error).toBe('NONE')
   await cluster.eventually(async () => (await producer.state()) === 'CompleteCommit')
-}, 30_000)
+})
 
 test.each([
   ['controller', 1],
@@ -76,7 +76,7 @@ test('the cluster survives the loss of the rack whose brokers joined first', asy
   for (const host of ['h1', 'h2']) for (const other of ['h3', 'h4']) cluster.network.block(host, other)
   await cluster.pass(7000 + 2 * SESSION_MS)
   await cluster.createAndWrite(3, 'after', 1, 2)
-}, 30_000)
+})
 
 test('five brokers have five voters, and the last two keep a quorum when three stop one by one', async () => {
   cluster = new NetworkedCluster()
@@ -84,7 +84,7 @@ test('five brokers have five voters, and the last two keep a quorum when three s
   for (const id of [2, 3, 4]) await cluster.stop(id)
   await cluster.pass(2 * SESSION_MS)
   await cluster.createAndWrite(5, 'after', 1, 2)
-}, 30_000)
+})
 
 test('brokers find each other after their addresses change, and clients get the new addresses', async () => {
   cluster = new NetworkedCluster()
@@ -102,4 +102,4 @@ test('brokers find each other after their addresses change, and clients get the 
     await cluster.listsRunning(2)
     await cluster.write(1, 'orders')
   }
-}, 30_000)
+})

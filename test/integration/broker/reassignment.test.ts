@@ -69,7 +69,7 @@ test('a reassignment waits for an offline target broker while the partition stay
   await cluster.done(second.broker.restart())
   await waitForMove()
   await cluster.produce('t', 'after', others)
-}, 30_000)
+})
 
 test.each([
   ['before it starts', 0],
@@ -99,7 +99,7 @@ test('a broker deletes a replica that was reassigned while it was offline', asyn
   expect(await second.broker.fileSystem.stat('/data/t-0')).not.toBeNull()
   await cluster.done(second.broker.restart())
   expect(await second.broker.fileSystem.stat('/data/t-0')).toBeNull()
-}, 30_000)
+})
 
 test('reverting a just-completed reassignment loses no records acknowledged by the new replica', async () => {
   await move([1])
@@ -116,7 +116,7 @@ test('reverting a just-completed reassignment loses no records acknowledged by t
   expect(first.broker.fileSystem.peek(LOG).toString('latin1')).toContain('acknowledged')
   await cluster.produce('t', 'after', [first])
   expect(await second.broker.fileSystem.stat('/data/t-0')).toBeNull()
-}, 30_000)
+})
 
 test('reverting a reassignment during replication deletes the target replica', async () => {
   await move([1])
@@ -128,7 +128,7 @@ test('reverting a reassignment during replication deletes the target replica', a
   await move([1])
   await cluster.pass(3000)
   expect(await second.broker.fileSystem.stat('/data/t-0')).toBeNull()
-}, 30_000)
+})
 
 test('a reassignment can be cancelled through a broker with stale metadata', async () => {
   const { started: lagging, follower } = await startWithFollower(() => cluster.join())
@@ -139,7 +139,7 @@ test('a reassignment can be cancelled through a broker with stale metadata', asy
   await move(null, lagging)
   await cluster.pass(2000)
   expect(await isMoving()).toBe(false)
-}, 30_000)
+})
 
 test('decommissioning does not complete while the broker may be the only voter of a partition', async () => {
   await move([1])
@@ -149,7 +149,7 @@ test('decommissioning does not complete while the broker may be the only voter o
   await cluster.produce('t', 'acknowledged', [second])
   await move([1])
   expect(await cli('broker decommission 2 --wait 3s')).toMatchObject({ exitCode: 1 })
-}, 30_000)
+})
 
 test('a replica whose reassignment was cancelled too late takes over if the other replica loses its disk', async () => {
   const third = cluster.members[2]!
@@ -167,7 +167,7 @@ test('a replica whose reassignment was cancelled too late takes over if the othe
   const replacement = await cluster.replace(3)
   await cluster.pass(15_000)
   expect(replacement.broker.fileSystem.peek(LOG).toString('latin1')).toContain('acknowledged')
-}, 30_000)
+})
 
 test('cancelling a reassignment during joint consensus restores the original replicas', async () => {
   await move([1])
@@ -181,7 +181,7 @@ test('cancelling a reassignment during joint consensus restores the original rep
   await cluster.produce('t', 'after')
   await waitForMove()
   expect(jsonOf(await cli('partition describe t --json'))).toMatchObject([{ replicas: [1] }])
-}, 30_000)
+})
 
 test('a partition that was recovered as an empty log twice can be reassigned', async () => {
   await move([3])
@@ -205,7 +205,7 @@ test('a partition that was recovered as an empty log twice can be reassigned', a
   await move([1])
   await cluster.pass(10_000)
   expect(await isMoving()).toBe(false)
-}, 30_000)
+})
 
 test('a replica is deleted if its reassignment is reverted while it is being created', async () => {
   await move([1])
@@ -222,7 +222,7 @@ test('a replica is deleted if its reassignment is reverted while it is being cre
   proceed()
   await cluster.pass(1500)
   expect(await fileSystem.stat('/data/t-0')).toBeNull()
-}, 30_000)
+})
 
 test('a partition that quickly moves back to its previous broker is not reported as leaderless', async () => {
   for (const replicas of [[1], [2], [1]]) {

@@ -19,7 +19,7 @@ test('a removed broker that restarts does not stop the only remaining broker', a
   await unregister(2)
   await expect(cluster.done(cluster.start(2, 2))).rejects.toThrow('removed from the cluster')
   expect(cluster.failures).toEqual([])
-}, 30_000)
+})
 
 test.each(['running', 'offline'])(
   'a restarting broker does not claim the address of a broker that was removed while it was %s',

@@ -174,7 +174,7 @@ beforeAll(async () => {
   await issueAll()
   await replaceWith(await ofRestored.restore())
   await cluster.broker.stop()
-}, 120_000)
+})
 
 it.each([...issued, ['Cluster ID', clusterIds] as const])(
   'no restore reuses this identity: %s',

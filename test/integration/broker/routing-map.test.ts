@@ -39,7 +39,7 @@ test('names the leaders of used services, whose responses alone lack Millrace-Fo
     // The hash of '0' is 48, so the lock is in partition 0 of 4.
     expect(response.headers.has('millrace-forwarded')).toBe(id !== services['locks']![0])
   }
-}, 30_000)
+})
 
 test("a broker's own sync of rate limit rules does not mark a check as forwarded", async () => {
   cluster = await MemoryCluster.start({ 'http.listener': '127.0.0.1:0' }, 3, [rateLimiterService])
@@ -59,4 +59,4 @@ test("a broker's own sync of rate limit rules does not mark a check as forwarded
     await cluster.pass(2_000)
     expect((await check(key)).filter(({ headers }) => !headers.has('millrace-forwarded'))).toHaveLength(1)
   }
-}, 30_000)
+})

@@ -28,7 +28,7 @@ beforeEach(async () => {
   await cluster.write(3, 't')
   await cluster.eventually(async () => (await cluster.voters(1)).length === 3)
   follower.pause()
-}, 30_000)
+})
 afterEach(() => {
   follower.resume()
   return cluster.stop(...cluster.running.keys())
@@ -59,7 +59,7 @@ test('a leader with stale metadata does not undo a reassignment', async () => {
   for (const host of ['h2', 'h3']) cluster.network.block('h1', host)
   const { errorCode } = await cluster.done(produce(cluster.clientOf(3), 't', batchOf(['v'])))
   expect(errorName(errorCode)).toBe('NONE')
-}, 30_000)
+})
 
 test('a replica with stale metadata does not treat a replica on a new disk as lost and lead alone', async () => {
   await cluster.stop(2)
@@ -71,4 +71,4 @@ test('a replica with stale metadata does not treat a replica on a new disk as lo
   await cluster.pass(6000)
   const { errorCode } = await cluster.done(produce(cluster.clientOf(3), 't', batchOf(['v'])))
   expect(errorName(errorCode)).toBe('NOT_LEADER_OR_FOLLOWER')
-}, 30_000)
+})

@@ -41,7 +41,7 @@ test('a broker with a wiped disk rejoins under its node ID and votes only after 
   const other = cluster.members.find((member) => member !== leader && member !== replacement)!
   await cluster.done(other.broker.stop())
   await cluster.produce('t', 'after', [leader, replacement])
-}, 30_000)
+})
 
 test('R-1: a broker without its Raft journal fails to start, because it would treat each log as the only replica', async () => {
   cluster = await MemoryCluster.start()

@@ -150,7 +150,7 @@ let services: readonly BuiltInService[]
 beforeAll(async () => {
   services = await Promise.all(SERVICES.map(({ load }) => load()))
   for (const service of services) await service.load()
-}, 60_000)
+})
 
 /** Brokers with all services. Requests go to the first broker, whose clock is the wrong one. */
 class Cluster {

@@ -194,7 +194,7 @@ test('an embedded three-broker cluster keeps its records through a rolling resta
   } finally {
     await cluster.close()
   }
-}, 60_000)
+})
 
 test('a broker is standalone unless peer.listener is set', async () => {
   const standalone = await start()

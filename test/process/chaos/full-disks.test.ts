@@ -109,4 +109,4 @@ it('loses no records when all disks fill up, and recovers after a topic is delet
     for (const [offset, value] of acknowledged) expect(found.get(offset)).toBe(value)
   }
   for (const client of clients) client.close()
-}, 180_000)
+})

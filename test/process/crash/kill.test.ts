@@ -21,5 +21,5 @@ describe('kill -9 under load', () => {
     expect(report.violations).toEqual([])
     expect(report.acknowledged).toBeGreaterThan(0)
     expect(report.consumed).toBeGreaterThanOrEqual(report.acknowledged)
-  }, 120_000)
+  })
 })

@@ -20,7 +20,7 @@ beforeAll(async () => {
   attacker = new Redis(port!, '127.0.0.1', { retryStrategy: () => null })
   bystander = attacker.duplicate()
   await increment()
-}, 30_000)
+})
 afterAll(async () => {
   for (const redis of [attacker, bystander]) redis.disconnect()
   expect(await broker.stop()).toBe(0)
@@ -111,4 +111,4 @@ it('rejects a 100 MB argument without buffering it, and keeps the connection', a
     expect(await attacker.exists('large')).toBe(0)
   })
   expect((await peakMib()) - beforeMib).toBeLessThan(80)
-}, 30_000)
+})

@@ -15,7 +15,7 @@ describe('cluster simulation', () => {
     const [first, second] = [await simulate(scenario), await simulate(scenario)]
     expect(first.digest).toBe(second.digest)
     expect(first.acknowledged).toBeGreaterThan(0)
-  }, 60_000)
+  })
 
   it.each([
     [1, 'counters'] as const,
@@ -24,22 +24,18 @@ describe('cluster simulation', () => {
     [4, 'delayed'] as const,
     [4, 'schedules'] as const,
     [5, 'webhooks'] as const,
-  ])(
-    'preserves all invariants under broker failures (seed %i, with %s)',
-    async (seed, hosts) => {
-      expect(
-        (await simulate(scenarioOf(seed, { hosts, workloads: [], ...OPTIONS }))).acknowledged,
-      ).toBeGreaterThan(0)
-    },
-    60_000,
-  )
+  ])('preserves all invariants under broker failures (seed %i, with %s)', async (seed, hosts) => {
+    expect(
+      (await simulate(scenarioOf(seed, { hosts, workloads: [], ...OPTIONS }))).acknowledged,
+    ).toBeGreaterThan(0)
+  })
 
   it('preserves the guarantees of jobs under stale reports and log trimming', async () => {
     const { states } = await simulate(scenarioOf(6, { hosts: 'jobs', workloads: [], ...OPTIONS, minutes: 1 }))
     const names = ['completions', 'staleReports', 'deduplicated', 'deadLetters', 'logTrims']
     for (const name of [...names, 'dependents', 'snoozes', 'pauses', 'timeouts'])
       expect(states.counts.get(`jobs: ${name}`), name).toBeGreaterThan(0)
-  }, 60_000)
+  })
 })
 
 harnessTests(

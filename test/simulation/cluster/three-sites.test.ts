@@ -60,10 +60,10 @@ describe.each([
     const pauseMs = await timeWrite(0)
     expect(pauseMs).toBeGreaterThan(failoverMs[0]!)
     expect(pauseMs).toBeLessThan(failoverMs[1]! + DISCOVERY_MS)
-  }, 60_000)
+  })
 })
 
 it('three sites whose timeouts differ lose nothing with one site, and keep serving', async () => {
   const { states } = await simulate(threeSites({ delayMs: 30, options: [LONGEST, SHORTEST, {}] }))
   expect(states.counts.get('an outage is survived: rack-down')).toBe(1)
-}, 60_000)
+})

@@ -47,4 +47,4 @@ it('returns the same response to each repeated write to a service, and changes n
     prober.invalidate(kind, NAME)
   }
   expect([...untested]).toEqual([])
-}, 60_000)
+})

@@ -15,6 +15,6 @@ it('applies every counter increment exactly once under kill -9', async () => {
   const report = await runCounterRounds({ directory: testDirectory(), rounds: ROUNDS, seed: SEED })
   expect(report.violations).toEqual([])
   expect(report.completed).toBeGreaterThan(0)
-}, 120_000)
+})
 
 harnessTests(`crash --workload counters --brokers 3 --runs ${sized(1, 2)} --seed 12`)

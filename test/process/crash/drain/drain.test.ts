@@ -16,4 +16,4 @@ it('drains a broker under load without client errors', async () => {
   })
   expect(report.violations).toEqual([])
   expect(report.consumed).toBeGreaterThanOrEqual(report.acknowledged)
-}, 120_000)
+})

@@ -20,4 +20,4 @@ it('loses and duplicates no records during a rolling restart', async () => {
   expect(violations).toEqual([])
   expect(acknowledged).toBeGreaterThan(0)
   expect(consumed).toBeGreaterThanOrEqual(acknowledged)
-}, 240_000)
+})
