@@ -16,27 +16,34 @@ interface Examples {
   readonly language: 'js' | 'python' | 'java'
   /** Starts the application in examples/, from the repository root. */
   readonly application: Command
-  /** Returns the command that runs a code block. */
-  commandFor(code: string): Command
+  /** Returns the commands that run these code blocks. */
+  commandsFor(blocks: readonly string[]): readonly Command[] | Promise<readonly Command[]>
+}
+
+function exampleIn(guide: string, language: string): { code: string; output: string } {
+  const page = readFileSync(join(packageRoot, `docs/guides/${guide}.md`), 'utf8')
+  const [, output, rest] = /Each program prints `(.*?)`(.*)/s.exec(page)!
+  const block = rest!.split('```').find((text) => text.startsWith(`${language}\n`))!
+  return { code: block.slice(language.length), output: output! }
 }
 
 /** Defines tests that run one language's example application and its programs in the service guides. */
-export function describeExamples({ language, application, commandFor }: Examples): void {
+export function describeExamples({ language, application, commandsFor }: Examples): void {
   describe('examples', () => {
     let broker: HttpBroker
+    let commands: readonly Command[]
     const options = () => ({ directory: packageRoot, environment: { MILLRACE_URL: broker.url, PORT: '0' } })
 
     beforeAll(async () => {
+      commands = await commandsFor(GUIDES.map((guide) => exampleIn(guide, language).code))
       broker = await startHttpBroker()
       await broker.send('POST /v1/topics', { name: 'sales' })
     })
     afterAll(() => broker?.kill())
 
     it.each(GUIDES)('the program in docs/guides/%s.md prints the output shown', async (guide) => {
-      const page = readFileSync(join(packageRoot, `docs/guides/${guide}.md`), 'utf8')
-      const [, output, rest] = /Each program prints `(.*?)`(.*)/s.exec(page)!
-      const block = rest!.split('```').find((text) => text.startsWith(`${language}\n`))!
-      const [command, ...args] = commandFor(block.slice(language.length))
+      const { output } = exampleIn(guide, language)
+      const [command, ...args] = commands[GUIDES.indexOf(guide)]!
       expect(await run(command, args, options())).toMatchObject({ stdout: `${output}\n`, stderr: '' })
     })
 

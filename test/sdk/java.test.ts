@@ -29,8 +29,7 @@ describe.skipIf(java.missing)(`the Java SDK, with ${java.title}`, () => {
     main,
   ]
   /** The guides' programs run without OpenTelemetry, which is an optional dependency. */
-  const guideCommand = (file: string) =>
-    javaCommand(file, classPath.replace(/:[^:]*\/io\/opentelemetry\/[^:]*/g, ''))
+  const guideClassPath = () => classPath.replace(/:[^:]*\/io\/opentelemetry\/[^:]*/g, '')
 
   // `mvn install` also runs the SDK's own tests and checks.
   beforeAll(async () => {
@@ -55,7 +54,7 @@ describe.skipIf(java.missing)(`the Java SDK, with ${java.title}`, () => {
     const outputOf = async (source: string) => {
       const file = join(testDirectory(), 'Main.java')
       writeFileSync(file, source)
-      const [command, ...args] = guideCommand(file)
+      const [command, ...args] = javaCommand(file, guideClassPath())
       return (await run(command, args, { environment: { MILLRACE_URL: broker.url } })).stdout
     }
     expect(await outputOf(imports + program!.replace(/}\s*$/, `${method} }`))).toBe(
@@ -67,13 +66,17 @@ describe.skipIf(java.missing)(`the Java SDK, with ${java.title}`, () => {
   describeExamples({
     language: 'java',
     application: ['env', MAVEN_OPTIONS, 'mvn', '-q', '-B', '-f', 'examples/java', 'compile', 'exec:java'],
-    commandFor(code) {
-      const file = join(testDirectory(), 'Guide.java')
-      writeFileSync(
-        file,
-        code.replace(/^try .*/ms, 'class Guide { public static void main(String[] args) { $& } }'),
-      )
-      return guideCommand(file)
+    // One run of the compiler takes as long as each run of a source file would.
+    async commandsFor(blocks) {
+      const directory = testDirectory()
+      const files = blocks.map((code, index) => {
+        const file = join(directory, `Guide${index}.java`)
+        const main = `class Guide${index} { public static void main(String[] args) { $& } }`
+        writeFileSync(file, code.replace(/^try .*/ms, main))
+        return file
+      })
+      await run('javac', ['-cp', guideClassPath(), '-d', directory, ...files], BUILD_OPTIONS)
+      return blocks.map((_, index) => javaCommand(`Guide${index}`, `${directory}:${guideClassPath()}`))
     },
   })
   describeScenarios({ title: 'Java', driverCommand: () => javaCommand('Driver') })

@@ -5,7 +5,7 @@ import { describeScenarios } from './describe-scenarios.ts'
 describeExamples({
   language: 'js',
   application: [process.execPath, 'examples/javascript/app.js'],
-  commandFor: (code) => [process.execPath, '--input-type=module', '--eval', code],
+  commandsFor: (blocks) => blocks.map((code) => [process.execPath, '--input-type=module', '--eval', code]),
 })
 describeScenarios({
   title: 'JavaScript',

@@ -15,6 +15,8 @@ const VENV = join(packageRoot, 'dist/sdk-venv')
 const PYTHON = join(VENV, 'bin/python')
 const DRIVER = join(packageRoot, 'test/sdk/drivers/python.py')
 const IN_SDK = { directory: join(packageRoot, 'sdk/python'), timeoutMs: 240_000 }
+/** Loading the system's certificates takes 100 ms for each client, and no test needs them. */
+const LEAN_PYTHON = ['SSL_CERT_FILE=/dev/null', PYTHON] as const
 /** The code that sends four requests to each web application of the guide. */
 const REQUEST_FOUR_TIMES: Readonly<Record<string, string>> = {
   'web.py': `
@@ -70,7 +72,7 @@ describe.skipIf(systemPython.missing)(`the Python SDK, with ${systemPython.title
   })
 
   it.each(['pytest', 'mypy', 'ruff check', 'ruff format --check'])('passes %s', async (tool) => {
-    await run(PYTHON, ['-m', ...tool.split(' ')], IN_SDK)
+    await run('env', [...LEAN_PYTHON, '-m', ...tool.split(' ')], IN_SDK)
   })
 
   it('runs the programs of its guide', async ({ onTestFinished }) => {
@@ -120,10 +122,10 @@ describe.skipIf(systemPython.missing)(`the Python SDK, with ${systemPython.title
   describeExamples({
     language: 'python',
     application: [PYTHON, 'examples/python/app.py'],
-    commandFor: (code) => [PYTHON, '-c', code],
+    commandsFor: (blocks) => blocks.map((code) => [PYTHON, '-c', code]),
   })
   describeScenarios(
-    { title: 'sync', driverCommand: () => [PYTHON, DRIVER, 'sync'] },
-    { title: 'asyncio', driverCommand: () => [PYTHON, DRIVER, 'asyncio'] },
+    { title: 'sync', driverCommand: () => ['env', ...LEAN_PYTHON, DRIVER, 'sync'] },
+    { title: 'asyncio', driverCommand: () => ['env', ...LEAN_PYTHON, DRIVER, 'asyncio'] },
   )
 })
