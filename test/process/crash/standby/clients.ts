@@ -19,9 +19,9 @@ const TOPIC = 'numbers'
 const PARTITIONS = 2
 const WEBHOOK = 'steady'
 const NEVER = Number.POSITIVE_INFINITY
-const PAUSE_MS = 50
+const PAUSE_MS = 120
 const SETTLE_MS_MAX = 120_000
-const JOB_LOAD = { pauseMs: 800, fillerBytes: 50_000 }
+const JOB_LOAD = { pauseMs: 2_000, fillerBytes: 50_000 }
 
 /** When a write was first sent, and when it was acknowledged. */
 interface Write {

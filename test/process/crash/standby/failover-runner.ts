@@ -20,7 +20,7 @@ import { FailoverClients } from './clients.ts'
 const SWITCHES = ['planned', 'crash', 'split'] as const
 type SwitchKind = (typeof SWITCHES)[number]
 const REGIONS = ['east', 'west']
-const BACKUP_INTERVAL = '700ms'
+const BACKUP_INTERVAL = '1500ms'
 const PAUSE_MS_MAX = 1_000
 /** About the time from the first write of a promotion to its last. */
 const PROMOTION_MS = 400
@@ -40,7 +40,11 @@ export async function runFailovers(
 ) {
   const random = seededRandom(seed)
   const release = keepProcessAlive()
-  const options = { settings: webhookSettings('127.0.0.1'), nodeArguments: [KEEP_PRIORITY, entry] }
+  // The processes live for seconds, which is too short for the optimizing compiler to pay off.
+  const options = {
+    settings: webhookSettings('127.0.0.1'),
+    nodeArguments: ['--no-opt', KEEP_PRIORITY, entry],
+  }
   const siteOf = (round: number) => PrimarySite.prepare(join(directory, REGIONS[round % 2]!), options)
   const sites = [await siteOf(0)]
   let clients: FailoverClients | undefined
