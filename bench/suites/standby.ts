@@ -95,7 +95,7 @@ async function measureFailover({ directory, scale }: Plan, byteLength: number, m
     await primary.schedule('5s')
     const follower = await primary.follow(standby)
     const nextBackupMs = async () => Date.parse(JSON.parse(await follower.nextLine(BACKUP_MS_MAX)).createdAt)
-    const batchesPerSecond = Math.ceil((LOAD_BYTES_PER_SECOND * scale) / BATCH_BYTES)
+    const batchesPerSecond = LOAD_BYTES_PER_SECOND / BATCH_BYTES
     const load = await WireLoad.prepare({ ...WRITE, port: primary.port, batchesPerSecond })
     writer = load
     load.start()

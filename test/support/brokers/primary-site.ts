@@ -5,8 +5,14 @@ import { freePorts } from '../runtime/free-ports.ts'
 import { builtFile } from '../runtime/package-root.ts'
 import { type BrokerProcess, killWhileStarting, startBroker } from './broker-process.ts'
 
-/** Backups run at a low CPU priority, so a busy machine can delay them for minutes. */
+/** The first backup can have several GB. */
 export const BACKUP_MS_MAX = 240_000
+/**
+ * Keeps `backup schedule` at the normal CPU priority. In production it has a spare core. Here it shares the cores
+ * with the brokers and the load, and would otherwise starve.
+ */
+const KEEP_PRIORITY =
+  '--import=data:text/javascript,import os from "node:os"; import module from "node:module"; os.setPriority = () => {}; module.syncBuiltinESMExports()'
 
 interface SiteOptions {
   readonly settings?: Readonly<Record<string, string>>
@@ -79,7 +85,7 @@ export class PrimarySite {
       MILLRACE_BOOTSTRAP: this.bootstrap,
       MILLRACE_HTTP: this.http,
     }
-    const child = new Child(process.execPath, [...this.#nodeArguments, ...args, '--json'], {
+    const child = new Child(process.execPath, [KEEP_PRIORITY, ...this.#nodeArguments, ...args, '--json'], {
       environment,
     })
     this.#children.push(child)

@@ -25,9 +25,6 @@ const PAUSE_MS_MAX = 1_000
 /** About the time from the first write of a promotion to its last. */
 const PROMOTION_MS = 400
 const KILL_PROBABILITY = 0.3
-/** Keeps `backup schedule` at the normal CPU priority. On a busy machine, it would otherwise stall each round. */
-const KEEP_PRIORITY =
-  '--import=data:text/javascript,import os from "node:os"; import module from "node:module"; os.setPriority = () => {}; module.syncBuiltinESMExports()'
 
 /**
  * Switches `rounds` times between two regions, from a primary under load to its standby. Every second switch is
@@ -43,7 +40,7 @@ export async function runFailovers(
   // The processes live for seconds, which is too short for the optimizing compiler to pay off.
   const options = {
     settings: webhookSettings('127.0.0.1'),
-    nodeArguments: ['--no-opt', KEEP_PRIORITY, entry],
+    nodeArguments: ['--no-opt', entry],
   }
   const siteOf = (round: number) => PrimarySite.prepare(join(directory, REGIONS[round % 2]!), options)
   const sites = [await siteOf(0)]
