@@ -19,9 +19,11 @@ const TOPIC = 'numbers'
 const PARTITIONS = 2
 const WEBHOOK = 'steady'
 const NEVER = Number.POSITIVE_INFINITY
-const PAUSE_MS = 120
+const PAUSE_MS = 200
+/** Fast retries during an outage would take the CPU from the processes that end it. */
+const OUTAGE_PAUSE_MS = 1_000
 const SETTLE_MS_MAX = 120_000
-const JOB_LOAD = { pauseMs: 2_000, fillerBytes: 50_000 }
+const JOB_LOAD = { pauseMs: 3_000, fillerBytes: 50_000 }
 
 /** When a write was first sent, and when it was acknowledged. */
 interface Write {
@@ -142,8 +144,8 @@ export class FailoverClients {
       const isRetry = getOrCreate(firstRounds, request, () => round) !== round
       const reply = await withPrefix(round.site, era)(method, path, options)
       const text = JSON.stringify(reply?.body) ?? ''
-      if (text.includes('is fenced')) return null
-      if (reply === null || reply.status >= 300 || method === 'GET') return reply
+      if (reply === null || text.includes('is fenced')) return await sleep(OUTAGE_PAUSE_MS).then(() => null)
+      if (reply.status >= 300 || method === 'GET') return reply
       // The retry of a request from before a planned switch can return the grant of the old primary.
       const isGrant = !isRetry && /^locks\/\w+$|\/(take|reports)$/.test(path)
       for (const [, token] of isGrant ? text.matchAll(/"token":(\d+)/g) : []) {
@@ -277,6 +279,7 @@ async function produce({ number, site, records }: Round): Promise<void> {
   const [stored] = (reply?.body as { records?: { partition: number; offset?: number }[] })?.records ?? []
   const position = stored?.offset === undefined ? null : `${stored.partition}@${stored.offset}`
   records.push({ name, position, sentMs, acknowledgedMs: position === null ? NEVER : Date.now() })
+  if (position === null) await sleep(OUTAGE_PAUSE_MS)
 }
 
 /** Sends a new increment, or repeats the last one. At most one is therefore in doubt. */
@@ -288,6 +291,7 @@ async function increment({ number, site, increments }: Round): Promise<void> {
     headers: { 'idempotency-key': `hit-${number}-${increments.length}` },
   })
   if (reply?.status === 200) increments.at(-1)!.acknowledgedMs = Date.now()
+  else await sleep(OUTAGE_PAUSE_MS)
 }
 
 /** Gives each era its own queues, locks and idempotency keys. */

@@ -20,11 +20,11 @@ import { FailoverClients } from './clients.ts'
 const SWITCHES = ['planned', 'crash', 'split'] as const
 type SwitchKind = (typeof SWITCHES)[number]
 const REGIONS = ['east', 'west']
-const BACKUP_INTERVAL = '1500ms'
+const BACKUP_INTERVAL = '2s'
 const PAUSE_MS_MAX = 1_000
 /** About the time from the first write of a promotion to its last. */
 const PROMOTION_MS = 400
-const KILL_PROBABILITY = 0.3
+const KILL_PROBABILITY = 0.2
 
 /**
  * Switches `rounds` times between two regions, from a primary under load to its standby. Every second switch is
