@@ -34,11 +34,11 @@ async function runStandby(plan: Plan): Promise<SuiteOutput> {
   const runs = Math.min(plan.runs, RUNS_MAX)
   const minio = findMinio()
   const rows: Row[] = []
-  for (const sizeGb of SIZES_GB) {
+  for (const sizeGb of SIZES_GB.map((size) => size * plan.scale)) {
     const results = []
     for (let run = 0; run < runs; run++) {
       plan.log(`standby: ${sizeGb} GB, run ${run + 1} of ${runs}`)
-      results.push(await measureFailover(plan, sizeGb * 1e9 * plan.scale, minio))
+      results.push(await measureFailover(plan, sizeGb * 1e9, minio))
     }
     const row = (what: string, ours: number[], atMost: number): Row => {
       return { what: `${what}, ${sizeGb} GB`, unit: 's', ours, bars: [{ of: 'value', atMost }] }

@@ -96,6 +96,8 @@ export const HARNESSES: Readonly<Record<string, Entry>> = {
       '--workload scheduling --runs 20',
       '--workload webhooks --runs 20',
       '--workload backup-restore --runs 20',
+      '--workload standby',
+      '--workload standby --runs 4 --seed 7 --mutants',
       '--workload rolling --runs 20',
       '--workload drain --partitions 1000 --runs 1',
       '--workload releases',

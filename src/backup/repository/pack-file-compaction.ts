@@ -18,7 +18,8 @@ import { mapConcurrently } from './repository.ts'
 
 /** Maximum number of backup pack files that are merged into one. */
 const PACKS_PER_MERGE_MAX = 16
-const MERGE_WINDOW_BYTES = 1024 * 1024
+/** The packs of a merge share this read size. Small reads from a distant bucket delay the backup by seconds. */
+const MERGE_WINDOWS_BYTES = 16 * 1024 * 1024
 /**
  * In each interval, backups read about `SWEEP_BYTES_MAX` of each kind of pack to erase deleted records.
  * Without a limit, every segment that retention deletes would rewrite all packs of its time span.
@@ -168,7 +169,7 @@ export class PackRewriter {
   ): Promise<readonly PackRef[]> {
     const store = this.#store
     const sources = await mapConcurrently(packs, async (pack) => {
-      const reader = new PackReader(store, pack, MERGE_WINDOW_BYTES)
+      const reader = new PackReader(store, pack, Math.ceil(MERGE_WINDOWS_BYTES / packs.length))
       return (await readExtents(store, pack)).flatMap((extent) => {
         const owner = this.live.ownerOf(pack, extent)
         return owner === null ? [] : [{ extent, owner, reader }]

@@ -32,5 +32,9 @@ export const STANDBY_MUTANTS: readonly StandbyMutant[] = [
   },
   { name: 'a standby lacks the last record', symptom: /^lost: .*record/, edits: [dropTail('numbers', 1)] },
   { name: 'a standby lacks the last increments', symptom: /^miscount/, edits: [dropTail('counter', 5)] },
-  { name: 'a standby lacks the last changes of jobs', symptom: /^lost: .*job/, edits: [dropTail('job', 20)] },
+  {
+    name: 'a standby lacks the last changes of jobs',
+    symptom: /^lost: .*job/,
+    edits: [dropTail('millrace_jobs', 200)],
+  },
 ]
