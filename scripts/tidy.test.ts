@@ -144,6 +144,15 @@ describe('banned calls', () => {
     expect(lint(`const x = '${call}' // ${call}\n`)).toEqual([])
   })
 
+  it.each(['p.log.startOffset', 'p.replica.deleteBefore(1)', 'const { startOffset } = p.log'])(
+    'rejects %s in code that must see archived records',
+    (code) => {
+      const text = `function f(p: Partition) { ${code} }\n`
+      expect(lint(text, 'src/broker/share/a.ts')).toEqual(['1 local-log'])
+      expect(lint(text, 'src/broker/partition/a.ts')).toEqual([])
+    },
+  )
+
   it('distinguishes template expressions from template text', () => {
     expect(lint(`const x = \`at \${Date.now()}\`\n`)).toEqual(['1 clock'])
     expect(lint(`const x = \`at Date.now() \${y} Date.now()\`\n`)).toEqual([])

@@ -54,6 +54,16 @@ const DATA_PLANE_CALLS: readonly BannedCall[] = [
   },
 ]
 
+/** The code that reads partitions for clients and services. It must see archived records too. */
+const PARTITION_READERS = /^src\/broker\/(?:api|metrics|mirror|service-host|share)\//
+
+const LOCAL_LOG: BannedCall = {
+  name: 'local-log',
+  pattern:
+    /\blog\s*\.\s*(?:startOffset\w*|offsetForTimestamp|maxTimestampOffset)\b|\bstartOffset\b[^{}]*\}\s*=\s*(?:[\w.#]+\.)?log\b|\breplica\s*\.\s*deleteBefore\b/g,
+  advice: 'ignores the archive of a tiered topic: use the member of Partition with that name',
+}
+
 const EVERYWHERE: readonly BannedCall[] = [
   {
     name: 'any',
@@ -90,6 +100,7 @@ export function checkCalls(file: SourceFile): Finding[] {
       : PLATFORM_CALLS
     banned.push(...restricted.filter((call) => !permitted.includes(call.name)))
   }
+  if (!inTest && PARTITION_READERS.test(file.path) && /\bPartition\b/.test(file.code)) banned.push(LOCAL_LOG)
   const findings: Finding[] = []
   const report = (at: number, rule: string, message: string): void => {
     findings.push({ path: file.path, line: lineOf(file.lineStarts, at), rule, message })

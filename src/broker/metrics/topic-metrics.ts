@@ -114,7 +114,7 @@ function partitionFamilies(partitions: readonly Partition[]): readonly MetricFam
     perPartition.gauge(
       'millrace_partition_start_offset',
       'Log start offset of the partition.',
-      ({ log }) => log.startOffset,
+      ({ startOffset }) => startOffset,
     ),
     perPartition.gauge(
       'millrace_partition_end_offset',

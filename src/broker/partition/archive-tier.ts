@@ -9,7 +9,7 @@ export interface ReadRequest {
   readonly isolation: Isolation
   readonly atLeastOne: boolean
   readonly limitOffset: number
-  readonly client: object | undefined
+  readonly client: object | string | undefined
 }
 
 /** The two tiers of a partition, as its leader sees them. A field is null until the archive has been listed. */

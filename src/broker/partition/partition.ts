@@ -1,6 +1,7 @@
 import { type ByteSource, EMPTY_SOURCE, releaseSource } from '../../base/byte-source.ts'
 import { appendTimeMs, type Environment } from '../../base/environment.ts'
 import type { Logger } from '../../base/logger.ts'
+import { withTimeout } from '../../base/timing.ts'
 import type { Uuid } from '../../base/uuid.ts'
 import type { LockTokenLookup } from '../../model/broker/fencing-token.ts'
 import { WRITE_FENCED_MESSAGE } from '../../model/broker/write-fence.ts'
@@ -93,6 +94,8 @@ type AppendResult =
 
 /** The minimum interval between log messages about failed reads of one partition. */
 const ERROR_LOG_INTERVAL_MS = 10_000
+/** How long the broker's own readers wait for the archive by default. The download continues afterwards. */
+const ARCHIVE_WAIT_MS = 5_000
 const NO_TRANSACTIONS: readonly AbortedTransaction[] = []
 
 const PRODUCER_ERRORS = {
@@ -244,6 +247,16 @@ export class Partition {
   /** The start offset to report to clients, or -1 if it is unknown. See `LeaderLogStart.reportedOffset`. */
   get reportedStartOffset(): number {
     return Math.min(this.replica.reportedStartOffset, this.#knownStartOffset ?? -1)
+  }
+
+  /** Returns whether `offset` is at or above the start of the local log. */
+  isLocal(offset: number): boolean {
+    return offset >= this.log.startOffset
+  }
+
+  /** Whether disk space is low, and the deletion of expired records can free some. Archived records use none. */
+  get isRetentionUrgent(): boolean {
+    return this.log.isLowOnSpace && (this.config.archiveEpoch === null || this.config.isArchiveReadOnly)
   }
 
   /** Like `Log.offsetForTimestamp`, over both tiers. @throws StorageError */
@@ -420,8 +433,8 @@ export class Partition {
    * uncommitted offsets. Beyond the log end, a leader returns OFFSET_OUT_OF_RANGE, and a follower
    * OFFSET_NOT_AVAILABLE.
    * @param limitOffset A batch boundary above `offset` at which the read ends at the latest.
-   * @param client The connection that reads. If given, the call does not wait for the archive, but returns an empty
-   * result with `download`.
+   * @param client The connection or share group that reads. If given, the call does not wait for the archive, but
+   * returns an empty result with `download`.
    */
   read(
     offset: number,
@@ -429,7 +442,7 @@ export class Partition {
     isolation: Isolation,
     atLeastOne: boolean,
     limitOffset = Number.POSITIVE_INFINITY,
-    client?: object,
+    client?: object | string,
   ): PartitionRead | Promise<PartitionRead> {
     // A new leader serves no records until it has learned the log start offset from a majority.
     const end = this.replica.consensus.role === 'elected' ? offset : this.replica.readEnd(isolation)
@@ -467,6 +480,23 @@ export class Partition {
       },
       (error: unknown) => failedRead(this.reportReadError(error)),
     )
+  }
+
+  /** Reads at least one batch, like `read`. Fails with OFFSET_NOT_AVAILABLE if the archive needs more than `waitMs`. */
+  async readWithTimeout(
+    offset: number,
+    maxBytes: number,
+    isolation: Isolation,
+    waitMs = ARCHIVE_WAIT_MS,
+  ): Promise<PartitionRead> {
+    const environment = this.#environment
+    for (const endMs = environment.monotonicMs() + waitMs; ; ) {
+      const read = await this.read(offset, maxBytes, isolation, true, undefined, this.topicId)
+      if (read.download === undefined) return read
+      const remainingMs = endMs - environment.monotonicMs()
+      if (remainingMs <= 0) return failedRead(ERROR_CODES.OFFSET_NOT_AVAILABLE)
+      await withTimeout(environment, remainingMs, read.download, undefined)
+    }
   }
 
   /**

@@ -138,7 +138,7 @@ export class SourcePartition implements SourceLog {
   }
 
   async #fetch(offset: number, bytesMax: number): Promise<ReadAhead> {
-    const read = await this.partition.read(offset, Math.min(bytesMax, READ_BYTES), this.#isolation, true)
+    const read = await this.partition.readWithTimeout(offset, Math.min(bytesMax, READ_BYTES), this.#isolation)
     if (read.errorCode !== 0) throw new Error(errorName(read.errorCode))
     const bytes = await readByteSource(read.source)
     this.#verify(bytes, offset, read.endOffset)

@@ -106,9 +106,9 @@ class KeyIndex {
 
   /** Runs a search. Rejects if the partition cannot be read. */
   async search({ keys, limit, ...range }: KeySearch): Promise<KeySearchResult> {
-    const { log, replica } = this.#partition
+    const { replica } = this.#partition
     const { environment } = this.#dependencies
-    const startOffset = Math.max(range.startOffset, log.startOffset)
+    const startOffset = Math.max(range.startOffset, this.#partition.startOffset)
     if (keys.length === 0) return { records: [], nextOffset: null }
     const wanted = new Set(keys.map((key) => Buffer.from(key)).map((key) => hashOf(key, 0, key.length)))
     const filter = new Uint8Array(FILTER_MASK + 1)
@@ -142,9 +142,9 @@ class KeyIndex {
 
   /** Returns the first offset of the oldest block that the index may keep. */
   #oldestBlock(): number {
-    const { log, replica } = this.#partition
+    const { replica } = this.#partition
     const offsetCount = Math.floor(this.#bytesMax() / BLOCK_BYTES) * BLOCK_OFFSETS
-    return blockOf(Math.max(log.startOffset, replica.lastStableOffset - offsetCount))
+    return blockOf(Math.max(this.#partition.startOffset, replica.lastStableOffset - offsetCount))
   }
 
   /** Returns the hashes of the block that starts at `base`, after reading any that are missing below `endOffset`. */

@@ -138,7 +138,10 @@ export class RecordLookup {
 }
 
 /** Returns the average size of a partition's records in the log, to estimate the size of a read. */
-export function bytesPerRecord({ log }: Partition): number {
+export function bytesPerRecord({ log, archive }: Partition): number {
+  const status = log.sizeBytes === 0 ? archive?.status : null
+  if (status) return (status.archivedBytes ?? 0) / Math.max(1, log.endOffset - status.startOffset)
+  // tidy: allow local-log: the size is that of the local records
   return log.sizeBytes / Math.max(1, log.endOffset - log.startOffset)
 }
 

@@ -119,23 +119,25 @@ async function localEnd(
   // records.
   const isLeader = partition.replica.confirmLeadership()
   if (isLeader !== null && !(await isLeader)) return null
+  await partition.archive?.confirmMetadata()
   const endOffset = partition.replica.highWatermark
-  const { startOffset } = partition.log
+  const { startOffset } = partition
   if (position >= endOffset) return { startOffset, endOffset, lagMs: 0 }
-  const read = await partition.read(Math.max(position, startOffset), 1, 'uncommitted', true)
+  const offset = Math.max(position, startOffset)
+  const read = await partition.readWithTimeout(offset, 1, 'uncommitted')
+  // A lag of 0 would hide that the reader waits for the archive.
+  if (read.errorCode !== 0 && !partition.isLocal(offset)) return null
   const bytes = read.errorCode === 0 ? await readByteSource(read.source) : null
   if (bytes === null || bytes.length === 0) return { startOffset, endOffset, lagMs: 0 }
   const lagMs = Math.max(0, environment.wallMs() - batchMaxTimestamp(bytes, 0))
   return { startOffset, endOffset, lagMs }
 }
 
-async function localOffsetForTimestamp(
-  { replica, log }: Partition,
-  timestampMs: number,
-): Promise<number | null> {
+async function localOffsetForTimestamp(partition: Partition, timestampMs: number): Promise<number | null> {
+  const { replica } = partition
   const isLeader = replica.confirmLeadership()
   if (isLeader !== null && !(await isLeader)) return null
   const endOffset = replica.highWatermark
-  const found = await log.offsetForTimestamp(timestampMs, endOffset).catch(rethrowAssertion)
+  const found = await partition.offsetForTimestamp(timestampMs, endOffset).catch(rethrowAssertion)
   return found === undefined ? null : (found?.offset ?? endOffset)
 }

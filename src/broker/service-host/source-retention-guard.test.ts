@@ -43,7 +43,7 @@ function createFixture(responses: (number | null)[], name = 'delayed.target') {
   }
   const guard = new SourceRetentionGuard(service, sources, readers, metadata as never, environment)
   const log = { startOffset: 0, wantedStart: 9, startOffsetAfterRetention: () => log.wantedStart }
-  const partition = { index: 1, config: {}, log, replica: { isReadyLeader: true } }
+  const partition = { ...log, index: 1, config: {}, replica: { isReadyLeader: true } }
   const configs = new Map<string, string>()
   function setAndRemove(name: string): void {
     for (const operation of ['set', 'delete'] as const) {

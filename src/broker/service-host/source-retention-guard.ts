@@ -60,7 +60,7 @@ export class SourceRetentionGuard {
    * the leader's log start offset.
    */
   firstNeededOffset(partition: Partition): Promise<number> | null {
-    const { config, log, replica } = partition
+    const { config, replica } = partition
     const isFormer = this.#isNotCurrentSource(partition)
     if (isFormer && partition.index === 0 && replica.isReadyLeader) void this.#markIfDrained(partition)
     if (isFormer && this.#isReleased(partition)) return null
@@ -68,8 +68,9 @@ export class SourceRetentionGuard {
     // Compaction can remove records anywhere in the log.
     const desiredStartOffset = config.isCompacted
       ? replica.lastStableOffset
-      : log.startOffsetAfterRetention(calendarMs(this.#environment))
-    if (isFormer && desiredStartOffset === log.startOffset) return Promise.resolve(log.startOffset)
+      : partition.startOffsetAfterRetention(calendarMs(this.#environment))
+    if (isFormer && desiredStartOffset === partition.startOffset)
+      return Promise.resolve(partition.startOffset)
     return replica.isReadyLeader
       ? this.#queryWithBackoff(partition, desiredStartOffset, isFormer)
       : Promise.resolve(0)
@@ -114,7 +115,7 @@ export class SourceRetentionGuard {
     const isFormer = this.#isNotCurrentSource(partition)
     if (isFormer && this.#isReleased(partition)) return null
     if (this.#service.partitionCount === 0) return Promise.resolve(0)
-    return this.#queryWithBackoff(partition, partition.log.startOffset, isFormer)
+    return this.#queryWithBackoff(partition, partition.startOffset, isFormer)
   }
 
   #isNotCurrentSource(partition: Partition): boolean {
@@ -155,9 +156,9 @@ export class SourceRetentionGuard {
     desiredStartOffset: number,
     isFormer: boolean,
   ): Promise<number> {
-    const { topic, topicId, index, log } = partition
+    const { topic, topicId, index } = partition
     const source = { topicId, partition: index }
-    const query = { source, startOffset: log.startOffset, desiredStartOffset, isFormer }
+    const query = { source, startOffset: partition.startOffset, desiredStartOffset, isFormer }
     const routingKey = this.#sources.ownerOf?.(source, topic) ?? null
     const machine = routingKey === null ? null : this.#service.partitionOf(routingKey)
     const backoffUntilMs = this.#backoffUntilMs.get(machine) ?? 0

@@ -6,15 +6,17 @@ import { WorkerRetentionGuard } from './worker-retention-guard.ts'
 /** Stubs a partition whose retention would delete up to offset 90, or up to 40 with doubled retention. */
 function createFixture(neededOffset: number | null, { isLed = true, topic = 'orders' } = {}) {
   const service = { partitionCount: 6, neededByAny: async () => neededOffset }
-  const log = {
+  const partition = {
+    topic,
+    replica: { isReadyLeader: isLed },
+    isRetentionUrgent: false,
     startOffset: 0,
     startOffsetAfterRetention: (_nowMs: number, times = 1) => (times === 1 ? 90 : 40),
   }
   const guard = new WorkerRetentionGuard(service, new ManualEnvironment())
   return {
-    log,
-    from: () =>
-      guard.firstNeededOffset({ topic, log, replica: { isReadyLeader: isLed } } as unknown as Partition),
+    partition,
+    from: () => guard.firstNeededOffset(partition as unknown as Partition),
   }
 }
 
@@ -34,7 +36,7 @@ it('a follower leaves the log start offset to its leader', async () => {
 
 it('workers are not queried for internal topics or if there is nothing to delete', () => {
   const idle = createFixture(7)
-  idle.log.startOffset = 90
+  idle.partition.startOffset = 90
   expect(idle.from()).toBeNull()
   expect(createFixture(7, { topic: '__consumer_offsets' }).from()).toBeNull()
 })
@@ -46,13 +48,13 @@ it('retention keeps the records of a paused webhook until a day after it resumes
     neededByAny: async ({ isPausedOnly }: { isPausedOnly?: boolean }) => (isPausedOnly ? pausedFrom : 10),
   }
   const environment = new ManualEnvironment()
-  const log = { ...createFixture(10).log, isLowOnSpace: false }
-  const partition = { topic: 'orders', log, replica: { isReadyLeader: true } } as unknown as Partition
+  const stub = createFixture(10).partition
+  const partition = stub as unknown as Partition
   const guard = new WorkerRetentionGuard(service, environment, { canPause: true })
   expect(await guard.firstNeededOffset(partition)).toBe(10)
-  log.isLowOnSpace = true
+  stub.isRetentionUrgent = true
   expect(await guard.firstNeededOffset(partition)).toBe(40)
-  log.isLowOnSpace = false
+  stub.isRetentionUrgent = false
   pausedFrom = Number.POSITIVE_INFINITY
   expect(await guard.firstNeededOffset(partition)).toBe(10)
   environment.advance(24 * 3_600_000)
@@ -61,11 +63,7 @@ it('retention keeps the records of a paused webhook until a day after it resumes
 
 it('retention keeps the scheduled calls of a paused webhook', async () => {
   const service = { partitionCount: 6, neededByAny: async () => 10 }
-  const partition = {
-    topic: '__webhook_calls',
-    log: createFixture(10).log,
-    replica: { isReadyLeader: true },
-  }
+  const { partition } = createFixture(10, { topic: '__webhook_calls' })
   const guard = new WorkerRetentionGuard(service, new ManualEnvironment(), { canPause: true })
   expect(await guard.firstNeededOffset(partition as unknown as Partition)).toBe(10)
 })

@@ -49,16 +49,16 @@ export class WorkerRetentionGuard {
    * offset is 0, because followers adopt the leader's log start offset.
    */
   firstNeededOffset(partition: Partition): Promise<number> | null {
-    const { log, replica, topic, topicId, index } = partition
+    const { replica, topic, topicId, index } = partition
     const isReadableByWorkers = SERVICE_CALLS_TOPICS.includes(topic) || !isInternalTopic(topic)
     if (this.#service.partitionCount === 0 || !isReadableByWorkers) return null
     const nowMs = calendarMs(this.#environment)
-    const desiredStartOffset = log.startOffsetAfterRetention(nowMs)
-    if (desiredStartOffset === log.startOffset) return null
+    const desiredStartOffset = partition.startOffsetAfterRetention(nowMs)
+    if (desiredStartOffset === partition.startOffset) return null
     if (!replica.isReadyLeader) return Promise.resolve(0)
-    const startOffsetMin = log.startOffsetAfterRetention(nowMs, RETENTION_MULTIPLIER)
+    const startOffsetMin = partition.startOffsetAfterRetention(nowMs, RETENTION_MULTIPLIER)
     const source = { topicId, partition: index }
-    const query = { source, startOffset: log.startOffset, desiredStartOffset, isFormer: true }
+    const query = { source, startOffset: partition.startOffset, desiredStartOffset, isFormer: true }
     return this.#service.neededByAny(query).then(async (result) => {
       const neededOffset = result ?? 0
       const isNeededByPaused =
@@ -72,7 +72,7 @@ export class WorkerRetentionGuard {
    * delete.
    */
   async #isNeededByPausedDefinition(partition: Partition, query: SourceStart): Promise<boolean> {
-    if (!this.#owners.canPause || partition.log.isLowOnSpace) return false
+    if (!this.#owners.canPause || partition.isRetentionUrgent) return false
     const pausedOffset = await this.#service.neededByAny({ ...query, isPausedOnly: true })
     if (pausedOffset === null) return true
     const nowMs = this.#environment.monotonicMs()

@@ -1,7 +1,8 @@
 import { type ByteSource, readByteSource, releaseSource } from '../../base/byte-source.ts'
-import { groupBy, partitionPoint } from '../../base/collections.ts'
+import { groupBy, partitionPoint, sumBy } from '../../base/collections.ts'
 import { calendarMs, type Environment } from '../../base/environment.ts'
 import { SerialQueue } from '../../base/serial-queue.ts'
+import { withTimeout } from '../../base/timing.ts'
 import {
   BATCH_HEADER_BYTES,
   batchBaseOffset,
@@ -17,7 +18,7 @@ import type { Partition, PartitionRead } from '../partition/partition.ts'
 import { type Isolation, NO_EPOCH } from '../partition/replica.ts'
 import { SourcePartition } from '../partition/service-input-partition.ts'
 import { bytesPerRecord, OffsetSearch } from '../service-host/record-lookup.ts'
-import type { ShareLog } from './share-partition.ts'
+import type { PendingDownload, ShareLog } from './share-partition.ts'
 import type { LogBatch, OffsetRange } from './share-window.ts'
 import { DEAD_LETTER_BYTES_MAX, type ShareDeadLetter } from './state/share-state-store.ts'
 
@@ -25,6 +26,8 @@ const SCAN_BYTES_MIN = 16 * 1024
 const SCAN_BYTES_MAX = 1024 * 1024
 /** The maximum number of batches that one acquisition considers. */
 const BATCHES_MAX = 5000
+/** How long the timestamp lookup in a tiered partition may delay the other partitions of a fetch. */
+const LOOKUP_MS_MAX = 1_000
 /** The size of every transaction marker: a batch header and one control record. */
 const MARKER_BYTES = BATCH_HEADER_BYTES + 17
 
@@ -58,12 +61,19 @@ export class ShareReadContext {
 /** Reads a local partition for one share group, until the current leader epoch ends. */
 export class PartitionShareLog implements ShareLog {
   readonly #partition: Partition
+  readonly #groupId: string
   readonly #settings: () => ShareGroupSettings
   readonly #context: ShareReadContext
   readonly #leaderEpoch: number
 
-  constructor(partition: Partition, settings: () => ShareGroupSettings, context: ShareReadContext) {
+  constructor(
+    partition: Partition,
+    groupId: string,
+    settings: () => ShareGroupSettings,
+    context: ShareReadContext,
+  ) {
     this.#partition = partition
+    this.#groupId = groupId
     this.#settings = settings
     this.#context = context
     this.#leaderEpoch = partition.replica.leaderEpoch
@@ -89,21 +99,30 @@ export class PartitionShareLog implements ShareLog {
     if (offsetReset === 'earliest') return this.startOffset
     if (offsetReset === 'latest') return highWatermark
     const timestampMs = Math.max(0, calendarMs(this.#context.environment) - offsetReset.durationMs)
-    return this.#partition.offsetForTimestamp(timestampMs, highWatermark).then(
+    const lookup = this.#partition.offsetForTimestamp(timestampMs, highWatermark).then(
       (found) => found?.offset ?? highWatermark,
       (error: unknown) => this.#reportError(error),
     )
+    const isTiered = this.#partition.config.archiveEpoch !== null
+    return isTiered ? withTimeout(this.#context.environment, LOOKUP_MS_MAX, lookup, null) : lookup
   }
 
-  async listBatches({ baseOffset, endOffset }: OffsetRange, maxBytes: number): Promise<LogBatch[] | null> {
+  async listBatches(
+    { baseOffset, endOffset }: OffsetRange,
+    maxBytes: number,
+  ): Promise<LogBatch[] | PendingDownload | null> {
     const { log } = this.#partition
     const needsProducerIds =
       this.#settings().isReadCommitted && log.abortedTransactionsBetween(baseOffset, endOffset).length > 0
     const batches: LogBatch[] = []
     let bytes = 0
     for (let offset = baseOffset; ; ) {
-      const known = needsProducerIds ? null : this.#knownBatch(offset)
-      const next = known === null ? await this.#scan(offset, endOffset, maxBytes - bytes) : [known]
+      const isLocal = this.#partition.isLocal(offset)
+      if (!isLocal && batches.length > 0) return batches
+      const known = needsProducerIds || !isLocal ? null : this.#knownBatch(offset)
+      const next =
+        known === null ? await this.#scan(offset, endOffset, maxBytes - bytes, batches.length === 0) : [known]
+      if (next !== null && 'download' in next) return batches.length > 0 ? batches : next
       if (next === null || next.length === 0) return batches.length > 0 ? batches : null
       for (const batch of next) {
         if (bytes > 0 && bytes + batch.byteLength > maxBytes) return batches
@@ -114,9 +133,24 @@ export class PartitionShareLog implements ShareLog {
     }
   }
 
-  async read({ baseOffset, endOffset }: OffsetRange): Promise<PartitionRead | null> {
+  async read({ baseOffset, endOffset }: OffsetRange, batches: readonly LogBatch[]) {
+    const archived = batches.filter(
+      (batch) => batch.bytes && batch.endOffset > baseOffset && batch.baseOffset < endOffset,
+    )
+    if (archived.length > 0) {
+      const parts = archived.map(({ bytes }) => bytes!)
+      const bytes = await readByteSource({ byteLength: sumBy(parts, ({ length }) => length), parts })
+      return { source: { byteLength: bytes.length, parts: [bytes] }, endOffset: archived.at(-1)!.endOffset }
+    }
     const isolation = isolationOf(this.#settings())
-    const read = await this.#partition.read(baseOffset, Number.MAX_SAFE_INTEGER, isolation, true, endOffset)
+    const read = await this.#partition.read(
+      baseOffset,
+      Number.MAX_SAFE_INTEGER,
+      isolation,
+      true,
+      endOffset,
+      this.#groupId,
+    )
     return read.errorCode === 0 ? read : null
   }
 
@@ -128,7 +162,10 @@ export class PartitionShareLog implements ShareLog {
       letters.map(({ offset }) => offset),
       DEAD_LETTER_BYTES_MAX,
     )
+    const first = Math.max(letters[0]!.offset, this.startOffset)
     try {
+      // All groups take turns below, so the first download must not happen there.
+      if (!this.#partition.isLocal(first)) await source.visit(first, () => false, 1)
       await recordCopies.run(async () => this.isLeader && search.run(bytesPerRecord(this.#partition)))
     } catch {
       return []
@@ -156,18 +193,35 @@ export class PartitionShareLog implements ShareLog {
     return { baseOffset, endOffset, byteLength, kind: 'records' }
   }
 
-  /** Reads batch headers from `offset` on. `endOffset` and `maxBytes` only determine the size of the read. */
-  async #scan(offset: number, endOffset: number, maxBytes: number): Promise<LogBatch[] | null> {
+  /**
+   * Reads batch headers from `offset` on. `endOffset` and `maxBytes` only determine the size of the read. Only the
+   * first scan of a listing keeps archived bytes, so that they are always a prefix.
+   */
+  async #scan(
+    offset: number,
+    endOffset: number,
+    maxBytes: number,
+    isFirst: boolean,
+  ): Promise<LogBatch[] | PendingDownload | null> {
     const partition = this.#partition
     const limitOffset = Math.min(this.readEndOffset, partition.log.corruptRanges.readableEndOffset(offset))
     const expectedBytes = Math.min(maxBytes, Math.ceil((endOffset - offset) * bytesPerRecord(partition)))
     const readBytes = Math.min(SCAN_BYTES_MIN + Math.max(0, expectedBytes), SCAN_BYTES_MAX)
-    const read = await partition.read(offset, readBytes, isolationOf(this.#settings()), true)
+    const read = await partition.read(
+      offset,
+      readBytes,
+      isolationOf(this.#settings()),
+      true,
+      undefined,
+      this.#groupId,
+    )
     if (read.errorCode !== 0) return null
+    if (read.download !== undefined) return { download: read.download }
     // A read skips empty batches, so an empty result means that there are no records up to its limit.
     if (read.source.byteLength === 0) return offset < limitOffset ? [gapOf(offset, limitOffset)] : null
+    const keepsBytes = isFirst && !partition.isLocal(offset) && read.source.parts.every(Buffer.isBuffer)
     return this.#context
-      .scan(read.source, (bytes) => parseBatches(bytes, offset, read))
+      .scan(read.source, (bytes) => parseBatches(bytes, offset, read, keepsBytes))
       .catch((error: unknown) => this.#reportError(error))
   }
 
@@ -183,7 +237,12 @@ export function isolationOf({ isReadCommitted }: ShareGroupSettings): Isolation 
 }
 
 /** Lists the batches of a read from `fromOffset`, and the gaps before them. Stops at a corrupt header. */
-function parseBatches(bytes: Buffer, fromOffset: number, read: PartitionRead): LogBatch[] {
+function parseBatches(
+  bytes: Buffer,
+  fromOffset: number,
+  read: PartitionRead,
+  keepsBytes: boolean,
+): LogBatch[] {
   const abortedByProducer = groupBy(read.abortedTransactions ?? [], ({ producerId }) => producerId)
   const kindAt = (position: number, baseOffset: number): LogBatch['kind'] => {
     if (batchBytes(bytes, position) === BATCH_HEADER_BYTES) return 'gap'
@@ -201,7 +260,8 @@ function parseBatches(bytes: Buffer, fromOffset: number, read: PartitionRead): L
     const isInOrder = (position === 0 || baseOffset >= offset) && endOffset > Math.max(offset, baseOffset)
     if (!isInOrder || endOffset > read.endOffset || byteLength < BATCH_HEADER_BYTES) break
     if (baseOffset > offset) batches.push(gapOf(offset, baseOffset))
-    batches.push({ baseOffset, endOffset, byteLength, kind: kindAt(position, baseOffset) })
+    const content = keepsBytes ? bytes.subarray(position, position + byteLength) : undefined
+    batches.push({ baseOffset, endOffset, byteLength, kind: kindAt(position, baseOffset), bytes: content })
     offset = endOffset
     position += byteLength
   }

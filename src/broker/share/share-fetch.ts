@@ -45,7 +45,7 @@ interface FetchResult {
 
 /**
  * A ShareFetch in progress. It alternates between acquiring and waiting until it has records or times out. It
- * holds no locks while it waits, and checks the ACLs again after each wait.
+ * holds no locks while it waits, whether for new records or for the archive, and checks the ACLs again after each wait.
  */
 export class PendingShareFetch {
   readonly #request: ShareRequest
@@ -198,7 +198,11 @@ export class PendingShareFetch {
       if (share !== null) purgatories.push(share.waiters)
       if (share?.isBlockedBy(session.owner)) this.#flow.shortenWait(BLOCKING_WAIT_MS_MAX)
     }
-    return this.#flow.park(purgatories, neededBytes)
+    return this.#flow.park(
+      purgatories,
+      neededBytes,
+      results.map(({ acquisition }) => acquisition),
+    )
   }
 
   #respond(results: readonly FetchResult[], acknowledged: readonly AcknowledgeResult[], throttleMs: number) {

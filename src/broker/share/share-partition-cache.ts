@@ -189,7 +189,7 @@ export class SharePartitionCache {
   async #open(groupId: string, partition: Partition, entry: Entry, onClosed: () => void) {
     const { store, settingsOf } = this.#options
     const settings = () => settingsOf(groupId).share
-    const log = new PartitionShareLog(partition, settings, this.#readContext)
+    const log = new PartitionShareLog(partition, groupId, settings, this.#readContext)
     const state = await store.load(groupId, partition, () => log.chooseStartOffset())
     if (state === 'uninitialized') return UNINITIALIZED
     if (typeof state === 'string' || entry.isInvalidated || this.#sweeper.isClosed) return UNAVAILABLE

@@ -27,6 +27,11 @@ import {
 } from './state/share-state-store.ts'
 import { awaitsDeadLetter, skipDeadLetters } from './state/state-runs.ts'
 
+/** Records that are being downloaded from the archive. `download` resolves when it is worth reading again. */
+export interface PendingDownload {
+  readonly download: Promise<void>
+}
+
 /** The log of a partition as one share group reads it, during one leader epoch. */
 export interface ShareLog {
   /** False once the leader epoch has ended. */
@@ -36,11 +41,14 @@ export interface ShareLog {
   readonly readEndOffset: number
   /**
    * Lists the consecutive batches and gaps that overlap `range`, up to `maxBytes` but at least one. Resolves
-   * to null if the log cannot be read.
+   * to null if the log cannot be read, and does not wait for a download from the archive.
    */
-  listBatches(range: OffsetRange, maxBytes: number): Promise<LogBatch[] | null>
-  /** Reads a range of whole batches, or a prefix of it. The caller must release `source`. */
-  read(range: OffsetRange): Promise<{ readonly source: ByteSource; readonly endOffset: number } | null>
+  listBatches(range: OffsetRange, maxBytes: number): Promise<LogBatch[] | PendingDownload | null>
+  /** Reads a range of whole batches, or a prefix of it, given their listing. The caller must release `source`. */
+  read(
+    range: OffsetRange,
+    batches: readonly LogBatch[],
+  ): Promise<{ readonly source: ByteSource; readonly endOffset: number } | null>
   /** Adds the keys and values to as many leading dead letters as fit in one write. Empty on a read error. */
   copyRecords(letters: readonly ShareDeadLetter[]): Promise<ShareDeadLetter[]>
 }
@@ -61,7 +69,7 @@ export interface SharePartitionOptions {
 }
 
 /** The records that a member acquired from one partition. Send them, or pass them to `cancel`. */
-export interface Acquisition {
+export interface Acquisition extends Partial<PendingDownload> {
   readonly errorCode: number
   readonly ranges: AcquiredRange[]
   readonly source: ByteSource
@@ -150,14 +158,15 @@ export class SharePartition {
     const { log } = this.#options
     const endOffset = log.readEndOffset
     const batches = await log.listBatches({ ...range, endOffset }, bytesMax)
-    return batches?.at(-1)?.endOffset === endOffset ? sumBy(batches, (batch) => batch.byteLength) : bytesMax
+    const isComplete = Array.isArray(batches) && batches.at(-1)?.endOffset === endOffset
+    return isComplete ? sumBy(batches, (batch) => batch.byteLength) : bytesMax
   }
 
   /** Locks records for a member, and reads the batches that contain them. */
   async acquire(request: AcquireRequest, maxBytes: number): Promise<Acquisition> {
     const locked = await this.#acquisitions.run(() => this.#lock(request, maxBytes))
     if ('errorCode' in locked) return locked
-    const read = await this.#options.log.read(locked)
+    const read = await this.#options.log.read(locked, locked.batches)
     // A read stops at the end of a segment.
     const [ranges, unread] = splitAt(locked.ranges, read?.endOffset ?? 0)
     this.cancel(request.owner, { ...NOTHING_ACQUIRED, ranges: unread })
@@ -240,11 +249,12 @@ export class SharePartition {
     const batches = await log.listBatches(wanted, maxBytes)
     if (!this.isOpen) return NOTHING_ACQUIRED
     if (batches === null) return this.#readFailure(wanted)
+    if ('download' in batches) return { ...NOTHING_ACQUIRED, ...batches }
     const ranges = this.#window.acquire(batches, request, environment.monotonicMs())
     void this.#storeChanges()
     if (ranges.length === 0) return NOTHING_ACQUIRED
     const { endOffset } = batches.find((batch) => batch.endOffset > ranges.at(-1)!.lastOffset)!
-    return { ranges, baseOffset: ranges[0]!.firstOffset, endOffset }
+    return { ranges, baseOffset: ranges[0]!.firstOffset, endOffset, batches }
   }
 
   /** Returns an error that share consumers retry, unless retention deleted the records during the read. */

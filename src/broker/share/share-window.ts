@@ -24,6 +24,8 @@ export interface OffsetRange {
 export interface LogBatch extends OffsetRange {
   readonly kind: 'records' | 'marker' | 'aborted' | 'gap'
   readonly byteLength: number
+  /** The content of an archived batch. A second read could have to download it again. */
+  readonly bytes?: Buffer | undefined
 }
 
 /** Consecutive offsets that a share consumer has locked, as ShareFetch reports them. */

@@ -35,6 +35,8 @@ export class FetchFlow {
   readonly minBytes: number
   /** The request's `maxBytes`, capped by the quota and by `fetch.max.bytes`. */
   readonly maxBytes: number
+  /** Whether the client has requested no wait. It may then take an empty result for the end of the records. */
+  readonly isImmediate: boolean
   readonly #options: FetchFlowOptions
   readonly #context: RequestContext
   #deadlineMs: number
@@ -51,6 +53,7 @@ export class FetchFlow {
     const quotaBytes = quotas?.isActive === true ? quotas.fetchBytesMax(context) : Number.POSITIVE_INFINITY
     this.maxBytes = Math.min(request.maxBytes, responseBytesMax, quotaBytes)
     this.minBytes = Math.min(request.minBytes, quotaBytes)
+    this.isImmediate = request.maxWaitMs <= 0
     const sessionEndsMs = context.connection.session?.expiresAtMs ?? Number.POSITIVE_INFINITY
     this.#deadlineMs = Math.min(options.environment.monotonicMs() + request.maxWaitMs, sessionEndsMs)
   }

@@ -6,7 +6,7 @@ import type { RequestOf, ResponseOf } from '../../../protocol/api.ts'
 import { ERROR_CODES } from '../../../protocol/error-codes.ts'
 import { METADATA_TOPIC, METADATA_TOPIC_ID } from '../../metadata/internal-topics.ts'
 import { CLOSE_CONNECTION, type Handler, type RequestContext } from '../../net/handler.ts'
-import type { Partition, PartitionRead } from '../../partition/partition.ts'
+import { failedRead, type Partition, type PartitionRead } from '../../partition/partition.ts'
 import { type CurrentLeader, NO_LEADER } from '../../partition/partition-registry.ts'
 import { type Isolation, NO_EPOCH } from '../../partition/replica.ts'
 import { FetchFlow, type FetchFlowOptions } from './fetch-flow.ts'
@@ -57,6 +57,7 @@ const NO_SNAPSHOT = { endOffset: -1, epoch: -1 }
  *   E2). If there is no memory to keep it waiting, it returns immediately and the client is throttled
  *   (KIP-219).
  * - A partition whose records are being downloaded from the archive is empty in the response, and delays no other.
+ *   If the whole response to a fetch without `maxWaitMs` would be empty, that partition has a retriable error.
  * - The first batch is always returned in full. Later batches are subject to the size limits (E3, E4, E5).
  * - The response lists partitions in the order in which they were read, even if that repeats a topic. The
  *   Java consumer derives the order of its next request from it (KIP-74).
@@ -193,6 +194,9 @@ class PendingFetch {
       const isEnough = bytes >= minBytes || results.length === 0 || results.some(needsImmediateResponse)
       const isComplete = isEnough || flow.waitMs <= 0
       if (isComplete || !flow.reserveWaitMemory(this.#plan.targets.size)) {
+        if (isDownloading && flow.isImmediate)
+          for (const { response, download } of results)
+            if (download !== undefined) fillResponse(response, failedRead(ERROR_CODES.OFFSET_NOT_AVAILABLE))
         return this.#buildResponse(
           results,
           Math.max(isComplete ? 0 : flow.throttle(), flow.chargeQuota(bytes)),
@@ -336,12 +340,12 @@ class PendingFetch {
     response: PartitionResponse,
   ): boolean {
     const { replicaSelector } = this.#options
-    const { replica, log } = partition
+    const { replica } = partition
     if (
       replicaSelector === null ||
       this.#rack === '' ||
       !replica.isReadyLeader ||
-      fetchOffset < log.startOffset
+      !partition.isLocal(fetchOffset)
     )
       return false
     const preferred = replicaSelector.select(partition, fetchOffset, this.#rack)

@@ -233,7 +233,7 @@ export class MirrorPartition {
         'diverged',
         `the source ends at offset ${sourceEnd}, but the mirror at ${log.endOffset}`,
       )
-    const last = await readLastBatch(log)
+    const last = await readLastBatch(this.partition)
     this.#isNew = last === null && !isMirroring
     this.#uncompared = last !== null && batchNextOffset(last, 0) > sourceStart ? last : null
     this.progress.consistentAtMs ??= await this.#initialConsistentMs()
@@ -283,7 +283,7 @@ export class MirrorPartition {
     if (this.#uncompared !== null) return
     await this.#prepareAppend(this.fetchOffset!)
     if (log.endOffset >= lastStableOffset) this.#onCaughtUp(receivedAtMs, logStartOffset)
-    if (logStartOffset > log.startOffset) void this.#followStart(logStartOffset)
+    if (logStartOffset > this.partition.startOffset) void this.#followStart(logStartOffset)
     this.#retryMs = RETRY_MS_MIN
     this.#report('mirroring', null)
   }
@@ -340,7 +340,7 @@ export class MirrorPartition {
   /** Makes the log ready for a source whose records start at `offset` or below. */
   async #prepareAppend(offset: number): Promise<void> {
     const { partition } = this
-    const { log, replica, producers } = partition
+    const { log, producers } = partition
     if (offset > log.endOffset && !this.#isNew && !this.#isRepartition)
       throw new MirrorStopped(
         'overtaken',
@@ -353,7 +353,7 @@ export class MirrorPartition {
       log.fillGapTo(Math.min(offset, log.endOffset + START_STEP))
       if (!(await whenEndReached(partition, 'committed'))) throw new Error('local replication failed')
       this.checkWritable()
-      await replica.deleteBefore(log.endOffset)
+      await partition.deleteBefore(log.endOffset)
     }
     for (let polls = 0; !this.#isAttached; polls++) {
       this.checkWritable()
@@ -371,6 +371,7 @@ export class MirrorPartition {
     const baseOffset = batchBaseOffset(batch, 0)
     const nextOffset = batchNextOffset(batch, 0)
     this.checkWritable()
+    // tidy: allow local-log: only local segments count
     if (nextOffset - log.startOffset > OFFSET_SPAN_MAX)
       throw invalidBatchError(baseOffset, `a mirror cannot span more than ${OFFSET_SPAN_MAX} offsets`)
     if (
@@ -380,7 +381,7 @@ export class MirrorPartition {
       !producers.hasOpenTransaction(batchProducerId(batch, 0))
     )
       throw invalidBatchError(baseOffset, `more than ${OPEN_TRANSACTIONS_MAX} transactions would be open`)
-    if (log.startOffset === log.endOffset)
+    if (this.partition.startOffset === log.endOffset)
       this.progress.consistentAtMs = this.#dependencies.environment.monotonicMs()
     if (config.isCompacted && nextOffset - log.endOffset > batchRecordCount(batch, 0)) this.#checkTombstones()
     // Replicas of the source fill their gaps with empty batches of different sizes.
@@ -427,7 +428,7 @@ export class MirrorPartition {
     try {
       if (!(await whenEndReached(partition, 'committed'))) return
       if (!(await this.#dependencies.registry.beforeDeleteRecords(partition, offset))) return
-      if (!this.isStopped && !partition.isWriteFenced()) await partition.replica.deleteBefore(offset)
+      if (!this.isStopped && !partition.isWriteFenced()) await partition.deleteBefore(offset)
     } catch (error) {
       rethrowAssertion(error)
     } finally {

@@ -6,6 +6,7 @@ import {
   loadCodecIfNeeded,
 } from '../../../protocol/compression.ts'
 import { readEndTransactionMarker } from '../../../protocol/control-record.ts'
+import { errorName } from '../../../protocol/error-codes.ts'
 import {
   BATCH_HEADER_BYTES,
   batchBaseOffset,
@@ -35,10 +36,10 @@ import {
   validateRecords,
   validRecordsResult,
 } from '../../../protocol/records-validation.ts'
-import type { Log } from '../../../storage/log/log.ts'
 import type { TopicConfig } from '../../options/topic-config.ts'
 import { decompressionLimitsOf } from '../../partition/batch-validation.ts'
 import type { BatchWorkerPool } from '../../partition/batch-worker-pool.ts'
+import type { Partition } from '../../partition/partition.ts'
 
 /** The batch size that every mirror accepts, because the source's `max.message.bytes` may have been higher once. */
 const BATCH_BYTES_ALLOWED = 8 * 1024 * 1024
@@ -149,12 +150,15 @@ export function isSameBatch(local: Buffer, source: Buffer, isCompacted: boolean)
   return both.some((batch) => batchHasDeleteHorizon(batch, 0)) && isSame(batchMaxTimestamp)
 }
 
-/** Resolves to the last batch of a fully written log that has records, or to null if there is none. */
-export async function readLastBatch(log: Log): Promise<Buffer | null> {
+/** How long the read of a mirror's last batch from the archive may delay the other partitions of the link. */
+const ARCHIVE_WAIT_MS = 200
+
+/** Resolves to the last batch of a fully committed partition that has records, or to null if there is none. */
+export async function readLastBatch(partition: Partition): Promise<Buffer | null> {
   let last: Buffer | null = null
   // If the log ends with empty batches, a binary search finds the batch before them.
-  for (let low = log.startOffset, high = log.endOffset, offset = high - 1; low < high; ) {
-    const batch = await readFirstBatch(log, offset)
+  for (let low = partition.startOffset, high = partition.log.endOffset, offset = high - 1; low < high; ) {
+    const batch = await readFirstBatch(partition, offset)
     if (batch === null) high = offset
     else {
       last = batch
@@ -166,13 +170,23 @@ export async function readLastBatch(log: Log): Promise<Buffer | null> {
 }
 
 /** Resolves to the first batch with records that ends after `from`. A read skips only some empty batches. */
-async function readFirstBatch(log: Log, from: number): Promise<Buffer | null> {
+async function readFirstBatch(partition: Partition, from: number): Promise<Buffer | null> {
+  const { log } = partition
   for (let offset = from; ; ) {
-    const read = await log.read(Math.max(offset, log.startOffset), 1, log.endOffset, true)
+    offset = Math.max(offset, partition.startOffset)
+    const read = partition.isLocal(offset)
+      ? await log.read(offset, 1, log.endOffset, true)
+      : await readArchivedBatch(partition, offset)
     if ('outOfRange' in read) throw new Error('the log has changed during a read')
     if (read.source.byteLength === 0) return null
     const batch = await readByteSource(read.source)
     if (batchRecordCount(batch, 0) > 0) return batch
     offset = read.endOffset
   }
+}
+
+async function readArchivedBatch(partition: Partition, offset: number) {
+  const read = await partition.readWithTimeout(offset, 1, 'uncommitted', ARCHIVE_WAIT_MS)
+  if (read.errorCode === 0) return read
+  throw new Error(`cannot read the mirror's last batch from the archive (${errorName(read.errorCode)})`)
 }

@@ -34,8 +34,8 @@ export class DeadLetterRetention {
 
   /** Resolves to the first offset to keep, or to infinity. Keeps nothing while disk space is low. */
   async firstNeededOffset(partition: Partition): Promise<number> {
-    const { topic, index, log } = partition
-    const fromOffset = Math.max(log.startOffset, this.#releasedOffsets.get(partition) ?? 0)
+    const { topic, index, log, isRetentionUrgent } = partition
+    const fromOffset = Math.max(partition.startOffset, this.#releasedOffsets.get(partition) ?? 0)
     const offsets = await Promise.all(
       this.#routingKeys().map((key) => this.#query(key, partition, fromOffset)),
     )
@@ -48,13 +48,13 @@ export class DeadLetterRetention {
     if (offset >= (this.#holds.get(partition)?.endOffset ?? 0))
       this.#holds.set(partition, { endOffset: log.endOffset, untilMs: nowMs + HOLD_MS_MAX })
     const hold = this.#holds.get(partition)!
-    if (!log.isLowOnSpace && nowMs < hold.untilMs) return offset
+    if (!isRetentionUrgent && nowMs < hold.untilMs) return offset
     this.#log.log('warn', 'stopped keeping records for the pending dead letters of share groups', {
       topic,
       partition: index,
-      reason: log.isLowOnSpace ? 'disk space is low' : 'the dead letters have waited for 7 days',
+      reason: isRetentionUrgent ? 'disk space is low' : 'the dead letters have waited for 7 days',
     })
-    if (log.isLowOnSpace) return NONE_NEEDED
+    if (isRetentionUrgent) return NONE_NEEDED
     this.#releasedOffsets.set(partition, hold.endOffset)
     return hold.endOffset
   }

@@ -96,8 +96,8 @@ async function storeTopic(
 async function readPositions(sources: readonly Partition[]) {
   const positions = new Map<string, Position>()
   let unreadableCount = 0
-  for (const { log } of sources)
-    await log.forEachBatchFrom(log.startOffset, (buffer, position) => {
+  for (const { log, startOffset } of sources)
+    await log.forEachBatchFrom(startOffset, (buffer, position) => {
       if (batchIsControl(buffer, position)) return
       for (const { key, value } of decodeRecords(buffer, position))
         try {

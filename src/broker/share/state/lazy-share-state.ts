@@ -97,15 +97,11 @@ export class LazyShareState {
       statePartitionOf: (groupId) =>
         dependencies.services.hosts.get(MANIFEST.name)!.partitions.partitionOf(groupId),
       invalidationCallbacks: [],
-      logRangeOf: registerLeaderQuery(dependencies, 'share-log-range', anyValue, async ({ log, replica }) =>
-        (await replica.confirmLeadership()) === false
-          ? null
-          : {
-              leaderEpoch: replica.leaderEpoch,
-              startOffset: log.startOffset,
-              endOffset: replica.highWatermark,
-            },
-      ),
+      logRangeOf: registerLeaderQuery(dependencies, 'share-log-range', anyValue, async (partition) => {
+        if ((await partition.replica.confirmLeadership()) === false) return null
+        const { leaderEpoch, highWatermark } = partition.replica
+        return { leaderEpoch, startOffset: partition.startOffset, endOffset: highWatermark }
+      }),
       invalidate: registerLeaderQuery(
         dependencies,
         'share-invalidate',
@@ -132,7 +128,7 @@ export class LazyShareState {
     const { metadata, registry } = this.#dependencies
     const sources = (metadata.image.topics.get(KAFKA_SHARE_STATE_TOPIC)?.partitions ?? [])
       .flatMap(({ index }) => registry.get(KAFKA_SHARE_STATE_TOPIC, index) ?? [])
-      .filter(({ log, replica }) => replica.isReadyLeader && log.startOffset < log.endOffset)
+      .filter(({ log, replica, startOffset }) => replica.isReadyLeader && startOffset < log.endOffset)
     if (sources.length === 0) return
     const { importKafkaShareState } = await import('./kafka-import.ts')
     await importKafkaShareState(sources, await this.open(), this.#dependencies)
@@ -141,9 +137,9 @@ export class LazyShareState {
   /** Returns the first offset that pending dead letters need, or null if no record can be at risk. */
   firstNeededOffset(partition: Partition): Promise<number> | null {
     const { metadata, registry, environment } = this.#dependencies
-    const { topic, config, log } = partition
+    const { topic, config, startOffset } = partition
     if (!metadata.image.topics.has(serviceTopic(MANIFEST.name)) || registry.isInternal(topic)) return null
-    if (!config.isCompacted && log.startOffsetAfterRetention(environment.wallMs()) === log.startOffset)
+    if (!config.isCompacted && partition.startOffsetAfterRetention(environment.wallMs()) === startOffset)
       return null
     return this.open().then(({ retention }) => retention.firstNeededOffset(partition))
   }
