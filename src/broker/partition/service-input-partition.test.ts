@@ -26,7 +26,12 @@ function sourceOf(batch: Buffer) {
     abortedTransactions: [],
   })
   const log = { durableEndOffset: Number.POSITIVE_INFINITY }
-  const partition = { topicId: 'a topic with 16b' as Uuid, index: 0, read, log } as unknown as Partition
+  const partition = {
+    topicId: 'a topic with 16b' as Uuid,
+    index: 0,
+    readWithTimeout: read,
+    log,
+  } as unknown as Partition
   const threads = new CountingWorkerPool(null)
   const environment = yieldingEnvironment()
   return { source: new SourcePartition(partition, threads, environment), threads, environment }

@@ -21,6 +21,7 @@ function findIn(topicId: Uuid, replica: { lastStableOffset: number; isConfirmed:
     topic: 'room',
     topicId,
     index: 0,
+    startOffset: 5,
     log: { startOffset: 5, endOffset: 9, sizeBytes: 100 },
     replica: { ...replica, isReadyLeader: true, confirmLeadership: async () => replica.isConfirmed },
   }

@@ -3,7 +3,7 @@ import { counterService } from '../../../src/extensions/counters/service.ts'
 import { delayedService } from '../../../src/extensions/delayed/service.ts'
 import { webhooks } from '../../../src/extensions/webhooks/service.ts'
 import { defaultShareFetchRequest } from '../../../src/protocol/generated/share-groups.ts'
-import { batchBytes } from '../../../src/protocol/record-batch.ts'
+import { batchBytes, batchIsControl } from '../../../src/protocol/record-batch.ts'
 import { decodeRecords } from '../../../src/protocol/records.ts'
 import { MemoryBroker } from '../../support/brokers/memory-broker.ts'
 import { committedValues } from '../../support/clients/committed-values.ts'
@@ -66,7 +66,13 @@ function pageReader(path: string): Reader {
 async function addWebhook(fixture: ArchiveFixture, startsAt = 'earliest') {
   const receiver = await WebhookReceiver.open()
   onTestFinished(() => receiver.close())
-  const definition = { url: receiver.url, topics: ['t'], starts_at: startsAt, ordering: 'partition' }
+  const definition = {
+    url: receiver.url,
+    topics: ['t'],
+    starts_at: startsAt,
+    ordering: 'partition',
+    body: 'as_is',
+  }
   const { status } = await fixture.cluster.done(http(fixture, 'PUT', 'webhooks/w', definition))
   expect(status).toBeLessThan(300)
   return async () => [...new Set(receiver.received.map(({ body }) => body))]
@@ -105,7 +111,7 @@ async function shareConsumer(fixture: ArchiveFixture, settings: Configs, topicNa
       const { acquiredRecords, records } = partitions[0]!
       held.set(topicId, acquiredRecords)
       for (let at = 0; at < (records?.length ?? 0); at += batchBytes(records!, at))
-        for (const { offset, value } of decodeRecords(records!, at))
+        for (const { offset, value } of batchIsControl(records!, at) ? [] : decodeRecords(records!, at))
           if (
             acquiredRecords.some(
               ({ firstOffset, lastOffset }) => firstOffset <= offset && offset <= lastOffset,
@@ -226,7 +232,10 @@ it('a recount reads archived records', async () => {
   const fixture = await start([counterService], { 'counter.enable': 'true' })
   await fixture.archive('7', '7')
   const recount = async () => (await http(fixture, 'GET', 'counter-namespaces/t/recount')).text
-  await fixture.eventually(async () => /"recounted":"14"/.test(await recount()), true)
+  await fixture.eventually(
+    async () => (await recount()).includes('{"equal":1,"different":0,"unverified":0}'),
+    true,
+  )
 })
 
 async function valuesOf({ running }: ArchiveFixture, topic: string): Promise<string[]> {

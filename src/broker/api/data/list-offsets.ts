@@ -196,7 +196,10 @@ async function resolveOffset(
   result.leaderEpoch = found.leaderEpoch
 }
 
-/** Looks up the last archived offset, or the one after it. Finds nothing if the topic is not tiered. */
+/**
+ * Looks up the last archived offset, or the next one to upload. Finds nothing if the topic is not tiered. As in Kafka,
+ * the former can be deleted and then has no epoch, and a partition without records lacks the latter.
+ */
 async function resolveTieredOffset(
   partition: Partition,
   timestamp: number,
@@ -206,7 +209,7 @@ async function resolveTieredOffset(
   const endOffset = (await partition.archive?.endOffset()) ?? null
   const { startOffset, log } = partition
   if (endOffset === null) result.errorCode = ERROR_CODES.KAFKA_STORAGE_ERROR
-  else if (timestamp === EARLIEST_PENDING_UPLOAD) result.offset = Math.max(endOffset, startOffset)
-  else if (endOffset > startOffset) result.offset = endOffset - 1
-  if (result.offset >= 0) result.leaderEpoch = log.marks.termAt(result.offset)
+  else if (timestamp === LATEST_TIERED) result.offset = endOffset - 1
+  else if (startOffset < log.endOffset) result.offset = Math.max(endOffset, startOffset)
+  if (result.offset >= startOffset) result.leaderEpoch = log.marks.termAt(result.offset)
 }
