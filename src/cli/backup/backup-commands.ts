@@ -12,8 +12,10 @@ import { formatBytes, formatCount } from '../common/io/format-quantities.ts'
 import { ProgressBar } from '../common/io/progress-bar.ts'
 import { parseDurationMs } from '../common/option-parsers.ts'
 import { formatTimestamp } from '../common/time-arguments.ts'
+import { type ArchiveOptions, reportArchiveReferences, withArchiveOptions } from './archive-access.ts'
 import { backupToJson, formatPartialWarning, formatStalePartitions, reportBackup } from './backup-format.ts'
 import { fenceReplacedCluster } from './fence-replaced-cluster.ts'
+import { addBackupRecoverCommand } from './recover-command.ts'
 import {
   type BackupOptions,
   createBackupSource,
@@ -103,18 +105,24 @@ async function backupList(
 async function backupVerify(
   { io, json, output }: CommandContext,
   location: string,
-  { quick = false, ...options }: RepositoryAccessOptions & { readonly quick?: boolean },
+  { quick = false, ...options }: ArchiveOptions & { readonly quick?: boolean },
 ): Promise<number> {
   const progress = new ProgressBar(io, 'verify')
-  const verified = await withRepository(io, location, options, (repository) =>
-    verifyRepository(repository, quick, (doneBytes, totalBytes) =>
+  const verified = await withRepository(io, location, options, async (repository) => {
+    const result = await verifyRepository(repository, quick, (doneBytes, totalBytes) =>
       progress.update(doneBytes, totalBytes, formatBytes(doneBytes)),
-    ),
-  ).finally(() => progress.clear())
-  const { backupCount, partial, packCount, byteLength, deletedBytes, errors } = verified
+    ).finally(() => progress.clear())
+    const headers = result.errors.length === 0 ? await repository.listHeaders() : []
+    const archive = await reportArchiveReferences(io, repository, headers, options)
+    // Older backups lose their archived records by design, after remote.delete.delay.ms.
+    const isDamaged = archive.damage?.some(({ backup }) => backup === headers.at(-1)!.sequence)
+    const errors = isDamaged ? ['the archive lacks records of the newest backup'] : result.errors
+    return { ...result, archive, errors }
+  })
+  const { backupCount, partial, packCount, byteLength, deletedBytes, archive, errors } = verified
   if (backupCount === 0) throw new CliError(`no backup found in ${location}`, EXIT_NOT_FOUND)
   const counts = { backups: backupCount, partial: partial.length, packs: packCount, bytes: byteLength }
-  if (json) await output.json({ ...counts, deletedBytes, errors })
+  if (json) await output.json({ ...counts, deletedBytes, archive, errors })
   else {
     for (const errorMessage of errors) io.log(errorMessage)
     const outcome = errors.length === 0 ? 'no errors' : formatCount(errors.length, 'error')
@@ -185,13 +193,16 @@ export function addBackupCommands(program: CliCommand): void {
       'NEW is the amount of data that the backup added. TOTAL is the amount that a restore writes. For a partial backup, BEHIND names the partitions that are out of date.',
     )
     .examples('millrace backup list /mnt/backups/orders')
-  withRepositoryArgument(backup.command('verify'))
+  withArchiveOptions(withRepositoryArgument(backup.command('verify')))
     .description('verify that all backups in a repository are intact and match their source')
     .option('--quick', 'only check that all backup files exist and have the expected size')
     .localAction(backupVerify)
-    .details('Exits with code 1 if a backup is corrupt, and with code 3 if the repository has no backups.')
+    .details(
+      'Exits with code 1 if a backup is corrupt or the archive lacks records of the newest one, and with code 3 if the repository has no backups.',
+    )
     .examples('millrace backup verify /mnt/backups/orders')
   addBackupRestoreCommand(backup)
+  addBackupRecoverCommand(backup)
   addBackupPromoteCommand(backup)
   withRetentionOptions(withRepositoryArgument(backup.command('prune')))
     .description('delete the backups that no --keep option selects; the newest is always kept')

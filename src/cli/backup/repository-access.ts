@@ -54,7 +54,7 @@ export function withRepositoryArgument(command: CliCommand): CliCommand {
  * Parses a backup repository location. URLs other than `s3://` are rejected, because they would be mistaken
  * for local directory names.
  */
-function parseRepositoryLocation(text: string): string {
+export function parseRepositoryLocation(text: string): string {
   if (/^\w[\w+.-]+:\//.test(text) && !/^s3:\/\/[^/]/.test(text))
     throw new InvalidArgumentError('expected a directory or s3://BUCKET/PREFIX.')
   return parseDirectory(text)

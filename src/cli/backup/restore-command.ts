@@ -6,11 +6,12 @@ import { formatBytes } from '../common/io/format-quantities.ts'
 import { ProgressBar } from '../common/io/progress-bar.ts'
 import { parseDirectory, parseNonNegative } from '../common/option-parsers.ts'
 import { parsePosition } from '../common/time-arguments.ts'
-import { type RepositoryAccessOptions, withRepository, withRepositoryArgument } from './repository-access.ts'
+import { type ArchiveOptions, reportArchiveReferences, withArchiveOptions } from './archive-access.ts'
+import { withRepository, withRepositoryArgument } from './repository-access.ts'
 import { reportRestore, restoreTarget } from './restore-target.ts'
 import { followBackups } from './standby-commands.ts'
 
-interface RestoreOptions extends RepositoryAccessOptions {
+interface RestoreOptions extends ArchiveOptions {
   readonly data: string
   readonly until?: string
   readonly nodeId: number
@@ -30,6 +31,8 @@ async function backupRestore(
   const { io } = context
   if (follow && until !== undefined) throw usageError('--follow applies the newest backup, so omit --until')
   if (!follow && options.metrics !== undefined) throw usageError('--metrics requires --follow')
+  if (follow && options.archive !== undefined)
+    throw usageError("--follow does not read the archive: check it with 'millrace backup verify --archive'")
   const target = await restoreTarget(io, data)
   if (follow) return followBackups(context, location, target, { ...options, nodeId })
   const untilMs =
@@ -46,6 +49,7 @@ async function backupRestore(
         `no backup ${until === undefined ? '' : `from before --until ${until} `}found in ${location}`,
         EXIT_NOT_FOUND,
       )
+    await reportArchiveReferences(io, repository, [head], options)
     const [backup] = await repository.read([head])
     return restoreBackup({
       ...{ ...target, store: repository.store, backup: backup!, nodeId },
@@ -59,7 +63,8 @@ async function backupRestore(
     )
 }
 
-function parseUntilMs(text: string, nowMs: number): number {
+/** Parses `--until`, which is a time or a duration before `nowMs`. */
+export function parseUntilMs(text: string, nowMs: number): number {
   const position = parsePosition(text, nowMs, '--until')
   if (position.kind === 'timestamp') return position.timestampMs
   throw usageError(
@@ -69,7 +74,7 @@ function parseUntilMs(text: string, nowMs: number): number {
 
 /** Registers the `backup restore` command. */
 export function addBackupRestoreCommand(backup: CliCommand): void {
-  withRepositoryArgument(backup.command('restore'))
+  withArchiveOptions(withRepositoryArgument(backup.command('restore')))
     .description('restore a backup into the data directory of a new cluster')
     .requiredOption(
       '--data <directory>',

@@ -1,0 +1,367 @@
+import { existsSync, mkdirSync, writeFileSync } from 'node:fs'
+import { dirname } from 'node:path'
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
+import type { ClusterSource } from '../../../src/backup/cluster-source.ts'
+import { type RecoveryOptions, recoverTopic } from '../../../src/backup/recover/recover-topic.ts'
+import type { BackupManifest } from '../../../src/backup/repository/manifest.ts'
+import { decodeFetched } from '../../../src/kafka-client/consume/fetched-records.ts'
+import type { ConsumedRecord } from '../../../src/kafka-client/record.ts'
+import { encodeBatch, type RecordInput } from '../../../src/protocol/records.ts'
+import { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.ts'
+import { listObjects, type ObjectStore } from '../../../src/storage/objects/object-store.ts'
+import { MemoryBroker } from '../../support/brokers/memory-broker.ts'
+import { openCluster } from '../../support/clients/connect-kafka-client.ts'
+import { batchOf, createTopics, fetchOne, produce } from '../../support/clients/kafka-request-helpers.ts'
+import { runCli } from '../../support/clients/run-cli.ts'
+import { TransactionalClient } from '../../support/clients/transactional-client.ts'
+import { ArchiveFixture, TIERED } from '../../support/fixtures/archive-fixture.ts'
+import { MemoryBackups } from '../../support/fixtures/memory-backups.ts'
+import { MemoryStandby, restoredLogs } from '../../support/fixtures/memory-standby.ts'
+import { testDirectory } from '../../support/runtime/test-directory.ts'
+
+const KEEP_LOCAL = { 'local.retention.bytes': '-2' }
+
+/** The cluster into which topics are recovered. Its defaults would reject, change or expire the records. */
+let target: MemoryBroker
+beforeAll(async () => {
+  target = await MemoryBroker.start({
+    'offsets.topic.num.partitions': '1',
+    'transaction.state.log.num.partitions': '1',
+    'log.cleanup.policy': 'compact',
+    'log.message.timestamp.type': 'LogAppendTime',
+    'log.message.timestamp.before.max.ms': '1',
+    'message.max.bytes': '1000',
+  })
+})
+afterAll(() => target.stop())
+
+async function recordsOf(topic: string, partition = 0): Promise<ConsumedRecord[]> {
+  const client = await target.connect()
+  const records: ConsumedRecord[] = []
+  for (let fetchOffset = 0; ; ) {
+    const response = await fetchOne(client, topic, { fetchOffset }, { isolationLevel: 1, index: partition })
+    expect(response.errorCode).toBe(0)
+    const fetched = { topic, partition, bytes: response.records!, aborted: response.abortedTransactions }
+    const decoded = decodeFetched(fetched, fetchOffset)
+    for (const record of decoded.records) records.push(record)
+    fetchOffset = decoded.nextOffset
+    if (fetchOffset >= response.highWatermark) return records
+  }
+}
+
+const valuesOf = async (topic: string) => (await recordsOf(topic)).map(({ value }) => String(value))
+
+async function copyToDisk(store: ObjectStore): Promise<string> {
+  const root = testDirectory()
+  for (const { key, byteLength } of await listObjects(store, '')) {
+    mkdirSync(dirname(`${root}/${key}`), { recursive: true })
+    writeFileSync(`${root}/${key}`, await store.get(key, 0, byteLength))
+  }
+  return root
+}
+
+/** A cluster with the topic `t`, and its backups. */
+class Original {
+  readonly backups = new MemoryBackups()
+  readonly fixture: ArchiveFixture
+
+  constructor(fixture: ArchiveFixture) {
+    this.fixture = fixture
+  }
+
+  static async start(configs = TIERED): Promise<Original> {
+    const fixture = await ArchiveFixture.start()
+    await fixture.createTopic(configs)
+    return new Original(fixture)
+  }
+
+  backUp(adapt?: (source: ClusterSource) => void): Promise<BackupManifest> {
+    return this.fixture.cluster.done(this.backups.takeFrom(this.fixture.running[0]!.broker, adapt))
+  }
+
+  /** Runs a `backup` command on a copy of the repository. `ARCHIVE` stands for a copy of the archive. */
+  async run(command: string, options = ''): Promise<string> {
+    const archive = options.includes('ARCHIVE') ? await copyToDisk(this.fixture.store.direct) : ''
+    const line = `backup ${command} ${await copyToDisk(this.backups.store)} ${options.replace('ARCHIVE', archive)}`
+    const { exitCode, notes } = await runCli(target.port, line)
+    return `${exitCode}: ${notes.join('\n')}`
+  }
+
+  recover(options: string): Promise<string> {
+    return this.run('recover', `--topic t ${options}`)
+  }
+
+  /** Starts a transaction with one record. */
+  async begin(value: string): Promise<TransactionalClient> {
+    const { cluster, running } = this.fixture
+    const client = new TransactionalClient(running[0]!.client, value)
+    await cluster.done(client.findCoordinators('g'))
+    await this.fixture.eventually(
+      async () => (await client.init(undefined, { timeoutMs: 900_000 })).error,
+      'NONE',
+    )
+    await cluster.done(client.addPartitions({ t: [0] }))
+    expect((await cluster.done(client.write('t', 0, { value }))).error).toBe('NONE')
+    return client
+  }
+
+  async end(client: TransactionalClient, isCommitted: boolean): Promise<void> {
+    await this.fixture.cluster.done(client.end(isCommitted).then(() => client.settled()))
+  }
+
+  /** Resolves to an `--until` option for a time between the earlier and the later events. */
+  async mark(): Promise<string> {
+    const { cluster } = this.fixture
+    await cluster.pass(5)
+    const time = new Date(cluster.environment.wallMs()).toISOString()
+    await cluster.pass(5)
+    return `--until ${time}`
+  }
+}
+
+describe('backup recover', () => {
+  it('keeps partitions, keys, headers and timestamps, and accepts only its own target', async () => {
+    const original = new Original(await ArchiveFixture.start())
+    const { cluster, running } = original.fixture
+    const configs = { 'allow.ignored.headers': 'true', 'retention.ms': '-1' }
+    await cluster.done(createTopics(running[0]!.client, ['t'], configs, { partitions: 3 }))
+    const headers = [{ key: 'deliver-after', value: Buffer.from('5000') }]
+    const records: RecordInput[] = [
+      { timestamp: 1_000, key: null, value: Buffer.alloc(2_000_000), headers },
+      { timestamp: -1, key: Buffer.from('k'), value: null, headers: [{ key: 'h', value: null }] },
+    ]
+    const batch = encodeBatch({ records, compression: 'gzip' })
+    const written = await cluster.done(produce(running[0]!.client, 't', batch, { index: 2 }))
+    expect(written.errorCode).toBe(0)
+    await original.backUp()
+
+    expect(await original.recover('--to whole')).toMatch(/^0: .*cannot be recovered.*wrote 2 records/s)
+    const sizeOf = ({ key, value, headers }: RecordInput) => ({ key, bytes: value?.length, headers })
+    const recovered = await recordsOf('whole', 2)
+    expect(recovered.map(sizeOf)).toEqual(records.map(sizeOf))
+    expect(recovered.map(({ timestampMs }) => timestampMs)).toEqual([1_000, -1])
+    expect(await original.recover('--to whole')).toMatch(/^0: resuming.*wrote 0 records/s)
+    expect(await original.recover('--to whole --until 1h')).toMatch(/^1: .*target of another recovery/)
+    await createTopics(await target.connect(), ['foreign'], {}, { partitions: 3 })
+    expect(await original.recover('--to foreign')).toMatch(/^1: .*is not the target of this recovery/s)
+    expect(await original.run('recover', '--topic other --to x')).toMatch(/^3: .*has the topic other/)
+  })
+
+  it('recovers a topic as it was at a time, across DeleteRecords, a deletion and a new topic', async () => {
+    const original = await Original.start({})
+    const { fixture } = original
+    await fixture.write('a')
+    const beforeBackups = await original.mark()
+    await fixture.write('b')
+    const slow = await original.begin('slow')
+    await original.backUp()
+    await fixture.write('c')
+    const beforeCommit = await original.mark()
+    await original.end(slow, true)
+    const beforeMistake = await original.mark()
+    await fixture.write('mistake')
+    await fixture.deleteRecords(2)
+    await original.backUp()
+    await fixture.deleteTopic()
+    await original.backUp()
+    const afterDeletion = await original.mark()
+    await fixture.createTopic({})
+    await fixture.write('new')
+    await original.backUp()
+
+    for (const [index, [until, values]] of (
+      [
+        [beforeBackups, ['a']],
+        [beforeCommit, ['a', 'b', 'c']],
+        [beforeMistake, ['a', 'b', 'slow', 'c']],
+        [afterDeletion, ['slow', 'c', 'mistake']],
+      ] as const
+    ).entries()) {
+      expect(await original.recover(`--to at${index} ${until}`)).toMatch(/^0: /)
+      expect(await valuesOf(`at${index}`)).toEqual(values)
+    }
+    expect(await original.recover('--to newest')).toMatch(/^0: .*created again.*pass --until 2/s)
+    expect(await valuesOf('newest')).toEqual(['new'])
+  })
+
+  it('joins the archive, the backup and newer archived records, and skips nothing unless asked', async () => {
+    const original = await Original.start()
+    const { fixture } = original
+    await fixture.archive('a')
+    await original.end(await original.begin('aborted in the archive'), false)
+    await fixture.archive('b')
+    await fixture.alter(KEEP_LOCAL)
+    await original.end(await original.begin('aborted in the backup'), false)
+    const [committed, aborted] = [await original.begin('c'), await original.begin('aborted later')]
+    await original.backUp()
+    await original.end(committed, true)
+    await original.end(aborted, false)
+    await fixture.alter(TIERED)
+    await fixture.archive('d')
+    await fixture.deleteTopic()
+
+    expect(await original.recover('--to tiered')).toMatch(/^2: .*--archive/)
+    const absent = `${testDirectory()}/absent`
+    expect(await original.recover(`--to tiered --archive ${absent}`)).toMatch(/^2: .*is not the archive/)
+    expect(existsSync(absent)).toBe(false)
+    expect(await original.recover('--to tiered --archive ARCHIVE')).toMatch(/^0: .*except for 3 offsets/s)
+    expect(await valuesOf('tiered')).toEqual(['a', 'b', 'c', 'd'])
+    expect(await original.recover('--to local --skip-missing')).toMatch(/^0: .*open: 2.*offsets 0 to 3/s)
+    expect(await valuesOf('local')).toEqual([])
+
+    await fixture.store.take((await fixture.store.recordKeys())[0]!)
+    const damaged = '--to damaged --archive ARCHIVE'
+    expect(await original.recover(damaged)).toMatch(/^3: .*cannot read offsets 0 to 0 of t \[0\]/s)
+    expect(await original.recover(`${damaged} --skip-missing`)).toMatch(
+      /^0: resuming.*skipped offsets 0 to 0/s,
+    )
+    expect(await valuesOf('damaged')).toEqual(['b', 'c', 'd'])
+  })
+
+  it('needs the key of an encrypted archive', async () => {
+    const [keyFile, disk] = [`${testDirectory()}/key`, new MemoryFileSystem()]
+    writeFileSync(keyFile, 'ab'.repeat(32))
+    disk.poke('/key', 0, Buffer.from('ab'.repeat(32)))
+    const original = new Original(await ArchiveFixture.start(0, { 'remote.storage.key.file': '/key' }))
+    await original.fixture.join({}, disk)
+    await original.fixture.createTopic()
+    await original.fixture.archive('secret')
+    await original.backUp()
+    const options = '--to encrypted --archive ARCHIVE'
+    expect(await original.recover(options)).toMatch(/^2: .*is encrypted/)
+    expect(await original.recover(`${options} --archive-key-file ${keyFile}`)).toMatch(/^0: /)
+    expect(await valuesOf('encrypted')).toEqual(['secret'])
+  })
+
+  it('writes each record once, although a run is cut off, its backup is pruned, and two copies run', async () => {
+    const original = await Original.start({})
+    const { fixture, backups } = original
+    const open = await original.begin('committed after the backup')
+    const values = Array.from({ length: 41_000 }, (_, index) => String(index))
+    for (let from = 0; from < values.length; from += 10_000)
+      await fixture.cluster.done(
+        produce(fixture.running[0]!.client, 't', batchOf(values.slice(from, from + 10_000))),
+      )
+    const first = await original.backUp()
+    const run = async (beforeRequest: (api: string) => Promise<unknown> | undefined = () => undefined) => {
+      const cluster = await openCluster(`127.0.0.1:${target.port}`)
+      onTestFinished(() => cluster.close())
+      const send = cluster.sendToCoordinator.bind(cluster)
+      cluster.sendToCoordinator = (async (...args: Parameters<typeof send>) => {
+        await beforeRequest(args[1])
+        return send(...args)
+      }) as typeof send
+      const options: RecoveryOptions = {
+        ...{ cluster, repository: backups.repository, archive: null, topic: 't', target: { name: 'once' } },
+        ...{
+          until: null,
+          skipsMissing: false,
+          signal: new AbortController().signal,
+          log() {},
+          onProgress() {},
+        },
+      }
+      return recoverTopic(options)
+    }
+
+    // The first run stalls before its third commit, while the second one takes over.
+    let commitCount = 0
+    const takeOver = async () => {
+      await original.end(open, true)
+      await fixture.write('newer')
+      await original.backUp()
+      await backups.repository.delete([first], () => true)
+      expect(await run()).toMatchObject({ isComplete: true, recordCount: 21_000 })
+    }
+    const stalled = run((api) => (api === 'EndTxn' && ++commitCount === 3 ? takeOver() : undefined))
+    await expect(stalled).rejects.toThrow('another one started')
+    expect((await valuesOf('once')).join()).toBe(values.join())
+  })
+})
+
+describe('the backup of a tiered topic', () => {
+  const rangeOf = ({ partitions }: BackupManifest) =>
+    partitions.filter(({ topic }) => topic === 't').flatMap((entry) => [entry.startOffset, entry.endOffset])
+  const contentOf = async (store: ObjectStore) => {
+    const objects = await listObjects(store, 'packs/')
+    return (await Promise.all(objects.map(({ key, byteLength }) => store.get(key, 0, byteLength)))).join()
+  }
+
+  it('has only local records, also on a standby and after pruning', async () => {
+    const original = await Original.start({ ...TIERED, ...KEEP_LOCAL })
+    const { fixture, backups } = original
+    const standby = new MemoryStandby(backups.repository)
+    await fixture.write('an archived record')
+    const first = await original.backUp()
+    await standby.catchUp()
+    await fixture.alter(TIERED)
+    await fixture.archive('never local in a backup')
+    await fixture.alter(KEEP_LOCAL)
+    await fixture.write('local')
+    expect(rangeOf(await original.backUp())).toEqual([2, 3])
+    expect(await contentOf(backups.store)).toContain('an archived record')
+    await backups.repository.delete([first], () => true)
+    expect(await contentOf(backups.store)).not.toMatch(/an archived record|never local/)
+    await standby.catchUp()
+    await standby.promote(true)
+    expect((await restoredLogs(standby.disk))['t-0']).toMatchObject({
+      startOffset: 2,
+      batches: { length: 1 },
+    })
+    const promoted = await ArchiveFixture.start(0, {}, fixture.store)
+    promoted.cluster.environment.advance(120_000)
+    await promoted.join({}, standby.disk)
+    await promoted.eventually(
+      () => promoted.read(),
+      ['an archived record', 'never local in a backup', 'local'],
+    )
+  })
+
+  it('needs one attempt if local retention overtakes every read, and refers to all older records', async () => {
+    const original = await Original.start()
+    const { fixture, backups } = original
+    const values = ['a', 'b']
+    for (const [offset, value] of values.entries()) {
+      await fixture.alter(KEEP_LOCAL)
+      await fixture.write(value)
+      let attemptCount = 0
+      const backup = await original.backUp((source) => {
+        const takeSnapshot = source.takeSnapshot.bind(source)
+        source.takeSnapshot = async (isPartial) => {
+          const snapshot = await takeSnapshot(isPartial)
+          attemptCount++
+          await fixture.alter(TIERED)
+          await fixture.untilArchived()
+          return snapshot
+        }
+      })
+      expect([attemptCount, rangeOf(backup)]).toEqual([1, [offset, offset + 1]])
+    }
+    expect(await original.run('verify', '--archive ARCHIVE')).toMatch(/^0: .*0 gaps/)
+    const restored = await ArchiveFixture.start(0, {}, fixture.store)
+    restored.cluster.environment.advance(120_000)
+    await restored.join({}, await backups.restore())
+    await restored.eventually(() => restored.read(), values)
+  })
+
+  it('is reported as referring to the archive, with the offsets that are missing', async () => {
+    const original = await Original.start()
+    const { fixture } = original
+    await fixture.archive('a')
+    await fixture.archive('b')
+    await original.backUp()
+    const until = await original.mark()
+    await fixture.deleteRecords(1)
+    await fixture.untilObjectCount(1)
+    await original.backUp()
+
+    const notice = /^0: backup 2 refers to an archive.*pass --archive/
+    expect(await original.run('verify')).toMatch(notice)
+    expect(await original.run('restore', `--data ${testDirectory()}`)).toMatch(notice)
+    const gap = /^0: .*backup 1 lacks offsets 0 to 0 of t \[0\]/s
+    expect(await original.run('verify', '--archive ARCHIVE')).toMatch(gap)
+    expect(await original.run('restore', `--data ${testDirectory()} --archive ARCHIVE ${until}`)).toMatch(gap)
+    await fixture.store.take((await fixture.store.recordKeys())[0]!)
+    expect(await original.run('verify', '--archive ARCHIVE')).toMatch(/^1: .*backup 2 lacks offsets 1 to 1/s)
+  })
+})
