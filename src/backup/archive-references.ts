@@ -3,6 +3,7 @@ import { archiveStateOf, tieredPartitionsOf } from '../broker/archive/archive-st
 import type { ArchiveStore } from '../broker/archive/archive-store.ts'
 import { type ArchiveDamage, checkArchive } from '../broker/archive/check-archive.ts'
 import type { TopicImage } from '../broker/metadata/metadata-image.ts'
+import { nullIfObjectMissing } from '../storage/objects/object-store.ts'
 import type { ManifestHeader } from './repository/manifest.ts'
 import { partitionRefKey } from './repository/pack-file-compaction.ts'
 import type { Repository } from './repository/repository.ts'
@@ -30,8 +31,10 @@ export async function checkArchiveReferences(
   const damage: (ArchiveDamage & { backup: number })[] = []
   const checkedFrom = new Map<string, number>()
   for (const header of headers.toReversed()) {
-    const backup = (await repository.read([header]))[0]!
-    const metadata = await readMetadata(repository.store, backup)
+    // A prune may have deleted the backup meanwhile.
+    const [backup] = (await repository.read([header]).catch(nullIfObjectMissing)) ?? []
+    const metadata = backup && (await readMetadata(repository.store, backup).catch(nullIfObjectMissing))
+    if (!backup || !metadata) continue
     const localStarts = new Map(backup.partitions.map((entry) => [partitionRefKey(entry), entry.startOffset]))
     const keyOf = ({ id }: TopicImage, partition: number) =>
       partitionRefKey({ topicId: uuidToString(id), partition })

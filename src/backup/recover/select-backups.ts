@@ -1,6 +1,6 @@
 import { chunksOf } from '../../base/collections.ts'
 import { METADATA_TOPIC } from '../../broker/metadata/internal-topics.ts'
-import { StoreError } from '../../storage/objects/object-store.ts'
+import { nullIfObjectMissing, StoreError } from '../../storage/objects/object-store.ts'
 import type { BackupManifest, ManifestHeader } from '../repository/manifest.ts'
 import type { Repository } from '../repository/repository.ts'
 
@@ -30,7 +30,11 @@ export async function selectBackups(
   const { topic, untilMs } = wanted
   const found: { readonly header: ManifestHeader; readonly topicId: string }[] = []
   for (const headers of chunksOf(await repository.listHeaders(onCorrupt), MANIFESTS_IN_MEMORY_MAX))
-    for (const { partitions, packs, sweep, ...header } of await repository.read(headers, onCorrupt)) {
+    for (const { partitions, packs, sweep, ...header } of await readUnpruned(
+      repository,
+      headers,
+      onCorrupt,
+    )) {
       const topicId = partitions.find((entry) => entry.topic === topic && topic !== METADATA_TOPIC)?.topicId
       if (topicId !== undefined && topicId === (wanted.topicId ?? topicId)) found.push({ header, topicId })
     }
@@ -47,4 +51,15 @@ export async function selectBackups(
     after: await read(position + 1),
     predecessor: predecessor?.header ?? null,
   }
+}
+
+/** Reads manifests, except those that a prune has deleted since they were listed. */
+async function readUnpruned(
+  repository: Repository,
+  headers: ManifestHeader[],
+  onCorrupt: (message: string) => void,
+) {
+  const read = (some: ManifestHeader[]) => repository.read(some, onCorrupt).catch(nullIfObjectMissing)
+  const backups = (await read(headers)) ?? (await Promise.all(headers.map((header) => read([header])))).flat()
+  return backups.filter((backup) => backup !== null)
 }

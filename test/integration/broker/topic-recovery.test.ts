@@ -218,6 +218,19 @@ describe('backup recover', () => {
     expect(await valuesOf('damaged')).toEqual(['b', 'c', 'd'])
   })
 
+  it('does not continue a restored cluster with the records of its original', async () => {
+    const original = await Original.start()
+    await original.fixture.archive('shared')
+    await original.backUp()
+    await original.fixture.archive('only in the original')
+    const restored = new Original(await ArchiveFixture.start(0, {}, original.fixture.store))
+    restored.fixture.cluster.environment.advance(120_000)
+    await restored.fixture.join({}, await original.backups.restore())
+    await restored.backUp()
+    expect(await restored.recover('--to restored --archive ARCHIVE')).toMatch(/^0: /)
+    expect(await valuesOf('restored')).toEqual(['shared'])
+  })
+
   it('needs the key of an encrypted archive', async () => {
     const [keyFile, disk] = [`${testDirectory()}/key`, new MemoryFileSystem()]
     writeFileSync(keyFile, 'ab'.repeat(32))
