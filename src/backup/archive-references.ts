@@ -9,7 +9,7 @@ import { partitionRefKey } from './repository/pack-file-compaction.ts'
 import type { Repository } from './repository/repository.ts'
 import { readMetadata } from './restore/backup-reader.ts'
 
-/** What backups need from the archive of tiered storage. */
+/** The records that backups need from the archive of tiered storage. */
 export interface ArchiveReferences {
   /** The topics that have archived records in the newest of the backups. */
   readonly topics: readonly string[]

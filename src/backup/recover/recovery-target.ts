@@ -8,7 +8,7 @@ import type { Cluster } from '../../kafka-client/cluster.ts'
 import { fetchCommittedOffsets } from '../../kafka-client/consume/committed-offsets.ts'
 import type { Cursor } from './topic-history.ts'
 
-const NO_LIMIT = '9223372036854775807'
+const INT64_MAX = '9223372036854775807'
 
 /** The configs with which a topic accepts and keeps every record, whatever the defaults of the brokers are. */
 const TARGET_CONFIGS = {
@@ -16,8 +16,8 @@ const TARGET_CONFIGS = {
   'retention.ms': '-1',
   'retention.bytes': '-1',
   'message.timestamp.type': 'CreateTime',
-  'message.timestamp.before.max.ms': NO_LIMIT,
-  'message.timestamp.after.max.ms': NO_LIMIT,
+  'message.timestamp.before.max.ms': INT64_MAX,
+  'message.timestamp.after.max.ms': INT64_MAX,
   'max.message.bytes': String(100 * 1024 * 1024),
   'allow.ignored.headers': 'true',
 }
@@ -39,7 +39,7 @@ const isPlan = objectOf({
   end: integerInRange(0),
 })
 
-/** What a recovery copies. It is the metadata of each partition's committed offset. */
+/** The description of what a recovery copies. It is the metadata of each partition's committed offset. */
 export type Plan = Omit<Infer<typeof isPlan>, 'end'>
 
 /** Returns the group that stores the progress of a recovery. It is also the transactional ID. */

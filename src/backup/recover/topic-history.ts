@@ -30,8 +30,8 @@ export interface HistoryItem {
   readonly isHidden: boolean
 }
 
-/** Where a history is read from. */
-export interface HistoryOptions {
+/** The repository and archive from which a history is read. */
+interface HistoryOptions {
   readonly store: ObjectStore
   readonly archive: ArchiveStore | null
   /** Whether to skip the offsets that the archive lacks, instead of failing. */
