@@ -16,6 +16,7 @@ import { countTargets } from './report/performance-targets.ts'
 import type { SuiteResult } from './report/result.ts'
 import { ResultStore } from './report/result-store.ts'
 import { sectionCells, textTable } from './report/table.ts'
+import { archiveSuite } from './suites/archive.ts'
 import { clusterSuite } from './suites/cluster.ts'
 import { codecsSuite } from './suites/compression.ts'
 import { consumeSuite } from './suites/consume.ts'
@@ -63,6 +64,7 @@ const SUITES: readonly Suite[] = [
   flatSuite,
   recoverySuite,
   standbySuite,
+  archiveSuite,
   groupsSuite,
   consumerGroupsSuite,
   shareGroupsSuite,

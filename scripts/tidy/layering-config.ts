@@ -482,7 +482,10 @@ export const EDGES: readonly Edge[] = [
   { files: ['src/storage/objects/encrypted-store.ts'], modules: ['node:crypto'] },
   { files: ['src/backup/repository/pack-file-writer.ts'], modules: ['node:crypto', 'node:zlib'] },
   { files: ['src/backup/repository/pack-reader.ts'], modules: ['node:crypto'] },
-  { files: ['src/storage/objects/s3-store.ts'], modules: ['node:stream'] },
+  {
+    files: ['src/storage/objects/s3-store.ts', 'src/storage/objects/s3-responses.ts'],
+    modules: ['node:stream'],
+  },
   {
     files: ['src/broker/partition/batch-worker-pool.ts', 'src/broker/partition/batch-worker.ts'],
     modules: ['node:worker_threads'],

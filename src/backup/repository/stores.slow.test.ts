@@ -79,6 +79,14 @@ for (const [name, open] of Object.entries(stores)) {
       expect((await store.get('backups/1', 0, 9)).toString()).toBe('first')
     })
 
+    it('writes large parts with one request, and only once', async () => {
+      const store = await open()
+      const parts = [1, 2, 3].map((value) => Buffer.alloc(4_000_000, value))
+      await store.put('c/t/1', parts)
+      await expect(store.put('c/t/1', parts)).rejects.toMatchObject({ kind: 'exists' })
+      expect([...(await store.get('c/t/1', 7_999_999, 2))]).toEqual([2, 3])
+    })
+
     it.each([10, 20_000_000])(
       'does not overwrite an existing object with a stream of %i bytes',
       async (size) => {

@@ -97,7 +97,8 @@ export class ArchiveStore {
       throw new StoreError('rejected', `the archive ${this.url} is encrypted: specify its key file`)
     if (names.length === 0)
       throw new StoreError('rejected', `the archive ${this.url} is not encrypted: remove the key file option`)
-    return new EncryptedStore(store, await unwrapDataKey(store, names, key, randomBytes), randomBytes)
+    const dataKey = await unwrapDataKey(store, names, key, randomBytes)
+    return new EncryptedStore(store, dataKey, randomBytes, this.#environment)
   }
 
   /** Checks once that the store rejects a second write to one key. Otherwise two leaders could replace records. */
@@ -232,6 +233,7 @@ class MeteredStore implements ObjectStore {
   close(): void {
     this.#isClosed = true
     for (const controller of this.#running) controller.abort()
+    this.#store.close?.()
   }
 
   async #request<Result>(

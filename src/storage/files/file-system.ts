@@ -41,6 +41,19 @@ export interface FileSystem {
   withBlockingIo<T>(work: () => Promise<T>): Promise<T>
 }
 
+/** The file system of a directory that several processes write without a lock. */
+export interface SharedFileSystem extends FileSystem {
+  /**
+   * Creates a hard link, which is atomic on NFS too. Resolves to false if the file system has no hard links.
+   * @throws StorageError `exists`
+   */
+  link(from: string, to: string): Promise<boolean>
+  /** Like `stat` for several entries of one directory, but does not follow symbolic links. */
+  statEntries(directory: string, names: readonly string[]): Promise<(FileStat | null)[]>
+  /** Removes a directory. Fails unless it is empty. */
+  removeEmptyDirectory(path: string): Promise<void>
+}
+
 export type OpenMode = 'read' | 'update' | 'create' | 'append-or-create'
 
 export interface FileStat {

@@ -1,6 +1,6 @@
 import { assert } from '../../base/assert.ts'
 import { getOrCreate } from '../../base/collections.ts'
-import type { FileLock, FileStat, FileSystem, OpenFile, OpenMode } from './file-system.ts'
+import type { FileLock, FileStat, OpenFile, OpenMode, SharedFileSystem } from './file-system.ts'
 import { ignoreResourceExhaustion, StorageError } from './storage-error.ts'
 
 const PAGE_BYTES = 4096
@@ -183,7 +183,7 @@ class DirectoryTree {
  * (`crash`), a killed process (`kill`), a full disk or I/O errors. After `crash` or `kill`, operations on
  * the old instance never complete.
  */
-export class MemoryFileSystem implements FileSystem {
+export class MemoryFileSystem implements SharedFileSystem {
   /** Called before every operation. Return a fault to inject it, or null to let the operation run. */
   onOperation: ((operation: DiskOperation) => DiskFault | null) | null = null
   /** The size of the disk in bytes. Default: unlimited. */
@@ -294,6 +294,26 @@ export class MemoryFileSystem implements FileSystem {
     if (entry === undefined || target === null) throw new StorageError('missing', from, 'no such file')
     source!.delete(name)
     target.set(newName, entry)
+  }
+
+  async link(from: string, to: string): Promise<boolean> {
+    await this.enter('rename', from)
+    const [parent, name] = this.#tree.split(to)
+    if (parent === null) throw new StorageError('missing', to, 'no such directory')
+    if (parent.has(name)) throw new StorageError('exists', to, 'file exists')
+    parent.set(name, this.#inode(from))
+    return true
+  }
+
+  statEntries(directory: string, names: readonly string[]): Promise<(FileStat | null)[]> {
+    return Promise.all(names.map((name) => this.stat(`${directory}/${name}`)))
+  }
+
+  async removeEmptyDirectory(path: string): Promise<void> {
+    await this.enter('remove-directory', path)
+    if (this.#tree.directory(path)?.size !== 0) throw new StorageError('io', path, 'not an empty directory')
+    const [parent, name] = this.#tree.split(path)
+    parent!.delete(name)
   }
 
   async unlink(path: string): Promise<void> {

@@ -2,7 +2,7 @@ import * as fs from 'node:fs'
 import { basename, dirname } from 'node:path'
 import { systemEnvironment } from '../../base/environment.ts'
 import { BlockingIoPolicy } from './blocking-io-policy.ts'
-import type { FileLock, FileStat, FileSystem, OpenFile, OpenMode } from './file-system.ts'
+import type { FileLock, FileStat, FileSystem, OpenFile, OpenMode, SharedFileSystem } from './file-system.ts'
 import { bindFlock, type TryLock } from './flock.ts'
 import { nullIfMissing, StorageError, type StorageErrorKind } from './storage-error.ts'
 
@@ -280,6 +280,27 @@ async function openFile(path: string, flags: number, pathInErrors = path): Promi
   return new NodeFile(fd, pathInErrors)
 }
 
+function toFileStat(stats: fs.Stats): FileStat {
+  return { byteLength: stats.size, isDirectory: stats.isDirectory(), modifiedMs: Math.floor(stats.mtimeMs) }
+}
+
+async function link(from: string, to: string): Promise<boolean> {
+  try {
+    await run(to, (done) => fs.link(from, to, done as fs.NoParamCallback))
+    return true
+  } catch (error) {
+    if (error instanceof StorageError && /\b(EPERM|ENOTSUP|ENOSYS):/.test(error.message)) return false
+    throw error
+  }
+}
+
+async function statEntries(directory: string, names: readonly string[]): Promise<(FileStat | null)[]> {
+  const entries: (FileStat | null)[] = []
+  for (const path of names.map((name) => `${directory}/${name}`))
+    entries.push(await run<fs.Stats>(path, (done) => fs.lstat(path, done)).then(toFileStat, nullIfMissing))
+  return entries
+}
+
 /** How much of a lock file an error message may quote. */
 const HOLDER_BYTES_MAX = 512
 
@@ -331,8 +352,7 @@ export const nodeFileSystem: FileSystem = {
       (done) => fs.stat(path, done),
       () => fs.statSync(path),
     ).catch(nullIfMissing)
-    if (stats === null) return null
-    return { byteLength: stats.size, isDirectory: stats.isDirectory(), modifiedMs: Math.floor(stats.mtimeMs) }
+    return stats && toFileStat(stats)
   },
 
   async syncDirectory(path) {
@@ -367,7 +387,7 @@ export const nodeFileSystem: FileSystem = {
  * through /proc/self/fd, so that replacing the folder meanwhile has no effect. Without /proc, the check and
  * the operation are separate steps.
  */
-export function confinedFileSystem(root: string): FileSystem {
+export function confinedFileSystem(root: string): SharedFileSystem {
   const { O_DIRECTORY, O_NOFOLLOW, O_NONBLOCK } = fs.constants
   const flagsOf = (mode: OpenMode): number => FLAGS[mode] | O_NOFOLLOW | O_NONBLOCK
   const hasProc = fs.existsSync('/proc/self/fd')
@@ -419,5 +439,9 @@ export function confinedFileSystem(root: string): FileSystem {
     syncDirectory: (path) => inDirectory(path, nodeFileSystem.syncDirectory),
     makeDirectory: (path) => inParent(path, nodeFileSystem.makeDirectory),
     removeDirectory: (path) => inParent(path, nodeFileSystem.removeDirectory),
+    link: (from, to) => inParent(from, (source) => inParent(to, (target) => link(source, target))),
+    statEntries: (path, names) => inDirectory(path, (pinned) => statEntries(pinned, names)),
+    removeEmptyDirectory: (path) =>
+      inParent(path, (pinned) => run(path, (done) => fs.rmdir(pinned, done as fs.NoParamCallback))),
   }
 }

@@ -1,16 +1,19 @@
+import { ByteBudget } from '../../base/byte-budget.ts'
+import { chunksOf, sumBy } from '../../base/collections.ts'
 import type { Environment } from '../../base/environment.ts'
+import { messageOf } from '../../base/errors.ts'
 import { sleep } from '../../base/timing.ts'
 import { baseName, parentDirectory } from '../files/file-names.ts'
 import {
-  type FileSystem,
   type OpenFile,
   replaceFileAtomically,
+  type SharedFileSystem,
   withFile,
+  writeFileAndSync,
   writeFully,
 } from '../files/file-system.ts'
-import { StorageError } from '../files/storage-error.ts'
+import { isStorageError, nullIfMissing, StorageError } from '../files/storage-error.ts'
 import {
-  nullIfObjectMissing,
   type ObjectContent,
   type ObjectStore,
   type StoredObject,
@@ -23,23 +26,34 @@ const LOCK_NAME = 'lock'
 const LOCK_RETRY_MS = 250
 const LOCK_SUFFIX = '.lock'
 const PAGE_OBJECTS_MAX = 1000
+const PARTS_PER_WRITE = 16
 const TEMP_SUFFIX = '.tmp'
+/** The folder in which objects are written if the writer does not hold the store's lock. */
+const UPLOADS_FOLDER = `uploads${TEMP_SUFFIX}`
+/** A file in `UPLOADS_FOLDER` that has not changed for this long was left by a crash. */
+const ABANDONED_MS = 3_600_000
+/** The keys that only the holder of the store's lock writes. */
+const LOCKED_KEY = /^(backups|packs)\//
+/** Each operation on a hung NFS mount blocks one of a broker's 16 I/O threads, and log writes need the others. */
+const CONCURRENT_OPERATIONS_MAX = 6
 /** The folders that hold repository objects. Other content of the directory is left untouched. */
 const OBJECT_FOLDERS = ['backups', 'packs', 'keys']
 /** Large files are fsynced in steps of this size, which bounds the delay for brokers that share the disk. */
 const SYNC_INTERVAL_BYTES = 16 * 1024 * 1024
 
 /**
- * Stores backups in a local or NFS directory, with one owner-only file per object. Each file is written under
- * a temporary name, fsynced and renamed. The store's lock is a file lock, which is released when its process
- * exits.
+ * Stores objects in a local or NFS directory, with one owner-only file each. A file is written under a temporary
+ * name, fsynced, and then hard-linked to its name, which only one writer can do. The store's lock is a file lock,
+ * which is released when its process exits.
  */
 export class DirectoryStore implements ObjectStore {
   readonly url: string
-  readonly #fileSystem: FileSystem
+  readonly #fileSystem: SharedFileSystem
   readonly #environment: Environment
+  readonly #slots = new ByteBudget(CONCURRENT_OPERATIONS_MAX)
+  #nextSweepMs = 0
 
-  constructor(path: string, fileSystem: FileSystem, environment: Environment) {
+  constructor(path: string, fileSystem: SharedFileSystem, environment: Environment) {
     this.url = path
     this.#fileSystem = fileSystem
     this.#environment = environment
@@ -49,28 +63,64 @@ export class DirectoryStore implements ObjectStore {
     return `${this.url}/${key}`
   }
 
-  async put(key: string, content: ObjectContent): Promise<void> {
+  async put(key: string, content: ObjectContent, signal?: AbortSignal): Promise<void> {
     const path = this.#pathOf(key)
-    const directory = parentDirectory(path)
+    const write = (file: OpenFile) => writeAll(file, content, () => throwIfCancelled(path, signal))
+    if (!LOCKED_KEY.test(key)) return this.#run(path, signal, () => this.#create(path, write))
+    // This takes no slot, because the source of a stream may be waiting for a read.
     await this.#translateErrors(path, async () => {
-      // Processes that do not hold the store's lock compete for all objects but those of backups.
-      const lockPath = `${key.includes('/') ? directory : path}${LOCK_SUFFIX}`
-      await this.#makeDirectory(directory)
-      const lock = /^(backups|packs)\//.test(key) ? null : await this.#fileSystem.lock(lockPath, '')
-      try {
-        if ((await this.#fileSystem.stat(path)) !== null)
-          throw new StoreError('exists', `${path} already exists`)
-        const write = Buffer.isBuffer(content) ? content : (file: OpenFile) => writeAll(file, content)
-        await replaceFileAtomically(this.#fileSystem, directory, baseName(path), write)
-      } finally {
-        lock?.release()
-      }
+      await this.#makeDirectory(parentDirectory(path))
+      await this.#checkAbsent(path)
+      await replaceFileAtomically(this.#fileSystem, parentDirectory(path), baseName(path), write)
     })
   }
 
-  async get(key: string, position: number, byteLength: number): Promise<Buffer> {
+  async #checkAbsent(path: string): Promise<void> {
+    if ((await this.#fileSystem.stat(path)) !== null) throw new StoreError('exists', `${path} already exists`)
+  }
+
+  async #create(path: string, write: (file: OpenFile) => Promise<void>): Promise<void> {
+    const fileSystem = this.#fileSystem
+    const temp = this.#pathOf(`${UPLOADS_FOLDER}/${this.#environment.randomBytes(12).toString('hex')}`)
+    try {
+      await this.#makeDirectory(parentDirectory(temp))
+      await writeFileAndSync(fileSystem, temp, write)
+      await this.#sweepUploads(temp)
+      await this.#makeDirectory(parentDirectory(path))
+      // The caller relies on an existing object too, whose writer may have crashed before its fsync.
+      await this.#publish(temp, path).finally(() => fileSystem.syncDirectory(parentDirectory(path)))
+    } catch (error) {
+      // Another process has removed the empty folder.
+      throw isStorageError(error, 'missing') ? new StoreError('unavailable', messageOf(error)) : error
+    } finally {
+      await fileSystem.unlink(temp).catch(() => {})
+    }
+  }
+
+  async #publish(temp: string, path: string): Promise<void> {
+    if (await this.#fileSystem.link(temp, path)) return
+    const lock = await this.#fileSystem.lock(this.#pathOf(`uploads${LOCK_SUFFIX}`), '')
+    await this.#checkAbsent(path)
+      .then(() => this.#fileSystem.rename(temp, path))
+      .finally(() => lock.release())
+  }
+
+  /** Removes abandoned uploads. Their age is relative to the file `newest`, so only the file server's clock counts. */
+  async #sweepUploads(newest: string): Promise<void> {
+    if (this.#environment.monotonicMs() < this.#nextSweepMs) return
+    this.#nextSweepMs = this.#environment.monotonicMs() + ABANDONED_MS
+    const directory = parentDirectory(newest)
+    const names = await this.#fileSystem.list(directory)
+    const stats = await this.#fileSystem.statEntries(directory, names)
+    const nowMs = stats[names.indexOf(baseName(newest))]?.modifiedMs ?? 0
+    for (const [index, stat] of stats.entries())
+      if (stat !== null && stat.modifiedMs < nowMs - ABANDONED_MS)
+        await this.#fileSystem.unlink(`${directory}/${names[index]}`).catch(() => {})
+  }
+
+  async get(key: string, position: number, byteLength: number, signal?: AbortSignal): Promise<Buffer> {
     const path = this.#pathOf(key)
-    return this.#translateErrors(path, async () => {
+    return this.#run(path, signal, async () => {
       const bytes = Buffer.allocUnsafeSlow(byteLength)
       const count = await withFile(this.#fileSystem, path, 'read', (file) => file.read(bytes, position))
       return bytes.subarray(0, count)
@@ -84,27 +134,46 @@ export class DirectoryStore implements ObjectStore {
     await this.#fileSystem.syncDirectory(parentDirectory(path))
   }
 
-  async *scan(prefix: string): AsyncGenerator<StoredObject[]> {
+  async *scan(prefix: string, signal?: AbortSignal): AsyncGenerator<StoredObject[]> {
     const directory = this.#pathOf(prefix).slice(0, -1)
-    const statOf = (path: string) => this.#translateErrors(path, () => this.#fileSystem.stat(path))
-    if ((await statOf(directory)) === null) return
-    let page: StoredObject[] = []
-    for (const name of await this.#translateErrors(directory, () => this.#fileSystem.list(directory))) {
-      if (name.endsWith(TEMP_SUFFIX) || name.endsWith(LOCK_SUFFIX)) continue
-      const stat = await statOf(`${directory}/${name}`)
-      if (stat?.isDirectory === false) page.push({ key: `${prefix}${name}`, byteLength: stat.byteLength })
-      if (page.length === PAGE_OBJECTS_MAX || (stat?.isDirectory && page.length > 0)) {
-        yield page
-        page = []
+    const read = <Item>(work: () => Promise<Item[]>) =>
+      this.#run(directory, signal, async () => (await work().catch(nullIfMissing)) ?? [])
+    const all = await read(() => this.#fileSystem.list(directory))
+    /** The folders that are still to be scanned, lowest key last. The name `a` precedes `a-b`, but `a/` follows it. */
+    const folders: string[] = []
+    const page: StoredObject[] = []
+    for (const names of chunksOf(all, PAGE_OBJECTS_MAX)) {
+      const stats = await read(() => this.#fileSystem.statEntries(directory, names))
+      for (const [index, stat] of stats.entries()) {
+        const key = `${prefix}${names[index]}`
+        if (stat === null || key.endsWith(TEMP_SUFFIX) || key.endsWith(LOCK_SUFFIX)) continue
+        while (folders.length > 0 && folders.at(-1)! < key) {
+          if (page.length > 0) yield page.splice(0)
+          yield* this.scan(folders.pop()!, signal)
+        }
+        if (stat.isDirectory) folders.push(`${key}/`)
+        else page.push({ key, byteLength: stat.byteLength })
       }
-      if (stat?.isDirectory) yield* this.scan(`${prefix}${name}/`)
+      yield page.splice(0)
     }
-    yield page
+    for (const folder of folders.reverse()) yield* this.scan(folder, signal)
+    if (all.length === 0) yield []
   }
 
-  async delete(key: string): Promise<void> {
+  async delete(key: string, signal?: AbortSignal): Promise<void> {
     const path = this.#pathOf(key)
-    await this.#translateErrors(path, () => this.#fileSystem.unlink(path)).catch(nullIfObjectMissing)
+    await this.#run(path, signal, async () => {
+      await this.#fileSystem.unlink(path).catch(nullIfMissing)
+      // Top-level folders stay.
+      try {
+        for (let folder = key; folder.split('/').length > 2; ) {
+          folder = parentDirectory(folder)
+          await this.#fileSystem.removeEmptyDirectory(this.#pathOf(folder))
+        }
+      } catch (error) {
+        if (!(error instanceof StorageError)) throw error
+      }
+    })
   }
 
   async lock(holder: string, timeoutMs: number, onWait: (message: string) => void): Promise<StoreLock> {
@@ -150,6 +219,19 @@ export class DirectoryStore implements ObjectStore {
     }
   }
 
+  /** Runs `work` when a slot is free. A cancelled operation leaves the queue, which releases its content. */
+  async #run<Result>(path: string, signal: AbortSignal | undefined, work: () => Promise<Result>) {
+    throwIfCancelled(path, signal)
+    let cancel = (): unknown => null
+    await new Promise<void>((start, reject) => {
+      if (this.#slots.acquire(1, start)) return start()
+      cancel = () => this.#slots.cancel(start) && reject(cancelledError(path))
+      signal?.addEventListener('abort', cancel)
+    })
+    signal?.removeEventListener('abort', cancel)
+    return this.#translateErrors(path, work).finally(() => this.#slots.release(1))
+  }
+
   async #translateErrors<Result>(path: string, work: () => Promise<Result>): Promise<Result> {
     try {
       return await work()
@@ -165,13 +247,24 @@ export class DirectoryStore implements ObjectStore {
   }
 }
 
-async function writeAll(file: OpenFile, content: AsyncIterable<Buffer> | readonly Buffer[]): Promise<void> {
+const cancelledError = (path: string) => new StoreError('unavailable', `${path}: the request was cancelled`)
+
+function throwIfCancelled(path: string, signal: AbortSignal | undefined): void {
+  if (signal?.aborted) throw cancelledError(path)
+}
+
+async function writeAll(file: OpenFile, content: ObjectContent, check: () => void): Promise<void> {
   let position = 0
   let unsyncedBytes = 0
-  for await (const bytes of content) {
-    await writeFully(file, [bytes], position)
-    position += bytes.length
-    unsyncedBytes += bytes.length
+  for await (const piece of Symbol.asyncIterator in content
+    ? content
+    : chunksOf([content].flat(), PARTS_PER_WRITE)) {
+    check()
+    const buffers = [piece].flat()
+    await writeFully(file, buffers, position)
+    const byteLength = sumBy(buffers, ({ length }) => length)
+    position += byteLength
+    unsyncedBytes += byteLength
     if (unsyncedBytes < SYNC_INTERVAL_BYTES) continue
     await file.sync()
     unsyncedBytes = 0

@@ -75,3 +75,19 @@ it.each<[string, (stored: Buffer, other: Buffer) => Buffer]>([
   await raw.put('packs/a', tampered)
   await expect(store.get('packs/a', 0, ALL)).rejects.toMatchObject({ kind: 'corrupt' })
 })
+
+it('yields to the event loop while it encrypts and decrypts the parts of an object', async () => {
+  let [nowMs, pauses] = [0, 0]
+  const setTimer = (_: number, callback: () => void) => {
+    pauses++
+    return systemEnvironment.setTimer(0, callback)
+  }
+  const environment = { ...systemEnvironment, monotonicMs: () => (nowMs += 10), setTimer }
+  const store = new EncryptedStore(stores().raw, randomBytes(32), randomBytes, environment)
+  const bytes = randomBytes(3 * CHUNK_BYTES + 1)
+  await store.put('a', [bytes.subarray(0, 512), bytes.subarray(512)])
+  expect(pauses).toBeGreaterThanOrEqual(3)
+  pauses = 0
+  expect((await store.get('a', 0, ALL)).equals(bytes)).toBe(true)
+  expect(pauses).toBe(3)
+})

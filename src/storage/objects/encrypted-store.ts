@@ -1,4 +1,6 @@
-import { createCipheriv, createDecipheriv, hkdfSync } from 'node:crypto'
+import { type CipherGCM, createCipheriv, createDecipheriv, hkdfSync } from 'node:crypto'
+import type { Environment } from '../../base/environment.ts'
+import { runSteps, type Steps, TimeSlice } from '../../base/time-slice.ts'
 import {
   type ObjectContent,
   type ObjectStore,
@@ -9,7 +11,7 @@ import {
 
 /** The length of every key: AES-256. */
 export const BACKUP_KEY_BYTES = 32
-/** The plaintext in each chunk except the last. A read decrypts whole chunks. */
+/** The plaintext in each chunk except the last. A read downloads and decrypts whole chunks, however short it is. */
 export const CHUNK_BYTES = 64 * 1024
 const CIPHER = 'aes-256-gcm'
 const NONCE_BYTES = 12
@@ -36,23 +38,27 @@ export class EncryptedStore implements ObjectStore {
   readonly #store: ObjectStore
   readonly #key: Buffer
   readonly #randomBytes: (count: number) => Buffer
+  readonly #run: <Result>(steps: Steps<Result>) => Result | Promise<Result>
 
-  constructor(store: ObjectStore, key: Buffer, randomBytes: (count: number) => Buffer) {
+  /** With `environment`, the store yields to the event loop while it encrypts or decrypts, as a broker must. */
+  constructor(
+    store: ObjectStore,
+    key: Buffer,
+    randomBytes: (count: number) => Buffer,
+    environment?: Environment,
+  ) {
+    this.#run = environment === undefined ? runSteps : (steps) => new TimeSlice(environment).run(steps)
     this.url = store.url
     this.#store = store
     this.#key = key
     this.#randomBytes = randomBytes
   }
 
-  put(name: string, content: ObjectContent, signal?: AbortSignal): Promise<void> {
+  async put(name: string, content: ObjectContent, signal?: AbortSignal): Promise<void> {
     const writer = new ChunkWriter(this.#keyOf(name), this.#randomBytes)
     if (Symbol.asyncIterator in content) return this.#store.put(name, encryptStream(content, writer), signal)
     // S3 writes a stream with several requests.
-    return this.#store.put(
-      name,
-      [...[content].flat().flatMap((part) => writer.write(part)), writer.end()],
-      signal,
-    )
+    return this.#store.put(name, await this.#run(encryptParts([content].flat(), writer)), signal)
   }
 
   async get(name: string, position: number, byteLength: number, signal?: AbortSignal): Promise<Buffer> {
@@ -60,8 +66,14 @@ export class EncryptedStore implements ObjectStore {
     const first = Math.floor(position / CHUNK_BYTES)
     const count = Math.ceil((position + byteLength) / CHUNK_BYTES) - first
     const stored = await this.#store.get(name, first * STORED_CHUNK_BYTES, count * STORED_CHUNK_BYTES, signal)
+    const start = position - first * CHUNK_BYTES
+    return (await this.#run(this.#decrypt(name, stored, first, count))).subarray(start, start + byteLength)
+  }
+
+  /** Decrypts `count` chunks in place, from the one with the index `first`. */
+  *#decrypt(name: string, stored: Buffer, first: number, count: number): Steps<Buffer> {
     const key = this.#keyOf(name)
-    const chunks: Buffer[] = []
+    let byteLength = 0
     for (let index = 0; index < count; index++) {
       const chunk = stored.subarray(index * STORED_CHUNK_BYTES, (index + 1) * STORED_CHUNK_BYTES)
       const plaintext = decrypt(key, first + index, chunk)
@@ -70,11 +82,11 @@ export class EncryptedStore implements ObjectStore {
           'corrupt',
           `${this.url}/${name} failed authentication: it is corrupt, or was modified or replaced without the encryption key`,
         )
-      chunks.push(plaintext)
+      byteLength += plaintext.copy(stored, byteLength)
       if (plaintext.length < CHUNK_BYTES) break
+      yield
     }
-    const start = position - first * CHUNK_BYTES
-    return Buffer.concat(chunks).subarray(start, start + byteLength)
+    return stored.subarray(0, byteLength)
   }
 
   async *scan(prefix: string, signal?: AbortSignal): AsyncGenerator<StoredObject[]> {
@@ -117,8 +129,8 @@ export function deriveKey(key: Buffer, purpose: string): Buffer {
 class ChunkWriter {
   readonly #key: Buffer
   readonly #randomBytes: (count: number) => Buffer
-  readonly #pending = Buffer.allocUnsafe(CHUNK_BYTES)
-  #pendingBytes = 0
+  #cipher: CipherGCM | null = null
+  #chunkBytes = 0
   #index = 0
 
   constructor(key: Buffer, randomBytes: (count: number) => Buffer) {
@@ -126,40 +138,51 @@ class ChunkWriter {
     this.#randomBytes = randomBytes
   }
 
-  /** Encrypts `bytes`, and returns the buffers of the encrypted chunks that are now complete. */
-  write(bytes: Buffer): Buffer[] {
-    const parts: Buffer[] = []
+  /** Encrypts `bytes`, and appends the result to `parts`. */
+  *write(bytes: Buffer, parts: Buffer[]): Steps<void> {
     for (let position = 0; position < bytes.length; ) {
-      const count = bytes.copy(this.#pending, this.#pendingBytes, position)
-      position += count
-      this.#pendingBytes += count
-      if (this.#pendingBytes === CHUNK_BYTES) parts.push(...this.#seal())
+      const piece = bytes.subarray(position, position + CHUNK_BYTES - this.#chunkBytes)
+      const ciphertext = this.#open(parts).update(piece)
+      parts.push(ciphertext)
+      position += piece.length
+      this.#chunkBytes += piece.length
+      if (this.#chunkBytes === CHUNK_BYTES) this.seal(parts)
+      yield
     }
+  }
+
+  /** Ends the current chunk. The object ends if that is not full. */
+  seal(parts: Buffer[]): Buffer[] {
+    const cipher = this.#open(parts)
+    cipher.final()
+    parts.push(cipher.getAuthTag())
+    this.#cipher = null
+    this.#chunkBytes = 0
     return parts
   }
 
-  /** Finishes encrypting the object and returns its last chunk. */
-  end(): Buffer {
-    return Buffer.concat(this.#seal())
-  }
-
-  #seal(): Buffer[] {
+  #open(parts: Buffer[]): CipherGCM {
+    if (this.#cipher !== null) return this.#cipher
     const nonce = this.#randomBytes(NONCE_BYTES)
-    const cipher = createCipheriv(CIPHER, this.#key, nonce, { authTagLength: TAG_BYTES })
-    cipher.setAAD(Buffer.from(String(this.#index++)))
-    const ciphertext = cipher.update(this.#pending.subarray(0, this.#pendingBytes))
-    cipher.final()
-    this.#pendingBytes = 0
-    return [nonce, ciphertext, cipher.getAuthTag()]
+    parts.push(nonce)
+    this.#cipher = createCipheriv(CIPHER, this.#key, nonce, { authTagLength: TAG_BYTES })
+    return this.#cipher.setAAD(Buffer.from(String(this.#index++)))
   }
+}
+
+function* encryptParts(content: readonly Buffer[], writer: ChunkWriter): Steps<Buffer[]> {
+  const parts: Buffer[] = []
+  for (const bytes of content) yield* writer.write(bytes, parts)
+  return writer.seal(parts)
 }
 
 async function* encryptStream(content: AsyncIterable<Buffer>, writer: ChunkWriter): AsyncGenerator<Buffer> {
   for await (const bytes of content) {
-    const parts = writer.write(bytes)
+    const parts: Buffer[] = []
+    runSteps(writer.write(bytes, parts))
     if (parts.length > 0) yield Buffer.concat(parts)
   }
-  yield writer.end()
+  yield Buffer.concat(writer.seal([]))
 }
 
 /** Decrypts one chunk of a backup object. Returns null if the chunk fails authentication. */

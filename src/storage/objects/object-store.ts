@@ -30,7 +30,7 @@ export interface ObjectStore {
    * @throws StoreError `locked` if another process is writing the same key
    */
   put(key: string, content: ObjectContent, signal?: AbortSignal): Promise<void>
-  /** Reads `byteLength` bytes at `position`, or fewer if the object ends first. */
+  /** Reads `byteLength` bytes at `position`, or fewer if the object ends first. The caller owns them. */
   get(key: string, position: number, byteLength: number, signal?: AbortSignal): Promise<Buffer>
   /**
    * Yields the objects whose keys start with `prefix`, in pages and sorted by key. `prefix` is empty or ends with a
@@ -45,12 +45,14 @@ export interface ObjectStore {
    * @throws StoreError `locked` after `timeoutMs`
    */
   lock(holder: string, timeoutMs: number, onWait: (message: string) => void): Promise<StoreLock>
+  /** Closes the store's connections, if it has any. */
+  close?(): void
 }
 
 /**
  * Why a backup store operation failed.
  * - `missing`, `exists`: the object does not exist, or already exists.
- * - `locked`: another process holds the write lock.
+ * - `locked`: another process holds the write lock, or is writing the same key.
  * - `rejected`: a permanent failure, such as wrong credentials.
  * - `unavailable`: a transient failure; a retry may succeed.
  * - `corrupt`: the stored data differs from what was written.

@@ -1,6 +1,6 @@
 import type { Environment } from '../../base/environment.ts'
 import { PeriodicTask, sleep } from '../../base/timing.ts'
-import { StoreError, type StoreLock } from './object-store.ts'
+import { isStoreError, StoreError, type StoreLock } from './object-store.ts'
 
 /** The S3 object that backs a lease. Writes are conditional on the object's version (compare-and-swap). */
 interface LeaseObject {
@@ -130,6 +130,6 @@ export class S3Lease implements StoreLock {
 
 /** A `catch` handler that returns null if another process has created, changed or deleted the lock object. */
 function nullOnConflict(error: unknown): null {
-  if (error instanceof StoreError && (error.kind === 'exists' || error.kind === 'missing')) return null
+  if (isStoreError(error, 'exists', 'missing', 'locked')) return null
   throw error
 }

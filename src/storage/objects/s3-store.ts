@@ -4,12 +4,17 @@ import {
   GetObjectCommand,
   ListObjectsV2Command,
   PutObjectCommand,
+  type PutObjectCommandInput,
   S3Client,
   S3ServiceException,
 } from '@aws-sdk/client-s3'
 import { Upload } from '@aws-sdk/lib-storage'
+import { sumBy } from '../../base/collections.ts'
 import type { Environment } from '../../base/environment.ts'
+import { TimeSlice } from '../../base/time-slice.ts'
+import { crc32c } from '../../protocol/crc32c.ts'
 import {
+  nullIfObjectMissing,
   type ObjectContent,
   type ObjectStore,
   type StoredObject,
@@ -18,6 +23,7 @@ import {
   sanitizeForTerminal,
 } from './object-store.ts'
 import { S3Lease } from './s3-lease.ts'
+import { extractObjects, readDocument, readRange } from './s3-responses.ts'
 
 /**
  * An S3 bucket and its connection settings. The AWS SDK resolves unset values from the standard AWS
@@ -48,10 +54,21 @@ const CONFLICT = 409
 const NOT_FOUND = 404
 const RANGE_NOT_SATISFIABLE = 416
 /** The part of the lock object that is read. It names the holder. */
-const HOLDER_RANGE = 'bytes=0-511'
+const HOLDER_BYTES = 512
+/** Places a middleware next to the HTTP handler, so that it runs for each attempt, after signing. */
+const INNERMOST = { step: 'deserialize', priority: 'low' } as const
+const ERROR_LENGTH_MAX = 300
+/** Matches signatures, secret keys and session tokens, which a server or a credential helper may quote. */
+const CREDENTIAL = /(Credential|Signature)=\S+|[\w+/=]{40,}/g
+
+/** The part of the AWS SDK's HTTP response that a middleware uses. */
+interface RawResponse {
+  readonly statusCode: number
+  body: Readable
+}
 
 /**
- * Stores backups in an S3 or S3-compatible bucket. The write lock requires conditional writes (If-None-Match,
+ * Stores objects in an S3 or S3-compatible bucket. The write lock requires conditional writes (If-None-Match,
  * If-Match), which AWS, MinIO and Ceph support.
  */
 export class S3Store implements ObjectStore {
@@ -77,6 +94,18 @@ export class S3Store implements ObjectStore {
         : {}),
       ...(region !== undefined || hasCustomEndpoint ? { region: region ?? CUSTOM_ENDPOINT_REGION } : {}),
     })
+    // The SDK would buffer an XML document of any size.
+    this.#client.middlewareStack.add(
+      (next, { commandName }) =>
+        async (args) => {
+          const result = await next(args)
+          const response = result.response as RawResponse
+          if (commandName !== 'GetObjectCommand' || response.statusCode >= 300)
+            response.body = Readable.from([await readDocument(response.body)])
+          return result
+        },
+      INNERMOST,
+    )
   }
 
   #objectParams(key: string): { readonly Bucket: string; readonly Key: string } {
@@ -86,7 +115,9 @@ export class S3Store implements ObjectStore {
   async put(key: string, content: ObjectContent, signal?: AbortSignal): Promise<void> {
     const params = { ...this.#objectParams(key), IfNoneMatch: '*' }
     if (!(Symbol.asyncIterator in content)) {
-      const command = new PutObjectCommand({ ...params, Body: Buffer.concat([content].flat()) })
+      const command = Buffer.isBuffer(content)
+        ? new PutObjectCommand({ ...params, Body: content })
+        : await this.#putPartsCommand(params, content)
       await this.#translateErrors(key, () => this.#client.send(command, optionsFor(signal)))
       return
     }
@@ -99,45 +130,90 @@ export class S3Store implements ObjectStore {
     await this.#translateErrors(key, () => upload.done())
   }
 
+  /**
+   * Returns a request that sends `parts` without copying them. It has no SHA-256 signature of its content, which
+   * would cost more CPU than producing the records. TLS or a CRC-32C protects the content instead.
+   */
+  async #putPartsCommand(params: PutObjectCommandInput, parts: readonly Buffer[]): Promise<PutObjectCommand> {
+    const input = { ...params, ContentLength: sumBy(parts, ({ length }) => length) }
+    // Some hosted services reject this checksum. AWS requires one for a bucket with Object Lock.
+    if (!this.#location.endpoint?.startsWith('https:')) {
+      const crc = Buffer.alloc(4)
+      const add = (part: Buffer) => crc.writeUInt32BE(crc32c(part, 0, part.length, crc.readUInt32BE()))
+      await new TimeSlice(this.#environment).map(parts, add)
+      input.ChecksumCRC32C = crc.toString('base64')
+    }
+    // The SDK neither hashes nor reads a body of an unknown type. It would not retry a request with a stream.
+    const command = new PutObjectCommand({ ...input, Body: parts as never })
+    command.middlewareStack.add(
+      (next) => (args) =>
+        next({ ...args, request: { ...(args.request as object), body: Readable.from(parts) } }),
+      INNERMOST,
+    )
+    return command
+  }
+
   async get(key: string, position: number, byteLength: number, signal?: AbortSignal): Promise<Buffer> {
-    if (byteLength === 0) return Buffer.alloc(0)
+    return byteLength === 0 ? Buffer.alloc(0) : (await this.#get(key, position, byteLength, signal)).bytes
+  }
+
+  #get(key: string, position: number, byteLength: number, signal?: AbortSignal) {
     const Range = `bytes=${position}-${position + byteLength - 1}`
     return this.#translateErrors(key, async () => {
       const command = new GetObjectCommand({ ...this.#objectParams(key), Range })
-      const { Body } = await this.#client.send(command, optionsFor(signal))
-      return Buffer.from(await Body!.transformToByteArray())
+      const response = await this.#client.send(command, optionsFor(signal))
+      return { bytes: await readRange(response, position, byteLength), version: response.ETag ?? '' }
     })
   }
 
   async *scan(prefix: string, signal?: AbortSignal): AsyncGenerator<StoredObject[]> {
     const { Bucket, Key: Prefix } = this.#objectParams(prefix)
-    let ContinuationToken: string | undefined
-    do {
+    for (let ContinuationToken: string | undefined; ; ) {
       const command = new ListObjectsV2Command({ Bucket, Prefix, ContinuationToken })
-      const page = await this.#translateErrors(prefix, () => this.#client.send(command, optionsFor(signal)))
-      yield (page.Contents ?? []).map(({ Key = '', Size = 0 }) => ({
-        key: Key.slice(this.#location.prefix.length),
-        byteLength: Size,
-      }))
-      ContinuationToken = page.NextContinuationToken
-    } while (ContinuationToken !== undefined)
+      let objects: StoredObject[] = []
+      command.middlewareStack.add(
+        (next) => async (args) => {
+          const result = await next(args)
+          const response = result.response as RawResponse
+          const page = extractObjects(await readDocument(response.body), this.#location.prefix)
+          objects = page.objects
+          response.body = Readable.from([page.rest])
+          return result
+        },
+        INNERMOST,
+      )
+      const { IsTruncated, NextContinuationToken, Contents } = await this.#translateErrors(prefix, () =>
+        this.#client.send(command, optionsFor(signal)),
+      )
+      const canContinue = NextContinuationToken && NextContinuationToken !== ContinuationToken
+      // A listing that ends early would look as if objects were missing.
+      if (Contents !== undefined || (IsTruncated !== false && !canContinue))
+        throw new StoreError('unavailable', `${this.url}/${prefix}: the server returned an invalid listing`)
+      yield objects
+      if (IsTruncated === false) return
+      ContinuationToken = NextContinuationToken
+    }
   }
 
   async delete(key: string, signal?: AbortSignal): Promise<void> {
     const command = new DeleteObjectCommand(this.#objectParams(key))
-    await this.#translateErrors(key, () => this.#client.send(command, optionsFor(signal)))
+    await this.#translateErrors(key, () => this.#client.send(command, optionsFor(signal))).catch(
+      nullIfObjectMissing,
+    )
+  }
+
+  close(): void {
+    this.#client.destroy()
   }
 
   lock(holder: string, timeoutMs: number, onWait: (message: string) => void): Promise<StoreLock> {
     const key = 'lock'
     const leaseObject = {
       url: this.url,
-      read: () =>
-        this.#translateErrors(key, async () => {
-          const command = new GetObjectCommand({ ...this.#objectParams(key), Range: HOLDER_RANGE })
-          const { Body, ETag = '' } = await this.#client.send(command)
-          return { holder: sanitizeForTerminal(await Body!.transformToString()), version: ETag }
-        }),
+      read: async () => {
+        const { bytes, version } = await this.#get(key, 0, HOLDER_BYTES)
+        return { holder: sanitizeForTerminal(bytes.toString()), version }
+      },
       write: (text: string, version: string | null) =>
         this.#translateErrors(key, async () => {
           const condition = version === null ? { IfNoneMatch: '*' } : { IfMatch: version }
@@ -182,19 +258,19 @@ async function* copyChunks(content: AsyncIterable<Buffer>): AsyncGenerator<Buffe
 /** Names of AWS SDK errors that indicate a configuration mistake. */
 const CONFIG_ERROR_NAMES = new Set(['CredentialsProviderError', 'NoSuchBucket'])
 
+/** Omits the SDK's error as the cause, because that can hold the signed request with its session token. */
 function toStoreError(error: Error, location: string): StoreError {
   const status = error instanceof S3ServiceException ? (error.$metadata.httpStatusCode ?? 0) : 0
-  const details = { cause: error }
   const isConfigError = CONFIG_ERROR_NAMES.has(error.name) || error.message === 'Region is missing'
-  if (status === NOT_FOUND && !isConfigError)
-    return new StoreError('missing', `${location} does not exist`, details)
-  if (status === RANGE_NOT_SATISFIABLE) return new StoreError('corrupt', `${location} is truncated`, details)
-  if (status === PRECONDITION_FAILED || status === CONFLICT)
-    return new StoreError('exists', `${location} already exists`, details)
+  if (status === NOT_FOUND && !isConfigError) return new StoreError('missing', `${location} does not exist`)
+  if (status === RANGE_NOT_SATISFIABLE) return new StoreError('corrupt', `${location} is truncated`)
+  if (status === PRECONDITION_FAILED) return new StoreError('exists', `${location} already exists`)
+  // The competing write can still fail.
+  if (status === CONFLICT) return new StoreError('locked', `another process is writing ${location}`)
   const isPermanent = isConfigError || (status >= 400 && status < 500 && status !== 408 && status !== 429)
+  const reason = `${error.name}: ${error.message}`.replace(CREDENTIAL, '[hidden]').slice(0, ERROR_LENGTH_MAX)
   return new StoreError(
     isPermanent ? 'rejected' : 'unavailable',
-    `${location}: ${error.name}: ${error.message}`,
-    details,
+    `${location}: ${sanitizeForTerminal(reason)}`,
   )
 }

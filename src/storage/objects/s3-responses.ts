@@ -1,0 +1,67 @@
+import type { Readable } from 'node:stream'
+import type { GetObjectCommandOutput } from '@aws-sdk/client-s3'
+import type { StoredObject } from './object-store.ts'
+
+/** A listing of 1,000 keys with the maximum length needs about 1.4 MB. */
+const DOCUMENT_BYTES_MAX = 2 * 1024 * 1024
+const ENTITIES: Readonly<Record<string, string>> = { amp: '&', lt: '<', gt: '>', quot: '"', apos: "'" }
+
+/** Reads an XML response. @throws Error if it is too large */
+export async function readDocument(body: Readable): Promise<Buffer> {
+  const chunks: Buffer[] = []
+  let byteLength = 0
+  for await (const chunk of body as AsyncIterable<Buffer>) {
+    byteLength += chunk.length
+    if (byteLength > DOCUMENT_BYTES_MAX) throw new Error(`the response exceeds ${DOCUMENT_BYTES_MAX} bytes`)
+    chunks.push(chunk)
+  }
+  return Buffer.concat(chunks)
+}
+
+/** Reads the response to a ranged GET into one buffer. @throws Error unless it has exactly the requested bytes */
+export async function readRange(
+  { Body, ContentRange, ContentLength }: GetObjectCommandOutput,
+  position: number,
+  byteLength: number,
+): Promise<Buffer> {
+  const body = Body as Readable
+  // A server may omit Content-Range if the range covers the whole object.
+  const [, start = 0, size = ContentLength] =
+    /^bytes (\d+)-\d+\/(\d+)$/.exec(ContentRange ?? '')?.map(Number) ?? []
+  const expected = Math.min(byteLength, (size ?? 0) - position)
+  if (start !== position || size === undefined || expected < 0 || (ContentLength ?? expected) !== expected) {
+    body.destroy()
+    throw new Error('the server ignored the Range header')
+  }
+  const bytes = Buffer.allocUnsafeSlow(expected)
+  let count = 0
+  for await (const chunk of body as AsyncIterable<Buffer>) {
+    chunk.copy(bytes, count)
+    count += chunk.length
+    if (count > expected) break
+  }
+  if (count !== expected) throw new Error(`the server did not return the requested ${expected} bytes`)
+  return bytes
+}
+
+/**
+ * Removes the objects from a ListObjectsV2 document, and returns them without `prefix`. The AWS SDK parses only the
+ * rest, because a full page would block the event loop. The keys are copies, so they do not retain the document.
+ */
+export function extractObjects(document: Buffer, prefix: string): { objects: StoredObject[]; rest: Buffer } {
+  const [head, ...entries] = document.toString().split('<Contents>')
+  let rest = head!
+  const objects = entries.map((entry) => {
+    const [fields, after] = entry.split('</Contents>', 2)
+    const [, key] = /<Key>([^<]+)<\/Key>/.exec(fields!) ?? []
+    const [, size] = /<Size>(\d{1,15})<\/Size>/.exec(fields!) ?? []
+    if (key === undefined || size === undefined || after === undefined)
+      throw new Error('the server returned an invalid listing')
+    rest += after
+    const text = key.replace(/&(#?)(\w{1,8});/g, (entity, isNumeric, name) =>
+      isNumeric ? String.fromCodePoint(Number(`0${name}`)) : (ENTITIES[name] ?? entity),
+    )
+    return { key: Buffer.from(text.slice(prefix.length)).toString(), byteLength: Number(size) }
+  })
+  return { objects, rest: Buffer.from(rest) }
+}
