@@ -484,7 +484,7 @@ export const EDGES: readonly Edge[] = [
   { files: ['src/backup/repository/pack-reader.ts'], modules: ['node:crypto'] },
   {
     files: ['src/storage/objects/s3-store.ts', 'src/storage/objects/s3-responses.ts'],
-    modules: ['node:stream'],
+    modules: ['node:stream', 'node:stream/promises'],
   },
   {
     files: ['src/broker/partition/batch-worker-pool.ts', 'src/broker/partition/batch-worker.ts'],

@@ -33,6 +33,12 @@ export class BufferPool {
     return idle
   }
 
+  /** Frees the idle buffers. */
+  clear(): void {
+    for (const buffers of this.#idle) buffers.length = 0
+    this.#idleBytes = 0
+  }
+
   /** Returns a buffer from `acquire` to the pool. Call at most once, and do not use the buffer afterwards. */
   release(buffer: Buffer): void {
     const { length } = buffer

@@ -1,3 +1,4 @@
+import type { BufferPool } from '../../base/buffer-pool.ts'
 import type { ByteBudget } from '../../base/byte-budget.ts'
 import type { Environment } from '../../base/environment.ts'
 import type { LogThrottle } from '../../base/log-throttle.ts'
@@ -15,6 +16,7 @@ export interface ArchiveContext {
   /** Limit how many partitions list and upload at once. Each takes one unit. */
   readonly listingSlots: ByteBudget
   readonly uploadSlots: ByteBudget
+  readonly uploadBuffers: BufferPool
   /** The failures since the broker started. */
   readonly failures: { upload: number; read: number; delete: number }
 }

@@ -221,18 +221,31 @@ export class ArchiveLeader {
   }
 
   async #uploadNext(index: PartitionIndex): Promise<void> {
-    const { store, environment } = this.#context
+    const { store, environment, uploadBuffers } = this.#context
     const folder = index.openFolder
     if (folder === null || this.loadedIndex !== index || !this.#hasPendingRecords(index)) return
     const location = folder.next
     const archiveId = this.#state!.archiveId!
     await store.checkConditionalWrites(archiveId)
-    const parts = await buildObject(this.#partition, location, this.uploadableEndOffset, environment)
+    const buffers: Buffer[] = []
+    const allocate = (byteLength: number) => {
+      buffers.push(uploadBuffers.acquire(byteLength))
+      return buffers.at(-1)!.subarray(0, byteLength)
+    }
+    const parts = await buildObject(
+      this.#partition,
+      location,
+      this.uploadableEndOffset,
+      environment,
+      allocate,
+    )
     // A deposed leader thus has at most one upload in flight, and that holds committed records.
     await this.#confirmLeadership()
     await store.identify(archiveId)
     try {
       const isStored = await store.putIfAbsent(location.key, parts)
+      // After any other result, the request may still be sending the buffers.
+      if (isStored) for (const buffer of buffers) uploadBuffers.release(buffer)
       const header = isStored ? decodeHeader(store, location, parts[0]!) : await readHeader(store, location)
       if (folder.next.key === location.key) folder.add(header)
     } catch (error) {

@@ -1,4 +1,5 @@
 import { rethrowAssertion } from '../../base/assert.ts'
+import { BufferPool } from '../../base/buffer-pool.ts'
 import { ByteBudget } from '../../base/byte-budget.ts'
 import { messageOf } from '../../base/errors.ts'
 import { LogThrottle } from '../../base/log-throttle.ts'
@@ -20,6 +21,9 @@ const POLL_INTERVAL_MS = 1_000
 const CONCURRENT_LISTINGS = 8
 /** Each upload holds one object in memory. */
 const CONCURRENT_UPLOADS = 4
+/** The memory that finished uploads keep for the next ones, until the end of `UPLOAD_BUFFERS_MS`. */
+const UPLOAD_BUFFER_BYTES = 128 * 1024 * 1024
+const UPLOAD_BUFFERS_MS = 30_000
 
 /** Tiered storage on one broker: uploads and reads for the partitions that it leads, and deletions on the controller. */
 export class Archive {
@@ -34,6 +38,7 @@ export class Archive {
       log: new LogThrottle(logger, environment),
       listingSlots: new ByteBudget(CONCURRENT_LISTINGS),
       uploadSlots: new ByteBudget(CONCURRENT_UPLOADS),
+      uploadBuffers: new BufferPool(UPLOAD_BUFFER_BYTES),
       failures: { upload: 0, read: 0, delete: 0 },
     }
     const poll = (): void => {
@@ -43,6 +48,7 @@ export class Archive {
     const clean = () => cleanArchive(this.context, options.get('remote.delete.delay.ms'))
     this.#tasks = [
       new PeriodicTask(environment, POLL_INTERVAL_MS, poll).start(),
+      new PeriodicTask(environment, UPLOAD_BUFFERS_MS, () => this.context.uploadBuffers.clear()).start(),
       new PeriodicTask(environment, options.get('log.retention.check.interval.ms'), clean).start(),
     ]
   }

@@ -16,6 +16,11 @@ import {
   type ObjectLocation,
 } from './archive-object.ts'
 
+/** The largest size that a `BufferPool` reuses. */
+const READ_BYTES_MAX = 2 * 1024 * 1024
+
+type Allocate = (byteLength: number) => Buffer
+
 /**
  * Encodes the next archived object from a partition's local log. It ends at `endOffset` at the latest, which must be
  * a batch boundary at or below the last stable offset.
@@ -26,13 +31,14 @@ export async function buildObject(
   { key, firstOffset }: ObjectLocation,
   endOffset: number,
   environment: Environment,
+  allocate: Allocate = Buffer.allocUnsafe,
 ): Promise<Buffer[]> {
   const { log } = partition
   const encoder = new ObjectEncoder()
   const timeSlice = new TimeSlice(environment)
   let [offset, timestampMs] = [firstOffset, -1]
   while (offset < endOffset && encoder.blockCount < BLOCKS_MAX) {
-    const block = await readLocalBlock(partition, offset, endOffset)
+    const block = await readLocalBlock(partition, offset, endOffset, allocate)
     encoder.add(block)
     offset = block.endOffset
     timestampMs = Math.max(timestampMs, block.maxTimestamp)
@@ -45,7 +51,12 @@ export async function buildObject(
   return encoder.finish(key, log.marks.termAt(offset - 1), Math.min(timestampMs, Number.MAX_SAFE_INTEGER))
 }
 
-async function readLocalBlock(partition: Partition, from: number, end: number): Promise<BlockContent> {
+async function readLocalBlock(
+  partition: Partition,
+  from: number,
+  end: number,
+  allocate: Allocate,
+): Promise<BlockContent> {
   const { log, replica } = partition
   const batches: Buffer[] = []
   const aborted = new Map<number, AbortedTransaction>()
@@ -54,9 +65,10 @@ async function readLocalBlock(partition: Partition, from: number, end: number): 
     if (offset < log.startOffset) throw new Error(`offset ${offset} was deleted during the upload`)
     const limit = Math.min(end, log.corruptRanges.readableEndOffset(offset))
     const isReadable = replica.isReadyLeader && replica.lastStableOffset >= end
-    const read = await partition.read(offset, BLOCK_BYTES - byteLength, 'committed', true, end)
+    const maxBytes = Math.min(READ_BYTES_MAX, BLOCK_BYTES - byteLength)
+    const read = await partition.read(offset, maxBytes, 'committed', true, end)
     if (read.errorCode !== 0) throw new Error(`failed to read offset ${offset}: ${errorName(read.errorCode)}`)
-    const bytes = await readByteSource(read.source)
+    const bytes = await readByteSource(read.source, allocate)
     if (!isReadable) throw new Error('the leader changed during the upload')
     // A read skips empty batches, so an empty result means that there are no records up to its limit.
     const to = bytes.length === 0 ? limit : read.endOffset

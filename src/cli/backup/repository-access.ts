@@ -26,7 +26,6 @@ export interface RepositoryAccessOptions extends EncryptionKeyOptions {
 
 /** How long a command waits for the repository lock before it logs that it is waiting. */
 const LOCK_WAIT_NOTICE_MS = 1_000
-const NO_NODE_WARNING = 'AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED'
 
 /** The options that `backup create` and `backup schedule` share. */
 export interface BackupOptions extends RepositoryAccessOptions, HttpOptions {
@@ -102,8 +101,6 @@ export async function withStore<Result>(
 ): Promise<Result> {
   const resolvedLocation = location.startsWith('s3://') ? location : resolve(location)
   const { AWS_ENDPOINT_URL_S3, AWS_ENDPOINT_URL } = io.variables
-  // Suppress the AWS SDK's warning that its next release needs a newer Node.js. It is irrelevant to users.
-  if (location.startsWith('s3://')) io.variables[NO_NODE_WARNING] ??= 'true'
   const options = { endpoint: endpoint ?? AWS_ENDPOINT_URL_S3 ?? AWS_ENDPOINT_URL, region }
   try {
     return await work(await openObjectStore(resolvedLocation, options, io.environment))

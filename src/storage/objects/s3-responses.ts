@@ -1,4 +1,5 @@
 import type { Readable } from 'node:stream'
+import { finished } from 'node:stream/promises'
 import type { GetObjectCommandOutput } from '@aws-sdk/client-s3'
 import type { StoredObject } from './object-store.ts'
 
@@ -35,11 +36,13 @@ export async function readRange(
   }
   const bytes = Buffer.allocUnsafeSlow(expected)
   let count = 0
-  for await (const chunk of body as AsyncIterable<Buffer>) {
-    chunk.copy(bytes, count)
-    count += chunk.length
-    if (count > expected) break
-  }
+  // An async iterator would pause the socket after each chunk, and concatenate chunks.
+  body.on('data', (chunk: Buffer) => {
+    if (count + chunk.length > expected)
+      body.destroy(new Error('the server returned more than the requested range'))
+    else count += chunk.copy(bytes, count)
+  })
+  await finished(body)
   if (count !== expected) throw new Error(`the server did not return the requested ${expected} bytes`)
   return bytes
 }

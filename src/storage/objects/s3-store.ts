@@ -83,6 +83,9 @@ export class S3Store implements ObjectStore {
     this.#location = location
     this.#environment = environment
     const hasCustomEndpoint = endpoint !== undefined
+    // The SDK warns that its next release needs a newer Node.js, which is irrelevant to users and is not JSON.
+    // tidy: allow process: the SDK has no option for this
+    process.env['AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED'] ??= 'true'
     this.#client = new S3Client({
       // By default, the SDK waits forever on a connection that has silently failed.
       requestHandler: { connectionTimeout: CONNECT_TIMEOUT_MS, socketTimeout: IDLE_TIMEOUT_MS },
