@@ -8,7 +8,7 @@ import { formatFileOffset } from '../../src/storage/files/file-names.ts'
 
 const PAGE_OBJECTS = 1000
 const FOLDER = /^[\w-]+\/[\w-]+\/\d+\/[0-9a-f]+\//
-/** What AWS lists for each object, in addition to its key and size. */
+/** The fields that AWS lists for each object, in addition to its key and size. */
 const OTHER_FIELDS = `<LastModified>2026-01-01T00:00:00.000Z</LastModified><ETag>&quot;${'0'.repeat(32)}&quot;</ETag><StorageClass>STANDARD</StorageClass>`
 
 /** A minimal S3 server in this process. It can present an archive as one object per record, without storing them. */

@@ -112,7 +112,10 @@ export const LAYERS: readonly Layer[] = [
   { folder: 'src/raft/heartbeats/', mayImport: ['src/base/', 'src/raft/'] },
   { folder: 'src/storage/', mayImport: BELOW_STORAGE },
   { folder: 'src/storage/files/', mayImport: ['src/base/', 'src/protocol/crc32c.ts'] },
-  { folder: 'src/storage/objects/', mayImport: ['src/base/', 'src/storage/files/'] },
+  {
+    folder: 'src/storage/objects/',
+    mayImport: ['src/base/', 'src/storage/files/', 'src/protocol/crc32c.ts'],
+  },
   { folder: 'src/storage/journal/', mayImport: [...BELOW_STORAGE, 'src/storage/files/'] },
   { folder: 'src/storage/log/', mayImport: LOG_AND_BELOW },
   { folder: 'src/storage/producers/', mayImport: LOG_AND_BELOW },

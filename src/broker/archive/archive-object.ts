@@ -151,9 +151,14 @@ export function decodeHeader(
   return { key, endOffset: offset, lastEpoch: readInt32(bytes, 8), timestampMs, byteLength: position, blocks }
 }
 
-/** Downloads and validates one block of an object. @throws StoreError */
-export async function readBlock(store: Source, key: string, entry: BlockEntry): Promise<Block> {
-  const bytes = await store.get(key, entry.position, entry.byteLength)
+/** Downloads and validates one block of an object, into `spare` if possible. @throws StoreError */
+export async function readBlock(
+  store: Source,
+  key: string,
+  entry: BlockEntry,
+  spare?: Buffer,
+): Promise<Block> {
+  const bytes = await store.get(key, entry.position, entry.byteLength, undefined, spare)
   if (bytes.length !== entry.byteLength || (crc32c(bytes, 0, bytes.length) | 0) !== entry.crc)
     throw corruptError(store, key, `the records from offset ${entry.firstOffset} fail the CRC check`)
   const positions: number[] = []

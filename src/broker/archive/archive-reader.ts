@@ -3,7 +3,7 @@ import { batchBaseOffset, batchMaxTimestamp, batchNextOffset } from '../../proto
 import { findRecordByTimestamp, type TimestampLookupResult } from '../../storage/log/log-reader.ts'
 import type { AbortedTransaction } from '../../storage/log/transaction-index.ts'
 import type { ReadRequest } from '../partition/archive-tier.ts'
-import { BLOCK_BYTES, type Block, type BlockEntry } from './archive-object.ts'
+import { BLOCK_BYTES, Block, type BlockEntry } from './archive-object.ts'
 import { type Attempt, type BlockCache, untilLoaded } from './block-cache.ts'
 import type { PartitionIndex } from './partition-index.ts'
 
@@ -117,7 +117,11 @@ export class ArchiveReader {
   }
 
   async #search({ key, entry }: BlockLocation, timestampMs: number, from: number) {
-    const block = await untilLoaded(() => this.#cache.block(key, entry, this.#reader))
+    const block = await untilLoaded(() => {
+      const cached = this.#cache.block(key, entry, this.#reader)
+      // The search yields, and the cache can then reuse the block's memory.
+      return cached instanceof Promise ? cached : new Block(Buffer.from(cached.bytes), cached.positions, [])
+    })
     this.#cache.finish(key, entry)
     for (let index = block.indexOf(from); index < block.positions.length; index++) {
       if (batchMaxTimestamp(block.bytes, block.positions[index]!) < timestampMs) continue

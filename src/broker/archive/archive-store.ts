@@ -115,8 +115,8 @@ export class ArchiveStore {
     return putIfAbsent(this.#store, key, content)
   }
 
-  get(key: string, position: number, byteLength: number): Promise<Buffer> {
-    return this.#store.get(key, position, byteLength)
+  get(...args: Parameters<ObjectStore['get']>): Promise<Buffer> {
+    return this.#store.get(...args)
   }
 
   scan(prefix: string): AsyncIterable<readonly StoredObject[]> {
@@ -206,9 +206,9 @@ class MeteredStore implements ObjectStore {
     for (const part of [content].flat()) if (Buffer.isBuffer(part)) this.requests.put.bytes += part.length
   }
 
-  async get(key: string, position: number, byteLength: number): Promise<Buffer> {
+  async get(...[key, position, byteLength, , spare]: Parameters<ObjectStore['get']>): Promise<Buffer> {
     const bytes = await this.#request('get', key, (signal) =>
-      this.#store.get(key, position, byteLength, signal),
+      this.#store.get(key, position, byteLength, signal, spare),
     )
     this.requests.get.bytes += bytes.length
     return bytes

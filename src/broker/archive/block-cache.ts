@@ -3,6 +3,7 @@ import { ByteBudget } from '../../base/byte-budget.ts'
 import { setNewest } from '../../base/collections.ts'
 import type { Environment } from '../../base/environment.ts'
 import {
+  BLOCK_BYTES,
   type Block,
   type BlockEntry,
   type ObjectHeader,
@@ -18,6 +19,9 @@ export const READ_BUDGET_BYTES = 128 * 1024 * 1024
 const READER_BYTES_MAX = READ_BUDGET_BYTES / 4
 /** Charging small blocks for this size limits their number. */
 const CHARGE_BYTES_MIN = 512 * 1024
+/** Full blocks reuse buffers of this size, because allocating them causes frequent full garbage collections. */
+const SPARE_BYTES = 1.3125 * BLOCK_BYTES
+const SPARE_BUFFERS_MAX = 4
 const QUEUED_DOWNLOADS_MAX = 256
 const HEADERS_MAX = 4096
 /** How long a downloaded block is safe from eviction, unless it has been read to its end. */
@@ -98,6 +102,7 @@ export class BlockCache {
   readonly #headers = new Map<string, Download<ObjectHeader>>()
   /** By object key and position, oldest first. */
   readonly #blocks = new Map<string, CachedBlock>()
+  readonly #spareBuffers: Buffer[] = []
   #change: { readonly promise: Promise<void>; readonly notify: () => void } | null = null
 
   constructor(store: ArchiveStore, environment: Environment) {
@@ -159,12 +164,15 @@ export class BlockCache {
     const nowMs = this.#environment.monotonicMs()
     for (const [id, { download, usedAtMs }] of this.#blocks)
       if (download.isExpired || Math.min(download.ageMs, nowMs - usedAtMs) > IDLE_MS_MAX) this.#evict(id)
+    if (this.#blocks.size === 0) this.#spareBuffers.length = 0
     this.#onChange()
   }
 
   #download(key: string, entry: BlockEntry, reader: unknown): CachedBlock {
     const bytes = chargeOf(entry)
-    const work = this.#budget.reserve(bytes).then(() => readBlock(this.#store, key, entry))
+    const work = this.#budget
+      .reserve(bytes)
+      .then(() => readBlock(this.#store, key, entry, this.#spareFor(entry)))
     // The object may be replaced by an intact copy.
     work.catch(() => this.#headers.delete(key))
     const usedAtMs = this.#environment.monotonicMs()
@@ -178,6 +186,11 @@ export class BlockCache {
     this.#blocks.set(idOf(key, entry), cached)
     this.#evictUntil(() => this.#budget.waitingCount === 0)
     return cached
+  }
+
+  #spareFor({ byteLength }: BlockEntry): Buffer | undefined {
+    if (byteLength < 0.9 * BLOCK_BYTES || byteLength > SPARE_BYTES) return undefined
+    return this.#spareBuffers.pop() ?? Buffer.allocUnsafeSlow(SPARE_BYTES)
   }
 
   /** Evicts finished blocks, and then other unreserved ones, until `isDone`. Returns whether that was reached. */
@@ -194,7 +207,10 @@ export class BlockCache {
   }
 
   #evict(id: string): void {
-    const { bytes } = this.#blocks.get(id)!
+    const { bytes, download } = this.#blocks.get(id)!
+    const memory = download.value?.bytes.buffer
+    if (memory?.byteLength === SPARE_BYTES && this.#spareBuffers.length < SPARE_BUFFERS_MAX)
+      this.#spareBuffers.push(Buffer.from(memory))
     this.#blocks.delete(id)
     this.#budget.release(bytes)
   }

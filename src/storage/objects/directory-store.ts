@@ -16,6 +16,7 @@ import { isStorageError, nullIfMissing, StorageError } from '../files/storage-er
 import {
   type ObjectContent,
   type ObjectStore,
+  readBuffer,
   type StoredObject,
   StoreError,
   type StoreLock,
@@ -118,10 +119,16 @@ export class DirectoryStore implements ObjectStore {
         await this.#fileSystem.unlink(`${directory}/${names[index]}`).catch(() => {})
   }
 
-  async get(key: string, position: number, byteLength: number, signal?: AbortSignal): Promise<Buffer> {
+  async get(
+    key: string,
+    position: number,
+    byteLength: number,
+    signal?: AbortSignal,
+    spare?: Buffer,
+  ): Promise<Buffer> {
     const path = this.#pathOf(key)
     return this.#run(path, signal, async () => {
-      const bytes = Buffer.allocUnsafeSlow(byteLength)
+      const bytes = readBuffer(byteLength, spare)
       const count = await withFile(this.#fileSystem, path, 'read', (file) => file.read(bytes, position))
       return bytes.subarray(0, count)
     })

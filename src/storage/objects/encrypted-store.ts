@@ -61,11 +61,23 @@ export class EncryptedStore implements ObjectStore {
     return this.#store.put(name, await this.#run(encryptParts([content].flat(), writer)), signal)
   }
 
-  async get(name: string, position: number, byteLength: number, signal?: AbortSignal): Promise<Buffer> {
+  async get(
+    name: string,
+    position: number,
+    byteLength: number,
+    signal?: AbortSignal,
+    spare?: Buffer,
+  ): Promise<Buffer> {
     if (byteLength === 0) return Buffer.alloc(0)
     const first = Math.floor(position / CHUNK_BYTES)
     const count = Math.ceil((position + byteLength) / CHUNK_BYTES) - first
-    const stored = await this.#store.get(name, first * STORED_CHUNK_BYTES, count * STORED_CHUNK_BYTES, signal)
+    const stored = await this.#store.get(
+      name,
+      first * STORED_CHUNK_BYTES,
+      count * STORED_CHUNK_BYTES,
+      signal,
+      spare,
+    )
     const start = position - first * CHUNK_BYTES
     return (await this.#run(this.#decrypt(name, stored, first, count))).subarray(start, start + byteLength)
   }

@@ -30,8 +30,17 @@ export interface ObjectStore {
    * @throws StoreError `locked` if another process is writing the same key
    */
   put(key: string, content: ObjectContent, signal?: AbortSignal): Promise<void>
-  /** Reads `byteLength` bytes at `position`, or fewer if the object ends first. The caller owns them. */
-  get(key: string, position: number, byteLength: number, signal?: AbortSignal): Promise<Buffer>
+  /**
+   * Reads `byteLength` bytes at `position`, or fewer if the object ends first. The caller owns them. The store may
+   * read into `spare`, which the caller must not reuse after a failure.
+   */
+  get(
+    key: string,
+    position: number,
+    byteLength: number,
+    signal?: AbortSignal,
+    spare?: Buffer,
+  ): Promise<Buffer>
   /**
    * Yields the objects whose keys start with `prefix`, in pages and sorted by key. `prefix` is empty or ends with a
    * slash.
@@ -74,6 +83,13 @@ export class StoreError extends Error {
 export function nullIfObjectMissing(error: unknown): null {
   if (error instanceof StoreError && error.kind === 'missing') return null
   throw error
+}
+
+/** Returns the buffer for a read: the start of `spare` if that is large enough. */
+export function readBuffer(byteLength: number, spare: Buffer | undefined): Buffer {
+  return spare && spare.length >= byteLength
+    ? spare.subarray(0, byteLength)
+    : Buffer.allocUnsafeSlow(byteLength)
 }
 
 /** Replaces control characters, so that text from a repository cannot send escape sequences to a terminal. */

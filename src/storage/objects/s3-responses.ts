@@ -1,7 +1,7 @@
 import type { Readable } from 'node:stream'
 import { finished } from 'node:stream/promises'
 import type { GetObjectCommandOutput } from '@aws-sdk/client-s3'
-import type { StoredObject } from './object-store.ts'
+import { readBuffer, type StoredObject } from './object-store.ts'
 
 /** A listing of 1,000 keys with the maximum length needs about 1.4 MB. */
 const DOCUMENT_BYTES_MAX = 2 * 1024 * 1024
@@ -24,6 +24,7 @@ export async function readRange(
   { Body, ContentRange, ContentLength }: GetObjectCommandOutput,
   position: number,
   byteLength: number,
+  spare: Buffer | undefined,
 ): Promise<Buffer> {
   const body = Body as Readable
   // A server may omit Content-Range if the range covers the whole object.
@@ -34,7 +35,7 @@ export async function readRange(
     body.destroy()
     throw new Error('the server ignored the Range header')
   }
-  const bytes = Buffer.allocUnsafeSlow(expected)
+  const bytes = readBuffer(expected, spare)
   let count = 0
   // An async iterator would pause the socket after each chunk, and concatenate chunks.
   body.on('data', (chunk: Buffer) => {

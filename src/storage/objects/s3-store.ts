@@ -156,16 +156,24 @@ export class S3Store implements ObjectStore {
     return command
   }
 
-  async get(key: string, position: number, byteLength: number, signal?: AbortSignal): Promise<Buffer> {
-    return byteLength === 0 ? Buffer.alloc(0) : (await this.#get(key, position, byteLength, signal)).bytes
+  async get(
+    key: string,
+    position: number,
+    byteLength: number,
+    signal?: AbortSignal,
+    spare?: Buffer,
+  ): Promise<Buffer> {
+    return byteLength === 0
+      ? Buffer.alloc(0)
+      : (await this.#get(key, position, byteLength, signal, spare)).bytes
   }
 
-  #get(key: string, position: number, byteLength: number, signal?: AbortSignal) {
+  #get(key: string, position: number, byteLength: number, signal?: AbortSignal, spare?: Buffer) {
     const Range = `bytes=${position}-${position + byteLength - 1}`
     return this.#translateErrors(key, async () => {
       const command = new GetObjectCommand({ ...this.#objectParams(key), Range })
       const response = await this.#client.send(command, optionsFor(signal))
-      return { bytes: await readRange(response, position, byteLength), version: response.ETag ?? '' }
+      return { bytes: await readRange(response, position, byteLength, spare), version: response.ETag ?? '' }
     })
   }
 

@@ -41,8 +41,8 @@ export class FaultyStore implements ObjectStore {
     return this.#send('put', key, () => this.direct.put(key, content))
   }
 
-  get(key: string, position: number, byteLength: number): Promise<Buffer> {
-    return this.#send('get', key, () => this.direct.get(key, position, byteLength))
+  get(key: string, position: number, byteLength: number, _?: AbortSignal, spare?: Buffer): Promise<Buffer> {
+    return this.#send('get', key, () => this.direct.get(key, position, byteLength, undefined, spare))
   }
 
   async *scan(prefix: string) {
