@@ -15,7 +15,7 @@ const TOPIC = 'history'
 const PARTITIONS = 10
 const OBJECTS = 100_000
 const BROKERS = 3
-const RUNS_MAX = 5
+const RUNS_MAX = 3
 const LOCAL_RETENTION_MS = 3_600_000
 const GROWTH = [{ of: 'ratio', atMost: 1.2 }] as const
 
