@@ -39,7 +39,7 @@ const NOTES: { readonly [Name in ApiName]?: string } = {
   DescribeCluster: 'Each broker has its `broker.host.id` in the tagged field 10000, if that option is set.',
   DescribeConfigs: 'The only broker logger is `root`.',
   DescribeLogDirs:
-    'Reports one data directory. Usable bytes is 0 while writes are rejected because disk space is low.',
+    'Reports one data directory. Usable bytes is 0 while writes are rejected because disk space is low. A tiered partition has its archived bytes in the tagged field 10000, or -2 if the broker does not know them.',
   Metadata:
     'A broker that is isolated from its cluster disconnects a client that has polled it for 5 s, so that the client tries another broker. The same applies to FindCoordinator.',
   ElectLeaders:

@@ -118,6 +118,36 @@ groups:
         annotations:
           summary: "Broker {{ $labels.instance }} has kept winning leader elections for an hour"
           description: "Unless topics are being created or moved, look for an unstable network, slow disks or event loop delays."
+  - name: millrace-archive
+    rules:
+      - alert: MillraceArchiveUploadsFailing
+        expr: sum by (job, instance) (millrace_archive_failing_partitions) > 0
+        for: 10m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $value }} partitions led by {{ $labels.instance }} cannot be archived"
+          description: "Their records stay on the local disks, which fill. Run millrace cluster health to see the error."
+      - alert: MillraceArchiveUploadsLagging
+        expr: millrace_archive_upload_lag_seconds > 900
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: "Uploads of topic {{ $labels.topic }} are behind on {{ $labels.instance }}"
+          description: "This is normal after you turn tiering on. Otherwise check the bandwidth to the archive, and look for an open transaction."
+      - alert: MillraceArchiveReadErrors
+        expr: increase(millrace_archive_read_errors_total[5m]) > 0
+        for: 10m
+        labels: { severity: critical }
+        annotations:
+          summary: "Broker {{ $labels.instance }} cannot read some archived records"
+          description: "Their consumers are stalled. If the archive is reachable, run millrace archive check."
+      - alert: MillraceArchiveDeletionsFailing
+        expr: increase(millrace_archive_delete_errors_total[30m]) > 0
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: "Broker {{ $labels.instance }} cannot remove expired objects from the archive"
+          description: "Check the broker log, and that the bucket policy allows deletions."
   - name: millrace-disk
     rules:
       - alert: MillraceDirectoryFailed

@@ -5,6 +5,7 @@ import { addApiKeyCommands } from './access/api-key-commands.ts'
 import { addAuditCommand } from './access/audit-command.ts'
 import { addTokenCommands } from './access/delegation-token-commands.ts'
 import { addRoleCommands } from './access/role-commands.ts'
+import { addArchiveCommands } from './archive/archive-commands.ts'
 import { addBackupCommands } from './backup/backup-commands.ts'
 import { addBenchCommand } from './bench/bench-command.ts'
 import { addBrokerCommands } from './cluster/broker-commands.ts'
@@ -72,6 +73,7 @@ const COMMAND_GROUPS: Readonly<Record<string, readonly AddCommands[]>> = {
     addConfigCommands,
     addQuotaCommands,
     addBackupCommands,
+    addArchiveCommands,
     addLinkCommands,
   ],
   'Security:': [

@@ -42,6 +42,7 @@ export class ArchiveStore {
   readonly #key: Buffer | null
   readonly #environment: Environment
   #store: ObjectStore
+  #dataKey: Buffer | null = null
   #isIdentified = false
   #hasConditionalWrites = false
 
@@ -97,8 +98,12 @@ export class ArchiveStore {
       throw new StoreError('rejected', `the archive ${this.url} is encrypted: specify its key file`)
     if (names.length === 0)
       throw new StoreError('rejected', `the archive ${this.url} is not encrypted: remove the key file option`)
-    const dataKey = await unwrapDataKey(store, names, key, randomBytes)
-    return new EncryptedStore(store, dataKey, randomBytes, this.#environment)
+    this.#dataKey = await unwrapDataKey(store, names, key, randomBytes).catch((error: unknown) => {
+      // The operator's key may have been rotated since the broker started. That does not change the data key.
+      if (this.#dataKey !== null && isStoreError(error, 'rejected')) return this.#dataKey
+      throw error
+    })
+    return new EncryptedStore(store, this.#dataKey, randomBytes, this.#environment)
   }
 
   /** Checks once that the store rejects a second write to one key. Otherwise two leaders could replace records. */

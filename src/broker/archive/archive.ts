@@ -9,6 +9,7 @@ import { parseEncryptionKey } from '../../storage/objects/encrypted-store.ts'
 import { type ObjectStore, StoreError } from '../../storage/objects/object-store.ts'
 import { openObjectStore } from '../../storage/objects/open-store.ts'
 import type { Partition } from '../partition/partition.ts'
+import { ArchiveAdmin } from './archive-admin.ts'
 import { cleanArchive } from './archive-cleaner.ts'
 import type { ArchiveContext } from './archive-context.ts'
 import { archiveIdOf } from './archive-state.ts'
@@ -28,6 +29,7 @@ const UPLOAD_BUFFERS_MS = 30_000
 /** Tiered storage on one broker: uploads and reads for the partitions that it leads, and deletions on the controller. */
 export class Archive {
   readonly context: ArchiveContext
+  readonly admin: ArchiveAdmin
   readonly #tasks: readonly PeriodicTask[]
 
   private constructor(dependencies: ArchiveDependencies, store: ArchiveStore) {
@@ -41,6 +43,7 @@ export class Archive {
       uploadBuffers: new BufferPool(UPLOAD_BUFFER_BYTES),
       failures: { upload: 0, read: 0, delete: 0 },
     }
+    this.admin = new ArchiveAdmin(this.context, dependencies)
     const poll = (): void => {
       cache.expire()
       for (const partition of registry.partitions()) partition.archive?.poll()

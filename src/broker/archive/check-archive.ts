@@ -28,7 +28,7 @@ export interface ArchiveDamage {
 }
 
 /** Objects that belong to no partition of the cluster. */
-interface UnaccountedObjects {
+export interface UnaccountedObjects {
   /** A folder, the prefix of a cluster whose objects this one does not use, or the key of a single object. */
   readonly prefix: string
   objects: number
@@ -40,11 +40,11 @@ export interface CheckOptions {
    * Returns the offset below which the archive must have a partition's records, which is at least its local start
    * offset. If it is null, the partition is skipped.
    */
-  readonly endOffsetOf: (topic: TopicImage, partition: number) => number | null
+  readonly endOffsetOf: (topic: TopicImage, partition: number) => number | null | Promise<number | null>
   /** Whether to download and validate all blocks, instead of only the headers and sizes. */
   readonly readsBlocks?: boolean
-  /** Called for each object. The check waits for it, and ends with its error. */
-  readonly onObject?: (byteLength: number) => void | Promise<void>
+  /** Called for each object. The check ends with its error. */
+  readonly onObject?: (byteLength: number) => void
 }
 
 type Range = Omit<ArchiveDamage, 'topic' | 'partition'>
@@ -60,7 +60,9 @@ export async function* checkArchive(
   options: CheckOptions,
 ): AsyncGenerator<ArchiveDamage> {
   for (const { topic, partition, name } of [...tieredPartitionsOf(metadata)]) {
-    const [state, end] = [archiveStateOf(metadata, name), options.endOffsetOf(topic, partition)]
+    if (archiveStateOf(metadata, name) === null) continue
+    const end = await options.endOffsetOf(topic, partition)
+    const state = archiveStateOf(metadata, name)
     if (state === null || end === null || state.startOffset >= end) continue
     const identify = () => (state.archiveId === null ? null : store.identify(state.archiveId))
     await identify()
@@ -127,7 +129,7 @@ async function checkObject(
   { readsBlocks, onObject }: CheckOptions,
 ): Promise<Range | null> {
   const { key, endOffset, byteLength } = object
-  await onObject?.(byteLength)
+  onObject?.(byteLength)
   try {
     const header = await readHeader(store, object)
     if (header.byteLength !== byteLength)

@@ -1,5 +1,6 @@
 import type { FileSystem } from '../../storage/files/file-system.ts'
 import type { BrokerSettings } from '../broker-settings.ts'
+import type { PartitionLeaderRpc } from '../cluster/partition-leader-rpc.ts'
 import type { TopicImage } from '../metadata/metadata-image.ts'
 import type { MetadataNode } from '../metadata/metadata-node.ts'
 import { archiveEpochOf } from '../options/tiered-configs.ts'
@@ -11,6 +12,7 @@ export interface ArchiveDependencies
   readonly fileSystem: FileSystem
   readonly metadata: MetadataNode
   readonly registry: PartitionRegistry
+  readonly calls: PartitionLeaderRpc | null
 }
 
 /** The entry point to tiered storage. Loads its code if the broker has an archive, or the cluster a tiered topic. */

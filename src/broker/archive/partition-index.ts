@@ -18,6 +18,8 @@ export class PartitionIndex {
   readonly #parts: readonly Part[]
   /** Names the partition in errors. */
   readonly #label: string
+  /** The last result of `byteLengthFrom`, which every scrape requests. */
+  #size = { range: '', bytes: 0 }
 
   private constructor(store: ArchiveStore, parts: readonly Part[], label: string) {
     this.#store = store
@@ -123,11 +125,14 @@ export class PartitionIndex {
 
   /** Returns the size of the objects that hold records from `startOffset` on. */
   byteLengthFrom(startOffset: number): number {
+    const range = `${startOffset} ${this.endOffset} ${this.openFolder === null}`
+    if (this.#size.range === range) return this.#size.bytes
     let bytes = 0
     this.every(startOffset, ({ byteLength }) => {
       bytes += byteLength
       return true
     })
+    this.#size = { range, bytes }
     return bytes
   }
 }

@@ -209,12 +209,15 @@ export class TieredLog implements ArchiveTier {
     const startOffset = this.startOffset!
     const archivedEnd = Math.max(index?.endOffset ?? 0, log.startOffset)
     const closed = config.isArchiveReadOnly ? [] : log.batches.segments.list.slice(0, -1)
+    const pending = closed.filter(({ endOffset }) => endOffset > archivedEnd)
+    const closedMs = pending.length === 0 ? null : log.batches.segments.list.at(-pending.length)!.createdMs
     return {
       startOffset,
       localStartOffset: log.startOffset,
       endOffset: index && Math.max(index.endOffset, startOffset),
       archivedBytes: index?.byteLengthFrom(startOffset) ?? null,
-      pendingBytes: sumBy(closed, ({ endOffset, byteLength }) => (endOffset > archivedEnd ? byteLength : 0)),
+      pendingBytes: sumBy(pending, ({ byteLength }) => byteLength),
+      pendingMs: closedMs === null ? 0 : Math.max(0, this.#context.environment.wallMs() - closedMs),
       error: leader.error,
     }
   }

@@ -96,6 +96,7 @@ export class BrokerHealth {
         hanging.map(({ partition, firstOffset }) => `${nameOf(partition)} at offset ${firstOffset}`),
       ),
       ...(await this.#diskSpaceProblems()),
+      ...(await this.#archiveProblems()),
       ...this.#dependencies.services.healthProblems(),
       ...(await this.#dependencies.links.healthProblems()),
       ...problemIfAny('clock', clock.problem),
@@ -104,6 +105,18 @@ export class BrokerHealth {
       ...(isController ? [...(await this.#placementProblems()), ...this.#quorumProblems()] : []),
     ]
     return { isController, problems }
+  }
+
+  async #archiveProblems(): Promise<HealthProblem[]> {
+    const { registry, environment } = this.#dependencies
+    const errorOf = (partition?: Partition) => partition?.archive?.status?.error ?? null
+    const failing = await filterInBackground(
+      environment,
+      registry.partitions(),
+      (one) => errorOf(one) !== null,
+    )
+    const label = `partitions that cannot be archived (${errorOf(failing[0])})`
+    return problemListing('archive-failing', label, failing.map(nameOf))
   }
 
   /** Reports what keeps retention from freeing a full disk. */

@@ -21,6 +21,8 @@ export interface ArchiveStatus {
   readonly archivedBytes: number | null
   /** The size of the closed segments that are not completely archived. */
   readonly pendingBytes: number
+  /** The time since the oldest of those segments was closed, or 0 if there is none. */
+  readonly pendingMs: number
   /** Why the last attempt to list or upload failed, or null if it succeeded. */
   readonly error: string | null
 }

@@ -66,9 +66,9 @@ export interface BrokerComponents {
   readonly metadata: MetadataNode
   readonly claims: AddressClaimReceiver | null
   readonly localTopics: LocalTopics
-  readonly archive: LazyArchive
   /** Sends requests to partition leaders on other brokers. Null for a standalone broker. */
   readonly calls: PartitionLeaderRpc | null
+  readonly archive: LazyArchive
   readonly coordinator: GroupCoordinator
   readonly producerIds: ProducerIdAllocator
   readonly markerWriter: TransactionMarkerWriter

@@ -211,6 +211,7 @@ function createLogDirectory(
   return {
     path,
     sizeOf: (topic, index) => registry.get(topic, index)?.log.sizeBytes ?? null,
+    archivedSizeOf: (topic, index) => registry.get(topic, index)?.archive?.status?.archivedBytes ?? null,
     async space() {
       try {
         const [totalBytes, usableBytes] = await Promise.all([

@@ -70,6 +70,7 @@ export function brokerHttpRoutes(settings: ResolvedSettings, dependencies: Route
     const { linkRoutes } = await import('../mirror/control/link-routes.ts')
     return linkRoutes(adminBackend, () => components()!.links)
   })
+  routes.addLazily(async () => (await import('../archive/archive-routes.ts')).archiveRoutes(components))
   routes.addLazily(() => loadEndpoints(settings.services, 'routes'))
   routes.add(openApiRoute(routes), ...apiReferenceRoutes())
   if (options.get('console.enable')) routes.add(...consoleRoutes())

@@ -15,6 +15,7 @@ import type { BrokerSecurity } from '../auth/broker-security.ts'
 import { HttpEndpointAuth } from '../auth/http-endpoint-auth.ts'
 import { openListenerTls } from '../auth/listener-tls.ts'
 import type { BoundAddress } from '../broker-settings.ts'
+import { archiveMetrics } from '../metrics/archive-metrics.ts'
 import { authMetrics } from '../metrics/auth-metrics.ts'
 import { BrokerMetrics } from '../metrics/broker-metrics.ts'
 import { clockMetrics, replicationMetrics } from '../metrics/cluster-metrics.ts'
@@ -219,6 +220,7 @@ export class BrokerHttpServer {
       shareMetrics(components.shareDelivery.counters, components.shareDelivery.memory),
       linkSyncMetrics(() => components.links.loaded?.controller.errorCounts() ?? []),
       mirrorMetrics(() => components.mirrors.loaded),
+      archiveMetrics(() => components.archive.loaded?.context ?? null, registry, limits.topicsMax),
       clockMetrics(clock),
       serviceMetrics(Array.from(services.values(), ({ status }) => status)),
       [pausedDefinitionMetric(() => components.services.pauseMonitor.pausedCounts())],

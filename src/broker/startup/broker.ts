@@ -289,10 +289,10 @@ async function openComponents(
   registry.image = metadata.image
   add(opened, { localTopics: new LocalTopics({ registry, metadata, environment, logger }) })
   await opened.localTopics.start(await reconcileLogs(settings, directory, metadata))
-  add(opened, { archive: new LazyArchive({ ...initial, options: settings.options, registry, metadata }) })
+  add(opened, { calls: member && new PartitionLeaderRpc(member.peers, registry) })
+  add(opened, { archive: new LazyArchive({ ...initial, ...opened, options: settings.options }) })
   await opened.archive.start()
 
-  add(opened, { calls: member && new PartitionLeaderRpc(member.peers, registry) })
   add(opened, await openCoordinators(settings, opened, defaults))
   add(opened, { batchThreads: new BatchWorkerPool() })
   const keysMax = dynamicOption('http.idempotency.keys.max', settings.options, metadata)

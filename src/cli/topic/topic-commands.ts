@@ -1,3 +1,4 @@
+import { type LogSize, PartitionReader, totalSize } from '../../kafka-client/admin/partition-reader.ts'
 import {
   createTopic,
   deleteTopic,
@@ -8,10 +9,11 @@ import {
 } from '../../kafka-client/admin/topic-admin.ts'
 import type { TopicSpecification } from '../../kafka-client/admin/topic-specification.ts'
 import { isKafkaError } from '../../kafka-client/client-error.ts'
+import { partitionKey } from '../../kafka-client/topic-partition.ts'
 import { delayTopicOf } from '../../model/formats/delay-headers.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'
-import { formatCount } from '../common/io/format-quantities.ts'
+import { formatBytes, formatCount } from '../common/io/format-quantities.ts'
 import { forEachName, listUserTopics, REGEX_HELP, resolveTopicNames } from '../common/names/name-arguments.ts'
 import { collectKeyValues, parseCount } from '../common/option-parsers.ts'
 import { addTopicChangeCommands } from './alter-commands.ts'
@@ -127,6 +129,7 @@ function formatLayout(partitions: number, replicationFactor: number): string {
 /** The options of `topic list`. */
 interface TopicListOptions {
   readonly internal?: boolean
+  readonly sizes?: boolean
   readonly regex?: boolean
 }
 
@@ -147,9 +150,16 @@ async function topicList(
       : await resolveTopicNames(session, args, options)
   const topics = allTopics.filter(({ name }) => selected.includes(name))
   const missing = selected.find((arg) => !allTopics.some(({ name }) => name === arg))
+  const sizeOf = options.sizes ? await readSizes(session, topics) : null
   const rows = topics.map(({ name, partitions, internal }) => {
     const replicationFactor = partitions[0]?.replicas.length ?? 0
-    return { topic: name, partitions: partitions.length, replicationFactor, internal }
+    return {
+      topic: name,
+      partitions: partitions.length,
+      replicationFactor,
+      internal,
+      sizeBytes: sizeOf?.(name),
+    }
   })
   await output.list(rows, {
     empty: missing === undefined ? 'no topics' : undefined,
@@ -157,9 +167,34 @@ async function topicList(
       { title: 'TOPIC', name: true, value: (row) => row.topic },
       { title: 'PARTITIONS', numeric: true, value: (row) => row.partitions },
       { title: 'REPLICAS', numeric: true, value: (row) => row.replicationFactor },
+      { title: 'LOCAL', numeric: true, isHidden: !sizeOf, value: (row) => formatSize(row.sizeBytes?.local) },
+      {
+        title: 'ARCHIVED',
+        numeric: true,
+        isHidden: !sizeOf,
+        value: (row) => formatSize(row.sizeBytes?.archived),
+      },
     ],
   })
   if (missing !== undefined) await findTopic(session.cluster, missing)
+}
+
+/** Queries the leaders. Resolves to a function that returns the size of one of the topics. */
+async function readSizes(
+  { cluster }: CliSession,
+  topics: readonly { readonly name: string; readonly partitions: readonly unknown[] }[],
+): Promise<(name: string) => LogSize> {
+  const partitions = topics.flatMap(({ name, partitions }) =>
+    partitions.map((_, partition) => ({ topic: name, partition })),
+  )
+  const sizes = await new PartitionReader(cluster).sizes(partitions)
+  const counts = new Map(topics.map(({ name, partitions }) => [name, partitions.length]))
+  return (name) =>
+    totalSize(Array.from({ length: counts.get(name)! }, (_, index) => sizes.get(partitionKey(name, index))))
+}
+
+function formatSize(bytes: number | null | undefined): string | undefined {
+  return bytes === null ? 'unknown' : bytes === undefined ? undefined : formatBytes(bytes)
 }
 
 /**
@@ -177,8 +212,11 @@ async function topicDescribe(
   if (selected.length === 0) io.log('no topics')
   return forEachName(session, selected, async (name, index) => {
     const topic = await describeTopic(session.cluster, name)
-    if (json) await output.json(topicToJson(topic))
-    else await io.out(`${index > 0 ? '\n' : ''}${formatTopic(session, topic)}`)
+    const isTiered = topic.configs['remote.storage.enable']?.trim().toLowerCase() === 'true'
+    const size = isTiered ? (await readSizes(session, [topic]))(name) : undefined
+    const sizeBytes = size && { ...size, archived: size.archived ?? null }
+    if (json) await output.json({ ...topicToJson(topic), sizeBytes })
+    else await io.out(`${index > 0 ? '\n' : ''}${formatTopic(session, topic, sizeBytes)}`)
   })
 }
 
@@ -196,7 +234,7 @@ function topicToJson(topic: TopicDescription): object {
   }
 }
 
-function formatTopic({ output }: CliSession, topic: TopicDescription): string {
+function formatTopic({ output }: CliSession, topic: TopicDescription, size: LogSize | undefined): string {
   const configs = Object.entries(topic.configs).map(([name, value]) => `${name}=${value ?? '(hidden)'}`)
   const name = output.bold(topic.name)
   const table = output.formatTable(topic.partitions, [
@@ -209,7 +247,10 @@ function formatTopic({ output }: CliSession, topic: TopicDescription): string {
   ])
   const configLine =
     configs.length === 0 ? 'configuration: all defaults' : `configuration: ${configs.join(' ')}`
-  return `${name}  id ${topic.id}${topic.internal ? '  internal' : ''}\n${configLine}\n${table}`
+  const sizeLine = size
+    ? `size: ${formatSize(size.local)} local, ${formatSize(size.archived)} archived\n`
+    : ''
+  return `${name}  id ${topic.id}${topic.internal ? '  internal' : ''}\n${configLine}\n${sizeLine}${table}`
 }
 
 /** The options of `topic delete`. */
@@ -251,6 +292,7 @@ export function addTopicCommands(program: CliCommand): void {
     .alias('ls')
     .description('list topics')
     .option('-i, --internal', 'include internal topics')
+    .option('--sizes', 'show the size of one replica on disk, and of the archived records')
     .option('-r, --regex', REGEX_HELP)
     .kafkaAction(topicList)
     .examples('millrace topic list --internal', "millrace topic list --regex 'orders-.*'")

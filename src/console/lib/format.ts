@@ -15,6 +15,11 @@ export function ifKnown(value: number | undefined, format: (value: number) => st
   return value === undefined ? null : format(value)
 }
 
+/** Formats an `archived_bytes` field. Returns null for a topic that is not tiered. */
+export function formatArchivedBytes(bytes: number | null | undefined): string | null {
+  return bytes === null ? 'unknown' : ifKnown(bytes, formatBytes)
+}
+
 /** Rounds a rate or an estimate to three digits, such as "12.3K". */
 export function formatCompact(value: number): string {
   return COMPACT.format(value)

@@ -1,4 +1,4 @@
-import { chunksOf, groupBy } from '../../base/collections.ts'
+import { chunksOf, groupBy, sumBy } from '../../base/collections.ts'
 import { sleep, withTimeout } from '../../base/timing.ts'
 import { ignoreClientError } from '../client-error.ts'
 import type { Cluster } from '../cluster.ts'
@@ -20,6 +20,21 @@ const BROKER_TIMEOUT_MS = 2_000
  * limits (KIP-74).
  */
 const ONE_BATCH = { maxWaitMs: 0, minBytes: 0, maxBytes: 1, partitionBytesMax: 1, isolationLevel: 0 } as const
+
+/** The size of a partition or topic in bytes. A size is null if it is unknown. */
+export interface LogSize {
+  readonly local: number | null
+  /** Undefined unless a leader has reported that the topic is tiered. */
+  readonly archived: number | null | undefined
+}
+
+/** Adds up the sizes of a topic's partitions. An entry is undefined if its leader did not respond. */
+export function totalSize(sizes: readonly (LogSize | undefined)[]): LogSize {
+  const total = (tier: keyof LogSize) =>
+    sizes.every((size) => typeof size?.[tier] === 'number') ? sumBy(sizes, (size) => size![tier]!) : null
+  const isTiered = sizes.some((size) => size?.archived !== undefined)
+  return { local: total('local'), archived: isTiered ? total('archived') : undefined }
+}
 
 /**
  * Reads offsets and sizes for one response, keyed by `partitionKey`. Omits unavailable partitions instead of
@@ -64,7 +79,7 @@ export class PartitionReader {
   }
 
   /** Returns the size of each leader's log in bytes. Requires permission to describe the cluster. */
-  sizes(partitions: readonly TopicPartition[]): Promise<Map<string, number>> {
+  sizes(partitions: readonly TopicPartition[]): Promise<Map<string, LogSize>> {
     return this.#fromLeaders(partitions, async (nodeId, chunk) => {
       const { results } = await this.cluster.sendToNode(nodeId, 'DescribeLogDirs', {
         topics: indexesByTopic(chunk),
@@ -72,7 +87,10 @@ export class PartitionReader {
       return results
         .flatMap(({ topics }) => topics)
         .flatMap(({ name, partitions }) =>
-          partitions.map((log) => [partitionKey(name, log.partitionIndex), log.partitionSize] as const),
+          partitions.map(({ partitionIndex, partitionSize: local, archivedSize }) => {
+            const archived = archivedSize === -1 ? undefined : archivedSize < 0 ? null : archivedSize
+            return [partitionKey(name, partitionIndex), { local, archived }] as const
+          }),
         )
     })
   }
@@ -94,12 +112,12 @@ export class PartitionReader {
     return this.#topics.get(topic)?.partitions[partition]?.leaderId ?? -1
   }
 
-  async #fromLeaders(
+  async #fromLeaders<Value>(
     partitions: readonly TopicPartition[],
-    read: (nodeId: number, chunk: readonly TopicPartition[]) => Promise<(readonly [string, number])[]>,
-  ): Promise<Map<string, number>> {
+    read: (nodeId: number, chunk: readonly TopicPartition[]) => Promise<(readonly [string, Value])[]>,
+  ): Promise<Map<string, Value>> {
     await this.topics([...new Set(partitions.map(({ topic }) => topic))])
-    const values = new Map<string, number>()
+    const values = new Map<string, Value>()
     // ListOffsets rejects a partition that appears twice.
     const distinct = new Map(partitions.map((entry) => [partitionKey(entry.topic, entry.partition), entry]))
     const byLeader = groupBy(distinct.values(), (entry) => this.#leaderOf(entry))

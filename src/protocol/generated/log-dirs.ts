@@ -314,17 +314,33 @@ export function defaultDescribeLogDirsResponseResultTopicPartition(): DescribeLo
     partitionSize: 0,
     offsetLag: 0,
     isFutureKey: false,
+    archivedSize: -1,
   }
 }
 
 function readDescribeLogDirsResponseResultTopicPartition(reader: Reader, version: number): DescribeLogDirsResponseResultTopicPartition {
   const flexible = version >= 2
+  let archivedSize: number = -1
   const partitionIndex = reader.int32()
   const partitionSize = reader.int64()
   const offsetLag = reader.int64()
   const isFutureKey = reader.bool()
-  if (flexible) reader.skipTags()
-  return { partitionIndex, partitionSize, offsetLag, isFutureKey }
+  if (flexible) {
+    for (let count = reader.tagCount(); count > 0; count--) {
+      const tag = reader.unsignedVarint()
+      const end = reader.tagEnd()
+      switch (tag) {
+        case 10000: {
+          archivedSize = reader.int64()
+          break
+        }
+        default:
+          reader.position = end
+      }
+      reader.leaveTag(end)
+    }
+  }
+  return { partitionIndex, partitionSize, offsetLag, isFutureKey, archivedSize }
 }
 
 function writeDescribeLogDirsResponseResultTopicPartition(writer: Writer, version: number, value: DescribeLogDirsResponseResultTopicPartition): void {
@@ -333,5 +349,13 @@ function writeDescribeLogDirsResponseResultTopicPartition(writer: Writer, versio
   writer.int64(value.partitionSize)
   writer.int64(value.offsetLag)
   writer.bool(value.isFutureKey)
-  if (flexible) writer.unsignedVarint(0)
+  if (flexible) {
+    let tags = 0
+    if (value.archivedSize !== -1) tags++
+    writer.unsignedVarint(tags)
+    if (value.archivedSize !== -1) {
+      writer.tag(10000, 8)
+      writer.int64(value.archivedSize)
+    }
+  }
 }

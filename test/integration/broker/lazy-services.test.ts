@@ -53,8 +53,20 @@ it('an idle broker loads no service code, and no command other than start', asyn
   ])
 })
 
-it('a broker without links loads no code that runs a link or a standby, even with its HTTP routes', async () => {
-  const classes = ['Mirrors', 'LinkController', 'LinkSync', 'LinkedServices', 'Repository', 'Restore']
+it('a broker without links or an archive loads no code that runs them or a standby, even with its HTTP routes', async () => {
+  const classes = [
+    'Mirrors',
+    'LinkController',
+    'LinkSync',
+    'LinkedServices',
+    'Repository',
+    'Restore',
+    'Archive',
+    'ArchiveAdmin',
+    'ArchiveStore',
+    'FolderIndex',
+    'EncryptedStore',
+  ]
   const classesIn = (code: string) =>
     classes.filter((name) => new RegExp(`\\b${name}\\d*\\s*=\\s*class\\b`).test(code))
   const bundle = builtFile('bundle')
@@ -62,6 +74,7 @@ it('a broker without links loads no code that runs a link or a standby, even wit
   expect(classesIn(files.map((name) => readFileSync(join(bundle, name), 'utf8')).join())).toEqual(classes)
   const code = await loadedCode({ 'peer.listener': '127.0.0.1:0', 'http.listener': '127.0.0.1:0' })
   expect(code).toContain('function linkRoutes')
+  expect(code).toContain('function archiveRoutes')
   expect(classesIn(code)).toEqual([])
 })
 

@@ -469,8 +469,10 @@ export type TopicSummary = {
   "replication_factor": number
   /** The end offset minus the start offset, which also counts compacted records and transaction markers. Omitted if a partition is unavailable. */
   "record_count"?: number
-  /** The size of one replica. Omitted if a partition is unavailable, or if you may not describe the cluster. */
+  /** The size of one replica on its disk. Omitted if a partition is unavailable, or if you may not describe the cluster. */
   "size_bytes"?: number
+  /** The size of the archived records of a tiered topic, or null if it is unknown. Omitted unless a leader reports that the topic is tiered. */
+  "archived_bytes"?: number | null
   /** The number of partitions without a leader. */
   "offline_count"?: number
   /** The number of partitions with an out-of-sync replica. */
@@ -521,8 +523,10 @@ export type TopicPartition = {
   "end_offset"?: number
   /** The end offset minus the start offset, which also counts compacted records and transaction markers. Omitted if a partition is unavailable. */
   "record_count"?: number
-  /** The size of one replica. Omitted if a partition is unavailable, or if you may not describe the cluster. */
+  /** The size of one replica on its disk. Omitted if a partition is unavailable, or if you may not describe the cluster. */
   "size_bytes"?: number
+  /** The size of the archived records of a tiered topic, or null if it is unknown. Omitted unless a leader reports that the topic is tiered. */
+  "archived_bytes"?: number | null
 }
 
 /** A topic with one page of its partitions. */
@@ -547,8 +551,10 @@ export type Topic = {
   "next": string | null
   /** The end offset minus the start offset, which also counts compacted records and transaction markers. Omitted if a partition is unavailable. */
   "record_count"?: number
-  /** The size of one replica. Omitted if a partition is unavailable, or if you may not describe the cluster. */
+  /** The size of one replica on its disk. Omitted if a partition is unavailable, or if you may not describe the cluster. */
   "size_bytes"?: number
+  /** The size of the archived records of a tiered topic, or null if it is unknown. Omitted unless a leader reports that the topic is tiered. */
+  "archived_bytes"?: number | null
 }
 
 /** The topic was deleted. */
@@ -1872,6 +1878,86 @@ export type LinkPromotion = {
 export type LinkFailoverRequest = {
   /** The local names of the mirror topics. Default: the whole link. */
   "topics"?: (string)[]
+}
+
+export type ArchiveCheckRequest = {
+  /** Download all records, instead of only the headers. */
+  "full"?: boolean
+}
+
+/** An offset range that cannot be read from the archive. */
+export type ArchiveDamage = {
+  /** Whether no object has the range, or its object is corrupt. */
+  "kind": "missing" | "corrupt"
+  /** The topic name. */
+  "topic": string
+  /** The partition index. */
+  "partition": number
+  /** The first offset. */
+  "start_offset": number
+  /** The offset after the last one. */
+  "end_offset": number
+  /** The leader still has the records from this offset on. */
+  "local_start_offset": number
+  /** The folder or object, and its defect. */
+  "message": string
+}
+
+/** A partition without an available leader. */
+export type UncheckedPartition = {
+  /** The topic name. */
+  "topic": string
+  /** The partition index. */
+  "partition": number
+}
+
+/** Objects that this cluster neither reads nor deletes. */
+export type UnaccountedObjects = {
+  /** A folder, another cluster's prefix, or the key of one object. */
+  "prefix": string
+  /** The number of objects. */
+  "object_count": number
+  /** Their total size. */
+  "size_bytes": number
+}
+
+/** A check of the archive. The lists are empty until it is done, and have at most 1,000 entries each. */
+export type ArchiveCheck = {
+  /** The ID with which you poll the check. */
+  "id": string
+  /** Whether the check has ended. */
+  "done": boolean
+  /** Why the check ended early, or null. */
+  "error": string | null
+  /** The number of objects that were checked. */
+  "object_count": number
+  /** Their total size. */
+  "size_bytes": number
+  /** The number of missing or corrupt ranges. */
+  "damaged_count": number
+  /** The number of partitions that could not be checked. */
+  "unchecked_count": number
+  /** The number of prefixes with unaccounted objects. */
+  "unaccounted_count": number
+  /** The missing or corrupt ranges. */
+  "damaged": (ArchiveDamage)[]
+  /** The partitions that could not be checked. */
+  "unchecked": (UncheckedPartition)[]
+  /** The unaccounted objects. */
+  "unaccounted": (UnaccountedObjects)[]
+}
+
+export type ArchiveAdoptionRequest = {
+  /** The ID of this cluster. Omit it for a dry run. */
+  "confirm"?: string
+}
+
+/** The result of an adoption, or of its dry run. */
+export type ArchiveAdoption = {
+  /** The ID of this cluster. */
+  "cluster_id": string
+  /** The clusters that owned objects before the request. */
+  "previous_owners": (string)[]
 }
 
 export type EnvoyWildcard = {
@@ -5760,6 +5846,57 @@ export interface Paths {
       requestBody: { content: { "application/json": LinkFailoverRequest } }
       responses: {
         200: { headers: { [name: string]: unknown }; content: { "application/json": LinkPromotion } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
+    delete?: never
+  }
+  "/v1/archive/checks": {
+    get?: never
+    put?: never
+    /** Start a check of the archive */
+    post: {
+      parameters: { query?: never; header?: never; path?: never; cookie?: never }
+      requestBody: { content: { "application/json": ArchiveCheckRequest } }
+      responses: {
+        202: { headers: { [name: string]: unknown }; content: { "application/json": ArchiveCheck } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
+    delete?: never
+  }
+  "/v1/archive/checks/{id}": {
+    /** Get a check of the archive */
+    get: {
+      parameters: { query?: never; header?: never; path: {
+        /** The ID of the check. */
+        "id": string
+      }; cookie?: never }
+      requestBody?: never
+      responses: {
+        200: { headers: { [name: string]: unknown }; content: { "application/json": ArchiveCheck } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
+    put?: never
+    post?: never
+    delete?: never
+  }
+  "/v1/archive/adopt": {
+    get?: never
+    put?: never
+    /** Adopt the archive */
+    post: {
+      parameters: { query?: never; header?: never; path?: never; cookie?: never }
+      requestBody: { content: { "application/json": ArchiveAdoptionRequest } }
+      responses: {
+        200: { headers: { [name: string]: unknown }; content: { "application/json": ArchiveAdoption } }
         401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
         403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
         default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }

@@ -54,6 +54,7 @@ describe('DescribeLogDirs', () => {
       partitionSize,
       offsetLag: 0,
       isFutureKey: false,
+      archivedSize: -1,
     })
     for (let version = 1; version <= 5; version++) {
       const { errorCode, results } = await fixture.call('DescribeLogDirs', version, {

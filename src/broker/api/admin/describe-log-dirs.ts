@@ -5,10 +5,13 @@ import type {
   DescribeLogDirsResponseResultTopic,
 } from '../../../protocol/generated/index.ts'
 import type { Handler } from '../../net/handler.ts'
+import { archiveEpochOf } from '../../options/tiered-configs.ts'
 import { dedupeTopicPartitions } from '../dedupe-topic-partitions.ts'
 import type { AdminPorts } from './handler-dependencies.ts'
 
 const UNKNOWN_BYTES = -1
+const NOT_TIERED = -1
+const UNKNOWN_ARCHIVED_BYTES = -2
 
 /**
  * Handles DescribeLogDirs: returns the size of each partition in the data directory, and the disk space of
@@ -43,13 +46,19 @@ export function describeLogDirsHandler(ports: AdminPorts): Handler<'DescribeLogD
 
 /** Returns the log sizes of the requested partitions of one topic, omitting those without a local replica. */
 function describeTopic(
-  { logDirectory }: AdminPorts,
+  { logDirectory, metadata }: AdminPorts,
   name: string,
   indexes: readonly number[],
 ): DescribeLogDirsResponseResultTopic {
+  const configs = metadata.image.topics.get(name)?.configs
+  const isTiered = configs !== undefined && archiveEpochOf(configs) !== null
   const partitions = indexes.flatMap((partitionIndex) => {
     const partitionSize = logDirectory.sizeOf(name, partitionIndex)
-    return partitionSize === null ? [] : [{ partitionIndex, partitionSize, offsetLag: 0, isFutureKey: false }]
+    if (partitionSize === null) return []
+    const archivedSize = isTiered
+      ? (logDirectory.archivedSizeOf(name, partitionIndex) ?? UNKNOWN_ARCHIVED_BYTES)
+      : NOT_TIERED
+    return [{ partitionIndex, partitionSize, offsetLag: 0, isFutureKey: false, archivedSize }]
   })
   return { name, partitions }
 }

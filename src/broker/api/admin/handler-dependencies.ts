@@ -50,6 +50,8 @@ export interface LogDirectory {
   readonly path: string
   /** Returns the size of a partition's log in bytes, or null if this broker has no replica. */
   sizeOf(topic: string, index: number): number | null
+  /** Returns the size of a partition's archived records, or null if it is unknown. Only the leader knows it. */
+  archivedSizeOf(topic: string, index: number): number | null
   /**
    * Resolves to the disk space of the volume, or null if it is unknown. `usableBytes` is 0 while writes are
    * rejected because of low disk space. Never rejects.

@@ -1,6 +1,6 @@
 import type { TopicSummary } from '../../../../sdk/javascript/src/client.ts'
 import { api } from '../../lib/api.ts'
-import { formatBytes, formatCount, formatNumber, ifKnown } from '../../lib/format.ts'
+import { formatArchivedBytes, formatBytes, formatCount, formatNumber, ifKnown } from '../../lib/format.ts'
 import { href, parameter, setParameters } from '../../lib/router.ts'
 import { useDetailedList } from '../../lib/use-detailed-list.ts'
 import { CheckField } from '../../ui/fields.tsx'
@@ -23,6 +23,7 @@ const COLUMNS: readonly Column<TopicSummary>[] = [
   { header: 'Replicas', kind: 'number', cell: (topic) => topic.replication_factor },
   { header: 'Records', kind: 'number', cell: (topic) => ifKnown(topic.record_count, formatNumber) },
   { header: 'Size', kind: 'number', cell: (topic) => ifKnown(topic.size_bytes, formatBytes) },
+  { header: 'Archived', kind: 'number', cell: (topic) => formatArchivedBytes(topic.archived_bytes) },
   {
     header: 'Consumers',
     kind: 'number',
@@ -61,7 +62,7 @@ export function TopicList() {
         query={query}
         rows={({ topics }) => topics}
         rowKey={({ name }) => name}
-        columns={COLUMNS}
+        columns={withArchivedIfTiered(COLUMNS, query.data?.topics ?? [])}
         bulkActions={(rows) =>
           rows.some((row) => row.internal) ? (
             'The console does not delete internal topics.'
@@ -77,6 +78,15 @@ export function TopicList() {
       />
     </Page>
   )
+}
+
+/** Omits the column of archived sizes if no row belongs to a tiered topic. */
+export function withArchivedIfTiered<Row extends { readonly archived_bytes?: number | null }>(
+  columns: readonly Column<Row>[],
+  rows: readonly Row[],
+): readonly Column<Row>[] {
+  const isTiered = rows.some((row) => row.archived_bytes !== undefined)
+  return columns.filter(({ header }) => isTiered || header !== 'Archived')
 }
 
 /** Marks a topic that is internal or has unhealthy partitions. */

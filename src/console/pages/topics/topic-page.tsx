@@ -1,5 +1,5 @@
 import type { TopicPartition } from '../../../../sdk/javascript/src/client.ts'
-import { formatBytes, formatNumber, ifKnown } from '../../lib/format.ts'
+import { formatArchivedBytes, formatBytes, formatNumber, ifKnown } from '../../lib/format.ts'
 import { href, parameter } from '../../lib/router.ts'
 import { useGet } from '../../lib/use-query.ts'
 import { Page, Stat, Stats, Tabs } from '../../ui/layout.tsx'
@@ -11,7 +11,7 @@ import { ConfigEditor } from '../configs/config-editor.tsx'
 import { GroupList } from '../groups/group-list.tsx'
 import { RecordBrowser } from '../records/record-browser.tsx'
 import { AddPartitions, DeleteRecords, DeleteTopics } from './topic-actions.tsx'
-import { TopicBadges } from './topic-list.tsx'
+import { TopicBadges, withArchivedIfTiered } from './topic-list.tsx'
 
 const PARTITION_COLUMNS: readonly Column<TopicPartition>[] = [
   { header: 'Partition', cell: ({ partition }) => partition },
@@ -37,6 +37,7 @@ const PARTITION_COLUMNS: readonly Column<TopicPartition>[] = [
   { header: 'End offset', kind: 'number', cell: (row) => ifKnown(row.end_offset, formatNumber) },
   { header: 'Records', kind: 'number', cell: (row) => ifKnown(row.record_count, formatNumber) },
   { header: 'Size', kind: 'number', cell: (row) => ifKnown(row.size_bytes, formatBytes) },
+  { header: 'Archived', kind: 'number', cell: (row) => formatArchivedBytes(row.archived_bytes) },
 ]
 
 /** The page of one topic. */
@@ -66,6 +67,9 @@ export function TopicPage({ topic }: { readonly topic: string }) {
             <Stats>
               <Stat label="Records" value={ifKnown(summary.record_count, formatNumber)} />
               <Stat label="Size" value={ifKnown(summary.size_bytes, formatBytes)} />
+              {summary.archived_bytes !== undefined && (
+                <Stat label="Archived" value={formatArchivedBytes(summary.archived_bytes)} />
+              )}
               <Stat label="Partitions" value={formatNumber(summary.partition_count)} />
               <Stat label="Replication factor" value={summary.replication_factor} />
             </Stats>
@@ -77,7 +81,7 @@ export function TopicPage({ topic }: { readonly topic: string }) {
                     label="Partitions"
                     rows={partitions}
                     rowKey={({ partition }) => partition}
-                    columns={PARTITION_COLUMNS}
+                    columns={withArchivedIfTiered(PARTITION_COLUMNS, partitions)}
                   />
                 ),
                 'Consumer groups': <GroupList topic={topic} />,

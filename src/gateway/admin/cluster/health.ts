@@ -69,6 +69,7 @@ const ADVICE: Readonly<Record<string, readonly [Finding['severity'], string]>> =
   'replica-corrupt': ['warning', CHECK_DISK],
   'failover-blocked': ['error', 'Add disk space, or delete a topic.'],
   'retention-held': ['warning', 'Restore the service, add disk space, or delete the records.'],
+  'archive-failing': ['warning', 'Restore access to the archive. The local disks fill until then.'],
   'transaction-hanging': ['warning', 'Abort each hanging transaction by its partition and offset.'],
   clock: ['warning', 'Synchronize the clocks of the brokers with NTP.'],
   unchecked: [

@@ -6,6 +6,7 @@ import {
   exactObject,
   integer,
   NEXT_PAGE_SCHEMA,
+  nullableInteger,
   object,
   pageLimit,
   string,
@@ -31,7 +32,10 @@ const USAGE = {
     'The end offset minus the start offset, which also counts compacted records and transaction markers. Omitted if a partition is unavailable.',
   ),
   size_bytes: integer(
-    'The size of one replica. Omitted if a partition is unavailable, or if you may not describe the cluster.',
+    'The size of one replica on its disk. Omitted if a partition is unavailable, or if you may not describe the cluster.',
+  ),
+  archived_bytes: nullableInteger(
+    'The size of the archived records of a tiered topic, or null if it is unknown. Omitted unless a leader reports that the topic is tiered.',
   ),
 }
 const HEALTH = {

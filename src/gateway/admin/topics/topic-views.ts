@@ -3,7 +3,7 @@ import { TimeSlice } from '../../../base/time-slice.ts'
 import { withTimeout } from '../../../base/timing.ts'
 import { uuidToString } from '../../../base/uuid.ts'
 import type { NoParameters, RequestOf } from '../../../endpoint/define-route.ts'
-import { PartitionReader } from '../../../kafka-client/admin/partition-reader.ts'
+import { PartitionReader, totalSize } from '../../../kafka-client/admin/partition-reader.ts'
 import { findTopic } from '../../../kafka-client/admin/topic-admin.ts'
 import { ignoreClientError } from '../../../kafka-client/client-error.ts'
 import type { TopicMetadata } from '../../../kafka-client/topic-metadata.ts'
@@ -99,7 +99,8 @@ async function readUsage(
         start_offset: start,
         end_offset: end,
         record_count: start === undefined || end === undefined ? undefined : end - start,
-        size_bytes: sizes.get(key),
+        size_bytes: sizes.get(key)?.local ?? undefined,
+        archived_bytes: sizes.get(key)?.archived,
       }
     })
 }
@@ -113,16 +114,15 @@ function layoutOf({ name, internal, partitions }: TopicMetadata) {
   }
 }
 
-function summaryOf(
-  topic: TopicMetadata,
-  usage: readonly Record<'record_count' | 'size_bytes', number | undefined>[],
-) {
-  const total = (field: keyof (typeof usage)[number]) =>
+function summaryOf(topic: TopicMetadata, usage: ReturnType<Awaited<ReturnType<typeof readUsage>>>) {
+  const total = (field: 'record_count' | 'size_bytes') =>
     usage.some((entry) => entry[field] === undefined) ? undefined : sumBy(usage, (entry) => entry[field]!)
   return {
     ...layoutOf(topic),
     record_count: total('record_count'),
     size_bytes: total('size_bytes'),
+    archived_bytes: totalSize(usage.map((entry) => ({ local: null, archived: entry.archived_bytes })))
+      .archived,
     offline_count: topic.partitions.filter(({ leaderId }) => leaderId < 0).length,
     under_replicated_count: topic.partitions.filter(({ replicas, inSync }) => inSync.length < replicas.length)
       .length,

@@ -1,0 +1,99 @@
+import { getOrCreate, sumBy } from '../../base/collections.ts'
+import type { ArchiveContext } from '../archive/archive-context.ts'
+import type { RequestCounts } from '../archive/archive-store.ts'
+import type { ArchiveStatus } from '../partition/archive-tier.ts'
+import type { PartitionRegistry } from '../partition/partition-registry.ts'
+import { gaugeBy, type MetricFamily, type MetricSource, metricsPer } from './metric-family.ts'
+import { OVERFLOW_LABEL } from './topic-metrics.ts'
+
+/** Returns the metrics of tiered storage. They have no series while `archive` returns null. */
+export function archiveMetrics(
+  archive: () => ArchiveContext | null,
+  registry: PartitionRegistry,
+  topicsMax: number,
+): MetricSource {
+  const byTopic = new Map<string, ArchiveStatus[]>()
+  const prepare = (): void => {
+    byTopic.clear()
+    if (archive() === null) return
+    for (const partition of registry.partitions()) {
+      const status = partition.archive?.status
+      const label =
+        byTopic.has(partition.topic) || byTopic.size < topicsMax ? partition.topic : OVERFLOW_LABEL
+      if (status) getOrCreate(byTopic, label, () => []).push(status)
+    }
+  }
+  const isListed = ({ endOffset }: ArchiveStatus) => endOffset !== null
+  const perTopic = metricsPer<ArchiveStatus[]>(['topic'], () =>
+    [...byTopic].filter(([, all]) => all.every(isListed)),
+  )
+  const families = [
+    perTopic.gauge(
+      'millrace_archive_size_bytes',
+      'Size of the archived records of the partitions that this broker leads. Absent while unknown.',
+      (all) => sumBy(all, ({ archivedBytes }) => archivedBytes!),
+    ),
+    perTopic.gauge(
+      'millrace_archive_upload_lag_bytes',
+      'Size of the closed segments that are not completely archived. Absent while unknown.',
+      (all) => sumBy(all, ({ pendingBytes }) => pendingBytes),
+    ),
+    perTopic.gauge(
+      'millrace_archive_upload_lag_seconds',
+      'Time since the oldest segment that is not completely archived was closed. Absent while unknown.',
+      (all) => all.reduce((max, { pendingMs }) => Math.max(max, pendingMs), 0) / 1000,
+    ),
+    gaugeBy(
+      ['topic'],
+      'millrace_archive_failing_partitions',
+      'Partitions that this broker leads whose last attempt to list the archive or to upload has failed.',
+      () => Array.from(byTopic, ([topic, all]) => [topic, all.filter(({ error }) => error !== null).length]),
+    ),
+    ...brokerFamilies(archive),
+  ]
+  return { families, prepare }
+}
+
+function brokerFamilies(archive: () => ArchiveContext | null): MetricFamily[] {
+  const perOperation = metricsPer<RequestCounts>(['operation'], () =>
+    Object.entries(archive()?.store.requests ?? {}),
+  )
+  const perBroker = metricsPer<ArchiveContext>([], () => (archive() === null ? [] : [[archive()!]]))
+  return [
+    perOperation.counter(
+      'millrace_archive_requests_total',
+      'Requests to the archive, by operation: put, get, list or delete.',
+      ({ count }) => count,
+    ),
+    perOperation.counter(
+      'millrace_archive_request_failures_total',
+      'Requests to the archive that failed or timed out.',
+      ({ failures }) => failures,
+    ),
+    perOperation.counter(
+      'millrace_archive_transferred_bytes_total',
+      'Bytes uploaded to the archive (put) and downloaded from it (get).',
+      ({ bytes }) => bytes,
+    ),
+    perBroker.counter(
+      'millrace_archive_read_errors_total',
+      'Reads of archived records that failed, because of an outage or a missing or corrupt object.',
+      ({ failures }) => failures.read,
+    ),
+    perBroker.counter(
+      'millrace_archive_upload_errors_total',
+      'Failed attempts to list the archive of a partition or to upload its records.',
+      ({ failures }) => failures.upload,
+    ),
+    perBroker.counter(
+      'millrace_archive_delete_errors_total',
+      'Failed attempts to remove the expired objects of a partition. Only the controller removes objects.',
+      ({ failures }) => failures.delete,
+    ),
+    perBroker.gauge(
+      'millrace_archive_cache_bytes',
+      'Memory that is reserved for downloaded records.',
+      ({ cache }) => cache.usedBytes,
+    ),
+  ]
+}
