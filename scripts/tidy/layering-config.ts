@@ -511,6 +511,9 @@ export const DATA_PLANE = [
   'src/broker/api/data/',
 ]
 
+/** The folders within `DATA_PLANE` that handle whole objects instead of records. */
+export const DATA_PLANE_EXCEPTIONS = ['src/storage/objects/']
+
 /** Code that must be synchronous and free of I/O. State machines are detected by their interface instead. */
 export const PURE = ['src/state-machine/', 'src/storage/recovery/recovery-decision.ts', 'src/raft/']
 

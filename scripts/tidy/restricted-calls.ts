@@ -1,4 +1,4 @@
-import { DATA_PLANE, EDGES, isTest, matches, OUTSIDE } from './layering-config.ts'
+import { DATA_PLANE, DATA_PLANE_EXCEPTIONS, EDGES, isTest, matches, OUTSIDE } from './layering-config.ts'
 import { type Finding, lineOf, type SourceFile } from './source-file.ts'
 
 interface BannedCall {
@@ -95,9 +95,10 @@ export function checkCalls(file: SourceFile): Finding[] {
     const permitted = EDGES.filter((edge) => matches(file.path, edge.files)).flatMap(
       (edge) => edge.calls ?? [],
     )
-    const restricted = matches(file.path, DATA_PLANE)
-      ? [...PLATFORM_CALLS, ...DATA_PLANE_CALLS]
-      : PLATFORM_CALLS
+    const restricted =
+      matches(file.path, DATA_PLANE) && !matches(file.path, DATA_PLANE_EXCEPTIONS)
+        ? [...PLATFORM_CALLS, ...DATA_PLANE_CALLS]
+        : PLATFORM_CALLS
     banned.push(...restricted.filter((call) => !permitted.includes(call.name)))
   }
   if (!inTest && PARTITION_READERS.test(file.path) && /\bPartition\b/.test(file.code)) banned.push(LOCAL_LOG)

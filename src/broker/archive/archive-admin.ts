@@ -4,7 +4,7 @@ import { anyValue, integerInRange, tupleOf } from '../../base/peer-schemas.ts'
 import { StoreError, sanitizeForTerminal } from '../../storage/objects/object-store.ts'
 import { lineageOf } from '../metadata/cluster-lineage.ts'
 import type { TopicImage } from '../metadata/metadata-image.ts'
-import type { ArchiveContext } from './archive-context.ts'
+import type { ArchiveContext, ArchiveDependencies } from './archive-context.ts'
 import { archiveIdOf } from './archive-state.ts'
 import {
   type ArchiveDamage,
@@ -12,7 +12,6 @@ import {
   findUnaccountedObjects,
   type UnaccountedObjects,
 } from './check-archive.ts'
-import type { ArchiveDependencies } from './lazy-archive.ts'
 
 const OFFSETS_REQUEST = 'archive-offsets'
 /** The length of each list in a report. */

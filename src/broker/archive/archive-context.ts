@@ -2,11 +2,24 @@ import type { BufferPool } from '../../base/buffer-pool.ts'
 import type { ByteBudget } from '../../base/byte-budget.ts'
 import type { Environment } from '../../base/environment.ts'
 import type { LogThrottle } from '../../base/log-throttle.ts'
+import type { FileSystem } from '../../storage/files/file-system.ts'
+import type { BrokerSettings } from '../broker-settings.ts'
+import type { PartitionLeaderRpc } from '../cluster/partition-leader-rpc.ts'
 import type { MetadataNode } from '../metadata/metadata-node.ts'
+import type { PartitionRegistry } from '../partition/partition-registry.ts'
 import type { ArchiveStore } from './archive-store.ts'
 import type { BlockCache } from './block-cache.ts'
 
-/** What all tiered partitions of a broker share. */
+/** The parts of a broker that tiered storage uses. */
+export interface ArchiveDependencies
+  extends Pick<BrokerSettings, 'options' | 'environment' | 'logger' | 'archiveStore'> {
+  readonly fileSystem: FileSystem
+  readonly metadata: MetadataNode
+  readonly registry: PartitionRegistry
+  readonly calls: PartitionLeaderRpc | null
+}
+
+/** The components that all tiered partitions of a broker share. */
 export interface ArchiveContext {
   readonly environment: Environment
   readonly metadata: MetadataNode

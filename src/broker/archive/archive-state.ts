@@ -14,7 +14,7 @@ export interface ArchiveFolder {
   readonly endOffset: number | null
 }
 
-/** What the cluster metadata stores about the archived records of one partition (ADR 101). */
+/** The cluster metadata's entry for the archived records of one partition (ADR 101). */
 export interface ArchiveState {
   readonly topic: string
   /** The identity of the archive that holds the folders, or null if there are none yet. */

@@ -24,7 +24,7 @@ const TIMED_OUT = Symbol('timed out')
 type Operation = keyof typeof TIMEOUTS_MS
 
 /** The requests of one type that a broker has sent to its archive. */
-export interface RequestCounts {
+interface RequestCounts {
   count: number
   /** Excludes the responses that an object does not exist, or already exists. */
   failures: number

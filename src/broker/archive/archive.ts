@@ -11,11 +11,10 @@ import { openObjectStore } from '../../storage/objects/open-store.ts'
 import type { Partition } from '../partition/partition.ts'
 import { ArchiveAdmin } from './archive-admin.ts'
 import { cleanArchive } from './archive-cleaner.ts'
-import type { ArchiveContext } from './archive-context.ts'
+import type { ArchiveContext, ArchiveDependencies } from './archive-context.ts'
 import { archiveIdOf } from './archive-state.ts'
 import { ArchiveStore } from './archive-store.ts'
 import { BlockCache } from './block-cache.ts'
-import type { ArchiveDependencies } from './lazy-archive.ts'
 import { TieredLog } from './tiered-log.ts'
 
 const POLL_INTERVAL_MS = 1_000

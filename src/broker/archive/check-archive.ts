@@ -35,7 +35,7 @@ export interface UnaccountedObjects {
   bytes: number
 }
 
-export interface CheckOptions {
+interface CheckOptions {
   /**
    * Returns the offset below which the archive must have a partition's records, which is at least its local start
    * offset. If it is null, the partition is skipped.

@@ -1,19 +1,7 @@
-import type { FileSystem } from '../../storage/files/file-system.ts'
-import type { BrokerSettings } from '../broker-settings.ts'
-import type { PartitionLeaderRpc } from '../cluster/partition-leader-rpc.ts'
 import type { TopicImage } from '../metadata/metadata-image.ts'
-import type { MetadataNode } from '../metadata/metadata-node.ts'
 import { archiveEpochOf } from '../options/tiered-configs.ts'
-import type { PartitionRegistry } from '../partition/partition-registry.ts'
 import type { Archive } from './archive.ts'
-
-export interface ArchiveDependencies
-  extends Pick<BrokerSettings, 'options' | 'environment' | 'logger' | 'archiveStore'> {
-  readonly fileSystem: FileSystem
-  readonly metadata: MetadataNode
-  readonly registry: PartitionRegistry
-  readonly calls: PartitionLeaderRpc | null
-}
+import type { ArchiveDependencies } from './archive-context.ts'
 
 /** The entry point to tiered storage. Loads its code if the broker has an archive, or the cluster a tiered topic. */
 export class LazyArchive {

@@ -1,14 +1,20 @@
 import { getOrCreate, sumBy } from '../../base/collections.ts'
-import type { ArchiveContext } from '../archive/archive-context.ts'
-import type { RequestCounts } from '../archive/archive-store.ts'
 import type { ArchiveStatus } from '../partition/archive-tier.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
 import { gaugeBy, type MetricFamily, type MetricSource, metricsPer } from './metric-family.ts'
 import { OVERFLOW_LABEL } from './topic-metrics.ts'
 
+type RequestCounts = Readonly<Record<'count' | 'failures' | 'bytes', number>>
+
+interface ArchiveStatistics {
+  readonly store: { readonly requests: Readonly<Record<string, RequestCounts>> }
+  readonly failures: Readonly<Record<'upload' | 'read' | 'delete', number>>
+  readonly cache: { readonly usedBytes: number }
+}
+
 /** Returns the metrics of tiered storage. They have no series while `archive` returns null. */
 export function archiveMetrics(
-  archive: () => ArchiveContext | null,
+  archive: () => ArchiveStatistics | null,
   registry: PartitionRegistry,
   topicsMax: number,
 ): MetricSource {
@@ -54,11 +60,11 @@ export function archiveMetrics(
   return { families, prepare }
 }
 
-function brokerFamilies(archive: () => ArchiveContext | null): MetricFamily[] {
+function brokerFamilies(archive: () => ArchiveStatistics | null): MetricFamily[] {
   const perOperation = metricsPer<RequestCounts>(['operation'], () =>
     Object.entries(archive()?.store.requests ?? {}),
   )
-  const perBroker = metricsPer<ArchiveContext>([], () => (archive() === null ? [] : [[archive()!]]))
+  const perBroker = metricsPer<ArchiveStatistics>([], () => (archive() === null ? [] : [[archive()!]]))
   return [
     perOperation.counter(
       'millrace_archive_requests_total',

@@ -66,11 +66,6 @@ export function validateUnlimitedOrPositive(text: string): string | null {
   return value === -1 || value >= 1 ? null : 'Value must be -1 for no limit, or at least 1'
 }
 
-/** Creates a validator that accepts only `false`, for an option that would enable an unsupported feature. */
-export function mustBeFalse(reason: string): (text: string) => string | null {
-  return (text) => (text.trim().toLowerCase() === 'false' ? null : `Value must be false: ${reason}`)
-}
-
 /**
  * Returns an error message unless the JWKS URL uses HTTPS, a local file, or HTTP on loopback. The keys
  * authenticate users, so they must be safe from tampering in transit.

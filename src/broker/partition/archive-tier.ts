@@ -1,5 +1,5 @@
 import type { TimestampLookupResult } from '../../storage/log/log.ts'
-import type { PartitionRead } from './partition.ts'
+import type { PartitionRead } from './partition-read.ts'
 import type { Isolation } from './replica.ts'
 
 /** The arguments of `Partition.read`. */

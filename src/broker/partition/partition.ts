@@ -37,6 +37,7 @@ import {
   validateRecordsInline,
 } from './batch-validation.ts'
 import { FencingTokenValidator } from './fencing-token-validator.ts'
+import type { PartitionRead } from './partition-read.ts'
 import { RecentRejections } from './recent-produce-rejections.ts'
 import { type Acknowledgement, type Isolation, NO_EPOCH, Replica, type ReplicaOptions } from './replica.ts'
 import { STORAGE_ERROR_MESSAGES } from './storage-error-messages.ts'
@@ -46,24 +47,6 @@ import {
   type TransactionAdmission,
   TransactionAdmissions,
 } from './transaction-verification-guards.ts'
-
-/** The result of reading one partition for a fetch. */
-export interface PartitionRead {
-  readonly errorCode: number
-  readonly highWatermark: number
-  readonly lastStableOffset: number
-  readonly logStartOffset: number
-  readonly source: ByteSource
-  /** The offset after the last record in `source`, or the fetch offset if `source` is empty. */
-  readonly endOffset: number
-  /**
-   * The aborted transactions that overlap the records, sorted by first offset (E11), or null for a
-   * read_uncommitted fetch.
-   */
-  readonly abortedTransactions: readonly AbortedTransaction[] | null
-  /** Set if the result is empty because the records are being downloaded. Resolves when it is worth reading again. */
-  readonly download?: Promise<void>
-}
 
 /**
  * Returns the result of a failed read. The watermarks are -1, so that clients do not mistake them for updates

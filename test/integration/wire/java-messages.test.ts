@@ -71,7 +71,9 @@ function expectFields(fields: Fields, version: number, full: boolean, index: num
   for (const [name, field] of fieldsAt(fields, version)) {
     const value = actual[name]
     const isUnknownToKafka = (field.tag ?? 0) >= MILLRACE_TAG_MIN
-    if (isUnknownToKafka || (!full && isNullable(field, version))) {
+    if (isUnknownToKafka) {
+      expect(value, name).toBe(field.default)
+    } else if (!full && isNullable(field, version)) {
       expect(value, name).toBeNull()
     } else if (field.type === 'array') {
       const element = field.element!

@@ -8,14 +8,10 @@ import {
   StoreError,
 } from '../../../src/storage/objects/object-store.ts'
 
-export type StoreOperation = 'put' | 'get' | 'scan' | 'delete'
+type StoreOperation = 'put' | 'get' | 'scan' | 'delete'
 
 /** Replaces a request. It can call `send` early, late or never. */
-export type StoreFault = (
-  operation: StoreOperation,
-  key: string,
-  send: () => Promise<unknown>,
-) => Promise<unknown>
+type StoreFault = (operation: StoreOperation, key: string, send: () => Promise<unknown>) => Promise<unknown>
 
 /** Fails every request, as an unreachable bucket does. */
 export const OUTAGE: StoreFault = () => Promise.reject(new StoreError('unavailable', '503 Slow Down'))

@@ -1,7 +1,8 @@
 import { readByteSource } from '../../../base/byte-source.ts'
 import { ERROR_CODES } from '../../../protocol/error-codes.ts'
 import { redactMetadata } from '../../metadata/redacted-metadata.ts'
-import { failedRead, type Partition, type PartitionRead } from '../../partition/partition.ts'
+import { failedRead, type Partition } from '../../partition/partition.ts'
+import type { PartitionRead } from '../../partition/partition-read.ts'
 
 /**
  * The size limit for one read of the metadata log. It is small because the batches are copied and scanned on
