@@ -53,7 +53,7 @@ export const DescribeLogDirsResponse = responseTo(DescribeLogDirsRequest, {
         offsetLag: int64(),
         isFutureKey: bool(),
         // A Millrace extension. -1 if the topic is not tiered, and -2 if this broker does not know the size.
-        archivedSize: int64({ tag: 10_000, default: -1 }),
+        archivedSize: int64({ versions: '2+', tag: 10_000, default: -1, ignorable: true }),
       }),
     }),
     totalBytes: int64({ versions: '4+', default: -1, ignorable: true }),
