@@ -78,6 +78,7 @@ jobs:
       matrix:
         harness:
           - cluster --runs 500
+          - cluster --tiered --runs 300
           - raft --runs 50000
           - raft --model fuzzed --runs 10000
           - raft --model heartbeats --runs 3000

@@ -11,7 +11,7 @@ export const HARNESSES: Readonly<Record<string, Entry>> = {
   cluster: {
     summary: 'simulate whole clusters under network, disk and process faults',
     load: () => import('../simulation/cluster/harness.ts'),
-    long: ['--runs 100', '--mutants'],
+    long: ['--runs 100', '--tiered --runs 100', '--mutants'],
   },
   raft: {
     summary: 'simulate Raft and check its safety properties',
@@ -83,6 +83,10 @@ export const HARNESSES: Readonly<Record<string, Entry>> = {
       '',
       '--brokers 3',
       '--workload exactly-once',
+      '--tiered',
+      '--tiered --brokers 3',
+      '--tiered --workload exactly-once',
+      '--tiered --workload exactly-once --brokers 3',
       '--workload groups --runs 20',
       '--workload groups --brokers 3',
       '--workload groups --brokers 3 --runs 6 --mutants',
@@ -109,7 +113,7 @@ export const HARNESSES: Readonly<Record<string, Entry>> = {
   chaos: {
     summary: 'run a real cluster under kills, pauses, network partitions and power failures',
     load: () => import('../process/chaos/harness.ts'),
-    long: ['--minutes 10', '--secure', '--power', '--mutants'],
+    long: ['--minutes 10', '--secure', '--power', '--tiered', '--mutants'],
   },
   hosts: {
     summary: 'run three hosts of two processes with routed clients under faults, and then destroy one host',

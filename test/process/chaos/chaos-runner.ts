@@ -4,6 +4,7 @@ import { seededRandom } from '../../support/data/seeded-random.ts'
 import { sleep } from '../../support/runtime/wait.ts'
 import { ClusterLoad, type LoadReport } from '../crash/cluster-load.ts'
 import { toAnyBroker } from '../crash/http-request.ts'
+import { TIERED_TOPIC, type Tiering } from '../crash/tiered/tiering.ts'
 import { webhookSettings } from '../crash/webhooks/workload.ts'
 import type { Clocks } from './clocks/clock-skew-injector.ts'
 import { compareReplicas } from './compare-replicas.ts'
@@ -15,7 +16,7 @@ import type { ChaosNetwork } from './linux-namespaces.ts'
 import type { PowerFailures } from './power/power-loss-injector.ts'
 import { rackOf } from './restart-faults.ts'
 import { ServiceWorkloads } from './service-workloads.ts'
-import { describe, readReplica, replicasOf } from './workloads/replica-reader.ts'
+import { describe, firstServedOffset, readReplica, replicasOf } from './workloads/replica-reader.ts'
 import { eventually } from './workloads/workload.ts'
 import { Workloads } from './workloads/workloads.ts'
 
@@ -39,6 +40,8 @@ interface ChaosPlan {
   readonly hasDeletions: boolean
   /** The share of faults, from 0 to 1, that last longer than every timeout. */
   readonly lastingShare: number
+  /** Null unless the topics are tiered. */
+  readonly tiering: Tiering | null
   /** If set, every fault is a power failure. */
   readonly power: PowerFailures | null
   /** Null if clock faults are disabled. */
@@ -93,11 +96,12 @@ const REPAIR_MS_MAX = 90_000
 export async function runChaos(plan: ChaosPlan): Promise<ChaosReport> {
   const { network, services } = plan
   const hasServices = services.length > 0
+  const hasHttp = hasServices || plan.tiering !== null
   const hosts = Array.from({ length: plan.brokers }, (_, index) => ({
     host: network.hostOf(index + 1),
     port: CLIENT_PORT,
     peerPort: PEER_PORT,
-    ...(hasServices && { httpPort: HTTP_PORT }),
+    ...(hasHttp && { httpPort: HTTP_PORT }),
     commandPrefix: network.commandPrefix(index + 1),
     rack: rackOf(index + 1, plan.brokers),
   }))
@@ -107,8 +111,9 @@ export async function runChaos(plan: ChaosPlan): Promise<ChaosReport> {
     hosts,
     settings: {
       ...SETTINGS,
-      ...(hasServices && { ...HTTP_SETTINGS, ...webhookSettings(network.clientHost) }),
+      ...(hasHttp && { ...HTTP_SETTINGS, ...webhookSettings(network.clientHost) }),
       ...(services.includes('keyspace') && KEYSPACE_SETTINGS),
+      ...plan.tiering?.settings,
     },
     // The debug log shows when a broker became the leader of a state machine.
     ...(hasServices && { logLevel: 'debug' }),
@@ -145,6 +150,7 @@ class ChaosRun {
   readonly #random: () => number
   readonly #load: ClusterLoad
   readonly #workloads = new Workloads()
+  readonly #topicConfigs: Readonly<Record<string, string>>
   readonly #timeline: FaultRecorder
   readonly #startedMs = performance.now()
   #services: ServiceWorkloads | null = null
@@ -155,7 +161,9 @@ class ChaosRun {
     this.#plan = plan
     this.#cluster = cluster
     this.#random = seededRandom(plan.seed)
-    this.#load = new ClusterLoad({ cluster, topic: TOPIC, partitions: PARTITIONS, directory, python })
+    this.#topicConfigs = plan.tiering === null ? {} : TIERED_TOPIC
+    const topic = { topic: TOPIC, partitions: PARTITIONS, topicConfigs: this.#topicConfigs }
+    this.#load = new ClusterLoad({ cluster, ...topic, directory, python })
     this.#timeline = new FaultRecorder(directory, brokers, clocks)
   }
 
@@ -178,7 +186,7 @@ class ChaosRun {
     })
     await this.#load.start()
     if (this.#plan.hasDeletions)
-      await this.#workloads.start(this.#cluster.bootstrap, seededRandom(this.#plan.seed))
+      await this.#workloads.start(this.#cluster.bootstrap, seededRandom(this.#plan.seed), this.#topicConfigs)
     this.#log('all brokers are in sync')
   }
 
@@ -254,8 +262,9 @@ class ChaosRun {
     try {
       for (const replica of await replicasOf(client, TOPIC)) {
         const failure = await eventually(async () => {
-          const { records, endOffset } = await readReplica(client, replica)
-          return records.length === endOffset ? null : `${describe(replica)} has a gap`
+          const startOffset = await firstServedOffset(client, replica, 0, this.#plan.tiering !== null)
+          const { records, endOffset } = await readReplica(client, replica, startOffset)
+          return records.length === endOffset - startOffset ? null : `${describe(replica)} has a gap`
         }, REPAIR_MS_MAX)
         if (failure !== null) throw new Error(`not repaired within ${REPAIR_MS_MAX} ms: ${failure}`)
       }
@@ -271,9 +280,12 @@ class ChaosRun {
     // Settle sequentially to limit the load on a busy host.
     await this.#load.settle()
     await this.#services!.settle()
+    const { tiering, network } = this.#plan
+    await tiering?.check(`${HTTP_LOGIN}@${network.hostOf(1)}:${HTTP_PORT}`)
     const report = await this.#load.end()
     const directories = this.#cluster.ids.map((id) => this.#cluster.dataDirectoryOf(id))
-    const differences = await compareReplicas(directories, TOPIC, PARTITIONS)
+    // The replicas of a tiered topic have no records left, and the check of the archive replaces their comparison.
+    const differences = tiering?.violations ?? (await compareReplicas(directories, TOPIC, PARTITIONS))
     const serviceViolations = await this.#services!.check()
     const violations = [...report.violations, ...replicaViolations, ...differences, ...serviceViolations]
     return { ...report, rounds: this.#rounds, responseSummary: this.#services!.responseSummary, violations }

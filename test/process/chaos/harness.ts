@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { defineHarness } from '../../harness/define-harness.ts'
 import { throwIfBroken } from '../../harness/mutation-test-runner.ts'
-import { decimal, flag, integer, listOf, text, type Values } from '../../harness/options.ts'
+import { decimal, flag, integer, listOf, text, UsageError, type Values } from '../../harness/options.ts'
 import { clockSeed } from '../../harness/seeds.ts'
 import { dataDirectoryIn } from '../../support/brokers/broker-cluster.ts'
 import { secureBrokers } from '../../support/brokers/security-init.ts'
@@ -11,6 +11,7 @@ import { fetchConfluentPython } from '../../support/clients/client-generator.ts'
 import { runUnchecked } from '../../support/runtime/child-process.ts'
 import { builtFile } from '../../support/runtime/package-root.ts'
 import { buildMutantBroker } from '../crash/build-mutant.ts'
+import { Tiering } from '../crash/tiered/tiering.ts'
 import { runChaos, TOPIC } from './chaos-runner.ts'
 import { prepareClocks } from './clocks/clock-skew-injector.ts'
 import { createNetwork, runInNamespace } from './linux-namespaces.ts'
@@ -26,6 +27,7 @@ const OPTIONS = {
   power: flag('simulate power failures on all brokers, which lose unsynced writes; requires gcc'),
   careless: flag("like --power, with fsync disabled for the topic's logs; the run must fail"),
   secure: flag('use mutual TLS between brokers, and authenticate clients over TLS'),
+  tiered: flag('tier the topics to a bucket that fails, stalls and loses responses; not with --secure'),
   services: listOf(SERVICE_NAMES)('the services (default: two, chosen by the seed; none with --secure)'),
   only: text("inject only faults whose name contains TEXT, such as 'kill'", ''),
   lasting: decimal('the share of faults, from 0 to 1, that outlast every timeout', 0.3),
@@ -55,6 +57,7 @@ async function detect(mutant: ChaosMutant, seed: number): Promise<string | null>
 
 async function run(options: Values<typeof OPTIONS>): Promise<boolean> {
   const { seed, runs, brokers } = options
+  if (options.tiered && options.secure) throw new UsageError('--tiered cannot be combined with --secure')
   const services = options.services ?? (options.secure ? [] : servicesForSeed(seed))
   const directory = await mkdtemp(join(tmpdir(), 'millrace-chaos-'))
   const python = await fetchConfluentPython()
@@ -90,6 +93,7 @@ async function run(options: Values<typeof OPTIONS>): Promise<boolean> {
     only: options.only,
     hasDeletions: !options['no-deletions'],
     lastingShare: options.lasting,
+    tiering: options.tiered ? await Tiering.start(network.clientHost, seed) : null,
     power,
     clocks,
     log: console.log,

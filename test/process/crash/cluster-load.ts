@@ -28,6 +28,7 @@ interface LoadOptions extends Pick<WorkloadTarget, 'recordsPerTick' | 'tickMs'> 
   readonly cluster: BrokerCluster
   readonly topic: string
   readonly partitions: number
+  readonly topicConfigs?: Readonly<Record<string, string>>
   /** The directory for the librdkafka client logs. */
   readonly directory: string
   /** A Python interpreter with confluent_kafka, or null to run without librdkafka clients. */
@@ -78,9 +79,12 @@ export class ClusterLoad {
 
   /** Creates the topic and starts the clients. Resolves when all replicas are in sync. */
   async start(): Promise<void> {
-    const { cluster, topic, partitions, python, directory, ...rate } = this.#options
+    const { cluster, topic, partitions, python, directory, topicConfigs = {}, ...rate } = this.#options
     const { bootstrap } = cluster
-    const topics = [{ topic, numPartitions: partitions, replicationFactor: cluster.ids.length }]
+    const configEntries = Object.entries(topicConfigs).map(([name, value]) => ({ name, value }))
+    const topics = [
+      { topic, numPartitions: partitions, replicationFactor: cluster.ids.length, configEntries },
+    ]
     await this.asAdmin((admin) =>
       admin.createTopics({ waitForLeaders: true, timeout: CREATION_MS_MAX, topics }),
     )

@@ -22,6 +22,8 @@ export interface CrashServer {
   readonly isCluster?: boolean
   /** The HTTP address (host:port) of each broker. */
   readonly http?: readonly string[]
+  /** The configs of the workload's topics. */
+  readonly topicConfigs?: Readonly<Record<string, string>>
   /** Starts the server at its previous address. Resolves when it is ready. */
   start(): Promise<{ readonly bootstrap: string; kill(): Promise<void>; stop(): Promise<unknown> }>
   /** Starts the server and kills it after `afterMs`, whether or not it is ready. */
@@ -60,7 +62,7 @@ export async function runCrashRounds(plan: CrashPlan): Promise<CrashReport> {
   const random = seededRandom(plan.seed)
   const history = new RecordedHistory()
   let server = await plan.server.start()
-  await createTopic(server.bootstrap, TOPIC, PARTITIONS)
+  await createTopic(server.bootstrap, TOPIC, PARTITIONS, plan.server.topicConfigs)
   const { bootstrap } = server
   const target: WorkloadTarget = { bootstrap, topic: TOPIC, partitions: PARTITIONS, record: history.record }
   const producers = [await millraceProducer(target), await kafkajsProducer(target)]

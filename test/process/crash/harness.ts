@@ -4,11 +4,12 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { defineHarness } from '../../harness/define-harness.ts'
 import type { Mutant } from '../../harness/mutant.ts'
-import { flag, helpRow, integer, oneOf, type Values } from '../../harness/options.ts'
+import { flag, helpRow, integer, oneOf, UsageError, type Values } from '../../harness/options.ts'
 import { clockSeed } from '../../harness/seeds.ts'
 import { GROUP_MUTANTS, type GroupMutant } from '../../simulation/cluster/group-protocols/mutants.ts'
 import { JOB_MUTANTS, type JobMutant } from '../../simulation/cluster/job-mutants.ts'
 import { fetchConfluentPython } from '../../support/clients/client-generator.ts'
+import { freePorts } from '../../support/runtime/free-ports.ts'
 import { runRestoreDrill } from './backup-restore/restore-runner.ts'
 import { clusterServer, kafkaServer, standaloneServer } from './brokers-under-test.ts'
 import { buildMutantBroker } from './build-mutant.ts'
@@ -32,6 +33,7 @@ import { runWordCountRounds } from './service/crash-runner.ts'
 import { LEAKING, runSoak } from './soak/soak-runner.ts'
 import { runFailovers } from './standby/failover-runner.ts'
 import { STANDBY_MUTANTS } from './standby/mutants.ts'
+import { Tiering } from './tiered/tiering.ts'
 import type { Violation } from './violations.ts'
 import { runWebhookRounds } from './webhooks/crash-runner.ts'
 
@@ -64,6 +66,7 @@ const OPTIONS = {
   secure: flag(
     'records, exactly-once on a cluster: use mutual TLS between brokers, and authenticate clients',
   ),
+  tiered: flag('records, exactly-once: tier the topics to a bucket that fails, stalls and loses responses'),
   kills: flag('drain, backup-restore: also kill brokers, cancel drains and kill backups'),
   'spare-broker': flag('exactly-once: kill only the copiers'),
   careless: flag('exactly-once: commit offsets outside the transactions; the run must fail'),
@@ -73,6 +76,7 @@ const OPTIONS = {
 interface Plan extends CopyPlan {
   readonly directory: string
   readonly options: Values<typeof OPTIONS>
+  readonly tiering: Tiering | null
   readonly log: (line: string) => void
 }
 /** `entry` is the entry script of a mutated broker. */
@@ -85,7 +89,7 @@ export const harness = defineHarness({
   options: OPTIONS,
   async run(options) {
     const plan = await createPlan(options)
-    const violations = await WORKLOADS[options.workload]![0](plan)
+    const violations = [...(await WORKLOADS[options.workload]![0](plan)), ...(plan.tiering?.violations ?? [])]
     for (const { rule, detail } of violations) console.log(`${rule}: ${detail}`)
     if (violations.length === 0) removeDataOnExit(plan)
     return violations.length === 0
@@ -114,6 +118,10 @@ export const harness = defineHarness({
 })
 
 async function createPlan(options: Values<typeof OPTIONS>): Promise<Plan> {
+  const { tiered, workload, server, secure } = options
+  if (tiered && (secure || server === 'kafka' || !['records', 'exactly-once'].includes(workload)))
+    throw new UsageError('--tiered needs the workload records or exactly-once, on Millrace without --secure')
+  const tiering = tiered ? await Tiering.start('127.0.0.1', options.seed) : null
   const directory = await mkdtemp(join(tmpdir(), 'millrace-crash-'))
   const python = await fetchConfluentPython()
   console.log(`seed ${options.seed}, data in ${directory}`)
@@ -121,7 +129,10 @@ async function createPlan(options: Values<typeof OPTIONS>): Promise<Plan> {
   return {
     directory,
     options,
-    server: await createServer(directory, options),
+    tiering,
+    server: await (tiering === null
+      ? createServer(directory, options)
+      : createTieredServer(directory, options, tiering)),
     rounds: options.runs,
     seed: options.seed,
     python,
@@ -139,13 +150,29 @@ function removeDataOnExit({ directory, options }: Plan): void {
   if (!options.keep) process.once('exit', () => rmSync(directory, { recursive: true, force: true }))
 }
 
-async function createServer(directory: string, options: Values<typeof OPTIONS>): Promise<CrashServer> {
-  const settings = options.workload === 'exactly-once' ? COPY_SETTINGS : {}
+async function createServer(
+  directory: string,
+  options: Values<typeof OPTIONS>,
+  extraSettings: Readonly<Record<string, string>> = {},
+): Promise<CrashServer> {
+  const settings = { ...(options.workload === 'exactly-once' && COPY_SETTINGS), ...extraSettings }
   const brokers = options.brokers
   if (options.server === 'kafka') return await kafkaServer(directory, settings)
   return brokers > 1
     ? await clusterServer(directory, settings, brokers, options.seed, { isSecure: options.secure })
     : standaloneServer(directory, settings)
+}
+
+async function createTieredServer(
+  directory: string,
+  options: Values<typeof OPTIONS>,
+  tiering: Tiering,
+): Promise<CrashServer> {
+  // The final check needs an HTTP listener, which only the brokers of a cluster have anyway.
+  const http = `127.0.0.1:${(await freePorts(1))[0]}`
+  const settings = { ...tiering.settings, ...(options.brokers === 1 && { 'http.listener': http }) }
+  const server = await createServer(directory, options, settings)
+  return tiering.wrap(server, server.http?.[0] ?? http)
 }
 
 async function records(plan: Plan): Promise<readonly Violation[]> {

@@ -312,7 +312,9 @@ export async function readAllRecords(
   )
   const unread = new Set([...ends].filter(([, end]) => end > 0).map(([partition]) => partition))
   if (unread.size === 0) return records
-  const consumer = kafka.consumer({ groupId: `${topic}-reader`, maxWaitTimeInMs: 100 })
+  // By default, five failed fetches end the consumer, which an outage of the archive exceeds.
+  const retry = { ...RETRY, retries: 400 }
+  const consumer = kafka.consumer({ groupId: `${topic}-reader`, maxWaitTimeInMs: 100, retry })
   await consumer.connect()
   await consumer.subscribe({ topic, fromBeginning: true })
   await new Promise<void>((resolve, reject) => {

@@ -7,6 +7,7 @@ import { Broker } from '../../../src/broker/startup/broker.ts'
 import '../../../src/base/untrusted-pattern.ts'
 import '../../../src/broker/api/groups/consumer-groups.ts'
 import '../../../src/broker/api/groups/share-groups.ts'
+import '../../../src/broker/archive/archive.ts'
 import '../../../src/broker/mirror/fetch/mirrors.ts'
 import '../../../src/broker/share/share-delivery.ts'
 import '../../../src/broker/share/state/share-state-client.ts'
@@ -23,6 +24,7 @@ import { webhooks } from '../../../src/extensions/webhooks/service.ts'
 import type { BuiltInService } from '../../../src/state-machine/service/define-service.ts'
 import { DEFAULT_SERVICE_SIZES } from '../../../src/state-machine/service/host/service-size-limits.ts'
 import { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.ts'
+import type { ObjectStore } from '../../../src/storage/objects/object-store.ts'
 import type { MemoryNetwork } from '../../support/fakes/memory-network.ts'
 import { type SimulatedClock, SimulatedProcess } from './clock.ts'
 import type { EventLog } from './event-log.ts'
@@ -72,6 +74,8 @@ export interface HostContext {
   /** The service that the broker runs, or null for none. */
   readonly hosts: HostedService | null
   readonly outboundHttp: OutboundHttpHandler
+  /** Returns the bucket of a broker that starts, if the run has one. */
+  readonly archiveStoreOf?: (host: BrokerHost) => ObjectStore | undefined
   /** Called when a broker process exits. */
   readonly onExit: () => void
   /** Reports a bug in the broker, which fails the run. */
@@ -173,6 +177,7 @@ export class BrokerHost {
     const network = this.#createNetwork(process)
     this.environment = new SuspendableEnvironment(process)
     this.lastOptions = optionsOf(this)
+    const archiveStore = this.#context.archiveStoreOf?.(this)
     Broker.start({
       options: BrokerOptions.from({
         'log.dirs': '/data',
@@ -187,6 +192,7 @@ export class BrokerHost {
       logger: events.loggerOf(this.name),
       fileSystem: disk,
       network,
+      ...(archiveStore && { archiveStore }),
       sender: this.#createSender(process),
       descriptors: DescriptorBudget.withDefaultShares(DESCRIPTORS),
       services:

@@ -42,6 +42,8 @@ interface Leaders {
  * on errors.
  */
 export class ClusterClient {
+  /** Added to the configs of the topics that this client creates, if they can be tiered. */
+  tieredConfigs: Readonly<Record<string, string>> = {}
   readonly process: ClientProcess
   readonly #network: Network
   readonly hosts: readonly string[]

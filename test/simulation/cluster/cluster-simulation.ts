@@ -11,6 +11,7 @@ import type { LeaderEvent, TriggeredFault } from './leader-events.ts'
 import { PartitionHistory } from './partition-history.ts'
 import type { Target } from './producers.ts'
 import { RACKS, type Scenario } from './scenario.ts'
+import { SimulatedBucket } from './tiered/simulated-bucket.ts'
 import { Violation } from './violation.ts'
 
 const TOPIC = 'data'
@@ -48,6 +49,14 @@ const OPTIONS = {
   'transaction.remove.expired.transaction.cleanup.interval.ms': '10000',
 }
 
+/** The broker settings and topic configs of a run with tiered topics. Each retention check closes a segment. */
+const TIERED_OPTIONS = {
+  'remote.storage.url': '/archive',
+  'remote.delete.delay.ms': '4000',
+  'log.retention.check.interval.ms': '2000',
+}
+const TIERED_TOPIC = { 'remote.storage.enable': 'true', 'local.retention.bytes': '0' }
+
 /** Settings that are drawn once per run. */
 interface RunProfile {
   /** The index of the only broker whose disk may lose records. */
@@ -73,6 +82,8 @@ export class ClusterSimulation {
   readonly random: () => number
   readonly delayMs = DELAY_MS
   readonly admin: ClusterClient
+  /** Null unless the topics are tiered. */
+  readonly bucket: SimulatedBucket | null
   readonly #processes = new Map<string, SimulatedProcess>()
   readonly #hostContext: HostContext
   /** The machines that an operator started by mistake. They are not part of the cluster. */
@@ -108,6 +119,7 @@ export class ClusterSimulation {
     this.scenario = scenario
     this.random = seededRandom(seed)
     this.events = new EventLog(this.clock, print)
+    this.bucket = scenario.isTiered ? new SimulatedBucket(this) : null
     const networkProcess = new SimulatedProcess(this.clock, seed ^ 0x5bd1e995)
     this.network = new MemoryNetwork(networkProcess, {
       delayMs: DELAY_MS,
@@ -121,12 +133,14 @@ export class ClusterSimulation {
       random: this.random,
       optionsOf: (host: BrokerHost) => ({
         ...OPTIONS,
+        ...(this.bucket && TIERED_OPTIONS),
         ...sites?.options[this.hosts.indexOf(host)],
         ...this.#peersOf(host),
       }),
       machineAt: (hostName: string) => this.#machineAt(hostName),
       hosts,
       outboundHttp: ((process, request) => this.outboundHttp(process, request)) satisfies OutboundHttpHandler,
+      archiveStoreOf: (host: BrokerHost) => this.bucket?.storeOf(host),
       onExit: () => this.disruptionsMs.push(this.clock.nowMs),
       onError: (error: unknown) => this.fail(error),
     }
@@ -259,7 +273,9 @@ export class ClusterSimulation {
       connect: (host: string, port: number, timeoutMs: number) =>
         connect(this.#machineAt(host) ?? host, port, timeoutMs),
     }
-    return new ClusterClient(process, network, bootstrap, (leader) => this.#onLeaderReported(leader))
+    const client = new ClusterClient(process, network, bootstrap, (leader) => this.#onLeaderReported(leader))
+    if (this.bucket !== null) client.tieredConfigs = TIERED_TOPIC
+    return client
   }
 
   #onLeaderReported({ topic, partition, leaderId, leaderEpoch }: ReportedLeader): void {
@@ -302,6 +318,7 @@ export class ClusterSimulation {
   restore(): void {
     this.events.add('cluster', 'is restored')
     this.triggeredFault = null
+    this.bucket?.restore()
     for (const undo of this.pendingUndos) undo()
     this.pendingUndos.clear()
     for (const host of this.hosts) {

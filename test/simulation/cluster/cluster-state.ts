@@ -17,12 +17,14 @@ export async function createTopic(
   name: string,
   { partitions, replicas = -1, configs = {} }: TopicSpec,
 ): Promise<IncomingResponseOf<'CreateTopics'>['topics'][number] | null> {
+  const canBeTiered = !('cleanup.policy' in configs || 'delayed.target' in configs)
+  const allConfigs = { ...(canBeTiered && client.tieredConfigs), ...configs }
   const topic = {
     ...defaultCreateTopicsRequestTopic(),
     name,
     numPartitions: partitions,
     replicationFactor: replicas,
-    configs: Object.entries(configs).map(([option, value]) => ({ name: option, value })),
+    configs: Object.entries(allConfigs).map(([option, value]) => ({ name: option, value })),
   }
   const request = { timeoutMs: 4_000, validateOnly: false, topics: [topic] }
   const response = await client.callAny('CreateTopics', 7, request, 5_000).catch(nullIfNoResponse)

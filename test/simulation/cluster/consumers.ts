@@ -121,7 +121,8 @@ export async function offsetOf(
   return null
 }
 
-async function fetchOnce(
+/** Sends one fetch to the leader. Returns null if there is no response. */
+export async function fetchOnce(
   client: ClusterClient,
   { topic, topicId = ZERO_UUID, partition }: PartitionAddress,
   fetchOffset: number,

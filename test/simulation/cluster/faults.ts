@@ -19,6 +19,7 @@ import {
   pathsOf,
   stallLeadershipTransfer,
 } from './targeted-faults.ts'
+import { archiveOutage, killAtRequest, loseObject } from './tiered/archive-faults.ts'
 import { bootOldDirectory, startOnEmptyDirectory } from './wrong-directories.ts'
 
 /** A kind of fault. `inject` returns the function that ends it. */
@@ -40,6 +41,7 @@ const CLOCK_ERROR_MS = 30 * 86_400_000
 const KIND_PROBABILITY = 0.5
 
 const NO_UNDO = (): void => {}
+const hasArchive = ({ bucket }: ClusterSimulation): boolean => bucket !== null
 
 /** All random faults. A fault that stops a broker also restarts it when it ends. */
 const FAULTS: readonly Fault[] = [
@@ -145,6 +147,9 @@ const FAULTS: readonly Fault[] = [
     inject: startWithWrongClock,
   },
   { name: 'deletion of records', weight: 4, inject: (simulation) => adminFault(simulation, deleteRecords) },
+  { name: 'archive outage', weight: 4, isPossible: hasArchive, inject: archiveOutage },
+  { name: 'archive request ends its broker', weight: 16, isPossible: hasArchive, inject: killAtRequest },
+  { name: 'archive loses an object', weight: 4, isPossible: hasArchive, inject: loseObject },
 ]
 
 /** Draws the kinds of fault for one run: those that the scenario names, or a random subset. */

@@ -29,6 +29,7 @@ const OPTIONS = {
   episode: oneOf(['broker-down', 'broker-isolated', 'link-down', 'rack-down', 'elections', 'none'])(
     'the phase without random faults',
   ),
+  tiered: flag('tier the topics to a bucket that fails, stalls and loses responses'),
   first: flag('stop at the first violation'),
   log: flag('print the event log'),
 }
@@ -57,6 +58,7 @@ function overridesOf(options: Values<typeof OPTIONS>): Partial<Scenario> {
   return {
     minutes,
     faults,
+    isTiered: options.tiered,
     ...(only !== undefined && only !== 'none' && { only: only.split(',') }),
     ...(brokers !== undefined && { brokers }),
     ...(hosts && { hosts: hosts === 'none' ? null : hosts }),

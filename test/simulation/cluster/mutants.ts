@@ -23,15 +23,14 @@ const BASE_OPTIONS = { brokers: 3, hosts: 'none', workloads: 'none', disks: 'non
 function mutant(
   name: string,
   run: Pick<SimMutant, 'seed' | 'symptom'> & {
-    readonly options: Record<string, string | number>
+    readonly options: Record<string, string | number | true>
   },
   ...edits: readonly Edit[]
 ): SimMutant {
   const { options, ...rest } = run
-  const args = Object.entries({ ...BASE_OPTIONS, ...options }).flatMap(([option, value]) => [
-    `--${option}`,
-    `${value}`,
-  ])
+  const args = Object.entries<string | number | true>({ ...BASE_OPTIONS, ...options }).flatMap(
+    ([option, value]) => (value === true ? [`--${option}`] : [`--${option}`, `${value}`]),
+  )
   return { name, args, ...rest, edits: [DISABLE_ASSERTIONS, ...edits] }
 }
 
@@ -250,6 +249,37 @@ export const SIM_MUTANTS: readonly SimMutant[] = [
         options: { hosts: 'jobs', only: 'kill', minutes: 0.5, faults: 6 },
       },
       ...edits,
+    ),
+  ),
+  mutant(
+    'archive: local retention ignores the end of the archive',
+    {
+      seed: 1,
+      symptom: /no longer in the log|out of range|reading data|unreadable/,
+      options: { tiered: true, only: 'archive outage', minutes: 0.5 },
+    },
+    edit('src/broker/archive/tiered-log.js', 'await leader.verifiedEndOffset(localEnd)', 'localEnd'),
+  ),
+  mutant(
+    'archive: a missing object is reported as out of range',
+    { seed: 1, symptom: /now out of range/, options: { tiered: true, only: 'archive loses', minutes: 0.5 } },
+    edit(
+      'src/broker/archive/tiered-log.js',
+      'failedRead(ERROR_CODES.KAFKA_STORAGE_ERROR)',
+      "failedRead(error.kind === 'missing' ? undefined : ERROR_CODES.KAFKA_STORAGE_ERROR)",
+    ),
+  ),
+  mutant(
+    'archive: the last object of a deleted topic is left behind',
+    {
+      seed: 1,
+      symptom: /unaccounted/,
+      options: { tiered: true, workloads: 'topics', only: 'archive outage', minutes: 0.5, faults: 2 },
+    },
+    edit(
+      'src/broker/archive/archive-cleaner.js',
+      'for (const { key } of newest)',
+      'for (const { key } of [])',
     ),
   ),
   ...GROUP_MUTANTS.map(({ name, workload, symptom, edits }) =>

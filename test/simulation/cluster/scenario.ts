@@ -46,6 +46,8 @@ export interface Scenario {
   readonly faults: number
   /** Restricts the random faults to those whose name contains one of these texts. Empty: a random subset. */
   readonly only: readonly string[]
+  /** Whether the topics are tiered, and the brokers share a faulty bucket. A seed never draws this. */
+  readonly isTiered?: boolean
   /** Puts each broker in its own rack, with this one-way delay between them and its own broker options. */
   readonly sites?: { readonly delayMs: number; readonly options: readonly Readonly<Record<string, string>>[] }
 }

@@ -27,6 +27,7 @@ import { compareReads } from './replica-read-checker.ts'
 import type { Scenario } from './scenario.ts'
 import { ScheduleClients } from './schedule-workload.ts'
 import { SnapshotChecker } from './snapshot-checker.ts'
+import { TieredWorkload } from './tiered/tiered-workload.ts'
 import { TopicChurn } from './topic-churn.ts'
 import { TransactionHistory, writeTransactions } from './transactions.ts'
 import { WebhookClients } from './webhook-workload.ts'
@@ -88,6 +89,7 @@ export async function simulate(
     await simulation.start()
     startDataClients(simulation)
     const finalChecks = startWorkloads(simulation, transactions)
+    const tiered = simulation.bucket && new TieredWorkload(simulation)
     snapshots?.start(() => simulation.isFinished)
     await runFaults(simulation, replicas)
     await recover(simulation)
@@ -97,6 +99,7 @@ export async function simulate(
     snapshots?.finish()
     await simulation.untilHealthy()
     await compareReads(simulation, replicas)
+    await tiered?.finish(replicas)
   } catch (error) {
     for (const line of monitor.describe()) simulation.events.add('replica', line)
     throw error

@@ -4,7 +4,14 @@ import { resolveOffsets } from '../../../../src/kafka-client/consume/offset-look
 import { Producer } from '../../../../src/kafka-client/produce/producer.ts'
 import { partitionKey } from '../../../../src/kafka-client/topic-partition.ts'
 import { errorName } from '../../../../src/protocol/error-codes.ts'
-import { describe, fetchFrom, type ReplicaLocation, readReplica, replicasOf } from './replica-reader.ts'
+import {
+  describe,
+  fetchFrom,
+  firstServedOffset,
+  type ReplicaLocation,
+  readReplica,
+  replicasOf,
+} from './replica-reader.ts'
 import { eventually, WAIT_MS_MAX, type Workload, type WorkloadContext } from './workload.ts'
 
 const TRIMMED_TOPIC = 'chaos-trimmed'
@@ -42,7 +49,7 @@ export class TrimmedLog implements Workload {
   }
 
   async prepare(): Promise<void> {
-    const configs = { 'segment.ms': '2000' }
+    const configs = { 'segment.ms': '2000', ...this.#context.tieredConfigs }
     const topic = { name: TRIMMED_TOPIC, partitions: PARTITIONS, replicationFactor: 3, configs }
     await createTopic(this.#context.client, topic)
   }
@@ -83,12 +90,14 @@ export class TrimmedLog implements Workload {
   }
 
   async #check(replica: ReplicaLocation): Promise<string | null> {
-    const { client } = this.#context
+    const { client, tieredConfigs } = this.#context
     const { acknowledgedStart, requestedStart, endOffset } = this.#states[replica.partition]!
-    const { records } = await readReplica(client, replica, requestedStart)
-    if (records.length < endOffset - requestedStart)
-      return `${describe(replica)} has ${records.length} records from ${requestedStart} to ${endOffset}`
-    if (acknowledgedStart === 0) return null
+    const isTiered = 'remote.storage.enable' in tieredConfigs
+    const startOffset = await firstServedOffset(client, replica, requestedStart, isTiered)
+    const { records } = await readReplica(client, replica, startOffset)
+    if (records.length < endOffset - startOffset)
+      return `${describe(replica)} has ${records.length} records from ${startOffset} to ${endOffset}`
+    if (acknowledgedStart === 0 || (isTiered && !replica.isLeader)) return null
     const error = errorName((await fetchFrom(client, replica, acknowledgedStart - 1)).errorCode)
     return error === 'OFFSET_OUT_OF_RANGE'
       ? null

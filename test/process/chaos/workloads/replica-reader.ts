@@ -7,6 +7,7 @@ import {
   fetchRequest,
 } from '../../../../src/kafka-client/consume/fetch-request.ts'
 import { decodeFetched } from '../../../../src/kafka-client/consume/fetched-records.ts'
+import { resolveOffsets } from '../../../../src/kafka-client/consume/offset-lookup.ts'
 import type { ConsumedRecord } from '../../../../src/kafka-client/record.ts'
 import { partitionKey, type TopicPartition } from '../../../../src/kafka-client/topic-partition.ts'
 
@@ -22,14 +23,34 @@ const LIMITS = {
 export interface ReplicaLocation extends TopicPartition {
   readonly topicId: Awaited<ReturnType<typeof findTopic>>['id']
   readonly broker: number
+  readonly isLeader: boolean
 }
 
 /** Returns every replica of every partition of a topic. */
 export async function replicasOf(client: Cluster, topic: string): Promise<ReplicaLocation[]> {
   const { id, partitions } = await client.withRetries({}, () => findTopic(client, topic))
-  return partitions.flatMap(({ index, replicas }) =>
-    replicas.map((broker) => ({ topic, topicId: id, partition: index, broker })),
+  return partitions.flatMap(({ index, replicas, leaderId }) =>
+    replicas.map((broker) => ({
+      topic,
+      topicId: id,
+      partition: index,
+      broker,
+      isLeader: broker === leaderId,
+    })),
   )
+}
+
+/** Returns `offset`, or the end of the log for a follower of a tiered topic, which serves no archived records. */
+export async function firstServedOffset(
+  client: Cluster,
+  replica: ReplicaLocation,
+  offset: number,
+  isTiered: boolean,
+): Promise<number> {
+  if (!isTiered || replica.isLeader) return offset
+  const { topic, partition } = replica
+  const ends = await resolveOffsets(client, [{ topic, partition, start: { kind: 'latest' } }])
+  return ends.get(partitionKey(topic, partition))!
 }
 
 /** Sends one `read_committed` fetch to a replica, whether it is the leader or a follower (KIP-392). */

@@ -34,7 +34,7 @@ export class ShortLivedTopics implements Workload {
     await this.#deleteAll()
     const topic = `${PREFIX}${this.#count++}`
     const delayTopic = `${topic}.delay`
-    await this.#create({ name: topic })
+    await this.#create({ name: topic, configs: this.#context.tieredConfigs })
     await this.#create({ name: delayTopic, configs: { 'delayed.target': topic } })
     // Several transactional ids, so that several brokers coordinate.
     const writer = await TransactionalWriter.open(

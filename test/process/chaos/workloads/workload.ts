@@ -19,6 +19,8 @@ export interface Workload {
 export interface WorkloadContext {
   readonly client: Cluster
   readonly random: () => number
+  /** Configs for the topics that can be tiered. Empty unless the run has an archive. */
+  readonly tieredConfigs: Readonly<Record<string, string>>
   /** Records a violated guarantee. */
   readonly report: (rule: string, detail: string) => void
 }

@@ -41,10 +41,14 @@ export class Workloads {
   #failure: unknown = null
   #isStopping = false
 
-  async start(bootstrap: string, random: () => number): Promise<void> {
+  async start(
+    bootstrap: string,
+    random: () => number,
+    tieredConfigs: WorkloadContext['tieredConfigs'] = {},
+  ): Promise<void> {
     for (const [Type, pauseMs] of WORKLOADS) {
       const client = await openCluster(bootstrap, DEFAULT_RETRY_POLICY, TIMEOUTS)
-      const workload = new Type({ client, random, report: this.#violations.report })
+      const workload = new Type({ client, random, tieredConfigs, report: this.#violations.report })
       this.#runners.push({ workload, client, pauseMs, started: 0, succeeded: 0, lastError: 'none' })
       await workload.prepare()
     }

@@ -120,8 +120,10 @@ class CopyRun {
 
   async #start(): Promise<void> {
     const { bootstrap } = this.#server
-    await createTopic(bootstrap, SOURCE, SOURCE_PARTITIONS)
-    for (const { target } of this.#pipelines) await createTopic(bootstrap, target, TARGET_PARTITIONS)
+    const { topicConfigs } = this.#plan.server
+    await createTopic(bootstrap, SOURCE, SOURCE_PARTITIONS, topicConfigs)
+    for (const { target } of this.#pipelines)
+      await createTopic(bootstrap, target, TARGET_PARTITIONS, topicConfigs)
     const record = (event: CrashEvent): void => void this.#history.push(event)
     const target: WorkloadTarget = {
       bootstrap,
