@@ -306,7 +306,7 @@ const ERROR_HELP: Readonly<Record<string, ErrorHelp>> = {
   },
   POLICY_VIOLATION: { reason: 'the request violates a broker policy' },
   KAFKA_STORAGE_ERROR: {
-    reason: 'the broker cannot write to its disk',
+    reason: 'the broker cannot use its disk or the archive of tiered storage',
     hint: "check the broker's free disk space and its log",
   },
   REQUEST_TIMED_OUT: {

@@ -66,7 +66,7 @@ describe('KafkaError', () => {
       'cannot change topic t: Unknown name x (INVALID_CONFIG)',
     )
     expect(new KafkaError(56, 'write to t [0]').message).toBe(
-      "cannot write to t [0]: the broker cannot write to its disk; check the broker's free disk space and its log (KAFKA_STORAGE_ERROR)",
+      "cannot write to t [0]: the broker cannot use its disk or the archive of tiered storage; check the broker's free disk space and its log (KAFKA_STORAGE_ERROR)",
     )
     expect(new KafkaError(-1, 'write').message).toBe('cannot write: UNKNOWN_SERVER_ERROR [-1]')
   })

@@ -30,6 +30,8 @@ export interface ArchiveContext {
   readonly listingSlots: ByteBudget
   readonly uploadSlots: ByteBudget
   readonly uploadBuffers: BufferPool
+  /** Why the broker has not been able to use the archive since it started, or null. */
+  openError: string | null
   /** The failures since the broker started. */
   readonly failures: { upload: number; read: number; delete: number }
 }

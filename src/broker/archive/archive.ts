@@ -18,6 +18,7 @@ import { BlockCache } from './block-cache.ts'
 import { TieredLog } from './tiered-log.ts'
 
 const POLL_INTERVAL_MS = 1_000
+const OPEN_RETRY_MS = 5_000
 const CONCURRENT_LISTINGS = 8
 /** Each upload holds one object in memory. */
 const CONCURRENT_UPLOADS = 4
@@ -40,6 +41,7 @@ export class Archive {
       listingSlots: new ByteBudget(CONCURRENT_LISTINGS),
       uploadSlots: new ByteBudget(CONCURRENT_UPLOADS),
       uploadBuffers: new BufferPool(UPLOAD_BUFFER_BYTES),
+      openError: null,
       failures: { upload: 0, read: 0, delete: 0 },
     }
     this.admin = new ArchiveAdmin(this.context, dependencies)
@@ -52,6 +54,11 @@ export class Archive {
       new PeriodicTask(environment, POLL_INTERVAL_MS, poll).start(),
       new PeriodicTask(environment, UPLOAD_BUFFERS_MS, () => this.context.uploadBuffers.clear()).start(),
       new PeriodicTask(environment, options.get('log.retention.check.interval.ms'), clean).start(),
+      new PeriodicTask(
+        environment,
+        OPEN_RETRY_MS,
+        () => this.context.openError !== null && this.#check(),
+      ).start(),
     ]
   }
 
@@ -71,18 +78,24 @@ export class Archive {
     return archive
   }
 
-  /** Reports a wrong URL or wrong credentials at startup. It does not stop the broker, since the fault can pass. */
+  /**
+   * Reports a wrong URL or wrong credentials at startup, since the first upload can be days away. It does not stop the
+   * broker, because the error can be temporary.
+   */
   async #check(): Promise<void> {
     const { store, metadata, log } = this.context
     try {
       // With stale metadata, an empty bucket would be taken for a new archive.
       if (!(await metadata.barrier.pass())) return
       await store.checkConditionalWrites(await store.identify(archiveIdOf(metadata.image)))
+      this.context.openError = null
       log.log('info', 'opened the archive', { url: store.url })
     } catch (error) {
       rethrowAssertion(error)
-      if (!this.#tasks[0]!.isClosed)
-        log.log('error', 'failed to open the archive', { reason: messageOf(error) })
+      const reason = messageOf(error)
+      if (!this.#tasks[0]!.isClosed && reason !== this.context.openError)
+        log.log('error', 'failed to open the archive', { reason })
+      this.context.openError = reason
     }
   }
 

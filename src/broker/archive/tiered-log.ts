@@ -219,7 +219,7 @@ export class TieredLog implements ArchiveTier {
       archivedBytes: index?.byteLengthFrom(startOffset) ?? null,
       pendingBytes: sumBy(pending, ({ byteLength }) => byteLength),
       pendingMs: closedMs === null ? 0 : Math.max(0, this.#context.environment.wallMs() - closedMs),
-      error: leader.error,
+      error: leader.error ?? this.#context.openError,
     }
   }
 

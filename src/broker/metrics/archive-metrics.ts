@@ -52,7 +52,7 @@ export function archiveMetrics(
     gaugeBy(
       ['topic'],
       'millrace_archive_failing_partitions',
-      'Partitions that this broker leads whose last attempt to list the archive or to upload has failed.',
+      'Partitions that this broker leads whose last attempt to open or list the archive, or to upload, has failed.',
       () => Array.from(byTopic, ([topic, all]) => [topic, all.filter(({ error }) => error !== null).length]),
     ),
     ...brokerFamilies(archive),

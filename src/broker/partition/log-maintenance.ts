@@ -130,8 +130,13 @@ export class LogMaintenance {
       if (deleted === 0 && log.startOffset === startOffset) return
       this.deletedSegments += deleted
       partition.replica.onLogStartMoved()
-      const fields = { topic, partition: index, deleted, logStartOffset: log.startOffset }
-      logger.info('retention deleted segments', fields)
+      const fields = { topic, partition: index, deleted }
+      if (isTiered)
+        logger.info('retention deleted segments of a tiered topic from the local disk', {
+          ...fields,
+          localStartOffset: log.startOffset,
+        })
+      else logger.info('retention deleted segments', { ...fields, logStartOffset: log.startOffset })
     } catch (error) {
       rethrowAssertion(error)
       this.failures++

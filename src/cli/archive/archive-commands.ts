@@ -47,7 +47,7 @@ function formatCheck(check: ArchiveCheck): string[] {
     ),
   ]
   const unlisted = check.damaged_count + check.unchecked_count + check.unaccounted_count - findings.length
-  const result = `${formatProgress(check)}: ${formatCount(check.damaged_count, 'missing or corrupt range')}`
+  const result = `${formatProgress(check)}: ${formatCount(check.damaged_count, 'missing or corrupt range')}${check.error === null ? '' : ' so far'}`
   return [...findings, ...(unlisted > 0 ? [`and ${unlisted} more`] : []), result]
 }
 

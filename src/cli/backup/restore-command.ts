@@ -39,6 +39,7 @@ async function backupRestore(
     until === undefined ? Number.POSITIVE_INFINITY : parseUntilMs(until, io.environment.wallMs())
   const progress = new ProgressBar(io, 'restore')
   const startMs = io.environment.monotonicMs()
+  let needsArchive = false
   const restored = await withRepository(io, location, options, async (repository) => {
     const heads = await repository.listHeaders((errorMessage) =>
       io.log(`skipped a corrupt backup: ${errorMessage}`),
@@ -49,14 +50,14 @@ async function backupRestore(
         `no backup ${until === undefined ? '' : `from before --until ${until} `}found in ${location}`,
         EXIT_NOT_FOUND,
       )
-    await reportArchiveReferences(io, repository, [head], options)
+    needsArchive = (await reportArchiveReferences(io, repository, [head], options)).topics.length > 0
     const [backup] = await repository.read([head])
     return restoreBackup({
       ...{ ...target, store: repository.store, backup: backup!, nodeId },
       onProgress: (doneBytes) => progress.update(doneBytes, backup!.byteLength, formatBytes(doneBytes)),
     })
   }).finally(() => progress.clear())
-  await reportRestore(context, target.path, restored, startMs)
+  await reportRestore(context, target.path, restored, startMs, needsArchive)
   if (!context.json)
     io.log(
       `if you use webhooks, first copy the original secrets.key to ${target.path}, or to the path in secrets.key.file if that is set`,

@@ -26,6 +26,7 @@ export async function reportRestore(
   path: string,
   restored: RestoreResult,
   startMs: number,
+  needsArchive = false,
 ): Promise<void> {
   const { backup, nodeId, clusterId, isSecured, topicCount, partitionCount, byteLength } = restored
   const createdAt = new Date(backup.takenAtMs).toISOString()
@@ -46,7 +47,8 @@ export async function reportRestore(
     `restored the backup from ${createdAt} as new cluster ${clusterId}: ${formatCount(topicCount, 'topic')}, ${formatBytes(byteLength)} in ${seconds.toFixed(1)} s`,
   )
   const flags = `${isSecured ? ' --config FILE' : ''}${nodeId === 1 ? '' : ` --set node.id=${nodeId}`}`
-  io.log(`start the broker with: millrace start --data ${path}${flags}`)
+  const archiveFlag = needsArchive ? ' --set remote.storage.url=URL' : ''
+  io.log(`start the broker with: millrace start --data ${path}${flags}${archiveFlag}`)
   io.log(
     'if the original broker used --config or --set, add them too: a backup does not contain the settings that enable TLS, authentication and ACLs',
   )

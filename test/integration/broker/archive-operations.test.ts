@@ -190,6 +190,19 @@ it('metrics show the upload lag during an outage, and no size while it is unknow
   await fixture.eventually(async () => (await metrics())['size_bytes'], 2 * before['size_bytes']!)
 })
 
+it('a broker that cannot open the archive reports that before it has anything to upload', async () => {
+  const store = new FaultyStore()
+  store.fault = OUTAGE
+  const fixture = await ArchiveFixture.start(1, { 'http.listener': '127.0.0.1:0' }, store)
+  await fixture.createTopic()
+  const { broker } = (await fixture.leader()).broker
+  const failing = async () =>
+    (await broker.metrics!.scrape()).text.match(/_failing_partitions\{topic="t"\} (\d+)/)?.[1]
+  await fixture.eventually(failing, '1')
+  store.fault = null
+  await fixture.eventually(failing, '0')
+})
+
 it('the commands of the guide work with an encrypted directory', async () => {
   const root = testDirectory()
   writeFileSync(`${root}/archive.key`, 'ab'.repeat(32))

@@ -370,7 +370,9 @@ describe('the backup of a tiered topic', () => {
 
     const notice = /^0: backup 2 refers to an archive.*pass --archive/
     expect(await original.run('verify')).toMatch(notice)
-    expect(await original.run('restore', `--data ${testDirectory()}`)).toMatch(notice)
+    const restored = await original.run('restore', `--data ${testDirectory()}`)
+    expect(restored).toMatch(notice)
+    expect(restored).toMatch(/millrace start .* --set remote.storage.url=/)
     const gap = /^0: .*backup 1 lacks offsets 0 to 0 of t \[0\]/s
     expect(await original.run('verify', '--archive ARCHIVE')).toMatch(gap)
     expect(await original.run('restore', `--data ${testDirectory()} --archive ARCHIVE ${until}`)).toMatch(gap)
