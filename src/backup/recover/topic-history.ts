@@ -72,11 +72,11 @@ export class TopicHistory {
     this.partitions = topics.at(-1)!.partitions.map((last, partition) => {
       const first = topics[0]!.partitions[partition]
       const { startOffset: start, entry, archivedEnd } = first ?? last
-      const copiedEnd = Math.max(start, entry.endOffset)
+      const copiedEnd = entry.endOffset
       const isContinued = last.startOffset <= copiedEnd
       const end = Math.max(copiedEnd, archivedEnd, isContinued ? last.entry.endOffset : 0)
       return hasBefore && first !== undefined
-        ? { start, copiedStart: Math.max(start, entry.startOffset), copiedEnd, end }
+        ? { start, copiedStart: entry.startOffset, copiedEnd, end }
         : { start, copiedStart: start, copiedEnd: start, end }
     })
   }
@@ -210,7 +210,8 @@ async function openTopic(
     const folder = state?.folders.at(-1)
     const isContinued = isContinuedByArchive && folder !== undefined && writerOf(folder) === backup.clusterId
     const archivedEnd = isContinued ? (index?.endOffset ?? 0) : 0
-    return { entry, startOffset: state?.startOffset ?? entry.startOffset, index, archivedEnd }
+    const startOffset = Math.min(state?.startOffset ?? entry.startOffset, entry.startOffset)
+    return { entry, startOffset, index, archivedEnd }
   })
   return { backup, configs: topic.configs, partitions }
 }

@@ -117,11 +117,14 @@ export class ArchiveLeader {
     const isOwn = writerOf(state.folders.at(-1)!) === metadata.image.clusterId
     const isUsable = !folder.isBroken && this.#matchesLog(folder)
     index.trimBelow(state.startOffset)
-    if (isOwn && isUsable && index.endOffset >= startOffset && index.endOffset <= log.endOffset) return index
+    const isIntact = isUsable && index.endOffset >= startOffset && index.endOffset <= log.endOffset
+    // The log may have lost a deletion, and given its offsets to new records. A new folder cancels the deletion.
+    const hasLostDeletion = state.startOffset > log.startOffset
+    if (isOwn && isIntact && !hasLostDeletion) return index
     // Only a leader that has been deposed finds a valid archive beyond the end of its log.
     await this.#confirmLeadership()
     index.closeAt(startOffset)
-    if (isOwn)
+    if (isOwn && !isIntact)
       this.#reportDamage(
         `the last object in ${store.url}/${folder.path} is missing or does not match the log`,
       )
@@ -203,7 +206,7 @@ export class ArchiveLeader {
     await this.#startChanges.run(async () => {
       await this.#confirmLeadership()
       await updateArchiveState(metadata, this.name, (state) => {
-        if (this.loadedIndex !== index) return state
+        if (!this.#isCurrent || this.loadedIndex !== index) return state
         const from = log.startOffset
         const closed = state?.folders.map((folder) => ({
           ...folder,
@@ -214,7 +217,8 @@ export class ArchiveLeader {
           archiveId,
           startOffset: Math.min(state?.startOffset ?? from, from),
           folders: [...(closed ?? []), { path, startOffset: from, endOffset: null }],
-          deletions: state?.deletions.map(([offset, atMs]) => [Math.min(offset, from), atMs] as const) ?? [],
+          // Backups can refer to the objects that this folder replaces, so their delay starts again.
+          deletions: state?.deletions.filter(([offset]) => offset < from) ?? [],
         }
       })
     })
@@ -261,19 +265,19 @@ export class ArchiveLeader {
    * @throws StoreError
    */
   async verifiedEndOffset(endOffset: number): Promise<number> {
+    const { log } = this.#partition
     const state = this.#state
     const index = this.loadedIndex
-    let offset = Math.max(this.#partition.log.startOffset, state?.startOffset ?? 0)
-    if (!index?.openFolder || offset >= Math.min(endOffset, index.endOffset)) return offset
-    const from = offset
+    if (state === null || !index?.openFolder) return log.startOffset
+    let offset = Math.max(log.startOffset, state.startOffset)
     try {
-      for await (const [, , end] of index.headers(from, Math.min(endOffset, index.endOffset))) offset = end
+      for await (const [, , end] of index.headers(offset, Math.min(endOffset, index.endOffset))) offset = end
     } catch (error) {
       if (!isStoreError(error, 'missing', 'corrupt')) throw error
-      await this.#context.store.identify(state!.archiveId)
-      index.closeAt(this.#partition.log.startOffset)
+      await this.#context.store.identify(state.archiveId)
+      index.closeAt(log.startOffset)
       this.#reportDamage(messageOf(error))
     }
-    return this.loadedIndex === index && index.openFolder !== null ? offset : from
+    return this.loadedIndex === index && index.openFolder !== null ? offset : log.startOffset
   }
 }

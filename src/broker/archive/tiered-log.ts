@@ -79,7 +79,10 @@ export class TieredLog implements ArchiveTier {
   confirmMetadata(): Promise<boolean> {
     if (!this.#isUnconfirmed) return Promise.resolve(true)
     const { leaderEpoch } = this.#partition.replica
-    this.#confirming ??= this.#context.metadata.barrier.passOrUseLocal().then((isCurrent) => {
+    const { barrier } = this.#context.metadata
+    // A stale state has a start offset that is too low, which is safe. A missing one would hide the whole archive.
+    const lacksState = this.#name !== null && this.#state === null
+    this.#confirming ??= (lacksState ? barrier.pass() : barrier.passOrUseLocal()).then((isCurrent) => {
       if (isCurrent) this.#confirmedEpoch = leaderEpoch
       this.#confirming = null
       return !this.#isUnconfirmed
