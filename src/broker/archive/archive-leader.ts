@@ -12,6 +12,7 @@ import {
   type ArchiveState,
   archiveIdOf,
   archiveStateOf,
+  closeFolders,
   updateArchiveState,
   writerOf,
 } from './archive-state.ts'
@@ -111,20 +112,23 @@ export class ArchiveLeader {
     const { store, metadata } = this.#context
     const { log, index: partition } = this.#partition
     const { startOffset } = log
-    const index = await PartitionIndex.load(store, state, partition)
+    const isOwn = state?.folders.slice(-1).every((last) => writerOf(last) === metadata.image.clusterId)
+    // What the original cluster has added since the backup must not affect a restored one.
+    const listed =
+      state === null || isOwn ? state : { ...state, folders: closeFolders(state.folders, startOffset) }
+    const index = await PartitionIndex.load(store, listed, partition)
     const folder = index.openFolder
     if (state === null || folder === null) return index
-    const isOwn = writerOf(state.folders.at(-1)!) === metadata.image.clusterId
     const isUsable = !folder.isBroken && this.#matchesLog(folder)
     index.trimBelow(state.startOffset)
     const isIntact = isUsable && index.endOffset >= startOffset && index.endOffset <= log.endOffset
     // The log may have lost a deletion, and given its offsets to new records. A new folder cancels the deletion.
     const hasLostDeletion = state.startOffset > log.startOffset
-    if (isOwn && isIntact && !hasLostDeletion) return index
+    if (isIntact && !hasLostDeletion) return index
     // Only a leader that has been deposed finds a valid archive beyond the end of its log.
     await this.#confirmLeadership()
     index.closeAt(startOffset)
-    if (isOwn && !isIntact)
+    if (!isIntact)
       this.#reportDamage(
         `the last object in ${store.url}/${folder.path} is missing or does not match the log`,
       )
@@ -208,15 +212,14 @@ export class ArchiveLeader {
       await updateArchiveState(metadata, this.name, (state) => {
         if (!this.#isCurrent || this.loadedIndex !== index) return state
         const from = log.startOffset
-        const closed = state?.folders.map((folder) => ({
-          ...folder,
-          endOffset: Math.min(folder.endOffset ?? from, from),
-        }))
         return {
           topic,
           archiveId,
           startOffset: Math.min(state?.startOffset ?? from, from),
-          folders: [...(closed ?? []), { path, startOffset: from, endOffset: null }],
+          folders: [
+            ...closeFolders(state?.folders ?? [], from),
+            { path, startOffset: from, endOffset: null },
+          ],
           // Backups can refer to the objects that this folder replaces, so their delay starts again.
           deletions: state?.deletions.filter(([offset]) => offset < from) ?? [],
         }

@@ -78,7 +78,9 @@ type Source = Pick<ObjectStore, 'url' | 'get'>
 export class ObjectEncoder {
   readonly #header = Buffer.alloc(HEADER_BYTES)
   readonly #parts: Buffer[] = [this.#header]
-  blockCount = 0
+  #blockCount = 0
+  /** The size of the blocks so far. */
+  byteLength = 0
 
   add({ batches, aborted, endOffset, maxTimestamp }: BlockContent): void {
     const trailer = encodeAbortedTransactions(aborted.toSorted((a, b) => a.lastOffset - b.lastOffset))
@@ -88,7 +90,8 @@ export class ObjectEncoder {
       byteLength += part.length
       crc = crc32c(part, 0, part.length, crc)
     }
-    const at = ENTRIES_POSITION + this.blockCount++ * ENTRY_BYTES
+    this.byteLength += byteLength
+    const at = ENTRIES_POSITION + this.#blockCount++ * ENTRY_BYTES
     writeInt64(this.#header, at, endOffset)
     writeInt64(this.#header, at + 8, maxTimestamp)
     writeInt32(this.#header, at + 16, byteLength - trailer.length)
@@ -101,7 +104,7 @@ export class ObjectEncoder {
     const header = this.#header
     writeInt32(header, 4, VERSION)
     writeInt32(header, 8, lastEpoch)
-    writeInt32(header, 12, this.blockCount)
+    writeInt32(header, 12, this.#blockCount)
     writeInt64(header, 16, timestampMs)
     writeInt32(header, 0, headerCrc(key, header))
     return this.#parts

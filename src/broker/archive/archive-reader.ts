@@ -3,7 +3,7 @@ import { batchBaseOffset, batchMaxTimestamp, batchNextOffset } from '../../proto
 import { findRecordByTimestamp, type TimestampLookupResult } from '../../storage/log/log-reader.ts'
 import type { AbortedTransaction } from '../../storage/log/transaction-index.ts'
 import type { ReadRequest } from '../partition/archive-tier.ts'
-import { BLOCK_BYTES, Block, type BlockEntry } from './archive-object.ts'
+import { BLOCK_BYTES, type Block, type BlockEntry } from './archive-object.ts'
 import { type Attempt, type BlockCache, untilLoaded } from './block-cache.ts'
 import type { PartitionIndex } from './partition-index.ts'
 
@@ -77,7 +77,7 @@ export class ArchiveReader {
 
   #locate(offset: number): Attempt<BlockLocation> {
     const object = this.#index.objectAt(offset)
-    const header = this.#cache.header(object)
+    const header = this.#cache.header(object, this.#reader)
     if (header instanceof Promise) return header
     const entry = header.blocks.find(({ endOffset }) => offset < endOffset)
     if (entry === undefined) throw this.#index.missingError(offset)
@@ -117,18 +117,22 @@ export class ArchiveReader {
   }
 
   async #search({ key, entry }: BlockLocation, timestampMs: number, from: number) {
-    const block = await untilLoaded(() => {
-      const cached = this.#cache.block(key, entry, this.#reader)
-      // The search yields, and the cache can then reuse the block's memory.
-      return cached instanceof Promise ? cached : new Block(Buffer.from(cached.bytes), cached.positions, [])
-    })
-    this.#cache.finish(key, entry)
-    for (let index = block.indexOf(from); index < block.positions.length; index++) {
-      if (batchMaxTimestamp(block.bytes, block.positions[index]!) < timestampMs) continue
-      const found = await findRecordByTimestamp(block.slice(index, index + 1), timestampMs, from)
+    for (let offset = from; ; ) {
+      const batch = await untilLoaded(() => {
+        const block = this.#cache.block(key, entry, this.#reader)
+        if (block instanceof Promise) return block
+        this.#cache.finish(key, entry)
+        const { bytes, positions } = block
+        let index = block.indexOf(offset)
+        while (index < positions.length && batchMaxTimestamp(bytes, positions[index]!) < timestampMs) index++
+        // The search yields, and the cache can then reuse the block's memory.
+        return Buffer.from(block.slice(index, index + 1))
+      })
+      if (batch.length === 0) return null
+      const found = await findRecordByTimestamp(batch, timestampMs, from)
       if (found !== null) return found
+      offset = batchNextOffset(batch, 0)
     }
-    return null
   }
 
   /** Returns the largest timestamp of the objects that overlap the offsets `[from, end)`, or -1. */

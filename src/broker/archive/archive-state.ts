@@ -95,6 +95,14 @@ export function archiveIdOf(metadata: ArchiveMetadata): string | null {
   return null
 }
 
+/** Returns the folders, limited to the offsets below `endOffset`. */
+export function closeFolders(folders: readonly ArchiveFolder[], endOffset: number): ArchiveFolder[] {
+  return folders.map((folder) => ({
+    ...folder,
+    endOffset: Math.min(folder.endOffset ?? endOffset, endOffset),
+  }))
+}
+
 /** Returns the ID of the cluster that wrote a folder. */
 export function writerOf({ path }: ArchiveFolder): string {
   return path.slice(0, path.indexOf('/'))

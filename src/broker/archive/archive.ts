@@ -111,7 +111,8 @@ export class Archive {
 
 async function readKey({ options, fileSystem }: ArchiveDependencies): Promise<Buffer | null> {
   const path = options.get('remote.storage.key.file')
-  if (path === null) return null
+  // Without a URL, this runs when another broker turns tiering on, and an error would stop the process.
+  if (path === null || options.get('remote.storage.url') === null) return null
   const key = parseEncryptionKey((await readFileIfExists(fileSystem, path))?.toString() ?? '')
   if (key !== null) return key
   const advice = "create it with 'openssl rand -base64 32'"

@@ -24,6 +24,8 @@ const SPARE_BYTES = 1.3125 * BLOCK_BYTES
 const SPARE_BUFFERS_MAX = 4
 const QUEUED_DOWNLOADS_MAX = 256
 const HEADERS_MAX = 4096
+/** A fetch of thousands of partitions would otherwise evict its own headers, and request them again in each pass. */
+const READER_HEADER_DOWNLOADS_MAX = 16
 /** How long a downloaded block is safe from eviction, unless it has been read to its end. */
 const RESERVED_MS = 2_000
 const IDLE_MS_MAX = 10_000
@@ -46,14 +48,15 @@ export async function untilLoaded<Value>(attempt: () => Attempt<Value>): Promise
 export class Download<Value> {
   /** Null until the work has succeeded. */
   value: Value | null = null
+  /** Resolves when the work has succeeded or failed. */
+  readonly settled: Promise<void>
   readonly #environment: Environment
-  readonly #settled: Promise<void>
   #failure: { readonly error: unknown } | null = null
   #settledAtMs = Number.POSITIVE_INFINITY
 
   constructor(environment: Environment, work: Promise<Value>) {
     this.#environment = environment
-    this.#settled = this.#await(work)
+    this.settled = this.#await(work)
   }
 
   async #await(work: Promise<Value>): Promise<void> {
@@ -79,7 +82,7 @@ export class Download<Value> {
   /** @throws the error of the work */
   get(): Attempt<Value> {
     if (this.#failure !== null) throw this.#failure.error
-    return this.value ?? this.#settled
+    return this.value ?? this.settled
   }
 }
 
@@ -100,6 +103,8 @@ export class BlockCache {
   readonly #environment: Environment
   readonly #budget = new ByteBudget(READ_BUDGET_BYTES)
   readonly #headers = new Map<string, Download<ObjectHeader>>()
+  /** The running downloads of headers, by reader. */
+  readonly #headerDownloads = new Map<unknown, Set<Promise<void>>>()
   /** By object key and position, oldest first. */
   readonly #blocks = new Map<string, CachedBlock>()
   readonly #spareBuffers: Buffer[] = []
@@ -115,10 +120,18 @@ export class BlockCache {
   }
 
   /** @throws StoreError */
-  header(location: ObjectLocation): Attempt<ObjectHeader> {
+  header(location: ObjectLocation, reader: unknown): Attempt<ObjectHeader> {
     let download = this.#headers.get(location.key)
-    if (download === undefined || download.isExpired)
+    if (download === undefined || download.isExpired) {
+      const running = this.#headerDownloads.get(reader) ?? new Set()
+      if (running.size >= READER_HEADER_DOWNLOADS_MAX) return running.values().next().value!
       download = new Download(this.#environment, readHeader(this.#store, location))
+      const ended = download.settled.then(() => {
+        running.delete(ended)
+        if (running.size === 0) this.#headerDownloads.delete(reader)
+      })
+      this.#headerDownloads.set(reader, running.add(ended))
+    }
     setNewest(this.#headers, location.key, download, HEADERS_MAX)
     return download.get()
   }

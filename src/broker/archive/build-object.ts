@@ -19,6 +19,9 @@ import {
 /** The largest size that a `BufferPool` reuses. */
 const READ_BYTES_MAX = 2 * 1024 * 1024
 
+/** An object ends with the block that reaches this size. Large batches would otherwise multiply its memory. */
+const OBJECT_BYTES = BLOCKS_MAX * BLOCK_BYTES
+
 type Allocate = (byteLength: number) => Buffer
 
 /**
@@ -37,7 +40,7 @@ export async function buildObject(
   const encoder = new ObjectEncoder()
   const timeSlice = new TimeSlice(environment)
   let [offset, timestampMs] = [firstOffset, -1]
-  while (offset < endOffset && encoder.blockCount < BLOCKS_MAX) {
+  while (offset < endOffset && encoder.byteLength < OBJECT_BYTES) {
     const block = await readLocalBlock(partition, offset, endOffset, allocate)
     encoder.add(block)
     offset = block.endOffset

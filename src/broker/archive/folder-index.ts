@@ -46,7 +46,7 @@ export class FolderIndex {
   /** Lists the objects of a folder that start before its end offset. @throws StoreError */
   static async load(store: Source, folder: ArchiveFolder): Promise<FolderIndex> {
     const index = new FolderIndex(folder.path)
-    if (await index.#list(store, folder.endOffset ?? Number.POSITIVE_INFINITY)) return index
+    await index.#list(store, folder.endOffset ?? Number.POSITIVE_INFINITY)
     if (index.#firstOffsets.length === 0) index.#addName(folder.startOffset, 0)
     else {
       // The listed size, unlike that in the header, shows that the object was truncated.
@@ -61,12 +61,13 @@ export class FolderIndex {
     return index
   }
 
-  /** Resolves to whether the listing ended at an object from `endOffset` on, whose name is then the last one. */
-  async #list(store: Source, endOffset: number): Promise<boolean> {
+  /** Ignores the names from `endOffset` on. After a DeleteRecords, they lack the timestamp of the previous object. */
+  async #list(store: Source, endOffset: number): Promise<void> {
     for await (const page of store.scan(this.path))
       for (const { key, byteLength } of page) {
         const name = parseObjectKey(this.path, key)
         if (name === null) continue
+        if (name.firstOffset >= endOffset) return
         const lastOffset = this.#firstOffsets.at(-1) ?? -1
         if (name.firstOffset < lastOffset)
           throw new StoreError(
@@ -79,10 +80,8 @@ export class FolderIndex {
           for (const list of [this.#firstOffsets, this.#previousTimestamps, this.#byteLengths]) list.pop()
         }
         this.#addName(name.firstOffset, name.previousTimestampMs)
-        if (name.firstOffset >= endOffset) return true
         this.#byteLengths.push(byteLength)
       }
-    return false
   }
 
   #addName(firstOffset: number, previousTimestampMs: number): void {
