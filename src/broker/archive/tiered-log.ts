@@ -81,12 +81,13 @@ export class TieredLog implements ArchiveTier {
     const { leaderEpoch } = this.#partition.replica
     const { barrier } = this.#context.metadata
     // A stale state has a start offset that is too low, which is safe. A missing one would hide the whole archive.
-    const lacksState = this.#name !== null && this.#state === null
-    this.#confirming ??= (lacksState ? barrier.pass() : barrier.passOrUseLocal()).then((isCurrent) => {
-      if (isCurrent) this.#confirmedEpoch = leaderEpoch
-      this.#confirming = null
-      return !this.#isUnconfirmed
-    })
+    this.#confirming ??= (this.#state === null ? barrier.pass() : barrier.passOrUseLocal()).then(
+      (isCurrent) => {
+        if (isCurrent) this.#confirmedEpoch = leaderEpoch
+        this.#confirming = null
+        return !this.#isUnconfirmed
+      },
+    )
     return this.#confirming
   }
 
@@ -281,8 +282,7 @@ export class TieredLog implements ArchiveTier {
 
   async deleteBefore(offset: number): Promise<void> {
     // Tiering may just have been turned on.
-    if (!(await this.#context.metadata.barrier.passOrUseLocal()))
-      throw new Error('the controller is unavailable')
+    if (!(await this.#context.metadata.barrier.pass())) throw new Error('the controller is unavailable')
     await this.#deleteBefore(offset)
   }
 

@@ -398,53 +398,54 @@ describe('a cluster', () => {
     expect(await fixture.read()).toEqual(['first record', 'b'])
   })
 
-  it.each(['that the topic is tiered', 'the first folder, and has no quorum'])(
-    'a replica skips nothing if its metadata lacks %s',
-    async (lacked) => {
-      const fixture = await ArchiveFixture.start(2)
-      const { cluster } = fixture
-      const { started: stale, follower } = await startWithFollower(() => fixture.join())
-      await fixture.createTopic({ 'segment.ms': '1' })
-      const assign = (members: typeof fixture.running) => {
-        const partitions = [
-          { partitionIndex: 0, replicas: members.map(({ broker }) => broker.broker.nodeId) },
-        ]
-        const request = {
-          timeoutMs: 30_000,
-          allowReplicationFactorChange: true,
-          topics: [{ name: 't', partitions }],
-        }
-        return cluster.done(fixture.running[0]!.client.call('AlterPartitionReassignments', 0, request))
+  it.each([
+    'that the topic is tiered',
+    'that the topic is tiered, and has no quorum',
+    'the first folder, and has no quorum',
+  ])('a replica skips nothing if its metadata lacks %s', async (lacked) => {
+    const fixture = await ArchiveFixture.start(2)
+    const { cluster } = fixture
+    const { started: stale, follower } = await startWithFollower(() => fixture.join())
+    await fixture.createTopic({ 'segment.ms': '1' })
+    const assign = (members: typeof fixture.running) => {
+      const partitions = [{ partitionIndex: 0, replicas: members.map(({ broker }) => broker.broker.nodeId) }]
+      const request = {
+        timeoutMs: 30_000,
+        allowReplicationFactorChange: true,
+        topics: [{ name: 't', partitions }],
       }
-      await assign([fixture.running[1]!, stale])
-      await fixture.eventually(
-        async () => (await fixture.write('a')) > 0 && (await fixture.leader()) !== fixture.running[0],
-        true,
-      )
-      if ((await fixture.leader()) === stale) await assign([fixture.running[1]!])
-      await fixture.eventually(async () => (await fixture.leader()) === fixture.running[1], true)
-      await assign([fixture.running[1]!, stale])
-      await cluster.pass(3_000)
-      if (lacked.includes('quorum')) {
-        fixture.store.fault = OUTAGE
-        await fixture.alter(TIERED)
-        await cluster.pass(1_000)
-        const { barrier } = stale.broker.broker.archive.loaded!.context.metadata
-        vi.spyOn(barrier, 'isQuorumLost', 'get').mockReturnValue(true)
-      }
-      follower.pause()
-      fixture.store.fault = null
+      return cluster.done(fixture.running[0]!.client.call('AlterPartitionReassignments', 0, request))
+    }
+    await assign([fixture.running[1]!, stale])
+    await fixture.eventually(
+      async () => (await fixture.write('a')) > 0 && (await fixture.leader()) !== fixture.running[0],
+      true,
+    )
+    if ((await fixture.leader()) === stale) await assign([fixture.running[1]!])
+    await fixture.eventually(async () => (await fixture.leader()) === fixture.running[1], true)
+    await assign([fixture.running[1]!, stale])
+    await cluster.pass(3_000)
+    if (lacked.includes('folder')) {
+      fixture.store.fault = OUTAGE
       await fixture.alter(TIERED)
-      await fixture.untilArchived()
-      const fetchFromStale = async () =>
-        (await fetchOne(stale.client, 't', { fetchOffset: 0 }, { rackId: 'r' })).errorCode
-      await fixture.eventually(fetchFromStale, 6)
-      await assign([stale])
-      await fixture.eventually(fetchFromStale, 78)
-      follower.resume()
-      await fixture.eventually(async () => (await fixture.read())[0], 'a')
-    },
-  )
+      await cluster.pass(1_000)
+    }
+    if (lacked.includes('quorum')) {
+      const { barrier } = stale.broker.broker.archive.loaded!.context.metadata
+      vi.spyOn(barrier, 'isQuorumLost', 'get').mockReturnValue(true)
+    }
+    follower.pause()
+    fixture.store.fault = null
+    await fixture.alter(TIERED)
+    await fixture.untilArchived()
+    const fetchFromStale = async () =>
+      (await fetchOne(stale.client, 't', { fetchOffset: 0 }, { rackId: 'r' })).errorCode
+    await fixture.eventually(fetchFromStale, 6)
+    await assign([stale])
+    await fixture.eventually(fetchFromStale, 78)
+    follower.resume()
+    await fixture.eventually(async () => (await fixture.read())[0], 'a')
+  })
 })
 
 it('a restored cluster reads the archive of the original, and never changes it', async () => {
