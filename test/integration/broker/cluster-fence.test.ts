@@ -18,7 +18,7 @@ import { TransactionalClient } from '../../support/clients/transactional-client.
 import type { WireClient } from '../../support/clients/wire-client.ts'
 import { AdminApi } from '../../support/fixtures/admin-api.ts'
 import { MemoryBackups } from '../../support/fixtures/memory-backups.ts'
-import { nextTurn, settled } from '../../support/runtime/wait.ts'
+import { nextIdleTurn, settled } from '../../support/runtime/wait.ts'
 import { ACCEPT, ShareStateFixture } from './share-state-fixture.ts'
 
 const FENCE = 'PUT /v1/cluster/fence'
@@ -46,7 +46,7 @@ async function slowly<Value>(environment: ManualEnvironment, work: Promise<Value
     isSettled = true
   })
   for (let turn = 1; !isSettled; turn++) {
-    await (turn % 100 === 0 ? vi.dynamicImportSettled() : nextTurn())
+    await (turn % 100 === 0 ? vi.dynamicImportSettled() : nextIdleTurn())
     environment.advance(stepMs)
   }
   return work

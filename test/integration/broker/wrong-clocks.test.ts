@@ -10,7 +10,7 @@ import { MemoryBroker } from '../../support/brokers/memory-broker.ts'
 import { createTopics, produce } from '../../support/clients/kafka-request-helpers.ts'
 import { RespSocket } from '../../support/clients/resp-socket.ts'
 import { SkewedEnvironment } from '../../support/fakes/skewed-environment.ts'
-import { nextTurn, settled } from '../../support/runtime/wait.ts'
+import { nextIdleTurn, nextTurn, settled } from '../../support/runtime/wait.ts'
 
 const MONTH_MS = 30 * 86_400_000
 const PERIOD_MS = 600_000
@@ -206,7 +206,7 @@ class Cluster {
     })
     for (let turn = 1; !isSettled; turn++) {
       // On a busy machine, a whole period could otherwise pass while a broker loads a module.
-      await (turn % 100 === 0 ? vi.dynamicImportSettled() : nextTurn())
+      await (turn % 100 === 0 ? vi.dynamicImportSettled() : nextIdleTurn())
       this.#time.advance(5)
     }
     return work

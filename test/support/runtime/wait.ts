@@ -1,10 +1,20 @@
 import type { ManualEnvironment } from '../../../src/base/environment.ts'
+import { isThreadPoolBusy } from './thread-pool-work.ts'
 
 /* Wait helpers for tests and harnesses. By default they rely on the test runner's timeout. */
 
 /** Resolves after one event loop iteration. */
 export function nextTurn(): Promise<void> {
   return new Promise((resolve) => setImmediate(resolve))
+}
+
+/**
+ * Runs the event loop until the thread pool is idle or `isDone`, for at least one iteration. Await it before each step
+ * of a manual clock, which would otherwise pass a timeout of 10 s during a password hash or an import of 20 ms.
+ */
+export async function nextIdleTurn(isDone = () => false): Promise<void> {
+  do await nextTurn()
+  while (isThreadPoolBusy() && !isDone())
 }
 
 /** Waits for several event loop iterations, so that pending callbacks run. */
@@ -31,7 +41,7 @@ export async function until(condition: () => boolean, clock?: Clock): Promise<vo
   const turnsMax = clock?.turnsMax ?? Number.POSITIVE_INFINITY
   for (let turnCount = 0; !condition(); turnCount++) {
     if (turnCount === turnsMax) throw new Error(`condition not met after ${turnsMax} event loop iterations`)
-    await nextTurn()
+    await (clock === undefined ? nextTurn() : nextIdleTurn(condition))
     if (!condition()) clock?.environment.advance(clock.stepMs ?? 5)
   }
 }

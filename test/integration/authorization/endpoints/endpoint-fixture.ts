@@ -11,7 +11,7 @@ import type { WireClient } from '../../../support/clients/wire-client.ts'
 import { scramKeys } from '../../../support/data/scram-keys.ts'
 import { recordingLogger } from '../../../support/fakes/recording-logger.ts'
 import { WebhookReceiver } from '../../../support/fakes/webhook-receiver.ts'
-import { nextTurn, settled, sleep } from '../../../support/runtime/wait.ts'
+import { nextIdleTurn, settled, sleep } from '../../../support/runtime/wait.ts'
 import { connectAs } from '../connect-as.ts'
 import { AccessModel, type Acl, ADMIN, fieldsOf, type Identity, type Permission } from './access-model.ts'
 import { Clients } from './clients.ts'
@@ -75,7 +75,7 @@ async function completed<Value>(environment: ManualEnvironment, work: Promise<Va
   work.then(mark, mark)
   for (let turns = 0; !isSettled; turns++) {
     if (turns > STILL_TURNS) environment.advance(1)
-    await (turns < BUSY_TURNS ? nextTurn() : sleep(1))
+    await (turns < BUSY_TURNS ? nextIdleTurn() : sleep(1).then(() => nextIdleTurn()))
   }
   return work
 }
