@@ -5,7 +5,7 @@ import { systemEnvironment } from '../../base/environment.ts'
 import { uuidFromRandom, uuidToString } from '../../base/uuid.ts'
 import { encodeBatch } from '../../protocol/records.ts'
 import { openObjectStore } from '../../storage/objects/open-store.ts'
-import type { ManifestPartition } from './manifest.ts'
+import type { BackupManifest, ManifestPartition } from './manifest.ts'
 import { PackRewriter } from './pack-file-compaction.ts'
 import { type PackRef, PackWriter } from './pack-file-writer.ts'
 
@@ -26,4 +26,13 @@ it('merges a few packs with large reads, because a backup waits for each round t
   expect(merged!.byteLength).toBe(3 * packs[0]!.byteLength)
   // One read for the index of each pack, and one for its records.
   expect(get).toHaveBeenCalledTimes(6)
+})
+
+it('does not delay a backup with a merge of packs that are already large', async () => {
+  const store = await openObjectStore(testDirectory(), {}, systemEnvironment)
+  const packs = [0, 1, 2, 3].map(
+    (order) => ({ name: `${order}`, kind: 'plain', order, level: 0, byteLength: 50e6 }) as PackRef,
+  )
+  const previous = { partitions: [], sweep: { atMs: 0, spentBytes: [0, 0, 0] } } as unknown as BackupManifest
+  expect((await new PackRewriter(store, randomBytes, []).maintain(packs, previous, 0)).packs).toEqual(packs)
 })

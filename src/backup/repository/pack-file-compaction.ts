@@ -18,6 +18,11 @@ import { mapConcurrently } from './repository.ts'
 
 /** Maximum number of backup pack files that are merged into one. */
 const PACKS_PER_MERGE_MAX = 16
+/**
+ * Packs of this size are never merged. A backup waits for its merges, which thus add to the age of a standby: about
+ * 2 s for the largest merge in a distant bucket.
+ */
+const MERGED_BYTES = 32 * 1024 * 1024
 /** The packs of a merge share this read size. Small reads from a distant bucket delay the backup by seconds. */
 const MERGE_WINDOWS_BYTES = 16 * 1024 * 1024
 /**
@@ -70,7 +75,7 @@ export class LiveExtents {
 function findPacksToMerge(packs: readonly PackRef[]): readonly PackRef[] | null {
   let run: PackRef[] = []
   for (const pack of packs) {
-    const largeBytes = packBytesMax(pack.kind) / 2
+    const largeBytes = Math.min(MERGED_BYTES, packBytesMax(pack.kind) / 2)
     if (pack.byteLength >= largeBytes) run = []
     else run = pack.level === run[0]?.level ? [...run, pack] : [pack]
     if (run.length === PACKS_PER_MERGE_MAX || sumBy(run, ({ byteLength }) => byteLength) >= largeBytes)
