@@ -1,4 +1,5 @@
 import { ZERO_UUID } from '../../src/base/uuid.ts'
+import { ERROR_CODES } from '../../src/protocol/error-codes.ts'
 import {
   defaultFetchRequest,
   defaultFetchRequestTopicPartition,
@@ -29,12 +30,15 @@ export async function fetchLoad(task: FetchTask, control: LoadControl): Promise<
   await new Promise<void>((resolve, reject) => {
     for (const connection of connections)
       connection.onClose(() => reject(new Error('the broker closed a connection')))
+    void control.stopped.then(resolve)
     let sent = 0
     const next = (fetcher: Fetcher): void => {
       const position = fetcher.places[fetcher.turn++ % fetcher.places.length]!
       const request = fetchRequest(task.topic, position, task.partitionBytes)
       connections[sent++ % connections.length]!.send(request, (frame) => {
         const partition = parseResponse('Fetch', FETCH_VERSION, frame).responses[0]!.partitions[0]!
+        // The broker is still downloading the records from the archive.
+        if (partition.errorCode === ERROR_CODES.OFFSET_NOT_AVAILABLE) return next(fetcher)
         if (partition.errorCode !== 0) reject(new Error(`error ${partition.errorCode} on fetch`))
         const reached = readBatches(partition.records as Buffer | null, position.offset, totals)
         position.offset = reached >= position.end ? 0 : reached

@@ -219,17 +219,23 @@ async function measureLiveConsumer(plan: Plan, plain: RunningPeer, tiered: Runni
     const replays = await Promise.all(Array.from({ length: REPLAYS }, replay))
     try {
       for (const load of replays) load.start()
-      return { unit: 'ms', ours: [await liveP99(peer, durationMs)], theirs }
+      const ours = [await liveP99(peer, durationMs)]
+      const outcomes = await Promise.all(replays.map((load) => load.stop()))
+      const rates = outcomes.map(({ bytes, seconds }) => bytes / 1e6 / seconds)
+      return { latency: { unit: 'ms', ours, theirs }, rate: { unit: 'MB/s', ours: rates } }
     } finally {
       for (const load of replays) await load.kill()
     }
   }
+  const [archive, local] = [await measure(tiered), await measure(plain)]
   return {
     title: `A live consumer during ${REPLAYS} replays`,
     reference: 'no replays',
     rows: [
-      { what: 'p99, replays of the archive', ...(await measure(tiered)), bars: [{ of: 'ratio', atMost: 2 }] },
-      { what: 'p99, replays of a local log', ...(await measure(plain)) },
+      { what: 'p99, replays of the archive', ...archive.latency, bars: [{ of: 'ratio', atMost: 2 }] },
+      { what: 'each replay of the archive', ...archive.rate },
+      { what: 'p99, replays of a local log', ...local.latency },
+      { what: 'each replay of a local log', ...local.rate },
     ],
     notes: [
       'The replays read different parts of one partition as fast as they can, on the same machine as the broker.',

@@ -29,7 +29,7 @@ export interface ArchiveContext {
   /** Limit how many partitions list and upload at once. Each takes one unit. */
   readonly listingSlots: ByteBudget
   readonly uploadSlots: ByteBudget
-  readonly uploadBuffers: BufferPool
+  readonly bufferPool: BufferPool
   /** Why the broker has not been able to use the archive since it started, or null. */
   openError: string | null
   /** The failures since the broker started. */

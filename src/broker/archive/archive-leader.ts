@@ -228,7 +228,7 @@ export class ArchiveLeader {
   }
 
   async #uploadNext(index: PartitionIndex): Promise<void> {
-    const { store, environment, uploadBuffers } = this.#context
+    const { store, environment, bufferPool } = this.#context
     const folder = index.openFolder
     if (folder === null || this.loadedIndex !== index || !this.#hasPendingRecords(index)) return
     const location = folder.next
@@ -236,7 +236,7 @@ export class ArchiveLeader {
     await store.checkConditionalWrites(archiveId)
     const buffers: Buffer[] = []
     const allocate = (byteLength: number) => {
-      buffers.push(uploadBuffers.acquire(byteLength))
+      buffers.push(bufferPool.acquire(byteLength))
       return buffers.at(-1)!.subarray(0, byteLength)
     }
     const parts = await buildObject(
@@ -252,7 +252,7 @@ export class ArchiveLeader {
     try {
       const isStored = await store.putIfAbsent(location.key, parts)
       // After any other result, the request may still be sending the buffers.
-      if (isStored) for (const buffer of buffers) uploadBuffers.release(buffer)
+      if (isStored) for (const buffer of buffers) bufferPool.release(buffer)
       const header = isStored ? decodeHeader(store, location, parts[0]!) : await readHeader(store, location)
       if (folder.next.key === location.key) folder.add(header)
     } catch (error) {

@@ -15,6 +15,7 @@ const SEQUENTIAL_FRACTION = 0.2
 
 /** Batches from the archive. If `bytes` is null, there are no records below `endOffset`. */
 interface ArchivedBatches {
+  /** Part of a cached block, which the caller may use only until it yields. */
   readonly bytes: Buffer | null
   readonly endOffset: number
   readonly aborted: readonly AbortedTransaction[]
@@ -67,12 +68,7 @@ export class ArchiveReader {
       tryOrNull(() => this.#readAhead(location.endOffset, localStartOffset))
     if (!startsBeforeLimit(first)) return { bytes: null, endOffset: limit, aborted: [] }
     const endOffset = end === first ? offset : batchNextOffset(bytes, positions[end - 1]!)
-    // Without the copy, a response that its client does not read would keep the whole block outside the budget.
-    return {
-      bytes: Buffer.from(block.slice(first, end)),
-      endOffset,
-      aborted: block.abortedBetween(offset, endOffset),
-    }
+    return { bytes: block.slice(first, end), endOffset, aborted: block.abortedBetween(offset, endOffset) }
   }
 
   #locate(offset: number): Attempt<BlockLocation> {

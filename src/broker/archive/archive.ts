@@ -8,6 +8,8 @@ import { readFileIfExists } from '../../storage/files/file-system.ts'
 import { parseEncryptionKey } from '../../storage/objects/encrypted-store.ts'
 import { type ObjectStore, StoreError } from '../../storage/objects/object-store.ts'
 import { openObjectStore } from '../../storage/objects/open-store.ts'
+import { dynamicOption } from '../metadata/dynamic-option.ts'
+import { isReservedTopic } from '../metadata/internal-topics.ts'
 import type { Partition } from '../partition/partition.ts'
 import { ArchiveAdmin } from './archive-admin.ts'
 import { cleanArchive } from './archive-cleaner.ts'
@@ -15,6 +17,7 @@ import type { ArchiveContext, ArchiveDependencies } from './archive-context.ts'
 import { archiveIdOf } from './archive-state.ts'
 import { ArchiveStore } from './archive-store.ts'
 import { BlockCache } from './block-cache.ts'
+import { DownloadThrottle } from './download-throttle.ts'
 import { TieredLog } from './tiered-log.ts'
 
 const POLL_INTERVAL_MS = 1_000
@@ -22,9 +25,9 @@ const OPEN_RETRY_MS = 5_000
 const CONCURRENT_LISTINGS = 8
 /** Each upload holds one object in memory. */
 const CONCURRENT_UPLOADS = 4
-/** The memory that finished uploads keep for the next ones, until the end of `UPLOAD_BUFFERS_MS`. */
-const UPLOAD_BUFFER_BYTES = 128 * 1024 * 1024
-const UPLOAD_BUFFERS_MS = 30_000
+/** The memory that finished uploads and responses keep for the next ones, until the end of `IDLE_BUFFERS_MS`. */
+const IDLE_BUFFER_BYTES = 128 * 1024 * 1024
+const IDLE_BUFFERS_MS = 30_000
 
 /** Tiered storage on one broker: uploads and reads for the partitions that it leads, and deletions on the controller. */
 export class Archive {
@@ -34,25 +37,34 @@ export class Archive {
 
   private constructor(dependencies: ArchiveDependencies, store: ArchiveStore) {
     const { environment, metadata, logger, options, registry } = dependencies
-    const cache = new BlockCache(store, environment)
+    const rateMax = dynamicOption('remote.log.manager.fetch.max.bytes.per.second', options, metadata)
+    const throttle = new DownloadThrottle(environment, () =>
+      rateMax() < Number.MAX_SAFE_INTEGER ? rateMax() : null,
+    )
+    const cache = new BlockCache(store, environment, throttle)
     this.context = {
       ...{ environment, metadata, store, cache },
       log: new LogThrottle(logger, environment),
       listingSlots: new ByteBudget(CONCURRENT_LISTINGS),
       uploadSlots: new ByteBudget(CONCURRENT_UPLOADS),
-      uploadBuffers: new BufferPool(UPLOAD_BUFFER_BYTES),
+      bufferPool: new BufferPool(IDLE_BUFFER_BYTES),
       openError: null,
       failures: { upload: 0, read: 0, delete: 0 },
     }
     this.admin = new ArchiveAdmin(this.context, dependencies)
     const poll = (): void => {
       cache.expire()
-      for (const partition of registry.partitions()) partition.archive?.poll()
+      let producedBytes = 0
+      for (const partition of registry.partitions()) {
+        partition.archive?.poll()
+        if (!isReservedTopic(partition.topic)) producedBytes += partition.traffic.producedBytes
+      }
+      throttle.sample(producedBytes)
     }
     const clean = () => cleanArchive(this.context, options.get('remote.delete.delay.ms'))
     this.#tasks = [
       new PeriodicTask(environment, POLL_INTERVAL_MS, poll).start(),
-      new PeriodicTask(environment, UPLOAD_BUFFERS_MS, () => this.context.uploadBuffers.clear()).start(),
+      new PeriodicTask(environment, IDLE_BUFFERS_MS, () => this.context.bufferPool.clear()).start(),
       new PeriodicTask(environment, options.get('log.retention.check.interval.ms'), clean).start(),
       new PeriodicTask(
         environment,

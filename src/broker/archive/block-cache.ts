@@ -12,6 +12,7 @@ import {
   readHeader,
 } from './archive-object.ts'
 import type { ArchiveStore } from './archive-store.ts'
+import type { DownloadThrottle } from './download-throttle.ts'
 
 /** The memory for all downloaded blocks of a broker. */
 export const READ_BUDGET_BYTES = 128 * 1024 * 1024
@@ -22,6 +23,8 @@ const CHARGE_BYTES_MIN = 512 * 1024
 /** Full blocks reuse buffers of this size, because allocating them causes frequent full garbage collections. */
 const SPARE_BYTES = 1.3125 * BLOCK_BYTES
 const SPARE_BUFFERS_MAX = 4
+/** How many full blocks stay cached after they were read, for other readers. The buffers of the rest are reused. */
+const FINISHED_BLOCKS_MAX = 4
 const QUEUED_DOWNLOADS_MAX = 256
 const HEADERS_MAX = 4096
 /** A fetch of thousands of partitions would otherwise evict its own headers, and request them again in each pass. */
@@ -101,6 +104,7 @@ interface CachedBlock {
 export class BlockCache {
   readonly #store: ArchiveStore
   readonly #environment: Environment
+  readonly #throttle: DownloadThrottle
   readonly #budget = new ByteBudget(READ_BUDGET_BYTES)
   readonly #headers = new Map<string, Download<ObjectHeader>>()
   /** The running downloads of headers, by reader. */
@@ -110,8 +114,9 @@ export class BlockCache {
   readonly #spareBuffers: Buffer[] = []
   #change: { readonly promise: Promise<void>; readonly notify: () => void } | null = null
 
-  constructor(store: ArchiveStore, environment: Environment) {
+  constructor(store: ArchiveStore, environment: Environment, throttle: DownloadThrottle) {
     this.#store = store
+    this.#throttle = throttle
     this.#environment = environment
   }
 
@@ -154,9 +159,11 @@ export class BlockCache {
     return cached.download.get()
   }
 
-  /** Starts to download a block that `reader` will need soon, if memory is plentiful. Returns false if it is not. */
+  /** Starts to download a block that `reader` will need soon, unless that delays others. Returns false then. */
   prefetch(key: string, entry: BlockEntry, reader: unknown): boolean {
     if (this.#blocks.has(idOf(key, entry))) return true
+    // It would delay the blocks that other readers need now.
+    if (this.#throttle.isWaiting) return false
     const unread = (block: CachedBlock) => !block.isFinished
     const ownBytes = this.#bytesOf((block) => unread(block) && block.reader === reader) + chargeOf(entry)
     if (ownBytes > READER_BYTES_MAX * 0.6 || this.#bytesOf(unread) > READ_BUDGET_BYTES * 0.6) return false
@@ -185,6 +192,7 @@ export class BlockCache {
     const bytes = chargeOf(entry)
     const work = this.#budget
       .reserve(bytes)
+      .then(() => this.#throttle.acquire(entry.byteLength))
       .then(() => readBlock(this.#store, key, entry, this.#spareFor(entry)))
     // The object may be replaced by an intact copy.
     work.catch(() => this.#headers.delete(key))
@@ -203,6 +211,9 @@ export class BlockCache {
 
   #spareFor({ byteLength }: BlockEntry): Buffer | undefined {
     if (byteLength < 0.9 * BLOCK_BYTES || byteLength > SPARE_BYTES) return undefined
+    const finished = [...this.#blocks].filter(([, block]) => block.isFinished && memoryOf(block) !== null)
+    if (this.#spareBuffers.length === 0 && finished.length >= FINISHED_BLOCKS_MAX)
+      this.#evict(finished[0]![0])
     return this.#spareBuffers.pop() ?? Buffer.allocUnsafeSlow(SPARE_BYTES)
   }
 
@@ -220,12 +231,12 @@ export class BlockCache {
   }
 
   #evict(id: string): void {
-    const { bytes, download } = this.#blocks.get(id)!
-    const memory = download.value?.bytes.buffer
-    if (memory?.byteLength === SPARE_BYTES && this.#spareBuffers.length < SPARE_BUFFERS_MAX)
+    const block = this.#blocks.get(id)!
+    const memory = memoryOf(block)
+    if (memory !== null && this.#spareBuffers.length < SPARE_BUFFERS_MAX)
       this.#spareBuffers.push(Buffer.from(memory))
     this.#blocks.delete(id)
-    this.#budget.release(bytes)
+    this.#budget.release(block.bytes)
   }
 
   #bytesOf(isCounted: (block: CachedBlock) => boolean): number {
@@ -258,4 +269,10 @@ function idOf(key: string, { position, firstOffset }: BlockEntry): string {
 
 function chargeOf({ byteLength }: BlockEntry): number {
   return Math.max(CHARGE_BYTES_MIN, byteLength)
+}
+
+/** Returns the memory of a downloaded block, if another block can reuse it. */
+function memoryOf({ download }: CachedBlock): ArrayBufferLike | null {
+  const memory = download.value?.bytes.buffer
+  return memory?.byteLength === SPARE_BYTES ? memory : null
 }

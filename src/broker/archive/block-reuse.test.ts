@@ -5,6 +5,7 @@ import { encodeBatch } from '../../protocol/records.ts'
 import { BLOCK_BYTES, ObjectEncoder, readHeader } from './archive-object.ts'
 import { ArchiveStore } from './archive-store.ts'
 import { BlockCache, untilLoaded } from './block-cache.ts'
+import { DownloadThrottle } from './download-throttle.ts'
 
 it.each([null, Buffer.alloc(32)])('downloads blocks into the memory of evicted ones (%#)', async (key) => {
   const store = new ArchiveStore(new FaultyStore(), key, systemEnvironment)
@@ -16,7 +17,7 @@ it.each([null, Buffer.alloc(32)])('downloads blocks into the memory of evicted o
   encoder.add({ batches: [batch], aborted: [], endOffset: 1, maxTimestamp: 1 })
   await store.putIfAbsent('c/1', encoder.finish('c/1', 0, 1))
   const [stored] = (await readHeader(store, { key: 'c/1', firstOffset: 0 })).blocks
-  const cache = new BlockCache(store, systemEnvironment)
+  const cache = new BlockCache(store, systemEnvironment, new DownloadThrottle(systemEnvironment, () => null))
   const memories = new Set<ArrayBufferLike>()
   for (let count = 1; count <= 9; count++) {
     // Another first offset makes the same bytes another block for the cache.
@@ -26,5 +27,5 @@ it.each([null, Buffer.alloc(32)])('downloads blocks into the memory of evicted o
     memories.add(bytes.buffer)
     cache.finish('c/1', entry)
   }
-  expect(memories.size).toBe(7)
+  expect(memories.size).toBe(4)
 })

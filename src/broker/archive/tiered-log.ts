@@ -1,5 +1,5 @@
 import { rethrowAssertion } from '../../base/assert.ts'
-import { EMPTY_SOURCE } from '../../base/byte-source.ts'
+import { type ByteSource, EMPTY_SOURCE } from '../../base/byte-source.ts'
 import { sumBy } from '../../base/collections.ts'
 import { messageOf } from '../../base/errors.ts'
 import { SerialQueue } from '../../base/serial-queue.ts'
@@ -16,9 +16,12 @@ import { ArchiveLeader } from './archive-leader.ts'
 import { ArchiveReader } from './archive-reader.ts'
 import { type ArchiveState, archiveStateName, archiveStateOf, updateArchiveState } from './archive-state.ts'
 import { untilLoaded } from './block-cache.ts'
+import { pooledRegion } from './pooled-region.ts'
 
 /** The minimum time between listings of a partition whose readers find an object missing. */
 const RELIST_INTERVAL_MS = 30_000
+/** A response with fewer bytes of a partition gets a new buffer. */
+const POOLED_BYTES_MIN = 64 * 1024
 
 /**
  * Joins a partition's local log and its archive. Every partition of a broker with an archive has one, because stale
@@ -134,13 +137,27 @@ export class TieredLog implements ArchiveTier {
       const read = reader.read({ ...request, offset }, partition.log.startOffset)
       if (read instanceof Promise) return retryAfter(read)
       const { bytes, endOffset, aborted } = read
-      if (bytes !== null) {
-        const source = bytes.length === 0 ? EMPTY_SOURCE : { byteLength: bytes.length, parts: [bytes] }
-        return partition.createRead(source, endOffset, isolation === 'committed' ? aborted : null)
-      }
+      if (bytes !== null)
+        return partition.createRead(
+          this.#copyOf(bytes, client),
+          endOffset,
+          isolation === 'committed' ? aborted : null,
+        )
       offset = endOffset
     }
     return empty()
+  }
+
+  /** Without a copy, a response that its client does not read would keep the whole block outside the budget. */
+  #copyOf(bytes: Buffer, client: ReadRequest['client']): ByteSource {
+    if (bytes.length === 0) return EMPTY_SOURCE
+    const { bufferPool, environment } = this.#context
+    // Only connections send the records unparsed.
+    const isPooled = typeof client === 'object' && bytes.length >= POOLED_BYTES_MIN
+    return {
+      byteLength: bytes.length,
+      parts: [isPooled ? pooledRegion(bytes, bufferPool, environment) : Buffer.from(bytes)],
+    }
   }
 
   #reportReadError(leader: ArchiveLeader, error: unknown): void {

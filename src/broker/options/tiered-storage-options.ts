@@ -40,11 +40,6 @@ const kafkaOptions = ignored(BUILT_IN_TIERED_STORAGE, {
     'Number of threads that delete expired segments of the remote tier.',
     { min: 1, dynamic: true },
   ),
-  'remote.log.manager.fetch.max.bytes.per.second': long(
-    '9223372036854775807',
-    'Maximum rate of fetching from the remote tier, in bytes per second.',
-    { min: 1, dynamic: true },
-  ),
   'remote.log.manager.fetch.quota.window.num': int(
     '11',
     'Number of samples kept for the remote fetch quota.',
@@ -106,6 +101,11 @@ const kafkaOptions = ignored(BUILT_IN_TIERED_STORAGE, {
 /** The broker options for tiered storage. */
 export const tieredStorageOptions = {
   ...kafkaOptions,
+  'remote.log.manager.fetch.max.bytes.per.second': long(
+    '9223372036854775807',
+    "Maximum rate of a broker's downloads from the archive, in bytes per second. With the default, the broker limits them only while clients produce to it, to 50 MB/s plus twice the produce rate.",
+    { min: 1, dynamic: true },
+  ),
   ...millraceOnly({
     'remote.storage.url': string(
       null,

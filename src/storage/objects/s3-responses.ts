@@ -37,11 +37,14 @@ export async function readRange(
   }
   const bytes = readBuffer(expected, spare)
   let count = 0
-  // An async iterator would pause the socket after each chunk, and concatenate chunks.
+  // An async iterator would concatenate chunks.
   body.on('data', (chunk: Buffer) => {
     if (count + chunk.length > expected)
       body.destroy(new Error('the server returned more than the requested range'))
     else count += chunk.copy(bytes, count)
+    // Node.js would otherwise read up to 2 MiB from each download in one event loop iteration.
+    body.pause()
+    setImmediate(() => body.resume())
   })
   await finished(body)
   if (count !== expected) throw new Error(`the server did not return the requested ${expected} bytes`)

@@ -3,6 +3,7 @@ import { systemEnvironment } from '../../../src/base/environment.ts'
 import { archiveStateNames, updateArchiveState } from '../../../src/broker/archive/archive-state.ts'
 import type { ArchiveStore } from '../../../src/broker/archive/archive-store.ts'
 import { BlockCache } from '../../../src/broker/archive/block-cache.ts'
+import { DownloadThrottle } from '../../../src/broker/archive/download-throttle.ts'
 import { encodeBatch } from '../../../src/protocol/records.ts'
 import { listObjects } from '../../../src/storage/objects/object-store.ts'
 import { produce } from '../../support/clients/kafka-request-helpers.ts'
@@ -132,7 +133,11 @@ describe('memory', () => {
   it('limits the headers that one reader downloads at once', () => {
     const bucket = new FaultyStore()
     bucket.fault = () => new Promise(() => {})
-    const cache = new BlockCache(bucket as unknown as ArchiveStore, systemEnvironment)
+    const cache = new BlockCache(
+      bucket as unknown as ArchiveStore,
+      systemEnvironment,
+      new DownloadThrottle(systemEnvironment, () => null),
+    )
     for (let firstOffset = 0; firstOffset < 5_000; firstOffset++)
       void cache.header({ key: `c/${firstOffset}`, firstOffset }, 'greedy')
     void cache.header({ key: 'c/other', firstOffset: 0 }, 'other')

@@ -301,3 +301,14 @@ describe('a tiered mirror', () => {
     expect(await fixture.cluster.done(settled)).toMatchObject([{ state: 'diverged' }])
   })
 })
+
+it('downloads no faster than remote.log.manager.fetch.max.bytes.per.second', async () => {
+  const fixture = await ArchiveFixture.start(1, { 'remote.log.manager.fetch.max.bytes.per.second': '10000' })
+  await fixture.createTopic()
+  const values = ['a', 'b', 'c'].map((letter) => letter.repeat(100_000))
+  for (const value of values) await fixture.archive(value)
+  const { environment } = fixture.cluster
+  const startMs = environment.monotonicMs()
+  expect(await fixture.read()).toEqual(values)
+  expect(environment.monotonicMs() - startMs).toBeGreaterThan(20_000)
+})
