@@ -1,6 +1,7 @@
 import type { Readable } from 'node:stream'
 import { finished } from 'node:stream/promises'
 import type { GetObjectCommandOutput } from '@aws-sdk/client-s3'
+import type { Environment } from '../../base/environment.ts'
 import { readBuffer, type StoredObject } from './object-store.ts'
 
 /** A listing of 1,000 keys with the maximum length needs about 1.4 MB. */
@@ -25,6 +26,7 @@ export async function readRange(
   position: number,
   byteLength: number,
   spare: Buffer | undefined,
+  environment: Environment,
 ): Promise<Buffer> {
   const body = Body as Readable
   // A server may omit Content-Range if the range covers the whole object.
@@ -44,7 +46,7 @@ export async function readRange(
     else count += chunk.copy(bytes, count)
     // Node.js would otherwise read up to 2 MiB from each download in one event loop iteration.
     body.pause()
-    setImmediate(() => body.resume())
+    environment.defer(() => body.resume())
   })
   await finished(body)
   if (count !== expected) throw new Error(`the server did not return the requested ${expected} bytes`)

@@ -173,7 +173,8 @@ export class S3Store implements ObjectStore {
     return this.#translateErrors(key, async () => {
       const command = new GetObjectCommand({ ...this.#objectParams(key), Range })
       const response = await this.#client.send(command, optionsFor(signal))
-      return { bytes: await readRange(response, position, byteLength, spare), version: response.ETag ?? '' }
+      const bytes = await readRange(response, position, byteLength, spare, this.#environment)
+      return { bytes, version: response.ETag ?? '' }
     })
   }
 
