@@ -1,10 +1,10 @@
-import { execFileSync } from 'node:child_process'
+import { execFile, execFileSync } from 'node:child_process'
 import { existsSync } from 'node:fs'
-import { readFile } from 'node:fs/promises'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { join } from 'node:path'
 import { json } from 'node:stream/consumers'
+import { promisify } from 'node:util'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import type { JobReports } from '../../../sdk/javascript/src/generated/paths.ts'
 import { MemoryBroker } from '../../../test/support/brokers/memory-broker.ts'
@@ -133,7 +133,8 @@ describe('millrace job worker', () => {
     const [pipe, started] = [join(testDirectory(), 'pipe'), join(testDirectory(), 'started')]
     execFileSync('mkfifo', [pipe])
     // The pipe ends when the descendant, which ignores SIGTERM, has died.
-    const descendantOutput = readFile(pipe, 'utf8')
+    // A blocked read in this process would stop the manual clock.
+    const descendantOutput = promisify(execFile)('cat', [pipe])
     const descendant = `trap '' TERM; echo $TRACEPARENT; : > ${started}; exec sleep 1000`
     const { io, environment, exitCode } = startWorker(
       'a',
@@ -146,7 +147,7 @@ describe('millrace job worker', () => {
     // The first renewal is sent after a third of the lease.
     if (cause === 'cancellation') environment.advance(8 * 3_600_000)
     expect(await advanceUntilSettled(environment, exitCode, { stepMs: 100 })).toBe(0)
-    expect(await descendantOutput).toBe(`${traceparent}\n`)
+    expect((await descendantOutput).stdout).toBe(`${traceparent}\n`)
     expect(requests).toContain(report)
     close()
   })
