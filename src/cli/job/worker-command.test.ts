@@ -9,6 +9,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import type { JobReports } from '../../../sdk/javascript/src/generated/paths.ts'
 import { MemoryBroker } from '../../../test/support/brokers/memory-broker.ts'
 import { FakeIo } from '../../../test/support/fakes/fake-cli-io.ts'
+import { freePorts } from '../../../test/support/runtime/free-ports.ts'
 import { testDirectory } from '../../../test/support/runtime/test-directory.ts'
 import { advanceUntilSettled, until } from '../../../test/support/runtime/wait.ts'
 import { ManualEnvironment } from '../../base/environment.ts'
@@ -174,6 +175,7 @@ describe('millrace job worker', () => {
       'complete',
     ])
     close()
-    expect(await startWorker('a', 'exit 0', url).exitCode).toBe(4)
+    const unused = `http://127.0.0.1:${(await freePorts(1))[0]}`
+    expect(await startWorker('a', 'exit 0', unused).exitCode).toBe(4)
   })
 })

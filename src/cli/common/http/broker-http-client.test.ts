@@ -4,6 +4,7 @@ import type { AddressInfo } from 'node:net'
 import { buffer } from 'node:stream/consumers'
 import { afterEach, expect, it, vi } from 'vitest'
 import { FakeIo } from '../../../../test/support/fakes/fake-cli-io.ts'
+import { freePorts } from '../../../../test/support/runtime/free-ports.ts'
 import { advanceUntilSettled, nextTurn, until } from '../../../../test/support/runtime/wait.ts'
 import { ManualEnvironment } from '../../../base/environment.ts'
 import { parseHttpBrokers } from '../option-parsers.ts'
@@ -40,8 +41,8 @@ const sendEvent =
     response.writeHead(200, { 'content-type': 'text/event-stream' }).end(`id: 0\ndata: ${value}\n\n`)
 
 it('sends the request to the first reachable broker', async () => {
-  const stopped = await serve(() => {})
-  await new Promise((resolve) => servers.pop()!.close(resolve))
+  // The next listener could get a closed ephemeral port.
+  const stopped = `127.0.0.1:${(await freePorts(1))[0]}`
   const healthy = await serve((_request, response) => response.end('{}'))
   const http = new BrokerHttpClient(new FakeIo(), { http: parseHttpBrokers(`${stopped},http://${healthy}`) })
   expect(await http.GET('/v1/locks')).toEqual({
