@@ -1,7 +1,9 @@
+import type { IncomingMessage } from 'node:http'
 import type { Readable } from 'node:stream'
 import { finished } from 'node:stream/promises'
 import type { GetObjectCommandOutput } from '@aws-sdk/client-s3'
 import type { Environment } from '../../base/environment.ts'
+import { freeBuffer } from '../../base/free-buffer.ts'
 import { readBuffer, type StoredObject } from './object-store.ts'
 
 /** A listing of 1,000 keys with the maximum length needs about 1.4 MB. */
@@ -44,11 +46,14 @@ export async function readRange(
     if (count + chunk.length > expected)
       body.destroy(new Error('the server returned more than the requested range'))
     else count += chunk.copy(bytes, count)
+    freeBuffer(chunk)
     // Node.js would otherwise read up to 2 MiB from each download in one event loop iteration.
     body.pause()
     environment.defer(() => body.resume())
   })
-  await finished(body)
+  // The HTTP parser, an earlier listener, has copied the body out of each chunk of the socket.
+  const socket = (body as Partial<IncomingMessage>).socket?.on('data', freeBuffer)
+  await finished(body.once('end', () => socket?.off('data', freeBuffer)))
   if (count !== expected) throw new Error(`the server did not return the requested ${expected} bytes`)
   return bytes
 }
