@@ -1,6 +1,8 @@
+import { checkArchiveReferences } from '../../backup/archive-references.ts'
 import type { ManifestHeader } from '../../backup/repository/manifest.ts'
 import type { RestoreTarget } from '../../backup/restore/restore.ts'
 import { followRepository, promoteStandby } from '../../backup/restore/standby.ts'
+import { rethrowAssertion } from '../../base/assert.ts'
 import { sleep } from '../../base/timing.ts'
 import { parseKeyFile, SECRETS_KEY_NAME } from '../../model/security/keyring.ts'
 import { readFileIfExists } from '../../storage/files/file-system.ts'
@@ -139,16 +141,21 @@ async function backupPromote(
     if (environment.monotonicMs() - startMs >= LOCK_NOTICE_MS)
       logOnce(`waiting for the follower to stop: ${message}`)
   }
-  const promoted = await withRepository(io, location, options, (repository) =>
-    promoteStandby({ ...target, repository, isDrill, approve, onLocked }),
-  )
+  let needsArchive = false
+  const promoted = await withRepository(io, location, options, async (repository) => {
+    const result = await promoteStandby({ ...target, repository, isDrill, approve, onLocked })
+    // The promotion has succeeded, so a failure to read this hint must not fail the command.
+    const references = result && checkArchiveReferences(repository, [result.backup], null)
+    needsArchive = ((await references?.catch(rethrowAssertion))?.topics.length ?? 0) > 0
+    return result
+  })
   if (promoted === null)
     return output.status({ data: target.path, alreadyPromoted: true }, `${target.path} is already promoted`)
   const loss = promoted.isFinal
     ? 'the primary was fenced before this backup, so nothing is lost unless it was unfenced since'
     : 'writes that the primary acknowledged after this backup are not included'
   if (!json) io.log(`promoted ${describeBackup(io, promoted.backup)}: ${loss}`)
-  await reportRestore(context, target.path, promoted, startMs)
+  await reportRestore(context, target.path, promoted, startMs, needsArchive)
   if (json) return
   io.log(
     isDrill

@@ -1,4 +1,3 @@
-import type { IncomingMessage } from 'node:http'
 import type { Readable } from 'node:stream'
 import { finished } from 'node:stream/promises'
 import type { GetObjectCommandOutput } from '@aws-sdk/client-s3'
@@ -52,7 +51,7 @@ export async function readRange(
     environment.defer(() => body.resume())
   })
   // The HTTP parser, an earlier listener, has copied the body out of each chunk of the socket.
-  const socket = (body as Partial<IncomingMessage>).socket?.on('data', freeBuffer)
+  const socket = (body as { socket?: Readable }).socket?.on('data', freeBuffer)
   await finished(body.once('end', () => socket?.off('data', freeBuffer)))
   if (count !== expected) throw new Error(`the server did not return the requested ${expected} bytes`)
   return bytes
