@@ -120,6 +120,10 @@ export const LAYERS: readonly Layer[] = [
   { folder: 'src/storage/log/', mayImport: LOG_AND_BELOW },
   { folder: 'src/storage/producers/', mayImport: LOG_AND_BELOW },
   { folder: 'src/storage/compaction/', mayImport: LOG_AND_BELOW },
+  {
+    folder: 'src/storage/erasure/',
+    mayImport: [...LOG_AND_BELOW, 'src/storage/compaction/', 'src/model/broker/erasure.ts'],
+  },
   { folder: 'src/storage/recovery/', mayImport: LOG_AND_BELOW },
   { folder: 'src/storage/directory/', mayImport: [...LOG_AND_BELOW, 'src/storage/recovery/'] },
   {
@@ -229,6 +233,7 @@ export const LAYERS: readonly Layer[] = [
   { folder: 'src/broker/auth/', mayImport: ['src/'], mayNotImport: ['src/broker/startup/'] },
   { folder: 'src/broker/service-host/', mayImport: ['src/'], mayNotImport: ['src/broker/startup/'] },
   { folder: 'src/broker/archive/', mayImport: ['src/'], mayNotImport: ['src/broker/startup/'] },
+  { folder: 'src/broker/erasure/', mayImport: ['src/'], mayNotImport: ['src/broker/startup/'] },
   { folder: 'src/broker/mirror/', mayImport: ['src/'], mayNotImport: ['src/broker/startup/'] },
   { folder: 'src/broker/share/', mayImport: ['src/'], mayNotImport: ['src/broker/startup/'] },
   { folder: 'src/broker/startup/', mayImport: ['src/'] },

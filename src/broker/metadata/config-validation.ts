@@ -39,6 +39,7 @@ import {
 import { validateTopicDefaults } from '../options/topic-config.ts'
 import { topicOptions } from '../options/topic-options.ts'
 import { validateReplacements } from './broker-replacement.ts'
+import { ERASURE_ENTRY_PREFIX, validateErasureLimits } from './erasures.ts'
 import { type ConfigAlteration, type ItemOutcome, reject } from './metadata-command.ts'
 import type { ConfigChange, ConfigResource } from './metadata-event.ts'
 import { configsLengthOf, type MetadataImage } from './metadata-image.ts'
@@ -67,7 +68,11 @@ const RESERVE_LENGTH = 8 * 1024 * 1024
  */
 export function reservedLengthFor({ resource, name }: ConfigAlteration): number {
   if (resource === 'topic' || resource === 'group') return 0
-  if (resource === 'cluster' && name.startsWith(ARCHIVE_ENTRY_PREFIX)) return RESERVE_LENGTH / 2
+  if (
+    resource === 'cluster' &&
+    [ARCHIVE_ENTRY_PREFIX, ERASURE_ENTRY_PREFIX].some((prefix) => name.startsWith(prefix))
+  )
+    return RESERVE_LENGTH / 2
   const isSelfService = DERIVED_CREDENTIAL_TABLES.some((table) => name.startsWith(`${table}:`))
   return isSelfService ? RESERVE_LENGTH : 2 * RESERVE_LENGTH
 }
@@ -345,9 +350,10 @@ function validateCombination(
     case 'client-metrics':
     case 'client-quota':
     case 'access':
-    case 'cluster':
     case 'link':
       return null
+    case 'cluster':
+      return validateErasureLimits(name, configs, image)
     case 'broker': {
       const isLocalBroker = name === String(image.nodeId)
       if (name !== '' && !isLocalBroker) return null
@@ -375,7 +381,7 @@ function hasCompactPolicy(
 function validateSize(configs: ReadonlyMap<string, string>, resource: ConfigResource): string | null {
   const isAccess = resource === 'access'
   const countMax = isAccess ? ACCESS_VALUES_MAX : CONFIGS_MAX
-  const lengthMax = isAccess ? ACCESS_LENGTH_MAX : CONFIGS_LENGTH_MAX
+  const lengthMax = isAccess || resource === 'cluster' ? ACCESS_LENGTH_MAX : CONFIGS_LENGTH_MAX
   const label = isAccess ? 'access control entries' : 'configs'
   if (configs.size > countMax) return `A resource can have at most ${countMax} ${label}`
   return configsLengthOf(configs) > lengthMax

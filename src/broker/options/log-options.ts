@@ -128,6 +128,11 @@ export const logOptions = withTopicDefaults({
   ),
   'log.roll.jitter.ms': long(null, 'Default for the topic config segment.jitter.ms.', { dynamic: true }),
   'log.roll.ms': long(null, 'Default for the topic config segment.ms.', { dynamic: true }),
+  'erasure.io.max.bytes.per.second': long(
+    '52428800',
+    'Maximum rate at which a broker reads and writes segments to erase records, in bytes per second.',
+    { min: 1024, dynamic: true, isMillraceOnly: true },
+  ),
   'log.scrub.interval.ms': long(
     '604800000',
     'Time in which the background scrubber verifies the checksums of all closed log segments once, in milliseconds. -1 disables scrubbing.',

@@ -22,6 +22,7 @@ import type { PreferredLeaderElections } from '../cluster/preferred-leader-elect
 import type { WriteFenceCoordinator } from '../cluster/write-fence-coordinator.ts'
 import type { GroupCoordinator } from '../coordinator/group-coordinator.ts'
 import type { TransactionCoordinator } from '../coordinator/transaction-coordinator.ts'
+import type { LazyErasures } from '../erasure/lazy-erasures.ts'
 import type { MetadataNode } from '../metadata/metadata-node.ts'
 import type { ProducerIdAllocator } from '../metadata/producer-id-allocator.ts'
 import type { LazyLinkControl } from '../mirror/control/lazy-link-control.ts'
@@ -97,5 +98,6 @@ export interface ServingComponents extends BrokerComponents {
   readonly logMaintenance: LogMaintenance
   readonly compactor: Compactor
   readonly scrubber: Scrubber
+  readonly erasures: LazyErasures
   readonly clusterSnapshots: ClusterSnapshotCoordinator
 }

@@ -28,6 +28,7 @@ import { PartitionLeaderRpc } from '../cluster/partition-leader-rpc.ts'
 import { ReplicationTransport } from '../cluster/replication-transport.ts'
 import { WriteFenceCoordinator } from '../cluster/write-fence-coordinator.ts'
 import { ENVELOPE_REQUEST, ENVELOPE_STEP } from '../envelope/envelope-schema.ts'
+import { LazyErasures } from '../erasure/lazy-erasures.ts'
 import { dynamicOption } from '../metadata/dynamic-option.ts'
 import { METADATA_TOPIC } from '../metadata/internal-topics.ts'
 import type { BrokerMetrics } from '../metrics/broker-metrics.ts'
@@ -218,6 +219,11 @@ export class Broker {
     return this.#components.archive
   }
 
+  /** The entry point to the erasure of records by key. */
+  get erasures(): LazyErasures {
+    return this.#components.erasures
+  }
+
   /** Takes consistent cluster snapshots for backups. */
   get clusterSnapshots(): ClusterSnapshotCoordinator {
     return this.#components.clusterSnapshots
@@ -346,6 +352,7 @@ async function startServing(
     await member.registerAddresses({ endpoints, httpUrl: httpServer?.advertisedUrl(endpoints[0]!.host) })
   }
   add(opened, startMaintenanceTasks(settings, opened))
+  add(opened, { erasures: new LazyErasures({ ...settings, ...opened }) })
   opened.links.start(loadAdminBackend)
   httpServer?.onReady(opened, tcpListeners, loadAdminBackend)
   if (directory.health.failure !== null) throw directory.health.failure
@@ -368,6 +375,7 @@ async function closeComponents(opened: Partial<OpenComponents>): Promise<void> {
   opened.mirrors?.close()
   opened.logMaintenance?.close()
   opened.archive?.close()
+  const erasuresClosed = opened.erasures?.close()
   opened.localTopics?.close()
   registry?.drain()
   opened.shareDelivery?.close()
@@ -378,7 +386,12 @@ async function closeComponents(opened: Partial<OpenComponents>): Promise<void> {
   await Promise.all(listeners.map((listener) => listener.close(CLOSE_TIMEOUT_MS)))
   security?.close()
   opened.metadata?.close()
-  await Promise.all([opened.compactor?.close(), opened.batchThreads?.close(), opened.scrubber?.close()])
+  await Promise.all([
+    opened.compactor?.close(),
+    opened.batchThreads?.close(),
+    opened.scrubber?.close(),
+    erasuresClosed,
+  ])
   registry?.close()
   const clockClosed = opened.clock?.close()
   // A write to a failed disk may never return.

@@ -21,7 +21,7 @@ import {
 import { isKeyedProducerId, keyTimeOf } from '../../protocol/record-batch-key.ts'
 import { RecordCursor, varlongBytes, writeVarint, writeVarlong } from '../../protocol/records.ts'
 import { doubleCapacity } from '../log/sparse-index.ts'
-import type { CompactionTransactionTracker } from './compaction-transaction-tracker.ts'
+import { CompactionTransactionTracker } from './compaction-transaction-tracker.ts'
 import type { OffsetMap } from './offset-map.ts'
 
 const OUTPUT_BYTES = 1048576
@@ -62,13 +62,27 @@ export interface PurgeRules {
   isLastOfProducer(buffer: Buffer, position: number): boolean
 }
 
-interface CompactionFilterOptions extends PurgeRules {
+/** Selects the latest record of each key. */
+interface LatestRecords {
   readonly offsetMap: OffsetMap
   /**
    * The exclusive end of the offset range that `offsetMap` covers. Records at or after this offset are always
    * retained.
    */
   readonly mapEndOffset: number
+}
+
+/** The records of one partition that erasure removes. */
+export interface ErasedRecords {
+  /** No record at or after this offset is erased. */
+  readonly endOffset: number
+  /** The work of one `isErased` call, as a multiple of hashing the key once. */
+  readonly cost: number
+  isErased(record: RecordCursor): boolean
+}
+
+interface CompactionFilterOptions extends PurgeRules {
+  readonly records: LatestRecords | ErasedRecords
   readonly transactions: CompactionTransactionTracker
 }
 
@@ -91,6 +105,10 @@ export class CompactionFilter {
   purgedEnd = 0
   /** Whether any batch was modified or removed since `startSegment`. */
   isChanged = false
+  /** The number of batches that were copied unchanged because they are corrupt or malformed. */
+  unreadableCount = 0
+  /** The number of records that erasure has removed. A batch that is added again can count twice. */
+  erasedCount = 0
   /** Records that the caller must gzip into `compressed` before it adds their batch again. */
   pendingCompression: Buffer | null = null
   /** The gzipped form of `pendingCompression`, set by the caller. */
@@ -110,6 +128,16 @@ export class CompactionFilter {
 
   constructor(options: CompactionFilterOptions) {
     this.#options = options
+  }
+
+  /**
+   * Creates a filter that removes only the `erased` records. It retains every batch header and transaction marker, so
+   * batch boundaries, producer state and transaction outcomes do not change.
+   */
+  static forErasure(erased: ErasedRecords): CompactionFilter {
+    const transactions = new CompactionTransactionTracker([])
+    const rules = { nowMs: 0, deleteRetentionMs: null, purgeEndMax: 0, isLastOfProducer: () => true }
+    return new CompactionFilter({ ...rules, transactions, records: erased })
   }
 
   get isFull(): boolean {
@@ -139,18 +167,18 @@ export class CompactionFilter {
    * @param decompressed The decompressed batch, if the caller has it.
    */
   add(buffer: Buffer, position: number, mustRetain: boolean, decompressed: Buffer | null = null): number {
-    const { transactions, nowMs, deleteRetentionMs } = this.#options
+    const { transactions, records, nowMs, deleteRetentionMs } = this.#options
     const isControl = batchIsControl(buffer, position)
     const isOrphanMarker = isControl && transactions.onControlBatch(buffer, position)
     const shouldDiscard = isControl
       ? isOrphanMarker && this.#canPurge(buffer, position)
       : transactions.isAborted(buffer, position)
     // The header of a corrupt batch must not decide that the batch is removed.
-    if (!this.#isMidBatch && !isBatchCrcValid(buffer, position)) return this.#copy(buffer, position)
-    const mustRetainHeader = mustRetain || this.#isLastOfProducer(buffer, position)
+    if (!this.#isMidBatch && !isBatchCrcValid(buffer, position)) return this.#copyUnreadable(buffer, position)
+    const mustRetainHeader = mustRetain || 'isErased' in records || this.#isLastOfProducer(buffer, position)
     const selection = shouldDiscard ? 'some' : this.#selectRecords(buffer, position, isControl, decompressed)
     if (selection === 'unfinished') return BATCH_UNFINISHED
-    if (selection === 'all') return this.#copy(buffer, position)
+    if (selection === 'all') return this.#copyUnreadable(buffer, position)
     if (shouldDiscard) this.#retainedCount = 0
     if (shouldDiscard && isControl) this.purgedEnd = batchLastOffset(buffer, position) + 1
     if (this.#retainedCount === 0) {
@@ -198,7 +226,8 @@ export class CompactionFilter {
       if (batchRecordCount(buffer, position) === 0) return 'some'
       cursor.reset(readable, at)
     }
-    let budget = SLICE_COST_MAX
+    const { records } = this.#options
+    let budget = SLICE_COST_MAX / ('cost' in records ? records.cost : 1)
     this.#isMidBatch = true
     while (budget > 0) {
       if (!cursor.next()) {
@@ -215,7 +244,13 @@ export class CompactionFilter {
 
   #shouldRetainRecord(keepsTombstones: boolean): boolean {
     const cursor = this.#cursor
-    const { offsetMap, mapEndOffset } = this.#options
+    const { records } = this.#options
+    if ('isErased' in records) {
+      if (!records.isErased(cursor)) return true
+      this.erasedCount++
+      return false
+    }
+    const { offsetMap, mapEndOffset } = records
     if (cursor.offset >= mapEndOffset) return true
     if (cursor.keyLength < 0) return false
     if (cursor.valueLength < 0 && !keepsTombstones) {
@@ -238,6 +273,11 @@ export class CompactionFilter {
     this.#timestamps[index] = timestamp
     this.#retainedBytes += recordEnd - recordPosition
     if (timestamp > this.#maxTimestamp) this.#maxTimestamp = timestamp
+  }
+
+  #copyUnreadable(buffer: Buffer, position: number): number {
+    this.unreadableCount++
+    return this.#copy(buffer, position)
   }
 
   #copy(buffer: Buffer, position: number): number {

@@ -1,38 +1,28 @@
-import { sleep } from '../../base/timing.ts'
-import { DECOMPRESSION_LIMITS, gzipAsync } from '../../protocol/compression.ts'
 import {
   batchIsControl,
   batchLastOffset,
   batchMaxTimestamp,
-  batchNextOffset,
   emptyBatch,
   isBatchCrcValid,
 } from '../../protocol/record-batch.ts'
 import { RecordCursor } from '../../protocol/records.ts'
-import { decompressBatchAsync, needsAsyncDecompression } from '../../protocol/records-body.ts'
-import { CLEANED_SUFFIX } from '../files/file-names.ts'
-import { type OpenFile, writeFully } from '../files/file-system.ts'
-import { readHeaderAt, walkBatches, walkHeaders } from '../log/batch-header-scan.ts'
+import { readHeaderAt } from '../log/batch-header-scan.ts'
 import type { Log } from '../log/log.ts'
 import type { LogContext } from '../log/log-context.ts'
 import type { LogSegments } from '../log/log-segments.ts'
-import { OffsetOrderValidator } from '../log/offset-order-validator.ts'
-import { checkSegmentComplete, RELATIVE_OFFSET_MAX, Segment } from '../log/segment.ts'
+import { RELATIVE_OFFSET_MAX, type Segment } from '../log/segment.ts'
 import type { TransactionIndex } from '../log/transaction-index.ts'
-import {
-  BATCH_UNFINISHED,
-  CompactionFilter,
-  NEEDS_COMPRESSION,
-  type PurgeRules,
-  recordCost,
-  SLICE_COST_MAX,
-} from './compaction-filter.ts'
+import { CompactionFilter, type PurgeRules, recordCost, SLICE_COST_MAX } from './compaction-filter.ts'
 import { CompactionTransactionTracker } from './compaction-transaction-tracker.ts'
 import { OffsetMap } from './offset-map.ts'
+import {
+  type BatchVisitor,
+  type RewriteOptions,
+  RewriteStoppedError,
+  SegmentRewriter,
+} from './segment-rewriter.ts'
 import { SIP_KEY_BYTES } from './sip-hash.ts'
 
-/** How long compaction may run before it yields to the event loop. */
-const SLICE_MS = 4
 const INDEX_ENTRY_BYTES_MAX = 12
 
 /**
@@ -59,14 +49,9 @@ export interface CompactionCandidate {
   readonly isOverdue: boolean
 }
 
-export interface CompactionRunOptions extends PurgeRules {
-  readonly endOffset: number
+export interface CompactionRunOptions extends PurgeRules, RewriteOptions {
   /** Memory limit of the key-to-offset map. Compaction takes several passes if the keys do not fit. */
   readonly offsetMapBytesMax: number
-  /** I/O throttle for reads and writes combined. */
-  readonly bytesPerSecondMax: number
-  /** Polled between time slices. Return true to cancel the compaction. */
-  isStopped(): boolean
   /**
    * Durably stores the offset up to which the log is compacted. Called after each pass, and before a log's
    * first compaction.
@@ -85,18 +70,6 @@ export interface CompactionResult {
   readonly writtenBytes: number
 }
 
-/** The next step of a segment scan after a batch. `pause` yields and then visits the same batch again. */
-type ScanAction = 'continue' | 'pause' | 'stop'
-
-/**
- * Called for each batch of a segment. `decompressed` is set if the batch was decompressed off the main
- * thread.
- */
-type BatchVisitor = (buffer: Buffer, position: number, decompressed: Buffer | null) => ScanAction
-
-/** Thrown between time slices to cancel a compaction run. */
-class CompactionStoppedError extends Error {}
-
 /**
  * Compacts one log (KIP-58, KIP-534), retaining the latest record of each key at its original offset.
  *
@@ -109,10 +82,6 @@ export class LogCompactor {
   readonly #context: LogContext
   readonly #segments: LogSegments
   readonly #aborted: TransactionIndex
-  #readBytes = 0
-  #writtenBytes = 0
-  #startedMs = 0
-  #changeCount = 0
 
   constructor(log: Log) {
     this.#log = log
@@ -166,9 +135,9 @@ export class LogCompactor {
     const cutoffMs = nowMs - lagMsMax
     if (cutoffMs <= 0) return false
     if (segment.firstTimestamp < 0 && segment.byteLength > 0) {
-      const header = await this.#withFile(segment, (file) =>
-        readHeaderAt(file, segment.logPath, 0, segment.byteLength),
-      )
+      const header = await segment.file
+        .use((file) => readHeaderAt(file, segment.logPath, 0, segment.byteLength))
+        .finally(() => this.#segments.cacheSealed(segment))
       segment.firstTimestamp = batchMaxTimestamp(header, 0)
     }
     return segment.firstTimestamp >= 0 && segment.firstTimestamp < cutoffMs
@@ -180,36 +149,25 @@ export class LogCompactor {
    * write or fsync error also fails the data directory.
    */
   async run(options: CompactionRunOptions): Promise<CompactionResult> {
-    this.#readBytes = 0
-    this.#writtenBytes = 0
-    this.#startedMs = this.#nowMs()
-    this.#changeCount = this.#log.batches.truncationCount + this.#log.corruptRanges.repairCount
+    const rewriter = new SegmentRewriter(this.#log, options)
     let passes = 0
-    let isComplete = false
-    try {
-      while (this.firstDirtyOffset < options.endOffset) {
-        await this.#runPass(options)
-        passes++
-      }
-      isComplete = true
-    } catch (error) {
-      const isUnavailable = this.#log.appendRejection() !== null
-      if (!(error instanceof CompactionStoppedError) && !isUnavailable) throw error
-    }
-    return { isComplete, passes, readBytes: this.#readBytes, writtenBytes: this.#writtenBytes }
+    const isComplete = await rewriter.run(async () => {
+      for (; this.firstDirtyOffset < options.endOffset; passes++) await this.#runPass(options, rewriter)
+    })
+    return { isComplete, passes, readBytes: rewriter.readBytes, writtenBytes: rewriter.writtenBytes }
   }
 
-  async #runPass(options: CompactionRunOptions): Promise<void> {
+  async #runPass(options: CompactionRunOptions, rewriter: SegmentRewriter): Promise<void> {
     if (this.#log.cleanedEnd === null) await this.#allowOffsetGaps(options)
-    const { offsetMap, mapEndOffset } = await this.#buildOffsetMap(options)
+    const { offsetMap, mapEndOffset } = await this.#buildOffsetMap(options, rewriter)
     const { startOffset, batches } = this.#log
     batches.compactionTargetOffset = Math.max(batches.compactionTargetOffset, mapEndOffset)
     const transactions = new CompactionTransactionTracker(
       this.#aborted.between(startOffset, options.endOffset),
     )
-    const filter = new CompactionFilter({ ...options, offsetMap, mapEndOffset, transactions })
-    for (const group of this.#groupSegments(mapEndOffset)) await this.#compactGroup(options, filter, group)
-    if (this.#wasTruncated(options)) throw new CompactionStoppedError()
+    const filter = new CompactionFilter({ ...options, transactions, records: { offsetMap, mapEndOffset } })
+    for (const group of this.#groupSegments(mapEndOffset)) await rewriter.rewrite(filter, group)
+    if (rewriter.wasTruncated) throw new RewriteStoppedError()
     this.#log.cleanedEnd = mapEndOffset
     await options.persistCleanedEnd()
   }
@@ -233,6 +191,7 @@ export class LogCompactor {
    */
   async #buildOffsetMap(
     options: CompactionRunOptions,
+    rewriter: SegmentRewriter,
   ): Promise<{ offsetMap: OffsetMap; mapEndOffset: number }> {
     const from = this.firstDirtyOffset
     const offsetMap = new OffsetMap({
@@ -272,7 +231,7 @@ export class LogCompactor {
       return 'pause'
     }
     for (const segment of this.#segmentsInRange(from, options.endOffset)) {
-      await this.#scanSegment(options, segment, collectKeys)
+      await rewriter.scan(segment, collectKeys)
       if (mapEndOffset < options.endOffset) break
     }
     return { offsetMap, mapEndOffset }
@@ -314,207 +273,5 @@ export class LogCompactor {
     }
     if (group.length > 0) groups.push(group)
     return groups
-  }
-
-  async #compactGroup(
-    options: CompactionRunOptions,
-    filter: CompactionFilter,
-    group: readonly Segment[],
-  ): Promise<void> {
-    const first = group[0]!
-    const last = group.at(-1)!
-    const cleaned = new Segment(this.#log.batches, first.baseOffset, { createdMs: last.createdMs })
-    const path = `${first.logPath}${CLEANED_SUFFIX}`
-    this.#throwIfStopped(options)
-    const file = await this.#log.guardWrite(() => cleaned.file.openTemporary(path), path)
-    let isSwapped = false
-    try {
-      filter.startSegment()
-      for (const segment of group)
-        await this.#filterSegment(options, filter, segment, cleaned, file, segment === last)
-      if (!filter.isChanged && group.length === 1) return
-      await this.#log.guardWrite(() => file.sync(), path)
-      this.#throwIfStopped(options)
-      const { batches } = this.#log
-      if (filter.purgedEnd > 0) await this.#context.journal.durable(batches.raisePurgedEnd(filter.purgedEnd))
-      this.#throwIfStopped(options)
-      cleaned.file.adoptTemporary(file)
-      isSwapped = await this.#segments.swapSegments({
-        oldSegments: group,
-        newSegment: cleaned,
-        deleteDelayMs: this.#log.config.fileDeleteDelayMs,
-        beforeSwap: () => {
-          // Evict cached batches: they may include aborted records that the transaction index will no longer
-          // list.
-          batches.tailCache.dropUpTo(cleaned.endOffset)
-          return this.#aborted.merge(cleaned.baseOffset, cleaned.endOffset, filter.droppedMarkers)
-        },
-        onSwapped: () => {
-          if (filter.purgedEnd > 0) batches.purgeCount++
-        },
-        isStopped: () => options.isStopped(),
-      })
-      if (!isSwapped) throw new CompactionStoppedError()
-    } finally {
-      if (!isSwapped) await this.#discard(cleaned, file, path)
-    }
-  }
-
-  async #discard(cleaned: Segment, file: OpenFile, path: string): Promise<void> {
-    await cleaned.file.closeTemporary(file)
-    // If this fails, the next startup deletes the file.
-    if (this.#log.appendRejection() === null) await this.#context.fileSystem.unlink(path).catch(() => {})
-  }
-
-  async #filterSegment(
-    options: CompactionRunOptions,
-    filter: CompactionFilter,
-    segment: Segment,
-    cleaned: Segment,
-    file: OpenFile,
-    isLast: boolean,
-  ): Promise<void> {
-    const { indexIntervalBytes } = this.#log.config
-    const endOffset = isLast ? await this.#lastBatchEnd(segment) : -1
-    let written = cleaned.byteLength
-    const flush = async (): Promise<void> => {
-      if (filter.pendingCompression !== null) {
-        filter.compressed = await gzipAsync(filter.pendingCompression)
-        filter.pendingCompression = null
-      }
-      const bytes = filter.output.subarray(0, filter.outputBytes)
-      if (bytes.length === 0) return
-      await this.#log.guardWrite(() => writeFully(file, [bytes], written), segment.logPath)
-      written += bytes.length
-      this.#writtenBytes += bytes.length
-      filter.clearOutput()
-    }
-    const visit: BatchVisitor = (buffer, position, decompressed) => {
-      if (filter.isFull) return 'pause'
-      const at = filter.add(buffer, position, batchNextOffset(buffer, position) === endOffset, decompressed)
-      if (at === NEEDS_COMPRESSION || at === BATCH_UNFINISHED) return 'pause'
-      if (at >= 0) cleaned.add(filter.output, at, indexIntervalBytes)
-      return 'continue'
-    }
-    await this.#scanSegment(options, segment, visit, flush)
-  }
-
-  /** Returns the offset after the last batch in the segment file, or −1 if the file is empty. */
-  #lastBatchEnd(segment: Segment): Promise<number> {
-    return this.#withFile(segment, async (file) => {
-      await segment.loadIndexes(this.#log.config.indexIntervalBytes)
-      const index = segment.offsetIndex
-      const from = index === null || index.count === 0 ? 0 : index.positionAt(index.count - 1)
-      let endOffset = -1
-      await walkHeaders(file, segment.logPath, from, segment.byteLength, (buffer, at) => {
-        endOffset = batchNextOffset(buffer, at)
-        return true
-      })
-      return endOffset
-    })
-  }
-
-  /** Visits a segment's batches in throttled time slices, and awaits `onPause` after each slice. */
-  async #scanSegment(
-    options: CompactionRunOptions,
-    segment: Segment,
-    visit: BatchVisitor,
-    onPause: () => Promise<void> = () => Promise.resolve(),
-  ): Promise<void> {
-    checkSegmentComplete(segment)
-    const end = segment.byteLength
-    await this.#withFile(segment, async (file) => {
-      let at = 0
-      let action = 'continue' as ScanAction
-      let sliceStartMs = 0
-      const decompressor = new BatchDecompressor()
-      const order = new OffsetOrderValidator(segment)
-      const onBatch = (buffer: Buffer, position: number, filePosition: number): boolean => {
-        order.check(buffer, position, filePosition)
-        const nowMs = this.#nowMs()
-        // Reading a new chunk yielded to the event loop, so a new time slice starts.
-        if (position === 0) sliceStartMs = nowMs
-        if (nowMs - sliceStartMs > SLICE_MS || !decompressor.prepare(buffer, position, filePosition))
-          action = 'pause'
-        else action = visit(buffer, position, decompressor.decompressed)
-        return action === 'continue'
-      }
-      while (at < end && action !== 'stop') {
-        this.#throwIfStopped(options)
-        const next = await walkBatches(file, segment.logPath, at, end, onBatch)
-        this.#readBytes += next - at
-        at = next
-        await decompressor.waitUntilReady()
-        await onPause()
-        await this.#throttle(options)
-      }
-    })
-  }
-
-  async #throttle({ bytesPerSecondMax }: CompactionRunOptions): Promise<void> {
-    const dueMs = ((this.#readBytes + this.#writtenBytes) / bytesPerSecondMax) * 1000
-    const waitMs = Math.ceil(this.#startedMs + dueMs - this.#nowMs())
-    if (waitMs <= 1) return
-    await sleep(this.#context.environment, Math.min(waitMs, 1000))
-  }
-
-  #throwIfStopped(options: CompactionRunOptions): void {
-    const isStopped =
-      options.isStopped() || this.#log.appendRejection() !== null || this.#wasTruncated(options)
-    if (isStopped) throw new CompactionStoppedError()
-  }
-
-  /**
-   * Returns whether the log was truncated, discarded or repaired during this compaction run. It may then hold
-   * records that the run has not seen.
-   */
-  #wasTruncated({ endOffset }: CompactionRunOptions): boolean {
-    const { truncationCount, isTruncating } = this.#log.batches
-    if (truncationCount + this.#log.corruptRanges.repairCount !== this.#changeCount) return true
-    return this.#log.isBeingRepaired || isTruncating || endOffset > this.#segments.active.baseOffset
-  }
-
-  async #withFile<T>(segment: Segment, use: (file: OpenFile) => Promise<T>): Promise<T> {
-    try {
-      return await segment.file.use(use)
-    } finally {
-      // The segment is open now. Register it with the cache, which decides when to close it.
-      this.#segments.cacheSealed(segment)
-    }
-  }
-
-  #nowMs(): number {
-    return this.#context.environment.monotonicMs()
-  }
-}
-
-/**
- * Decompresses the current batch of a compaction scan off the main thread, if doing so inline would block the
- * event loop.
- */
-class BatchDecompressor {
-  /** The decompressed current batch, or null if the caller should read the original bytes. */
-  decompressed: Buffer | null = null
-  #filePosition = -1
-  #pending: Promise<void> | null = null
-
-  /**
-   * Returns true if the batch can be read now. Otherwise starts decompressing it: leave `buffer` unchanged,
-   * await `waitUntilReady`, and call again.
-   */
-  prepare(buffer: Buffer, position: number, filePosition: number): boolean {
-    if (filePosition === this.#filePosition) return true
-    this.decompressed = null
-    this.#filePosition = filePosition
-    if (batchIsControl(buffer, position) || !needsAsyncDecompression(buffer, position)) return true
-    this.#pending = decompressBatchAsync(buffer, position, DECOMPRESSION_LIMITS).then((result) => {
-      this.decompressed = Buffer.isBuffer(result) ? result : null
-    })
-    return false
-  }
-
-  async waitUntilReady(): Promise<void> {
-    await this.#pending
-    this.#pending = null
   }
 }

@@ -1,6 +1,6 @@
 import type { Timer } from '../../base/environment.ts'
 import { SerialQueue } from '../../base/serial-queue.ts'
-import { parseFileOffset } from '../files/file-names.ts'
+import { DELETED_SUFFIX, parseFileOffset } from '../files/file-names.ts'
 import { syncDirectoryStrict } from '../files/file-system.ts'
 import { retryOnExhaustion } from '../files/retry-on-exhaustion.ts'
 import type { LogConfig } from './log-config.ts'
@@ -249,6 +249,16 @@ export class LogSegments {
     }
     if (count > 0) this.#summaries.retain(this.baseOffsets())
     return count
+  }
+
+  /** Durably removes the files of deleted and replaced segments now. Reads in progress continue. */
+  unlinkDeletedNow(): Promise<void> {
+    return this.#fileChanges.run(async () => {
+      const { fileSystem } = this.#context
+      const names = (await fileSystem.list(this.#directory)).filter((name) => name.endsWith(DELETED_SUFFIX))
+      for (const name of names) await fileSystem.unlink(`${this.#directory}/${name}`)
+      await syncDirectoryStrict(fileSystem, this.#directory)
+    })
   }
 
   #unlinkLater(segments: readonly Segment[], delayMs: number): void {

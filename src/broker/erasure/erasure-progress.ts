@@ -1,0 +1,161 @@
+import { getOrCreate } from '../../base/collections.ts'
+import {
+  booleanValue,
+  boundedString,
+  integerInRange,
+  listOf,
+  objectOf,
+  tupleOf,
+} from '../../base/peer-schemas.ts'
+import { uuidFromString, uuidToString } from '../../base/uuid.ts'
+import { nodeOfReplica } from '../../raft/model/replica-id.ts'
+import { retainedReplicas } from '../metadata/partition-image.ts'
+import { tryRequest } from '../peers/peer-network.ts'
+import { type ErasureContext, type ErasureWorker, REPORT_REQUEST } from './erasure-worker.ts'
+import { erasureOf, type StoredErasure } from './stored-erasure.ts'
+
+const REQUEST_MS_MAX = 5_000
+const ITEMS_MAX = 1_000_000
+
+/** The state of one copy of the records of an erasure request. */
+export interface CopyStatus {
+  /** An `ErasureWorker.kind`, or `disk` for a broker's files of deleted and moved partitions. */
+  readonly kind: string
+  /** Null for `disk`. */
+  readonly topic: string | null
+  readonly partition: number | null
+  /** Null for a copy that any leader can erase. */
+  readonly brokerId: number | null
+  readonly isDone: boolean
+}
+
+/** The copies that one broker has erased for one request. */
+interface BrokerReport {
+  /** Changes if the broker has restarted, or has had to erase a copy again. */
+  readonly token: string
+  readonly isDiskDone: boolean
+  /** `topic` is an index in the request's topics. */
+  readonly done: readonly (readonly [kind: string, topic: number, partitions: readonly number[]])[]
+}
+
+const isReport = objectOf<BrokerReport>({
+  token: boundedString(100),
+  isDiskDone: booleanValue,
+  done: listOf(
+    tupleOf(boundedString(100), integerInRange(0), listOf(integerInRange(0), ITEMS_MAX)),
+    ITEMS_MAX,
+  ),
+})
+
+/** Collects the progress of open erasure requests from all brokers. Progress is not stored. */
+export class ErasureProgress {
+  readonly #context: ErasureContext
+  readonly #workers: readonly ErasureWorker[]
+  /** By request ID, the directories of deleted partitions when no other leftover log remained. */
+  readonly #deletedDirectories = new Map<string, readonly string[]>()
+
+  constructor(context: ErasureContext, workers: readonly ErasureWorker[]) {
+    this.#context = context
+    this.#workers = workers
+  }
+
+  /**
+   * Returns the state of every copy. A broker that does not respond has erased nothing. If two consecutive calls return the
+   * same token and only done copies, all copies were done at one instant, so none can have brought records back.
+   */
+  async collect(erasure: StoredErasure): Promise<{ copies: CopyStatus[]; token: string }> {
+    const { image } = this.#context.metadata
+    const reports = new Map(
+      await Promise.all(
+        Array.from(image.brokers.keys(), async (id) => [id, await this.#request(id, erasure)] as const),
+      ),
+    )
+    const doneOn = new Map<string, number[]>()
+    for (const [brokerId, report] of reports)
+      for (const [kind, topic, partitions] of report?.done ?? [])
+        for (const partition of partitions)
+          getOrCreate(doneOn, `${kind} ${topic} ${partition}`, () => []).push(brokerId)
+    const copies = Array.from(
+      image.brokers.keys(),
+      (brokerId): CopyStatus => ({
+        ...{ kind: 'disk', topic: null, partition: null, brokerId },
+        isDone: reports.get(brokerId)?.isDiskDone === true,
+      }),
+    )
+    for (const {
+      worker: { kind, scope },
+      position,
+      topic,
+      count,
+    } of this.#scopesOf(erasure))
+      for (const partition of topic.partitions.slice(0, count)) {
+        const copy = { kind, topic: topic.name, partition: partition.index }
+        const done = doneOn.get(`${kind} ${position} ${partition.index}`) ?? []
+        if (scope === 'leader') copies.push({ ...copy, brokerId: null, isDone: done.length > 0 })
+        else
+          for (const brokerId of new Set(retainedReplicas(partition).map(nodeOfReplica)))
+            if (image.brokers.has(brokerId))
+              copies.push({ ...copy, brokerId, isDone: done.includes(brokerId) })
+      }
+    return { copies, token: JSON.stringify(Array.from(reports, ([id, report]) => [id, report?.token])) }
+  }
+
+  /** Returns this broker's report, or null if it does not know the request yet. */
+  async report(id: string): Promise<BrokerReport | null> {
+    const { metadata, registry } = this.#context
+    const erasure = erasureOf(metadata.image, id)
+    if (erasure === null) return null
+    const isDiskDone = await this.#isDiskDone(erasure)
+    let tokenSum = 0
+    const done = this.#scopesOf(erasure).map(({ worker, position, topic, count }) => {
+      const partitions: number[] = []
+      for (let index = 0; index < count; index++) {
+        const partition = registry.getById(topic.id, index)
+        const token = partition === undefined ? null : worker.doneToken(erasure, partition)
+        if (token !== null) partitions.push(index)
+        tokenSum += (token ?? -1) + 1
+      }
+      return [worker.kind, position, partitions] as const
+    })
+    return { token: `${uuidToString(metadata.incarnation)} ${tokenSum}`, isDiskDone, done }
+  }
+
+  async #request(brokerId: number, { id }: StoredErasure): Promise<BrokerReport | null> {
+    const { member, registry } = this.#context
+    if (member === null || brokerId === registry.nodeId) return this.report(id)
+    const response = await tryRequest(member.peers, brokerId, REPORT_REQUEST, id, REQUEST_MS_MAX)
+    return isReport(response) ? response : null
+  }
+
+  /** Lists each existing topic of a request once for each worker that applies to it. */
+  #scopesOf(erasure: StoredErasure) {
+    return erasure.topics.flatMap(({ id, endOffsets }, position) => {
+      const topic = this.#context.metadata.image.topicsById.get(uuidFromString(id)!)
+      if (topic === undefined) return []
+      return this.#workers
+        .filter((worker) => worker.appliesTo(erasure, topic))
+        .map((worker) => ({ worker, position, topic, count: endOffsets.length }))
+    })
+  }
+
+  /** Returns whether the files of replicas that this broker no longer has are gone. No pass erases those. */
+  async #isDiskDone(erasure: StoredErasure): Promise<boolean> {
+    const { directory, fileSystem, metadata, registry } = this.#context
+    const { image } = metadata
+    for (const id of this.#deletedDirectories.keys())
+      if (erasureOf(image, id)?.completion !== null) this.#deletedDirectories.delete(id)
+    const hasLeftover = [...directory.logs.values()].some(({ topic, topicId, partition }) => {
+      const assigned = image.topicsById.get(topicId)?.partitions[partition]
+      if (assigned === undefined) return registry.privatePartition(topic) === undefined
+      return !retainedReplicas(assigned).some((replica) => nodeOfReplica(replica) === image.nodeId)
+    })
+    if (hasLeftover) return false
+    const names = (await fileSystem.list(directory.path)).filter((name) => name.endsWith('-delete'))
+    const earlier = getOrCreate(this.#deletedDirectories, erasure.id, () => names)
+    // Later deletions of other topics must not keep the request open.
+    return !names.some(
+      (name) =>
+        earlier.includes(name) || erasure.topics.some((topic) => name.startsWith(topic.name.slice(0, 200))),
+    )
+  }
+}

@@ -1,0 +1,40 @@
+import { boundedString } from '../../base/peer-schemas.ts'
+import { ERASURE_ENTRY_PREFIX, erasureEntries } from '../metadata/erasures.ts'
+import { type ErasureContext, REPORT_REQUEST } from './erasure-worker.ts'
+import type { Erasures } from './erasures.ts'
+
+/** The entry point to erasure. Loads its code when the cluster has a request, or a client makes one. */
+export class LazyErasures {
+  /** Null until the code has been loaded. */
+  loaded: Erasures | null = null
+  readonly #context: ErasureContext
+  #loading: Promise<Erasures> | null = null
+  #isClosed = false
+
+  constructor(context: ErasureContext) {
+    this.#context = context
+    const { metadata, member } = context
+    if (erasureEntries(metadata.image).length > 0) void this.load()
+    metadata.subscribe((change) => {
+      if (change.kind === 'cluster-configs-changed' && change.name.startsWith(ERASURE_ENTRY_PREFIX))
+        void this.load()
+    })
+    member?.peers.serve(REPORT_REQUEST, boundedString(64), async (id) =>
+      (await this.load()).progress.report(id),
+    )
+  }
+
+  load(): Promise<Erasures> {
+    this.#loading ??= import('./erasures.ts').then(({ Erasures }) => {
+      this.loaded = new Erasures(this.#context)
+      if (this.#isClosed) void this.loaded.close()
+      return this.loaded
+    })
+    return this.#loading
+  }
+
+  async close(): Promise<void> {
+    this.#isClosed = true
+    await this.loaded?.close()
+  }
+}

@@ -1,0 +1,170 @@
+import { getOrCreate } from '../../base/collections.ts'
+import { tryOrNull } from '../../base/errors.ts'
+import { boundedString, integerInRange, listOf, objectOf, optional } from '../../base/peer-schemas.ts'
+import { type Uuid, uuidFromString } from '../../base/uuid.ts'
+import { ERASURE_FIELDS, type Erasure } from '../../model/broker/erasure.ts'
+import {
+  ERASURE_COMPLETION,
+  ERASURE_ENTRY_PREFIX,
+  ERASURE_OWNER,
+  erasureEntries,
+} from '../metadata/erasures.ts'
+import type { MetadataImage } from '../metadata/metadata-image.ts'
+import type { MetadataNode } from '../metadata/metadata-node.ts'
+
+/** Peer messages limit the length of one config value, so a request is stored in parts. */
+const PART_LENGTH = 32_000
+/** The config that an entry gets when the leaders of compacted partitions have written their tombstones. */
+export const TOMBSTONES_WRITTEN = 'tombstones'
+
+/** A broker's data directory. */
+export interface BrokerDisk {
+  readonly brokerId: number
+  readonly directoryId: string
+}
+
+/** The part of a stored erasure request that never changes. */
+export interface ErasureDefinition extends Erasure {
+  /** The brokers at the time of the request. */
+  readonly disks: readonly BrokerDisk[]
+  /** The link that copied the request from its source cluster. */
+  readonly link?: string | undefined
+}
+
+export interface ErasureCompletion {
+  readonly completedMs: number
+  /** The disks that left the cluster while the request was open. They can still have the records. */
+  readonly removedDisks: readonly BrokerDisk[]
+}
+
+/** An erasure request in the cluster metadata. */
+export interface StoredErasure extends ErasureDefinition {
+  readonly owner: string
+  readonly areTombstonesWritten: boolean
+  /** Null while the request is open. */
+  readonly completion: ErasureCompletion | null
+}
+
+const isDisks = listOf(
+  objectOf<BrokerDisk>({ brokerId: integerInRange(0), directoryId: boundedString(22) }),
+  10_000,
+)
+const isDefinition = objectOf<ErasureDefinition>({
+  ...ERASURE_FIELDS,
+  disks: isDisks,
+  link: optional(boundedString(255)),
+})
+const isCompletion = objectOf<ErasureCompletion>({ completedMs: integerInRange(0), removedDisks: isDisks })
+const parsed = new WeakMap<object, StoredErasure | null>()
+const endOffsets = new WeakMap<Erasure, ReadonlyMap<Uuid | null, readonly number[]>>()
+
+type ClusterState = Pick<MetadataImage, 'clusterState'>
+type Metadata = Pick<MetadataNode, 'submit'>
+
+/** Returns a stored request, or null if there is none with this ID. */
+export function erasureOf({ clusterState }: ClusterState, id: string): StoredErasure | null {
+  const configs = clusterState.get(ERASURE_ENTRY_PREFIX + id)
+  return configs === undefined ? null : getOrCreate(parsed, configs, () => parse(id, configs))
+}
+
+/** Returns the open and the completed requests, oldest first. */
+export function erasuresOf(image: ClusterState): StoredErasure[] {
+  return erasureEntries(image)
+    .flatMap(([name]) => erasureOf(image, name.slice(ERASURE_ENTRY_PREFIX.length)) ?? [])
+    .sort((a, b) => a.createdMs - b.createdMs)
+}
+
+/** Returns the offset from which a request keeps a partition's records, or null if it does not cover the partition. */
+export function endOffsetOf(
+  erasure: Erasure,
+  { topicId, index }: { topicId: Uuid; index: number },
+): number | null {
+  const byTopic = getOrCreate(
+    endOffsets,
+    erasure,
+    () => new Map(erasure.topics.map((topic) => [uuidFromString(topic.id), topic.endOffsets])),
+  )
+  return byTopic.get(topicId)?.[index] ?? null
+}
+
+/** Returns null for an entry that a forged backup has made invalid. */
+function parse(id: string, configs: ReadonlyMap<string, string>): StoredErasure | null {
+  let text = ''
+  for (let part = 0; configs.has(String(part)); part++) text += configs.get(String(part))
+  const [definition, completion] = [text, configs.get(ERASURE_COMPLETION) ?? 'null'].map((json) =>
+    tryOrNull((): unknown => JSON.parse(json)),
+  )
+  if (!isDefinition(definition) || definition.id !== id || !(completion === null || isCompletion(completion)))
+    return null
+  return {
+    ...definition,
+    owner: configs.get(ERASURE_OWNER) ?? '',
+    areTombstonesWritten: configs.has(TOMBSTONES_WRITTEN),
+    completion,
+  }
+}
+
+/** Returns the configs of the metadata entry of a new request. */
+export function erasureConfigs(
+  definition: ErasureDefinition,
+  owner: string,
+): [name: string, value: string][] {
+  const text = JSON.stringify(definition)
+  const configs: [string, string][] = [[ERASURE_OWNER, owner]]
+  for (let at = 0; at < text.length; at += PART_LENGTH)
+    configs.push([String(at / PART_LENGTH), text.slice(at, at + PART_LENGTH)])
+  return configs
+}
+
+/** Why a request was not stored. After `unavailable`, it may still take effect. */
+export class ErasureError extends Error {
+  readonly kind: 'unavailable' | 'rejected'
+
+  constructor(kind: ErasureError['kind'], message: string) {
+    super(message)
+    this.kind = kind
+  }
+}
+
+/** Stores a new request. @throws ErasureError, also if its ID exists */
+export function storeErasure(
+  metadata: Metadata,
+  definition: ErasureDefinition,
+  owner: string,
+): Promise<void> {
+  const changes = erasureConfigs(definition, owner).map(([name, value]) => ({ name, value, expected: null }))
+  return alter(metadata, definition.id, changes)
+}
+
+/** Adds a config to an existing request, unless it is set. @throws ErasureError */
+export function markErasure(
+  metadata: Metadata,
+  { id, owner }: StoredErasure,
+  name: string,
+  value: string,
+): Promise<void> {
+  return alter(metadata, id, [
+    { name: ERASURE_OWNER, value: owner, expected: owner },
+    { name, value, expected: null },
+  ])
+}
+
+/** @throws ErasureError */
+export function removeErasure(metadata: Metadata, id: string): Promise<void> {
+  return alter(metadata, id, [])
+}
+
+async function alter(
+  metadata: Metadata,
+  id: string,
+  values: readonly { name: string; value: string; expected: string | null }[],
+): Promise<void> {
+  const changes = values.map((change) => ({ ...change, operation: 'set' as const }))
+  const alterations = [
+    { resource: 'cluster', name: ERASURE_ENTRY_PREFIX + id, replace: changes.length === 0, changes },
+  ] as const
+  const outcome = await metadata.submit({ kind: 'alter-configs', alterations, validateOnly: false })
+  if ('rejected' in outcome) throw new ErasureError('unavailable', 'the controller is unavailable')
+  const { errorCode, message } = outcome.alterations[0]!
+  if (errorCode !== 0) throw new ErasureError('rejected', message ?? 'the controller rejected the request')
+}

@@ -1,0 +1,55 @@
+import { boundedString, integerInRange, listOf, nullOr, objectOf } from '../../base/peer-schemas.ts'
+
+export const ERASURE_KEYS_MAX = 10_000
+/** The stored length of a key's hash. An unrelated key matches one of 10,000 hashes with probability 2^-82. */
+export const KEY_HASH_BYTES = 12
+const ITEMS_MAX = 100_000
+
+/** A topic that an erasure request covers. */
+export interface ErasureTopic {
+  /** The topic ID in Kafka's text form. */
+  readonly id: string
+  readonly name: string
+  /** By partition index, the offset from which records are kept. */
+  readonly endOffsets: readonly number[]
+}
+
+/**
+ * An erasure request: remove each record that is below its partition's end offset and has one of the keys. Offsets are
+ * the same in replicas, the archive, mirrors and backups, so one request serves every copy (ADR 103).
+ */
+export interface Erasure {
+  readonly id: string
+  readonly createdMs: number
+  /** The secret of the key hashes: 16 bytes in base64. */
+  readonly salt: string
+  /**
+   * The concatenated hashes of the keys, in base64. Null in a request for the services' logs, which removes all records
+   * below the end offsets once a checkpoint has replaced them. Such a request does not apply to older backups.
+   */
+  readonly hashes: string | null
+  readonly topics: readonly ErasureTopic[]
+}
+
+const matching =
+  (pattern: RegExp, lengthMax: number) =>
+  (value: unknown): value is string =>
+    boundedString(lengthMax)(value) && pattern.test(value)
+
+export const isErasureId = matching(/^[0-9a-f]{24}$/, 24)
+
+/** The field schemas of an `Erasure` from another cluster or a backup. */
+export const ERASURE_FIELDS = {
+  id: isErasureId,
+  createdMs: integerInRange(0),
+  salt: matching(/^[A-Za-z0-9+/]{22}==$/, 24),
+  hashes: nullOr(matching(/^(?:[A-Za-z0-9+/]{16})+$/, (ERASURE_KEYS_MAX * KEY_HASH_BYTES * 4) / 3)),
+  topics: listOf(
+    objectOf<ErasureTopic>({
+      id: matching(/^[\w-]{22}$/, 22),
+      name: matching(/^[\w.-]+$/, 249),
+      endOffsets: listOf(integerInRange(0), ITEMS_MAX),
+    }),
+    ITEMS_MAX,
+  ),
+} as const

@@ -1,0 +1,110 @@
+import { getOrCreate, groupBy, sumBy } from '../../base/collections.ts'
+import { type Erasure, KEY_HASH_BYTES } from '../../model/broker/erasure.ts'
+import type { RecordCursor } from '../../protocol/record-cursor.ts'
+import type { ErasedRecords } from '../compaction/compaction-filter.ts'
+import { SipHash128 } from '../compaction/sip-hash.ts'
+
+const HASH_WORDS = KEY_HASH_BYTES / 4
+
+/** Returns the `hashes` of an erasure request: SipHash-2-4 with the salt as its secret, truncated to 96 bits. */
+export function hashKeys(salt: string, keys: readonly Buffer[]): string {
+  const hash = new SipHash128(Buffer.from(salt, 'base64'))
+  const hashes = Buffer.alloc(keys.length * KEY_HASH_BYTES)
+  let at = 0
+  for (const key of keys) {
+    hash.hash(key, 0, key.length)
+    for (const word of [hash.a, hash.b, hash.c]) at = hashes.writeInt32LE(word, at)
+  }
+  return hashes.toString('base64')
+}
+
+/** Matches records against any number of erasure requests, with one hash and one lookup per record and salt. */
+export class ErasureFilter {
+  readonly #tables: readonly KeyTable[]
+  readonly #isKeyless: readonly boolean[]
+  /** For each topic ID, the index of each request that covers the topic, and its end offsets. */
+  readonly #topics = new Map<string, (readonly [request: number, endOffsets: readonly number[]])[]>()
+
+  constructor(erasures: readonly Erasure[]) {
+    this.#isKeyless = erasures.map(({ hashes }) => hashes === null)
+    const keyed = [...erasures.entries()].filter(([, { hashes }]) => hashes !== null)
+    this.#tables = Array.from(
+      groupBy(keyed, ([, { salt }]) => salt),
+      ([salt, group]) => new KeyTable(salt, group),
+    )
+    for (const [request, { topics }] of erasures.entries())
+      for (const { id, endOffsets } of topics)
+        getOrCreate(this.#topics, id, () => []).push([request, endOffsets])
+  }
+
+  /** Returns the erased records of a partition, or null if it has none. `topicId` is in Kafka's text form. */
+  recordsOf(topicId: string, partition: number): ErasedRecords | null {
+    const ends = new Float64Array(this.#isKeyless.length)
+    let [endOffset, keylessEnd] = [0, 0]
+    for (const [request, endOffsets] of this.#topics.get(topicId) ?? []) {
+      const end = endOffsets[partition] ?? 0
+      ends[request] = end
+      endOffset = Math.max(endOffset, end)
+      if (this.#isKeyless[request]) keylessEnd = Math.max(keylessEnd, end)
+    }
+    if (endOffset === 0) return null
+    const tables = this.#tables.filter(({ requests }) => requests.some((request) => ends[request]! > 0))
+    const isErased = (record: RecordCursor): boolean => {
+      if (record.offset < keylessEnd) return true
+      if (record.keyLength < 0 || record.offset >= endOffset) return false
+      for (let index = 0; index < tables.length; index++)
+        if (tables[index]!.matches(record, ends)) return true
+      return false
+    }
+    return { endOffset, cost: Math.max(1, tables.length), isErased }
+  }
+}
+
+/** A chained hash table of the keys of the requests that share one salt. */
+class KeyTable {
+  readonly requests: readonly number[]
+  readonly #hash: SipHash128
+  /** The first entry of each bucket, and the entry that follows each entry. -1 ends a chain. */
+  readonly #heads: Int32Array
+  readonly #next: Int32Array
+  readonly #words: Int32Array
+  readonly #requestOf: Int32Array
+
+  constructor(salt: string, erasures: readonly (readonly [request: number, Erasure])[]) {
+    this.requests = erasures.map(([request]) => request)
+    this.#hash = new SipHash128(Buffer.from(salt, 'base64'))
+    const lists = erasures.map(([, { hashes }]) => Buffer.from(hashes!, 'base64'))
+    const count = sumBy(lists, ({ length }) => length) / KEY_HASH_BYTES
+    this.#heads = new Int32Array(2 ** Math.ceil(Math.log2(4 * count))).fill(-1)
+    this.#next = new Int32Array(count)
+    this.#words = new Int32Array(count * HASH_WORDS)
+    this.#requestOf = new Int32Array(count)
+    let entry = 0
+    for (const [index, list] of lists.entries())
+      for (let at = 0; at < list.length; at += KEY_HASH_BYTES, entry++) {
+        for (let word = 0; word < HASH_WORDS; word++)
+          this.#words[entry * HASH_WORDS + word] = list.readInt32LE(at + 4 * word)
+        const bucket = this.#words[entry * HASH_WORDS]! & (this.#heads.length - 1)
+        this.#requestOf[entry] = this.requests[index]!
+        this.#next[entry] = this.#heads[bucket]!
+        this.#heads[bucket] = entry
+      }
+  }
+
+  /** Returns whether a request has the record's key, and an entry in `ends` above the record's offset. */
+  matches({ bytes, keyPosition, keyLength, offset }: RecordCursor, ends: Float64Array): boolean {
+    const hash = this.#hash
+    const words = this.#words
+    hash.hash(bytes, keyPosition, keyLength)
+    for (
+      let entry = this.#heads[hash.a & (this.#heads.length - 1)]!;
+      entry >= 0;
+      entry = this.#next[entry]!
+    ) {
+      const at = entry * HASH_WORDS
+      const isSame = words[at] === hash.a && words[at + 1] === hash.b && words[at + 2] === hash.c
+      if (isSame && offset < ends[this.#requestOf[entry]!]!) return true
+    }
+    return false
+  }
+}
