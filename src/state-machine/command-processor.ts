@@ -251,6 +251,11 @@ export class CommandProcessor<Command, Event, Reply, Effect = never, Query = nev
     }) as Promise<Rejected | null>
   }
 
+  /** See `EventWriter.checkpoint`. Does nothing unless the state machine is serving. */
+  checkpoint(offset: number): void {
+    if (this.rejection === null) this.#writer.checkpoint(offset)
+  }
+
   /**
    * Unloads the state machine so that it is rebuilt from its log. Used after derived state, such as its
    * timers, was lost.

@@ -147,6 +147,14 @@ export class EventWriter<Event> {
     return !this.#isClosed
   }
 
+  /** Starts a checkpoint that lets the log be trimmed to at least `offset`, unless one has started. */
+  checkpoint(offset: number): void {
+    const { log } = this.#options
+    if (offset <= log.startOffset || offset > this.#endOffset || log.isWriteFenced) return
+    this.#checkpoints?.request(offset)
+    this.#scheduleCheckpointStep()
+  }
+
   #scheduleCheckpointStep(): void {
     this.#checkpointTimer ??= this.#options.environment.setTimer(CHECKPOINT_STEP_MS, () => {
       this.#checkpointTimer = null

@@ -96,6 +96,11 @@ export class MachineHost<
     await Promise.all([...this.#supervisors].map(([partition, { log }]) => this.lead(partition, log)))
   }
 
+  /** Makes a partition's state machine write a checkpoint and trim its log to at least `offset`. Repeat it until then. */
+  checkpoint(partition: number, offset: number): void {
+    this.#supervisors.get(partition)?.checkpoint(offset)
+  }
+
   /** Unloads all state machines. */
   close(): void {
     for (const partition of [...this.#supervisors.keys()]) this.resign(partition)

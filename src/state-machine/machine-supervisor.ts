@@ -177,6 +177,10 @@ export class MachineSupervisor<
     return this.#processor?.query(query) ?? Promise.resolve({ rejected: 'loading' })
   }
 
+  checkpoint(offset: number): void {
+    this.#processor?.checkpoint(offset)
+  }
+
   /** Writes a transaction marker to the log. Resolves to null once the marker is committed. */
   endTransaction(
     producer: ProducerIdentity,

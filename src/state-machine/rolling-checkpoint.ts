@@ -56,6 +56,8 @@ export class RollingCheckpoint<Event> {
   /** The remaining events of the checkpoint in progress, or null if there is none. */
   #events: Iterator<Event | null, void> | null = null
   #startOffset = 0
+  /** A checkpoint is due until one has started at or after this offset. */
+  #requestedOffset = 0
   /** The end offset of the checkpoint's last slice. Set only while that slice waits to be committed. */
   #endOffset: number | null = null
   #writtenBytes = 0
@@ -84,7 +86,14 @@ export class RollingCheckpoint<Event> {
 
   /** Whether `appendSlice` should be called even if there are no new events. */
   get needsIdleSlices(): boolean {
-    return this.#events !== null && this.#storedValueBytes() !== undefined
+    if (this.#hasFailed) return false
+    if (this.#startOffset < this.#requestedOffset) return true
+    return this.#events !== null && (this.#requestedOffset > 0 || this.#storedValueBytes() !== undefined)
+  }
+
+  /** Makes a checkpoint start at or after `offset`, which must not exceed the log end offset, whatever the log's size. */
+  request(offset: number): void {
+    this.#requestedOffset = Math.max(this.#requestedOffset, offset)
   }
 
   /**
@@ -106,7 +115,7 @@ export class RollingCheckpoint<Event> {
     const garbageBytes = this.#bytesSinceCheckpoint - valueBytes
     const { intervalBytesMin, intervalFactor = 1, sliceBytesMin } = this.#sizes
     const isDue = garbageBytes > Math.max(intervalBytesMin, intervalFactor * (this.#stateBytes + valueBytes))
-    if (this.#events === null && !isDue) return endOffset
+    if (this.#events === null && !isDue && this.#startOffset >= this.#requestedOffset) return endOffset
     const pacedBytes = batches.isEmpty ? SLICE_BYTES_MAX : decidedBytes * SLICE_FACTOR
     const sliceBytes = Math.min(SLICE_BYTES_MAX, Math.max(sliceBytesMin, pacedBytes))
     let newEndOffset = endOffset
@@ -151,6 +160,7 @@ export class RollingCheckpoint<Event> {
   onCommitted(highWatermark: number): number | null {
     if (this.#endOffset === null || highWatermark < this.#endOffset) return null
     this.#endOffset = null
+    if (this.#startOffset >= this.#requestedOffset) this.#requestedOffset = 0
     this.#stateBytes = this.#writtenBytes
     // The values that were relocated during the checkpoint remain in the log.
     if (this.#storedValueBytes() === undefined) this.#bytesSinceCheckpoint = 0

@@ -12,6 +12,7 @@ import { nodeOfReplica } from '../../raft/model/replica-id.ts'
 import { retainedReplicas } from '../metadata/partition-image.ts'
 import { tryRequest } from '../peers/peer-network.ts'
 import { type ErasureContext, type ErasureWorker, REPORT_REQUEST } from './erasure-worker.ts'
+import { areServicesDone } from './follow-ups.ts'
 import { erasureOf, type StoredErasure } from './stored-erasure.ts'
 
 const REQUEST_MS_MAX = 5_000
@@ -19,9 +20,9 @@ const ITEMS_MAX = 1_000_000
 
 /** The state of one copy of the records of an erasure request. */
 export interface CopyStatus {
-  /** An `ErasureWorker.kind`, or `disk` for a broker's files of deleted and moved partitions. */
+  /** An `ErasureWorker.kind`, `disk` for a broker's files of deleted and moved partitions, or `services` for `FollowUps`. */
   readonly kind: string
-  /** Null for `disk`. */
+  /** Null for `disk` and `services`. */
   readonly topic: string | null
   readonly partition: number | null
   /** Null for a copy that any leader can erase. */
@@ -97,6 +98,9 @@ export class ErasureProgress {
             if (image.brokers.has(brokerId))
               copies.push({ ...copy, brokerId, isDone: done.includes(brokerId) })
       }
+    const isDone = areServicesDone(this.#context, erasure)
+    if (isDone !== null)
+      copies.push({ kind: 'services', topic: null, partition: null, brokerId: null, isDone })
     return { copies, token: JSON.stringify(Array.from(reports, ([id, report]) => [id, report?.token])) }
   }
 

@@ -7,9 +7,12 @@ import type { Erasure, ErasureTopic } from '../../model/broker/erasure.ts'
 import { hashKeys } from '../../storage/erasure/erasure-filter.ts'
 import { fetchLogBounds } from '../cluster/log-ranges.ts'
 import { ERASURE_COMPLETION } from '../metadata/erasures.ts'
+import { serviceTopic } from '../metadata/internal-topics.ts'
 import type { TopicImage } from '../metadata/metadata-image.ts'
+import { CheckpointEraser } from './checkpoint-eraser.ts'
 import { ErasureProgress } from './erasure-progress.ts'
 import type { ErasureContext, ErasureWorker } from './erasure-worker.ts'
+import { FollowUps } from './follow-ups.ts'
 import { ReplicaEraser } from './replica-eraser.ts'
 import {
   type BrokerDisk,
@@ -32,6 +35,7 @@ export class Erasures {
   readonly context: ErasureContext
   readonly progress: ErasureProgress
   readonly replicas: ReplicaEraser
+  readonly #followUps: FollowUps
   readonly #tasks: readonly PeriodicTask[]
   readonly #running = new Set<Promise<void>>()
   #isClosed = false
@@ -39,7 +43,8 @@ export class Erasures {
   constructor(context: ErasureContext) {
     this.context = context
     this.replicas = new ReplicaEraser(context)
-    const workers: readonly ErasureWorker[] = [this.replicas]
+    const workers: readonly ErasureWorker[] = [this.replicas, new CheckpointEraser(context)]
+    this.#followUps = new FollowUps(this, context)
     this.progress = new ErasureProgress(context, workers)
     this.#tasks = workers.map((worker) =>
       new PeriodicTask(context.environment, POLL_INTERVAL_MS, () => {
@@ -94,6 +99,15 @@ export class Erasures {
     }
   }
 
+  /** Describes the erasure of all that the services have deleted so far. @throws ErasureError as `prepare` does */
+  prepareServices(): Promise<Erasure> {
+    const { services, metadata } = this.context
+    const topics = [...services.hosts.keys()].flatMap(
+      (name) => metadata.image.topics.get(serviceTopic(name)) ?? [],
+    )
+    return this.prepare(topics, null)
+  }
+
   /** Stores a request, after which it cannot be cancelled. @throws ErasureError */
   submit(erasure: Erasure, owner: string, link?: string): Promise<void> {
     const { id, createdMs, salt, hashes, topics } = erasure
@@ -107,6 +121,7 @@ export class Erasures {
   /** Resolves when the rewrites in progress have been completed or rolled back. */
   async close(): Promise<void> {
     this.#isClosed = true
+    this.#followUps.close()
     for (const task of this.#tasks) task.close()
     await Promise.all(this.#running)
   }
@@ -129,7 +144,8 @@ export class Erasures {
       first.copies.every(({ kind, isDone }) => isDone || kind !== 'tombstones')
     )
       await markErasure(metadata, erasure, TOMBSTONES_WRITTEN, 'true')
-    if (!first.copies.every(({ isDone }) => isDone)) return
+    if (!first.copies.every(({ kind, isDone }) => isDone || kind === 'services')) return
+    if (!(await this.#followUps.advance(erasure))) return
     const second = await this.progress.collect(erasure)
     if (second.token !== first.token || !second.copies.every(({ isDone }) => isDone)) return
     const current = new Set(this.#disks().map(({ directoryId }) => directoryId))

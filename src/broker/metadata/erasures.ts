@@ -8,6 +8,9 @@ export const ERASURE_OWNER = 'owner'
 /** The config that an erasure entry gets when the request is complete. */
 export const ERASURE_COMPLETION = 'completion'
 
+/** The owner of the requests that the controller adds to complete another request. No principal has this name. */
+export const FOLLOW_UP_OWNER = 'follow-up'
+
 const OPEN_MAX = 100
 const TOTAL_LENGTH_MAX = 8 * 1024 * 1024
 
@@ -21,7 +24,11 @@ export function erasureEntries({ clusterState }: Pick<MetadataImage, 'clusterSta
 /** Returns an error message if a new erasure request exceeds a limit. One user may use half of each limit. */
 export function validateErasureLimits(name: string, added: Configs, image: MetadataImage): string | null {
   if (!name.startsWith(ERASURE_ENTRY_PREFIX) || image.clusterState.has(name) || added.size === 0) return null
-  const all = [added, ...erasureEntries(image).map(([, configs]) => configs)]
+  // A request cannot complete without its follow-ups, so they must not wait for the limits.
+  if (added.get(ERASURE_OWNER) === FOLLOW_UP_OWNER) return null
+  const all = [added, ...erasureEntries(image).map(([, configs]) => configs)].filter(
+    (configs) => configs.get(ERASURE_OWNER) !== FOLLOW_UP_OWNER,
+  )
   const own = all.filter((configs) => configs.get(ERASURE_OWNER) === added.get(ERASURE_OWNER))
   for (const [entries, share, subject] of [
     [own, 0.5, 'A user'],

@@ -24,7 +24,12 @@ import { lazyService } from '../../state-machine/service/define-service.ts'
 import type { SourceTopics } from '../../state-machine/service/input/source-topics.ts'
 import type { LinkedResource } from '../../state-machine/service/linked-resource.ts'
 import type { MemoryConfig } from '../../state-machine/service/memory-budget.ts'
-import type { EffectRecord, EffectRouter } from '../../state-machine/service/service-machine.ts'
+import type {
+  EffectRecord,
+  EffectRouter,
+  PartitionId,
+  SourceRecord,
+} from '../../state-machine/service/service-machine.ts'
 import { TIMER_BLOCK_BYTES } from '../../state-machine/timers/timer-block-store.ts'
 import { TimerService } from '../../state-machine/timers/timer-service.ts'
 import { TIMER_SPILL_FILE_NAME } from '../../storage/files/file-names.ts'
@@ -73,6 +78,12 @@ export const BUILT_IN_SERVICES = SERVICES.map(({ manifest, load }) => lazyServic
 /** The memory for the index of a history topic, as a fraction of `service.memory.bytes` and in addition to it. */
 const KEY_INDEX_SHARE = 0.05
 
+/** Recognizes the erased records that services still have in memory. */
+interface ErasedInputs {
+  has(source: PartitionId, offset: number, key: Buffer | null): boolean
+  hasOriginOf(record: EffectRecord): boolean
+}
+
 /** The broker components that the built-in services depend on. */
 interface HostedServicesDependencies extends SourceDependencies, LeaderRouting {
   readonly options: BrokerOptions
@@ -95,6 +106,10 @@ interface HostedServicesDependencies extends SourceDependencies, LeaderRouting {
 export class HostedServices implements ServiceHooks {
   /** The running services, by name. */
   readonly hosts = new Map<string, RunningService>()
+  /** The running services that have `copiesRecords`, by the name of their topic. */
+  readonly copyingHosts = new Map<string, RunningService>()
+  /** Returns the records that erasure requests cover. Null until there is a request. */
+  erased: (() => ErasedInputs) | null = null
   readonly removalGuard: SourceRemovalGuard
   readonly #truncationMonitor: TruncatedServiceMonitor
   readonly owners: OwnerAuthorizer
@@ -118,6 +133,10 @@ export class HostedServices implements ServiceHooks {
    * The services whose code failed to load, by name. Node.js caches a failed import, so a retry would fail.
    */
   readonly #loadFailures = new Map<string, HealthProblem>()
+  readonly #erasureChecks = {
+    isErased: ({ source, offset, key }: SourceRecord) => this.erased?.().has(source, offset, key) === true,
+    isErasedCopy: (record: EffectRecord) => this.erased?.().hasOriginOf(record) === true,
+  }
   #isClosed = false
 
   constructor(services: readonly BuiltInService[], dependencies: HostedServicesDependencies) {
@@ -163,6 +182,11 @@ export class HostedServices implements ServiceHooks {
       if (kind === 'link-configs-changed') void this.#refreshLinks()
     })
     await this.#refreshLinks()
+  }
+
+  /** The components for queries to the leaders of partitions. */
+  get routing(): LeaderRouting & SourceDependencies {
+    return this.#dependencies
   }
 
   async #refreshLinks(): Promise<void> {
@@ -213,6 +237,7 @@ export class HostedServices implements ServiceHooks {
       access,
       routeOf: createRecordRouter(metadata, registry, access.internalTopics),
       targets: dependencies.effects,
+      ...(service.copiesRecords && this.#erasureChecks),
       sourceTopics: { ...this.#queries, find },
       isDeleted: (topicId) => metadata.barrier.isAbsent((image) => image.topicsById.get(topicId)),
       isLossAccepted: (partition, startOffset) =>
@@ -232,6 +257,7 @@ export class HostedServices implements ServiceHooks {
       memory,
     })
     this.hosts.set(service.name, host)
+    if (service.copiesRecords) this.copyingHosts.set(name, host)
     if (service.isLazy) await topic.attachHostOnFirstUse(host.partitions, () => this.#load(service))
     else await topic.attachHost(host.partitions)
     if (service.issuesFencingTokens) this.#locks = { service, topic }

@@ -40,6 +40,7 @@ export const delayedManifest = {
     prefix: 'delayed',
     intro: 'Each broker reports the records that it delivers.',
   },
+  copiesRecords: true,
   memorySplit: { responses: 3, outbox: 20 },
   metrics: DELAYED_METRICS,
   sources: {

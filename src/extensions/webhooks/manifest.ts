@@ -28,6 +28,7 @@ export const webhookManifest = {
     intro: 'Each broker reports the webhooks that it delivers.',
   },
   metrics: WEBHOOK_METRICS,
+  copiesRecords: true,
   memorySplit: { responses: 3, fences: 1, outbox: 10, cache: 30 },
   workersReadTopics: true,
 } satisfies HostingManifest

@@ -1,5 +1,6 @@
 import { messageOf } from '../../base/errors.ts'
 import { DELIVER_AFTER, DELIVER_AT, SCHEDULE_ID } from '../../model/formats/delay-headers.ts'
+import { RETRY_ORIGIN } from '../../model/formats/record-origin.ts'
 import { headerText, textHeader } from '../../protocol/record-fields.ts'
 import type { ConsumedRecord, OutgoingRecord, RecordHeader } from '../record.ts'
 
@@ -16,8 +17,6 @@ export interface RecordWithHistory extends RetryHistory {
   readonly record: ConsumedRecord
 }
 
-/** The header that holds a retried record's original `TOPIC/PARTITION/OFFSET`. */
-const RETRY_ORIGIN = 'retry.origin'
 /** The header that holds a retried record's original timestamp. */
 export const RETRY_TIMESTAMP = 'retry.timestamp'
 export const RETRY_ATTEMPTS = 'retry.attempts'

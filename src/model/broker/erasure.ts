@@ -1,4 +1,4 @@
-import { boundedString, integerInRange, listOf, nullOr, objectOf } from '../../base/peer-schemas.ts'
+import { boundedString, integerInRange, listOf, nullOr, objectOf, optional } from '../../base/peer-schemas.ts'
 
 export const ERASURE_KEYS_MAX = 10_000
 /** The stored length of a key's hash. An unrelated key matches one of 10,000 hashes with probability 2^-82. */
@@ -12,6 +12,10 @@ export interface ErasureTopic {
   readonly name: string
   /** By partition index, the offset from which records are kept. */
   readonly endOffsets: readonly number[]
+  /** By partition index, the only offsets that the request covers. Default: all. */
+  readonly offsets?: readonly (readonly number[])[] | undefined
+  /** If set, the request covers only the copies of delayed records whose original is in one of these topics' ranges. */
+  readonly origins?: readonly Omit<ErasureTopic, 'origins'>[] | undefined
 }
 
 /**
@@ -38,6 +42,14 @@ const matching =
 
 export const isErasureId = matching(/^[0-9a-f]{24}$/, 24)
 
+const isOffsets = listOf(integerInRange(0), ITEMS_MAX)
+const TOPIC_FIELDS = {
+  id: matching(/^[\w-]{22}$/, 22),
+  name: matching(/^[\w.-]+$/, 249),
+  endOffsets: isOffsets,
+  offsets: optional(listOf(isOffsets, ITEMS_MAX)),
+}
+
 /** The field schemas of an `Erasure` from another cluster or a backup. */
 export const ERASURE_FIELDS = {
   id: isErasureId,
@@ -45,11 +57,7 @@ export const ERASURE_FIELDS = {
   salt: matching(/^[A-Za-z0-9+/]{22}==$/, 24),
   hashes: nullOr(matching(/^(?:[A-Za-z0-9+/]{16})+$/, (ERASURE_KEYS_MAX * KEY_HASH_BYTES * 4) / 3)),
   topics: listOf(
-    objectOf<ErasureTopic>({
-      id: matching(/^[\w-]{22}$/, 22),
-      name: matching(/^[\w.-]+$/, 249),
-      endOffsets: listOf(integerInRange(0), ITEMS_MAX),
-    }),
+    objectOf<ErasureTopic>({ ...TOPIC_FIELDS, origins: optional(listOf(objectOf(TOPIC_FIELDS), ITEMS_MAX)) }),
     ITEMS_MAX,
   ),
 } as const

@@ -81,6 +81,8 @@ export interface HostingManifest extends ServiceManifest {
    * Required if the service has workers but no `sources`. If true, they may read any topic and delay its retention.
    */
   readonly workersReadTopics?: boolean
+  /** Set if records of user topics pass through the outbox, with an origin for `originOf`. Erasure follows them. */
+  readonly copiesRecords?: true
   /** Set if the service implements `lockTokensOf`. */
   readonly issuesFencingTokens?: true
   /** Set if links can share the service's resources. `endpoints` must then return `links`. */

@@ -6,6 +6,7 @@ import type { Keyring } from '../../model/security/keyring.ts'
 import type { AuthorizedLookups } from './input/authorized-topics.ts'
 import type { SourceTopics } from './input/source-topics.ts'
 import type { ServiceAccess } from './service-access.ts'
+import type { SourceRecord } from './service-machine.ts'
 
 /** The dependencies that the host provides to a service's background worker. */
 export interface WorkerContext<Command, Reply> {
@@ -25,6 +26,8 @@ export interface WorkerContext<Command, Reply> {
    * records.
    */
   isOutboxFull(user: string | undefined): boolean
+  /** Returns true if a record that the worker has read is covered by an erasure request. It must not be sent. */
+  readonly isErased?: ((record: SourceRecord) => boolean) | undefined
   readonly sourceTopics: SourceTopics
   readonly lookups: AuthorizedLookups
   readonly access: Pick<ServiceAccess, 'version' | 'denialOf' | 'mayWrite'>

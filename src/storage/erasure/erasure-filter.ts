@@ -1,6 +1,8 @@
 import { getOrCreate, groupBy, sumBy } from '../../base/collections.ts'
-import { type Erasure, KEY_HASH_BYTES } from '../../model/broker/erasure.ts'
+import { type Erasure, type ErasureTopic, KEY_HASH_BYTES } from '../../model/broker/erasure.ts'
+import { originOf } from '../../model/formats/record-origin.ts'
 import type { RecordCursor } from '../../protocol/record-cursor.ts'
+import { readRecord } from '../../protocol/records.ts'
 import type { ErasedRecords } from '../compaction/compaction-filter.ts'
 import { SipHash128 } from '../compaction/sip-hash.ts'
 
@@ -22,8 +24,8 @@ export function hashKeys(salt: string, keys: readonly Buffer[]): string {
 export class ErasureFilter {
   readonly #tables: readonly KeyTable[]
   readonly #isKeyless: readonly boolean[]
-  /** For each topic ID, the index of each request that covers the topic, and its end offsets. */
-  readonly #topics = new Map<string, (readonly [request: number, endOffsets: readonly number[]])[]>()
+  /** For each topic ID, the index of each request that covers the topic, and its entry for the topic. */
+  readonly #topics = new Map<string, (readonly [request: number, topic: ErasureTopic])[]>()
 
   constructor(erasures: readonly Erasure[]) {
     this.#isKeyless = erasures.map(({ hashes }) => hashes === null)
@@ -33,17 +35,18 @@ export class ErasureFilter {
       ([salt, group]) => new KeyTable(salt, group),
     )
     for (const [request, { topics }] of erasures.entries())
-      for (const { id, endOffsets } of topics)
-        getOrCreate(this.#topics, id, () => []).push([request, endOffsets])
+      for (const topic of topics) getOrCreate(this.#topics, topic.id, () => []).push([request, topic])
   }
 
   /** Returns the erased records of a partition, or null if it has none. `topicId` is in Kafka's text form. */
   recordsOf(topicId: string, partition: number): ErasedRecords | null {
     const ends = new Float64Array(this.#isKeyless.length)
     let [endOffset, keylessEnd] = [0, 0]
-    for (const [request, endOffsets] of this.#topics.get(topicId) ?? []) {
-      const end = endOffsets[partition] ?? 0
+    const conditions: Conditions = []
+    for (const [request, topic] of this.#topics.get(topicId) ?? []) {
+      const end = topic.endOffsets[partition] ?? 0
       ends[request] = end
+      conditions[request] = conditionOf(topic, partition)
       endOffset = Math.max(endOffset, end)
       if (this.#isKeyless[request]) keylessEnd = Math.max(keylessEnd, end)
     }
@@ -53,10 +56,32 @@ export class ErasureFilter {
       if (record.offset < keylessEnd) return true
       if (record.keyLength < 0 || record.offset >= endOffset) return false
       for (let index = 0; index < tables.length; index++)
-        if (tables[index]!.matches(record, ends)) return true
+        if (tables[index]!.matches(record, ends, conditions)) return true
       return false
     }
     return { endOffset, cost: Math.max(1, tables.length), isErased }
+  }
+}
+
+/** By request, the further test for a record that has one of its keys. */
+type Conditions = (((record: RecordCursor) => boolean) | undefined)[]
+
+function conditionOf({ offsets, origins }: ErasureTopic, partition: number): Conditions[number] {
+  if (offsets !== undefined) {
+    const covered = new Set(offsets[partition])
+    return ({ offset }) => covered.has(offset)
+  }
+  if (origins === undefined) return undefined
+  return (record) => {
+    const origin = originOf(readRecord(record).headers)
+    if (origin === null) return false
+    const { topic, partition, offset } = origin
+    return origins.some(
+      ({ id, endOffsets, offsets }) =>
+        id === topic &&
+        offset < (endOffsets[partition] ?? 0) &&
+        (offsets?.[partition]?.includes(offset) ?? true),
+    )
   }
 }
 
@@ -92,7 +117,8 @@ class KeyTable {
   }
 
   /** Returns whether a request has the record's key, and an entry in `ends` above the record's offset. */
-  matches({ bytes, keyPosition, keyLength, offset }: RecordCursor, ends: Float64Array): boolean {
+  matches(record: RecordCursor, ends: Float64Array, conditions: Conditions): boolean {
+    const { bytes, keyPosition, keyLength, offset } = record
     const hash = this.#hash
     const words = this.#words
     hash.hash(bytes, keyPosition, keyLength)
@@ -103,7 +129,8 @@ class KeyTable {
     ) {
       const at = entry * HASH_WORDS
       const isSame = words[at] === hash.a && words[at + 1] === hash.b && words[at + 2] === hash.c
-      if (isSame && offset < ends[this.#requestOf[entry]!]!) return true
+      const request = this.#requestOf[entry]!
+      if (isSame && offset < ends[request]! && conditions[request]?.(record) !== false) return true
     }
     return false
   }

@@ -43,6 +43,7 @@ const MEMORY_CONFIG = 'group.share.state.memory.max.bytes'
 const MANIFEST = {
   name: 'share-state',
   partitionCount: 4,
+  copiesRecords: true,
   memorySplit: { responses: 0, fences: 0, outbox: 25 },
 } satisfies HostingManifest
 

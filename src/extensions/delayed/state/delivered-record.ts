@@ -1,4 +1,5 @@
 import { DELIVER_AFTER, DELIVER_AT, SCHEDULE_ID } from '../../../model/formats/delay-headers.ts'
+import { SCHEDULED_IN } from '../../../model/formats/record-origin.ts'
 import { textHeader } from '../../../protocol/record-fields.ts'
 import type { RecordHeader } from '../../../protocol/records.ts'
 import type { EffectRecord, FoundRecord } from '../../../state-machine/service/service-machine.ts'
@@ -19,7 +20,6 @@ export interface DelayedRecordLocation {
 }
 
 const SCHEDULED_FOR = 'scheduled-for'
-const SCHEDULED_IN = 'scheduled-in'
 const FIRED_AT = 'fired-at'
 const ERROR_MESSAGE_HEADER = '__connect.errors.exception.message'
 /**

@@ -1,5 +1,6 @@
 import { getOrCreate } from '../../../base/collections.ts'
 import { type Uuid, uuidFromString, uuidToString } from '../../../base/uuid.ts'
+import { COPY_OF_HEADER } from '../../../model/formats/record-origin.ts'
 import type { RecordCursor } from '../../../protocol/records.ts'
 import type { SourceDigest } from '../../../state-machine/service/input/source-digest.ts'
 import type {
@@ -9,9 +10,6 @@ import type {
 } from '../../../state-machine/service/service-machine.ts'
 import { DELAYED_COPIES_TOPIC } from '../manifest.ts'
 import type { DelayedEvent } from './delayed-event.ts'
-
-/** The last header of a copy. Its value is the original record's `TOPIC-ID/PARTITION/OFFSET`. */
-const COPY_OF_HEADER = 'copy-of'
 
 /**
  * Maximum copies of delayed records that are summarized for the state machine at once, which keeps its work

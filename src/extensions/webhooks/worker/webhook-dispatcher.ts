@@ -54,6 +54,7 @@ interface DispatcherDependencies {
   readonly sends: RoundRobin
   /** Returns whether the webhook's owner is currently missing a required permission. */
   isDenied(webhook: Webhook): boolean
+  readonly isErased?: ((record: SourceRecord) => boolean) | undefined
 }
 
 /** An attempt that has a response or error, before the dispatcher decides whether to retry. */
@@ -342,7 +343,8 @@ export class WebhookDispatcher {
     else this.#ready.take(delivery, this.#receiver.isProbing)
     if (isRetry(delivery) && this.#isBeingReplayed(delivery)) this.#postpone(delivery)
     else if (delivery.record === null) void this.#load(delivery)
-    else if (this.filter.isForeign(delivery.record)) this.#skipDeletedRecord(delivery)
+    else if (this.filter.isForeign(delivery.record) || this.#dependencies.isErased?.(delivery.record))
+      this.#skipDeletedRecord(delivery)
     else void this.#send(delivery, delivery.record)
     return true
   }

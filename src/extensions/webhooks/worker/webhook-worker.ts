@@ -384,6 +384,7 @@ export class WebhookWorker implements ServiceWorker {
       readyTotal: this.#readyTotal,
       sends: this.#sends,
       isDenied: this.#isDenied,
+      isErased: this.#context.isErased,
     })
     dispatcher.onCapacity = () => {
       for (const { scan } of this.#running.get(webhook.id)?.partitions.values() ?? []) scan?.wake()

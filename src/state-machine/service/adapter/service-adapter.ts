@@ -327,6 +327,11 @@ export class ServiceAdapter<Command, Event, Reply, Query = never>
     return { ...outcome, events, effects: [...pending, ...(outcome.effects ?? [])] }
   }
 
+  /** Makes later checkpoints omit the stored replies that have expired, even if no request arrives. */
+  expireReplies(nowMs: number): void {
+    this.#idempotency.removeExpired(nowMs)
+  }
+
   isComplete(startOffset: number): boolean {
     return this.logStart.isComplete(startOffset)
   }

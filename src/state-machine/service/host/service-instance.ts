@@ -50,6 +50,10 @@ export interface ServiceInstanceOptions<Command, Event, Reply, Query> {
   readonly keyring?: Keyring
   /** See `ServicePort.validateRecord`. */
   readonly validateRecord?: (topic: string, record: EffectRecord) => string | null
+  /** See `WorkerContext.isErased`. */
+  readonly isErased?: WorkerContext<never, never>['isErased']
+  /** See `Outbox.isErasedCopy`. */
+  readonly isErasedCopy?: ((record: EffectRecord) => boolean) | undefined
   readonly routeOf: EffectRouter
   readonly access: ServiceAccess
   readonly targets: EffectTargets
@@ -171,6 +175,7 @@ export class ServiceInstance<Command, Event, Reply, Query>
       access,
       this.#values,
     )
+    this.machine.outbox.isErasedCopy = options.isErasedCopy
     if (options.isLossAccepted?.(partition, log.startOffset))
       this.machine.logStart.acceptLossBefore(log.startOffset)
     this.#dispatcher = new TimerDispatcher({
@@ -247,6 +252,7 @@ export class ServiceInstance<Command, Event, Reply, Query>
       },
       saturatedTopics: () => quotas.saturatedTopics(),
       isOutboxFull: (user) => quotas.isUserFull(user),
+      isErased: this.#options.isErased,
       sourceTopics: authorizedTopics(sourceTopics!, access),
       lookups: authorizedLookups(lookups!, access),
       access,

@@ -71,6 +71,8 @@ export function partitionKey({ topicId, partition }: PartitionId): string {
 export class Outbox {
   /** The producer ID for all outgoing records, or null if none is assigned yet. */
   producerId: number | null = null
+  /** Set for a service that copies records. A record for which it returns true is not added. */
+  isErasedCopy: ((record: EffectRecord) => boolean) | undefined
   readonly #targets = new StateMap<string, TargetState>()
   readonly #memory: MemoryPool
 
@@ -93,7 +95,12 @@ export class Outbox {
    * charged to the user of each target's first effect.
    */
   eventsFor(effects: readonly Effect[], timestamp: number): EffectsEvent[] {
-    const nonEmpty = effects.filter(({ records }) => records.length > 0)
+    const { isErasedCopy } = this
+    const kept = (effect: Effect) =>
+      isErasedCopy && effect.records.some(isErasedCopy)
+        ? { ...effect, records: effect.records.filter((record) => !isErasedCopy(record)) }
+        : effect
+    const nonEmpty = effects.map(kept).filter(({ records }) => records.length > 0)
     const byTarget = groupBy(nonEmpty, ({ target }) => partitionKey(target))
     return Array.from(byTarget, ([key, group]) => {
       const { target, user } = group[0]!
@@ -162,6 +169,13 @@ export class Outbox {
         yield effects
       }
     }
+  }
+
+  /** Returns whether a record that the outbox still stores satisfies `predicate`. */
+  some(predicate: (record: EffectRecord) => boolean): boolean {
+    return [...this.#targets.entries()].some(([, { pending }]) =>
+      pending.some(({ records }) => records.some(predicate)),
+    )
   }
 
   /** Yields the target partitions that have undelivered records. */

@@ -241,8 +241,10 @@ export class IdempotencyStore<Reply> {
   }
 
   *checkpoint(): Generator<InternalEvent, void, undefined> {
-    for (const [, { reply, ...stored }] of this.#stored.checkpointEntries())
-      yield { kind: 'reply', ...stored, reply: reply === null ? null : Buffer.from(reply, 'latin1') }
+    for (const [, { reply, ...stored }] of this.#stored.checkpointEntries()) {
+      const isGone = reply === null || this.#lastExpiryMs - stored.atMs >= RETENTION_MS
+      yield { kind: 'reply', ...stored, reply: isGone ? null : Buffer.from(reply, 'latin1') }
+    }
     // These come last, to include the slots that were retired during the checkpoint.
     yield* this.#retired.checkpoint()
   }

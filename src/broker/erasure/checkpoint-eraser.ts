@@ -1,0 +1,47 @@
+import { serviceTopic } from '../metadata/internal-topics.ts'
+import type { ErasureContext, ErasureWorker } from './erasure-worker.ts'
+import { endOffsetOf, type StoredErasure } from './stored-erasure.ts'
+
+/** How long a checkpoint waits for an empty outbox. It would otherwise copy records that are about to leave. */
+const OUTBOX_WAIT_MS = 30_000
+
+/**
+ * Makes the services that this broker leads replace the logs that a request without keys covers with a checkpoint.
+ * It has no copy of its own: `ReplicaEraser` removes the records once the log start offset has passed them.
+ */
+export class CheckpointEraser implements ErasureWorker {
+  readonly kind = 'checkpoint'
+  readonly scope = 'leader'
+  readonly #context: ErasureContext
+
+  constructor(context: ErasureContext) {
+    this.#context = context
+  }
+
+  appliesTo(): boolean {
+    return false
+  }
+
+  doneToken(): null {
+    return null
+  }
+
+  async run(open: readonly StoredErasure[]): Promise<void> {
+    const { services, registry, environment } = this.#context
+    const nowMs = environment.wallMs()
+    for (const [service, { partitions }] of services.hosts)
+      for (const [index, machine] of partitions.entries()) {
+        const partition = registry.get(serviceTopic(service), index)
+        if (partition === undefined) continue
+        const isDue = ({ hashes, createdMs }: StoredErasure) =>
+          hashes === null && (machine.outbox.byteLength === 0 || Math.abs(nowMs - createdMs) > OUTBOX_WAIT_MS)
+        const offset = Math.max(
+          0,
+          ...open.filter(isDue).map((erasure) => endOffsetOf(erasure, partition) ?? 0),
+        )
+        if (offset <= partition.startOffset) continue
+        machine.expireReplies(nowMs)
+        partitions.checkpoint(index, offset)
+      }
+  }
+}
