@@ -2,6 +2,7 @@ import { rethrowAssertion } from '../base/assert.ts'
 import { sumBy } from '../base/collections.ts'
 import type { Environment } from '../base/environment.ts'
 import { PeriodicTask, sleep } from '../base/timing.ts'
+import { ERASURE_ENTRY_PREFIX } from '../broker/metadata/erasures.ts'
 import { isReservedTopic, METADATA_TOPIC } from '../broker/metadata/internal-topics.ts'
 import type { ClusterSnapshot, SnapshotPartition } from '../model/broker/cluster-snapshot.ts'
 import { StoreError, type StoreLock } from '../storage/objects/object-store.ts'
@@ -16,6 +17,7 @@ import { comparePartitionRefs, type PackKind, type PackRef } from './repository/
 import { throwIfPromoted } from './repository/promotion.ts'
 import { mapConcurrently, type Repository } from './repository/repository.ts'
 import { wasRolledBack } from './rollback-check.ts'
+import { trackErasures } from './track-erasures.ts'
 
 /**
  * Maximum number of cluster snapshots per backup. Retries are needed because a log can be reset while it is
@@ -74,6 +76,8 @@ class BackupRun {
   readonly #withGaps = new Set<string>()
   /** The monotonic time at which the rate limit allows the next read. */
   #nextReadMs = 0
+  /** Whether the cluster's erasure requests may have changed. If not, its metadata need not be replayed. */
+  #checksErasures = false
   readonly #progress = { doneOffsetCount: 0, totalOffsetCount: 0, newBytes: 0 }
 
   constructor(options: BackupOptions, previous: BackupManifest | null, excluded: ReadonlySet<string>) {
@@ -151,8 +155,10 @@ class BackupRun {
         'rejected',
         `repository ${repository.store.url} holds backups of cluster ${previous.clusterId}, but this is cluster ${snapshot.clusterId}; use a separate repository for each cluster`,
       )
-    if (await wasRolledBack(source, this.#draft, snapshot.partitions))
+    if (await wasRolledBack(source, this.#draft, snapshot.partitions)) {
+      this.#checksErasures = true
       for (const partition of snapshot.partitions) this.#draft.reset(partition, partition.startOffset, false)
+    }
     return { snapshot, failed: await this.#copySnapshot(snapshot, releaseHold) }
   }
 
@@ -257,6 +263,8 @@ class BackupRun {
           `partition ${partition.topic} [${partition.partition}] was compacted while the backup was reading it`,
         )
       }
+      if (partition.topic === METADATA_TOPIC)
+        this.#checksErasures ||= range.bytes.includes(ERASURE_ENTRY_PREFIX)
       await this.#draft.append(partition, range)
       this.#progress.doneOffsetCount += range.to - range.from
       this.#options.onProgress?.({ ...this.#progress })
@@ -309,16 +317,24 @@ class BackupRun {
       ...skippedPartitions.map((partition) => ({ ...draft.get(partition)!, isBehind: true })),
     ]
     const nowMs = this.#options.environment.wallMs()
-    const { packs, sweep } = await draft.rewriter(partitions).maintain(draft.packs, this.#previous, nowMs)
-    return {
-      ...{ sequence: (this.#previous?.sequence ?? 0) + 1, clusterId, takenAtMs, sweep },
+    const sequence = (this.#previous?.sequence ?? 0) + 1
+    const backup = {
+      ...{ sequence, clusterId, takenAtMs },
       repositoryId: this.#previous?.repositoryId ?? this.#options.environment.randomBytes(12).toString('hex'),
       partitionCount: partitions.length,
-      byteLength: sumBy(packs, ({ byteLength }) => byteLength),
       newBytes: this.#progress.newBytes,
       ...summarizeBehindPartitions(partitions),
-      ...{ packs, partitions },
+      partitions,
     }
+    let erasures = this.#previous?.erasures
+    if (this.#checksErasures || erasures?.some(([, cleanFrom]) => cleanFrom === null))
+      erasures = await trackErasures(draft.store, { ...backup, packs: draft.packs, erasures })
+    const erasesAll = erasures?.some(([, cleanFrom]) => cleanFrom === sequence)
+    const { packs, sweep } = await draft
+      .rewriter(partitions)
+      .maintain(draft.packs, this.#previous, nowMs, erasesAll)
+    const byteLength = sumBy(packs, (pack) => pack.byteLength)
+    return { ...backup, byteLength, packs, sweep, ...(erasures && { erasures }) }
   }
 }
 

@@ -52,3 +52,16 @@ export function selectBackupsToPrune(
   }
   return headers.filter((header) => !retained.has(header))
 }
+
+/**
+ * Returns a time after which the policy retains neither a backup nor an older one, if each period gets a backup. Returns
+ * null if that depends on the number of later backups.
+ */
+export function estimateExpiryMs(
+  { takenAtMs }: ManifestHeader,
+  policy: BackupRetentionPolicy,
+): number | null {
+  if (policy.last > 1) return null
+  const { withinMs, hourly, daily, weekly, monthly } = policy
+  return takenAtMs + Math.max(withinMs, DAY_MS * Math.max(hourly / 24, daily, 7 * weekly, 31 * monthly))
+}

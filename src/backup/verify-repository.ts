@@ -9,6 +9,7 @@ import { LiveExtents, partitionRefKey } from './repository/pack-file-compaction.
 import { corruptPackError, type Extent, type PackRef, readExtents } from './repository/pack-file-writer.ts'
 import { PackReader } from './repository/pack-reader.ts'
 import { mapConcurrently, type Repository } from './repository/repository.ts'
+import { ERASURES_PREFIX, erasedIdsOf, listErasures, readErasure } from './repository/stored-erasures.ts'
 
 type PackError = readonly [packName: string, message: string]
 
@@ -72,6 +73,7 @@ export async function verifyRepository(
         })
     }
   }
+  const stored = await listErasures(store)
   // Verification takes no lock, so a prune may have deleted backups and their packs meanwhile.
   const remaining = new Set((await repository.listHeaders(() => {})).map(({ sequence }) => sequence))
   const backups = listed.filter((backup) => remaining.has(backup.sequence) || backup === listed.at(-1))
@@ -79,6 +81,7 @@ export async function verifyRepository(
   const needed = new Set(backups.flatMap((backup) => backup.packs.map(({ name }) => name)))
   for (const [name, message] of packErrors) if (needed.has(name)) errors.push(message)
   if (errors.length === 0) for (const backup of backups) errors.push(...compareWithSource(backup, extents))
+  errors.push(...(await checkErasures(repository, backups, stored)))
   const partial = backups.filter(({ behindCount }) => behindCount > 0)
   const newest = backups.at(-1)
   const live = new LiveExtents(newest?.partitions ?? [])
@@ -86,6 +89,25 @@ export async function verifyRepository(
     live.deletedBytes(pack, extents.get(pack.name) ?? []),
   )
   return { backupCount, partial, packCount: packs.size, byteLength: totalBytes, deletedBytes, errors }
+}
+
+/** Returns an error message for each erasure request that is corrupt, or missing although a backup needs it. */
+async function checkErasures(
+  { store }: Repository,
+  backups: readonly BackupManifest[],
+  stored: ReadonlyMap<string, number>,
+): Promise<string[]> {
+  const errors: PackError[] = []
+  for (const [id, byteLength] of stored)
+    await collectStoreError(errors, id, async () => void (await readErasure(store, id, byteLength)))
+  const erasedInOldest = backups.length === 0 ? null : erasedIdsOf(backups[0]!)
+  for (const [id] of backups.at(-1)?.erasures ?? [])
+    if (!stored.has(id) && !erasedInOldest?.has(id))
+      errors.push([
+        id,
+        `${store.url}/${ERASURES_PREFIX}${id} is missing, so older backups would be restored with erased records`,
+      ])
+  return errors.map(([, message]) => message)
 }
 
 function matchesIndex({ kind }: PackRef, extent: Extent, range: BatchRange): boolean {

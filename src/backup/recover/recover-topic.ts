@@ -1,4 +1,5 @@
 import { sumBy } from '../../base/collections.ts'
+import { messageOf } from '../../base/errors.ts'
 import type { ArchiveStore } from '../../broker/archive/archive-store.ts'
 import type { TopicSpecification } from '../../kafka-client/admin/topic-specification.ts'
 import { ignoreClientError, isKafkaError } from '../../kafka-client/client-error.ts'
@@ -8,7 +9,12 @@ import { estimateRecordBytes } from '../../kafka-client/produce/producer-batch.t
 import { TransactionalProducer } from '../../kafka-client/produce/transactional-producer.ts'
 import type { ConsumedRecord } from '../../kafka-client/record.ts'
 import { loadCompression } from '../../protocol/compression.ts'
+import { batchBaseOffset } from '../../protocol/record-batch.ts'
+import type { ErasedRecords } from '../../storage/compaction/compaction-filter.ts'
+import { eraseBatches } from '../../storage/erasure/erase-records.ts'
+import { ErasureFilter } from '../../storage/erasure/erasure-filter.ts'
 import type { Repository } from '../repository/repository.ts'
+import { readErasuresFor } from '../repository/stored-erasures.ts'
 import { createTarget, fetchProgress, type Plan, RecoveryError, recoveryGroupId } from './recovery-target.ts'
 import { scanHistory, type UncommittedTransactions } from './scan-history.ts'
 import { type SelectedBackups, selectBackups } from './select-backups.ts'
@@ -92,6 +98,9 @@ class Recovery {
       log(`skipped a corrupt backup: ${error}`),
     )
     const history = await TopicHistory.open({ ...this.#options, store: repository.store }, backups)
+    const filter = new ErasureFilter(
+      await readErasuresFor(repository.store, backups.before ?? backups.after!),
+    )
     if (resumed === null) for (const note of describeSources(topic, backups, history)) log(note)
     else log(`resuming the recovery into ${target.name}`)
     const ranges = resumed?.cursors ?? history.partitions.map(({ start, end }) => ({ offset: start, end }))
@@ -113,7 +122,7 @@ class Recovery {
     else checkReached(topic, ranges, (partition) => cursors[partition]!.end)
     const undecidedCount = sumBy(scanned, ({ uncommitted }) => uncommitted.undecidedCount)
     if (undecidedCount > 0) log(`left out the transactions that were still open: ${undecidedCount}`)
-    const isComplete = await this.#copy(history, plan, cursors, scanned)
+    const isComplete = await this.#copy(history, plan, cursors, scanned, filter)
     return { isComplete, recordCount: this.#recordCount, configs: history.configs }
   }
 
@@ -123,10 +132,12 @@ class Recovery {
     plan: Plan,
     cursors: readonly Cursor[],
     scanned: readonly { readonly uncommitted: UncommittedTransactions }[],
+    filter: ErasureFilter,
   ): Promise<boolean> {
     const { topic, signal, log, onProgress } = this.#options
     const remainingCount = () => sumBy(cursors, ({ offset, end }) => end - offset)
     const totalCount = remainingCount()
+    const erased = cursors.map((_, partition) => filter.recordsOf(plan.topicId, partition))
     const committed = cursors.map(({ offset }) => offset)
     let [records, byteLength, committing] = [[] as ConsumedRecord[], 0, Promise.resolve()]
     const commit = async (): Promise<void> => {
@@ -144,7 +155,8 @@ class Recovery {
         if (batch === null)
           log(`skipped offsets ${from} to ${to - 1} of ${topic} [${partition}], which the archive lacks`)
         else if (!isHidden && !scanned[partition]!.uncommitted.has(batch, to)) {
-          const fetched = { topic, partition, bytes: batch, aborted: null }
+          const bytes = await this.#withoutErased(batch, erased[partition]!)
+          const fetched = { topic, partition, bytes, aborted: null }
           // With a predicate the records are copied, so they keep no download in memory.
           for (const record of decodeFetched(fetched, from, ({ offset }) => offset < to).records) {
             records.push(record)
@@ -160,6 +172,16 @@ class Recovery {
     }
     if (!signal.aborted) checkReached(topic, cursors, (partition) => cursors[partition]!.offset)
     return remainingCount() === 0
+  }
+
+  async #withoutErased(batch: Buffer, erased: ErasedRecords | null): Promise<Buffer> {
+    const { topic, cluster } = this.#options
+    if (erased === null || batchBaseOffset(batch, 0) >= erased.endOffset) return batch
+    try {
+      return (await eraseBatches(batch, erased, cluster.environment)) ?? batch
+    } catch (error) {
+      throw new RecoveryError(`cannot recover ${topic}: ${messageOf(error)}`)
+    }
   }
 
   /** Writes the records and the current offsets of the cursors in one transaction. */

@@ -30,7 +30,7 @@ export async function selectBackups(
   const { topic, untilMs } = wanted
   const found: { readonly header: ManifestHeader; readonly topicId: string }[] = []
   for (const headers of chunksOf(await repository.listHeaders(onCorrupt), MANIFESTS_IN_MEMORY_MAX))
-    for (const { partitions, packs, sweep, ...header } of await readUnpruned(
+    for (const { partitions, packs, sweep, erasures, ...header } of await readUnpruned(
       repository,
       headers,
       onCorrupt,

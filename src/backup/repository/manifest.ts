@@ -89,7 +89,12 @@ export interface BackupManifest extends ManifestHeader {
   /** The referenced pack files, sorted by `order`. */
   readonly packs: readonly PackRef[]
   readonly sweep: SweepState
+  /** The erasure requests that the cluster or the repository had. Absent if there were none. */
+  readonly erasures?: readonly ErasureEntry[] | undefined
 }
+
+/** An erasure request, and the first backup whose pack files have none of its records. Null if there is none yet. */
+export type ErasureEntry = readonly [id: string, cleanFrom: number | null]
 
 /** Limits the work that backups spend on erasing deleted records from pack files. */
 interface SweepState {
@@ -170,8 +175,14 @@ const PACK_SCHEMA = exactObject('pack', {
     indexDigest: SHA256_SCHEMA,
   },
 })
+const ERASURE_SCHEMA = tuple('erasure request', [
+  matching('erasure request', /^[0-9a-f]{24}$/),
+  { ...integer('backup number', 1), nullable: true },
+])
 const BODY_SCHEMA = exactObject('content', {
+  required: ['topics', 'packs', 'sweep'],
   properties: {
+    erasures: list('erasure list', ERASURE_SCHEMA),
     topics: list('topic list', TOPIC_SCHEMA),
     packs: list('pack list', PACK_SCHEMA),
     sweep: exactObject('sweep', {
@@ -199,7 +210,9 @@ type PartitionRow = [
   number | null,
 ]
 type TopicEntry = [topic: string, topicId: string, rows: PartitionRow[]]
-type ManifestBody = Pick<BackupManifest, 'packs' | 'sweep'> & { readonly topics: readonly TopicEntry[] }
+type ManifestBody = Pick<BackupManifest, 'packs' | 'sweep' | 'erasures'> & {
+  readonly topics: readonly TopicEntry[]
+}
 
 /** Returns the object key of a backup's manifest. Keys sort in creation order, independently of any clock. */
 export function manifestKey(sequence: number): string {
@@ -232,7 +245,7 @@ export function summarizeBehindPartitions(
  * topic: `[topic, id, [[partition, leaderEpoch, startOffset, endOffset, packOrderMin, lastEpoch, isBehind,
  * checksum, lastChecksum, mirroredEnd], …]]`. `isBehind` is 0 or 1.
  */
-export function encodeManifest({ partitions, packs, sweep, ...header }: BackupManifest): Buffer {
+export function encodeManifest({ partitions, packs, sweep, erasures, ...header }: BackupManifest): Buffer {
   const topics = new Map<string, TopicEntry>()
   for (const { topic, topicId, partition, leaderEpoch, startOffset, endOffset, ...rest } of partitions) {
     const entry = getOrCreate(topics, topicId, (): TopicEntry => [topic, topicId, []])
@@ -250,7 +263,7 @@ export function encodeManifest({ partitions, packs, sweep, ...header }: BackupMa
       mirroredEnd,
     ])
   }
-  const body = gzipSync(JSON.stringify({ topics: [...topics.values()], packs, sweep }))
+  const body = gzipSync(JSON.stringify({ topics: [...topics.values()], packs, sweep, erasures }))
   const line = JSON.stringify({
     format: FORMAT_VERSION,
     ...header,
@@ -312,13 +325,13 @@ export function decodeManifest(bytes: Buffer, url: string, key: string): BackupM
   const { header, end, bodyDigest } = decodeManifestHeader(bytes, url, key)
   const body = bytes.subarray(end)
   if (sha256Hex(body) !== bodyDigest) throw new StoreError('corrupt', `${name} is corrupt: checksum mismatch`)
-  const { topics, packs, sweep } = parseDocument<ManifestBody>(name, BODY_SCHEMA, body)
+  const { topics, packs, sweep, erasures } = parseDocument<ManifestBody>(name, BODY_SCHEMA, body)
   const partitions = topics.flatMap((topic) => partitionsOf(name, topic))
   if (new Set(partitions.map(({ topicId, partition }) => `${topicId}-${partition}`)).size < partitions.length)
     throw invalidFieldError(name, 'partition list')
   if (partitions.length !== header.partitionCount) throw invalidFieldError(name, 'partition count')
   if (new Set(packs.map((pack) => pack.name)).size < packs.length) throw invalidFieldError(name, 'pack list')
-  return { ...header, partitions, packs, sweep }
+  return { ...header, partitions, packs, sweep, ...(erasures && { erasures }) }
 }
 
 function partitionsOf(name: string, [topic, topicId, rows]: TopicEntry): ManifestPartition[] {

@@ -115,11 +115,15 @@ export class PackRewriter {
     this.live = new LiveExtents(partitions)
   }
 
-  /** Prepares the packs of a new backup: merges small packs, and erases deleted records. */
+  /**
+   * Prepares the packs of a new backup: merges small packs, and erases deleted records.
+   * @param erasesAll Erase all deleted records now, however much must be read.
+   */
   async maintain(
     packs: readonly PackRef[],
     previous: BackupManifest | null,
     nowMs: number,
+    erasesAll = false,
   ): Promise<Pick<BackupManifest, 'packs' | 'sweep'>> {
     const isNewInterval = previous === null || Math.abs(nowMs - previous.sweep.atMs) >= SWEEP_INTERVAL_MS
     const spentBytes = isNewInterval ? PACK_KINDS.map(() => 0) : [...previous.sweep.spentBytes]
@@ -128,7 +132,7 @@ export class PackRewriter {
     for (const [index, kind] of PACK_KINDS.entries()) {
       const merged = await this.#mergeSmall(packs.filter((pack) => pack.kind === kind))
       const bytesMax = isNewInterval || shrunk.has(kind) ? SWEEP_BYTES_MAX - spentBytes[index]! : 0
-      const swept = await this.#sweep(merged, bytesMax)
+      const swept = await this.#sweep(merged, erasesAll ? Number.POSITIVE_INFINITY : bytesMax)
       spentBytes[index]! += swept.readBytes
       retained.push(swept.packs)
     }

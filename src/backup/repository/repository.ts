@@ -20,6 +20,7 @@ import {
   manifestKey,
 } from './manifest.ts'
 import { isPackKey, PACKS_PREFIX, type PackRef } from './pack-file-writer.ts'
+import { ERASURES_PREFIX, erasedIdsOf, listErasures } from './stored-erasures.ts'
 
 /** Maximum number of concurrent requests to the object store. */
 const CONCURRENT_REQUESTS_MAX = 16
@@ -217,7 +218,8 @@ export class Repository {
   /**
    * Deletes backups, then all pack files that no remaining backup references, including leftovers of
    * interrupted backups. A crash between the two steps leaves unreferenced packs, which the next call
-   * deletes. Returns the total size of the deleted packs in bytes.
+   * deletes. An erasure request is deleted last, once no backup has its records. Returns the total size of the
+   * deleted packs in bytes.
    */
   async delete(headers: readonly ManifestHeader[], isLockHeld: () => boolean): Promise<number> {
     const deleteObject = async (key: string): Promise<void> => {
@@ -227,15 +229,19 @@ export class Repository {
     const deleted = new Set(headers.map(({ sequence }) => manifestKey(sequence)))
     const retained = (await this.#listManifests()).filter(({ key }) => !deleted.has(key))
     const needed = new Set<string>()
+    let obsoleteErasures = [...(await listErasures(this.store)).keys()]
     await mapConcurrently(retained, async ({ key, byteLength }) => {
       const backup = await nullIfCorrupt(() => this.#readManifest(key, byteLength), undefined)
       for (const { name } of backup!.packs) needed.add(`${PACKS_PREFIX}${name}`)
+      const erased = erasedIdsOf(backup!)
+      obsoleteErasures = obsoleteErasures.filter((id) => erased.has(id))
     })
     const unneeded = (await listObjects(this.store, PACKS_PREFIX)).filter(
       ({ key }) => isPackKey(key) && !needed.has(key),
     )
     await mapConcurrently([...deleted], deleteObject)
     await mapConcurrently(unneeded, ({ key }) => deleteObject(key))
+    await mapConcurrently(obsoleteErasures, (id) => deleteObject(ERASURES_PREFIX + id))
     return unneeded.reduce((sum, { byteLength }) => sum + byteLength, 0)
   }
 

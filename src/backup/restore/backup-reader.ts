@@ -38,7 +38,7 @@ export class BackupReader {
    */
   static async open(
     store: ObjectStore,
-    { packs }: BackupManifest,
+    { packs }: Pick<BackupManifest, 'packs'>,
     fromOffsets: ReadonlyMap<ManifestPartition, number>,
   ): Promise<BackupReader> {
     const needed = [...fromOffsets].filter(([{ endOffset }, from]) => from < endOffset)
@@ -91,7 +91,7 @@ export function corruptPartitionError({ topic, partition }: ManifestPartition, r
 }
 
 /** Returns a backup's entry for the metadata log. @throws StoreError `corrupt` if it has none */
-export function metadataEntryOf({ partitions }: BackupManifest): ManifestPartition {
+export function metadataEntryOf({ partitions }: Pick<BackupManifest, 'partitions'>): ManifestPartition {
   const entry = partitions.find(({ topic }) => topic === METADATA_TOPIC)
   if (entry?.partition === 0 && uuidFromString(entry.topicId) === METADATA_TOPIC_ID) return entry
   throw new StoreError(
@@ -101,7 +101,10 @@ export function metadataEntryOf({ partitions }: BackupManifest): ManifestPartiti
 }
 
 /** Replays the backed-up metadata log, and returns the cluster metadata at the time of the backup. */
-export async function readMetadata(store: ObjectStore, backup: BackupManifest): Promise<MetadataState> {
+export async function readMetadata(
+  store: ObjectStore,
+  backup: Pick<BackupManifest, 'clusterId' | 'partitions' | 'packs'>,
+): Promise<MetadataState> {
   const entry = metadataEntryOf(backup)
   const state = new MetadataState(backup.clusterId, -1)
   const reader = await BackupReader.open(store, backup, new Map([[entry, entry.startOffset]]))

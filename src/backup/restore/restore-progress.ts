@@ -15,6 +15,8 @@ export interface RestoreProgress {
    * history. A log that is not listed is discarded.
    */
   readonly logs: readonly ManifestPartition[]
+  /** The last backup after which the logs had none of the records that it is free of. See `ErasureEntry`. */
+  readonly sweptSequence?: number
   /** Set once the logs equal `backup` for good. The remaining steps can be repeated, and need no repository. */
   readonly outcome: RestoreOutcome | null
 }

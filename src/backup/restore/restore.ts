@@ -11,6 +11,7 @@ import { BrokerOptions } from '../../broker/options/broker-options.ts'
 import { topicConfigOf } from '../../broker/options/topic-config.ts'
 import { createProducerHooks } from '../../broker/partition/producer-state-log-hooks.ts'
 import { logConfigOf } from '../../broker/partition/topic-to-log-config.ts'
+import type { Erasure } from '../../model/broker/erasure.ts'
 import { batchBytes } from '../../protocol/record-batch.ts'
 import { FIRST_GENERATION, type ReplicaId, replicaIdOf } from '../../raft/model/replica-id.ts'
 import { ClockFile } from '../../storage/directory/clock-file.ts'
@@ -21,6 +22,7 @@ import {
   removeRestoreMarker,
   writeRestoreMarker,
 } from '../../storage/directory/restore-marker.ts'
+import { ErasureFilter } from '../../storage/erasure/erasure-filter.ts'
 import type { FileSystem } from '../../storage/files/file-system.ts'
 import { forEachConcurrently } from '../../storage/files/for-each-concurrently.ts'
 import { StorageError } from '../../storage/files/storage-error.ts'
@@ -31,6 +33,7 @@ import { type ObjectStore, StoreError } from '../../storage/objects/object-store
 import type { ProducerStateManager } from '../../storage/producers/producer-state-manager.ts'
 import type { BackupManifest, ManifestHeader, ManifestPartition } from '../repository/manifest.ts'
 import { partitionRefKey } from '../repository/pack-file-compaction.ts'
+import { readErasuresFor } from '../repository/stored-erasures.ts'
 import { BackupReader, isFinalBackup, metadataEntryOf, readMetadata } from './backup-reader.ts'
 import { failOnDiskFull, isCausedByDiskFull } from './fail-on-disk-full.ts'
 import { LogWriter } from './log-writer.ts'
@@ -40,6 +43,7 @@ import {
   type RestoreProgress,
   readProgress,
 } from './restore-progress.ts'
+import { restoreErasures } from './restored-erasures.ts'
 import { RestoredLog } from './restored-log.ts'
 import { encodeRestoredMetadata } from './restored-metadata.ts'
 import { claimRestoredTerm } from './restored-term.ts'
@@ -135,7 +139,7 @@ function insufficientSpaceError(path: string, { byteLength }: ManifestHeader): S
   return new StorageError('no-space', path, message)
 }
 
-function headerOf({ partitions, packs, sweep, ...header }: BackupManifest): ManifestHeader {
+function headerOf({ partitions, packs, sweep, erasures, ...header }: BackupManifest): ManifestHeader {
   return header
 }
 
@@ -168,6 +172,8 @@ export class Restore {
   readonly #logs = new Map<string, RestoredLog>()
   #configs = new Map<string, LogConfig>()
   #metadata: { readonly entry: string; readonly state: MetadataState } | null = null
+  /** The erasure requests that the last `apply` has used. */
+  #erasures: readonly Erasure[] = []
   #copiedBytes = 0
 
   constructor(target: RestoreTarget) {
@@ -261,13 +267,14 @@ export class Restore {
   }
 
   /**
-   * Makes the logs equal to a backup, and returns its metadata. Copies only the records that they lack, except
-   * for a partition that was reread or compacted, which is copied again.
+   * Makes the logs equal to a backup without its erased records, and returns its metadata. Copies only the records
+   * that they lack, except for a partition that was reread or compacted, which is copied again.
    * @throws StoreError, after which `apply` can be called again
    */
   async apply(store: ObjectStore, backup: BackupManifest): Promise<MetadataState> {
     checkSuccessor(store, this.progress.backup, backup)
     const state = await this.#readMetadata(store, backup)
+    this.#erasures = await readErasuresFor(store, backup)
     // A backup can still contain logs of a topic that was being deleted.
     const entries = backup.partitions.filter(
       ({ topicId, partition }) =>
@@ -298,7 +305,29 @@ export class Restore {
       restored.producers.expire(this.#expiryMs, expirationMs)
       return restored.trim()
     })
+    await this.#erase(backup)
     return state
+  }
+
+  async #erase({ sequence, erasures = [] }: BackupManifest): Promise<void> {
+    const { fileSystem, path, onProgress } = this.#target
+    const isSweepDue = erasures.some(([, cleanFrom]) => (cleanFrom ?? 0) > (this.progress.sweptSequence ?? 0))
+    if (this.#erasures.length === 0 && !isSweepDue) return
+    const filter = new ErasureFilter(this.#erasures)
+    const ids = new Set(this.#erasures.map(({ id }) => id))
+    const onStep = () => onProgress?.(this.#copiedBytes)
+    // One log at a time, because each rewrite needs the disk space of a segment.
+    for (const restored of this.#logs.values()) {
+      const { topicId, partition } = restored.verified
+      await restored.erase(ids, filter.recordsOf(topicId, partition), onStep)
+      if (isSweepDue) await restored.sweep(onStep)
+    }
+    // Closing the directory cancels the pending removal of replaced logs.
+    for (const name of await fileSystem.list(path))
+      if (name.endsWith('-delete')) await fileSystem.removeDirectory(`${path}/${name}`)
+    if (!isSweepDue) return
+    await fileSystem.syncDirectory(path)
+    await this.#saveProgress({ sweptSequence: sequence })
   }
 
   async #readMetadata(store: ObjectStore, backup: BackupManifest): Promise<MetadataState> {
@@ -358,6 +387,7 @@ export class Restore {
     )
     state.apply({ kind: 'ids-checkpoint', ...lastIssued, restoredTerm: claimed.term })
     state.apply(lineageEvent(state))
+    restoreErasures(state, backup, this.#erasures)
     const entry = metadataEntryOf(backup)
     const metadata = await this.#createLog({ ...entry, startOffset: entry.endOffset })
     await metadata.finish(claimed.term)

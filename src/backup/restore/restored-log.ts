@@ -10,6 +10,9 @@ import {
 } from '../../protocol/record-batch.ts'
 import type { ReplicaId } from '../../raft/model/replica-id.ts'
 import type { Mark } from '../../raft/model/term-marks.ts'
+import type { ErasedRecords } from '../../storage/compaction/compaction-filter.ts'
+import { eraseSegment } from '../../storage/erasure/erase-records.ts'
+import { StorageError } from '../../storage/files/storage-error.ts'
 import { walkHeaders } from '../../storage/log/batch-header-scan.ts'
 import type { Log } from '../../storage/log/log.ts'
 import { addChecksums, batchChecksum, rangeChecksum } from '../../storage/log/range-checksum.ts'
@@ -39,6 +42,11 @@ export class RestoredLog {
   /** The range of the log that is durable and equal to a backup. */
   verified: ManifestPartition
   readonly #self: ReplicaId
+  /** The requests that `erase` has last applied, and the offset that it has reached. */
+  #erased: { readonly ids: ReadonlySet<string>; readonly endOffset: number } = {
+    ids: new Set(),
+    endOffset: 0,
+  }
 
   /** `log` must have `self` as its only Raft voter, and hooks that update `producers`. */
   constructor(log: Log, producers: ProducerStateManager, verified: ManifestPartition, self: ReplicaId) {
@@ -143,6 +151,43 @@ export class RestoredLog {
     if (this.#isEmpty || verified.startOffset <= log.startOffset) return
     log.highWatermark = verified.startOffset
     await log.advanceStartTo(verified.startOffset)
+  }
+
+  /**
+   * Removes the records of the erasure requests `ids`, unless that is done. `verified` keeps the backup's checksum, so the
+   * log is copied again only when the leader has erased them too.
+   */
+  async erase(ids: ReadonlySet<string>, records: ErasedRecords | null, onStep: () => void): Promise<void> {
+    const endOffset = Math.min(records?.endOffset ?? 0, this.log.endOffset)
+    if (records === null) return
+    if (endOffset <= this.#erased.endOffset && [...ids].every((id) => this.#erased.ids.has(id))) return
+    await this.#rewrite({ ...records, endOffset }, onStep)
+    this.#erased = { ids, endOffset }
+  }
+
+  /** Removes the records below the log's start that its files still hold. */
+  sweep(onStep: () => void): Promise<void> {
+    const endOffset = this.log.startOffset
+    return this.#rewrite({ endOffset, cost: 1, isErased: ({ offset }) => offset < endOffset }, onStep)
+  }
+
+  async #rewrite(records: ErasedRecords, onStep: () => void): Promise<void> {
+    const { log } = this
+    if (records.endOffset === 0) return
+    log.highWatermark = log.endOffset
+    const options = { bytesPerSecondMax: Number.POSITIVE_INFINITY, isStopped: () => false }
+    for (let offset = log.batches.segments.list[0]!.baseOffset; offset < records.endOffset; ) {
+      onStep()
+      await log.flushUnlessFull()
+      const { endOffset } = await eraseSegment(log, offset, records, options)
+      if (endOffset === offset)
+        throw (
+          log.damage ??
+          new StorageError('no-space', log.path, 'failed to rewrite a segment without its erased records')
+        )
+      offset = endOffset
+    }
+    await log.batches.segments.unlinkDeletedNow()
   }
 
   /** Extends the log to the end of the verified range, and starts the Raft term `term`. Can be repeated. */

@@ -14,6 +14,7 @@ import { parseDurationMs } from '../common/option-parsers.ts'
 import { formatTimestamp } from '../common/time-arguments.ts'
 import { type ArchiveOptions, reportArchiveReferences, withArchiveOptions } from './archive-access.ts'
 import { backupToJson, formatPartialWarning, formatStalePartitions, reportBackup } from './backup-format.ts'
+import { addBackupErasuresCommand } from './erasures-command.ts'
 import { fenceReplacedCluster } from './fence-replaced-cluster.ts'
 import { addBackupRecoverCommand } from './recover-command.ts'
 import {
@@ -209,5 +210,6 @@ export function addBackupCommands(program: CliCommand): void {
     .option('--dry-run', 'report which backups would be deleted without deleting them')
     .localAction(backupPrune)
     .examples('millrace backup prune /mnt/backups/orders --keep-within 2d --keep-daily 30')
+  addBackupErasuresCommand(backup)
   addBackupRotateKeyCommand(backup)
 }

@@ -1,5 +1,5 @@
 import { assert } from '../../base/assert.ts'
-import { batchBaseOffset, batchRecordCount } from '../../protocol/record-batch.ts'
+import { batchBaseOffset, batchNextOffset, batchRecordCount } from '../../protocol/record-batch.ts'
 import { hasInternalTopicPrefix } from '../files/file-names.ts'
 import { asStorageError, isCorruptOrUnreadable, type StorageError } from '../files/storage-error.ts'
 import type { JournalGroup } from '../journal/journal-record.ts'
@@ -142,7 +142,8 @@ export class LogBatches {
     if (baseOffset < this.#endOffset) this.#rebaseEmptyLog(baseOffset)
     if (baseOffset > this.#endOffset) this.fillGapTo(baseOffset)
     const isEmpty = batchRecordCount(batch, 0) === 0
-    if (isEmpty) this.allowGaps()
+    // A copy of an erased log must report its gaps too, because backups compare only such logs by checksums.
+    if (batchRecordCount(batch, 0) < batchNextOffset(batch, 0) - baseOffset) this.allowGaps()
     const segment = this.#add(batch)
     const end = segment.endOffset
     // A read must not return only an empty batch (E17). Clear the cache so that reads use the file, and skip

@@ -15,6 +15,7 @@ import { batchOf, createTopics, fetchOne, produce } from '../../support/clients/
 import { runCli } from '../../support/clients/run-cli.ts'
 import { TransactionalClient } from '../../support/clients/transactional-client.ts'
 import { ArchiveFixture, TIERED } from '../../support/fixtures/archive-fixture.ts'
+import { requestErasure } from '../../support/fixtures/erasure.ts'
 import { MemoryBackups } from '../../support/fixtures/memory-backups.ts'
 import { MemoryStandby, restoredLogs } from '../../support/fixtures/memory-standby.ts'
 import { testDirectory } from '../../support/runtime/test-directory.ts'
@@ -229,6 +230,23 @@ describe('backup recover', () => {
     await restored.backUp()
     expect(await restored.recover('--to restored --archive ARCHIVE')).toMatch(/^0: /)
     expect(await valuesOf('restored')).toEqual(['shared'])
+  })
+
+  it('leaves out erased records of the archive and of an older backup', async () => {
+    const original = await Original.start()
+    const { fixture } = original
+    await fixture.archive('a', 'x-archived')
+    await fixture.alter(KEEP_LOCAL)
+    await fixture.write('x-local', 'b')
+    await original.backUp()
+    const until = await original.mark()
+    await requestErasure(fixture, ['x'])
+    await fixture.write('x-later')
+    await original.backUp()
+    expect(await original.recover(`--to erased --archive ARCHIVE ${until}`)).toMatch(/^0: /)
+    expect(await valuesOf('erased')).toEqual(['a', 'b'])
+    expect(await original.recover('--to erased-later --archive ARCHIVE')).toMatch(/^0: /)
+    expect(await valuesOf('erased-later')).toEqual(['a', 'b', 'x-later'])
   })
 
   it('needs the key of an encrypted archive', async () => {
