@@ -23,6 +23,7 @@ import { consumeSuite } from './suites/consume.ts'
 import { consumerGroupsSuite } from './suites/consumer-groups.ts'
 import { countersSuite } from './suites/counters.ts'
 import { delayedSuite } from './suites/delayed-records.ts'
+import { erasureSuite } from './suites/erasure.ts'
 import { groupsSuite } from './suites/groups.ts'
 import { limitSuite } from './suites/hardware-ceiling.ts'
 import { jobBacklogSuite, jobsSuite } from './suites/jobs.ts'
@@ -65,6 +66,7 @@ const SUITES: readonly Suite[] = [
   recoverySuite,
   standbySuite,
   archiveSuite,
+  erasureSuite,
   groupsSuite,
   consumerGroupsSuite,
   shareGroupsSuite,

@@ -14,6 +14,8 @@ import { encodeBatch, RecordCursor } from './records.ts'
 
 const ABORT_TYPE = 0
 const COMMIT_TYPE = 1
+/** A type that Kafka does not use. Clients skip the control records that they do not know. */
+const NO_OP_TYPE = 0x7fff
 const KEY_BYTES = 4
 const VALUE_BYTES = 6
 
@@ -41,6 +43,13 @@ export function encodeEndTransactionMarker(
     isControl: true,
     records: [{ timestamp: input.timestamp, key, value }],
   })
+}
+
+/** Encodes a control batch without meaning, which only moves a consumer past its offset. It is never stored. */
+export function encodeNoOpBatch(): Buffer {
+  const key = Buffer.alloc(KEY_BYTES)
+  writeInt16(key, 2, NO_OP_TYPE)
+  return encodeBatch({ isControl: true, records: [{ key, value: Buffer.alloc(VALUE_BYTES) }] })
 }
 
 /**

@@ -13,7 +13,7 @@ import { CheckpointEraser } from './checkpoint-eraser.ts'
 import { ErasureProgress } from './erasure-progress.ts'
 import type { ErasureContext, ErasureWorker } from './erasure-worker.ts'
 import { FollowUps } from './follow-ups.ts'
-import { ReplicaEraser } from './replica-eraser.ts'
+import { ReplicaEraser, reserveOffsets } from './replica-eraser.ts'
 import {
   type BrokerDisk,
   type ErasureCompletion,
@@ -25,6 +25,7 @@ import {
   storeErasure,
   TOMBSTONES_WRITTEN,
 } from './stored-erasure.ts'
+import { TombstoneWriter } from './tombstone-writer.ts'
 
 const POLL_INTERVAL_MS = 1_000
 /** How long a completed request is kept, so that mirrors and backup clients receive it. */
@@ -43,7 +44,11 @@ export class Erasures {
   constructor(context: ErasureContext) {
     this.context = context
     this.replicas = new ReplicaEraser(context)
-    const workers: readonly ErasureWorker[] = [this.replicas, new CheckpointEraser(context)]
+    const workers: readonly ErasureWorker[] = [
+      this.replicas,
+      new TombstoneWriter(context),
+      new CheckpointEraser(context),
+    ]
     this.#followUps = new FollowUps(this, context)
     this.progress = new ErasureProgress(context, workers)
     this.#tasks = workers.map((worker) =>
@@ -61,6 +66,16 @@ export class Erasures {
       ...this.#tasks,
       new PeriodicTask(context.environment, POLL_INTERVAL_MS, coordinate).start(),
     ]
+    // An unsafe recovery leaves a sole voter. Completed requests count too, because restores apply them.
+    const { registry, metadata } = context
+    const stored = erasuresOf(metadata.image)
+    for (const partition of registry.partitions())
+      if (partition.replica.isSoleVoter) reserveOffsets(stored, partition)
+    registry.onLeadership((partition, isLeader) => {
+      // Deferred, because the listener runs inside the Raft group's callback.
+      if (isLeader && partition.replica.isSoleVoter)
+        queueMicrotask(() => reserveOffsets(erasuresOf(metadata.image), partition))
+    })
   }
 
   /** Returns the open requests, oldest first. */
@@ -78,6 +93,7 @@ export class Erasures {
     const boundsOf = await fetchLogBounds(
       this.context,
       topics.map(({ id }) => id),
+      'acknowledged',
     )
     const covered = topics.map(({ id, name, partitions }): ErasureTopic => {
       const endOffsets = partitions.map(({ index }) => boundsOf(id, index)?.endOffset ?? -1)

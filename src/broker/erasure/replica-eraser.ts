@@ -1,7 +1,8 @@
 import { getOrCreate } from '../../base/collections.ts'
 import { TimeSlice } from '../../base/time-slice.ts'
 import { uuidToString } from '../../base/uuid.ts'
-import { eraseSegment } from '../../storage/erasure/erase-records.ts'
+import { isBeingRewritten } from '../../storage/compaction/segment-rewriter.ts'
+import { eraseSegment, removeOldFiles } from '../../storage/erasure/erase-records.ts'
 import { ErasureFilter } from '../../storage/erasure/erasure-filter.ts'
 import { asStorageError, isCorruptOrUnreadable } from '../../storage/files/storage-error.ts'
 import type { Log } from '../../storage/log/log.ts'
@@ -11,6 +12,12 @@ import type { ErasureContext, ErasureWorker } from './erasure-worker.ts'
 import { endOffsetOf, type StoredErasure } from './stored-erasure.ts'
 
 const RETRY_MS = 60_000
+/** The time after which a run starts no further round over the partitions, so that the next run sees new requests. */
+const RUN_MS = 30_000
+/** The I/O after which a partition starts no further segment until the others have had their turn. */
+const TURN_BYTES = 16 * 1024 * 1024
+/** Limits the effect of a wrong end offset in a request from another cluster. */
+const SKIPPED_OFFSETS_MAX = 2 ** 32
 /** The progress of a request after its replaced files were removed. */
 const DONE = Number.POSITIVE_INFINITY
 
@@ -53,56 +60,71 @@ export class ReplicaEraser implements ErasureWorker {
   }
 
   async run(open: readonly StoredErasure[], isStopped: () => boolean): Promise<void> {
-    const { registry, environment, logger } = this.#context
+    const { registry, environment } = this.#context
     const filters = new Map<string, ErasureFilter>()
     const timeSlice = new TimeSlice(environment)
-    for (const partition of [...registry.partitions()]) {
-      if (timeSlice.isExpired) await timeSlice.next()
-      if (isStopped()) return
-      const { log, topic, index } = partition
-      const progress = this.#progressOf(log)
-      for (const id of progress.offsets.keys())
-        if (!open.some((erasure) => erasure.id === id)) progress.offsets.delete(id)
-      const due = open.filter(
-        (erasure) => progress.offsets.get(erasure.id) !== DONE && isReady(erasure, partition),
-      )
-      if (due.length === 0 || environment.monotonicMs() < progress.retryMs) continue
-      const filter = getOrCreate(filters, String(due.map(({ id }) => id)), () => new ErasureFilter(due))
-      try {
-        await this.#erase(partition, due, filter, isStopped)
-      } catch (error) {
-        const failure = asStorageError(error, log.path)
-        this.counters.failures++
-        progress.retryMs = environment.monotonicMs() + RETRY_MS
-        if (isCorruptOrUnreadable(failure)) partition.reportReadError(failure)
-        logger.error('failed to erase records', { topic, partition: index, reason: failure.message })
+    const endMs = environment.monotonicMs() + RUN_MS
+    for (let hasMore = true; hasMore && environment.monotonicMs() < endMs; ) {
+      hasMore = false
+      for (const partition of [...registry.partitions()]) {
+        if (timeSlice.isExpired) await timeSlice.next()
+        if (isStopped()) return
+        reserveOffsets(open, partition)
+        const progress = this.#progressOf(partition.log)
+        for (const id of progress.offsets.keys())
+          if (!open.some((erasure) => erasure.id === id)) progress.offsets.delete(id)
+        const due = open.filter(
+          (erasure) => progress.offsets.get(erasure.id) !== DONE && isReady(erasure, partition),
+        )
+        if (due.length === 0 || environment.monotonicMs() < progress.retryMs) continue
+        const filter = getOrCreate(filters, String(due.map(({ id }) => id)), () => new ErasureFilter(due))
+        try {
+          if (await this.#takeTurn(partition, due, filter, isStopped)) hasMore = true
+        } catch (error) {
+          this.counters.failures++
+          progress.retryMs = environment.monotonicMs() + RETRY_MS
+          reportFailure(this.#context, 'failed to erase records', partition, error)
+        }
       }
     }
   }
 
-  async #erase(
-    { log, topicId, index }: Partition,
+  /** Erases about `TURN_BYTES` of segments. Resolves to whether the partition can continue at once. */
+  async #takeTurn(
+    partition: Partition,
     due: readonly StoredErasure[],
     filter: ErasureFilter,
     isStopped: () => boolean,
-  ): Promise<void> {
+  ): Promise<boolean> {
+    const { log, topicId, index } = partition
     const { offsets } = this.#progressOf(log)
     const erased = filter.recordsOf(uuidToString(topicId), index)
-    let offset = Math.min(...due.map(({ id }) => offsets.get(id) ?? 0))
-    while (erased !== null && offset < erased.endOffset) {
-      const step = await eraseSegment(log, offset, erased, {
+    const offsetOf = ({ id }: StoredErasure) => offsets.get(id) ?? 0
+    const isScanned = (erasure: StoredErasure) =>
+      erased === null || offsetOf(erasure) >= Math.min(erased.endOffset, endOffsetOf(erasure, partition)!)
+    // The oldest request sets the position, so that new ones cannot keep it from finishing.
+    const oldest = due[0]!
+    for (let bytes = 0; !isScanned(oldest); ) {
+      // Other partitions must not wait for a compaction of this one.
+      if (isBeingRewritten(log)) return false
+      if (bytes >= TURN_BYTES) return true
+      const offset = offsetOf(oldest)
+      const step = await eraseSegment(log, offset, erased!, {
         bytesPerSecondMax: this.#bytesPerSecondMax(),
         isStopped,
       })
+      bytes += step.readBytes + step.writtenBytes
       this.counters.readBytes += step.readBytes
       this.counters.writtenBytes += step.writtenBytes
       if (step.writtenBytes > 0) await unlinkDeleted(log)
-      if (step.endOffset === offset) return
-      offset = step.endOffset
-      for (const { id } of due) offsets.set(id, Math.max(offset, offsets.get(id) ?? 0))
+      if (step.endOffset === offset) return false
+      for (const erasure of due)
+        if (offsetOf(erasure) >= offset) offsets.set(erasure.id, Math.max(step.endOffset, offsetOf(erasure)))
     }
-    if (erased !== null) await unlinkDeleted(log)
-    for (const { id } of due) offsets.set(id, DONE)
+    if (erased !== null && (isBeingRewritten(log) || !(await removeOldFiles(log, erased.endOffset))))
+      return false
+    for (const { id } of due.filter(isScanned)) offsets.set(id, DONE)
+    return !due.every(isScanned)
   }
 
   #progressOf(log: Log): Progress {
@@ -125,4 +147,34 @@ function isReady(erasure: StoredErasure, partition: Partition): boolean {
 
 function unlinkDeleted(log: Log): Promise<void> {
   return log.guardWrite(() => log.batches.segments.unlinkDeletedNow(), log.path)
+}
+
+/**
+ * Keeps a log that ends below the end offset of a request from assigning those offsets again. That can follow an unsafe
+ * recovery or the promotion of a mirror. Every copy would erase the new records, or wait for them.
+ */
+export function reserveOffsets(erasures: readonly StoredErasure[], partition: Partition): void {
+  for (const erasure of erasures) {
+    const endOffset = erasure.hashes === null ? 0 : (endOffsetOf(erasure, partition) ?? 0)
+    if (endOffset > partition.nextOffsetMin && endOffset - partition.log.endOffset <= SKIPPED_OFFSETS_MAX)
+      partition.nextOffsetMin = endOffset
+  }
+  partition.skipErasedOffsets()
+}
+
+/** Logs an I/O error of a worker, and starts the repair of corrupt records. */
+export function reportFailure(
+  { logger }: ErasureContext,
+  message: string,
+  partition: Partition,
+  error: unknown,
+): void {
+  const failure = asStorageError(error, partition.log.path)
+  if (isCorruptOrUnreadable(failure)) partition.reportReadError(failure)
+  logger.error(message, {
+    topic: partition.topic,
+    partition: partition.index,
+    path: failure.path,
+    reason: failure.message,
+  })
 }

@@ -41,6 +41,7 @@ import type { PartitionRead } from './partition-read.ts'
 import { RecentRejections } from './recent-produce-rejections.ts'
 import { type Acknowledgement, type Isolation, NO_EPOCH, Replica, type ReplicaOptions } from './replica.ts'
 import { STORAGE_ERROR_MESSAGES } from './storage-error-messages.ts'
+import { fillTailGap } from './tail-gap.ts'
 import { logConfigOf } from './topic-to-log-config.ts'
 import {
   isAdmitted,
@@ -145,6 +146,10 @@ export class Partition {
   readonly isWriteFenced: () => boolean
   /** The topic's config. A change takes effect with the next append. */
   config: TopicConfig
+  /** The offset below which this leader assigns none, because an erasure request would remove the new records. */
+  nextOffsetMin = 0
+  /** Called with each batch that this leader appends. The buffer is borrowed. */
+  onAppend: ((batch: Buffer) => void) | null = null
   readonly #environment: Environment
   readonly #logger: Logger
   readonly #onDamage: (path: string) => void
@@ -348,6 +353,12 @@ export class Partition {
     return { errorCode: 0, baseOffset, endOffset: this.log.endOffset, logAppendTimeMs: -1 }
   }
 
+  /** Fills the log of a writable leader with empty batches up to `nextOffsetMin`. */
+  skipErasedOffsets(): void {
+    const isDue = this.log.endOffset < this.nextOffsetMin && !this.isWriteFenced()
+    if (isDue && this.appendRejection('written') === null) this.log.fillGapTo(this.nextOffsetMin)
+  }
+
   /**
    * Appends a transaction marker, even if the producer has written nothing to this partition (E12). Fails
    * with INVALID_PRODUCER_EPOCH or TRANSACTION_COORDINATOR_FENCED if an epoch is stale.
@@ -465,7 +476,10 @@ export class Partition {
     )
   }
 
-  /** Reads at least one batch, like `read`. Fails with OFFSET_NOT_AVAILABLE if the archive needs more than `waitMs`. */
+  /**
+   * Reads at least one batch, like `read` followed by `fillTailGap`. Fails with OFFSET_NOT_AVAILABLE if the archive
+   * needs more than `waitMs`.
+   */
   async readWithTimeout(
     offset: number,
     maxBytes: number,
@@ -475,7 +489,7 @@ export class Partition {
     const environment = this.#environment
     for (const endMs = environment.monotonicMs() + waitMs; ; ) {
       const read = await this.read(offset, maxBytes, isolation, true, undefined, this.topicId)
-      if (read.download === undefined) return read
+      if (read.download === undefined) return fillTailGap(read, offset, isolation, this.log.marks)
       const remainingMs = endMs - environment.monotonicMs()
       if (remainingMs <= 0) return failedRead(ERROR_CODES.OFFSET_NOT_AVAILABLE)
       await withTimeout(environment, remainingMs, read.download, undefined)
@@ -560,9 +574,11 @@ export class Partition {
 
   /** Sets the batch's base offset and leader epoch, and appends the batch. Returns the base offset. */
   #stampAndAppend(batch: Buffer): number {
+    if (this.log.endOffset < this.nextOffsetMin) this.skipErasedOffsets()
     const baseOffset = this.log.endOffset
     stampBatch(batch, 0, baseOffset, this.replica.leaderEpoch)
     this.replica.append(batch)
+    this.onAppend?.(batch)
     if (batchIsControl(batch, 0))
       this.admissions.revoke(batchProducerId(batch, 0), batchProducerEpoch(batch, 0))
     return baseOffset

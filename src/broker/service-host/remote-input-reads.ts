@@ -3,7 +3,7 @@ import { readByteSource } from '../../base/byte-source.ts'
 import type { Environment } from '../../base/environment.ts'
 import { integerInRange } from '../../base/peer-schemas.ts'
 import { sleep } from '../../base/timing.ts'
-import { batchMaxTimestamp } from '../../protocol/record-batch.ts'
+import { batchMaxTimestamp, batchRecordCount } from '../../protocol/record-batch.ts'
 import { decodedBytes } from '../../protocol/record-fields.ts'
 import type { RecordCursor, StoredRecord } from '../../protocol/records.ts'
 import type { ServiceSources } from '../../state-machine/service/define-service.ts'
@@ -128,7 +128,7 @@ async function localEnd(
   // A lag of 0 would hide that the reader waits for the archive.
   if (read.errorCode !== 0 && !partition.isLocal(offset)) return null
   const bytes = read.errorCode === 0 ? await readByteSource(read.source) : null
-  if (bytes === null || bytes.length === 0) return { startOffset, endOffset, lagMs: 0 }
+  if (!bytes?.length || batchRecordCount(bytes, 0) === 0) return { startOffset, endOffset, lagMs: 0 }
   const lagMs = Math.max(0, environment.wallMs() - batchMaxTimestamp(bytes, 0))
   return { startOffset, endOffset, lagMs }
 }

@@ -19,7 +19,12 @@ const SLICE_MS = 4
 /** How much a scan reads before the throttle applies. */
 const THROTTLE_STEP_BYTES = 1024 * 1024
 
-const queues = new WeakMap<Log, SerialQueue>()
+const queues = new WeakMap<Log, { readonly queue: SerialQueue; runCount: number }>()
+
+/** Returns whether a `SegmentRewriter` uses the log, so that another one would have to wait. */
+export function isBeingRewritten(log: Log): boolean {
+  return (queues.get(log)?.runCount ?? 0) > 0
+}
 
 export interface RewriteOptions {
   /** The run stops unless the active segment starts at or after this offset. */
@@ -68,7 +73,9 @@ export class SegmentRewriter {
    * write or fsync error also fails the data directory.
    */
   run(work: () => Promise<void>): Promise<boolean> {
-    return getOrCreate(queues, this.#log, () => new SerialQueue()).run(async () => {
+    const runs = getOrCreate(queues, this.#log, () => ({ queue: new SerialQueue(), runCount: 0 }))
+    runs.runCount++
+    return runs.queue.run(async () => {
       this.#startedMs = this.#nowMs()
       try {
         await work()
@@ -76,6 +83,8 @@ export class SegmentRewriter {
       } catch (error) {
         if (error instanceof RewriteStoppedError || this.#log.appendRejection() !== null) return false
         throw error
+      } finally {
+        runs.runCount--
       }
     })
   }
@@ -106,7 +115,7 @@ export class SegmentRewriter {
         beforeSwap: () => {
           // Evict cached batches: they may include aborted records that the transaction index will no longer
           // list.
-          batches.tailCache.dropUpTo(cleaned.endOffset)
+          batches.invalidateUpTo(cleaned.endOffset)
           return batches.transactionIndex.merge(cleaned.baseOffset, cleaned.endOffset, filter.droppedMarkers)
         },
         onSwapped: () => {
@@ -123,7 +132,7 @@ export class SegmentRewriter {
   async #discard(cleaned: Segment, file: OpenFile, path: string): Promise<void> {
     await cleaned.file.closeTemporary(file)
     // If this fails, the next startup deletes the file.
-    if (this.#log.appendRejection() === null) await this.#context.fileSystem.unlink(path).catch(() => {})
+    if (this.#log.ownsFiles) await this.#context.fileSystem.unlink(path).catch(() => {})
   }
 
   async #filterSegment(
@@ -136,6 +145,7 @@ export class SegmentRewriter {
     const { indexIntervalBytes } = this.#log.config
     const endOffset = isLast ? await this.#lastBatchEnd(segment) : -1
     let written = cleaned.byteLength
+    let synced = written
     const flush = async (): Promise<void> => {
       if (filter.pendingCompression !== null) {
         filter.compressed = await gzipAsync(filter.pendingCompression)
@@ -147,6 +157,10 @@ export class SegmentRewriter {
       written += bytes.length
       this.writtenBytes += bytes.length
       filter.clearOutput()
+      // A throttled run has time for small fsyncs. One large fsync at the end would delay those of producers.
+      if (written - synced < THROTTLE_STEP_BYTES / 2 || this.#aheadMs() <= 0) return
+      synced = written
+      await this.#log.guardWrite(() => file.sync(), segment.logPath)
     }
     const visit: BatchVisitor = (buffer, position, decompressed) => {
       if (filter.isFull) return 'pause'
@@ -209,10 +223,14 @@ export class SegmentRewriter {
     })
   }
 
+  /** Returns how far the run is ahead of its throttle. */
+  #aheadMs(): number {
+    const dueMs = ((this.readBytes + this.writtenBytes) / this.#options.bytesPerSecondMax) * 1000
+    return Math.ceil(this.#startedMs + dueMs - this.#nowMs())
+  }
+
   async #throttle(): Promise<void> {
-    const { bytesPerSecondMax } = this.#options
-    const dueMs = ((this.readBytes + this.writtenBytes) / bytesPerSecondMax) * 1000
-    const waitMs = Math.ceil(this.#startedMs + dueMs - this.#nowMs())
+    const waitMs = this.#aheadMs()
     if (waitMs <= 1) return
     await sleep(this.#context.environment, Math.min(waitMs, 1000))
   }

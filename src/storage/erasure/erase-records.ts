@@ -9,7 +9,7 @@ import {
   type ErasedRecords,
   NEEDS_COMPRESSION,
 } from '../compaction/compaction-filter.ts'
-import { type RewriteOptions, SegmentRewriter } from '../compaction/segment-rewriter.ts'
+import { type RewriteOptions, RewriteStoppedError, SegmentRewriter } from '../compaction/segment-rewriter.ts'
 import { StorageError } from '../files/storage-error.ts'
 import type { Log } from '../log/log.ts'
 import { segmentIndexOf } from '../log/log-reader.ts'
@@ -82,7 +82,10 @@ export async function eraseSegment(
       // Uncommitted records could be truncated, and the segment must be sealed before it is replaced.
       const isSealed = log.batches.appender.segment.baseOffset > segment.baseOffset
       if (!isSealed || Math.min(log.highWatermark, log.durableEndOffset) < segment.endOffset) return
-      await context.journal.durable(log.batches.allowGaps())
+      // Filling the disk would also stop producers.
+      if (log.spareDiskBytes < segment.byteLength)
+        throw new StorageError('no-space', segment.logPath, 'the disk has no space for a copy of the segment')
+      await context.journal.durableUnlessFull(log.batches.allowGaps())
       const filter = CompactionFilter.forErasure(erased)
       await rewriter.rewrite(filter, [segment])
       // The next scan decides whether an unreadable batch is below the end offset.
@@ -92,6 +95,30 @@ export async function eraseSegment(
     endOffset = scannedEnd
   })
   return { endOffset, readBytes: rewriter.readBytes, writtenBytes: rewriter.writtenBytes }
+}
+
+/**
+ * Deletes the files of replaced and deleted segments. Resolves to false if that must be repeated later.
+ * @throws StorageError if another file can have records below `endOffset`. It is not deleted, because an operator may
+ * need the other records in a file that `log repair` has set aside.
+ */
+export function removeOldFiles(log: Log, endOffset: number): Promise<boolean> {
+  const { segments, context } = log.batches
+  const rewriter = new SegmentRewriter(log, { endOffset: 0, bytesPerSecondMax: 1, isStopped: () => false })
+  return rewriter.run(async () => {
+    rewriter.throwIfStopped()
+    const listed = new Set(segments.baseOffsets())
+    await log.guardWrite(() => segments.unlinkDeletedNow(), log.path)
+    const names = await context.fileSystem.list(log.path)
+    rewriter.throwIfStopped()
+    for (const name of names) {
+      const [, digits, suffix] = /^(\d{20})\.(log|\d+\.torn|log\..+)$/.exec(name) ?? []
+      if (!(Number(digits) < endOffset) || (suffix === 'log' && listed.has(Number(digits)))) continue
+      if (suffix === 'log.deleted') throw new RewriteStoppedError()
+      const message = 'the file is not part of the log, but can have erased records: delete it'
+      throw new StorageError('io', `${log.path}/${name}`, message)
+    }
+  })
 }
 
 async function hasErasedRecords(

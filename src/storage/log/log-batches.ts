@@ -53,6 +53,7 @@ export class LogBatches {
   purgeCount = 0
   readonly #onProgress: () => void
   #endOffset: number
+  #gapsEnd: number
   #isTruncating = false
   /**
    * The number of truncations and resets started so far. Readers compare it to detect a concurrent
@@ -91,6 +92,7 @@ export class LogBatches {
     )
     const { active } = this.segments
     this.#endOffset = active.endOffset
+    this.#gapsEnd = active.endOffset
     this.appender = new Appender({
       fileSystem: context.fileSystem,
       environment: context.environment,
@@ -113,6 +115,17 @@ export class LogBatches {
   /** The log end offset, including batches that are queued but not yet written. */
   get endOffset(): number {
     return this.#endOffset
+  }
+
+  /** The offset from which the log has no gaps and no empty batches, so that a read need not check the headers. */
+  get gapsEnd(): number {
+    return this.cleanedEnd === null ? 0 : this.#gapsEnd
+  }
+
+  /** Drops what is known in memory about the batches below `endOffset`. Call it before their segment is replaced. */
+  invalidateUpTo(endOffset: number): void {
+    this.#gapsEnd = Math.max(this.#gapsEnd, endOffset)
+    this.tailCache.dropUpTo(endOffset)
   }
 
   get writtenEndOffset(): number {
@@ -213,6 +226,7 @@ export class LogBatches {
     const position = segment.add(batch, 0, this.config.indexIntervalBytes)
     segment.recentBytes += batch.length
     this.#endOffset = segment.endOffset
+    if (batchRecordCount(batch, 0) === 0) this.#gapsEnd = Math.max(this.#gapsEnd, this.#endOffset)
     this.snapshots.bytesSinceSnapshot += batch.length
     this.appender.enqueue(batch, segment, position, this.#endOffset)
     return segment

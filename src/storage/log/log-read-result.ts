@@ -9,7 +9,7 @@ export type LogReadResult =
   | {
       /** The bytes of the batches. The caller must release any file regions in them. */
       readonly source: ByteSource
-      /** The offset after the last batch, or the requested offset if the result is empty. */
+      /** The offset after the last batch. If the result is empty, the read has skipped the offsets below this one. */
       readonly endOffset: number
     }
   | { readonly outOfRange: true }

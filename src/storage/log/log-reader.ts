@@ -66,6 +66,7 @@ interface ReadableLog {
    * batches.
    */
   readonly cleanedEnd: number | null
+  readonly gapsEnd: number
   readonly config: { readonly indexIntervalBytes: number }
   writtenBytes(segment: Segment): number
 }
@@ -134,7 +135,7 @@ export class LogReader {
     const cached = this.#tailCache.find(offset)
     if (cached >= 0) return this.#tailCache.at(cached)
     const { offsetIndex: index, baseOffset } = this.#segmentOf(offset)
-    if (index === null || this.#log.cleanedEnd !== null) return null
+    if (index === null || offset < this.#log.gapsEnd) return null
     const entry = index.floorByOffset(offset - baseOffset - 1) + 1
     if (entry + 1 >= index.count) return null
     const base = index.baseOffsetAt(entry)
@@ -189,7 +190,7 @@ export class LogReader {
   /** Serves a read without I/O if its start and end positions are known in memory. Otherwise returns null. */
   #readIndexed(fromOffset: number, maxBytes: number, limitOffset: number): LogReadResult | null {
     // Cached positions do not show whether compaction has emptied the batch there (E17).
-    if (this.#log.cleanedEnd !== null) return null
+    if (fromOffset < this.#log.gapsEnd) return null
     const segment = this.#segmentOf(fromOffset)
     const { offsetIndex } = segment
     const { shared, hasHadReadError } = segment.file
@@ -258,7 +259,7 @@ export class LogReader {
       checkSegmentComplete(segment)
       this.#checkGap(segment, offset, segment.byteLength)
       const next = this.#segments[segmentIndexOf(this.#segments, offset) + 1]
-      if (next === undefined || next.baseOffset >= limitOffset) return emptyReadResult(fromOffset)
+      if (next === undefined || next.baseOffset >= limitOffset) return emptyReadResult(limitOffset)
       offset = next.baseOffset
     }
   }
@@ -277,7 +278,7 @@ export class LogReader {
     const found = await this.#findBatch(segment, shared, offset, fileEnd, shouldSkip)
     if (found === null) return 'past-end'
     if (found.baseOffset > offset) this.#checkGap(segment, offset, found.position)
-    if (found.baseOffset >= limitOffset) return emptyReadResult(offset)
+    if (found.baseOffset >= limitOffset) return emptyReadResult(limitOffset)
     // The limit is always a batch boundary, so this batch's last offset is corrupt. An empty result would
     // make the caller skip ahead to the limit.
     if (found.endOffset > limitOffset) {

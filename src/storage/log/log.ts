@@ -206,6 +206,11 @@ export class Log {
     return this.#context.health.isStalled ? 'stalled' : null
   }
 
+  /** Whether the log's directory may still be changed. After a close, a new log may have the same path. */
+  get ownsFiles(): boolean {
+    return !this.#isClosed && this.#context.health.failure === null
+  }
+
   /** Whether the disk is nearly full, so that records from clients must be rejected. */
   get isLowOnSpace(): boolean {
     return this.#context.health.isLowOnSpace

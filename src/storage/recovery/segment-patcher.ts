@@ -98,7 +98,8 @@ export class SegmentPatcher {
       const prefix = intactBatchPrefix(fitting, this.#log.marks, range.endOffset)
       if (prefix.bytes.length > 0 && batchBaseOffset(bytes, 0) === this.#offset) return prefix
     }
-    return null
+    // Erasure may have removed the same records here and on a source.
+    return this.#fetchIdentical(file, sources, range)
   }
 
   /** Whether compaction may have changed the batches at the cursor, so that they can differ between replicas. */
@@ -108,7 +109,7 @@ export class SegmentPatcher {
   }
 
   /**
-   * Fetches one batch of a compacted range, if the damaged bytes prove that this replica had the same batch:
+   * Fetches one batch that may lack records, if the damaged bytes prove that this replica had the same batch:
    * they have its offset, and its CRC or its records. Any other batch could bring back a deleted key.
    */
   async #fetchIdentical(
@@ -119,7 +120,7 @@ export class SegmentPatcher {
     const header = Buffer.alloc(BATCH_HEADER_BYTES)
     await file.read(header, this.#position)
     const from = batchBaseOffset(header, 0)
-    if (!(from >= this.#offset && from < to)) return null
+    if (!(from >= this.#offset && from < to) || (from > this.#offset && !this.#isCompacted)) return null
     for (const source of sources) {
       const read = this.#isStopped() ? null : await source(from, to)
       const fitting = read?.subarray(0, endPosition - this.#position)

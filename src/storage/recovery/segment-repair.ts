@@ -38,8 +38,8 @@ export type ReplicaBatchSource = (from: number, to: number) => Promise<Buffer | 
  * - `repaired`: every batch was restored.
  * - `unavailable`: no replica supplied the corrupt batches.
  * - `cancelled`: the segment or log was removed, or the repair was stopped.
- * - `needs-resync`: the entire log must be replicated again (ADR 44), because an operator discarded the
- *   records on another replica, or the producer state may come from a corrupt header.
+ * - `needs-resync`: the entire log must be replicated again (ADR 44), because another replica has discarded or
+ *   erased the records, or the producer state may come from a corrupt header.
  */
 type SegmentRepairOutcome = 'repaired' | 'unavailable' | 'cancelled' | 'needs-resync'
 
@@ -234,7 +234,8 @@ export class SegmentRepair {
       const first = validBatches.length > 0 ? batchBaseOffset(validBatches, 0) : bytes.length === 0 ? to : -1
       if (first === from) return [validBatches]
       if (first > from && first <= startOffset) return createEmptyBatches(marks, from, first)
-      if (first > from) discardedEnd = Math.min(discardedEnd, first)
+      if (first > from || (first < 0 && this.#canResync && startsWithFilteredBatch(bytes, from, to)))
+        discardedEnd = Math.min(discardedEnd, first)
     }
     this.#needsResync = this.#canResync && discardedEnd <= to
     if (discardedEnd > to || this.#needsResync) return null
@@ -278,7 +279,7 @@ export class SegmentRepair {
       beforeSwap: async () => {
         await fileSystem.rename(path, `${this.#segment.logPath}${CLEANED_SUFFIX}`)
         // The tail cache holds positions in the old file.
-        batches.tailCache.dropUpTo(this.#newSegment.endOffset)
+        batches.invalidateUpTo(this.#newSegment.endOffset)
       },
       isStopped: this.#isStopped,
     })
@@ -289,7 +290,7 @@ export class SegmentRepair {
     // The next startup deletes any file that cannot be removed now.
     const { fileSystem } = this.#log.batches.context
     for (const leftoverPath of [path, `${this.#segment.logPath}${CLEANED_SUFFIX}`])
-      if (this.#log.appendRejection() === null) await fileSystem.unlink(leftoverPath).catch(() => {})
+      if (this.#log.ownsFiles) await fileSystem.unlink(leftoverPath).catch(() => {})
   }
 }
 
@@ -313,6 +314,12 @@ export function intactBatchPrefix(
     at += batchBytes(bytes, at)
   }
   return { bytes: bytes.subarray(0, at), endOffset }
+}
+
+/** Whether `bytes` start with a valid batch from which erasure or compaction has removed records. */
+function startsWithFilteredBatch(bytes: Buffer, from: number, to: number): boolean {
+  if (findValidBatchPrefix(bytes, 0, bytes.length, { from, to, epoch: null }).position === 0) return false
+  return batchRecordCount(bytes, 0) < batchNextOffset(bytes, 0) - batchBaseOffset(bytes, 0)
 }
 
 /**

@@ -10,6 +10,7 @@ import { failedRead, type Partition } from '../../partition/partition.ts'
 import type { PartitionRead } from '../../partition/partition-read.ts'
 import { type CurrentLeader, NO_LEADER } from '../../partition/partition-registry.ts'
 import { type Isolation, NO_EPOCH } from '../../partition/replica.ts'
+import { fillTailGap } from '../../partition/tail-gap.ts'
 import { FetchFlow, type FetchFlowOptions } from './fetch-flow.ts'
 import {
   type FetchPlan,
@@ -42,6 +43,8 @@ const READ_COMMITTED = 1
 /** A fetch with more partitions than this may be spread over several event loop iterations. */
 const LARGE_PARTITIONS_MIN = 500
 const ITEMS_PER_CLOCK_CHECK = 64
+/** Some clients of older Fetch versions, such as kafkajs, advance only past records. */
+const EMPTY_TAIL_SINCE = 12
 const CURRENT_LEADER_SINCE = 16
 /** The error codes that indicate that the client's leader metadata is stale. */
 const STALE_LEADER_ERRORS: ReadonlySet<number> = new Set([
@@ -243,7 +246,13 @@ class PendingFetch {
               undefined,
               this.#context.connection,
             )
-      const read = pending instanceof Promise ? await pending : pending
+      const read = fillTailGap(
+        pending instanceof Promise ? await pending : pending,
+        target.fetchOffset,
+        this.#isolation,
+        partition.log.marks,
+        this.#context.apiVersion < EMPTY_TAIL_SINCE,
+      )
       fillResponse(response, read)
       if (read.errorCode === ERROR_CODES.OFFSET_OUT_OF_RANGE && target.fetchOffset > partition.log.endOffset)
         response.errorCode = await this.#confirmOutOfRange(partition)

@@ -26,6 +26,7 @@ import {
   batchIsControl,
   batchMaxTimestamp,
   batchNextOffset,
+  batchRecordCount,
 } from '../../../protocol/record-batch.ts'
 import type { AdminBackend, ListedGroup } from '../admin-backend.ts'
 
@@ -184,8 +185,9 @@ export async function measureLagAges(
     if (batch === null) continue
     const hasBaseTimestamp = !batchHasLogAppendTime(batch, 0) && !batchHasDeleteHorizon(batch, 0)
     const timestampMs = hasBaseTimestamp ? batchBaseTimestamp(batch, 0) : batchMaxTimestamp(batch, 0)
-    // Many consumers never commit past a final transaction marker.
-    if (batchIsControl(batch, 0) && batchNextOffset(batch, 0) >= entry.end!) ages.set(entry, 0)
+    // Many consumers never commit past a final transaction marker, or past erased records at the end.
+    const hasNoData = batchIsControl(batch, 0) || batchRecordCount(batch, 0) === 0
+    if (hasNoData && batchNextOffset(batch, 0) >= entry.end!) ages.set(entry, 0)
     else if (timestampMs >= 0)
       ages.set(entry, Math.max(1, Math.round(reader.cluster.environment.wallMs() - timestampMs)))
     fetchedBytes += batch.length
