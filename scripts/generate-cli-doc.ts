@@ -147,11 +147,12 @@ function commandSection(command: Command): string[] {
   const path = pathOf(command)
   const heading = `${path.includes(' ') ? '###' : '##'} ${path}`
   const description = sentence(command.description()) + aliasNote(command)
-  if (command.commands.length > 0) return [heading, description, ...command.commands.flatMap(commandSection)]
+  const children = command.commands.flatMap(commandSection)
+  if (children.length > 0 && command.options.length === 0) return [heading, description, ...children]
   const options = command.options.filter(({ flags, hidden }) => flags !== HTTP_OPTION && !hidden)
   const http = command.options.some(({ flags }) => flags === HTTP_OPTION) ? ' [--http ...]' : ''
   const usage = `\`millrace ${path} ${command.usage()}${http}\``
-  return [heading, description, usage, parameterList(command, options), ...afterHelp(command)]
+  return [heading, description, usage, parameterList(command, options), ...afterHelp(command), ...children]
 }
 
 function contents(commands: readonly Command[]): string {

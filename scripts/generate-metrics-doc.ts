@@ -33,6 +33,7 @@ const SECTIONS: readonly Section[] = [
     intro: 'An empty `user` or `client` label means that the quota is shared by all users or all client IDs.',
   },
   { title: 'Tiered storage', names: /^archive/ },
+  { title: 'Erasure', names: /^erasure/ },
   { title: 'Mirror topics', names: /^mirror/ },
   { title: 'Clock', names: /^clock/ },
   { title: 'Security', names: /^(logins|authorizations|audit)/ },

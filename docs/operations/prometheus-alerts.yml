@@ -148,6 +148,22 @@ groups:
         annotations:
           summary: "Broker {{ $labels.instance }} cannot remove expired objects from the archive"
           description: "Check the broker log, and that the bucket policy allows deletions."
+  - name: millrace-erasure
+    rules:
+      - alert: MillraceErasureOverdue
+        expr: max by (job) (millrace_erasure_oldest_open_seconds) > 86400
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "An erasure request has been open for more than a day"
+          description: "Run millrace erase list, and then millrace erase status ID to see the pending copies."
+      - alert: MillraceErasureFailing
+        expr: increase(millrace_erasure_failures_total[15m]) > 0
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: "Erasure keeps failing on broker {{ $labels.instance }}"
+          description: "Check the broker log and its free disk space."
   - name: millrace-disk
     rules:
       - alert: MillraceDirectoryFailed

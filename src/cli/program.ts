@@ -19,6 +19,7 @@ import { addDelayedCommands } from './delayed/delayed-commands.ts'
 import { addDemoCommand } from './demo/demo-command.ts'
 import { addDlqCommands } from './dlq/dlq-commands.ts'
 import { addDoctorCommand } from './doctor/doctor-command.ts'
+import { addEraseCommands } from './erase/erase-commands.ts'
 import { addGroupCommands } from './group/group-commands.ts'
 import { addJobCommands } from './job/job-commands.ts'
 import { addQueueCommands } from './job/queue-commands.ts'
@@ -54,6 +55,7 @@ const COMMAND_GROUPS: Readonly<Record<string, readonly AddCommands[]>> = {
     addGroupCommands,
     addTransactionCommands,
     addRecordsCommands,
+    addEraseCommands,
   ],
   'Services:': [
     addLimitCommands,

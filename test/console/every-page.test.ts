@@ -37,6 +37,7 @@ const PAGES = {
   cluster: 'Broker 3',
   'cluster/brokers/2': '127.0.0.1',
   links: 'No links',
+  erasures: 'No erasure requests',
   access: 'alice',
   'access/bob': 'Role:viewer',
   'access/roles/viewer': 'bob',

@@ -124,8 +124,9 @@ export class ErasureProgress {
     return { token: `${uuidToString(metadata.incarnation)} ${tokenSum}`, isDiskDone, done }
   }
 
-  async #request(brokerId: number, { id }: StoredErasure): Promise<BrokerReport | null> {
+  async #request(brokerId: number, { id, completion }: StoredErasure): Promise<BrokerReport | null> {
     const { member, registry } = this.#context
+    if (completion !== null) return null
     if (member === null || brokerId === registry.nodeId) return this.report(id)
     const response = await tryRequest(member.peers, brokerId, REPORT_REQUEST, id, REQUEST_MS_MAX)
     return isReport(response) ? response : null

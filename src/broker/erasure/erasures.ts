@@ -1,12 +1,19 @@
 import { rethrowAssertion } from '../../base/assert.ts'
+import { chunksOf } from '../../base/collections.ts'
 import { expiryMs } from '../../base/environment.ts'
 import { messageOf } from '../../base/errors.ts'
 import { PeriodicTask } from '../../base/timing.ts'
 import { uuidToString } from '../../base/uuid.ts'
+import type { IdempotencyKey } from '../../endpoint/idempotency-key.ts'
 import type { Erasure, ErasureTopic } from '../../model/broker/erasure.ts'
 import { hashKeys } from '../../storage/erasure/erasure-filter.ts'
 import { fetchLogBounds } from '../cluster/log-ranges.ts'
-import { ERASURE_COMPLETION } from '../metadata/erasures.ts'
+import {
+  ERASURE_COMPLETION,
+  erasuresToEvict,
+  FOLLOW_UP_OWNER,
+  validateErasureSize,
+} from '../metadata/erasures.ts'
 import { serviceTopic } from '../metadata/internal-topics.ts'
 import type { TopicImage } from '../metadata/metadata-image.ts'
 import { CheckpointEraser } from './checkpoint-eraser.ts'
@@ -18,6 +25,7 @@ import {
   type BrokerDisk,
   type ErasureCompletion,
   ErasureError,
+  erasureConfigs,
   erasuresOf,
   markErasure,
   removeErasure,
@@ -30,12 +38,18 @@ import { TombstoneWriter } from './tombstone-writer.ts'
 const POLL_INTERVAL_MS = 1_000
 /** How long a completed request is kept, so that mirrors and backup clients receive it. */
 const COMPLETED_RETENTION_MS = 90 * 24 * 60 * 60 * 1000
+/** How long it is kept if a new request needs its space. */
+const COMPLETED_RETENTION_MS_MIN = 7 * 24 * 60 * 60 * 1000
+const EXPIRY_INTERVAL_MS = 60 * 60 * 1000
+const REMOVALS_MAX = 50
 
 /** Erasure on one broker: creates requests, runs the workers, and completes requests while it is the controller. */
 export class Erasures {
   readonly context: ErasureContext
   readonly progress: ErasureProgress
   readonly replicas: ReplicaEraser
+  /** The failures that `replicas` does not count. */
+  failureCount = 0
   readonly #followUps: FollowUps
   readonly #tasks: readonly PeriodicTask[]
   readonly #running = new Set<Promise<void>>()
@@ -51,21 +65,26 @@ export class Erasures {
     ]
     this.#followUps = new FollowUps(this, context)
     this.progress = new ErasureProgress(context, workers)
-    this.#tasks = workers.map((worker) =>
-      new PeriodicTask(context.environment, POLL_INTERVAL_MS, () => {
-        const open = this.open()
-        if (open.length === 0) return null
+    const steps = [
+      ...workers.map((worker) => (open: StoredErasure[]) => {
         const run = worker.run(open, () => this.#isClosed).catch((error) => this.#logFailure(error))
         this.#running.add(run)
         return run.then(() => this.#running.delete(run))
-      }).start(),
-    )
-    const coordinate = () =>
-      context.metadata.isActiveController && this.#coordinate().catch((error) => this.#logFailure(error))
-    this.#tasks = [
-      ...this.#tasks,
-      new PeriodicTask(context.environment, POLL_INTERVAL_MS, coordinate).start(),
+      }),
+      (open: StoredErasure[]) => this.#coordinate(open).catch((error) => this.#logFailure(error)),
     ]
+    const polls = steps.map((step) => {
+      const task: PeriodicTask = new PeriodicTask(context.environment, POLL_INTERVAL_MS, () => {
+        const open = this.open()
+        return open.length === 0 ? task.stop() : step(open)
+      })
+      return task.start()
+    })
+    context.metadata.subscribe((change) => {
+      if (change.kind === 'cluster-configs-changed') for (const task of polls) task.start()
+    })
+    const expire = () => this.#expire().catch((error) => this.#logFailure(error))
+    this.#tasks = [...polls, new PeriodicTask(context.environment, EXPIRY_INTERVAL_MS, expire).start()]
     // An unsafe recovery leaves a sole voter. Completed requests count too, because restores apply them.
     const { registry, metadata } = context
     const stored = erasuresOf(metadata.image)
@@ -125,13 +144,17 @@ export class Erasures {
   }
 
   /** Stores a request, after which it cannot be cancelled. @throws ErasureError */
-  submit(erasure: Erasure, owner: string, link?: string): Promise<void> {
+  async submit(erasure: Erasure, owner: string, link?: string, idempotency?: IdempotencyKey): Promise<void> {
+    const { metadata } = this.context
     const { id, createdMs, salt, hashes, topics } = erasure
-    return storeErasure(
-      this.context.metadata,
-      { id, createdMs, salt, hashes, topics, disks: this.#disks(), link },
-      owner,
+    const definition = { id, createdMs, salt, hashes, topics, disks: this.#disks(), link, idempotency }
+    const configs = new Map(erasureConfigs(definition, owner))
+    const sizeError = validateErasureSize(configs)
+    if (sizeError !== null) throw new ErasureError('rejected', sizeError)
+    await this.#remove(
+      erasuresToEvict(configs, metadata.image, this.#completedFor(COMPLETED_RETENTION_MS_MIN)),
     )
+    await storeErasure(metadata, definition, owner)
   }
 
   /** Resolves when the rewrites in progress have been completed or rolled back. */
@@ -142,14 +165,27 @@ export class Erasures {
     await Promise.all(this.#running)
   }
 
-  async #coordinate(): Promise<void> {
-    const { metadata, environment } = this.context
-    for (const erasure of erasuresOf(metadata.image)) {
-      if (this.#isClosed || !metadata.isActiveController) return
-      if (erasure.completion === null) await this.#advance(erasure)
-      else if (erasure.completion.completedMs < expiryMs(environment) - COMPLETED_RETENTION_MS)
-        await removeErasure(metadata, erasure.id)
-    }
+  async #coordinate(open: readonly StoredErasure[]): Promise<void> {
+    for (const erasure of open)
+      if (!this.#isClosed && this.context.metadata.isActiveController) await this.#advance(erasure)
+  }
+
+  async #expire(): Promise<void> {
+    if (this.context.metadata.isActiveController)
+      await this.#remove(this.#completedFor(COMPLETED_RETENTION_MS))
+  }
+
+  /** Returns the IDs of the requests that have been complete for a duration, oldest first. */
+  #completedFor(durationMs: number): string[] {
+    const endMs = expiryMs(this.context.environment) - durationMs
+    return erasuresOf(this.context.metadata.image).flatMap(({ id, completion }) =>
+      completion !== null && completion.completedMs < endMs ? id : [],
+    )
+  }
+
+  async #remove(ids: readonly string[]): Promise<void> {
+    for (const chunk of chunksOf(ids, REMOVALS_MAX))
+      await Promise.all(chunk.map((id) => removeErasure(this.context.metadata, id)))
   }
 
   async #advance(erasure: StoredErasure): Promise<void> {
@@ -170,6 +206,9 @@ export class Erasures {
       removedDisks: erasure.disks.filter(({ directoryId }) => !current.has(directoryId)),
     }
     await markErasure(metadata, erasure, ERASURE_COMPLETION, JSON.stringify(completion))
+    const actor = { principal: { name: erasure.owner.replace(/^User:/, ''), scope: null }, clientHost: '' }
+    if (erasure.owner !== FOLLOW_UP_OWNER)
+      this.context.security.audit?.recordChange(actor, 'completeErasure', [erasure.id])
     logger.info('completed an erasure request', { id: erasure.id })
   }
 
@@ -182,6 +221,7 @@ export class Erasures {
 
   #logFailure(error: unknown): void {
     rethrowAssertion(error)
+    this.failureCount++
     if (!this.#isClosed)
       this.context.logger.warn('failed to advance an erasure request', { reason: messageOf(error) })
   }

@@ -2,6 +2,7 @@ import { getOrCreate } from '../../base/collections.ts'
 import { tryOrNull } from '../../base/errors.ts'
 import { boundedString, integerInRange, listOf, objectOf, optional } from '../../base/peer-schemas.ts'
 import { type Uuid, uuidFromString } from '../../base/uuid.ts'
+import type { IdempotencyKey } from '../../endpoint/idempotency-key.ts'
 import { ERASURE_FIELDS, type Erasure } from '../../model/broker/erasure.ts'
 import {
   ERASURE_COMPLETION,
@@ -29,6 +30,8 @@ export interface ErasureDefinition extends Erasure {
   readonly disks: readonly BrokerDisk[]
   /** The link that copied the request from its source cluster. */
   readonly link?: string | undefined
+  /** Identifies a retry of the HTTP request that made this one. */
+  readonly idempotency?: IdempotencyKey | undefined
 }
 
 export interface ErasureCompletion {
@@ -53,6 +56,9 @@ const isDefinition = objectOf<ErasureDefinition>({
   ...ERASURE_FIELDS,
   disks: isDisks,
   link: optional(boundedString(255)),
+  idempotency: optional(
+    objectOf<IdempotencyKey>({ key: boundedString(255), requestHash: boundedString(64) }),
+  ),
 })
 const isCompletion = objectOf<ErasureCompletion>({ completedMs: integerInRange(0), removedDisks: isDisks })
 const parsed = new WeakMap<object, StoredErasure | null>()

@@ -1,5 +1,7 @@
 import { sumBy } from '../../base/collections.ts'
+import { WRITE_FENCED_MESSAGE } from '../../model/broker/write-fence.ts'
 import type { MetadataImage } from './metadata-image.ts'
+import { isWriteFenced } from './write-fence.ts'
 
 /** An entry of `MetadataImage.clusterState` with this prefix holds an erasure request. */
 export const ERASURE_ENTRY_PREFIX = 'erasure:'
@@ -12,6 +14,7 @@ export const ERASURE_COMPLETION = 'completion'
 export const FOLLOW_UP_OWNER = 'follow-up'
 
 const OPEN_MAX = 100
+const ENTRY_LENGTH_MAX = 900 * 1024
 const TOTAL_LENGTH_MAX = 8 * 1024 * 1024
 
 type Configs = ReadonlyMap<string, string>
@@ -21,26 +24,64 @@ export function erasureEntries({ clusterState }: Pick<MetadataImage, 'clusterSta
   return [...clusterState].filter(([name]) => name.startsWith(ERASURE_ENTRY_PREFIX))
 }
 
-/** Returns an error message if a new erasure request exceeds a limit. One user may use half of each limit. */
+/** Returns an error message if a request with these configs is too large for one batch of the metadata log. */
+export function validateErasureSize(configs: Configs): string | null {
+  return lengthOf(configs) > ENTRY_LENGTH_MAX
+    ? `An erasure request can have at most ${ENTRY_LENGTH_MAX} bytes: split its topics over several requests`
+    : null
+}
+
+/** Returns an error message if a new erasure request cannot be stored. */
 export function validateErasureLimits(name: string, added: Configs, image: MetadataImage): string | null {
   if (!name.startsWith(ERASURE_ENTRY_PREFIX) || image.clusterState.has(name) || added.size === 0) return null
   // A request cannot complete without its follow-ups, so they must not wait for the limits.
   if (added.get(ERASURE_OWNER) === FOLLOW_UP_OWNER) return null
-  const all = [added, ...erasureEntries(image).map(([, configs]) => configs)].filter(
-    (configs) => configs.get(ERASURE_OWNER) !== FOLLOW_UP_OWNER,
-  )
-  const own = all.filter((configs) => configs.get(ERASURE_OWNER) === added.get(ERASURE_OWNER))
-  for (const [entries, share, subject] of [
-    [own, 0.5, 'A user'],
-    [all, 1, 'The cluster'],
-  ] as const) {
-    if (entries.filter((configs) => !configs.has(ERASURE_COMPLETION)).length > OPEN_MAX * share)
-      return `${subject} can have at most ${OPEN_MAX * share} open erasure requests: wait for one to complete, and put many keys in one request`
-    if (
-      sumBy(entries, (configs) => sumBy([...configs.values()], ({ length }) => length)) >
-      TOTAL_LENGTH_MAX * share
-    )
-      return `${subject} can store at most ${TOTAL_LENGTH_MAX * share} bytes of erasure requests: wait for older ones to expire`
-  }
-  return null
+  // The final backup of a fenced cluster must have every acknowledged request.
+  if (isWriteFenced(image)) return WRITE_FENCED_MESSAGE
+  const countOpen = (configs: Configs) =>
+    configs.has(ERASURE_COMPLETION) || configs.get(ERASURE_OWNER) === FOLLOW_UP_OWNER ? 0 : 1
+  if (excessOf(added, image, countOpen, OPEN_MAX) > 0)
+    return 'Too many erasure requests are open: wait for one to complete, and put many keys in one request'
+  return excessOf(added, image, lengthOf, TOTAL_LENGTH_MAX) > 0
+    ? 'The erasure requests of the last 7 days have reached their size limit: retry later, with fewer topics'
+    : validateErasureSize(added)
+}
+
+/**
+ * Returns the IDs of the requests that must be removed before a new one fits: first those of the same owner. Returns
+ * none if it would not fit even then.
+ * @param candidates The IDs of the requests that may be removed, oldest first.
+ */
+export function erasuresToEvict(
+  added: Configs,
+  image: MetadataImage,
+  candidates: readonly string[],
+): string[] {
+  let excess = excessOf(added, image, lengthOf, TOTAL_LENGTH_MAX)
+  const evicted: string[] = []
+  for (const isOwn of [true, false])
+    for (const id of candidates) {
+      if (excess <= 0) return evicted
+      const configs = image.clusterState.get(ERASURE_ENTRY_PREFIX + id)!
+      if (isOwn !== (configs.get(ERASURE_OWNER) === added.get(ERASURE_OWNER))) continue
+      evicted.push(id)
+      excess -= lengthOf(configs) * (isOwn ? 2 : 1)
+    }
+  return excess <= 0 ? evicted : []
+}
+
+/** An owner may use half of what other owners leave free, so a few users cannot block the rest. Own use counts twice. */
+function excessOf(
+  added: Configs,
+  image: MetadataImage,
+  measure: (configs: Configs) => number,
+  limit: number,
+) {
+  const weigh = (configs: Configs) =>
+    measure(configs) * (configs.get(ERASURE_OWNER) === added.get(ERASURE_OWNER) ? 2 : 1)
+  return weigh(added) + sumBy(erasureEntries(image), ([, configs]) => weigh(configs)) - limit
+}
+
+function lengthOf(configs: Configs): number {
+  return sumBy([...configs.values()], ({ length }) => length)
 }

@@ -71,6 +71,10 @@ export function brokerHttpRoutes(settings: ResolvedSettings, dependencies: Route
     return linkRoutes(adminBackend, () => components()!.links)
   })
   routes.addLazily(async () => (await import('../archive/archive-routes.ts')).archiveRoutes(components))
+  routes.addLazily(async () => {
+    const { erasureRoutes } = await import('../erasure/erasure-routes.ts')
+    return erasureRoutes(adminBackend, () => components()!)
+  })
   routes.addLazily(() => loadEndpoints(settings.services, 'routes'))
   routes.add(openApiRoute(routes), ...apiReferenceRoutes())
   if (options.get('console.enable')) routes.add(...consoleRoutes())

@@ -20,6 +20,7 @@ import { authMetrics } from '../metrics/auth-metrics.ts'
 import { BrokerMetrics } from '../metrics/broker-metrics.ts'
 import { clockMetrics, replicationMetrics } from '../metrics/cluster-metrics.ts'
 import { coordinatorMetrics } from '../metrics/coordinator-metrics.ts'
+import { erasureMetrics } from '../metrics/erasure-metrics.ts'
 import { groupLagMetrics } from '../metrics/group-lag.ts'
 import { gauge } from '../metrics/metric-family.ts'
 import { linkSyncMetrics, mirrorMetrics } from '../metrics/mirror-metrics.ts'
@@ -221,6 +222,7 @@ export class BrokerHttpServer {
       linkSyncMetrics(() => components.links.loaded?.controller.errorCounts() ?? []),
       mirrorMetrics(() => components.mirrors.loaded),
       archiveMetrics(() => components.archive.loaded?.context ?? null, registry, limits.topicsMax),
+      erasureMetrics(components.erasures),
       clockMetrics(clock),
       serviceMetrics(Array.from(services.values(), ({ status }) => status)),
       [pausedDefinitionMetric(() => components.services.pauseMonitor.pausedCounts())],

@@ -4,6 +4,7 @@ import { CLUSTER_SECTION } from '../pages/cluster/section.tsx'
 import { COUNTERS_SECTION } from '../pages/counters/section.tsx'
 import { DEAD_LETTERS_SECTION } from '../pages/dead-letters/section.tsx'
 import { DELAYED_SECTION } from '../pages/delayed/section.tsx'
+import { ERASURES_SECTION } from '../pages/erasures/section.tsx'
 import { GROUPS_SECTION } from '../pages/groups/section.tsx'
 import { KEYSPACE_SECTION } from '../pages/keyspace/section.tsx'
 import { LIMITS_SECTION } from '../pages/limits/section.tsx'
@@ -31,7 +32,7 @@ export const NAVIGATION = [
       KEYSPACE_SECTION,
     ],
   },
-  { heading: 'Administration', sections: [CLUSTER_SECTION, LINKS_SECTION, ACCESS_SECTION] },
+  { heading: 'Administration', sections: [CLUSTER_SECTION, LINKS_SECTION, ERASURES_SECTION, ACCESS_SECTION] },
 ]
 
 export const SECTIONS: readonly Section[] = NAVIGATION.flatMap(({ sections }) => sections)

@@ -8,6 +8,7 @@ export const OPENAPI_TAGS: Readonly<Record<string, string>> = {
   'Dead letters': 'Inspect records that could not be processed, and redrive them.',
   Cluster: 'Monitor and operate the brokers of the cluster.',
   Links: 'Mirror topics from another cluster, migrate from Kafka, and fail over.',
+  Erasure: 'Erase the records with given keys from every copy, and follow the progress.',
   ...Object.fromEntries(SERVICE_TAGS.map(({ name, description }) => [name, description])),
   Access: 'Manage ACLs, roles, API keys and the cluster key.',
   Backups: 'Take consistent snapshots for backups. The `millrace backup` command uses these operations.',

@@ -66,6 +66,7 @@ it('a broker without links or an archive loads no code that runs them or a stand
     'ArchiveStore',
     'FolderIndex',
     'EncryptedStore',
+    'Erasures',
   ]
   const classesIn = (code: string) =>
     classes.filter((name) => new RegExp(`\\b${name}\\d*\\s*=\\s*class\\b`).test(code))

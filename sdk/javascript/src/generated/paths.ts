@@ -1960,6 +1960,152 @@ export type ArchiveAdoption = {
   "previous_owners": (string)[]
 }
 
+export type ErasureRequest = {
+  /** The record keys. Each must match exactly. */
+  "keys"?: (string)[]
+  /** The encoding of `keys`. */
+  "key_encoding"?: "utf8" | "base64" | "hex"
+  /** Topic names, or patterns with `*`. A pattern selects only topics that you may delete. Default: `*`. */
+  "topics"?: (string)[]
+  /** Erase deleted state from the services' logs. Omit `keys` and `topics`. */
+  "services"?: boolean
+  /** Must be true, because an erasure cannot be cancelled or undone. */
+  "confirm": boolean
+}
+
+/** An erasure request. */
+export type ErasureSummary = {
+  /** The ID of the request. */
+  "id": string
+  /** The principal who made the request. */
+  "owner": string
+  /** The link that copied the request from another cluster, or null. */
+  "link": string | null
+  /** When the request was made, in ms since 1970. */
+  "created_ms": number
+  /** When all copies in this cluster were done. Null while the request is open. */
+  "completed_ms": number | null
+  /** The number of keys. Null in a request for the services' logs. */
+  "key_count": number | null
+  /** The number of covered topics that you may describe. */
+  "topic_count": number
+}
+
+/** One page of erasure requests. */
+export type ErasureList = {
+  /** The requests, newest first. */
+  "erasures": (ErasureSummary)[]
+  /** Pass this value as `cursor` to get the next page. Null on the last page. */
+  "next": string | null
+}
+
+export type ErasurePreviewRequest = {
+  /** The record keys. Each must match exactly. */
+  "keys"?: (string)[]
+  /** The encoding of `keys`. */
+  "key_encoding"?: "utf8" | "base64" | "hex"
+  /** Topic names, or patterns with `*`. A pattern selects only topics that you may delete. Default: `*`. */
+  "topics"?: (string)[]
+  /** The `next` value of the previous page. Omit it for the first page. */
+  "cursor"?: string
+}
+
+/** The matching records in a part of one topic. */
+export type ErasureMatches = {
+  /** The topic name. */
+  "topic": string
+  /** The number of committed records that match. Null if you may not read the topic. */
+  "count": number | null
+  /** Why some records were not counted, or null. */
+  "warning": string | null
+}
+
+/** One page of a dry run. */
+export type ErasurePreview = {
+  /** All topics that the request would cover. */
+  "topics": (string)[]
+  /** The topics that match a pattern, and that you may describe but not delete. */
+  "denied_topics": (string)[]
+  /** The counts of this page. Add up those of one topic over all pages. */
+  "matches": (ErasureMatches)[]
+  /** Pass this value as `cursor` to get the next page. Null on the last page. */
+  "next": string | null
+}
+
+/** The copies of one kind on one broker. */
+export type ErasureCopies = {
+  /** The kind of copy, such as `replica`, or `disk` for a broker's deleted and moved partitions. */
+  "kind": string
+  /** The broker that has the copy. Null if the partition's leader erases it. */
+  "broker_id": number | null
+  /** The number of copies without the records. */
+  "done": number
+  /** The number of other copies, including those of a broker that did not respond. */
+  "pending": number
+}
+
+/** A copy that may still have the records. */
+export type ErasurePendingCopy = {
+  /** The kind of copy, such as `replica`, or `disk` for a broker's deleted and moved partitions. */
+  "kind": string
+  /** The broker that has the copy. Null if the partition's leader erases it. */
+  "broker_id": number | null
+  /** The topic name. Null for `disk` and `services`. */
+  "topic": string | null
+  /** The partition index. Null for `disk` and `services`. */
+  "partition": number | null
+}
+
+/** A copy for which the request does not wait. */
+export type ErasureOtherCopy = {
+  /** The kind of copy, such as `history` or `backup`. */
+  "kind": string
+  /** The name of the copy. */
+  "name": string
+  /** Whether the copy has applied the request. */
+  "state": "done" | "pending" | "unknown"
+  /** When its last older data expires, in ms since 1970. Null if unknown or never. */
+  "expires_ms": number | null
+  /** How to check the copy or its expiry, or null. */
+  "hint": string | null
+}
+
+/** The data directory of a broker that was removed while the request was open. */
+export type ErasureRemovedDisk = {
+  /** The broker ID. */
+  "broker_id": number
+  /** The ID of the directory. */
+  "directory_id": string
+}
+
+/** An erasure request and the state of its copies. */
+export type ErasureStatus = {
+  /** The ID of the request. */
+  "id": string
+  /** The principal who made the request. */
+  "owner": string
+  /** The link that copied the request from another cluster, or null. */
+  "link": string | null
+  /** When the request was made, in ms since 1970. */
+  "created_ms": number
+  /** When all copies in this cluster were done. Null while the request is open. */
+  "completed_ms": number | null
+  /** The number of keys. Null in a request for the services' logs. */
+  "key_count": number | null
+  /** The number of covered topics that you may describe. */
+  "topic_count": number
+  /** The covered topics that you may describe. */
+  "topics": (string)[]
+  /** The copies of those topics, by kind and broker. */
+  "copies": (ErasureCopies)[]
+  /** The first 100 pending copies. */
+  "pending": (ErasurePendingCopy)[]
+  /** The copies for which the request does not wait. */
+  "other_copies": (ErasureOtherCopy)[]
+  /** The disks that can still have the records. Wipe them. */
+  "removed_disks": (ErasureRemovedDisk)[]
+}
+
 export type EnvoyWildcard = {
   /** Among the wildcards of one level, the lowest that matches wins. */
   "order": number
@@ -5902,6 +6048,75 @@ export interface Paths {
         default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
       }
     }
+    delete?: never
+  }
+  "/v1/erasures": {
+    /** List erasure requests */
+    get: {
+      parameters: { query?: {
+        /** The `next` value of the previous page. Omit it for the first page. */
+        "cursor"?: string
+        /** The maximum number of requests per page. */
+        "limit"?: number
+      }; header?: never; path?: never; cookie?: never }
+      requestBody?: never
+      responses: {
+        200: { headers: { [name: string]: unknown }; content: { "application/json": ErasureList } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
+    put?: never
+    /** Erase records by key */
+    post: {
+      parameters: { query?: never; header?: {
+        /** A unique key that makes retries safe. A retry with the same key within 24 hours returns the first response without repeating the change. */
+        "Idempotency-Key"?: string
+      }; path?: never; cookie?: never }
+      requestBody: { content: { "application/json": ErasureRequest } }
+      responses: {
+        202: { headers: { [name: string]: unknown }; content: { "application/json": ErasureSummary } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
+    delete?: never
+  }
+  "/v1/erasures/preview": {
+    get?: never
+    put?: never
+    /** Dry-run an erasure */
+    post: {
+      parameters: { query?: never; header?: never; path?: never; cookie?: never }
+      requestBody: { content: { "application/json": ErasurePreviewRequest } }
+      responses: {
+        200: { headers: { [name: string]: unknown }; content: { "application/json": ErasurePreview } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
+    delete?: never
+  }
+  "/v1/erasures/{id}": {
+    /** Get the status of an erasure */
+    get: {
+      parameters: { query?: never; header?: never; path: {
+        /** The ID of the request. */
+        "id": string
+      }; cookie?: never }
+      requestBody?: never
+      responses: {
+        200: { headers: { [name: string]: unknown }; content: { "application/json": ErasureStatus } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
+    put?: never
+    post?: never
     delete?: never
   }
   "/v1/limits": {

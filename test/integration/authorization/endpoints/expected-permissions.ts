@@ -108,6 +108,12 @@ export const EXPECTATIONS: readonly Expectation[] = [
     ['POST /v1/archive/checks', 'alter cluster', { body: {}, error: '409' }],
     ['GET /v1/archive/checks/c', 'describe cluster', { error: '409' }],
     ['POST /v1/archive/adopt', 'alter cluster', { body: {}, error: '409' }],
+    ['GET /v1/erasures', ''],
+    ['GET /v1/erasures/e', '', { error: '404' }],
+    // Without confirmation, because an erasure would keep running during later requests.
+    ['POST /v1/erasures', 'alter cluster', { body: { services: true, confirm: false }, error: '400' }],
+    ['POST /v1/erasures', 'delete topic $', { body: { topics: ['$'], confirm: false }, error: '400' }],
+    ['POST /v1/erasures/preview', 'delete topic $', { body: { topics: ['$'] }, error: '404' }],
     ['GET /v1/links', 'describe cluster'],
     ['GET /v1/links/l', 'describe cluster', { error: '404' }],
     ['PUT /v1/links/l', 'alter cluster', { body: { bootstrap: ['source:9092'] }, error: '400' }],

@@ -1,0 +1,39 @@
+import type { Erasures } from '../erasure/erasures.ts'
+import type { LazyErasures } from '../erasure/lazy-erasures.ts'
+import { FOLLOW_UP_OWNER } from '../metadata/erasures.ts'
+import { type MetricFamily, metricsPer } from './metric-family.ts'
+
+/** Returns the metrics of erasure. They have no series on a cluster that has no request. */
+export function erasureMetrics(lazy: LazyErasures): MetricFamily[] {
+  const { gauge, counter } = metricsPer<Erasures>([], () => (lazy.loaded === null ? [] : [[lazy.loaded]]))
+  return [
+    gauge(
+      'millrace_erasure_open_requests',
+      'Open erasure requests in the cluster.',
+      (all) => all.open().filter(({ owner }) => owner !== FOLLOW_UP_OWNER).length,
+    ),
+    gauge(
+      'millrace_erasure_oldest_open_seconds',
+      'Age of the oldest open erasure request in the cluster, or 0 if none is open.',
+      (all) => {
+        const nowMs = all.context.environment.wallMs()
+        return Math.max(0, nowMs - (all.open()[0]?.createdMs ?? nowMs)) / 1000
+      },
+    ),
+    counter(
+      'millrace_erasure_read_bytes_total',
+      "Bytes that erasure has read from this broker's replicas.",
+      ({ replicas }) => replicas.counters.readBytes,
+    ),
+    counter(
+      'millrace_erasure_written_bytes_total',
+      "Bytes that erasure has written to this broker's replicas.",
+      ({ replicas }) => replicas.counters.writtenBytes,
+    ),
+    counter(
+      'millrace_erasure_failures_total',
+      'Failed attempts of this broker to erase a copy or to complete a request. They are retried.',
+      ({ replicas, failureCount }) => replicas.counters.failures + failureCount,
+    ),
+  ]
+}

@@ -1,0 +1,222 @@
+import type { ErasureMatches, ErasureStatus } from '../../../sdk/javascript/src/generated/paths.ts'
+import { sumBy } from '../../base/collections.ts'
+import { tryOrNull } from '../../base/errors.ts'
+import { sleep } from '../../base/timing.ts'
+import { ERASURE_KEYS_MAX } from '../../model/broker/erasure.ts'
+import { CliError, usageError } from '../common/cli-error.ts'
+import type { HttpContext } from '../common/command-context.ts'
+import type { CliCommand } from '../common/command-runner.ts'
+import { fetchPages } from '../common/http/fetch-pages.ts'
+import { withHttpOption } from '../common/http/http-options.ts'
+import { formatCount } from '../common/io/format-quantities.ts'
+import { readInputFile } from '../common/io/read-file.ts'
+import { splitLines } from '../common/io/split-lines.ts'
+import { collectStrings, parseCount } from '../common/option-parsers.ts'
+import { formatTimestamp } from '../common/time-arguments.ts'
+
+const POLL_INTERVAL_MS = 500
+const ENCODINGS = ['utf8', 'base64', 'hex'] as const
+
+interface EraseOptions {
+  readonly key?: readonly string[]
+  readonly keysFile?: string
+  readonly keyEncoding: (typeof ENCODINGS)[number]
+  readonly topics?: readonly string[]
+  readonly services?: boolean
+  readonly dryRun?: boolean
+  readonly yes?: boolean
+  readonly wait?: boolean
+  readonly idempotencyKey?: string
+}
+
+async function erase(context: HttpContext, options: EraseOptions): Promise<void> {
+  const { io, output, http } = context
+  const { services = false, dryRun = false, yes = false, idempotencyKey } = options
+  if (services && (options.key ?? options.keysFile ?? options.topics ?? options.dryRun))
+    throw usageError('--services cannot be combined with keys, --topics or --dry-run')
+  const selection = services ? null : await readSelection(options)
+  if (selection !== null && dryRun) return countMatches(context, selection)
+  if (!yes && !io.isInteractive)
+    throw usageError('an erasure cannot be undone: check it with --dry-run, and confirm it with --yes')
+  if (selection !== null) {
+    const { data } = await http.POST('/v1/erasures/preview', { body: { topics: selection.topics } })
+    io.log(`covers ${formatCount(data.topics.length, 'topic')}: ${data.topics.join(', ')}`)
+    warnOfDenied(context, data.denied_topics)
+    // A topic that is created during the prompt was not confirmed.
+    if (!yes) selection.topics = data.topics
+  }
+  const subject = describeKeys(selection?.keys.length ?? null)
+  if (!yes) await confirm(context, subject)
+  const { data } = await http.POST('/v1/erasures', {
+    body: { ...(selection ?? { services }), confirm: true },
+    params: { header: idempotencyKey === undefined ? {} : { 'Idempotency-Key': idempotencyKey } },
+  })
+  output.info(`started to erase ${subject}; follow it with 'millrace erase status ${data.id}'`)
+  await (options.wait ? showStatus(context, data.id, options) : output.data(data, data.id))
+}
+
+async function readSelection({ key = [], keysFile, keyEncoding, topics = ['*'] }: EraseOptions) {
+  const bytes = keysFile === undefined ? Buffer.alloc(0) : await readInputFile(keysFile)
+  const text = tryOrNull(() => new TextDecoder('utf-8', { fatal: true }).decode(bytes))
+  if (text === null) throw usageError(`${keysFile} is not UTF-8: encode binary keys, and set --key-encoding`)
+  const keys = [...new Set([...key, ...text.split(/\r?\n/).filter((line) => line !== '')])]
+  if (keys.length === 0) throw usageError('no keys to erase: use --key, --keys-file or --services')
+  if (keys.length > ERASURE_KEYS_MAX)
+    throw usageError(`a request takes at most ${ERASURE_KEYS_MAX} keys, not ${keys.length}: split the file`)
+  return { keys, key_encoding: keyEncoding, topics: topics.flatMap((list) => list.split(',')) }
+}
+
+async function confirm({ io }: HttpContext, subject: string): Promise<void> {
+  io.log(`Erase ${subject} from every copy? This cannot be undone. Type 'erase' to confirm:`)
+  for await (const line of splitLines(io.input())) {
+    if (line.toString().trim() === 'erase') return
+    break
+  }
+  throw new CliError('not confirmed; nothing was erased')
+}
+
+function warnOfDenied({ io }: HttpContext, topics: readonly string[]): void {
+  if (topics.length > 0) io.log(`not covered, because you lack the 'delete' permission: ${topics.join(', ')}`)
+}
+
+function describeKeys(count: number | null): string {
+  return count === null ? "the services' deleted state" : formatCount(count, 'key')
+}
+
+async function countMatches(context: HttpContext, selection: Awaited<ReturnType<typeof readSelection>>) {
+  const { io, output, http } = context
+  const totals = new Map<string, ErasureMatches>()
+  try {
+    for (let cursor: string | null = ''; cursor !== null; ) {
+      const body: typeof selection & { cursor: string } = { ...selection, cursor }
+      const { data } = await http.POST('/v1/erasures/preview', { body })
+      if (cursor === '') warnOfDenied(context, data.denied_topics)
+      for (const { topic, count, warning } of data.matches) {
+        const total = totals.get(topic)
+        const sum = count === null ? null : count + (total?.count ?? 0)
+        totals.set(topic, { topic, count: sum, warning: warning ?? total?.warning ?? null })
+      }
+      io.setStatus(`reading topic ${totals.size} of ${data.topics.length}`)
+      cursor = data.next
+    }
+  } finally {
+    io.setStatus('')
+  }
+  const rows = [...totals.values()]
+  const isExact = rows.every(({ warning }) => warning === null)
+  await output.list(rows, {
+    columns: [
+      { title: 'TOPIC', value: ({ topic }) => topic },
+      { title: 'MATCHES', numeric: true, value: ({ count }) => count },
+      { title: 'WARNING', isHidden: isExact, value: ({ warning }) => warning },
+    ],
+  })
+  const found = formatCount(
+    sumBy(rows, ({ count }) => count ?? 0),
+    'record',
+  )
+  output.info(
+    `dry run: would erase ${isExact ? '' : 'at least '}${found} in ${formatCount(rows.length, 'topic')}`,
+  )
+}
+
+async function showStatus(
+  { io, output, http }: HttpContext,
+  id: string,
+  { wait = false }: { readonly wait?: boolean },
+): Promise<void> {
+  for (;;) {
+    const { data } = await http
+      .GET('/v1/erasures/{id}', { params: { path: { id } } })
+      .finally(() => io.setStatus(''))
+    if (!wait || data.completed_ms !== null) return output.data(data, formatStatus(data).join('\n'))
+    io.setStatus(`pending copies: ${sumBy(data.copies, ({ pending }) => pending)}`)
+    await sleep(io.environment, POLL_INTERVAL_MS)
+  }
+}
+
+function formatStatus(status: ErasureStatus): string[] {
+  const { id, completed_ms, copies, pending } = status
+  const nameOf = ({ kind, broker_id }: { kind: string; broker_id: number | null }) =>
+    broker_id === null ? kind : `${kind} on broker ${broker_id}`
+  const unlisted = sumBy(copies, (group) => group.pending) - pending.length
+  return [
+    `erasure ${id}: ${completed_ms === null ? 'open' : `completed at ${formatTimestamp(completed_ms)}`}`,
+    `requested at ${formatTimestamp(status.created_ms)} by ${status.link === null ? status.owner : `link ${status.link}`}`,
+    `erases ${describeKeys(status.key_count)} in ${status.topics.join(', ') || 'topics that you may not describe'}`,
+    ...copies.map((group) => `  ${nameOf(group)}: ${group.done} of ${group.done + group.pending} done`),
+    ...pending.map(
+      (copy) => `pending: ${nameOf(copy)}${copy.topic === null ? '' : `, ${copy.topic} [${copy.partition}]`}`,
+    ),
+    ...(unlisted > 0 ? [`pending: ${unlisted} more`] : []),
+    ...status.other_copies.map(({ name, state, expires_ms, hint }) => {
+      const expiry = expires_ms === null ? '' : `; older records expire at ${formatTimestamp(expires_ms)}`
+      return `${name}: ${state}${expiry}${hint === null ? '' : `; ${hint}`}`
+    }),
+    ...status.removed_disks.map(
+      (disk) => `not erased: disk ${disk.directory_id} of the removed broker ${disk.broker_id}; wipe it`,
+    ),
+  ]
+}
+
+async function listErasures({ output, http }: HttpContext, { count }: { readonly count: number }) {
+  const { items, hasMore } = await fetchPages('erasures', count, (query) =>
+    http.GET('/v1/erasures', { params: { query } }),
+  )
+  await output.list(items, {
+    empty: 'no erasure requests',
+    columns: [
+      { title: 'ID', value: ({ id }) => id },
+      { title: 'STATE', value: ({ completed_ms }) => (completed_ms === null ? 'open' : 'completed') },
+      { title: 'REQUESTED', value: ({ created_ms }) => formatTimestamp(created_ms) },
+      { title: 'OWNER', value: ({ owner, link }) => (link === null ? owner : `link ${link}`) },
+      { title: 'KEYS', value: ({ key_count }) => key_count ?? 'services' },
+      { title: 'TOPICS', numeric: true, value: ({ topic_count }) => topic_count },
+    ],
+  })
+  if (hasMore) output.info('there are older requests: raise --count')
+}
+
+/** Registers the `erase` command and its subcommands. */
+export function addEraseCommands(program: CliCommand): void {
+  const waitHelp = 'wait until the request is complete, and print its status'
+  const command = withHttpOption(program.command('erase'))
+    .description('erase the records with given keys from every copy (GDPR right to erasure)')
+    .option('--key <key>', 'a record key; repeatable', collectStrings)
+    .option('--keys-file <file>', 'a file with one key per line')
+    .choiceOption('--key-encoding <name>', 'the encoding of the keys', ENCODINGS, 'utf8')
+    .option(
+      '--topics <pattern,...>',
+      'topic names, or patterns with *; repeatable (default: all topics that you may delete)',
+      collectStrings,
+    )
+    .option('--services', "erase deleted jobs, Redis keys and other state from the services' logs")
+    .option('--dry-run', 'count the matching records in each topic, and erase nothing')
+    .option('--yes', 'erase without a confirmation prompt')
+    .option('--wait', waitHelp)
+    .option(
+      '--idempotency-key <text>',
+      'a unique text with which a repeated command creates no second request',
+    )
+    .httpAction(erase)
+    .details('An erasure cannot be cancelled or undone. Records that are produced later are kept.')
+    .examples(
+      'millrace erase --key user-42 --dry-run',
+      "millrace erase --keys-file keys.txt --topics 'orders*' --yes --wait",
+    )
+  // The parent parses the options that it shares with a subcommand.
+  command.hook('preSubcommand', (parent, child) => {
+    for (const name of ['http', 'wait']) child.setOptionValue(name, parent.getOptionValue(name))
+  })
+  withHttpOption(command.command('status'))
+    .description('show which copies an erasure request has reached')
+    .argument('<id>', 'the ID of the request')
+    .option('--wait', waitHelp)
+    .httpAction(showStatus)
+    .examples('millrace erase status 5d1c0a7be2f94c36a81b07de')
+  withHttpOption(command.command('list'))
+    .description('list erasure requests, newest first')
+    .option('--count <n>', 'the most requests to list', parseCount, 100)
+    .httpAction(listErasures)
+    .examples('millrace erase list')
+}

@@ -1,0 +1,118 @@
+import { Eraser } from 'lucide'
+import type { ErasureStatus } from '../../../../sdk/javascript/src/generated/paths.ts'
+import { formatNumber } from '../../lib/format.ts'
+import { href } from '../../lib/router.ts'
+import type { Section } from '../../lib/section.ts'
+import { useGet } from '../../lib/use-query.ts'
+import { Card, Page, Properties } from '../../ui/layout.tsx'
+import { Badge, Empty, Loaded, Notice } from '../../ui/status.tsx'
+import { listParameters, PagedTable, Table } from '../../ui/table.tsx'
+import { Time } from '../../ui/values.tsx'
+import { EraseActions } from './erase-action.tsx'
+
+export const ERASURES_SECTION: Section = {
+  path: 'erasures',
+  label: 'Erasures',
+  icon: Eraser,
+  View: ({ segments: [id] }) => (id ? <ErasurePage id={id} /> : <ErasureList />),
+}
+
+function State({ isDone }: { readonly isDone: boolean }) {
+  return <Badge tone={isDone ? 'good' : 'warning'}>{isDone ? 'Done' : 'Pending'}</Badge>
+}
+
+function ErasureList() {
+  const { cursor, limit } = listParameters()
+  return (
+    <Page
+      title="Erasures"
+      description="Requests to remove the records with given keys from every copy."
+      actions={<EraseActions />}
+    >
+      <PagedTable
+        label="Erasures"
+        query={useGet('/v1/erasures', { query: { cursor, limit } })}
+        rows={({ erasures }) => erasures}
+        rowKey={({ id }) => id}
+        empty={<Empty title="No erasure requests" />}
+        columns={[
+          { header: 'ID', cell: ({ id }) => <a href={href(['erasures', id])}>{id}</a> },
+          { header: 'State', cell: ({ completed_ms }) => <State isDone={completed_ms !== null} /> },
+          { header: 'Requested', cell: ({ created_ms }) => <Time value={created_ms} /> },
+          { header: 'Owner', cell: ({ owner }) => owner },
+          { header: 'Keys', kind: 'number', cell: ({ key_count }) => key_count ?? 'Service state' },
+          { header: 'Topics', kind: 'number', cell: ({ topic_count }) => topic_count },
+        ]}
+      />
+    </Page>
+  )
+}
+
+function ErasurePage({ id }: { readonly id: string }) {
+  const query = useGet('/v1/erasures/{id}', { path: { id } })
+  const status = query.data && <State isDone={query.data.completed_ms !== null} />
+  return (
+    <Page title={id} parents={[['Erasures', href(['erasures'])]]} status={status}>
+      <Loaded query={query}>{(erasure) => <Status {...erasure} />}</Loaded>
+    </Page>
+  )
+}
+
+function Status({ copies, pending, other_copies, removed_disks, completed_ms, ...request }: ErasureStatus) {
+  const pendingOf = ({ kind, broker_id }: ErasureStatus['copies'][number]) =>
+    pending
+      .filter((copy) => copy.kind === kind && copy.broker_id === broker_id && copy.topic !== null)
+      .map(({ topic, partition }) => `${topic} [${partition}]`)
+  return (
+    <>
+      {removed_disks.map(({ broker_id, directory_id }) => (
+        <Notice key={directory_id} tone="warning">
+          Disk {directory_id} of the removed broker {broker_id} can still have the records. Wipe it.
+        </Notice>
+      ))}
+      <Card title="Request">
+        <Properties
+          of={{
+            Owner: request.owner,
+            Link: request.link,
+            Requested: <Time value={request.created_ms} />,
+            Completed: completed_ms !== null && <Time value={completed_ms} />,
+            Keys: request.key_count ?? 'Service state',
+            Topics: request.topics.join(', '),
+          }}
+        />
+      </Card>
+      <Card title="Copies">
+        <Table
+          label="Copies"
+          rows={copies}
+          rowKey={({ kind, broker_id }) => `${kind} ${broker_id}`}
+          columns={[
+            { header: 'Kind', cell: ({ kind }) => kind },
+            { header: 'Broker', cell: ({ broker_id }) => broker_id },
+            { header: 'State', cell: (group) => <State isDone={group.pending === 0} /> },
+            { header: 'Done', kind: 'number', cell: ({ done }) => formatNumber(done) },
+            { header: 'Pending', kind: 'number', cell: (group) => formatNumber(group.pending) },
+            { header: 'Waiting for', kind: 'fill', cell: (group) => pendingOf(group).join(', ') || null },
+          ]}
+        />
+      </Card>
+      <Card title="Other copies" description="The request does not wait for these.">
+        <Table
+          label="Other copies"
+          rows={other_copies}
+          rowKey={({ kind, name }) => `${kind} ${name}`}
+          columns={[
+            { header: 'Name', cell: ({ name }) => name },
+            { header: 'State', cell: ({ state }) => state },
+            {
+              header: 'Older data expires',
+              cell: ({ expires_ms }) => expires_ms && <Time value={expires_ms} />,
+            },
+            { header: 'How to check', kind: 'wrap', cell: ({ hint }) => hint },
+          ]}
+        />
+      </Card>
+    </>
+  )
+}
