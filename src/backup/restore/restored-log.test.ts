@@ -1,10 +1,13 @@
 import { expect, it } from 'vitest'
 import { baseOffsets, openDirectory, readAll, TOPIC_ID } from '../../../test/support/fixtures/storage.ts'
+import { systemEnvironment } from '../../base/environment.ts'
 import { uuidToString } from '../../base/uuid.ts'
 import { createProducerHooks } from '../../broker/partition/producer-state-log-hooks.ts'
 import { readEndTransactionMarker } from '../../protocol/control-record.ts'
 import { encodeBatch } from '../../protocol/records.ts'
+import { eraseBatches } from '../../storage/erasure/erase-records.ts'
 import { MemoryFileSystem } from '../../storage/files/memory-file-system.ts'
+import { mayHaveGaps } from '../../storage/log/range-checksum.ts'
 import { RestoredLog } from './restored-log.ts'
 
 function batch(baseOffset: number, leaderEpoch: number, count = 1): Buffer {
@@ -54,6 +57,13 @@ it('preserves compaction gaps in the middle and at the end of a log', async () =
   expect({ start: log.startOffset, end: log.endOffset }).toEqual({ start: 0, end: 20 })
   expect(baseOffsets(await readAll(log)).filter((offset) => [0, 5, 9].includes(offset))).toEqual([0, 5, 9])
   expect([log.marks.termAt(0), log.marks.termAt(9), log.marks.last().term]).toEqual([1, 3, 1004])
+})
+
+it('reports gaps after it has copied a batch from which records were erased', async () => {
+  const erased = { endOffset: 3, cost: 1, isErased: ({ offset }: { offset: number }) => offset === 1 }
+  const partial = await eraseBatches(batch(0, 1, 3), erased, systemEnvironment)
+  expect(mayHaveGaps(await restoreLog(0, 3, [partial!]))).toBe(true)
+  expect(mayHaveGaps(await restoreLog(0, 3, [batch(0, 1, 3)]))).toBe(false)
 })
 
 it('restores a non-zero start offset inside a batch or in an empty log', async () => {

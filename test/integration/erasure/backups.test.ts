@@ -7,8 +7,9 @@ import { verifyRepository } from '../../../src/backup/verify-repository.ts'
 import { systemEnvironment } from '../../../src/base/environment.ts'
 import { erasureOf } from '../../../src/broker/erasure/stored-erasure.ts'
 import { encodeBatch } from '../../../src/protocol/records.ts'
+import { readRestoreMarker, writeRestoreMarker } from '../../../src/storage/directory/restore-marker.ts'
 import { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.ts'
-import { confinedFileSystem } from '../../../src/storage/files/node-file-system.ts'
+import { confinedFileSystem, nodeFileSystem } from '../../../src/storage/files/node-file-system.ts'
 import { DirectoryStore } from '../../../src/storage/objects/directory-store.ts'
 import { produce } from '../../support/clients/kafka-request-helpers.ts'
 import { jsonOf, runCli } from '../../support/clients/run-cli.ts'
@@ -162,6 +163,8 @@ it('reports, verifies and keeps a request as long as an older backup exists', as
   const { fixture, backups, backUp } = await start({}, new MemoryBackups(store))
   const { repository } = backups
   const old = await backUp()
+  const standby = new MemoryStandby(repository)
+  await standby.catchUp()
   const id = await requestErasure(fixture, ['x'])
   const status = (options = '') => runCli(1, `backup erasures ${path} --id ${id} --json ${options}`)
   expect((await status()).exitCode).toBe(3)
@@ -178,6 +181,12 @@ it('reports, verifies and keeps a request as long as an older backup exists', as
       standby: 'unknown',
     },
   ])
+  for (const state of ['pending', 'done']) {
+    const directory = testDirectory()
+    await writeRestoreMarker(nodeFileSystem, directory, (await readRestoreMarker(standby.disk, '/data'))!)
+    expect(jsonOf(await status(`--standby ${directory}`))).toMatchObject([{ standby: state }])
+    await standby.catchUp()
+  }
   await repository.delete([], () => true)
   const key = `erasures/${id}`
   const bytes = await store.get(key, 0, 10_000)
