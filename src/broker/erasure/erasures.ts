@@ -20,7 +20,7 @@ import { CheckpointEraser } from './checkpoint-eraser.ts'
 import { ErasureProgress } from './erasure-progress.ts'
 import type { ErasureContext, ErasureWorker } from './erasure-worker.ts'
 import { FollowUps } from './follow-ups.ts'
-import { ReplicaEraser, reserveOffsets } from './replica-eraser.ts'
+import { ReplicaEraser, reserveOffsetsOfSoleVoters } from './replica-eraser.ts'
 import {
   type BrokerDisk,
   type ErasureCompletion,
@@ -85,15 +85,11 @@ export class Erasures {
     })
     const expire = () => this.#expire().catch((error) => this.#logFailure(error))
     this.#tasks = [...polls, new PeriodicTask(context.environment, EXPIRY_INTERVAL_MS, expire).start()]
-    // An unsafe recovery leaves a sole voter. Completed requests count too, because restores apply them.
-    const { registry, metadata } = context
-    const stored = erasuresOf(metadata.image)
-    for (const partition of registry.partitions())
-      if (partition.replica.isSoleVoter) reserveOffsets(stored, partition)
-    registry.onLeadership((partition, isLeader) => {
+    reserveOffsetsOfSoleVoters(context)
+    context.registry.onLeadership((partition, isLeader) => {
       // Deferred, because the listener runs inside the Raft group's callback.
       if (isLeader && partition.replica.isSoleVoter)
-        queueMicrotask(() => reserveOffsets(erasuresOf(metadata.image), partition))
+        queueMicrotask(() => reserveOffsetsOfSoleVoters(context, [partition]))
     })
   }
 

@@ -38,3 +38,11 @@ export class LazyErasures {
     await this.loaded?.close()
   }
 }
+
+/** Applies `reserveOffsets` at startup. Call it before clients can produce. */
+export async function reserveErasedOffsets(
+  context: Pick<ErasureContext, 'metadata' | 'registry'>,
+): Promise<void> {
+  if (erasureEntries(context.metadata.image).length > 0)
+    (await import('./replica-eraser.ts')).reserveOffsetsOfSoleVoters(context)
+}

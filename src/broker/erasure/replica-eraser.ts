@@ -9,7 +9,7 @@ import type { Log } from '../../storage/log/log.ts'
 import { dynamicOption } from '../metadata/dynamic-option.ts'
 import type { Partition } from '../partition/partition.ts'
 import type { ErasureContext, ErasureWorker } from './erasure-worker.ts'
-import { endOffsetOf, type StoredErasure } from './stored-erasure.ts'
+import { endOffsetOf, erasuresOf, type StoredErasure } from './stored-erasure.ts'
 
 const RETRY_MS = 60_000
 /** The time after which a run starts no further round over the partitions, so that the next run sees new requests. */
@@ -153,13 +153,22 @@ function unlinkDeleted(log: Log): Promise<void> {
  * Keeps a log that ends below the end offset of a request from assigning those offsets again. That can follow an unsafe
  * recovery or the promotion of a mirror. Every copy would erase the new records, or wait for them.
  */
-export function reserveOffsets(erasures: readonly StoredErasure[], partition: Partition): void {
+function reserveOffsets(erasures: readonly StoredErasure[], partition: Partition): void {
   for (const erasure of erasures) {
     const endOffset = erasure.hashes === null ? 0 : (endOffsetOf(erasure, partition) ?? 0)
     if (endOffset > partition.nextOffsetMin && endOffset - partition.log.endOffset <= SKIPPED_OFFSETS_MAX)
       partition.nextOffsetMin = endOffset
   }
   partition.skipErasedOffsets()
+}
+
+/** An unsafe recovery leaves a sole voter. Completed requests count too, because restores apply them. */
+export function reserveOffsetsOfSoleVoters(
+  { metadata, registry }: Pick<ErasureContext, 'metadata' | 'registry'>,
+  partitions: Iterable<Partition> = registry.partitions(),
+): void {
+  const stored = erasuresOf(metadata.image)
+  for (const partition of partitions) if (partition.replica.isSoleVoter) reserveOffsets(stored, partition)
 }
 
 /** Logs an I/O error of a worker, and starts the repair of corrupt records. */

@@ -152,7 +152,9 @@ export class PartitionShareLog implements ShareLog {
       endOffset,
       this.#groupId,
     )
-    return read.errorCode === 0 ? read : null
+    if (read.errorCode !== 0) return null
+    // If the records were erased after they were listed, nothing is acquired.
+    return read.source.byteLength === 0 ? { source: read.source, endOffset: baseOffset } : read
   }
 
   async copyRecords(letters: readonly ShareDeadLetter[]): Promise<ShareDeadLetter[]> {

@@ -28,7 +28,7 @@ import { PartitionLeaderRpc } from '../cluster/partition-leader-rpc.ts'
 import { ReplicationTransport } from '../cluster/replication-transport.ts'
 import { WriteFenceCoordinator } from '../cluster/write-fence-coordinator.ts'
 import { ENVELOPE_REQUEST, ENVELOPE_STEP } from '../envelope/envelope-schema.ts'
-import { LazyErasures } from '../erasure/lazy-erasures.ts'
+import { LazyErasures, reserveErasedOffsets } from '../erasure/lazy-erasures.ts'
 import { dynamicOption } from '../metadata/dynamic-option.ts'
 import { METADATA_TOPIC } from '../metadata/internal-topics.ts'
 import type { BrokerMetrics } from '../metrics/broker-metrics.ts'
@@ -337,6 +337,7 @@ async function startServing(
 ): Promise<OpenComponents> {
   const { registry, directory, member, metadata, security, httpServer } = opened
   add(opened, { dispatcher: createBrokerDispatcher(settings, opened, httpServer !== null) })
+  await reserveErasedOffsets(opened)
   const injected = await settings.openClientListeners?.(opened.dispatcher, (name) =>
     security.saslOptionsFor(name),
   )
