@@ -19,7 +19,7 @@ const REQUEST_MS_MAX = 5_000
 const ITEMS_MAX = 1_000_000
 
 /** The state of one copy of the records of an erasure request. */
-export interface CopyStatus {
+interface CopyStatus {
   /** An `ErasureWorker.kind`, `disk` for a broker's files of deleted and moved partitions, or `services` for `FollowUps`. */
   readonly kind: string
   /** Null for `disk` and `services`. */

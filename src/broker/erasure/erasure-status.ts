@@ -34,6 +34,7 @@ function visibleTopics(viewer: Viewer, { topics, hashes }: Described): string[] 
   return names.filter((name) => viewer.isVisible('describe', 'topic', name))
 }
 
+/** Describes a request without its hashes, and without the topics that the caller may not describe. */
 export function summaryOf(viewer: Viewer, erasure: Described) {
   const { id, owner, link = null, createdMs, completion, hashes } = erasure
   return {

@@ -27,6 +27,7 @@ const SHARED = {
     navigate(['erasures', data.id]),
 } as const
 
+/** The buttons that start an erasure, each after a typed confirmation. */
 export function EraseActions() {
   return (
     <>

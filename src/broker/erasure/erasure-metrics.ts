@@ -1,7 +1,7 @@
-import type { Erasures } from '../erasure/erasures.ts'
-import type { LazyErasures } from '../erasure/lazy-erasures.ts'
 import { FOLLOW_UP_OWNER } from '../metadata/erasures.ts'
-import { type MetricFamily, metricsPer } from './metric-family.ts'
+import { type MetricFamily, metricsPer } from '../metrics/metric-family.ts'
+import type { Erasures } from './erasures.ts'
+import type { LazyErasures } from './lazy-erasures.ts'
 
 /** Returns the metrics of erasure. They have no series on a cluster that has no request. */
 export function erasureMetrics(lazy: LazyErasures): MetricFamily[] {
