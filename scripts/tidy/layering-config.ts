@@ -124,6 +124,10 @@ export const LAYERS: readonly Layer[] = [
     folder: 'src/storage/erasure/',
     mayImport: [...LOG_AND_BELOW, 'src/storage/compaction/', 'src/model/broker/erasure.ts'],
   },
+  {
+    folder: 'src/storage/encryption/',
+    mayImport: [...BELOW_STORAGE, 'src/storage/files/', 'src/storage/objects/'],
+  },
   { folder: 'src/storage/recovery/', mayImport: LOG_AND_BELOW },
   { folder: 'src/storage/directory/', mayImport: [...LOG_AND_BELOW, 'src/storage/recovery/'] },
   {
@@ -487,7 +491,10 @@ export const EDGES: readonly Edge[] = [
   },
   { files: ['src/backup/repository/manifest.ts'], modules: ['node:zlib'] },
   { files: ['src/backup/repository/json-document.ts'], modules: ['node:module', 'node:zlib'] },
-  { files: ['src/storage/objects/encrypted-store.ts'], modules: ['node:crypto'] },
+  {
+    files: ['src/storage/objects/encrypted-store.ts', 'src/storage/encryption/segment-cipher.ts'],
+    modules: ['node:crypto'],
+  },
   { files: ['src/backup/repository/pack-file-writer.ts'], modules: ['node:crypto', 'node:zlib'] },
   { files: ['src/backup/repository/pack-reader.ts'], modules: ['node:crypto'] },
   {

@@ -87,6 +87,11 @@ export interface OpenFile {
   truncate(byteLength: number): Promise<void>
   byteLength(): Promise<number>
   close(): Promise<void>
+  /**
+   * Returns false if a log must put new batches into another segment, for example because this file lacks the current
+   * encryption key. Also works after `close`. Default: true.
+   */
+  readonly isAppendable?: (() => boolean) | undefined
 }
 
 /** Returns a file system that forwards to `inner`, except for the operations in `overrides`. */
@@ -121,6 +126,7 @@ export function wrapFile(inner: OpenFile, overrides: Partial<OpenFile>): OpenFil
     truncate: (byteLength) => inner.truncate(byteLength),
     byteLength: () => inner.byteLength(),
     close: () => inner.close(),
+    isAppendable: inner.isAppendable,
     ...overrides,
   }
 }

@@ -21,6 +21,8 @@ export class SegmentFile implements FileHolder {
   hasHadReadError = false
   /** Whether the file is longer than the data written to it. */
   hasPreallocatedSpace = false
+  /** `OpenFile.isAppendable` of the last handle. A segment's file is always opened before it becomes the active one. */
+  isAppendable: OpenFile['isAppendable']
   #isInUse = false
   readonly #openFiles: OpenFileCache
   readonly #preallocatedBytes: number
@@ -121,6 +123,7 @@ export class SegmentFile implements FileHolder {
     // Take the waiters' references now, or the file could be closed before they resume.
     for (; this.#openWaiterCount > 0; this.#openWaiterCount--) shared.retain()
     this.#shared = shared
+    this.isAppendable = file.isAppendable
     this.#opening = null
     this.#openFiles.touch(this)
     return shared

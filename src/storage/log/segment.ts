@@ -155,7 +155,7 @@ export class Segment {
     const bytes = batchBytes(batch, 0)
     if (batchLastOffset(batch, 0) - this.baseOffset > RELATIVE_OFFSET_MAX) return true
     if (this.byteLength === 0) return false
-    if (this.byteLength + bytes > config.segmentBytesMax) return true
+    if (this.byteLength + bytes > config.segmentBytesMax || this.file.isAppendable?.() === false) return true
     if (this.#ageMs(batchMaxTimestamp(batch, 0)) > config.segmentMs - this.jitterMs) return true
     return this.#isIndexFull(config.segmentIndexBytesMax)
   }

@@ -1,0 +1,228 @@
+import { createCipheriv, hkdfSync } from 'node:crypto'
+import { getOrCreate } from '../../base/collections.ts'
+import { freeBuffer } from '../../base/free-buffer.ts'
+import { SerialQueue } from '../../base/serial-queue.ts'
+import { type OpenFile, writeFully } from '../files/file-system.ts'
+import { nullIfDamaged, StorageError } from '../files/storage-error.ts'
+import {
+  decodeHeader,
+  encodeHeader,
+  HEADER_BYTES,
+  isEncryptedSegment,
+  type KeyStream,
+  OPEN_END,
+  SALT_BYTES,
+  STREAMS_MAX,
+} from './segment-header.ts'
+
+const KEY_BYTES = 32
+const BLOCK_BYTES = 16
+const SECTOR_BYTES = 512
+const ZERO_SECTOR = Buffer.alloc(SECTOR_BYTES)
+/** The most that is encrypted or decrypted in one event loop iteration. */
+const STEP_BYTES = 2 * 1024 * 1024
+
+/** The data keys of one data directory. */
+export interface DataKeys {
+  /** The key for new writes. */
+  readonly currentId: number
+  get(id: number): Buffer | undefined
+}
+
+const streamKeys = new WeakMap<Buffer, Buffer>()
+
+/**
+ * Encrypts one segment file with AES-256-CTR (NIST SP 800-38A). The counter is the position divided by 16. All open
+ * handles of the file share this state.
+ *
+ * A key stream never encrypts two different bytes at one position. Only the process that created a stream extends it,
+ * and only past all that it has tried to write. Any other write starts a stream with a new random salt, and thus a new key.
+ */
+export class SegmentCipher {
+  readonly #keys: DataKeys
+  readonly #randomBytes: (count: number) => Buffer
+  readonly #path: string
+  /** Null for a file that is not encrypted. An empty file has no streams. */
+  #streams: readonly KeyStream[] | null = []
+  /** The salt of the last stream if this process created it, and its first unused position. */
+  #own: { readonly salt: Buffer; unusedFrom: number } | null = null
+  readonly #changes = new SerialQueue()
+
+  constructor(path: string, keys: DataKeys, randomBytes: (count: number) => Buffer) {
+    this.#path = path
+    this.#keys = keys
+    this.#randomBytes = randomBytes
+  }
+
+  /** Whether all of the file is encrypted with the current data key. */
+  get isCurrent(): boolean {
+    return this.#streams?.every(({ keyId }) => keyId === this.#keys.currentId) ?? false
+  }
+
+  /** See `OpenFile.isAppendable`. Half of the streams are kept for batches that are already queued, and for repairs. */
+  get isAppendable(): boolean {
+    return this.isCurrent && this.#streams!.length < STREAMS_MAX / 2
+  }
+
+  get #headerBytes(): number {
+    return this.#streams === null ? 0 : HEADER_BYTES
+  }
+
+  /** Reads the file's header. @throws StorageError `unsupported-format` if a data key is unknown */
+  load(file: OpenFile): Promise<void> {
+    return this.#changes.run(async () => {
+      const buffer = Buffer.allocUnsafe(HEADER_BYTES)
+      const header = buffer.subarray(0, await file.read(buffer, 0))
+      const streams = header.length === 0 || isEncryptedSegment(header) ? decodeHeader(header) : null
+      for (const { keyId } of streams ?? []) this.#dataKey(keyId)
+      this.#streams = streams
+      if (this.#own !== null && !streams?.at(-1)?.salt.equals(this.#own.salt)) this.#own = null
+    })
+  }
+
+  async byteLength(file: OpenFile): Promise<number> {
+    return Math.max(0, (await file.byteLength()) - this.#headerBytes)
+  }
+
+  async read(file: OpenFile, target: Buffer, position: number): Promise<number> {
+    if (this.#streams === null) return file.read(target, position)
+    let count = 0
+    while (count < target.length) {
+      const step = target.subarray(count, count + STEP_BYTES)
+      const bytes = step.subarray(0, await file.read(step, HEADER_BYTES + position + count))
+      const holes = findHoles(bytes, position + count)
+      this.#applyStreams(bytes, position + count)
+      for (const at of holes) ZERO_SECTOR.copy(bytes, at)
+      count += bytes.length
+      if (bytes.length < step.length) break
+    }
+    return count
+  }
+
+  /** Writes some or all of `buffers`, which are not modified, and returns the number of bytes. */
+  write(file: OpenFile, buffers: readonly Buffer[], position: number, shouldSync: boolean): Promise<number> {
+    return this.#changes.run(async () => {
+      if (this.#streams === null)
+        return shouldSync ? file.writeSynced(buffers, position) : file.write(buffers, position)
+      const bytes = joinPrefix(buffers)
+      const { length } = bytes
+      if (length === 0) return 0
+      await this.#prepareWrite(file, bytes, position)
+      this.#applyStreams(bytes, position)
+      await writeFully(file, [bytes], HEADER_BYTES + position, shouldSync)
+      freeBuffer(bytes)
+      return length
+    })
+  }
+
+  /** Shortens the file. It never grows, because zeros would not save the space for records. An emptied file is encrypted. */
+  truncate(file: OpenFile, byteLength: number): Promise<void> {
+    return this.#changes.run(async () => {
+      if (byteLength > 0) {
+        if (byteLength < (await this.byteLength(file))) await file.truncate(this.#headerBytes + byteLength)
+        return
+      }
+      await file.truncate(0)
+      this.#streams = []
+      this.#own = null
+    })
+  }
+
+  /** Ensures that the streams may encrypt `bytes` at `position`. */
+  async #prepareWrite(file: OpenFile, bytes: Buffer, position: number): Promise<void> {
+    const streams = this.#streams!
+    const last = streams.at(-1)
+    const end = position + bytes.length
+    if (this.#own?.unusedFrom === position) {
+      this.#own.unusedFrom = end
+      if (end > last!.end) await this.#storeStreams(file, streams.with(-1, { ...last!, end }))
+      return
+    }
+    // Recovery writes what it has read, to make it durable.
+    const stored = Buffer.allocUnsafe(bytes.length)
+    const isReadable = (await this.read(file, stored, position).catch(nullIfDamaged)) === bytes.length
+    if (isReadable && stored.equals(bytes)) return
+    const isAtEnd = end >= (await this.byteLength(file))
+    const kept = isAtEnd
+      ? streams.slice(0, streams.findLastIndex(({ start }) => start < position) + 1)
+      : streams
+    if (kept.length === STREAMS_MAX)
+      throw new StorageError('io', this.#path, 'the encrypted segment was overwritten too often')
+    const salt = this.#randomBytes(SALT_BYTES)
+    await this.#storeStreams(file, [
+      ...kept,
+      { keyId: this.#keys.currentId, start: position, end: isAtEnd ? OPEN_END : end, salt },
+    ])
+    this.#own = { salt, unusedFrom: end }
+  }
+
+  /** A stream is durable before it is used. The streams of existing bytes keep their place, so a torn write loses none. */
+  async #storeStreams(file: OpenFile, streams: readonly KeyStream[]): Promise<void> {
+    try {
+      await writeFully(file, [encodeHeader(streams)], 0, true)
+    } catch (error) {
+      // The file may have either header. The next write stores another one.
+      this.#own = null
+      throw error
+    }
+    this.#streams = streams
+  }
+
+  /** Encrypts or decrypts `bytes` in place. */
+  #applyStreams(bytes: Buffer, position: number): void {
+    const streams = this.#streams ?? []
+    for (let at = position, end = position + bytes.length; at < end; ) {
+      const index = streams.findLastIndex((stream) => stream.start <= at && at < stream.end)
+      let to = Math.min(end, streams[index]?.end ?? end)
+      for (const { start } of streams.slice(index + 1)) if (start > at) to = Math.min(to, start)
+      // Bytes without a stream stay as they are, and fail the checks of their batch.
+      if (index >= 0) this.#applyStream(streams[index]!, bytes.subarray(at - position, to - position), at)
+      at = to
+    }
+  }
+
+  #applyStream({ keyId, salt }: KeyStream, bytes: Buffer, position: number): void {
+    const key = getOrCreate(streamKeys, salt, () =>
+      Buffer.from(hkdfSync('sha256', this.#dataKey(keyId), salt, 'millrace segment', KEY_BYTES)),
+    )
+    const counter = Buffer.alloc(BLOCK_BYTES)
+    counter.writeUInt32BE(Math.floor(position / BLOCK_BYTES), BLOCK_BYTES - 4)
+    const cipher = createCipheriv('aes-256-ctr', key, counter)
+    if (position % BLOCK_BYTES > 0) cipher.update(counter.subarray(0, position % BLOCK_BYTES))
+    const result = cipher.update(bytes)
+    result.copy(bytes)
+    freeBuffer(result)
+  }
+
+  #dataKey(id: number): Buffer {
+    const key = this.#keys.get(id)
+    if (key !== undefined) return key
+    throw new StorageError(
+      'unsupported-format',
+      this.#path,
+      `the segment is encrypted with data key ${id.toString(16)}, which this data directory does not have`,
+    )
+  }
+}
+
+/** Returns a copy of the first `STEP_BYTES` of the buffers. */
+function joinPrefix(buffers: readonly Buffer[]): Buffer {
+  let byteLength = 0
+  for (const { length } of buffers) byteLength += length
+  const bytes = Buffer.allocUnsafe(Math.min(byteLength, STEP_BYTES))
+  let at = 0
+  for (const buffer of buffers) at += buffer.copy(bytes, at)
+  return bytes
+}
+
+/**
+ * Returns the indexes of the sectors in `bytes` that were never written. They must read as zeros, because that is how
+ * recovery tells a power failure from corruption.
+ */
+function findHoles(bytes: Buffer, position: number): number[] {
+  const holes: number[] = []
+  for (let at = -position & (SECTOR_BYTES - 1); at + SECTOR_BYTES <= bytes.length; at += SECTOR_BYTES)
+    if (bytes[at] === 0 && bytes[at + 1] === 0 && ZERO_SECTOR.compare(bytes, at, at + SECTOR_BYTES) === 0)
+      holes.push(at)
+  return holes
+}
