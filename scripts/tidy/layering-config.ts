@@ -122,7 +122,12 @@ export const LAYERS: readonly Layer[] = [
   { folder: 'src/storage/compaction/', mayImport: LOG_AND_BELOW },
   {
     folder: 'src/storage/erasure/',
-    mayImport: [...LOG_AND_BELOW, 'src/storage/compaction/', 'src/model/broker/erasure.ts'],
+    mayImport: [
+      ...LOG_AND_BELOW,
+      'src/storage/compaction/',
+      'src/model/broker/erasure.ts',
+      'src/model/formats/record-origin.ts',
+    ],
   },
   {
     folder: 'src/storage/encryption/',

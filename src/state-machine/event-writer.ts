@@ -149,8 +149,7 @@ export class EventWriter<Event> {
 
   /** Starts a checkpoint that lets the log be trimmed to at least `offset`, unless one has started. */
   checkpoint(offset: number): void {
-    const { log } = this.#options
-    if (offset <= log.startOffset || offset > this.#endOffset || log.isWriteFenced) return
+    if (offset <= this.#options.log.startOffset || offset > this.#endOffset) return
     this.#checkpoints?.request(offset)
     this.#scheduleCheckpointStep()
   }

@@ -2,7 +2,7 @@ import { rethrowAssertion } from '../../base/assert.ts'
 import { chunksOf } from '../../base/collections.ts'
 import { expiryMs } from '../../base/environment.ts'
 import { messageOf } from '../../base/errors.ts'
-import { PeriodicTask } from '../../base/timing.ts'
+import { PeriodicTask, sleep } from '../../base/timing.ts'
 import { uuidToString } from '../../base/uuid.ts'
 import type { IdempotencyKey } from '../../endpoint/idempotency-key.ts'
 import type { Erasure, ErasureTopic } from '../../model/broker/erasure.ts'
@@ -36,6 +36,8 @@ import {
 import { TombstoneWriter } from './tombstone-writer.ts'
 
 const POLL_INTERVAL_MS = 1_000
+/** The rate limiter writes the reset of a key, with the key, up to a second after its response. */
+const WRITE_BEHIND_MS = 2_000
 /** How long a completed request is kept, so that mirrors and backup clients receive it. */
 const COMPLETED_RETENTION_MS = 90 * 24 * 60 * 60 * 1000
 /** How long it is kept if a new request needs its space. */
@@ -131,8 +133,9 @@ export class Erasures {
   }
 
   /** Describes the erasure of all that the services have deleted so far. @throws ErasureError as `prepare` does */
-  prepareServices(): Promise<Erasure> {
-    const { services, metadata } = this.context
+  async prepareServices(): Promise<Erasure> {
+    const { services, metadata, environment } = this.context
+    await sleep(environment, WRITE_BEHIND_MS)
     const topics = [...services.hosts.keys()].flatMap(
       (name) => metadata.image.topics.get(serviceTopic(name)) ?? [],
     )

@@ -1,10 +1,9 @@
-import { createHash } from 'node:crypto'
 import { rethrowAssertion } from '../../base/assert.ts'
 import { getOrCreate } from '../../base/collections.ts'
 import { boundedString, type Infer, integerInRange, listOf, objectOf } from '../../base/peer-schemas.ts'
 import { sleep, withTimeout } from '../../base/timing.ts'
 import { uuidFromString } from '../../base/uuid.ts'
-import { DELAYED_COPIES_TOPIC } from '../../extensions/delayed/manifest.ts'
+import { SERVICES } from '../../extensions/services.ts'
 import { ERASURE_KEYS_MAX, type Erasure, type ErasureTopic } from '../../model/broker/erasure.ts'
 import { REDRIVE_COUNT_HEADER } from '../../model/formats/dead-letter-headers.ts'
 import { type RecordCursor, readRecord } from '../../protocol/records.ts'
@@ -24,6 +23,7 @@ import { erasureOf, erasuresOf, type StoredErasure } from './stored-erasure.ts'
 const STEP_WAIT_MS = 1_000
 /** A follow-up takes no further copies beyond this many. The next one takes the rest. */
 const OFFSETS_MAX = 10_000
+const [COPIES_TOPIC] = SERVICES.flatMap(({ manifest }) => manifest.sources?.copiesTopic ?? [])
 
 /** `laterKeys` has the hashes of the erased keys that clients have produced again before `offset`. */
 const isScan = objectOf({
@@ -107,7 +107,7 @@ export class FollowUps {
         if (!(await this.#isDrained({ topicId, partition }, erasure.id))) return false
     const topics = await this.#findLateCopies(erasure)
     if (topics === null) return false
-    const copies = image.topics.get(DELAYED_COPIES_TOPIC)
+    const copies = image.topics.get(COPIES_TOPIC!)
     const origins = [...(last === undefined ? erasure.topics : []), ...topics].filter(({ id }) =>
       hasBeenSource(image.topicsById.get(uuidFromString(id)!)?.configs ?? new Map()),
     )
@@ -126,10 +126,11 @@ export class FollowUps {
   async #findLateCopies({ id, topics }: StoredErasure): Promise<ErasureTopic[] | null> {
     const found: ErasureTopic[] = []
     let count = 0
-    for (const topic of topics) {
-      const image = this.#context.metadata.image.topicsById.get(uuidFromString(topic.id)!)
-      if (image === undefined) continue
-      const { endOffsets } = (await this.#erasures.prepare([image], null)).topics[0]!
+    const { topicsById } = this.#context.metadata.image
+    const existing = topics.filter((topic) => topicsById.has(uuidFromString(topic.id)!))
+    const images = existing.map((topic) => topicsById.get(uuidFromString(topic.id)!)!)
+    for (const [index, { endOffsets }] of (await this.#erasures.prepare(images, null)).topics.entries()) {
+      const [topic, image] = [existing[index]!, images[index]!]
       const offsets = endOffsets.map((): number[] => [])
       for (const [partition, endOffset] of endOffsets.entries())
         for (
@@ -226,6 +227,6 @@ function followUpsOf({ metadata }: ErasureContext, erasure: Erasure): StoredEras
 }
 
 /** The ID is derived, so that a new controller does not store a follow-up twice. */
-function followUpId({ id }: Erasure, index: number): string {
-  return createHash('sha256').update(`${id} ${index}`).digest('hex').slice(0, 24)
+function followUpId({ id, salt }: Erasure, index: number): string {
+  return Buffer.from(hashKeys(salt, [Buffer.from(`${id} ${index}`)]), 'base64').toString('hex')
 }
