@@ -341,6 +341,8 @@ export const EDGES: readonly Edge[] = [
       'src/model/security/keyring.ts',
       'src/broker/peers/handshake-proof.ts',
       'src/broker/mirror/control/link-definition.ts',
+      'src/broker/mirror/control/erasure-sync.ts',
+      'src/broker/erasure/link-queries.ts',
     ],
     modules: ['node:crypto'],
   },

@@ -1,5 +1,5 @@
 import { uuidFromString } from '../../base/uuid.ts'
-import { readBlock } from '../../broker/archive/archive-object.ts'
+import { readLatestBlock } from '../../broker/archive/archive-object.ts'
 import { archiveStateName, archiveStateOf, writerOf } from '../../broker/archive/archive-state.ts'
 import type { ArchiveStore } from '../../broker/archive/archive-store.ts'
 import { PartitionIndex } from '../../broker/archive/partition-index.ts'
@@ -156,11 +156,11 @@ export class TopicHistory {
   }
 
   async *#readObjects({ index, entry }: BackedUpPartition, cursor: Cursor, end: number, epochMin: number) {
-    for await (const [{ key, blocks }, , objectEnd] of index!.headers(cursor.offset, end))
-      for (const blockEntry of blocks) {
+    for await (const [header, , objectEnd] of index!.headers(cursor.offset, end))
+      for (const [blockIndex, blockEntry] of header.blocks.entries()) {
         const blockEnd = Math.min(blockEntry.endOffset, objectEnd)
         if (blockEnd <= cursor.offset) continue
-        const block = await readBlock(this.#options.archive!, key, blockEntry)
+        const block = await readLatestBlock(this.#options.archive!, header, blockIndex)
         const filter = new AbortedTransactionFilter(block.abortedBetween(blockEntry.firstOffset, blockEnd))
         for (const position of block.positions.keys()) {
           const batch = block.slice(position, position + 1)

@@ -1,5 +1,5 @@
 import { readInt32, readInt64, writeInt32, writeInt64 } from '../../base/bytes.ts'
-import { partitionPoint } from '../../base/collections.ts'
+import { isSameJson, partitionPoint } from '../../base/collections.ts'
 import { crc32c } from '../../protocol/crc32c.ts'
 import {
   batchBaseOffset,
@@ -13,10 +13,11 @@ import {
   decodeAbortedTransactions,
   encodeAbortedTransactions,
 } from '../../storage/log/transaction-index.ts'
-import { type ObjectStore, StoreError } from '../../storage/objects/object-store.ts'
+import { isStoreError, type ObjectStore, StoreError } from '../../storage/objects/object-store.ts'
 
 /*
- * An archived object holds the unchanged batches of one offset range. All integers are big-endian.
+ * An archived object holds the batches of one offset range. Only erasure changes them, and it keeps the offsets
+ * of each block. All integers are big-endian.
  *
  *     object   header (HEADER_BYTES, padded with zeros), then the blocks
  *     header   crc int32 · version int32 · lastEpoch int32 · blockCount int32 · timestampMs int64 · block entries
@@ -123,6 +124,41 @@ function corruptError({ url }: Source, key: string, reason: string): StoreError 
 /** Downloads and validates an object's header. @throws StoreError */
 export async function readHeader(store: Source, location: ObjectLocation): Promise<ObjectHeader> {
   return decodeHeader(store, location, await store.get(location.key, 0, HEADER_BYTES))
+}
+
+/** Downloads an object's header, and checks the object's size. Erasure may have changed the listed size. @throws StoreError */
+export async function readCheckedHeader(
+  store: Source,
+  object: ObjectLocation & { readonly byteLength: number },
+): Promise<ObjectHeader> {
+  return withLatestHeader(store, await readHeader(store, object), async (header) => {
+    const { key, byteLength } = header
+    if (byteLength === object.byteLength || (await store.get(key, byteLength - 1, 2)).length === 1)
+      return header
+    throw corruptError(store, key, 'it has the wrong size')
+  })
+}
+
+/** Like `readBlock`, for an object that erasure may have replaced since `header` was read. @throws StoreError */
+export function readLatestBlock(store: Source, header: ObjectHeader, index: number): Promise<Block> {
+  return withLatestHeader(store, header, ({ key, blocks }) => readBlock(store, key, blocks[index]!))
+}
+
+/** Repeats a read that finds the object corrupt, if the object has a new header with the same offsets. */
+async function withLatestHeader<Result>(
+  store: Source,
+  header: ObjectHeader,
+  read: (header: ObjectHeader) => Promise<Result>,
+): Promise<Result> {
+  try {
+    return await read(header)
+  } catch (error) {
+    if (!isStoreError(error, 'corrupt')) throw error
+    const latest = await readHeader(store, { key: header.key, firstOffset: header.blocks[0]!.firstOffset })
+    const [before, after] = [header, latest].map(({ blocks }) => blocks.map(({ endOffset }) => endOffset))
+    if (isSameJson(latest, header) || !isSameJson(before, after)) throw error
+    return withLatestHeader(store, latest, read)
+  }
 }
 
 /** Validates an object's header. @throws StoreError `corrupt` */

@@ -104,23 +104,27 @@ export class ArchiveReader {
       })
       if (offset >= end) break
       const location = await untilLoaded(() => this.#locate(offset))
-      const found =
-        location.entry.maxTimestamp < timestampMs ? null : await this.#search(location, timestampMs, offset)
+      const found = location.entry.maxTimestamp < timestampMs ? null : await this.#search(timestampMs, offset)
       if (found !== null && found.offset < location.endOffset) return found.offset < end ? found : null
       offset = location.endOffset
     }
     return null
   }
 
-  async #search({ key, entry }: BlockLocation, timestampMs: number, from: number) {
+  async #search(timestampMs: number, from: number) {
     for (let offset = from; ; ) {
       const batch = await untilLoaded(() => {
+        // Erasure can replace the object between two attempts.
+        const location = this.#locate(from)
+        if (location instanceof Promise) return location
+        const { key, entry } = location
         const block = this.#cache.block(key, entry, this.#reader)
         if (block instanceof Promise) return block
         this.#cache.finish(key, entry)
         const { bytes, positions } = block
         let index = block.indexOf(offset)
-        while (index < positions.length && batchMaxTimestamp(bytes, positions[index]!) < timestampMs) index++
+        while (index < positions.length && batchMaxTimestamp(bytes, positions[index]!) < timestampMs)
+          index = block.indexOf(batchNextOffset(bytes, positions[index]!))
         // The search yields, and the cache can then reuse the block's memory.
         return Buffer.from(block.slice(index, index + 1))
       })

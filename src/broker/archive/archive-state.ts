@@ -1,5 +1,13 @@
 import { tryOrNull } from '../../base/errors.ts'
-import { boundedString, integerInRange, listOf, nullOr, objectOf, tupleOf } from '../../base/peer-schemas.ts'
+import {
+  boundedString,
+  integerInRange,
+  listOf,
+  nullOr,
+  objectOf,
+  optional,
+  tupleOf,
+} from '../../base/peer-schemas.ts'
 import { type Uuid, uuidToString } from '../../base/uuid.ts'
 import type { MetadataImage } from '../metadata/metadata-image.ts'
 import type { MetadataNode } from '../metadata/metadata-node.ts'
@@ -25,6 +33,8 @@ export interface ArchiveState {
   readonly folders: readonly ArchiveFolder[]
   /** Earlier start offsets whose objects still exist, and when the controller noticed them. Oldest first. */
   readonly deletions: readonly (readonly [offset: number, atMs: number])[]
+  /** For open erasure requests, the key of the last erased object, or null once all are erased. A new folder resets it. */
+  readonly erased?: readonly (readonly [id: string, lastKey: string | null])[] | undefined
 }
 
 /** The part of the cluster metadata that describes the archive. A backup has it too. */
@@ -45,6 +55,9 @@ const isState = objectOf<ArchiveState>({
     10_000,
   ),
   deletions: listOf(tupleOf<readonly [number, number]>(isOffset, isOffset), 100),
+  erased: optional(
+    listOf(tupleOf<readonly [string, string | null]>(boundedString(24), nullOr(boundedString(300))), 10_000),
+  ),
 })
 
 /** Replaces a state that a forged backup has made invalid. It matches no archive, so nothing is read or deleted. */

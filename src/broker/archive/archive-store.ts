@@ -120,6 +120,15 @@ export class ArchiveStore {
     return putIfAbsent(this.#store, key, content)
   }
 
+  versionOf(key: string): Promise<string> {
+    return this.#store.versionOf(key)
+  }
+
+  /** Atomically replaces an object. Fails if it no longer has this version, so a late write undoes nothing. */
+  replace(key: string, content: readonly Buffer[], version: string): Promise<void> {
+    return this.#store.put(key, content, undefined, version)
+  }
+
   get(...args: Parameters<ObjectStore['get']>): Promise<Buffer> {
     return this.#store.get(...args)
   }
@@ -206,8 +215,12 @@ class MeteredStore implements ObjectStore {
     this.#environment = environment
   }
 
-  async put(key: string, content: Parameters<ObjectStore['put']>[1]): Promise<void> {
-    await this.#request('put', key, (signal) => this.#store.put(key, content, signal))
+  versionOf(key: string): Promise<string> {
+    return this.#request('get', key, (signal) => this.#store.versionOf(key, signal))
+  }
+
+  async put(...[key, content, , replacedVersion]: Parameters<ObjectStore['put']>): Promise<void> {
+    await this.#request('put', key, (signal) => this.#store.put(key, content, signal, replacedVersion))
     for (const part of [content].flat()) if (Buffer.isBuffer(part)) this.requests.put.bytes += part.length
   }
 

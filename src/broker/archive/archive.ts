@@ -9,6 +9,7 @@ import { parseEncryptionKey } from '../../storage/objects/encrypted-store.ts'
 import { type ObjectStore, StoreError } from '../../storage/objects/object-store.ts'
 import { openObjectStore } from '../../storage/objects/open-store.ts'
 import { dynamicOption } from '../metadata/dynamic-option.ts'
+import { ERASURE_ENTRY_PREFIX } from '../metadata/erasures.ts'
 import { isReservedTopic } from '../metadata/internal-topics.ts'
 import type { Partition } from '../partition/partition.ts'
 import { ArchiveAdmin } from './archive-admin.ts'
@@ -52,6 +53,11 @@ export class Archive {
       failures: { upload: 0, read: 0, delete: 0 },
     }
     this.admin = new ArchiveAdmin(this.context, dependencies)
+    // Another broker may have replaced objects whose blocks this one has read as their leader.
+    metadata.subscribe((change) => {
+      if (change.kind === 'cluster-configs-changed' && change.name.startsWith(ERASURE_ENTRY_PREFIX))
+        cache.forget()
+    })
     const poll = (): void => {
       cache.expire()
       let producedBytes = 0
@@ -144,6 +150,7 @@ const NO_STORE: ObjectStore = {
   url: 'remote.storage.url',
   put: rejectRequest,
   get: rejectRequest,
+  versionOf: rejectRequest,
   delete: rejectRequest,
   lock: rejectRequest,
   scan: () => ({ [Symbol.asyncIterator]: () => ({ next: rejectRequest }) }),

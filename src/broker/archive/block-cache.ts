@@ -141,6 +141,12 @@ export class BlockCache {
     return download.get()
   }
 
+  /** Forgets the header of a replaced object, or all headers. The new header matches no cached block that has changed. */
+  forget(key?: string): void {
+    if (key === undefined) this.#headers.clear()
+    else this.#headers.delete(key)
+  }
+
   /** Returns a block, which the caller may use only until it yields. @throws StoreError */
   block(key: string, entry: BlockEntry, reader: unknown): Attempt<Block> {
     const id = idOf(key, entry)
@@ -194,7 +200,7 @@ export class BlockCache {
       .reserve(bytes)
       .then(() => this.#throttle.acquire(entry.byteLength))
       .then(() => readBlock(this.#store, key, entry, this.#spareFor(entry)))
-    // The object may be replaced by an intact copy.
+    // The object may have been replaced by erasure, or by an intact copy.
     work.catch(() => this.#headers.delete(key))
     const usedAtMs = this.#environment.monotonicMs()
     const cached = {
@@ -263,8 +269,8 @@ export class BlockCache {
   }
 }
 
-function idOf(key: string, { position, firstOffset }: BlockEntry): string {
-  return `${key} ${position} ${firstOffset}`
+function idOf(key: string, { position, firstOffset, byteLength, crc }: BlockEntry): string {
+  return `${key} ${position} ${firstOffset} ${byteLength} ${crc}`
 }
 
 function chargeOf({ byteLength }: BlockEntry): number {

@@ -1,6 +1,6 @@
-import { isStoreError, StoreError } from '../../storage/objects/object-store.ts'
+import { isStoreError } from '../../storage/objects/object-store.ts'
 import type { TopicImage } from '../metadata/metadata-image.ts'
-import { readBlock, readHeader } from './archive-object.ts'
+import { readCheckedHeader, readLatestBlock } from './archive-object.ts'
 import {
   type ArchiveFolder,
   type ArchiveMetadata,
@@ -128,14 +128,13 @@ async function checkObject(
   folderUrl: string,
   { readsBlocks, onObject }: CheckOptions,
 ): Promise<Range | null> {
-  const { key, endOffset, byteLength } = object
+  const { endOffset, byteLength } = object
   onObject?.(byteLength)
   try {
-    const header = await readHeader(store, object)
-    if (header.byteLength !== byteLength)
-      throw new StoreError('corrupt', `${store.url}/${key} is corrupt: it has the wrong size`)
-    for (const entry of readsBlocks ? header.blocks : [])
-      if (entry.endOffset > startOffset && entry.firstOffset < endOffset) await readBlock(store, key, entry)
+    const header = await readCheckedHeader(store, object)
+    for (const [index, entry] of readsBlocks ? header.blocks.entries() : [])
+      if (entry.endOffset > startOffset && entry.firstOffset < endOffset)
+        await readLatestBlock(store, header, index)
     if (header.endOffset >= endOffset) return null
     return missing(Math.max(startOffset, header.endOffset), endOffset, folderUrl)
   } catch (error) {

@@ -1,6 +1,6 @@
 import { partitionPoint } from '../../base/collections.ts'
 import { formatFileOffset } from '../../storage/files/file-names.ts'
-import { type ObjectStore, StoreError } from '../../storage/objects/object-store.ts'
+import { isStoreError, type ObjectStore, StoreError } from '../../storage/objects/object-store.ts'
 import { type ObjectHeader, type ObjectLocation, readHeader } from './archive-object.ts'
 import type { ArchiveFolder } from './archive-state.ts'
 
@@ -25,6 +25,16 @@ export function parseObjectKey(path: string, key: string) {
   const [, firstOffset, timestampMs] = OBJECT_NAME.exec(key.slice(path.length))?.map(Number) ?? []
   const isValid = Number.isSafeInteger(firstOffset) && Number.isSafeInteger(timestampMs)
   return isValid ? { firstOffset: firstOffset!, previousTimestampMs: timestampMs! } : null
+}
+
+/** Resolves to the end of an object, or to -1 if it is corrupt or gone. After erasure, its size does not show that. */
+async function endOffsetOf(store: Source, location: ObjectLocation): Promise<number> {
+  try {
+    return (await readHeader(store, location)).endOffset
+  } catch (error) {
+    if (isStoreError(error, 'missing', 'corrupt')) return -1
+    throw error
+  }
 }
 
 /** The objects of one folder, in offset order. It needs 24 bytes of memory per object. */
@@ -74,9 +84,13 @@ export class FolderIndex {
             'rejected',
             `${store.url} does not list its objects in the order of their keys`,
           )
-        // A deposed leader has finished an upload late. The larger object has all records of the smaller one.
+        // A deposed leader has finished an upload late. The object with more offsets has all records of the other.
         if (name.firstOffset === lastOffset) {
-          if (byteLength <= this.#byteLengths.at(-1)!) continue
+          if (
+            (await endOffsetOf(store, { key, firstOffset: lastOffset })) <=
+            (await endOffsetOf(store, this.next))
+          )
+            continue
           for (const list of [this.#firstOffsets, this.#previousTimestamps, this.#byteLengths]) list.pop()
         }
         this.#addName(name.firstOffset, name.previousTimestampMs)

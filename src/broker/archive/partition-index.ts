@@ -1,6 +1,6 @@
 import type { SegmentRetentionInfo } from '../../storage/log/retention.ts'
 import { StoreError } from '../../storage/objects/object-store.ts'
-import { HEADER_BYTES, type ObjectHeader, readHeader } from './archive-object.ts'
+import { HEADER_BYTES, type ObjectHeader, readCheckedHeader } from './archive-object.ts'
 import type { ArchiveState } from './archive-state.ts'
 import type { ArchiveStore } from './archive-store.ts'
 import { type ArchivedObject, FolderIndex } from './folder-index.ts'
@@ -96,10 +96,8 @@ export class PartitionIndex {
   async *headers(from: number, end: number): AsyncGenerator<[ObjectHeader, from: number, end: number]> {
     for (let offset = from; offset < end; ) {
       const object = this.objectAt(offset)
-      const header = await readHeader(this.#store, object)
+      const header = await readCheckedHeader(this.#store, object)
       if (header.endOffset <= offset) throw this.missingError(offset)
-      if (header.byteLength !== object.byteLength)
-        throw new StoreError('corrupt', `${this.#store.url}/${object.key} is corrupt: it has the wrong size`)
       const nextOffset = Math.min(end, header.endOffset, object.endOffset)
       yield [header, offset, nextOffset]
       offset = nextOffset

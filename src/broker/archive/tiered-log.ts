@@ -122,8 +122,8 @@ export class TieredLog implements ArchiveTier {
   #readArchive(leader: ArchiveLeader, request: ReadRequest): PartitionRead | Promise<PartitionRead> {
     const partition = this.#partition
     const { maxBytes, isolation, atLeastOne, limitOffset, client } = request
-    const empty = () =>
-      partition.createRead(EMPTY_SOURCE, request.offset, isolation === 'committed' ? [] : null)
+    const empty = (endOffset = request.offset) =>
+      partition.createRead(EMPTY_SOURCE, endOffset, isolation === 'committed' ? [] : null)
     const readFrom = (offset: number) =>
       partition.read(offset, maxBytes, isolation, atLeastOne, limitOffset, client)
     const retryAfter = (download: Promise<void>) =>
@@ -132,7 +132,8 @@ export class TieredLog implements ArchiveTier {
     const index = leader.index()
     if (index instanceof Promise) return retryAfter(index)
     const reader = new ArchiveReader(index, this.#context.cache, client ?? partition.topicId)
-    for (let { offset } = request; offset < limitOffset; ) {
+    let { offset } = request
+    while (offset < limitOffset) {
       if (offset >= partition.log.startOffset) return readFrom(offset)
       const read = reader.read({ ...request, offset }, partition.log.startOffset)
       if (read instanceof Promise) return retryAfter(read)
@@ -145,7 +146,7 @@ export class TieredLog implements ArchiveTier {
         )
       offset = endOffset
     }
-    return empty()
+    return empty(offset)
   }
 
   /** Without a copy, a response that its client does not read would keep the whole block outside the budget. */

@@ -101,6 +101,9 @@ export class ErasureProgress {
     const isDone = areServicesDone(this.#context, erasure)
     if (isDone !== null)
       copies.push({ kind: 'services', topic: null, partition: null, brokerId: null, isDone })
+    for (const worker of this.#workers)
+      for (const copy of worker.deletedCopies?.(erasure) ?? [])
+        copies.push({ ...copy, kind: worker.kind, brokerId: null })
     return { copies, token: JSON.stringify(Array.from(reports, ([id, report]) => [id, report?.token])) }
   }
 

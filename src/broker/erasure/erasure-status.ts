@@ -7,6 +7,7 @@ import { FOLLOW_UP_OWNER } from '../metadata/erasures.ts'
 import { PENDING_LISTED_MAX, type STATUS } from './erasure-schemas.ts'
 import type { Erasures } from './erasures.ts'
 import { historyExpiry } from './history-expiry.ts'
+import { mirrorCopiesOf } from './link-queries.ts'
 import type { StoredErasure } from './stored-erasure.ts'
 
 type Viewer = Pick<HttpRequest, 'principal' | 'isVisible'>
@@ -70,7 +71,7 @@ export async function statusOf(viewer: Viewer, erasure: StoredErasure, erasures:
     topics,
     copies: [...groups.values()].sort((a, b) => a.kind.localeCompare(b.kind) || a.broker_id! - b.broker_id!),
     pending,
-    other_copies: [...historyCopies(erasure, erasures), ...otherCopies(erasure)],
+    other_copies: [...historyCopies(erasure, erasures), ...reportedMirrors(viewer, erasure, erasures), ...otherCopies(erasure)],
     removed_disks: (erasure.completion?.removedDisks ?? []).map(({ brokerId, directoryId }) => ({
       broker_id: brokerId,
       directory_id: directoryId,
@@ -89,7 +90,13 @@ function historyCopies(erasure: StoredErasure, { context }: Erasures): Status['o
   }))
 }
 
-/** The cluster has no record of its backups, standbys and mirrors, so it can only name the command that checks them. */
+/** A link may mirror only topics that the caller must not know about, so only operators see its report. */
+function reportedMirrors(viewer: Viewer, { id }: StoredErasure, { context }: Erasures): Status['other_copies'] {
+  const reports = isOperator(viewer) ? mirrorCopiesOf(context.metadata.image, id) : []
+  return Array.from(reports, ([name, state]) => ({ kind: 'mirror', name, state, expires_ms: null, hint: null }))
+}
+
+/** The cluster has no list of its backups, standbys and mirrors, so it can only name the command that checks them. */
 function otherCopies({ id, hashes }: StoredErasure): Status['other_copies'] {
   const backups = `run 'millrace backup erasures REPOSITORY --id ${id}'`
   const mirrors =

@@ -36,6 +36,8 @@ export interface ErasureWorker {
    * the copy had to be erased again.
    */
   doneToken(erasure: StoredErasure, partition: Partition): number | null
+  /** Returns the copies that remain of the request's deleted topics. It must depend only on the cluster metadata. */
+  deletedCopies?(erasure: StoredErasure): { topic: string; partition: number; isDone: boolean }[]
   /** Does the work that is possible now. Called every second while requests are open, and never concurrently. */
   run(open: readonly StoredErasure[], isStopped: () => boolean): Promise<void>
 }

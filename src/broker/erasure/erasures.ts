@@ -16,13 +16,15 @@ import {
 } from '../metadata/erasures.ts'
 import { serviceTopic } from '../metadata/internal-topics.ts'
 import type { TopicImage } from '../metadata/metadata-image.ts'
+import { ArchiveEraser } from './archive-eraser.ts'
 import { CheckpointEraser } from './checkpoint-eraser.ts'
 import { ErasureProgress } from './erasure-progress.ts'
 import type { ErasureContext, ErasureWorker } from './erasure-worker.ts'
 import { FollowUps } from './follow-ups.ts'
 import { ReplicaEraser, reserveOffsetsOfSoleVoters } from './replica-eraser.ts'
+import { linkQueryHandler } from './link-queries.ts'
 import {
-  type BrokerDisk,
+  disksOf,
   type ErasureCompletion,
   ErasureError,
   erasureConfigs,
@@ -64,6 +66,7 @@ export class Erasures {
       this.replicas,
       new TombstoneWriter(context),
       new CheckpointEraser(context),
+      new ArchiveEraser(context, this.replicas),
     ]
     this.#followUps = new FollowUps(this, context)
     this.progress = new ErasureProgress(context, workers)
@@ -146,7 +149,7 @@ export class Erasures {
   async submit(erasure: Erasure, owner: string, link?: string, idempotency?: IdempotencyKey): Promise<void> {
     const { metadata } = this.context
     const { id, createdMs, salt, hashes, topics } = erasure
-    const definition = { id, createdMs, salt, hashes, topics, disks: this.#disks(), link, idempotency }
+    const definition = { id, createdMs, salt, hashes, topics, disks: disksOf(metadata.image), link, idempotency }
     const configs = new Map(erasureConfigs(definition, owner))
     const sizeError = validateErasureSize(configs)
     if (sizeError !== null) throw new ErasureError('rejected', sizeError)
@@ -154,6 +157,11 @@ export class Erasures {
       erasuresToEvict(configs, metadata.image, this.#completedFor(COMPLETED_RETENTION_MS_MIN)),
     )
     await storeErasure(metadata, definition, owner)
+  }
+
+  /** Returns a function that responds to the queries of another cluster's link. */
+  linkQueries(principal: string) {
+    return linkQueryHandler(this.context.metadata, principal)
   }
 
   /** Resolves when the rewrites in progress have been completed or rolled back. */
@@ -199,7 +207,7 @@ export class Erasures {
     if (!(await this.#followUps.advance(erasure))) return
     const second = await this.progress.collect(erasure)
     if (second.token !== first.token || !second.copies.every(({ isDone }) => isDone)) return
-    const current = new Set(this.#disks().map(({ directoryId }) => directoryId))
+    const current = new Set(disksOf(metadata.image).map(({ directoryId }) => directoryId))
     const completion: ErasureCompletion = {
       completedMs: Math.floor(environment.wallMs()),
       removedDisks: erasure.disks.filter(({ directoryId }) => !current.has(directoryId)),
@@ -209,13 +217,6 @@ export class Erasures {
     if (erasure.owner !== FOLLOW_UP_OWNER)
       this.context.security.audit?.recordChange(actor, 'completeErasure', [erasure.id])
     logger.info('completed an erasure request', { id: erasure.id })
-  }
-
-  #disks(): BrokerDisk[] {
-    return Array.from(this.context.metadata.image.brokers.values(), ({ id, directoryId }) => ({
-      brokerId: id,
-      directoryId: uuidToString(directoryId),
-    }))
   }
 
   #logFailure(error: unknown): void {

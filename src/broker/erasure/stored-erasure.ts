@@ -1,8 +1,8 @@
 import { getOrCreate } from '../../base/collections.ts'
 import { tryOrNull } from '../../base/errors.ts'
 import { boundedString, integerInRange, listOf, objectOf, optional } from '../../base/peer-schemas.ts'
-import { type Uuid, uuidFromString } from '../../base/uuid.ts'
 import type { IdempotencyKey } from '../../endpoint/idempotency-key.ts'
+import { type Uuid, uuidFromString, uuidToString } from '../../base/uuid.ts'
 import { ERASURE_FIELDS, type Erasure } from '../../model/broker/erasure.ts'
 import {
   ERASURE_COMPLETION,
@@ -17,6 +17,9 @@ import type { MetadataNode } from '../metadata/metadata-node.ts'
 const PART_LENGTH = 32_000
 /** The config that an entry gets when the leaders of compacted partitions have written their tombstones. */
 export const TOMBSTONES_WRITTEN = 'tombstones'
+
+/** The config with the link of a copied request whose records the mirrors lack. Such an entry is not a request yet. */
+export const DEFERRED = 'deferred'
 
 /** A broker's data directory. */
 export interface BrokerDisk {
@@ -70,7 +73,9 @@ type Metadata = Pick<MetadataNode, 'submit'>
 /** Returns a stored request, or null if there is none with this ID. */
 export function erasureOf({ clusterState }: ClusterState, id: string): StoredErasure | null {
   const configs = clusterState.get(ERASURE_ENTRY_PREFIX + id)
-  return configs === undefined ? null : getOrCreate(parsed, configs, () => parse(id, configs))
+  return configs === undefined || configs.has(DEFERRED)
+    ? null
+    : getOrCreate(parsed, configs, () => parse(id, configs))
 }
 
 /** Returns the open and the completed requests, oldest first. */
@@ -78,6 +83,24 @@ export function erasuresOf(image: ClusterState): StoredErasure[] {
   return erasureEntries(image)
     .flatMap(([name]) => erasureOf(image, name.slice(ERASURE_ENTRY_PREFIX.length)) ?? [])
     .sort((a, b) => a.createdMs - b.createdMs)
+}
+
+/** Returns the requests that a link has copied, and not started yet. */
+export function deferredErasuresOf(image: ClusterState, link: string): StoredErasure[] {
+  return erasureEntries(image)
+    .filter(([, configs]) => configs.get(DEFERRED) === link)
+    .flatMap(
+      ([name, configs]) =>
+        getOrCreate(parsed, configs, () => parse(name.slice(ERASURE_ENTRY_PREFIX.length), configs)) ?? [],
+    )
+}
+
+/** Returns the data directories of the cluster's brokers. */
+export function disksOf({ brokers }: MetadataImage): BrokerDisk[] {
+  return Array.from(brokers.values(), ({ id, directoryId }) => ({
+    brokerId: id,
+    directoryId: uuidToString(directoryId),
+  }))
 }
 
 /** Returns the offset from which a request keeps a partition's records, or null if it does not cover the partition. */

@@ -89,6 +89,8 @@ export interface BrokerComponents {
   readonly mirrors: LazyMirrors
   readonly links: LazyLinkControl
   readonly health: BrokerHealth
+  /** Absent until startup has created the `ServingComponents`. */
+  readonly erasures?: LazyErasures
 }
 
 /** The components that serve clients and maintain the logs. Startup creates them last. */

@@ -183,6 +183,7 @@ function createAdminPorts(
     logDirectory: createLogDirectory(settings, registry),
     describeQuorum: () => quorum.describe(),
     checkHealth: () => components.health.report(),
+    erasureQueries: (principal) => components.erasures?.loaded?.linkQueries(principal),
     advertisedApis,
     logLevels: () => new Map([['root', 'INFO']]),
     validateCertificates: (configs, changedNames) =>

@@ -3,6 +3,14 @@ import { boundedString, integerInRange, listOf, nullOr, objectOf, optional } fro
 export const ERASURE_KEYS_MAX = 10_000
 /** The stored length of a key's hash. An unrelated key matches one of 10,000 hashes with probability 2^-82. */
 export const KEY_HASH_BYTES = 12
+/**
+ * Starts a link's query, which is the first config name that DescribeConfigs requests for a topic:
+ * `millrace.erasure.OPERATION CLUSTER_ID/LINK ARGUMENT`. The response is JSON, split over configs with this name.
+ * - `list DIGEST`: the topic's requests and the link's last report for each, unless the digest is current.
+ * - `keys ID`, `topic ID`: a request's salt and hashes, and its `ErasureTopic`.
+ * - `pending ID`, `done ID`: reports the state of the link's copy.
+ */
+export const ERASURE_QUERY = 'millrace.erasure.'
 const ITEMS_MAX = 100_000
 
 /** A topic that an erasure request covers. */

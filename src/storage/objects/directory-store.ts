@@ -28,6 +28,7 @@ const LOCK_RETRY_MS = 250
 const LOCK_SUFFIX = '.lock'
 const PAGE_OBJECTS_MAX = 1000
 const PARTS_PER_WRITE = 16
+const VERSION_BYTES = 512
 const TEMP_SUFFIX = '.tmp'
 /** The folder in which objects are written if the writer does not hold the store's lock. */
 const UPLOADS_FOLDER = `uploads${TEMP_SUFFIX}`
@@ -64,10 +65,20 @@ export class DirectoryStore implements ObjectStore {
     return `${this.url}/${key}`
   }
 
-  async put(key: string, content: ObjectContent, signal?: AbortSignal): Promise<void> {
+  /** An archived object starts with its checksums, or with a random nonce. NFS caches a file's size and time. */
+  async versionOf(key: string, signal?: AbortSignal): Promise<string> {
+    return (await this.get(key, 0, VERSION_BYTES, signal)).toString('base64')
+  }
+
+  async put(
+    key: string,
+    content: ObjectContent,
+    signal?: AbortSignal,
+    replacedVersion?: string,
+  ): Promise<void> {
     const path = this.#pathOf(key)
     const write = (file: OpenFile) => writeAll(file, content, () => throwIfCancelled(path, signal))
-    if (!LOCKED_KEY.test(key)) return this.#run(path, signal, () => this.#create(path, write))
+    if (!LOCKED_KEY.test(key)) return this.#run(path, signal, () => this.#create(key, write, replacedVersion))
     // This takes no slot, because the source of a stream may be waiting for a read.
     await this.#translateErrors(path, async () => {
       await this.#makeDirectory(parentDirectory(path))
@@ -80,7 +91,18 @@ export class DirectoryStore implements ObjectStore {
     if ((await this.#fileSystem.stat(path)) !== null) throw new StoreError('exists', `${path} already exists`)
   }
 
-  async #create(path: string, write: (file: OpenFile) => Promise<void>): Promise<void> {
+  async #checkVersion(path: string, version: string): Promise<void> {
+    const bytes = Buffer.alloc(VERSION_BYTES)
+    const count = await withFile(this.#fileSystem, path, 'read', (file) => file.read(bytes, 0))
+    if (bytes.toString('base64', 0, count) !== version) throw new StoreError('exists', `${path} has changed`)
+  }
+
+  async #create(
+    key: string,
+    write: (file: OpenFile) => Promise<void>,
+    replacedVersion?: string,
+  ): Promise<void> {
+    const path = this.#pathOf(key)
     const fileSystem = this.#fileSystem
     const temp = this.#pathOf(`${UPLOADS_FOLDER}/${this.#environment.randomBytes(12).toString('hex')}`)
     try {
@@ -89,7 +111,9 @@ export class DirectoryStore implements ObjectStore {
       await this.#sweepUploads(temp)
       await this.#makeDirectory(parentDirectory(path))
       // The caller relies on an existing object too, whose writer may have crashed before its fsync.
-      await this.#publish(temp, path).finally(() => fileSystem.syncDirectory(parentDirectory(path)))
+      await this.#publish(temp, path, replacedVersion).finally(() =>
+        fileSystem.syncDirectory(parentDirectory(path)),
+      )
     } catch (error) {
       // Another process has removed the empty folder.
       throw isStorageError(error, 'missing') ? new StoreError('unavailable', messageOf(error)) : error
@@ -98,10 +122,13 @@ export class DirectoryStore implements ObjectStore {
     }
   }
 
-  async #publish(temp: string, path: string): Promise<void> {
-    if (await this.#fileSystem.link(temp, path)) return
+  async #publish(temp: string, path: string, replacedVersion?: string): Promise<void> {
+    if (replacedVersion === undefined && (await this.#fileSystem.link(temp, path))) return
     const lock = await this.#fileSystem.lock(this.#pathOf(`uploads${LOCK_SUFFIX}`), '')
-    await this.#checkAbsent(path)
+    await (replacedVersion === undefined
+      ? this.#checkAbsent(path)
+      : this.#checkVersion(path, replacedVersion)
+    )
       .then(() => this.#fileSystem.rename(temp, path))
       .finally(() => lock.release())
   }

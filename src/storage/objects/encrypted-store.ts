@@ -54,11 +54,25 @@ export class EncryptedStore implements ObjectStore {
     this.#randomBytes = randomBytes
   }
 
-  async put(name: string, content: ObjectContent, signal?: AbortSignal): Promise<void> {
+  versionOf(name: string, signal?: AbortSignal): Promise<string> {
+    return this.#store.versionOf(name, signal)
+  }
+
+  async put(
+    name: string,
+    content: ObjectContent,
+    signal?: AbortSignal,
+    replacedVersion?: string,
+  ): Promise<void> {
     const writer = new ChunkWriter(this.#keyOf(name), this.#randomBytes)
     if (Symbol.asyncIterator in content) return this.#store.put(name, encryptStream(content, writer), signal)
     // S3 writes a stream with several requests.
-    return this.#store.put(name, await this.#run(encryptParts([content].flat(), writer)), signal)
+    return this.#store.put(
+      name,
+      await this.#run(encryptParts([content].flat(), writer)),
+      signal,
+      replacedVersion,
+    )
   }
 
   async get(

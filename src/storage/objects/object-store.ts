@@ -17,7 +17,7 @@ export interface StoreLock {
 }
 
 /**
- * The storage of backups and of the archive: immutable objects with slash-separated keys. Writes are atomic and
+ * The storage of backups and of the archive: objects with slash-separated keys. Writes are atomic and
  * durable. Every method throws StoreError on failure. A cancelled write can still take effect.
  */
 export interface ObjectStore {
@@ -25,11 +25,13 @@ export interface ObjectStore {
   readonly url: string
   /**
    * Writes an object. Each chunk of a stream is valid only until the next chunk is requested. Other content must
-   * not change, and is written with one request.
-   * @throws StoreError `exists` if the key is in use; the existing object is unchanged
+   * not change, and is written with one request. With `replacedVersion`, such content atomically replaces the object.
+   * @throws StoreError `exists` if the key is in use, or has another version; the existing object is unchanged
    * @throws StoreError `locked` if another process is writing the same key
    */
-  put(key: string, content: ObjectContent, signal?: AbortSignal): Promise<void>
+  put(key: string, content: ObjectContent, signal?: AbortSignal, replacedVersion?: string): Promise<void>
+  /** Resolves to a text that changes when an archived object is replaced. */
+  versionOf(key: string, signal?: AbortSignal): Promise<string>
   /**
    * Reads `byteLength` bytes at `position`, or fewer if the object ends first. The caller owns them. The store may
    * read into `spare`, which the caller must not reuse after a failure.

@@ -115,8 +115,18 @@ export class S3Store implements ObjectStore {
     return { Bucket: this.#location.bucket, Key: `${this.#location.prefix}${key}` }
   }
 
-  async put(key: string, content: ObjectContent, signal?: AbortSignal): Promise<void> {
-    const params = { ...this.#objectParams(key), IfNoneMatch: '*' }
+  async versionOf(key: string, signal?: AbortSignal): Promise<string> {
+    return (await this.#get(key, 0, 1, signal)).version
+  }
+
+  async put(
+    key: string,
+    content: ObjectContent,
+    signal?: AbortSignal,
+    replacedVersion?: string,
+  ): Promise<void> {
+    const condition = replacedVersion === undefined ? { IfNoneMatch: '*' } : { IfMatch: replacedVersion }
+    const params = { ...this.#objectParams(key), ...condition }
     if (!(Symbol.asyncIterator in content)) {
       const command = Buffer.isBuffer(content)
         ? new PutObjectCommand({ ...params, Body: content })

@@ -1,6 +1,7 @@
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { expect, it, onTestFinished } from 'vitest'
+import { expect, it, onTestFinished, vi } from 'vitest'
+import { erasuresOf } from '../../../src/broker/erasure/stored-erasure.ts'
 import { alterConfigs } from '../../../src/kafka-client/admin/config-admin.ts'
 import { readFileIfExists } from '../../../src/storage/files/file-system.ts'
 import { MemoryBroker } from '../../support/brokers/memory-broker.ts'
@@ -250,4 +251,42 @@ it("copies a service's config only with the permissions that a user needs to set
   await alterConfigs(a.kafka, { kind: 'topic', name: 'later' }, new Map([['delayed.target', 'secrets']]))
   await b.expectProblem('a.later', /permission on topic a.secrets/)
   expect(await b.configs('a.later')).toMatchObject({ 'delayed.target': 'a.payroll' })
+})
+
+it('reveals erasure requests only to readers, and lets a source erase only in its mirrors', async () => {
+  const [a, b] = await Promise.all([LinkedCluster.start(SECURED), LinkedCluster.start()])
+  for (const name of ['orders', 'secret']) await a.create(name, 1)
+  await b.create('own', 1)
+  await grant(a, 'bob allow describe-configs topic *', 'bob allow read topic orders')
+  const [source, target] = await Promise.all([a, b].map(({ api }) => api.brokers[0]!.broker.erasures.load()))
+  const topics = ['orders', 'secret'].map((name) => source!.context.metadata.image.topics.get(name)!)
+  const erasure = await source!.prepare(topics, [Buffer.from('k')])
+  await source!.submit(erasure, 'User:admin')
+  const resources = topics.map(({ name }) => ({
+    resourceType: 2,
+    resourceName: name,
+    configurationKeys: [`millrace.erasure.topic l ${erasure.id}`],
+  }))
+  const { results } = await (await a.api.kafka('bob')).sendToAny('DescribeConfigs', { resources })
+  expect(
+    results.map(({ errorCode, configs }) => [errorCode, configs.map(({ value }) => JSON.parse(value!))]),
+  ).toEqual([
+    [0, [erasure.topics[0]]],
+    [29, []],
+  ])
+
+  const own = await target!.prepare([target!.context.metadata.image.topics.get('own')!], [Buffer.from('k')])
+  const forged: Record<string, unknown> = { topic: own.topics[0], keys: { salt: own.salt, hashes: null } }
+  const respond = source!.linkQueries('User:admin')
+  vi.spyOn(source!, 'linkQueries').mockReturnValue(
+    async (topic, query) => forged[query.split(/[. ]/)[2]!] ?? respond(topic, query),
+  )
+  await b.api.call('PUT', '/v1/links/l', { bootstrap: [a.address], topics: ['orders'], login: LOGIN })
+  await b.expectProblem('l', /invalid or too large request/)
+  forged['keys'] = null
+  const { image } = target!.context.metadata
+  await eventually(async () =>
+    expect(erasuresOf(image)).toMatchObject([{ link: 'l', topics: [{ name: 'orders' }] }]),
+  )
+  expect(erasuresOf(image)[0]!.topics[0]!.id).not.toBe(own.topics[0]!.id)
 })

@@ -33,8 +33,12 @@ export class FaultyStore implements ObjectStore {
     return (this.fault?.(operation, key, send) ?? send()) as Promise<Result>
   }
 
-  put(key: string, content: ObjectContent): Promise<void> {
-    return this.#send('put', key, () => this.direct.put(key, content))
+  versionOf(key: string): Promise<string> {
+    return this.#send('get', key, () => this.direct.versionOf(key))
+  }
+
+  put(key: string, content: ObjectContent, _?: AbortSignal, replacedVersion?: string): Promise<void> {
+    return this.#send('put', key, () => this.direct.put(key, content, undefined, replacedVersion))
   }
 
   get(key: string, position: number, byteLength: number, _?: AbortSignal, spare?: Buffer): Promise<Buffer> {

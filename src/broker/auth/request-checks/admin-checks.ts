@@ -1,7 +1,7 @@
 import { CLUSTER_RESOURCE_NAME } from '../../../model/security/access-control.ts'
 import { ERROR_CODES, standardError } from '../../../protocol/error-codes.ts'
 import { isProtectedTopic } from '../../../security/protected-topics.ts'
-import { CONFIG_RESOURCE } from '../../api/admin/describe-configs.ts'
+import { CONFIG_RESOURCE, erasureQueryOf } from '../../api/admin/describe-configs.ts'
 import { THROTTLE_CONFIG_NAMES } from '../../options/topic-config.ts'
 import {
   CLUSTER,
@@ -64,14 +64,26 @@ function deniedResource({ resourceType, resourceName }: ConfigResource, errorCod
   return { ...standardError(errorCode), resourceType, resourceName }
 }
 
+function deniedConfigs(resource: ConfigResource, errorCode: number) {
+  return { ...deniedResource(resource, errorCode), configs: [] }
+}
+
 /** The authorization checks for the cluster administration APIs. */
 export const ADMIN_CHECKS = {
   ApiVersions: passThrough(),
-  DescribeConfigs: requireForEach(
-    ['resources', 'results'],
-    configPermission('describe-configs'),
-    aclResourceName,
-    (resource, errorCode) => ({ ...deniedResource(resource, errorCode), configs: [] }),
+  DescribeConfigs: chainChecks<'DescribeConfigs'>(
+    requireForEach(
+      ['resources', 'results'],
+      configPermission('describe-configs'),
+      aclResourceName,
+      deniedConfigs,
+    ),
+    requireForEach(
+      ['resources', 'results'],
+      TOPIC.read,
+      (resource) => erasureQueryOf(resource) && resource.resourceName,
+      deniedConfigs,
+    ),
   ),
   AlterConfigs: chainChecks(
     requireForEach(['resources', 'responses'], alterPermission, aclResourceName, deniedResource),

@@ -16,7 +16,12 @@ import { offsetsAt, resolveOffsetRanges } from '../../../kafka-client/consume/of
 import { partitionKey, type TopicPartition } from '../../../kafka-client/topic-partition.ts'
 import { type Link, linkServicePermissions } from '../../../model/broker/link.ts'
 import type { Permission } from '../../../model/security/permissions.ts'
-import { BATCH_HEADER_BYTES, batchMagic, batchRecordCount } from '../../../protocol/record-batch.ts'
+import {
+  BATCH_HEADER_BYTES,
+  batchBaseOffset,
+  batchMagic,
+  batchRecordCount,
+} from '../../../protocol/record-batch.ts'
 import { mirrorOf } from '../../options/mirror-configs.ts'
 import { isSameBatch } from '../fetch/source-batches.ts'
 import { sourceErrorMessage } from '../source-cluster.ts'
@@ -240,6 +245,9 @@ async function attachObstacle(
       const theirs = await readBatchHeader(source, { topic: sourceName, partition }, end - 1)
       if (ours === null || batchRecordCount(ours, 0) === 0) return null
       const isCompacted = context.metadata.topicConfig(existing).isCompacted
+      // The source has erased its last batch. The leader compares an earlier one.
+      const isGap = theirs === null || batchRecordCount(theirs, 0) === 0 || batchBaseOffset(theirs, 0) >= end
+      if (!isCompacted && isGap) return null
       return theirs !== null && isSameBatch(ours, theirs, isCompacted) ? null : diverged
     })
     return errors.find((error) => error !== null) ?? null

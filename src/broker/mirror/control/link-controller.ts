@@ -5,6 +5,7 @@ import type { HealthProblem } from '../../../model/broker/health-report.ts'
 import type { Link } from '../../../model/broker/link.ts'
 import { LINK_DEFINITION, linkOf } from '../../metadata/links.ts'
 import { isWriteFenced } from '../../metadata/write-fence.ts'
+import { startDeferredErasures } from './erasure-sync.ts'
 import { checkLink } from './link-check.ts'
 import {
   changeMirrors,
@@ -181,6 +182,7 @@ export class LinkController {
 
   /** Stores or deletes a link. Call it from a task of `LinkSync.changes`. */
   async #store(name: string, link: Link | null): Promise<null> {
+    if (link === null) await startDeferredErasures(this.#context, storedLink(this.#context, name))
     const changes =
       link === null ? [] : [{ name: LINK_DEFINITION, operation: 'set', value: JSON.stringify(link) } as const]
     const alterations = [{ resource: 'link', name, replace: true, changes } as const]

@@ -8,6 +8,7 @@ import type { Link, MirrorPartitionStatus } from '../../../model/broker/link.ts'
 import { linkOf } from '../../metadata/links.ts'
 import { isWriteFenced } from '../../metadata/write-fence.ts'
 import { readSourceAcls, syncAcls } from './acl-sync.ts'
+import { ErasureCopier } from './erasure-sync.ts'
 import { listSourceGroups, OffsetCopier, readGroupOffsets } from './group-sync.ts'
 import {
   asOwner,
@@ -59,12 +60,14 @@ export class LinkSync {
   readonly #context: LinkContext
   readonly #session: SourceSession
   readonly #offsets = new OffsetCopier()
+  readonly #erasures: ErasureCopier
   #roundCount = 0
   #isClosed = false
 
   constructor(context: LinkContext) {
     this.#context = context
     this.#session = new SourceSession(context)
+    this.#erasures = new ErasureCopier(context, this)
   }
 
   async read<Result>(link: Link, read: (source: Cluster) => Promise<Result>): Promise<Result> {
@@ -112,7 +115,11 @@ export class LinkSync {
     }
     const hasTopics = await attempt('topics', () => this.#copyTopics(round))
     const hasOffsets = hasTopics && (await attempt('group offsets', () => this.#copyOffsets(round, promoted)))
-    const isComplete = (await attempt('ACLs', () => this.#copyAcls(round))) && hasOffsets
+    const names = new Set(round.topics.map(({ name }) => name))
+    const hasErasures = await attempt('erasure requests', () =>
+      this.#erasures.run(link, names, round.problems),
+    )
+    const isComplete = (await attempt('ACLs', () => this.#copyAcls(round))) && hasOffsets && hasErasures
     if (round.isFinal) return round.problems
     await attempt('progress', async () => {
       const context = this.#context

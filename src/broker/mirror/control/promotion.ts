@@ -2,6 +2,7 @@ import { sleep } from '../../../base/timing.ts'
 import { offsetsAt, READ_COMMITTED } from '../../../kafka-client/consume/offset-lookup.ts'
 import { partitionKey } from '../../../kafka-client/topic-partition.ts'
 import type { Link, MirrorPartitionStatus } from '../../../model/broker/link.ts'
+import { startDeferredErasures } from './erasure-sync.ts'
 import {
   changeMirrors,
   isStoppedForGood,
@@ -98,7 +99,7 @@ function stoppedProblem({ topic, partition, state, error }: MirrorPartitionStatu
 
 /**
  * Advances the topics whose promotion the link has recorded: starts to seal them, and makes the sealed ones
- * writable. It needs no source and is idempotent, so a new controller completes an interrupted promotion.
+ * writable. It also starts the copied erasure requests that are due. It needs no source and is idempotent, so a new controller completes an interrupted promotion.
  */
 export async function advancePromotion(context: LinkContext, link: Link): Promise<void> {
   const started = promotingTopicsOf(context, link).filter(({ mirror }) => mirror.phase === 'mirroring')
@@ -107,12 +108,9 @@ export async function advancePromotion(context: LinkContext, link: Link): Promis
     started.map(({ name, mirror }) => ({ name, from: mirror, to: { ...mirror, phase: 'sealing' } })),
   )
   const sealing = mirrorTopicsOf(context, link.name).filter(({ mirror }) => mirror.phase === 'sealing')
-  if (sealing.length === 0) return
-  const unsealed = new Set(
-    (await partitionStatusOf(context, sealing))
-      .filter(({ state }) => state !== 'sealed')
-      .map(({ topic }) => topic),
-  )
+  const statuses = sealing.length === 0 ? [] : await partitionStatusOf(context, sealing)
+  await startDeferredErasures(context, link, statuses)
+  const unsealed = new Set(statuses.filter(({ state }) => state !== 'sealed').map(({ topic }) => topic))
   const sealed = sealing.filter(({ name }) => !unsealed.has(name))
   await changeMirrors(
     context,

@@ -15,6 +15,7 @@ import {
   batchRecordCount,
   emptyBatch,
 } from '../../../protocol/record-batch.ts'
+import { erasureEntries } from '../../metadata/erasures.ts'
 import { tombstoneLagMsMax } from '../../options/mirror-configs.ts'
 import type { Partition } from '../../partition/partition.ts'
 import type { MirrorDependencies } from '../mirror-dependencies.ts'
@@ -92,6 +93,10 @@ export class MirrorPartition {
   #retryMs = RETRY_MS_MIN
   /** The mirror's last batch, until it has been compared with the source's. */
   #uncompared: Buffer | null = null
+  /** The offset from which the source has erased the records of a topic that is being attached. */
+  #comparableEnd = Number.POSITIVE_INFINITY
+  /** The end of the last batch that `begin` has found. */
+  #recordsEnd = 0
   /** Whether this is a new mirror without records, which starts wherever the source starts. */
   #isNew = false
   /** The log end offset before the latest response, which must be committed before the next fetch. */
@@ -233,7 +238,8 @@ export class MirrorPartition {
         'diverged',
         `the source ends at offset ${sourceEnd}, but the mirror at ${log.endOffset}`,
       )
-    const last = await readLastBatch(this.partition)
+    const last = await readLastBatch(this.partition, Math.min(log.endOffset, this.#comparableEnd))
+    this.#recordsEnd = last === null ? 0 : batchNextOffset(last, 0)
     this.#isNew = last === null && !isMirroring
     this.#uncompared = last !== null && batchNextOffset(last, 0) > sourceStart ? last : null
     this.progress.consistentAtMs ??= await this.#initialConsistentMs()
@@ -315,16 +321,34 @@ export class MirrorPartition {
     const { log, config } = this.partition
     const last = this.#uncompared
     const overlaps = batchRecordCount(batch, 0) > 0 && batchBaseOffset(batch, 0) < log.endOffset
-    // Compaction explains a missing batch only if the source is known to have had it.
+    if (overlaps && last === null && this.#isErasedHere(batch)) return
+    if (!overlaps && last !== null && !config.isCompacted && !this.partition.isMirroring) {
+      this.#comparableEnd = batchBaseOffset(last, 0)
+      throw new Error(`the source has erased offset ${this.#comparableEnd}; comparing the records before it`)
+    }
+    // Otherwise, compaction or erasure explains a missing batch only if the source is known to have had it.
     const isConsistent = overlaps
       ? last !== null && isSameBatch(last, batch, config.isCompacted)
-      : last === null || (config.isCompacted && isFollowingSource(this.partition))
+      : last === null || isFollowingSource(this.partition)
     if (!isConsistent)
       throw new MirrorStopped(
         'diverged',
         `the source has ${overlaps ? 'other' : 'no'} records at offset ${this.fetchOffset}`,
       )
     this.#uncompared = null
+  }
+
+  /** Whether the source's batch is in a gap at the end of the mirror that erasure can have left. */
+  #isErasedHere(batch: Buffer): boolean {
+    const { log, config } = this.partition
+    const isInGap =
+      batchBaseOffset(batch, 0) >= this.#recordsEnd && batchNextOffset(batch, 0) <= log.endOffset
+    // Before it is attached, the log may have had other records there.
+    return (
+      isInGap &&
+      isFollowingSource(this.partition) &&
+      (!config.isCompacted || erasureEntries(this.#dependencies.metadata.image).length > 0)
+    )
   }
 
   get #isAttached(): boolean {
@@ -364,6 +388,7 @@ export class MirrorPartition {
       await sleep(this.#dependencies.environment, MARK_POLL_MS)
     }
     this.#isNew = false
+    this.#comparableEnd = Number.POSITIVE_INFINITY
   }
 
   #append(batch: Buffer): void {

@@ -11,6 +11,7 @@ import {
   BATCH_HEADER_BYTES,
   batchBaseOffset,
   batchBaseSequence,
+  batchBaseTimestamp,
   batchBytes,
   batchCompression,
   batchCrc,
@@ -136,7 +137,7 @@ export function checkRecords(
 }
 
 /**
- * Returns whether two clusters have the same batch at one offset, of which each may have compacted its copy.
+ * Returns whether two clusters have the same batch at one offset, of which each may have compacted or erased its copy.
  * Reads only the headers.
  */
 export function isSameBatch(local: Buffer, source: Buffer, isCompacted: boolean): boolean {
@@ -144,22 +145,24 @@ export function isSameBatch(local: Buffer, source: Buffer, isCompacted: boolean)
   if (!isSame(batchBaseOffset)) return false
   if (isSame(batchCrc)) return true
   const kept = [batchLastOffsetDelta, batchProducerId, batchProducerEpoch, batchBaseSequence, batchIsControl]
-  if (!isCompacted || batchRecordCount(source, 0) === 0 || !kept.every(isSame)) return false
+  if (batchRecordCount(source, 0) === 0 || !kept.every(isSame)) return false
+  // Erasure keeps the base timestamp of a batch that still has records.
+  if (!isCompacted && !isSame(batchBaseTimestamp)) return false
   const both = [local, source]
   if (both.some((batch) => batchRecordCount(batch, 0) <= batchLastOffsetDelta(batch, 0))) return true
-  return both.some((batch) => batchHasDeleteHorizon(batch, 0)) && isSame(batchMaxTimestamp)
+  return isCompacted && both.some((batch) => batchHasDeleteHorizon(batch, 0)) && isSame(batchMaxTimestamp)
 }
 
 /** How long the read of a mirror's last batch from the archive may delay the other partitions of the link. */
 const ARCHIVE_WAIT_MS = 200
 
-/** Resolves to the last batch of a fully committed partition that has records, or to null if there is none. */
-export async function readLastBatch(partition: Partition): Promise<Buffer | null> {
+/** Resolves to the last batch with records below `endOffset` in a fully committed partition, or to null if there is none. */
+export async function readLastBatch(partition: Partition, endOffset: number): Promise<Buffer | null> {
   let last: Buffer | null = null
   // If the log ends with empty batches, a binary search finds the batch before them.
-  for (let low = partition.startOffset, high = partition.log.endOffset, offset = high - 1; low < high; ) {
+  for (let low = partition.startOffset, high = endOffset, offset = high - 1; low < high; ) {
     const batch = await readFirstBatch(partition, offset)
-    if (batch === null) high = offset
+    if (batch === null || batchBaseOffset(batch, 0) >= endOffset) high = offset
     else {
       last = batch
       low = batchNextOffset(batch, 0)

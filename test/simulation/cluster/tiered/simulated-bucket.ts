@@ -63,6 +63,7 @@ export class SimulatedBucket {
           objects.set(key, bytes)
         })
       },
+      versionOf: () => Promise.reject(new StoreError('rejected', 'this simulation erases nothing')),
       get: (key, position, byteLength) =>
         send('get', key, () => {
           const bytes = objects.get(key)

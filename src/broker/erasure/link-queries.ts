@@ -1,0 +1,57 @@
+import { createHash } from 'node:crypto'
+import { rethrowAssertion } from '../../base/assert.ts'
+import { uuidToString } from '../../base/uuid.ts'
+import { ERASURE_QUERY } from '../../model/broker/erasure.ts'
+import { ERASURE_ENTRY_PREFIX } from '../metadata/erasures.ts'
+import type { MetadataImage } from '../metadata/metadata-image.ts'
+import type { MetadataNode } from '../metadata/metadata-node.ts'
+import { endOffsetOf, erasureOf, erasuresOf, markErasure, type StoredErasure } from './stored-erasure.ts'
+
+const QUERY = new RegExp(`^${ERASURE_QUERY}(list|topic|keys|pending|done) ([\\w./-]{1,100}) (\\w{0,64})$`)
+/** A link's report is the config `STATE MIRROR PRINCIPAL` of the request's metadata entry. */
+const REPORT = /^(pending|done) (.+)$/
+const MIRRORS_MAX = 8
+
+/** Returns what the links of other clusters have reported about their copies. A link that is down reports nothing. */
+export function mirrorCopiesOf({ clusterState }: MetadataImage, id: string): Map<string, 'pending' | 'done'> {
+  const states = new Map<string, 'pending' | 'done'>()
+  for (const config of clusterState.get(ERASURE_ENTRY_PREFIX + id)?.keys() ?? []) {
+    const [, state, name] = REPORT.exec(config) ?? []
+    if (name !== undefined && states.get(name) !== 'done') states.set(name, state as 'pending' | 'done')
+  }
+  return states
+}
+
+/**
+ * Returns a function that responds to the queries in one DescribeConfigs request, or resolves to null. See
+ * `ERASURE_QUERY`. The caller has checked that `principal` may read the topic.
+ */
+export function linkQueryHandler(metadata: MetadataNode, principal: string) {
+  const { image } = metadata
+  const all = erasuresOf(image)
+  return async (topicName: string, query: string): Promise<unknown> => {
+    const [, operation, mirror, argument] = QUERY.exec(query) ?? []
+    const topicId = image.topics.get(topicName)?.id
+    if (operation === undefined || topicId === undefined) return null
+    const name = `${mirror} ${principal.slice(0, 100).replace(/\p{C}/gu, '?')}`
+    const covers = (erasure: StoredErasure) =>
+      erasure.hashes !== null && endOffsetOf(erasure, { topicId, index: 0 }) !== null
+    if (operation === 'list') {
+      const ids = all.filter(covers).map(({ id }) => id)
+      const digest = createHash('sha256').update(ids.join()).digest('hex')
+      const requests = (digest === argument ? [] : ids).map((id) => {
+        const states = mirrorCopiesOf(image, id)
+        return [id, states.get(name) ?? (states.size < MIRRORS_MAX ? null : 'done')]
+      })
+      return { digest, requests }
+    }
+    const erasure = erasureOf(image, argument!)
+    if (erasure === null || !covers(erasure)) return null
+    if (operation === 'keys') return { salt: erasure.salt, hashes: erasure.hashes }
+    if (operation === 'topic') return erasure.topics.find(({ id }) => id === uuidToString(topicId))
+    const states = mirrorCopiesOf(image, erasure.id)
+    if (states.has(name) ? states.get(name) === 'pending' && operation === 'done' : states.size < MIRRORS_MAX)
+      await markErasure(metadata, erasure, `${operation} ${name}`, 'true').catch(rethrowAssertion)
+    return null
+  }
+}

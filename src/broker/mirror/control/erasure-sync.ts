@@ -1,0 +1,274 @@
+import { createHash } from 'node:crypto'
+import { chunksOf, getOrCreate, isSameJson, sumBy } from '../../../base/collections.ts'
+import { tryOrNull } from '../../../base/errors.ts'
+import { boundedString, listOf, nullOr, objectOf, tupleOf } from '../../../base/peer-schemas.ts'
+import { uuidFromString, uuidToString } from '../../../base/uuid.ts'
+import type { Cluster } from '../../../kafka-client/cluster.ts'
+import { ERASURE_FIELDS, ERASURE_QUERY, type Erasure, isErasureId } from '../../../model/broker/erasure.ts'
+import type { Link, MirrorPartitionStatus } from '../../../model/broker/link.ts'
+import { CONFIG_RESOURCE } from '../../api/admin/describe-configs.ts'
+import {
+  DEFERRED,
+  deferredErasuresOf,
+  disksOf,
+  erasureConfigs,
+  erasuresOf,
+} from '../../erasure/stored-erasure.ts'
+import { ERASURE_ENTRY_PREFIX } from '../../metadata/erasures.ts'
+import { mirrorOf } from '../../options/mirror-configs.ts'
+import {
+  auditAsOwner,
+  isStoppedForGood,
+  type LinkContext,
+  type MirrorTopic,
+  mirrorTopicsOf,
+  onTopic,
+  ownerDenial,
+  partitionStatusOf,
+  submitEach,
+} from './link-context.ts'
+import { LinkError, type LinkProblem, warningProblem } from './link-problem.ts'
+
+/** The access of a `LinkSync` to its source and to the local metadata. */
+interface LinkSync {
+  read<Result>(link: Link, read: (source: Cluster) => Promise<Result>): Promise<Result>
+  change(link: Link, change: () => Promise<void>): Promise<void>
+}
+
+/** All links count as one user, so that they leave half of the cluster's limits to local requests. */
+const OWNER = 'links'
+const OPEN_MAX = 48
+const LENGTH_MAX = 4 * 1024 * 1024
+const TOPICS_PER_QUERY = 100
+const REQUESTS_MAX = 50_000
+/** The requests that one round copies or reports. Later rounds do the rest. */
+const STEPS_PER_ROUND_MAX = 50
+/** A copy's ID starts with this many digits of the original's, also after a chain of links. */
+const ORIGIN_LENGTH = 16
+
+const isListing = objectOf<{ digest: string; requests: readonly (readonly [string, string | null])[] }>({
+  digest: boundedString(64),
+  requests: listOf(
+    tupleOf<readonly [string, string | null]>(isErasureId, nullOr(boundedString(7))),
+    REQUESTS_MAX,
+  ),
+})
+const isErasure = objectOf<Erasure>(ERASURE_FIELDS)
+const coverageKey = (id: string, topicId: string) => id.slice(0, ORIGIN_LENGTH) + topicId
+
+/** Copies the erasure requests of a Millrace source for the topics that one link mirrors, and reports their state. */
+export class ErasureCopier {
+  readonly #context: LinkContext
+  readonly #sync: LinkSync
+  /** By local topic ID, the digest of the source's requests when all were complete here. */
+  #digests = new Map<string, string>()
+
+  constructor(context: LinkContext, sync: LinkSync) {
+    this.#context = context
+    this.#sync = sync
+  }
+
+  /** @param names the local topics whose source topic exists and is the mirrored one */
+  async run(link: Link, names: ReadonlySet<string>, problems: LinkProblem[]): Promise<void> {
+    const topics = mirrorTopicsOf(this.#context, link.name).filter(({ name }) => names.has(name))
+    const requests = await this.#list(link, topics)
+    let [steps, failure] = [0, null as LinkError | null]
+    for (const [id, { missing, state, reported, topic }] of requests) {
+      if (missing.length === 0 && (reported === 'done' || reported === state)) continue
+      if (++steps > STEPS_PER_ROUND_MAX)
+        throw new LinkError('unavailable', 'more requests remain for the next round')
+      if (reported !== 'done' && reported !== state) await this.#query(link, [topic], state, () => id)
+      if (missing.length > 0)
+        await this.#copy(link, id, missing).catch((error: unknown) => {
+          if (!(error instanceof LinkError)) throw error
+          failure ??= error
+        })
+    }
+    for (const { id } of deferredErasuresOf(this.#context.metadata.image, link.name))
+      problems.push(
+        warningProblem('link', link.name, `erasure request ${id} waits until the mirrors have its records`),
+      )
+    if (failure !== null) throw failure
+  }
+
+  /** Returns the source's requests that may need work, with the topics for which they have no local copy. */
+  async #list(link: Link, topics: readonly MirrorTopic[]) {
+    const requests = new Map<
+      string,
+      { missing: MirrorTopic[]; state: string; reported: string | null; topic: MirrorTopic }
+    >()
+    const digests = new Map<string, string>()
+    let isComplete: Map<string, boolean> | undefined
+    for (const chunk of chunksOf(topics, TOPICS_PER_QUERY)) {
+      const listings = await this.#query(link, chunk, 'list', ({ id }) => this.#digests.get(id) ?? '')
+      // Apache Kafka, or a cluster without requests.
+      if (listings.every((listing) => listing === null)) break
+      isComplete ??= this.#coverage(link)
+      for (const [position, topic] of chunk.entries()) {
+        const [listing, topicId] = [listings[position], uuidToString(topic.id)]
+        if (listing === undefined) continue
+        if (!isListing(listing) || requests.size > REQUESTS_MAX) throw invalidResponse()
+        digests.set(topic.id, listing.digest)
+        for (const [id, reported] of listing.requests) {
+          const request = getOrCreate(requests, id, () => ({ missing: [], state: 'done', reported, topic }))
+          const isDone = isComplete.get(coverageKey(id, topicId))
+          if (isDone === undefined && request.missing.at(-1) !== topic) request.missing.push(topic)
+          if (!isDone) request.state = 'pending'
+          if (!isDone || reported !== 'done') digests.delete(topic.id)
+        }
+      }
+    }
+    this.#digests = digests
+    return requests
+  }
+
+  /** Returns by `coverageKey` whether the local request is complete. */
+  #coverage(link: Link): Map<string, boolean> {
+    const { image } = this.#context.metadata
+    const isComplete = new Map<string, boolean>()
+    for (const { id, topics, completion } of [...erasuresOf(image), ...deferredErasuresOf(image, link.name)])
+      for (const topic of topics) isComplete.set(coverageKey(id, topic.id), completion !== null)
+    return isComplete
+  }
+
+  /** Resolves to the response for each topic: null if it is empty, and undefined if the source has denied the query. */
+  async #query(
+    link: Link,
+    topics: readonly MirrorTopic[],
+    operation: string,
+    argumentOf: (topic: MirrorTopic) => string,
+  ): Promise<unknown[]> {
+    const cluster = `${this.#context.metadata.image.clusterId}/${link.name}`.slice(0, 100)
+    const resources = topics.map((topic) => ({
+      resourceType: CONFIG_RESOURCE.topic,
+      resourceName: topic.mirror.topic,
+      configurationKeys: [`${ERASURE_QUERY}${operation} ${cluster} ${argumentOf(topic)}`],
+    }))
+    const { results } = await this.#sync.read(link, (source) =>
+      source.sendToAny('DescribeConfigs', { resources }),
+    )
+    const byName = new Map(results.map((result) => [result.resourceName, result]))
+    return topics.map(({ mirror }) => {
+      const result = byName.get(mirror.topic)
+      if (result?.errorCode !== 0) return undefined
+      const parts = result.configs.filter(({ name }) => name === ERASURE_QUERY)
+      if (sumBy(parts, ({ value }) => value?.length ?? 0) > LENGTH_MAX) throw invalidResponse()
+      return tryOrNull((): unknown => JSON.parse(parts.map(({ value }) => value).join('')))
+    })
+  }
+
+  /** Stores a deferred copy of a request. The source determines no topic, but only the keys and the offsets. */
+  async #copy(link: Link, sourceId: string, mirrors: readonly MirrorTopic[]): Promise<void> {
+    const context = this.#context
+    const { image } = context.metadata
+    const [keys] = await this.#query(link, mirrors.slice(0, 1), 'keys', () => sourceId)
+    const { salt, hashes } = (keys ?? {}) as Partial<Erasure>
+    const topics: object[] = []
+    for (const chunk of chunksOf(mirrors, TOPICS_PER_QUERY)) {
+      const found = await this.#query(link, chunk, 'topic', () => sourceId)
+      topics.push(
+        ...chunk.map(({ id, name }, at) => ({ ...(found[at] as object), id: uuidToString(id), name })),
+      )
+      if (JSON.stringify(topics).length > LENGTH_MAX) throw invalidResponse()
+    }
+    const hash = createHash('sha256').update(String(mirrors.map(({ id }) => id)))
+    const id = (sourceId.slice(0, ORIGIN_LENGTH) + hash.digest('hex')).slice(0, sourceId.length)
+    const erasure = { id, createdMs: Math.floor(context.environment.wallMs()), salt, hashes, topics }
+    if (!isErasure(erasure) || erasure.hashes === null) throw invalidResponse()
+    const names = mirrors.map(({ name }) => name)
+    await this.#sync.change(link, async () => {
+      const own = [
+        ...erasuresOf(image).filter((other) => other.link === link.name),
+        ...deferredErasuresOf(image, link.name),
+      ]
+      const isFull =
+        own.filter(({ completion }) => completion === null).length >= OPEN_MAX / image.links.size ||
+        sumBy([erasure, ...own], (other) => JSON.stringify(other).length) > LENGTH_MAX / image.links.size
+      const denial = isFull
+        ? 'the link has used its share of the erasure limits'
+        : ownerDenial(
+            context,
+            link,
+            names.flatMap((name) => onTopic(name, 'write')),
+          )
+      if (denial !== null) throw new LinkError('conflict', denial)
+      if (image.clusterState.has(ERASURE_ENTRY_PREFIX + id)) return
+      await store(context, link, erasure, true)
+      auditAsOwner(context, link, 'CopyErasure', names)
+      await startDeferredErasures(context, link)
+    })
+  }
+}
+
+/**
+ * Starts each copied request whose records the mirrors have. It first lowers the end offsets of the partitions that will
+ * get no more records from the source, so a request never covers a record that is written after a promotion. Call it
+ * from a task of `LinkSync.changes`, and before a sealed topic becomes writable.
+ * @param known the status of the topics that are being sealed, if the caller acts on it
+ * @throws LinkError
+ */
+export async function startDeferredErasures(
+  context: LinkContext,
+  link: Link,
+  known: readonly MirrorPartitionStatus[] = [],
+): Promise<void> {
+  const { image } = context.metadata
+  const deferred = deferredErasuresOf(image, link.name)
+  if (deferred.length === 0) return
+  const statuses = [...(await partitionStatusOf(context, mirrorTopicsOf(context, link.name))), ...known]
+  const byPartition = new Map(statuses.map((status) => [`${status.topic} ${status.partition}`, status]))
+  for (const erasure of deferred) {
+    let isWaiting = false
+    const topics = erasure.topics.map((entry) => {
+      const topic = image.topicsById.get(uuidFromString(entry.id)!)
+      if (topic === undefined) return entry
+      const isMirroring = mirrorOf(topic.configs)?.phase === 'mirroring'
+      const endOffsets = entry.endOffsets.map((end, index) => {
+        const status = byPartition.get(`${topic.name} ${index}`)
+        // The topic is writable, and has its final offsets already, or the link has not added the partition yet.
+        if (status === undefined) {
+          isWaiting ||= isMirroring && end > 0
+          return isMirroring || index < topic.partitions.length ? end : 0
+        }
+        if (status.state === 'sealed' || isStoppedForGood(status)) return Math.min(end, status.endOffset!)
+        isWaiting ||= (status.endOffset ?? 0) < end
+        return end
+      })
+      return { ...entry, endOffsets }
+    })
+    if (!isWaiting || !isSameJson(topics, erasure.topics))
+      await store(context, link, { ...erasure, topics }, isWaiting)
+  }
+}
+
+async function store(
+  context: LinkContext,
+  link: Link,
+  { id, createdMs, salt, hashes, topics }: Erasure,
+  isDeferred: boolean,
+): Promise<void> {
+  const definition = {
+    id,
+    createdMs,
+    salt,
+    hashes,
+    topics,
+    disks: disksOf(context.metadata.image),
+    link: link.name,
+  }
+  const configs = erasureConfigs(definition, OWNER).concat(isDeferred ? [[DEFERRED, link.name]] : [])
+  const changes = configs.map(([name, value]) => ({ name, value, operation: 'set' as const }))
+  const alterations = [
+    { resource: 'cluster', name: ERASURE_ENTRY_PREFIX + id, replace: true, changes } as const,
+  ]
+  const [error] = await submitEach(context, alterations, () => ({
+    kind: 'alter-configs',
+    alterations,
+    validateOnly: false,
+  }))
+  if (error) throw new LinkError('conflict', error)
+}
+
+function invalidResponse(): LinkError {
+  return new LinkError('conflict', 'the source has sent an invalid or too large request')
+}

@@ -1,0 +1,146 @@
+import { expect, it } from 'vitest'
+import { readHeader, readLatestBlock } from '../../../src/broker/archive/archive-object.ts'
+import { listObjects, StoreError } from '../../../src/storage/objects/object-store.ts'
+import { type FaultyStore, isRecordObject, OUTAGE } from '../../support/fakes/faulty-store.ts'
+import { ArchiveFixture, TIERED } from '../../support/fixtures/archive-fixture.ts'
+import { pendingCopies, requestErasure, untilErased } from '../../support/fixtures/erasure.ts'
+import { containsMarker } from '../../support/runtime/find-marker.ts'
+
+const MARKER = 'x-personal-data'
+
+async function objectsWithMarker({ direct }: FaultyStore): Promise<number> {
+  let count = 0
+  for (const { key, byteLength } of await listObjects(direct, ''))
+    if (await containsMarker(await direct.get(key, 0, byteLength), MARKER)) count++
+  return count
+}
+
+async function start(brokers = 1): Promise<ArchiveFixture> {
+  const fixture = await ArchiveFixture.start(brokers, { 'remote.delete.delay.ms': '86400000' })
+  await fixture.createTopic()
+  await fixture.archive('a', MARKER)
+  await fixture.archive('b')
+  return fixture
+}
+
+const recordRequests = ({ store }: ArchiveFixture, operation: string) =>
+  store.requests.filter(([name, key]) => name === operation && isRecordObject(key)).map(([, key]) => key)
+
+it('replaces only the matching objects, also expired ones, under readers with cached state', async () => {
+  const fixture = await start()
+  const { store, cluster } = fixture
+  const timestamp = await fixture.archive(MARKER, 'c')
+  await fixture.archive(MARKER)
+  await fixture.deleteRecords(2)
+  expect(await fixture.read(2)).toEqual(['b', MARKER, 'c', MARKER])
+  const keys = await store.recordKeys()
+  const staleHeader = await readHeader(store.direct, { key: keys[0]!, firstOffset: 0 })
+  store.requests.length = 0
+  await untilErased(fixture, await requestErasure(fixture, ['x']))
+  expect(recordRequests(fixture, 'put')).toEqual(keys.toSpliced(1, 1))
+  expect(await objectsWithMarker(store)).toBe(0)
+  expect(await fixture.offset(timestamp)).toBe(4)
+  expect((await readLatestBlock(store.direct, staleHeader, 0)).positions).toHaveLength(1)
+  expect(await fixture.read(2)).toEqual(['b', 'c'])
+  await fixture.archive('x-later')
+  expect(await fixture.read(2)).toEqual(['b', 'c', 'x-later'])
+  const { archive } = (await fixture.running[0]!.broker.broker.erasures.load()).context
+  const report = archive.loaded!.admin.startCheck(true)
+  await cluster.pass(100)
+  await fixture.eventually(async () => [report.isDone, report.error, report.damaged], [true, null, []])
+})
+
+it('deletes local records whose object has changed its size since the listing', async () => {
+  const fixture = await ArchiveFixture.start()
+  await fixture.createTopic({ ...TIERED, 'local.retention.bytes': '-1' })
+  await fixture.write('a', MARKER)
+  await untilErased(fixture, await requestErasure(fixture, ['unknown']))
+  await fixture.write('b')
+  await fixture.untilObjectCount(1)
+  await untilErased(fixture, await requestErasure(fixture, ['x']))
+  await fixture.alter(TIERED)
+  await fixture.untilArchived()
+  expect(fixture.running[0]!.lines.join('\n')).not.toMatch(/damage/)
+  expect([await objectsWithMarker(fixture.store), await fixture.read()]).toEqual([0, ['a', 'b']])
+})
+
+it('waits for an unreachable bucket and an upload in progress, and survives late writes', async () => {
+  const fixture = await start()
+  const { store } = fixture
+  const late: (() => Promise<unknown>)[] = []
+  const loseWrites: FaultyStore['fault'] = (operation, key, send) => {
+    if (operation !== 'put' || !isRecordObject(key)) return send()
+    late.push(send)
+    return Promise.reject(new StoreError('unavailable', 'timeout'))
+  }
+  store.fault = loseWrites
+  await fixture.write(MARKER, 'c')
+  await fixture.eventually(async () => late.length > 0, true)
+  store.fault = OUTAGE
+  const first = await requestErasure(fixture, ['a'])
+  await fixture.eventually(() => pendingCopies(fixture, first), ['archive null'])
+  await fixture.cluster.done(late[0]!())
+  store.fault = loseWrites
+  const count = late.length
+  await fixture.eventually(async () => late.length > count, true)
+  // Lets the upload find its own late object, and loses the first replacement.
+  const [firstKey] = await store.recordKeys()
+  store.fault = (operation, key, send) => (key === firstKey ? loseWrites(operation, key, send) : send())
+  late.length = 0
+  await fixture.eventually(async () => late.length > 0, true)
+  store.fault = null
+  await untilErased(fixture, await requestErasure(fixture, ['x']))
+  await untilErased(fixture, first)
+  await expect(late[0]!()).rejects.toMatchObject({ kind: 'exists' })
+  expect([await objectsWithMarker(store), await fixture.read()]).toEqual([0, ['b', 'c']])
+})
+
+it.each(['deleted', 'no longer tiered'])('erases the objects of a topic that is %s', async (change) => {
+  const fixture = await start()
+  fixture.store.fault = OUTAGE
+  const id = await requestErasure(fixture, ['x'])
+  if (change === 'deleted') await fixture.deleteTopic()
+  else
+    expect(
+      await fixture.alter({ 'remote.storage.enable': 'false', 'remote.log.delete.on.disable': 'true' }),
+    ).toBe('NONE')
+  await fixture.eventually(() => pendingCopies(fixture, id), ['archive null'])
+  fixture.store.fault = null
+  await untilErased(fixture, id)
+  expect([await objectsWithMarker(fixture.store), (await fixture.store.recordKeys()).length]).toEqual([0, 2])
+})
+
+it('never changes an object that another cluster owns', async () => {
+  const fixture = await start()
+  const adopterKey = `${fixture.running[0]!.broker.broker.clusterId}/adopted-by`
+  await fixture.store.direct.put(adopterKey, Buffer.from('other'))
+  const id = await requestErasure(fixture, ['x'])
+  await fixture.eventually(
+    async () => fixture.running[0]!.lines.join().includes('another cluster owns'),
+    true,
+  )
+  expect([await pendingCopies(fixture, id), await objectsWithMarker(fixture.store)]).toEqual([
+    ['archive null'],
+    1,
+  ])
+})
+
+it('does not download the objects again after a leader change', async () => {
+  const fixture = await start(3)
+  const leader = await fixture.leader()
+  const { nodeId } = leader.broker.broker
+  fixture.store.fault = OUTAGE
+  const id = await requestErasure(fixture, ['x'])
+  await fixture.stop(leader)
+  fixture.store.fault = null
+  await fixture.eventually(() => pendingCopies(fixture, id), [`disk ${nodeId}`, `replica ${nodeId}`])
+  const [firstKey] = await fixture.store.recordKeys()
+  const second = await fixture.leader()
+  await fixture.join({}, leader.broker.fileSystem)
+  fixture.store.requests.length = 0
+  await fixture.stop(second)
+  await fixture.join({}, second.broker.fileSystem)
+  await untilErased(fixture, id)
+  expect(recordRequests(fixture, 'get')).not.toContain(firstKey)
+  expect([await objectsWithMarker(fixture.store), await fixture.read()]).toEqual([0, ['a', 'b']])
+})
