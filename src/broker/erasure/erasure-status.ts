@@ -71,7 +71,11 @@ export async function statusOf(viewer: Viewer, erasure: StoredErasure, erasures:
     topics,
     copies: [...groups.values()].sort((a, b) => a.kind.localeCompare(b.kind) || a.broker_id! - b.broker_id!),
     pending,
-    other_copies: [...historyCopies(erasure, erasures), ...reportedMirrors(viewer, erasure, erasures), ...otherCopies(erasure)],
+    other_copies: [
+      ...historyCopies(erasure, erasures),
+      ...reportedMirrors(viewer, erasure, erasures),
+      ...otherCopies(erasure),
+    ],
     removed_disks: (erasure.completion?.removedDisks ?? []).map(({ brokerId, directoryId }) => ({
       broker_id: brokerId,
       directory_id: directoryId,
@@ -91,9 +95,19 @@ function historyCopies(erasure: StoredErasure, { context }: Erasures): Status['o
 }
 
 /** A link may mirror only topics that the caller must not know about, so only operators see its report. */
-function reportedMirrors(viewer: Viewer, { id }: StoredErasure, { context }: Erasures): Status['other_copies'] {
+function reportedMirrors(
+  viewer: Viewer,
+  { id }: StoredErasure,
+  { context }: Erasures,
+): Status['other_copies'] {
   const reports = isOperator(viewer) ? mirrorCopiesOf(context.metadata.image, id) : []
-  return Array.from(reports, ([name, state]) => ({ kind: 'mirror', name, state, expires_ms: null, hint: null }))
+  return Array.from(reports, ([name, state]) => ({
+    kind: 'mirror',
+    name,
+    state,
+    expires_ms: null,
+    hint: null,
+  }))
 }
 
 /** The cluster has no list of its backups, standbys and mirrors, so it can only name the command that checks them. */

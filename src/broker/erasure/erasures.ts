@@ -149,7 +149,16 @@ export class Erasures {
   async submit(erasure: Erasure, owner: string, link?: string, idempotency?: IdempotencyKey): Promise<void> {
     const { metadata } = this.context
     const { id, createdMs, salt, hashes, topics } = erasure
-    const definition = { id, createdMs, salt, hashes, topics, disks: disksOf(metadata.image), link, idempotency }
+    const definition = {
+      id,
+      createdMs,
+      salt,
+      hashes,
+      topics,
+      disks: disksOf(metadata.image),
+      link,
+      idempotency,
+    }
     const configs = new Map(erasureConfigs(definition, owner))
     const sizeError = validateErasureSize(configs)
     if (sizeError !== null) throw new ErasureError('rejected', sizeError)

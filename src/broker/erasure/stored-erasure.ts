@@ -1,8 +1,8 @@
 import { getOrCreate } from '../../base/collections.ts'
 import { tryOrNull } from '../../base/errors.ts'
 import { boundedString, integerInRange, listOf, objectOf, optional } from '../../base/peer-schemas.ts'
-import type { IdempotencyKey } from '../../endpoint/idempotency-key.ts'
 import { type Uuid, uuidFromString, uuidToString } from '../../base/uuid.ts'
+import type { IdempotencyKey } from '../../endpoint/idempotency-key.ts'
 import { ERASURE_FIELDS, type Erasure } from '../../model/broker/erasure.ts'
 import {
   ERASURE_COMPLETION,

@@ -1,6 +1,6 @@
 // Preloaded, because a lazy import would take real time.
 import '../../../src/broker/erasure/erasures.ts'
-import { expect, it } from 'vitest'
+import { expect, it, vi } from 'vitest'
 import { uuidToString } from '../../../src/base/uuid.ts'
 import { mirrorCopiesOf } from '../../../src/broker/erasure/link-queries.ts'
 import { deferredErasuresOf, erasuresOf } from '../../../src/broker/erasure/stored-erasure.ts'
@@ -117,10 +117,11 @@ scenario('copies a request once, also for a later topic, and reports to the sour
 scenario('defers a request while the mirror lags, and limits it at a promotion', async (scene) => {
   const { east, west } = scene
   const erasures = await east.hosts[0]!.broker!.erasures.load()
-  const erasure = await erasures.prepare([imageOf(east).topics.get('t')!], [Buffer.from('x')])
-  await erasures.submit(
-    { ...erasure, topics: [{ ...erasure.topics[0]!, endOffsets: [1_000, 1_000] }] },
-    'User:test',
+  await scene.erase(east)
+  const respond = erasures.linkQueries('link')
+  // The source claims more records and partitions than the mirror ever gets.
+  vi.spyOn(erasures, 'linkQueries').mockReturnValue(async (topic, query) =>
+    query.includes('.topic ') ? { endOffsets: [1_000, 1_000] } : respond(topic, query),
   )
   await scene.until(() => deferredErasuresOf(imageOf(west), LINK_NAME).length === 1)
   await scene.sleep(6_000)
