@@ -21,8 +21,8 @@ import { CheckpointEraser } from './checkpoint-eraser.ts'
 import { ErasureProgress } from './erasure-progress.ts'
 import type { ErasureContext, ErasureWorker } from './erasure-worker.ts'
 import { FollowUps } from './follow-ups.ts'
-import { ReplicaEraser, reserveOffsetsOfSoleVoters } from './replica-eraser.ts'
 import { linkQueryHandler } from './link-queries.ts'
+import { ReplicaEraser, reserveOffsetsOfSoleVoters } from './replica-eraser.ts'
 import {
   disksOf,
   type ErasureCompletion,
