@@ -154,7 +154,7 @@ it('gives a restored cluster the requests for its archive, and never erases its 
   await untilErased(restored, id)
   const { context } = await restored.running[0]!.broker.broker.erasures.load()
   expect(erasureOf(context.metadata.image, id)!.topics[0]!.endOffsets).toEqual([2])
-  expect(await restored.read()).toContain('x-new')
+  expect(await restored.read()).toEqual(['a', 'x-new'])
 })
 
 it('reports, verifies and keeps a request as long as an older backup exists', async () => {
