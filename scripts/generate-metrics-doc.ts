@@ -34,6 +34,7 @@ const SECTIONS: readonly Section[] = [
   },
   { title: 'Tiered storage', names: /^archive/ },
   { title: 'Erasure', names: /^erasure/ },
+  { title: 'Encryption at rest', names: /^encryption/ },
   { title: 'Mirror topics', names: /^mirror/ },
   { title: 'Clock', names: /^clock/ },
   { title: 'Security', names: /^(logins|authorizations|audit)/ },

@@ -133,7 +133,10 @@ export const LAYERS: readonly Layer[] = [
     folder: 'src/storage/encryption/',
     mayImport: [...BELOW_STORAGE, 'src/storage/files/', 'src/storage/objects/'],
   },
-  { folder: 'src/storage/recovery/', mayImport: LOG_AND_BELOW },
+  {
+    folder: 'src/storage/recovery/',
+    mayImport: [...LOG_AND_BELOW, 'src/storage/encryption/unencrypted-directory.ts'],
+  },
   { folder: 'src/storage/directory/', mayImport: [...LOG_AND_BELOW, 'src/storage/recovery/'] },
   {
     folder: 'src/storage/inspection/',
@@ -242,6 +245,7 @@ export const LAYERS: readonly Layer[] = [
   { folder: 'src/broker/auth/', mayImport: ['src/'], mayNotImport: ['src/broker/startup/'] },
   { folder: 'src/broker/service-host/', mayImport: ['src/'], mayNotImport: ['src/broker/startup/'] },
   { folder: 'src/broker/archive/', mayImport: ['src/'], mayNotImport: ['src/broker/startup/'] },
+  { folder: 'src/broker/encryption/', mayImport: ['src/'], mayNotImport: ['src/broker/startup/'] },
   { folder: 'src/broker/erasure/', mayImport: ['src/'], mayNotImport: ['src/broker/startup/'] },
   { folder: 'src/broker/mirror/', mayImport: ['src/'], mayNotImport: ['src/broker/startup/'] },
   { folder: 'src/broker/share/', mayImport: ['src/'], mayNotImport: ['src/broker/startup/'] },
@@ -499,9 +503,14 @@ export const EDGES: readonly Edge[] = [
   { files: ['src/backup/repository/manifest.ts'], modules: ['node:zlib'] },
   { files: ['src/backup/repository/json-document.ts'], modules: ['node:module', 'node:zlib'] },
   {
-    files: ['src/storage/objects/encrypted-store.ts', 'src/storage/encryption/segment-cipher.ts'],
+    files: [
+      'src/storage/objects/encrypted-store.ts',
+      'src/storage/encryption/segment-cipher.ts',
+      'src/storage/encryption/key-ring.ts',
+    ],
     modules: ['node:crypto'],
   },
+  { files: ['src/storage/encryption/key-source.ts'], modules: ['node:child_process'] },
   { files: ['src/backup/repository/pack-file-writer.ts'], modules: ['node:crypto', 'node:zlib'] },
   { files: ['src/backup/repository/pack-reader.ts'], modules: ['node:crypto'] },
   {

@@ -1,4 +1,4 @@
-import { boolean, double, int, list, long, type OptionTable } from '../../base/options.ts'
+import { boolean, double, int, list, long, type OptionTable, password } from '../../base/options.ts'
 import {
   NO_THREAD_POOLS,
   SHARED_CHECKPOINT,
@@ -132,6 +132,31 @@ export const logOptions = withTopicDefaults({
     '52428800',
     'Maximum rate at which a broker reads and writes segments to erase records, in bytes per second.',
     { min: 1024, dynamic: true, isMillraceOnly: true },
+  ),
+  'log.encryption.key.file': password(
+    null,
+    'Path of the file with the key for encryption at rest: 32 bytes in base64 or hex. To rotate it, put the new key on the first line and keep the old key below it.',
+    { isMillraceOnly: true },
+  ),
+  'log.encryption.key.command': password(
+    null,
+    'Shell command that prints the key for encryption at rest, in the format of log.encryption.key.file.',
+    { isMillraceOnly: true },
+  ),
+  'log.encryption.key.reload.interval.ms': int(
+    '300000',
+    'Interval at which a broker reads its encryption key again to detect a rotation, in milliseconds.',
+    { min: 100, isMillraceOnly: true },
+  ),
+  'log.encryption.retire.old.keys': boolean(
+    'false',
+    'Whether a broker rewrites the segments that were encrypted before the last key rotation, and then drops their data keys.',
+    { dynamic: true, isMillraceOnly: true },
+  ),
+  'log.encryption.io.max.bytes.per.second': long(
+    '52428800',
+    'Maximum rate at which a broker reads and writes existing segments to encrypt them, in bytes per second.',
+    { min: 4194304, dynamic: true, isMillraceOnly: true },
   ),
   'log.scrub.interval.ms': long(
     '604800000',

@@ -22,6 +22,7 @@ import type { PreferredLeaderElections } from '../cluster/preferred-leader-elect
 import type { WriteFenceCoordinator } from '../cluster/write-fence-coordinator.ts'
 import type { GroupCoordinator } from '../coordinator/group-coordinator.ts'
 import type { TransactionCoordinator } from '../coordinator/transaction-coordinator.ts'
+import type { BrokerEncryption } from '../encryption/broker-encryption.ts'
 import type { LazyErasures } from '../erasure/lazy-erasures.ts'
 import type { MetadataNode } from '../metadata/metadata-node.ts'
 import type { ProducerIdAllocator } from '../metadata/producer-id-allocator.ts'
@@ -57,6 +58,8 @@ export interface ResolvedSettings extends BrokerSettings {
 
 /** The components that live as long as the broker, in the order in which startup creates them. */
 export interface BrokerComponents {
+  /** Encryption at rest, or null if it is off. */
+  readonly encryption: BrokerEncryption | null
   /** The TLS layer of inter-broker connections, or null if they are plaintext. */
   readonly peerTls: TlsTerminator | null
   readonly identity: BrokerIdentity

@@ -15,6 +15,7 @@ import type { BrokerSecurity } from '../auth/broker-security.ts'
 import { HttpEndpointAuth } from '../auth/http-endpoint-auth.ts'
 import { openListenerTls } from '../auth/listener-tls.ts'
 import type { BoundAddress } from '../broker-settings.ts'
+import { encryptionMetrics } from '../encryption/encryption-metrics.ts'
 import { erasureMetrics } from '../erasure/erasure-metrics.ts'
 import { archiveMetrics } from '../metrics/archive-metrics.ts'
 import { authMetrics } from '../metrics/auth-metrics.ts'
@@ -223,6 +224,7 @@ export class BrokerHttpServer {
       mirrorMetrics(() => components.mirrors.loaded),
       archiveMetrics(() => components.archive.loaded?.context ?? null, registry, limits.topicsMax),
       erasureMetrics(components.erasures),
+      encryptionMetrics(components.encryption),
       clockMetrics(clock),
       serviceMetrics(Array.from(services.values(), ({ status }) => status)),
       [pausedDefinitionMetric(() => components.services.pauseMonitor.pausedCounts())],

@@ -27,6 +27,7 @@ import { MetadataQuorumMonitor } from '../cluster/metadata-quorum-monitor.ts'
 import { PartitionLeaderRpc } from '../cluster/partition-leader-rpc.ts'
 import { ReplicationTransport } from '../cluster/replication-transport.ts'
 import { WriteFenceCoordinator } from '../cluster/write-fence-coordinator.ts'
+import { openEncryption } from '../encryption/open-encryption.ts'
 import { ENVELOPE_REQUEST, ENVELOPE_STEP } from '../envelope/envelope-schema.ts'
 import { LazyErasures, reserveErasedOffsets } from '../erasure/lazy-erasures.ts'
 import { dynamicOption } from '../metadata/dynamic-option.ts'
@@ -136,7 +137,9 @@ export class Broker {
     }
     const opened: Partial<OpenComponents> = {}
     try {
-      broker = new Broker(settings, await openComponents(settings, opened))
+      add(opened, { encryption: await openEncryption(settings) })
+      const { fileSystem } = opened.encryption ?? settings
+      broker = new Broker(settings, await openComponents({ ...settings, fileSystem }, opened))
       return broker
     } catch (error) {
       await closeComponents(opened)
@@ -224,6 +227,11 @@ export class Broker {
     return this.#components.erasures
   }
 
+  /** Encryption at rest, or null if it is off. */
+  get encryption(): BrokerComponents['encryption'] {
+    return this.#components.encryption
+  }
+
   /** Takes consistent cluster snapshots for backups. */
   get clusterSnapshots(): ClusterSnapshotCoordinator {
     return this.#components.clusterSnapshots
@@ -262,7 +270,7 @@ function add<Opened extends object, Name extends keyof OpenComponents>(
 /** Opens all components of a broker, and adds each one to `opened` as soon as it exists. */
 async function openComponents(
   initial: ResolvedSettings,
-  opened: Partial<OpenComponents>,
+  opened: Partial<OpenComponents> & Pick<OpenComponents, 'encryption'>,
 ): Promise<OpenComponents> {
   const { environment, logger } = initial
   const gateways = () => opened.gateways
@@ -391,6 +399,7 @@ async function closeComponents(opened: Partial<OpenComponents>): Promise<void> {
     opened.compactor?.close(),
     opened.batchThreads?.close(),
     opened.scrubber?.close(),
+    opened.encryption?.close(),
     erasuresClosed,
   ])
   registry?.close()

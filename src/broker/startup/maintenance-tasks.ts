@@ -9,12 +9,12 @@ import { lowestOffset } from '../service-host/hosted-services.ts'
 import type { BrokerComponents, ServingComponents } from './broker-components.ts'
 
 /**
- * Starts retention, compaction and checksum scrubbing, which run until the broker closes. Also creates the
+ * Starts retention, compaction, checksum scrubbing and re-encryption, which run until the broker closes. Also creates the
  * coordinator of cluster snapshots for backups.
  */
 export function startMaintenanceTasks(
   { options, environment, logger }: BrokerSettings,
-  { directory, registry, metadata, services, shareState, member }: BrokerComponents,
+  { directory, registry, metadata, services, shareState, member, encryption }: BrokerComponents,
 ): Pick<ServingComponents, 'logMaintenance' | 'compactor' | 'scrubber' | 'clusterSnapshots'> {
   const context = { registry, environment, logger, passBarrier: () => metadata.barrier.pass() }
   const logMaintenance = new LogMaintenance({
@@ -49,6 +49,7 @@ export function startMaintenanceTasks(
     repairer: new SegmentRepairer({ ...context, remoteReplicas }),
   })
   scrubber.start()
+  encryption?.start({ registry, metadata })
   const clusterSnapshots = new ClusterSnapshotCoordinator({ ...context, options, metadata, cluster: member })
   return { logMaintenance, compactor, scrubber, clusterSnapshots }
 }

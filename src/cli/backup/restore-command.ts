@@ -2,6 +2,7 @@ import { restoreBackup } from '../../backup/restore/restore.ts'
 import { CliError, EXIT_NOT_FOUND, usageError } from '../common/cli-error.ts'
 import type { CommandContext } from '../common/command-context.ts'
 import type { CliCommand } from '../common/command-runner.ts'
+import { type DataKeyOptions, withDataKeyOptions } from '../common/data-key.ts'
 import { formatBytes } from '../common/io/format-quantities.ts'
 import { ProgressBar } from '../common/io/progress-bar.ts'
 import { parseDirectory, parseNonNegative } from '../common/option-parsers.ts'
@@ -11,7 +12,7 @@ import { withRepository, withRepositoryArgument } from './repository-access.ts'
 import { reportRestore, restoreTarget } from './restore-target.ts'
 import { followBackups } from './standby-commands.ts'
 
-interface RestoreOptions extends ArchiveOptions {
+interface RestoreOptions extends ArchiveOptions, DataKeyOptions {
   readonly data: string
   readonly until?: string
   readonly nodeId: number
@@ -33,7 +34,7 @@ async function backupRestore(
   if (!follow && options.metrics !== undefined) throw usageError('--metrics requires --follow')
   if (follow && options.archive !== undefined)
     throw usageError("--follow does not read the archive: check it with 'millrace backup verify --archive'")
-  const target = await restoreTarget(io, data)
+  const target = await restoreTarget(io, data, options)
   if (follow) return followBackups(context, location, target, { ...options, nodeId })
   const untilMs =
     until === undefined ? Number.POSITIVE_INFINITY : parseUntilMs(until, io.environment.wallMs())
@@ -75,7 +76,7 @@ export function parseUntilMs(text: string, nowMs: number): number {
 
 /** Registers the `backup restore` command. */
 export function addBackupRestoreCommand(backup: CliCommand): void {
-  withArchiveOptions(withRepositoryArgument(backup.command('restore')))
+  withDataKeyOptions(withArchiveOptions(withRepositoryArgument(backup.command('restore'))))
     .description('restore a backup into the data directory of a new cluster')
     .requiredOption(
       '--data <directory>',

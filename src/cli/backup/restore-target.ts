@@ -4,17 +4,18 @@ import { silentLogger } from '../../base/logger.ts'
 import { loadCompression } from '../../protocol/compression.ts'
 import { nodeFileSystem } from '../../storage/files/node-file-system.ts'
 import type { CommandContext } from '../common/command-context.ts'
+import { type DataKeyOptions, fileSystemForRestore } from '../common/data-key.ts'
 import { formatBytes, formatCount } from '../common/io/format-quantities.ts'
 import type { Io } from '../common/io/io.ts'
 import { formatPartialWarning } from './backup-format.ts'
 
 /** Prepares this process to restore into the `--data` directory. */
-export async function restoreTarget({ environment }: Io, data: string): Promise<RestoreTarget> {
+export async function restoreTarget(io: Io, data: string, options: DataKeyOptions): Promise<RestoreTarget> {
   await loadCompression()
   return {
     path: resolve(data),
-    fileSystem: nodeFileSystem,
-    environment,
+    fileSystem: await fileSystemForRestore(io, nodeFileSystem, resolve(data), options),
+    environment: io.environment,
     logger: silentLogger,
     processId: process.pid,
   }
@@ -50,6 +51,6 @@ export async function reportRestore(
   const archiveFlag = needsArchive ? ' --set remote.storage.url=URL' : ''
   io.log(`start the broker with: millrace start --data ${path}${flags}${archiveFlag}`)
   io.log(
-    'if the original broker used --config or --set, add them too: a backup does not contain the settings that enable TLS, authentication and ACLs',
+    'if the original broker used --config or --set, add them too: a backup does not contain the settings that enable TLS, authentication, ACLs and encryption at rest',
   )
 }

@@ -10,6 +10,7 @@ import type { StoreError } from '../../storage/objects/object-store.ts'
 import { CliError } from '../common/cli-error.ts'
 import type { CommandContext } from '../common/command-context.ts'
 import type { CliCommand } from '../common/command-runner.ts'
+import { type DataKeyOptions, withDataKeyOptions } from '../common/data-key.ts'
 import { formatBytes } from '../common/io/format-quantities.ts'
 import type { Io } from '../common/io/io.ts'
 import { ProgressBar } from '../common/io/progress-bar.ts'
@@ -26,7 +27,7 @@ import {
 } from './repository-access.ts'
 import { reportRestore, restoreTarget } from './restore-target.ts'
 
-interface PromoteOptions extends RepositoryAccessOptions {
+interface PromoteOptions extends RepositoryAccessOptions, DataKeyOptions {
   readonly data: string
   readonly acceptLoss?: boolean
   readonly drill?: boolean
@@ -119,7 +120,7 @@ async function backupPromote(
   const { environment } = io
   const { acceptLoss = false, drill: isDrill = false, withoutSecretsKey = false } = options
   const startMs = environment.monotonicMs()
-  const target = await restoreTarget(io, options.data)
+  const target = await restoreTarget(io, options.data, options)
   const logged = new Set<string>()
   const logOnce = (line: string): void => {
     if (!logged.has(line)) io.log(line)
@@ -166,7 +167,7 @@ async function backupPromote(
 
 /** Registers the `backup promote` command. */
 export function addBackupPromoteCommand(backup: CliCommand): void {
-  withRepositoryArgument(backup.command('promote'))
+  withDataKeyOptions(withRepositoryArgument(backup.command('promote')))
     .description('fail over: turn a standby into the data directory of a new cluster')
     .requiredOption('--data <directory>', 'data directory of backup restore --follow', parseDirectory)
     .option(

@@ -22,6 +22,7 @@ import { recordUnsafeRecovery } from '../../storage/inspection/unsafe-recovery-h
 import { CliError, EXIT_FAILED, EXIT_NOT_FOUND, EXIT_OK, usageError } from '../common/cli-error.ts'
 import type { CommandContext } from '../common/command-context.ts'
 import type { CliCommand } from '../common/command-runner.ts'
+import { type DataKeyOptions, fileSystemForInspection, withDataKeyOptions } from '../common/data-key.ts'
 import { formatBytes, formatCount } from '../common/io/format-quantities.ts'
 import type { Io } from '../common/io/io.ts'
 import { ProgressBar } from '../common/io/progress-bar.ts'
@@ -463,25 +464,27 @@ export async function forEachProcess<Options extends CheckCommandOptions | Repai
 }
 
 /** Adds the machine's file system to a command's context. */
-export async function withLocalFiles({ io, json }: CommandContext): Promise<LogContext> {
+export async function withLocalFiles(
+  { io, json }: CommandContext,
+  options: DataKeyOptions,
+): Promise<LogContext> {
   const { nodeFileSystem } = await import('../../storage/files/node-file-system.ts')
-  return { io, json, fileSystem: nodeFileSystem }
+  return { io, json, fileSystem: await fileSystemForInspection(io, nodeFileSystem, options) }
 }
 
 /** Registers the `log` command and its subcommands. */
 export function addLogCommands(program: CliCommand): void {
   const log = program.command('log').description('inspect, check and repair log files on disk')
-  log
-    .command('dump')
+  withDataKeyOptions(log.command('dump'))
     .description('print the contents of segment, index, snapshot and journal files')
     .argument('<path...>', 'files or partition directories')
     .option('--records', 'also print the records in each batch')
     .option('--decode', 'like --records, but decode internal topics (offsets, transactions, metadata)')
     .option('--from-offset <offset>', 'start at the batch that contains this offset', parseOffset)
     .option('--batches <count>', 'maximum number of batches per file', parseCount)
-    .localAction(async (context, paths: string[], options: DumpOptions) => {
+    .localAction(async (context, paths: string[], options: DumpOptions & DataKeyOptions) => {
       try {
-        return await logDump(await withLocalFiles(context), paths, options)
+        return await logDump(await withLocalFiles(context, options), paths, options)
       } catch (error) {
         throw translateStorageError(error)
       }
@@ -495,13 +498,12 @@ export function addLogCommands(program: CliCommand): void {
       'millrace log dump millrace-data/orders-0/00000000000000000000.index',
       'millrace log dump millrace-data/__consumer_offsets-7 --decode',
     )
-  log
-    .command('check')
+  withDataKeyOptions(log.command('check'))
     .description('check segments, indexes, snapshots and the journal for corruption (read-only)')
     .argument('<path>', PATH_HELP)
     .option('--quick', 'check batch framing, CRCs and offsets without decoding records')
-    .localAction(async (context, path: string, options: CheckCommandOptions) =>
-      forEachProcess(await withLocalFiles(context), path, logCheck, options),
+    .localAction(async (context, path: string, options: CheckCommandOptions & DataKeyOptions) =>
+      forEachProcess(await withLocalFiles(context, options), path, logCheck, options),
     )
     .details(
       "Stop the broker first. The exit code is 1 if the check reports any finding other than 'note':",
@@ -512,8 +514,7 @@ export function addLogCommands(program: CliCommand): void {
 }
 
 function addLogRepairCommand(log: CliCommand): void {
-  log
-    .command('repair')
+  withDataKeyOptions(log.command('repair'))
     .description('truncate incomplete writes and rebuild indexes (dry run without --yes)')
     .argument('<path>', PATH_HELP)
     .option('--accept-loss', 'permanently discard damaged or missing records')
@@ -522,8 +523,8 @@ function addLogRepairCommand(log: CliCommand): void {
       "make this broker's replica the only one, when the other replicas are permanently lost (see unsafe-recover)",
     )
     .option('--yes', 'apply the repairs to the log files (default: dry run)')
-    .localAction(async (context, path: string, options: RepairOptions) =>
-      forEachProcess(await withLocalFiles(context), path, logRepair, options),
+    .localAction(async (context, path: string, options: RepairOptions & DataKeyOptions) =>
+      forEachProcess(await withLocalFiles(context, options), path, logRepair, options),
     )
     .details(
       'Stop the broker first. Truncated bytes are saved in a .torn file next to the segment. The ' +

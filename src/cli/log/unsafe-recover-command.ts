@@ -1,10 +1,11 @@
 import { CliError, EXIT_NOT_FOUND, EXIT_OK, usageError } from '../common/cli-error.ts'
 import type { CliCommand } from '../common/command-runner.ts'
+import { type DataKeyOptions, withDataKeyOptions } from '../common/data-key.ts'
 import { collectIntegers, parseDirectory } from '../common/option-parsers.ts'
 import { forEachProcess, logRepair, withLocalFiles } from './log-commands.ts'
 import type { LogContext } from './log-dump.ts'
 
-interface RecoverOptions {
+interface RecoverOptions extends DataKeyOptions {
   readonly yes?: boolean
   readonly lostBrokers?: readonly number[] | undefined
 }
@@ -57,8 +58,7 @@ export async function unsafeRecover(
 
 /** Registers the `unsafe-recover` command. */
 export function addUnsafeRecoverCommand(program: CliCommand): void {
-  program
-    .command('unsafe-recover')
+  withDataKeyOptions(program.command('unsafe-recover'))
     .description('recover partitions that lost quorum (may lose data)')
     .argument('<directory>', 'data directory of the surviving broker, which must be stopped', parseDirectory)
     .argument('[topic:partition...]', 'recover only these partitions')
@@ -69,7 +69,7 @@ export function addUnsafeRecoverCommand(program: CliCommand): void {
     )
     .option('--yes', 'perform the unsafe recovery (default: dry run)')
     .localAction(async (context, directory: string, partitions: string[], options: RecoverOptions) =>
-      unsafeRecover(await withLocalFiles(context), directory, partitions, options),
+      unsafeRecover(await withLocalFiles(context, options), directory, partitions, options),
     )
     .details(
       "Use unsafe-recover only when a majority of a partition's replicas is permanently lost. Run it on every " +

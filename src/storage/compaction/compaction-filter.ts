@@ -125,6 +125,7 @@ export class CompactionFilter {
   #isMidBatch = false
   #maxTimestamp = NO_TIMESTAMP
   #hasTombstone = false
+  #isCopy = false
 
   constructor(options: CompactionFilterOptions) {
     this.#options = options
@@ -140,6 +141,13 @@ export class CompactionFilter {
     return new CompactionFilter({ ...rules, transactions, records: erased })
   }
 
+  /** Creates a filter that copies every batch byte for byte, and reports a change so that the file is replaced. */
+  static forCopy(): CompactionFilter {
+    const filter = CompactionFilter.forErasure({ endOffset: 0, cost: 1, isErased: () => false })
+    filter.#isCopy = true
+    return filter
+  }
+
   get isFull(): boolean {
     return this.outputBytes >= OUTPUT_BYTES
   }
@@ -152,7 +160,7 @@ export class CompactionFilter {
   /** Resets the filter for a new output segment. */
   startSegment(): void {
     this.outputBytes = 0
-    this.isChanged = false
+    this.isChanged = this.#isCopy
     this.purgedEnd = 0
     this.#isMidBatch = false
     this.droppedMarkers.length = 0
@@ -167,6 +175,7 @@ export class CompactionFilter {
    * @param decompressed The decompressed batch, if the caller has it.
    */
   add(buffer: Buffer, position: number, mustRetain: boolean, decompressed: Buffer | null = null): number {
+    if (this.#isCopy) return this.#copy(buffer, position)
     const { transactions, records, nowMs, deleteRetentionMs } = this.#options
     const isControl = batchIsControl(buffer, position)
     const isOrphanMarker = isControl && transactions.onControlBatch(buffer, position)

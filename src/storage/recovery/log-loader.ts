@@ -6,6 +6,7 @@ import {
 } from '../../protocol/record-batch.ts'
 import { comparePositions, type LogPosition } from '../../raft/model/log-position.ts'
 import type { EpochStart } from '../../raft/model/term-marks.ts'
+import { throwIfEncryptedSegment } from '../encryption/unencrypted-directory.ts'
 import { isCorruptOrUnreadable, StorageError } from '../files/storage-error.ts'
 import type { JournalGroup } from '../journal/journal-record.ts'
 import { walkHeadersAndMarkers } from '../log/batch-header-scan.ts'
@@ -223,12 +224,23 @@ export class LogLoader {
 
   async #recover(): Promise<RecoveryReport['outcome']> {
     const { group, wasCleanShutdown } = this.#request
+    await this.#throwIfEncrypted(this.#segments.slice(0, -1))
+    if (group !== null && wasCleanShutdown && (await this.#openAfterCleanShutdown(group))) return 'clean'
+    await this.#throwIfEncrypted(this.#segments.slice(-1))
     if (group === null) return (await this.#scan(0, 0)) === 'damaged' ? 'damaged' : 'adopted'
-    if (wasCleanShutdown && (await this.#openAfterCleanShutdown(group))) return 'clean'
     const claimedEnd = group.damagedFrom ?? group.claim?.offset ?? group.startOffset
     const trustedEnd = Math.max(claimedEnd, group.startOffset)
     const first = await this.#findScanStart(trustedEnd)
     return this.#scan(first.index, first.position)
+  }
+
+  /** Keeps another broker's encrypted files from being taken for corrupt. A file of the recorded size is not read. */
+  async #throwIfEncrypted(segments: readonly Segment[]): Promise<void> {
+    for (const segment of segments) {
+      const byteLength = this.#fileBytes.get(segment) ?? 0
+      if (byteLength > 0 && byteLength !== this.#summaries.get(segment.baseOffset)?.closed?.byteLength)
+        await throwIfEncryptedSegment(this.#context.fileSystem, segment.logPath)
+    }
   }
 
   /**

@@ -1,6 +1,7 @@
 import { availableParallelism, totalmem } from 'node:os'
 import type { Logger, LogLevel } from '../../../base/logger.ts'
 import type { BoundAddress } from '../../../broker/broker-settings.ts'
+import { openEncryption } from '../../../broker/encryption/open-encryption.ts'
 import type { BrokerOptions } from '../../../broker/options/broker-options.ts'
 import { PROCESSES_MAX } from '../../../broker/options/general-options.ts'
 import { warnIfPortalIsUnencrypted } from '../../../broker/options/insecure-listeners.ts'
@@ -94,6 +95,10 @@ export class Supervisor {
   async #start(): Promise<RunningBroker> {
     const { count, options, io, logger } = this.#context
     const root = options.dataDirectory
+    // With a wrong key, no file may change, and a new process must not start.
+    const settings = { options, logger, environment: io.environment, fileSystem: nodeFileSystem }
+    for (const index of await listProcesses(nodeFileSystem, root))
+      if (index < count) await openEncryption(settings, processDirectory(root, index))
     restrictDataDirectory(root, logger)
     this.#lock = await lockHostDirectory(nodeFileSystem, io.environment, root)
     await checkProcessCount(nodeFileSystem, root, count)

@@ -1,0 +1,52 @@
+import { parsePartitionName } from '../files/file-names.ts'
+import { type FileSystem, wrapFileSystem } from '../files/file-system.ts'
+import { encryptSegments } from './encrypted-file-system.ts'
+import { KeyRing } from './key-ring.ts'
+import { throwIfEncryptedSegment } from './unencrypted-directory.ts'
+
+/** The name of a file with records: a segment, its temporary and deleted forms, or what `log repair` has set aside. */
+const RECORDS_NAME = /^\d{20}\.(log(\.|$)|\d+\.torn$)/
+
+/** Yields the paths of all files with records in a data directory, including those of deleted partitions. */
+export async function* recordFiles(fileSystem: FileSystem, path: string): AsyncGenerator<string> {
+  for (const entry of await fileSystem.list(path)) {
+    if (parsePartitionName(entry) === null && !entry.endsWith('-delete')) continue
+    if ((await fileSystem.stat(`${path}/${entry}`))?.isDirectory !== true) continue
+    for (const name of await fileSystem.list(`${path}/${entry}`))
+      if (RECORDS_NAME.test(name)) yield `${path}/${entry}/${name}`
+  }
+}
+
+/**
+ * Checks `keys` against the data directory at `path`, which need not exist, and writes nothing. The returned file system
+ * encrypts segments. It creates, rotates or repairs the key ring when it takes the directory's lock, so that a second
+ * process cannot replace keys that are in use.
+ * @throws StorageError `unsupported-format` if the key is wrong, or the key ring is lost
+ */
+export async function openEncryptedDirectory(
+  inner: FileSystem,
+  path: string,
+  keys: readonly Buffer[],
+  randomBytes: (count: number) => Buffer,
+): Promise<{ readonly fileSystem: FileSystem; readonly ring: KeyRing }> {
+  const ring = new KeyRing(inner, path, randomBytes)
+  if ((await inner.stat(path))?.isDirectory && !(await ring.load(keys)))
+    for await (const file of recordFiles(inner, path)) await throwIfEncryptedSegment(inner, file)
+  const locking = wrapFileSystem(inner, {
+    open: (file, mode) => inner.open(file, mode),
+    async lock(file, content) {
+      const lock = await inner.lock(file, content)
+      if (file !== `${path}/.lock`) return lock
+      try {
+        // The previous holder of the lock may have changed the key ring.
+        await ring.load(keys)
+        await ring.update(keys)
+        return lock
+      } catch (error) {
+        lock.release()
+        throw error
+      }
+    },
+  })
+  return { fileSystem: encryptSegments(locking, ring, randomBytes), ring }
+}

@@ -1,0 +1,68 @@
+import { exec } from 'node:child_process'
+import { type FileSystem, withFile } from '../files/file-system.ts'
+import { StorageError } from '../files/storage-error.ts'
+import { parseEncryptionKey } from '../objects/encrypted-store.ts'
+
+const TEXT_BYTES_MAX = 4096
+const COMMAND_MS_MAX = 60_000
+
+/** A file or a shell command with the operator's keys, one per line. The first is the current key. */
+export type KeySource = { readonly file: string } | { readonly command: string }
+
+/**
+ * Reads the operator's keys. Errors omit the command line and all its output, because they can contain a secret.
+ * @throws StorageError `unsupported-format`
+ */
+export async function readKeys(
+  fileSystem: FileSystem,
+  source: KeySource,
+  signal?: AbortSignal,
+): Promise<Buffer[]> {
+  const isPath = 'file' in source && parseEncryptionKey(source.file) === null
+  const name =
+    'file' in source ? `encryption key file${isPath ? ` ${source.file}` : ''}` : 'encryption key command'
+  const fail = (reason: string): never => {
+    throw new StorageError('unsupported-format', name, reason)
+  }
+  const text = await ('file' in source
+    ? readText(fileSystem, source.file).catch(({ kind }: StorageError) =>
+        fail(
+          kind === 'missing'
+            ? 'the file does not exist'
+            : 'cannot read the file: check its type and permissions',
+        ),
+      )
+    : runCommand(source.command, signal).catch(({ message }: Error) => fail(message)))
+  const keys = text.trim().split(/\s+/).map(parseEncryptionKey)
+  if (text.length > TEXT_BYTES_MAX || keys.includes(null))
+    fail(
+      "expected one key per line: 32 bytes in base64 or hex, such as the output of 'openssl rand -base64 32'",
+    )
+  return keys as Buffer[]
+}
+
+function readText(fileSystem: FileSystem, path: string): Promise<string> {
+  const buffer = Buffer.alloc(TEXT_BYTES_MAX + 1)
+  return withFile(fileSystem, path, 'read', async (file) =>
+    buffer.toString('latin1', 0, await file.read(buffer, 0)),
+  )
+}
+
+function runCommand(command: string, signal: AbortSignal | undefined): Promise<string> {
+  const limits = {
+    timeout: COMMAND_MS_MAX,
+    maxBuffer: TEXT_BYTES_MAX,
+    killSignal: 'SIGKILL',
+    signal,
+  } as const
+  return new Promise((resolve, reject) => {
+    exec(command, limits, (error, stdout) => {
+      if (error === null) return resolve(stdout)
+      const reason =
+        typeof error.code === 'number'
+          ? `exited with code ${error.code}`
+          : `did not print at most ${TEXT_BYTES_MAX} bytes and exit within ${COMMAND_MS_MAX / 1000} s`
+      reject(new Error(`${reason}: run it in a shell to see its output`))
+    }).stdin?.end()
+  })
+}
