@@ -1,12 +1,11 @@
 import { getOrCreate } from '../../base/collections.ts'
 import { baseName, parentDirectory } from '../files/file-names.ts'
 import { type FileSystem, type OpenFile, withFile, wrapFileSystem } from '../files/file-system.ts'
-import { nullIfDamaged, nullIfMissing } from '../files/storage-error.ts'
+import { nullIfMissing } from '../files/storage-error.ts'
 import { type DataKeys, SegmentCipher } from './segment-cipher.ts'
-import { HEADER_BYTES } from './segment-header.ts'
 
-/** The name of a segment file, with any suffix of a temporary or deleted file. */
-const SEGMENT_NAME = /^\d{20}\.log(\.|$)/
+/** The name of a segment file with any suffix, or of a file in which `log repair` saves removed batches. */
+const SEGMENT_NAME = /^\d{20}\.(log(\.|$)|\d+\.(torn|aborted)$)/
 
 /** A file system that encrypts segment files. */
 export interface EncryptedFileSystem extends FileSystem {
@@ -28,16 +27,21 @@ export function encryptSegments(
   const filesOf = (path: string) => getOrCreate(ciphers, parentDirectory(path), () => new Map())
   const cipherOf = (path: string) =>
     getOrCreate(filesOf(path), baseName(path), () => new SegmentCipher(path, keys, randomBytes))
+  const knownCipher = (path: string) => ciphers.get(parentDirectory(path))?.get(baseName(path))
   const isSegment = (path: string) => SEGMENT_NAME.test(baseName(path))
   const forget = (path: string): void => {
     ciphers.get(parentDirectory(path))?.delete(baseName(path))
     ciphers.delete(path)
   }
+  // An open that overlapped a rename could pair one file with the key streams of another.
+  const inOrder = createPathQueue()
   const fileSystem = wrapFileSystem(inner, {
     async open(path, mode) {
-      const file = await inner.open(path, mode)
-      if (!isSegment(path)) return file
-      const cipher = cipherOf(path)
+      if (!isSegment(path)) return inner.open(path, mode)
+      const { file, cipher } = await inOrder([path], async () => ({
+        file: await inner.open(path, mode),
+        cipher: cipherOf(path),
+      }))
       try {
         await cipher.load(file)
       } catch (error) {
@@ -47,25 +51,46 @@ export function encryptSegments(
       return encryptedFile(file, cipher)
     },
     async stat(path) {
-      const stat = await inner.stat(path)
-      if (stat === null || stat.byteLength === 0 || !isSegment(path)) return stat
-      const byteLength = await withFile(fileSystem, path, 'read', (file) => file.byteLength())
-        .catch((error) => nullIfDamaged(error) ?? Math.max(0, stat.byteLength - HEADER_BYTES))
-        .catch(nullIfMissing)
+      if (!isSegment(path)) return inner.stat(path)
+      const { stat, cipher } = await inOrder([path], async () => ({
+        stat: await inner.stat(path),
+        cipher: knownCipher(path),
+      }))
+      if (stat === null) return null
+      // Only the first call needs a file descriptor, and startup makes that call.
+      if (cipher?.isLoaded) return { ...stat, byteLength: cipher.plainLength(stat.byteLength) }
+      if (stat.byteLength === 0) return stat
+      const byteLength = await withFile(fileSystem, path, 'read', (file) => file.byteLength()).catch(
+        nullIfMissing,
+      )
       return byteLength === null ? null : { ...stat, byteLength }
     },
-    async rename(from, to) {
-      const cipher = ciphers.get(parentDirectory(from))?.get(baseName(from))
-      await inner.rename(from, to)
-      for (const path of [from, to]) forget(path)
-      if (cipher !== undefined) filesOf(to).set(baseName(to), cipher)
-    },
-    unlink: (path) => inner.unlink(path).then(() => forget(path)),
+    rename: (from, to) =>
+      inOrder([from, to], async () => {
+        await inner.rename(from, to)
+        const cipher = knownCipher(from)
+        for (const path of [from, to]) forget(path)
+        if (cipher !== undefined) filesOf(to).set(baseName(to), cipher)
+      }),
+    unlink: (path) => inOrder([path], () => inner.unlink(path).then(() => forget(path))),
     removeDirectory: (path) => inner.removeDirectory(path).then(() => forget(path)),
   })
   return {
     ...fileSystem,
-    isCurrent: (path) => withFile(fileSystem, path, 'read', async () => cipherOf(path).isCurrent),
+    isCurrent: (path) =>
+      withFile(fileSystem, path, 'read', async () => knownCipher(path)?.isCurrent === true),
+  }
+}
+
+/** Returns a function that runs `work` after all earlier work on any of `paths`. */
+function createPathQueue(): <T>(paths: readonly string[], work: () => Promise<T>) => Promise<T> {
+  const latest = new Map<string, Promise<unknown>>()
+  return (paths, work) => {
+    const result = Promise.allSettled(paths.map((path) => latest.get(path))).then(work)
+    for (const path of paths) latest.set(path, result)
+    return result.finally(() => {
+      for (const path of paths) if (latest.get(path) === result) latest.delete(path)
+    })
   }
 }
 

@@ -1,9 +1,9 @@
-import { createCipheriv, hkdfSync } from 'node:crypto'
+import { createCipheriv, createHash, hkdfSync } from 'node:crypto'
 import { getOrCreate } from '../../base/collections.ts'
 import { freeBuffer } from '../../base/free-buffer.ts'
 import { SerialQueue } from '../../base/serial-queue.ts'
 import { type OpenFile, writeFully } from '../files/file-system.ts'
-import { nullIfDamaged, StorageError } from '../files/storage-error.ts'
+import { asFatalError, nullIfDamaged, StorageError } from '../files/storage-error.ts'
 import {
   decodeHeader,
   encodeHeader,
@@ -21,6 +21,11 @@ const SECTOR_BYTES = 512
 const ZERO_SECTOR = Buffer.alloc(SECTOR_BYTES)
 /** The most that is encrypted or decrypted in one event loop iteration. */
 const STEP_BYTES = 2 * 1024 * 1024
+/** The cipher allocates its output. At 1 MiB per call, page faults cost three times as much as the encryption. */
+const PIECE_BYTES = 128 * 1024
+/** A smaller buffer is cheaper to leave to the garbage collector than to free or reuse. */
+const LARGE_BYTES_MIN = 32 * 1024
+const SPARE_BUFFERS_MAX = 4
 
 /** The data keys of one data directory. */
 export interface DataKeys {
@@ -29,14 +34,26 @@ export interface DataKeys {
   get(id: number): Buffer | undefined
 }
 
+/** The last stream of a file, if this process created it. */
+interface OwnStream {
+  readonly salt: Buffer
+  /** The position after all bytes that this process has tried to write. */
+  unusedFrom: number
+  /** The last write, if it failed. It ends at `unusedFrom`. */
+  failed: { readonly position: number; readonly digest: Buffer } | null
+}
+
 const streamKeys = new WeakMap<Buffer, Buffer>()
+/** Unused buffers of `STEP_BYTES` for large writes. */
+const spareBuffers: Buffer[] = []
 
 /**
  * Encrypts one segment file with AES-256-CTR (NIST SP 800-38A). The counter is the position divided by 16. All open
  * handles of the file share this state.
  *
  * A key stream never encrypts two different bytes at one position. Only the process that created a stream extends it,
- * and only past all that it has tried to write. Any other write starts a stream with a new random salt, and thus a new key.
+ * and only past all that it has tried to write. Any other write that changes a byte starts a stream with a new random
+ * salt, and thus a new key.
  */
 export class SegmentCipher {
   readonly #keys: DataKeys
@@ -44,8 +61,9 @@ export class SegmentCipher {
   readonly #path: string
   /** Null for a file that is not encrypted. An empty file has no streams. */
   #streams: readonly KeyStream[] | null = []
-  /** The salt of the last stream if this process created it, and its first unused position. */
-  #own: { readonly salt: Buffer; unusedFrom: number } | null = null
+  /** False until the header has been read. The file is then treated as if all its bytes were unreadable. */
+  #isLoaded = false
+  #own: OwnStream | null = null
   readonly #changes = new SerialQueue()
 
   constructor(path: string, keys: DataKeys, randomBytes: (count: number) => Buffer) {
@@ -56,7 +74,7 @@ export class SegmentCipher {
 
   /** Whether all of the file is encrypted with the current data key. */
   get isCurrent(): boolean {
-    return this.#streams?.every(({ keyId }) => keyId === this.#keys.currentId) ?? false
+    return this.#isLoaded && this.#streams?.every(({ keyId }) => keyId === this.#keys.currentId) === true
   }
 
   /** See `OpenFile.isAppendable`. Half of the streams are kept for batches that are already queued, and for repairs. */
@@ -64,27 +82,41 @@ export class SegmentCipher {
     return this.isCurrent && this.#streams!.length < STREAMS_MAX / 2
   }
 
-  get #headerBytes(): number {
-    return this.#streams === null ? 0 : HEADER_BYTES
+  get isLoaded(): boolean {
+    return this.#isLoaded
   }
 
-  /** Reads the file's header. @throws StorageError `unsupported-format` if a data key is unknown */
-  load(file: OpenFile): Promise<void> {
-    return this.#changes.run(async () => {
-      const buffer = Buffer.allocUnsafe(HEADER_BYTES)
-      const header = buffer.subarray(0, await file.read(buffer, 0))
-      const streams = header.length === 0 || isEncryptedSegment(header) ? decodeHeader(header) : null
-      for (const { keyId } of streams ?? []) this.#dataKey(keyId)
-      this.#streams = streams
-      if (this.#own !== null && !streams?.at(-1)?.salt.equals(this.#own.salt)) this.#own = null
-    })
+  /** Converts the length on disk. If the header is unreadable, the result may be too large, but is never too small. */
+  plainLength(fileBytes: number): number {
+    return this.#isLoaded && this.#streams !== null ? Math.max(0, fileBytes - HEADER_BYTES) : fileBytes
+  }
+
+  /**
+   * Reads the file's header. If that fails, the next read or write tries again.
+   * @throws StorageError `unsupported-format` if a data key is unknown
+   */
+  async load(file: OpenFile): Promise<void> {
+    await this.#changes.run(() => this.#load(file)).catch(nullIfDamaged)
+  }
+
+  async #load(file: OpenFile): Promise<void> {
+    const buffer = Buffer.allocUnsafe(HEADER_BYTES)
+    const header = buffer.subarray(0, await file.read(buffer, 0))
+    // A full disk can end the first write anywhere. Such a short file has no batch.
+    const streams = header.length < BLOCK_BYTES || isEncryptedSegment(header) ? decodeHeader(header) : null
+    for (const { keyId } of streams ?? []) this.#dataKey(keyId)
+    this.#streams = streams
+    this.#isLoaded = true
+    if (this.#own !== null && !streams?.at(-1)?.salt.equals(this.#own.salt)) this.#own = null
   }
 
   async byteLength(file: OpenFile): Promise<number> {
-    return Math.max(0, (await file.byteLength()) - this.#headerBytes)
+    if (!this.#isLoaded) await this.load(file)
+    return this.plainLength(await file.byteLength())
   }
 
   async read(file: OpenFile, target: Buffer, position: number): Promise<number> {
+    if (!this.#isLoaded) await this.#changes.run(() => this.#load(file))
     if (this.#streams === null) return file.read(target, position)
     let count = 0
     while (count < target.length) {
@@ -102,15 +134,23 @@ export class SegmentCipher {
   /** Writes some or all of `buffers`, which are not modified, and returns the number of bytes. */
   write(file: OpenFile, buffers: readonly Buffer[], position: number, shouldSync: boolean): Promise<number> {
     return this.#changes.run(async () => {
+      if (!this.#isLoaded) await this.#load(file)
       if (this.#streams === null)
         return shouldSync ? file.writeSynced(buffers, position) : file.write(buffers, position)
-      const bytes = joinPrefix(buffers)
-      const { length } = bytes
+      let length = 0
+      for (const buffer of buffers) length = Math.min(STEP_BYTES, length + buffer.length)
       if (length === 0) return 0
-      await this.#prepareWrite(file, bytes, position)
+      const spare = length < LARGE_BYTES_MIN ? null : (spareBuffers.pop() ?? Buffer.allocUnsafe(STEP_BYTES))
+      const bytes = join(buffers, spare?.subarray(0, length) ?? Buffer.allocUnsafe(length))
+      const own = await this.#prepareWrite(file, bytes, position)
       this.#applyStreams(bytes, position)
-      await writeFully(file, [bytes], HEADER_BYTES + position, shouldSync)
-      freeBuffer(bytes)
+      try {
+        await writeFully(file, [bytes], HEADER_BYTES + position, shouldSync)
+      } catch (error) {
+        if (own !== null) own.failed = { position, digest: sha256(join(buffers, bytes)) }
+        throw error
+      }
+      if (spare !== null && spareBuffers.push(spare) > SPARE_BUFFERS_MAX) freeBuffer(spareBuffers.pop()!)
       return length
     })
   }
@@ -119,47 +159,56 @@ export class SegmentCipher {
   truncate(file: OpenFile, byteLength: number): Promise<void> {
     return this.#changes.run(async () => {
       if (byteLength > 0) {
-        if (byteLength < (await this.byteLength(file))) await file.truncate(this.#headerBytes + byteLength)
+        if (!this.#isLoaded) await this.#load(file)
+        const end = byteLength + (this.#streams === null ? 0 : HEADER_BYTES)
+        if (end < (await file.byteLength())) await file.truncate(end)
         return
       }
       await file.truncate(0)
       this.#streams = []
+      this.#isLoaded = true
       this.#own = null
     })
   }
 
-  /** Ensures that the streams may encrypt `bytes` at `position`. */
-  async #prepareWrite(file: OpenFile, bytes: Buffer, position: number): Promise<void> {
+  /** Ensures that the streams may encrypt `bytes` at `position`. Resolves to null if the file already has these bytes. */
+  async #prepareWrite(file: OpenFile, bytes: Buffer, position: number): Promise<OwnStream | null> {
     const streams = this.#streams!
     const last = streams.at(-1)
     const end = position + bytes.length
-    if (this.#own?.unusedFrom === position) {
-      this.#own.unusedFrom = end
+    const own = this.#own
+    if (own !== null && (own.unusedFrom === position || isRetry(own, bytes, position))) {
+      own.unusedFrom = end
+      own.failed = null
       if (end > last!.end) await this.#storeStreams(file, streams.with(-1, { ...last!, end }))
-      return
+      return own
     }
     // Recovery writes what it has read, to make it durable.
     const stored = Buffer.allocUnsafe(bytes.length)
     const isReadable = (await this.read(file, stored, position).catch(nullIfDamaged)) === bytes.length
-    if (isReadable && stored.equals(bytes)) return
+    if (isReadable && stored.equals(bytes)) return null
     const isAtEnd = end >= (await this.byteLength(file))
     const kept = isAtEnd
       ? streams.slice(0, streams.findLastIndex(({ start }) => start < position) + 1)
       : streams
+    // Nothing has changed, so callers can treat this like a full disk. Any other error would stop the broker.
     if (kept.length === STREAMS_MAX)
-      throw new StorageError('io', this.#path, 'the encrypted segment was overwritten too often')
+      throw new StorageError('no-space', this.#path, 'the header has no space for another key stream')
     const salt = this.#randomBytes(SALT_BYTES)
     await this.#storeStreams(file, [
       ...kept,
       { keyId: this.#keys.currentId, start: position, end: isAtEnd ? OPEN_END : end, salt },
     ])
-    this.#own = { salt, unusedFrom: end }
+    this.#own = { salt, unusedFrom: end, failed: null }
+    return this.#own
   }
 
   /** A stream is durable before it is used. The streams of existing bytes keep their place, so a torn write loses none. */
   async #storeStreams(file: OpenFile, streams: readonly KeyStream[]): Promise<void> {
     try {
-      await writeFully(file, [encodeHeader(streams)], 0, true)
+      await writeFully(file, [encodeHeader(streams)], 0)
+      // This also makes a truncation durable. Bytes of an older stream would look like corruption after a power failure.
+      await file.sync().catch((error: unknown) => Promise.reject(asFatalError(error, this.#path)))
     } catch (error) {
       // The file may have either header. The next write stores another one.
       this.#own = null
@@ -189,9 +238,10 @@ export class SegmentCipher {
     counter.writeUInt32BE(Math.floor(position / BLOCK_BYTES), BLOCK_BYTES - 4)
     const cipher = createCipheriv('aes-256-ctr', key, counter)
     if (position % BLOCK_BYTES > 0) cipher.update(counter.subarray(0, position % BLOCK_BYTES))
-    const result = cipher.update(bytes)
-    result.copy(bytes)
-    freeBuffer(result)
+    for (let at = 0; at < bytes.length; at += PIECE_BYTES) {
+      const result = cipher.update(bytes.subarray(at, at + PIECE_BYTES))
+      if (result.copy(bytes, at) >= LARGE_BYTES_MIN) freeBuffer(result)
+    }
   }
 
   #dataKey(id: number): Buffer {
@@ -205,14 +255,22 @@ export class SegmentCipher {
   }
 }
 
-/** Returns a copy of the first `STEP_BYTES` of the buffers. */
-function joinPrefix(buffers: readonly Buffer[]): Buffer {
-  let byteLength = 0
-  for (const { length } of buffers) byteLength += length
-  const bytes = Buffer.allocUnsafe(Math.min(byteLength, STEP_BYTES))
+/** Fills `target` with the first bytes of `buffers`, and returns it. */
+function join(buffers: readonly Buffer[], target: Buffer): Buffer {
   let at = 0
-  for (const buffer of buffers) at += buffer.copy(bytes, at)
-  return bytes
+  for (const buffer of buffers) at += buffer.copy(target, at)
+  return target
+}
+
+/** Whether `bytes` start with all bytes of the failed write. Retries on a full disk then use up no streams. */
+function isRetry({ failed, unusedFrom }: OwnStream, bytes: Buffer, position: number): boolean {
+  return (
+    failed?.position === position && failed.digest.equals(sha256(bytes.subarray(0, unusedFrom - position)))
+  )
+}
+
+function sha256(bytes: Buffer): Buffer {
+  return createHash('sha256').update(bytes).digest()
 }
 
 /**

@@ -30,6 +30,7 @@ export interface KeyStream {
   readonly salt: Buffer
 }
 
+/** Returns both halves of the header. */
 export function encodeHeader(streams: readonly KeyStream[]): Buffer {
   const header = Buffer.alloc(HEADER_BYTES)
   MAGIC.copy(header)

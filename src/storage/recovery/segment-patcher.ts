@@ -70,6 +70,9 @@ export class SegmentPatcher {
       for (;;) {
         const batches = await this.#fetchNext(file, sources)
         if (batches === null) break
+        // An encrypted file that lost its header looks like a plain one without a valid batch. Emptying it restores the header.
+        const hasNoValidBatch = this.#position === 0 && this.#damagedRange!.endPosition === Infinity
+        if (hasNoValidBatch && file.isAppendable?.() === false && !this.#isCompacted) await file.truncate(0)
         await writeFully(file, [batches.bytes], this.#position)
         this.#position += batches.bytes.length
         this.#offset = batches.endOffset

@@ -6,6 +6,7 @@ import {
   MemoryFileSystem,
 } from '../../../src/storage/files/memory-file-system.ts'
 import { StorageError } from '../../../src/storage/files/storage-error.ts'
+import { KeyStreamMonitor } from '../../support/fakes/key-stream-monitor.ts'
 import { checkDurability, ExpectedState, type StorageRun } from './durability-checker.ts'
 import { runWorkload, type Step } from './workload.ts'
 
@@ -66,10 +67,11 @@ export async function sweep(
   steps: readonly Step[],
   fault: DiskFault,
   failureMode: FailureMode,
+  isEncrypted = false,
 ): Promise<number> {
   const attempt = async (failing: number): Promise<DiskOperationKind[]> => {
     try {
-      const run = createRun()
+      const run = { ...createRun(), keyStreams: isEncrypted ? new KeyStreamMonitor() : undefined }
       const kinds = await runWithFault(run, steps, failing, fault)
       let next = run.fileSystem[failureMode]()
       await checkDurability(run, next)

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import type { ManualEnvironment } from '../../../src/base/environment.ts'
 import type { DataDirectory } from '../../../src/storage/directory/data-directory.ts'
 import type { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.ts'
+import type { KeyStreamMonitor } from '../../support/fakes/key-stream-monitor.ts'
 import { openDirectory, readAll } from '../../support/fixtures/storage.ts'
 
 /** Small limits, so that a short workload rolls segments, writes index entries and triggers retention. */
@@ -30,6 +31,8 @@ export interface StorageRun {
   readonly fileSystem: MemoryFileSystem
   readonly environment: ManualEnvironment
   readonly expected: ExpectedState
+  /** Set if the segments are encrypted. */
+  readonly keyStreams?: KeyStreamMonitor | undefined
 }
 
 /**
@@ -37,8 +40,12 @@ export interface StorageRun {
  * @throws AssertionError if acknowledged data is missing or unexpected data is present.
  */
 export async function checkDurability(run: StorageRun, fileSystem: MemoryFileSystem): Promise<DataDirectory> {
-  const { expected, environment } = run
-  const directory = await openDirectory(fileSystem, { environment, config: CONFIG })
+  const { expected, environment, keyStreams } = run
+  const directory = await openDirectory(keyStreams?.encrypt(fileSystem) ?? fileSystem, {
+    environment,
+    config: CONFIG,
+  })
+  keyStreams?.check()
   assert.equal(directory.failure, null)
   const log = directory.get('t', 0)
   if (expected.isCreated) assert(log !== undefined, 'the partition is missing')

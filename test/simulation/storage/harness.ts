@@ -15,6 +15,7 @@ export const harness = defineHarness({
     ...seedOptions(20),
     steps: integer('steps per random workload', 20),
     trials: flag('run only the trials: corruption, full disks, power loss, file descriptor exhaustion'),
+    encrypted: flag('encrypt the segments of the workloads, and check that no key stream is used twice'),
     trial: text('skip the trials whose name does not contain TEXT', ''),
   },
   async run(options) {
@@ -28,11 +29,11 @@ export const harness = defineHarness({
       }
     }
     if (options.trials) return hasPassed
-    await sweepWorkload('fixed workload', FULL_WORKLOAD).catch((error) => {
+    await sweepWorkload('fixed workload', FULL_WORKLOAD, options.encrypted).catch((error) => {
       hasPassed = reportFinding(error, 'fixed workload')
     })
     const haveSeedsPassed = await runSeeds({ ...options, continuesOnFailure: true }, (seed) =>
-      sweepWorkload(`seed ${seed}`, randomWorkload(seededRandom(seed), options.steps)),
+      sweepWorkload(`seed ${seed}`, randomWorkload(seededRandom(seed), options.steps), options.encrypted),
     )
     if (!hasPassed) console.log('a trial or the fixed workload failed')
     return hasPassed && haveSeedsPassed
@@ -43,9 +44,14 @@ export const harness = defineHarness({
   }),
 })
 
-async function sweepWorkload(name: string, steps: readonly Step[]): Promise<{ faults: number }> {
+async function sweepWorkload(
+  name: string,
+  steps: readonly Step[],
+  isEncrypted: boolean,
+): Promise<{ faults: number }> {
   let faults = 0
-  for (const fault of FAULTS) for (const mode of FAILURE_MODES) faults += await sweep(steps, fault, mode)
+  for (const fault of FAULTS)
+    for (const mode of FAILURE_MODES) faults += await sweep(steps, fault, mode, isEncrypted)
   console.log(`${name}: ${faults} faults`)
   return { faults }
 }

@@ -1,6 +1,22 @@
 import { edit, type Mutant } from '../../harness/mutant.ts'
 
+const CIPHER = 'src/storage/encryption/segment-cipher.js'
+
 export const MUTANTS: readonly Mutant[] = [
+  {
+    name: 'a key stream is used again after a truncation',
+    edits: [
+      edit(
+        CIPHER,
+        'own.unusedFrom === position ||',
+        'last.end === OPEN_END || own.unusedFrom === position ||',
+      ),
+    ],
+  },
+  {
+    name: 'a new key stream has the salt of the previous one',
+    edits: [edit(CIPHER, 'const salt = this.#randomBytes(', 'const salt = last?.salt ?? this.#randomBytes(')],
+  },
   {
     name: 'startup appends a term mark to a corrupt log, hiding the corruption from the next startup',
     edits: [

@@ -95,8 +95,11 @@ export async function runWorkload(run: StorageRun, steps: readonly Step[]): Prom
 }
 
 function open(run: StorageRun): Promise<DataDirectory> {
-  const { fileSystem, environment } = run
-  return withTime(run, openDirectory(fileSystem, { environment, config: CONFIG }))
+  const { fileSystem, environment, keyStreams } = run
+  return withTime(
+    run,
+    openDirectory(keyStreams?.encrypt(fileSystem) ?? fileSystem, { environment, config: CONFIG }),
+  )
 }
 
 class StepRunner {

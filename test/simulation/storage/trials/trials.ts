@@ -4,6 +4,7 @@ import { similarKeys } from './compaction-similar-keys.ts'
 import { concurrentOperations } from './concurrent-operations.ts'
 import { corruption } from './corruption.ts'
 import { counterFaults } from './counter-disk-faults.ts'
+import { encryptedSegments } from './encrypted-segments.ts'
 import type { Trial } from './fault-scenario.ts'
 import { descriptors } from './file-descriptor-limit.ts'
 import { fullDisk } from './full-disk.ts'
@@ -24,6 +25,7 @@ export const TRIALS: readonly Trial[] = [
   fullDisk,
   unreadable,
   powerLoss,
+  encryptedSegments,
   concurrentOperations,
   compactionExhaustion,
   journalNoSpace,
