@@ -6,6 +6,7 @@ import type { FileSystem } from '../../storage/files/file-system.ts'
 import type { BrokerSettings } from '../broker-settings.ts'
 import type { PartitionLeaderRpc } from '../cluster/partition-leader-rpc.ts'
 import type { MetadataNode } from '../metadata/metadata-node.ts'
+import type { Partition } from '../partition/partition.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
 import type { ArchiveStore } from './archive-store.ts'
 import type { BlockCache } from './block-cache.ts'
@@ -32,6 +33,8 @@ export interface ArchiveContext {
   readonly bufferPool: BufferPool
   /** Why the broker has not been able to use the archive since it started, or null. */
   openError: string | null
+  /** Returns whether this replica has none of an open erasure request's records from `offset` on. Erasure sets it. */
+  isErasedFrom: (id: string, partition: Partition, offset: number) => boolean
   /** The failures since the broker started. */
   readonly failures: { upload: number; read: number; delete: number }
 }

@@ -5,6 +5,7 @@ import type { SerialQueue } from '../../base/serial-queue.ts'
 import { uuidToString } from '../../base/uuid.ts'
 import { segmentIndexOf } from '../../storage/log/log-reader.ts'
 import { isStoreError } from '../../storage/objects/object-store.ts'
+import { ERASURE_COMPLETION, ERASURE_ENTRY_PREFIX } from '../metadata/erasures.ts'
 import type { Partition } from '../partition/partition.ts'
 import type { ArchiveContext } from './archive-context.ts'
 import { decodeHeader, readHeader } from './archive-object.ts'
@@ -171,7 +172,22 @@ export class ArchiveLeader {
   #hasPendingRecords(index: PartitionIndex): boolean {
     const { log, config } = this.#partition
     const from = Math.max(index.openFolder?.endOffset ?? 0, log.startOffset)
-    return this.#isCurrent && !config.isArchiveReadOnly && this.uploadableEndOffset > from
+    return (
+      this.#isCurrent &&
+      !config.isArchiveReadOnly &&
+      this.uploadableEndOffset > from &&
+      !this.#awaitsErasure(from)
+    )
+  }
+
+  /** Erasure does not visit an object twice, so a replica that is behind that pass must not upload the records again. */
+  #awaitsErasure(offset: number): boolean {
+    const { metadata, isErasedFrom } = this.#context
+    const isOpen = (id: string) =>
+      metadata.image.clusterState.get(ERASURE_ENTRY_PREFIX + id)?.has(ERASURE_COMPLETION) === false
+    return (
+      this.#state?.erased?.some(([id]) => isOpen(id) && !isErasedFrom(id, this.#partition, offset)) === true
+    )
   }
 
   async #uploadAll(): Promise<void> {

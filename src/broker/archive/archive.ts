@@ -50,6 +50,7 @@ export class Archive {
       uploadSlots: new ByteBudget(CONCURRENT_UPLOADS),
       bufferPool: new BufferPool(IDLE_BUFFER_BYTES),
       openError: null,
+      isErasedFrom: () => false,
       failures: { upload: 0, read: 0, delete: 0 },
     }
     this.admin = new ArchiveAdmin(this.context, dependencies)

@@ -123,8 +123,15 @@ export class ArchiveEraser implements ErasureWorker {
     return !!status && Math.max(status.endOffset ?? 0, status.localStartOffset) >= closedEnd
   }
 
+  readonly #isErasedFrom = (id: string, partition: Partition, offset: number): boolean => {
+    const erasure = erasureOf(this.#context.metadata.image, id)
+    if (erasure === null || offset >= (endOffsetOf(erasure, partition) ?? 0)) return true
+    return this.#replicas.doneToken(erasure, partition) !== null
+  }
+
   async run(open: readonly StoredErasure[], isClosed: () => boolean): Promise<void> {
-    const { environment, metadata, registry } = this.#context
+    const { archive, environment, metadata, registry } = this.#context
+    if (archive.loaded !== null) archive.loaded.context.isErasedFrom = this.#isErasedFrom
     const filters = new Map<string, ErasureFilter>()
     const timeSlice = new TimeSlice(environment)
     for (const [name, atMs] of this.#retryMs)

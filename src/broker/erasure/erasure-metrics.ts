@@ -1,4 +1,4 @@
-import { FOLLOW_UP_OWNER } from '../metadata/erasures.ts'
+import { isFollowUp } from '../metadata/erasures.ts'
 import { type MetricFamily, metricsPer } from '../metrics/metric-family.ts'
 import type { Erasures } from './erasures.ts'
 import type { LazyErasures } from './lazy-erasures.ts'
@@ -10,7 +10,7 @@ export function erasureMetrics(lazy: LazyErasures): MetricFamily[] {
     gauge(
       'millrace_erasure_open_requests',
       'Open erasure requests in the cluster.',
-      (all) => all.open().filter(({ owner }) => owner !== FOLLOW_UP_OWNER).length,
+      (all) => all.open().filter(({ owner }) => !isFollowUp(owner)).length,
     ),
     gauge(
       'millrace_erasure_oldest_open_seconds',

@@ -3,7 +3,7 @@ import type { HttpRequest } from '../../endpoint/http-route.ts'
 import type { JsonOf } from '../../endpoint/json-schemas.ts'
 import { KEY_HASH_BYTES } from '../../model/broker/erasure.ts'
 import { CLUSTER_RESOURCE_NAME } from '../../model/security/access-control.ts'
-import { FOLLOW_UP_OWNER } from '../metadata/erasures.ts'
+import { isFollowUp } from '../metadata/erasures.ts'
 import { PENDING_LISTED_MAX, type STATUS } from './erasure-schemas.ts'
 import type { Erasures } from './erasures.ts'
 import { historyExpiry } from './history-expiry.ts'
@@ -24,7 +24,7 @@ function isOperator({ isVisible }: Viewer): boolean {
 
 /** Returns whether the caller may know that a request exists. An API key can have fewer topics than its user. */
 export function mayView(viewer: Viewer, { owner, topics }: StoredErasure): boolean {
-  if (owner === FOLLOW_UP_OWNER) return false
+  if (isFollowUp(owner)) return false
   if (isOperator(viewer)) return true
   return owner === ownerOf(viewer) && topics.some(({ name }) => viewer.isVisible('describe', 'topic', name))
 }

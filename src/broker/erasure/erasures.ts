@@ -1,6 +1,5 @@
 import { rethrowAssertion } from '../../base/assert.ts'
 import { chunksOf } from '../../base/collections.ts'
-import { expiryMs } from '../../base/environment.ts'
 import { messageOf } from '../../base/errors.ts'
 import { PeriodicTask, sleep } from '../../base/timing.ts'
 import { uuidToString } from '../../base/uuid.ts'
@@ -11,8 +10,9 @@ import { fetchLogBounds } from '../cluster/log-ranges.ts'
 import {
   ERASURE_COMPLETION,
   erasuresToEvict,
-  FOLLOW_UP_OWNER,
+  isFollowUp,
   validateErasureSize,
+  validateFollowUpLimits,
 } from '../metadata/erasures.ts'
 import { serviceTopic } from '../metadata/internal-topics.ts'
 import type { TopicImage } from '../metadata/metadata-image.ts'
@@ -24,6 +24,7 @@ import { FollowUps } from './follow-ups.ts'
 import { linkQueryHandler } from './link-queries.ts'
 import { ReplicaEraser, reserveOffsetsOfSoleVoters } from './replica-eraser.ts'
 import {
+  completedErasureIds,
   disksOf,
   type ErasureCompletion,
   ErasureError,
@@ -42,8 +43,6 @@ const POLL_INTERVAL_MS = 1_000
 const WRITE_BEHIND_MS = 2_000
 /** How long a completed request is kept, so that mirrors and backup clients receive it. */
 const COMPLETED_RETENTION_MS = 90 * 24 * 60 * 60 * 1000
-/** How long it is kept if a new request needs its space. */
-const COMPLETED_RETENTION_MS_MIN = 7 * 24 * 60 * 60 * 1000
 const EXPIRY_INTERVAL_MS = 60 * 60 * 1000
 const REMOVALS_MAX = 50
 
@@ -76,7 +75,7 @@ export class Erasures {
         this.#running.add(run)
         return run.then(() => this.#running.delete(run))
       }),
-      (open: StoredErasure[]) => this.#coordinate(open).catch((error) => this.#logFailure(error)),
+      (open: StoredErasure[]) => this.#coordinate(open),
     ]
     const polls = steps.map((step) => {
       const task: PeriodicTask = new PeriodicTask(context.environment, POLL_INTERVAL_MS, () => {
@@ -147,7 +146,7 @@ export class Erasures {
 
   /** Stores a request, after which it cannot be cancelled. @throws ErasureError */
   async submit(erasure: Erasure, owner: string, link?: string, idempotency?: IdempotencyKey): Promise<void> {
-    const { metadata } = this.context
+    const { metadata, environment } = this.context
     const { id, createdMs, salt, hashes, topics } = erasure
     const definition = {
       id,
@@ -163,8 +162,10 @@ export class Erasures {
     const sizeError = validateErasureSize(configs)
     if (sizeError !== null) throw new ErasureError('rejected', sizeError)
     await this.#remove(
-      erasuresToEvict(configs, metadata.image, this.#completedFor(COMPLETED_RETENTION_MS_MIN)),
+      erasuresToEvict(configs, metadata.image, completedErasureIds(metadata.image, environment)),
     )
+    const limitError = isFollowUp(owner) && hashes !== null && validateFollowUpLimits(configs, metadata.image)
+    if (limitError) throw new ErasureError('rejected', limitError)
     await storeErasure(metadata, definition, owner)
   }
 
@@ -183,20 +184,14 @@ export class Erasures {
 
   async #coordinate(open: readonly StoredErasure[]): Promise<void> {
     for (const erasure of open)
-      if (!this.#isClosed && this.context.metadata.isActiveController) await this.#advance(erasure)
+      if (!this.#isClosed && this.context.metadata.isActiveController)
+        await this.#advance(erasure).catch((error) => this.#logFailure(error, erasure.id))
   }
 
   async #expire(): Promise<void> {
-    if (this.context.metadata.isActiveController)
-      await this.#remove(this.#completedFor(COMPLETED_RETENTION_MS))
-  }
-
-  /** Returns the IDs of the requests that have been complete for a duration, oldest first. */
-  #completedFor(durationMs: number): string[] {
-    const endMs = expiryMs(this.context.environment) - durationMs
-    return erasuresOf(this.context.metadata.image).flatMap(({ id, completion }) =>
-      completion !== null && completion.completedMs < endMs ? id : [],
-    )
+    const { metadata, environment } = this.context
+    if (metadata.isActiveController)
+      await this.#remove(completedErasureIds(metadata.image, environment, COMPLETED_RETENTION_MS))
   }
 
   async #remove(ids: readonly string[]): Promise<void> {
@@ -223,15 +218,15 @@ export class Erasures {
     }
     await markErasure(metadata, erasure, ERASURE_COMPLETION, JSON.stringify(completion))
     const actor = { principal: { name: erasure.owner.replace(/^User:/, ''), scope: null }, clientHost: '' }
-    if (erasure.owner !== FOLLOW_UP_OWNER)
+    if (!isFollowUp(erasure.owner))
       this.context.security.audit?.recordChange(actor, 'completeErasure', [erasure.id])
     logger.info('completed an erasure request', { id: erasure.id })
   }
 
-  #logFailure(error: unknown): void {
+  #logFailure(error: unknown, id: string | null = null): void {
     rethrowAssertion(error)
     this.failureCount++
     if (!this.#isClosed)
-      this.context.logger.warn('failed to advance an erasure request', { reason: messageOf(error) })
+      this.context.logger.warn('failed to advance an erasure request', { id, reason: messageOf(error) })
   }
 }

@@ -9,7 +9,7 @@ import { REDRIVE_COUNT_HEADER } from '../../model/formats/dead-letter-headers.ts
 import { type RecordCursor, readRecord } from '../../protocol/records.ts'
 import { isRejected } from '../../state-machine/pending-requests.ts'
 import { ErasureFilter, hashKeys } from '../../storage/erasure/erasure-filter.ts'
-import { FOLLOW_UP_OWNER } from '../metadata/erasures.ts'
+import { FOLLOW_UP_PREFIX } from '../metadata/erasures.ts'
 import type { TopicImage } from '../metadata/metadata-image.ts'
 import { hasBeenSource } from '../options/service-topic-configs.ts'
 import type { Partition } from '../partition/partition.ts'
@@ -21,6 +21,10 @@ import { erasureOf, erasuresOf, type StoredErasure } from './stored-erasure.ts'
 
 /** A request's step continues in the background after this time, so that it does not delay other requests. */
 const STEP_WAIT_MS = 1_000
+/** A step can scan many records, so one that has failed is not repeated at once. */
+const RETRY_MS = 30_000
+/** The pause after a follow-up starts at this and doubles, so a producer that forges origins causes few of them. */
+const PAUSE_MS_MIN = 100
 /** A follow-up takes no further copies beyond this many. The next one takes the rest. */
 const OFFSETS_MAX = 10_000
 const [COPIES_TOPIC] = SERVICES.flatMap(({ manifest }) => manifest.sources?.copiesTopic ?? [])
@@ -48,6 +52,7 @@ export class FollowUps {
   readonly #erasures: Requests
   readonly #context: ErasureContext
   readonly #steps = new Map<string, Promise<boolean>>()
+  readonly #retryMs = new WeakMap<StoredErasure, number>()
   readonly #matchers = new WeakMap<StoredErasure, ReturnType<typeof matchersOf> & { count: number }>()
   readonly #scan
   readonly #isDrained
@@ -69,9 +74,12 @@ export class FollowUps {
 
   /** Does the next step for a request whose other copies are done. Resolves to true if none remains. */
   async advance(erasure: StoredErasure): Promise<boolean> {
+    const { environment } = this.#context
+    if (environment.monotonicMs() < (this.#retryMs.get(erasure) ?? 0)) return false
     const step = getOrCreate(this.#steps, erasure.id, () => this.#step(erasure))
-    const isDone = await withTimeout(this.#context.environment, STEP_WAIT_MS, step, null).catch((error) => {
+    const isDone = await withTimeout(environment, STEP_WAIT_MS, step, null).catch((error) => {
       this.#steps.delete(erasure.id)
+      this.#retryMs.set(erasure, environment.monotonicMs() + RETRY_MS)
       throw error
     })
     if (isDone !== null) this.#steps.delete(erasure.id)
@@ -101,6 +109,8 @@ export class FollowUps {
     const last = earlier.at(-1)
     if (last !== undefined && (last.completion === null || last.hashes === null))
       return last.completion !== null
+    const pausedMs = Math.abs(this.#context.environment.wallMs() - (last?.completion?.completedMs ?? 0))
+    if (last !== undefined && pausedMs < PAUSE_MS_MIN * 2 ** earlier.length) return false
     const logs = copyingLogs(this.#context)
     for (const { id: topicId, partitions } of logs)
       for (const { index: partition } of partitions)
@@ -118,7 +128,10 @@ export class FollowUps {
       topics.length > 0
         ? { ...erasure, createdMs: Math.floor(this.#context.environment.wallMs()), topics }
         : await this.#erasures.prepare(logs, null)
-    await this.#erasures.submit({ ...next, id: followUpId(erasure, earlier.length) }, FOLLOW_UP_OWNER)
+    await this.#erasures.submit(
+      { ...next, id: followUpId(erasure, earlier.length) },
+      FOLLOW_UP_PREFIX + erasure.owner,
+    )
     return false
   }
 

@@ -1,8 +1,10 @@
 import { createHash } from 'node:crypto'
 import { rethrowAssertion } from '../../base/assert.ts'
+import { getOrCreate, sumBy } from '../../base/collections.ts'
+import { SerialQueue } from '../../base/serial-queue.ts'
 import { uuidToString } from '../../base/uuid.ts'
 import { ERASURE_QUERY } from '../../model/broker/erasure.ts'
-import { ERASURE_ENTRY_PREFIX } from '../metadata/erasures.ts'
+import { ERASURE_ENTRY_PREFIX, erasureEntries } from '../metadata/erasures.ts'
 import type { MetadataImage } from '../metadata/metadata-image.ts'
 import type { MetadataNode } from '../metadata/metadata-node.ts'
 import { endOffsetOf, erasureOf, erasuresOf, markErasure, type StoredErasure } from './stored-erasure.ts'
@@ -10,7 +12,14 @@ import { endOffsetOf, erasureOf, erasuresOf, markErasure, type StoredErasure } f
 const QUERY = new RegExp(`^${ERASURE_QUERY}(list|topic|keys|pending|done) ([\\w./-]{1,100}) (\\w{0,64})$`)
 /** A link's report is the config `STATE MIRROR PRINCIPAL` of the request's metadata entry. */
 const REPORT = /^(pending|done) (.+)$/
-const MIRRORS_MAX = 8
+/** The mirrors that can report on one request, and those of them that can have the same principal. */
+const MIRRORS_MAX = 16
+const MIRRORS_PER_PRINCIPAL_MAX = 4
+/** The configs of all requests, above which no further mirror can report. The limits of requests do not count reports. */
+const CONFIGS_MAX = 20_000
+
+/** A broker stores one report at a time, so that concurrent ones cannot pass the limits together. */
+const reportQueues = new WeakMap<MetadataNode, SerialQueue>()
 
 /** Returns what the links of other clusters have reported about their copies. A link that is down reports nothing. */
 export function mirrorCopiesOf({ clusterState }: MetadataImage, id: string): Map<string, 'pending' | 'done'> {
@@ -29,11 +38,18 @@ export function mirrorCopiesOf({ clusterState }: MetadataImage, id: string): Map
 export function linkQueryHandler(metadata: MetadataNode, principal: string) {
   const { image } = metadata
   const all = erasuresOf(image)
+  const user = principal.slice(0, 100).replace(/\p{C}/gu, '?')
+  const isFull = sumBy(erasureEntries(image), ([, { size }]) => size) >= CONFIGS_MAX
+  const hasSpace = (states: ReadonlyMap<string, unknown>) =>
+    !isFull &&
+    states.size < MIRRORS_MAX &&
+    [...states.keys()].filter((name) => name.slice(name.indexOf(' ') + 1) === user).length <
+      MIRRORS_PER_PRINCIPAL_MAX
   return async (topicName: string, query: string): Promise<unknown> => {
     const [, operation, mirror, argument] = QUERY.exec(query) ?? []
     const topicId = image.topics.get(topicName)?.id
     if (operation === undefined || topicId === undefined) return null
-    const name = `${mirror} ${principal.slice(0, 100).replace(/\p{C}/gu, '?')}`
+    const name = `${mirror} ${user}`
     const covers = (erasure: StoredErasure) =>
       erasure.hashes !== null && endOffsetOf(erasure, { topicId, index: 0 }) !== null
     if (operation === 'list') {
@@ -41,7 +57,8 @@ export function linkQueryHandler(metadata: MetadataNode, principal: string) {
       const digest = createHash('sha256').update(ids.join()).digest('hex')
       const requests = (digest === argument ? [] : ids).map((id) => {
         const states = mirrorCopiesOf(image, id)
-        return [id, states.get(name) ?? (states.size < MIRRORS_MAX ? null : 'done')]
+        const isClosed = states.get(name) === 'done' && erasureOf(image, id)?.completion !== null
+        return [id, isClosed ? 'closed' : (states.get(name) ?? (hasSpace(states) ? null : 'done'))]
       })
       return { digest, requests }
     }
@@ -49,9 +66,11 @@ export function linkQueryHandler(metadata: MetadataNode, principal: string) {
     if (erasure === null || !covers(erasure)) return null
     if (operation === 'keys') return { salt: erasure.salt, hashes: erasure.hashes }
     if (operation === 'topic') return erasure.topics.find(({ id }) => id === uuidToString(topicId))
-    const states = mirrorCopiesOf(image, erasure.id)
-    if (states.has(name) ? states.get(name) === 'pending' && operation === 'done' : states.size < MIRRORS_MAX)
-      await markErasure(metadata, erasure, `${operation} ${name}`, 'true').catch(rethrowAssertion)
+    await getOrCreate(reportQueues, metadata, () => new SerialQueue()).run(async () => {
+      const states = mirrorCopiesOf(image, erasure.id)
+      if (states.has(name) ? states.get(name) === 'pending' && operation === 'done' : hasSpace(states))
+        await markErasure(metadata, erasure, `${operation} ${name}`, 'true').catch(rethrowAssertion)
+    })
     return null
   }
 }

@@ -1,4 +1,5 @@
 import { getOrCreate } from '../../base/collections.ts'
+import { type Environment, expiryMs } from '../../base/environment.ts'
 import { tryOrNull } from '../../base/errors.ts'
 import { boundedString, integerInRange, listOf, objectOf, optional } from '../../base/peer-schemas.ts'
 import { type Uuid, uuidFromString, uuidToString } from '../../base/uuid.ts'
@@ -15,6 +16,8 @@ import type { MetadataNode } from '../metadata/metadata-node.ts'
 
 /** Peer messages limit the length of one config value, so a request is stored in parts. */
 const PART_LENGTH = 32_000
+/** How long a completed request is kept if a new request needs its space. */
+const COMPLETED_RETENTION_MS_MIN = 7 * 24 * 60 * 60 * 1000
 /** The config that an entry gets when the leaders of compacted partitions have written their tombstones. */
 export const TOMBSTONES_WRITTEN = 'tombstones'
 
@@ -22,7 +25,7 @@ export const TOMBSTONES_WRITTEN = 'tombstones'
 export const DEFERRED = 'deferred'
 
 /** A broker's data directory. */
-export interface BrokerDisk {
+interface BrokerDisk {
   readonly brokerId: number
   readonly directoryId: string
 }
@@ -83,6 +86,18 @@ export function erasuresOf(image: ClusterState): StoredErasure[] {
   return erasureEntries(image)
     .flatMap(([name]) => erasureOf(image, name.slice(ERASURE_ENTRY_PREFIX.length)) ?? [])
     .sort((a, b) => a.createdMs - b.createdMs)
+}
+
+/** Returns the IDs of the requests that have been complete for a duration, oldest first. Default: those that may be evicted. */
+export function completedErasureIds(
+  image: ClusterState,
+  environment: Environment,
+  durationMs = COMPLETED_RETENTION_MS_MIN,
+): string[] {
+  const endMs = expiryMs(environment) - durationMs
+  return erasuresOf(image).flatMap(({ id, completion }) =>
+    completion !== null && completion.completedMs < endMs ? id : [],
+  )
 }
 
 /** Returns the requests that a link has copied, and not started yet. */

@@ -10,8 +10,8 @@ export const ERASURE_OWNER = 'owner'
 /** The config that an erasure entry gets when the request is complete. */
 export const ERASURE_COMPLETION = 'completion'
 
-/** The owner of the requests that the controller adds to complete another request. No principal has this name. */
-export const FOLLOW_UP_OWNER = 'follow-up'
+/** Precedes the original's owner in the owner of a request that the controller adds to complete another one. */
+export const FOLLOW_UP_PREFIX = 'follow-up:'
 
 const OPEN_MAX = 100
 const ENTRY_LENGTH_MAX = 900 * 1024
@@ -24,6 +24,21 @@ export function erasureEntries({ clusterState }: Pick<MetadataImage, 'clusterSta
   return [...clusterState].filter(([name]) => name.startsWith(ERASURE_ENTRY_PREFIX))
 }
 
+/** Returns whether a request with this owner was added by the controller. */
+export function isFollowUp(owner = ''): boolean {
+  return owner.startsWith(FOLLOW_UP_PREFIX)
+}
+
+/**
+ * Returns an error message if a follow-up with keys must wait for space. Producers determine how many there are, so they
+ * count for the original's owner. They get a larger share, so that the owner's own requests do not block them.
+ */
+export function validateFollowUpLimits(added: Configs, image: MetadataImage): string | null {
+  return excessOf(added, image, lengthOf, TOTAL_LENGTH_MAX) > 0
+    ? `The erasure requests of ${payerOf(added)} have reached their size limit: this one continues when older ones are evicted`
+    : null
+}
+
 /** Returns an error message if a request with these configs is too large for one batch of the metadata log. */
 export function validateErasureSize(configs: Configs): string | null {
   return lengthOf(configs) > ENTRY_LENGTH_MAX
@@ -34,12 +49,12 @@ export function validateErasureSize(configs: Configs): string | null {
 /** Returns an error message if a new erasure request cannot be stored. */
 export function validateErasureLimits(name: string, added: Configs, image: MetadataImage): string | null {
   if (!name.startsWith(ERASURE_ENTRY_PREFIX) || image.clusterState.has(name) || added.size === 0) return null
-  // A request cannot complete without its follow-ups, so they must not wait for the limits.
-  if (added.get(ERASURE_OWNER) === FOLLOW_UP_OWNER) return null
+  // A request cannot complete without its follow-ups, so they have limits of their own.
+  if (isFollowUp(added.get(ERASURE_OWNER))) return null
   // The final backup of a fenced cluster must have every acknowledged request.
   if (isWriteFenced(image)) return WRITE_FENCED_MESSAGE
   const countOpen = (configs: Configs) =>
-    configs.has(ERASURE_COMPLETION) || configs.get(ERASURE_OWNER) === FOLLOW_UP_OWNER ? 0 : 1
+    configs.has(ERASURE_COMPLETION) || isFollowUp(configs.get(ERASURE_OWNER)) ? 0 : 1
   if (excessOf(added, image, countOpen, OPEN_MAX) > 0)
     return 'Too many erasure requests are open: wait for one to complete, and put many keys in one request'
   return excessOf(added, image, lengthOf, TOTAL_LENGTH_MAX) > 0
@@ -63,22 +78,31 @@ export function erasuresToEvict(
     for (const id of candidates) {
       if (excess <= 0) return evicted
       const configs = image.clusterState.get(ERASURE_ENTRY_PREFIX + id)!
-      if (isOwn !== (configs.get(ERASURE_OWNER) === added.get(ERASURE_OWNER))) continue
+      if (isOwn !== (payerOf(configs) === payerOf(added))) continue
       evicted.push(id)
-      excess -= lengthOf(configs) * (isOwn ? 2 : 1)
+      excess -= lengthOf(configs) * (isOwn ? ownWeightOf(added) : 1)
     }
   return excess <= 0 ? evicted : []
 }
 
-/** An owner may use half of what other owners leave free, so a few users cannot block the rest. Own use counts twice. */
+function payerOf(configs: Configs): string | undefined {
+  const owner = configs.get(ERASURE_OWNER)
+  return isFollowUp(owner) ? owner!.slice(FOLLOW_UP_PREFIX.length) : owner
+}
+
+/** An owner may use half of what other owners leave free, or 80% with follow-ups, so a few users cannot block the rest. */
+function ownWeightOf(added: Configs): number {
+  return isFollowUp(added.get(ERASURE_OWNER)) ? 1.25 : 2
+}
+
 function excessOf(
   added: Configs,
   image: MetadataImage,
   measure: (configs: Configs) => number,
   limit: number,
 ) {
-  const weigh = (configs: Configs) =>
-    measure(configs) * (configs.get(ERASURE_OWNER) === added.get(ERASURE_OWNER) ? 2 : 1)
+  const [payer, ownWeight] = [payerOf(added), ownWeightOf(added)]
+  const weigh = (configs: Configs) => measure(configs) * (payerOf(configs) === payer ? ownWeight : 1)
   return weigh(added) + sumBy(erasureEntries(image), ([, configs]) => weigh(configs)) - limit
 }
 

@@ -6,7 +6,8 @@ export const KEY_HASH_BYTES = 12
 /**
  * Starts a link's query, which is the first config name that DescribeConfigs requests for a topic:
  * `millrace.erasure.OPERATION CLUSTER_ID/LINK ARGUMENT`. The response is JSON, split over configs with this name.
- * - `list DIGEST`: the topic's requests and the link's last report for each, unless the digest is current.
+ * - `list DIGEST`: the topic's requests and the link's last report for each, unless the digest is current. `closed`
+ *   means `done` for a request that the source has completed.
  * - `keys ID`, `topic ID`: a request's salt and hashes, and its `ErasureTopic`.
  * - `pending ID`, `done ID`: reports the state of the link's copy.
  */

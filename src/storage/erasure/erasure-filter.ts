@@ -94,6 +94,9 @@ class KeyTable {
   readonly #next: Int32Array
   readonly #words: Int32Array
   readonly #requestOf: Int32Array
+  /** Mixes a hash into its bucket. It depends on the random IDs, so a user who knows the salt cannot choose keys that collide. */
+  readonly #multiplier: number
+  readonly #shift: number
 
   constructor(salt: string, erasures: readonly (readonly [request: number, Erasure])[]) {
     this.requests = erasures.map(([request]) => request)
@@ -101,6 +104,10 @@ class KeyTable {
     const lists = erasures.map(([, { hashes }]) => Buffer.from(hashes!, 'base64'))
     const count = sumBy(lists, ({ length }) => length) / KEY_HASH_BYTES
     this.#heads = new Int32Array(2 ** Math.ceil(Math.log2(4 * count))).fill(-1)
+    this.#shift = Math.clz32(this.#heads.length - 1)
+    const ids = Buffer.from(erasures.map(([, { id }]) => id).join())
+    this.#hash.hash(ids, 0, ids.length)
+    this.#multiplier = this.#hash.a | 1
     this.#next = new Int32Array(count)
     this.#words = new Int32Array(count * HASH_WORDS)
     this.#requestOf = new Int32Array(count)
@@ -109,7 +116,7 @@ class KeyTable {
       for (let at = 0; at < list.length; at += KEY_HASH_BYTES, entry++) {
         for (let word = 0; word < HASH_WORDS; word++)
           this.#words[entry * HASH_WORDS + word] = list.readInt32LE(at + 4 * word)
-        const bucket = this.#words[entry * HASH_WORDS]! & (this.#heads.length - 1)
+        const bucket = Math.imul(this.#words[entry * HASH_WORDS]!, this.#multiplier) >>> this.#shift
         this.#requestOf[entry] = this.requests[index]!
         this.#next[entry] = this.#heads[bucket]!
         this.#heads[bucket] = entry
@@ -123,7 +130,7 @@ class KeyTable {
     const words = this.#words
     hash.hash(bytes, keyPosition, keyLength)
     for (
-      let entry = this.#heads[hash.a & (this.#heads.length - 1)]!;
+      let entry = this.#heads[Math.imul(hash.a, this.#multiplier) >>> this.#shift]!;
       entry >= 0;
       entry = this.#next[entry]!
     ) {

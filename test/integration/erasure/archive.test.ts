@@ -1,4 +1,4 @@
-import { expect, it } from 'vitest'
+import { expect, it, vi } from 'vitest'
 import { readHeader, readLatestBlock } from '../../../src/broker/archive/archive-object.ts'
 import { listObjects, StoreError } from '../../../src/storage/objects/object-store.ts'
 import { type FaultyStore, isRecordObject, OUTAGE } from '../../support/fakes/faulty-store.ts'
@@ -108,6 +108,28 @@ it.each(['deleted', 'no longer tiered'])('erases the objects of a topic that is 
   fixture.store.fault = null
   await untilErased(fixture, id)
   expect([await objectsWithMarker(fixture.store), (await fixture.store.recordKeys()).length]).toEqual([0, 2])
+})
+
+it('uploads nothing from a replica that is behind the pass over the archive', async () => {
+  const fixture = await start(3)
+  const readOnly = { 'local.retention.bytes': '-2', 'remote.log.copy.disable': 'true' }
+  expect(await fixture.alter(readOnly)).toBe('NONE')
+  for (const value of [MARKER, 'c']) await fixture.write(value)
+  const leader = await fixture.leader()
+  const slow = fixture.running.filter((member) => member !== leader)
+  const passes = []
+  for (const { broker } of slow)
+    passes.push(vi.spyOn((await broker.broker.erasures.load()).replicas, 'run').mockResolvedValue())
+  const id = await requestErasure(fixture, ['x'])
+  await fixture.eventually(async () => (await pendingCopies(fixture, id))!.length, slow.length)
+  await fixture.stop(leader)
+  await fixture.eventually(() => fixture.alter({ 'remote.log.copy.disable': 'false' }), 'NONE')
+  await fixture.cluster.pass(3000)
+  for (const pass of passes) pass.mockRestore()
+  await fixture.join({}, leader.broker.fileSystem)
+  await untilErased(fixture, id)
+  await fixture.untilObjectCount(3)
+  expect(await objectsWithMarker(fixture.store)).toBe(0)
 })
 
 it('never changes an object that another cluster owns', async () => {

@@ -1,8 +1,10 @@
-import { expect, it } from 'vitest'
+import { expect, it, vi } from 'vitest'
 import { uuidToString } from '../../../src/base/uuid.ts'
+import { mirrorCopiesOf } from '../../../src/broker/erasure/link-queries.ts'
 import { erasureOf, erasuresOf, markErasure } from '../../../src/broker/erasure/stored-erasure.ts'
-import { ERASURE_COMPLETION } from '../../../src/broker/metadata/erasures.ts'
+import { ERASURE_COMPLETION, FOLLOW_UP_PREFIX } from '../../../src/broker/metadata/erasures.ts'
 import { ArchiveFixture } from '../../support/fixtures/archive-fixture.ts'
+import { requestErasure, untilErased } from '../../support/fixtures/erasure.ts'
 
 const DAY_MS = 24 * 60 * 60 * 1000
 
@@ -29,5 +31,37 @@ it('stores the largest request through any broker, and evicts only old requests 
   await submit('a', 0)
   expect(erasuresOf(metadata.image).map(({ createdMs }) => createdMs)).toEqual([2, 4, 5, 6])
   await expect(submit('a', 0)).rejects.toThrow('size limit')
+  for (let left = 3; left > 0; left--) await submit(`${FOLLOW_UP_PREFIX}a`, 0)
+  await expect(submit(`${FOLLOW_UP_PREFIX}a`, 0)).rejects.toThrow('size limit')
   await submit('b', 0)
 }, 60_000)
+
+it('completes a request although each attempt to complete an older one fails', async () => {
+  const fixture = await ArchiveFixture.start()
+  await fixture.createTopic({})
+  const { progress } = await fixture.running[0]!.broker.broker.erasures.load()
+  const collect = progress.collect.bind(progress)
+  const spy = vi.spyOn(progress, 'collect').mockRejectedValue(new Error('no leader'))
+  const older = await requestErasure(fixture, ['x'])
+  spy.mockImplementation((erasure) =>
+    erasure.id === older ? Promise.reject(new Error('no leader')) : collect(erasure),
+  )
+  await untilErased(fixture, await requestErasure(fixture, ['y']))
+})
+
+it("limits a reader's reports, also concurrent ones, and leaves space for other links", async () => {
+  const fixture = await ArchiveFixture.start()
+  await fixture.createTopic({})
+  const id = await requestErasure(fixture, ['x'])
+  const erasures = await fixture.running[0]!.broker.broker.erasures.load()
+  const report = (user: string, link: string) =>
+    erasures.linkQueries(user)('t', `millrace.erasure.pending ${link} ${id}`)
+  await fixture.cluster.done(
+    Promise.all(Array.from({ length: 50 }, (_, index) => report('not link', `c/${index}`))),
+  )
+  await fixture.cluster.done(report('link', 'c/real'))
+  expect([...mirrorCopiesOf(erasures.context.metadata.image, id).keys()].slice(3)).toEqual([
+    'c/3 not link',
+    'c/real link',
+  ])
+})

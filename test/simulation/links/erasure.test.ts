@@ -4,6 +4,7 @@ import { expect, it, vi } from 'vitest'
 import { uuidToString } from '../../../src/base/uuid.ts'
 import { mirrorCopiesOf } from '../../../src/broker/erasure/link-queries.ts'
 import { deferredErasuresOf, erasuresOf } from '../../../src/broker/erasure/stored-erasure.ts'
+import { ERASURE_COMPLETION, ERASURE_ENTRY_PREFIX } from '../../../src/broker/metadata/erasures.ts'
 import type { Link } from '../../../src/model/broker/link.ts'
 import { loadCodecIfNeeded } from '../../../src/protocol/compression.ts'
 import { encodeBatch } from '../../../src/protocol/records.ts'
@@ -112,6 +113,26 @@ scenario('copies a request once, also for a later topic, and reports to the sour
     [id.slice(0, 16), ['t']],
     [id.slice(0, 16), ['u']],
   ])
+})
+
+scenario('evicts an old copy for a new request, and does not copy it again', async (scene) => {
+  const { east, west } = scene
+  const first = await scene.erase(east)
+  await scene.until(() => [...mirrorCopiesOf(imageOf(east), first).values()].join() === 'done')
+  const { metadata } = west.hosts[0]!.broker!.erasures.loaded!.context
+  // The copy becomes old, and fills the link's share.
+  const [copy] = erasuresOf(imageOf(west))
+  const completion = JSON.stringify({ completedMs: 0, removedDisks: [] })
+  const changes = [{ name: ERASURE_COMPLETION, operation: 'set', value: completion }] as const
+  const alterations = [
+    { resource: 'cluster', name: ERASURE_ENTRY_PREFIX + copy!.id, replace: false, changes },
+  ] as const
+  await metadata.submit({ kind: 'alter-configs', alterations, validateOnly: false })
+  Object.assign(erasuresOf(imageOf(west))[0]!, { salt: ' '.repeat(4 * 1024 * 1024), hashes: null })
+  const second = await scene.erase(east)
+  await scene.until(() => [...mirrorCopiesOf(imageOf(east), second).values()].join() === 'done')
+  await scene.sleep(11_000)
+  expect(erasuresOf(imageOf(west)).map(({ id }) => id.slice(0, 16))).toEqual([second.slice(0, 16)])
 })
 
 scenario('defers a request while the mirror lags, and limits it at a promotion', async (scene) => {

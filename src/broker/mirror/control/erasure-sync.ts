@@ -8,13 +8,14 @@ import { ERASURE_FIELDS, ERASURE_QUERY, type Erasure, isErasureId } from '../../
 import type { Link, MirrorPartitionStatus } from '../../../model/broker/link.ts'
 import { CONFIG_RESOURCE } from '../../api/admin/describe-configs.ts'
 import {
+  completedErasureIds,
   DEFERRED,
   deferredErasuresOf,
   disksOf,
   erasureConfigs,
   erasuresOf,
 } from '../../erasure/stored-erasure.ts'
-import { ERASURE_ENTRY_PREFIX } from '../../metadata/erasures.ts'
+import { ERASURE_ENTRY_PREFIX, erasuresToEvict } from '../../metadata/erasures.ts'
 import { mirrorOf } from '../../options/mirror-configs.ts'
 import {
   auditAsOwner,
@@ -54,6 +55,7 @@ const isListing = objectOf<{ digest: string; requests: readonly (readonly [strin
   ),
 })
 const isErasure = objectOf<Erasure>(ERASURE_FIELDS)
+const lengthOf = (erasure: Erasure) => JSON.stringify(erasure).length
 const coverageKey = (id: string, topicId: string) => id.slice(0, ORIGIN_LENGTH) + topicId
 
 /** Copies the erasure requests of a Millrace source for the topics that one link mirrors, and reports their state. */
@@ -109,7 +111,10 @@ export class ErasureCopier {
         if (listing === undefined) continue
         if (!isListing(listing) || requests.size > REQUESTS_MAX) throw invalidResponse()
         digests.set(topic.id, listing.digest)
-        for (const [id, reported] of listing.requests) {
+        for (const [id, report] of listing.requests) {
+          // The copy was evicted, and the source has none of the records any more.
+          if (report === 'closed' && !isComplete.has(coverageKey(id, ''))) continue
+          const reported = report === 'closed' ? 'done' : report
           const request = getOrCreate(requests, id, () => ({ missing: [], state: 'done', reported, topic }))
           const isDone = isComplete.get(coverageKey(id, topicId))
           if (isDone === undefined && request.missing.at(-1) !== topic) request.missing.push(topic)
@@ -122,12 +127,13 @@ export class ErasureCopier {
     return requests
   }
 
-  /** Returns by `coverageKey` whether the local request is complete. */
+  /** Returns by `coverageKey` whether the local request is complete. The empty topic ID marks that one exists. */
   #coverage(link: Link): Map<string, boolean> {
     const { image } = this.#context.metadata
     const isComplete = new Map<string, boolean>()
     for (const { id, topics, completion } of [...erasuresOf(image), ...deferredErasuresOf(image, link.name)])
-      for (const topic of topics) isComplete.set(coverageKey(id, topic.id), completion !== null)
+      for (const topic of [...topics, { id: '' }])
+        isComplete.set(coverageKey(id, topic.id), completion !== null)
     return isComplete
   }
 
@@ -181,9 +187,17 @@ export class ErasureCopier {
         ...erasuresOf(image).filter((other) => other.link === link.name),
         ...deferredErasuresOf(image, link.name),
       ]
+      const candidates = new Set(completedErasureIds(image, context.environment))
+      const evicted: string[] = []
+      let excess = sumBy([erasure, ...own], lengthOf) - LENGTH_MAX / image.links.size
+      for (const other of own) {
+        if (excess <= 0 || !candidates.delete(other.id)) continue
+        evicted.push(other.id)
+        excess -= lengthOf(other)
+      }
       const isFull =
-        own.filter(({ completion }) => completion === null).length >= OPEN_MAX / image.links.size ||
-        sumBy([erasure, ...own], (other) => JSON.stringify(other).length) > LENGTH_MAX / image.links.size
+        excess > 0 ||
+        own.filter(({ completion }) => completion === null).length >= OPEN_MAX / image.links.size
       const denial = isFull
         ? 'the link has used its share of the erasure limits'
         : ownerDenial(
@@ -193,6 +207,15 @@ export class ErasureCopier {
           )
       if (denial !== null) throw new LinkError('conflict', denial)
       if (image.clusterState.has(ERASURE_ENTRY_PREFIX + id)) return
+      await replaceEntries(context, evicted)
+      await replaceEntries(
+        context,
+        erasuresToEvict(
+          configsOf(context, link, erasure),
+          image,
+          completedErasureIds(image, context.environment),
+        ),
+      )
       await store(context, link, erasure, true)
       auditAsOwner(context, link, 'CopyErasure', names)
       await startDeferredErasures(context, link)
@@ -241,31 +264,33 @@ export async function startDeferredErasures(
   }
 }
 
-async function store(
+function configsOf(context: LinkContext, link: Link, { id, createdMs, salt, hashes, topics }: Erasure) {
+  const disks = disksOf(context.metadata.image)
+  return new Map(erasureConfigs({ id, createdMs, salt, hashes, topics, disks, link: link.name }, OWNER))
+}
+
+function store(context: LinkContext, link: Link, erasure: Erasure, isDeferred: boolean): Promise<void> {
+  const configs = configsOf(context, link, erasure)
+  if (isDeferred) configs.set(DEFERRED, link.name)
+  return replaceEntries(context, [erasure.id], configs)
+}
+
+/** Without `configs`, removes the requests. */
+async function replaceEntries(
   context: LinkContext,
-  link: Link,
-  { id, createdMs, salt, hashes, topics }: Erasure,
-  isDeferred: boolean,
+  ids: readonly string[],
+  configs = new Map<string, string>(),
 ): Promise<void> {
-  const definition = {
-    id,
-    createdMs,
-    salt,
-    hashes,
-    topics,
-    disks: disksOf(context.metadata.image),
-    link: link.name,
-  }
-  const configs = erasureConfigs(definition, OWNER).concat(isDeferred ? [[DEFERRED, link.name]] : [])
-  const changes = configs.map(([name, value]) => ({ name, value, operation: 'set' as const }))
-  const alterations = [
-    { resource: 'cluster', name: ERASURE_ENTRY_PREFIX + id, replace: true, changes } as const,
-  ]
-  const [error] = await submitEach(context, alterations, () => ({
+  const changes = Array.from(configs, ([name, value]) => ({ name, value, operation: 'set' as const }))
+  const all = ids.map(
+    (id) => ({ resource: 'cluster', name: ERASURE_ENTRY_PREFIX + id, replace: true, changes }) as const,
+  )
+  const errors = await submitEach(context, all, (alterations) => ({
     kind: 'alter-configs',
     alterations,
     validateOnly: false,
   }))
+  const error = errors.find(Boolean)
   if (error) throw new LinkError('conflict', error)
 }
 
