@@ -9,7 +9,7 @@ import { parseEncryptionKey } from '../../storage/objects/encrypted-store.ts'
 import { type ObjectStore, StoreError } from '../../storage/objects/object-store.ts'
 import { openObjectStore } from '../../storage/objects/open-store.ts'
 import { dynamicOption } from '../metadata/dynamic-option.ts'
-import { ERASURE_ENTRY_PREFIX } from '../metadata/erasures.ts'
+import { isErasureChange } from '../metadata/erasures.ts'
 import { isReservedTopic } from '../metadata/internal-topics.ts'
 import type { Partition } from '../partition/partition.ts'
 import { ArchiveAdmin } from './archive-admin.ts'
@@ -56,8 +56,7 @@ export class Archive {
     this.admin = new ArchiveAdmin(this.context, dependencies)
     // Another broker may have replaced objects whose blocks this one has read as their leader.
     metadata.subscribe((change) => {
-      if (change.kind === 'cluster-configs-changed' && change.name.startsWith(ERASURE_ENTRY_PREFIX))
-        cache.forget()
+      if (isErasureChange(change)) cache.forget()
     })
     const poll = (): void => {
       cache.expire()

@@ -1,5 +1,4 @@
 import { rethrowAssertion } from '../../base/assert.ts'
-import { getOrCreate } from '../../base/collections.ts'
 import { messageOf } from '../../base/errors.ts'
 import { LogThrottle } from '../../base/log-throttle.ts'
 import { TimeSlice } from '../../base/time-slice.ts'
@@ -7,7 +6,6 @@ import { sleep } from '../../base/timing.ts'
 import { uuidFromString } from '../../base/uuid.ts'
 import type { ErasedRecords } from '../../storage/compaction/compaction-filter.ts'
 import { eraseBatches } from '../../storage/erasure/erase-records.ts'
-import { ErasureFilter } from '../../storage/erasure/erasure-filter.ts'
 import { nullIfObjectMissing } from '../../storage/objects/object-store.ts'
 import { ObjectEncoder, type ObjectLocation, readBlock, readHeader } from '../archive/archive-object.ts'
 import {
@@ -20,11 +18,10 @@ import {
   writerOf,
 } from '../archive/archive-state.ts'
 import { parseObjectKey } from '../archive/folder-index.ts'
-import { dynamicOption } from '../metadata/dynamic-option.ts'
 import type { TopicImage } from '../metadata/metadata-image.ts'
 import { ARCHIVE_ENTRY_PREFIX, ARCHIVE_EPOCH_CONFIG, archiveEpochOf } from '../options/tiered-configs.ts'
 import type { Partition } from '../partition/partition.ts'
-import type { ErasureContext, ErasureWorker } from './erasure-worker.ts'
+import type { ErasureContext, ErasureRun, ErasureWorker } from './erasure-worker.ts'
 import { endOffsetOf, erasureOf, type StoredErasure } from './stored-erasure.ts'
 
 const RETRY_MS = 30_000
@@ -32,14 +29,13 @@ const RETRY_MS = 30_000
 const SAVE_INTERVAL_MS = 60_000
 
 /** One pass over the objects of an `ArchiveState`. */
-interface Pass {
+interface Pass extends Pick<ErasureRun, 'bytesPerSecondMax' | 'isStopped'> {
   readonly name: string
   readonly state: ArchiveState
   readonly due: readonly StoredErasure[]
   readonly erased: ErasedRecords
   /** The first local offset. A restored cluster does not use what the original has archived from there on. */
   readonly localStartOffset: number
-  readonly isStopped: () => boolean
 }
 
 /**
@@ -52,7 +48,6 @@ export class ArchiveEraser implements ErasureWorker {
   readonly #context: ErasureContext
   readonly #replicas: ErasureWorker
   readonly #log: LogThrottle
-  readonly #bytesPerSecondMax: () => number
   /** By the name of a state whose pass has failed. */
   readonly #retryMs = new Map<string, number>()
 
@@ -60,11 +55,6 @@ export class ArchiveEraser implements ErasureWorker {
     this.#context = context
     this.#replicas = replicas
     this.#log = new LogThrottle(context.logger, context.environment)
-    this.#bytesPerSecondMax = dynamicOption(
-      'erasure.io.max.bytes.per.second',
-      context.options,
-      context.metadata,
-    )
   }
 
   appliesTo({ hashes }: StoredErasure, { configs }: TopicImage): boolean {
@@ -129,10 +119,9 @@ export class ArchiveEraser implements ErasureWorker {
     return this.#replicas.doneToken(erasure, partition) !== null
   }
 
-  async run(open: readonly StoredErasure[], isClosed: () => boolean): Promise<void> {
+  async run({ open, filter, bytesPerSecondMax, isStopped: isClosed }: ErasureRun): Promise<void> {
     const { archive, environment, metadata, registry } = this.#context
     if (archive.loaded !== null) archive.loaded.context.isErasedFrom = this.#isErasedFrom
-    const filters = new Map<string, ErasureFilter>()
     const timeSlice = new TimeSlice(environment)
     for (const [name, atMs] of this.#retryMs)
       if (atMs <= environment.monotonicMs()) this.#retryMs.delete(name)
@@ -148,10 +137,13 @@ export class ArchiveEraser implements ErasureWorker {
       const due = isStopped() || this.#retryMs.has(name) ? [] : open.filter(isDue)
       try {
         if (due.length > 0) {
-          const filter = getOrCreate(filters, String(due.map(({ id }) => id)), () => new ErasureFilter(due))
-          const erased = filter.recordsOf(found.id, index) ?? { endOffset: 0, cost: 1, isErased: () => false }
+          const erased = filter().recordsOf(found.id, index, due) ?? {
+            endOffset: 0,
+            cost: 1,
+            isErased: () => false,
+          }
           const localStartOffset = partition?.archive?.status?.localStartOffset ?? Number.POSITIVE_INFINITY
-          await this.#erase({ name, state, due, erased, localStartOffset, isStopped })
+          await this.#erase({ name, state, due, erased, localStartOffset, bytesPerSecondMax, isStopped })
         }
       } catch (error) {
         rethrowAssertion(error)
@@ -219,8 +211,8 @@ export class ArchiveEraser implements ErasureWorker {
       .finally(() => cache.forget(key))
   }
 
-  async #throttle(bytes: number, { isStopped }: Pass): Promise<void> {
-    for (let leftMs = (1000 * bytes) / this.#bytesPerSecondMax(); leftMs >= 1 && !isStopped(); leftMs -= 1000)
+  async #throttle(bytes: number, { bytesPerSecondMax, isStopped }: Pass): Promise<void> {
+    for (let leftMs = (1000 * bytes) / bytesPerSecondMax(); leftMs >= 1 && !isStopped(); leftMs -= 1000)
       await sleep(this.#context.environment, Math.min(1000, leftMs))
     if (isStopped()) throw new Error('the leader changed')
   }

@@ -1,5 +1,5 @@
 import { serviceTopic } from '../metadata/internal-topics.ts'
-import type { ErasureContext, ErasureWorker } from './erasure-worker.ts'
+import type { ErasureContext, ErasureRun, ErasureWorker } from './erasure-worker.ts'
 import { endOffsetOf, type StoredErasure } from './stored-erasure.ts'
 
 /** How long a checkpoint waits for an empty outbox. It would otherwise copy records that are about to leave. */
@@ -26,7 +26,7 @@ export class CheckpointEraser implements ErasureWorker {
     return null
   }
 
-  async run(open: readonly StoredErasure[]): Promise<void> {
+  async run({ open }: ErasureRun): Promise<void> {
     const { services, registry, environment } = this.#context
     const nowMs = environment.wallMs()
     for (const [service, { partitions }] of services.hosts)

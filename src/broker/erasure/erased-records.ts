@@ -15,7 +15,10 @@ export class ErasedRecordMatcher {
 
   constructor(metadata: MetadataNode, erasures: readonly Erasure[]) {
     this.#metadata = metadata
-    this.#filter = new ErasureFilter(erasures)
+    // `has` knows no headers, so it cannot compare origins.
+    this.#filter = new ErasureFilter(
+      erasures.map((erasure) => ({ ...erasure, topics: erasure.topics.filter(({ origins }) => !origins) })),
+    )
     for (const { topics } of erasures)
       for (const { id } of topics) this.#partitions.set(uuidFromString(id)!, new Map())
   }

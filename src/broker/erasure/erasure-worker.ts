@@ -1,4 +1,5 @@
 import type { DataDirectory } from '../../storage/directory/data-directory.ts'
+import type { ErasureFilter } from '../../storage/erasure/erasure-filter.ts'
 import type { FileSystem } from '../../storage/files/file-system.ts'
 import type { LazyArchive } from '../archive/lazy-archive.ts'
 import type { BrokerSecurity } from '../auth/broker-security.ts'
@@ -23,6 +24,16 @@ export interface ErasureContext extends PartitionTaskContext, LogRangeSources {
   readonly services: HostedServices
 }
 
+/** The input of one run of a worker. */
+export interface ErasureRun {
+  /** Oldest first. */
+  readonly open: readonly StoredErasure[]
+  /** Returns the filter of `open`. All workers and partitions share it, because it can need megabytes. */
+  filter(): ErasureFilter
+  bytesPerSecondMax(): number
+  isStopped(): boolean
+}
+
 /** Applies the open erasure requests to one kind of copy on this broker. Its progress need not survive a restart. */
 export interface ErasureWorker {
   /** The name of the copy in a request's status. */
@@ -39,5 +50,5 @@ export interface ErasureWorker {
   /** Returns the copies that remain of the request's deleted topics. It must depend only on the cluster metadata. */
   deletedCopies?(erasure: StoredErasure): { topic: string; partition: number; isDone: boolean }[]
   /** Does the work that is possible now. Called every second while requests are open, and never concurrently. */
-  run(open: readonly StoredErasure[], isStopped: () => boolean): Promise<void>
+  run(run: ErasureRun): Promise<void>
 }

@@ -1,15 +1,17 @@
 import { rethrowAssertion } from '../../base/assert.ts'
-import { chunksOf } from '../../base/collections.ts'
+import { chunksOf, isSameJson } from '../../base/collections.ts'
 import { messageOf } from '../../base/errors.ts'
 import { PeriodicTask, sleep } from '../../base/timing.ts'
-import { uuidToString } from '../../base/uuid.ts'
+import { uuidFromString, uuidToString } from '../../base/uuid.ts'
 import type { IdempotencyKey } from '../../endpoint/idempotency-key.ts'
 import type { Erasure, ErasureTopic } from '../../model/broker/erasure.ts'
-import { hashKeys } from '../../storage/erasure/erasure-filter.ts'
+import { ErasureFilter, hashKeys } from '../../storage/erasure/erasure-filter.ts'
 import { fetchLogBounds } from '../cluster/log-ranges.ts'
+import { dynamicOption } from '../metadata/dynamic-option.ts'
 import {
   ERASURE_COMPLETION,
   erasuresToEvict,
+  isErasureChange,
   isFollowUp,
   validateErasureSize,
   validateFollowUpLimits,
@@ -19,7 +21,7 @@ import type { TopicImage } from '../metadata/metadata-image.ts'
 import { ArchiveEraser } from './archive-eraser.ts'
 import { CheckpointEraser } from './checkpoint-eraser.ts'
 import { ErasureProgress } from './erasure-progress.ts'
-import type { ErasureContext, ErasureWorker } from './erasure-worker.ts'
+import type { ErasureContext, ErasureRun, ErasureWorker } from './erasure-worker.ts'
 import { FollowUps } from './follow-ups.ts'
 import { linkQueryHandler } from './link-queries.ts'
 import { ReplicaEraser, reserveOffsetsOfSoleVoters } from './replica-eraser.ts'
@@ -32,6 +34,7 @@ import {
   erasuresOf,
   markErasure,
   removeErasure,
+  replaceErasure,
   type StoredErasure,
   storeErasure,
   TOMBSTONES_WRITTEN,
@@ -56,10 +59,17 @@ export class Erasures {
   readonly #followUps: FollowUps
   readonly #tasks: readonly PeriodicTask[]
   readonly #running = new Set<Promise<void>>()
+  readonly #bytesPerSecondMax: () => number
+  #run: ErasureRun | null = null
   #isClosed = false
 
   constructor(context: ErasureContext) {
     this.context = context
+    this.#bytesPerSecondMax = dynamicOption(
+      'erasure.io.max.bytes.per.second',
+      context.options,
+      context.metadata,
+    )
     this.replicas = new ReplicaEraser(context)
     const workers: readonly ErasureWorker[] = [
       this.replicas,
@@ -71,7 +81,7 @@ export class Erasures {
     this.progress = new ErasureProgress(context, workers)
     const steps = [
       ...workers.map((worker) => (open: StoredErasure[]) => {
-        const run = worker.run(open, () => this.#isClosed).catch((error) => this.#logFailure(error))
+        const run = worker.run(this.#runOf(open)).catch((error) => this.#logFailure(error))
         this.#running.add(run)
         return run.then(() => this.#running.delete(run))
       }),
@@ -80,12 +90,14 @@ export class Erasures {
     const polls = steps.map((step) => {
       const task: PeriodicTask = new PeriodicTask(context.environment, POLL_INTERVAL_MS, () => {
         const open = this.open()
-        return open.length === 0 ? task.stop() : step(open)
+        if (open.length > 0) return step(open)
+        this.#run = null
+        return task.stop()
       })
       return task.start()
     })
     context.metadata.subscribe((change) => {
-      if (change.kind === 'cluster-configs-changed') for (const task of polls) task.start()
+      if (isErasureChange(change)) for (const task of polls) task.start()
     })
     const expire = () => this.#expire().catch((error) => this.#logFailure(error))
     this.#tasks = [...polls, new PeriodicTask(context.environment, EXPIRY_INTERVAL_MS, expire).start()]
@@ -182,6 +194,37 @@ export class Erasures {
     await Promise.all(this.#running)
   }
 
+  #runOf(open: readonly StoredErasure[]): ErasureRun {
+    const last = this.#run
+    if (last?.open.length === open.length && open.every((erasure, at) => erasure === last.open[at]))
+      return last
+    let filter: ErasureFilter | undefined
+    this.#run = {
+      open,
+      filter: () => (filter ??= new ErasureFilter(open)),
+      bytesPerSecondMax: this.#bytesPerSecondMax,
+      isStopped: () => this.#isClosed,
+    }
+    return this.#run
+  }
+
+  /**
+   * Lowers the end offsets of a request without keys to the ends of logs that an unsafe recovery has shortened. No
+   * checkpoint could reach them, and a service's log cannot skip offsets.
+   */
+  async #lowerEndOffsets(erasure: StoredErasure): Promise<void> {
+    const ids = erasure.topics.map(({ id }) => uuidFromString(id)!)
+    const boundsOf = await fetchLogBounds(this.context, ids, 'acknowledged')
+    const topics = erasure.topics.map((topic, at) => ({
+      ...topic,
+      endOffsets: topic.endOffsets.map((end, index) =>
+        Math.min(end, boundsOf(ids[at]!, index)?.endOffset ?? end),
+      ),
+    }))
+    if (!isSameJson(topics, erasure.topics))
+      await replaceErasure(this.context.metadata, { ...erasure, topics })
+  }
+
   async #coordinate(open: readonly StoredErasure[]): Promise<void> {
     for (const erasure of open)
       if (!this.#isClosed && this.context.metadata.isActiveController)
@@ -207,7 +250,8 @@ export class Erasures {
       first.copies.every(({ kind, isDone }) => isDone || kind !== 'tombstones')
     )
       await markErasure(metadata, erasure, TOMBSTONES_WRITTEN, 'true')
-    if (!first.copies.every(({ kind, isDone }) => isDone || kind === 'services')) return
+    if (!first.copies.every(({ kind, isDone }) => isDone || kind === 'services'))
+      return erasure.hashes === null ? this.#lowerEndOffsets(erasure) : undefined
     if (!(await this.#followUps.advance(erasure))) return
     const second = await this.progress.collect(erasure)
     if (second.token !== first.token || !second.copies.every(({ isDone }) => isDone)) return

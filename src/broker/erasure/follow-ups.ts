@@ -9,7 +9,7 @@ import { REDRIVE_COUNT_HEADER } from '../../model/formats/dead-letter-headers.ts
 import { type RecordCursor, readRecord } from '../../protocol/records.ts'
 import { isRejected } from '../../state-machine/pending-requests.ts'
 import { ErasureFilter, hashKeys } from '../../storage/erasure/erasure-filter.ts'
-import { FOLLOW_UP_PREFIX } from '../metadata/erasures.ts'
+import { FOLLOW_UP_PREFIX, isErasureChange } from '../metadata/erasures.ts'
 import type { TopicImage } from '../metadata/metadata-image.ts'
 import { hasBeenSource } from '../options/service-topic-configs.ts'
 import type { Partition } from '../partition/partition.ts'
@@ -69,7 +69,7 @@ export class FollowUps {
       this.#isOutboxDrained(at, id),
     )
     this.#updateServices()
-    context.metadata.subscribe(({ kind }) => kind === 'cluster-configs-changed' && this.#updateServices())
+    context.metadata.subscribe((change) => isErasureChange(change) && this.#updateServices())
   }
 
   /** Does the next step for a request whose other copies are done. Resolves to true if none remains. */

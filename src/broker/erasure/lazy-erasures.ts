@@ -1,5 +1,5 @@
 import { boundedString } from '../../base/peer-schemas.ts'
-import { ERASURE_ENTRY_PREFIX, erasureEntries } from '../metadata/erasures.ts'
+import { erasureEntries, isErasureChange } from '../metadata/erasures.ts'
 import { type ErasureContext, REPORT_REQUEST } from './erasure-worker.ts'
 import type { Erasures } from './erasures.ts'
 
@@ -16,8 +16,7 @@ export class LazyErasures {
     const { metadata, member } = context
     if (erasureEntries(metadata.image).length > 0) void this.load()
     metadata.subscribe((change) => {
-      if (change.kind === 'cluster-configs-changed' && change.name.startsWith(ERASURE_ENTRY_PREFIX))
-        void this.load()
+      if (isErasureChange(change)) void this.load()
     })
     member?.peers.serve(REPORT_REQUEST, boundedString(64), async (id) =>
       (await this.load()).progress.report(id),

@@ -1,14 +1,11 @@
-import { getOrCreate } from '../../base/collections.ts'
 import { TimeSlice } from '../../base/time-slice.ts'
 import { uuidToString } from '../../base/uuid.ts'
 import { isBeingRewritten } from '../../storage/compaction/segment-rewriter.ts'
 import { eraseSegment, removeOldFiles } from '../../storage/erasure/erase-records.ts'
-import { ErasureFilter } from '../../storage/erasure/erasure-filter.ts'
 import { asStorageError, isCorruptOrUnreadable } from '../../storage/files/storage-error.ts'
 import type { Log } from '../../storage/log/log.ts'
-import { dynamicOption } from '../metadata/dynamic-option.ts'
 import type { Partition } from '../partition/partition.ts'
-import type { ErasureContext, ErasureWorker } from './erasure-worker.ts'
+import type { ErasureContext, ErasureRun, ErasureWorker } from './erasure-worker.ts'
 import { endOffsetOf, erasuresOf, type StoredErasure } from './stored-erasure.ts'
 
 const RETRY_MS = 60_000
@@ -37,17 +34,11 @@ export class ReplicaEraser implements ErasureWorker {
   readonly scope = 'replica'
   readonly counters = { readBytes: 0, writtenBytes: 0, failures: 0 }
   readonly #context: ErasureContext
-  readonly #bytesPerSecondMax: () => number
   readonly #progress = new WeakMap<Log, Progress>()
   #nextToken = 0
 
   constructor(context: ErasureContext) {
     this.#context = context
-    this.#bytesPerSecondMax = dynamicOption(
-      'erasure.io.max.bytes.per.second',
-      context.options,
-      context.metadata,
-    )
   }
 
   appliesTo(): boolean {
@@ -59,9 +50,9 @@ export class ReplicaEraser implements ErasureWorker {
     return offsets.get(id) === DONE && log.damage === null && !log.isBeingRepaired ? token : null
   }
 
-  async run(open: readonly StoredErasure[], isStopped: () => boolean): Promise<void> {
+  async run(run: ErasureRun): Promise<void> {
+    const { open, isStopped } = run
     const { registry, environment } = this.#context
-    const filters = new Map<string, ErasureFilter>()
     const timeSlice = new TimeSlice(environment)
     const endMs = environment.monotonicMs() + RUN_MS
     for (let hasMore = true; hasMore && environment.monotonicMs() < endMs; ) {
@@ -77,9 +68,8 @@ export class ReplicaEraser implements ErasureWorker {
           (erasure) => progress.offsets.get(erasure.id) !== DONE && isReady(erasure, partition),
         )
         if (due.length === 0 || environment.monotonicMs() < progress.retryMs) continue
-        const filter = getOrCreate(filters, String(due.map(({ id }) => id)), () => new ErasureFilter(due))
         try {
-          if (await this.#takeTurn(partition, due, filter, isStopped)) hasMore = true
+          if (await this.#takeTurn(partition, due, run)) hasMore = true
         } catch (error) {
           this.counters.failures++
           progress.retryMs = environment.monotonicMs() + RETRY_MS
@@ -93,12 +83,11 @@ export class ReplicaEraser implements ErasureWorker {
   async #takeTurn(
     partition: Partition,
     due: readonly StoredErasure[],
-    filter: ErasureFilter,
-    isStopped: () => boolean,
+    { filter, bytesPerSecondMax, isStopped }: ErasureRun,
   ): Promise<boolean> {
     const { log, topicId, index } = partition
     const { offsets } = this.#progressOf(log)
-    const erased = filter.recordsOf(uuidToString(topicId), index)
+    const erased = filter().recordsOf(uuidToString(topicId), index, due)
     const offsetOf = ({ id }: StoredErasure) => offsets.get(id) ?? 0
     const isScanned = (erasure: StoredErasure) =>
       erased === null || offsetOf(erasure) >= Math.min(erased.endOffset, endOffsetOf(erasure, partition)!)
@@ -110,7 +99,7 @@ export class ReplicaEraser implements ErasureWorker {
       if (bytes >= TURN_BYTES) return true
       const offset = offsetOf(oldest)
       const step = await eraseSegment(log, offset, erased!, {
-        bytesPerSecondMax: this.#bytesPerSecondMax(),
+        bytesPerSecondMax: bytesPerSecondMax(),
         isStopped,
       })
       bytes += step.readBytes + step.writtenBytes

@@ -180,6 +180,13 @@ export function storeErasure(
   return alter(metadata, definition.id, changes)
 }
 
+/** Replaces the definition of an open request, and removes its marks. @throws ErasureError */
+export function replaceErasure(metadata: Metadata, erasure: StoredErasure): Promise<void> {
+  const { owner, areTombstonesWritten, completion, ...definition } = erasure
+  const changes = erasureConfigs(definition, owner).map(([name, value]) => ({ name, value }))
+  return alter(metadata, erasure.id, changes, true)
+}
+
 /** Adds a config to an existing request, unless it is set. @throws ErasureError */
 export function markErasure(
   metadata: Metadata,
@@ -195,18 +202,17 @@ export function markErasure(
 
 /** @throws ErasureError */
 export function removeErasure(metadata: Metadata, id: string): Promise<void> {
-  return alter(metadata, id, [])
+  return alter(metadata, id, [], true)
 }
 
 async function alter(
   metadata: Metadata,
   id: string,
-  values: readonly { name: string; value: string; expected: string | null }[],
+  values: readonly { name: string; value: string; expected?: string | null }[],
+  replace = false,
 ): Promise<void> {
   const changes = values.map((change) => ({ ...change, operation: 'set' as const }))
-  const alterations = [
-    { resource: 'cluster', name: ERASURE_ENTRY_PREFIX + id, replace: changes.length === 0, changes },
-  ] as const
+  const alterations = [{ resource: 'cluster', name: ERASURE_ENTRY_PREFIX + id, replace, changes }] as const
   const outcome = await metadata.submit({ kind: 'alter-configs', alterations, validateOnly: false })
   if ('rejected' in outcome) throw new ErasureError('unavailable', 'the controller is unavailable')
   const { errorCode, message } = outcome.alterations[0]!

@@ -14,14 +14,12 @@ import { findValidBatchPrefix } from '../../protocol/record-batch-prefix.ts'
 import { encodeBatch } from '../../protocol/records.ts'
 import type { ErasedRecords } from '../../storage/compaction/compaction-filter.ts'
 import { type BatchOutcome, DeletedKeys } from '../../storage/erasure/deleted-keys.ts'
-import { ErasureFilter } from '../../storage/erasure/erasure-filter.ts'
 import { hasInternalTopicPrefix } from '../../storage/files/file-names.ts'
 import { StorageError } from '../../storage/files/storage-error.ts'
-import { dynamicOption } from '../metadata/dynamic-option.ts'
 import type { TopicImage } from '../metadata/metadata-image.ts'
 import type { Partition } from '../partition/partition.ts'
 import { waitForCommit } from '../partition/wait-for-commit.ts'
-import type { ErasureContext, ErasureWorker } from './erasure-worker.ts'
+import type { ErasureContext, ErasureRun, ErasureWorker } from './erasure-worker.ts'
 import { reportFailure } from './replica-eraser.ts'
 import { endOffsetOf, type StoredErasure } from './stored-erasure.ts'
 
@@ -32,6 +30,11 @@ const RECORD_OVERHEAD_BYTES = 10
 /** The limit of the batches that are appended while a scan reads the last ones from the log. */
 const APPENDED_BYTES_MAX = 32 * 1024 * 1024
 
+interface ScanLimits {
+  canWrite(): boolean
+  bytesPerSecondMax(): number
+}
+
 /**
  * Appends a tombstone for each erased key of a compacted partition, so that consumers delete their state. A key that has
  * a later record gets none. That also makes a repetition by another leader harmless.
@@ -40,16 +43,10 @@ export class TombstoneWriter implements ErasureWorker {
   readonly kind = 'tombstones'
   readonly scope = 'leader'
   readonly #context: ErasureContext
-  readonly #bytesPerSecondMax: () => number
   readonly #progress = new WeakMap<Partition, { doneIds: readonly string[]; retryMs: number }>()
 
   constructor(context: ErasureContext) {
     this.#context = context
-    this.#bytesPerSecondMax = dynamicOption(
-      'erasure.io.max.bytes.per.second',
-      context.options,
-      context.metadata,
-    )
   }
 
   appliesTo({ hashes }: StoredErasure, topic: TopicImage): boolean {
@@ -61,10 +58,9 @@ export class TombstoneWriter implements ErasureWorker {
     return areTombstonesWritten || this.#progress.get(partition)?.doneIds.includes(id) ? 0 : null
   }
 
-  async run(open: readonly StoredErasure[], isStopped: () => boolean): Promise<void> {
+  async run({ open, filter, bytesPerSecondMax, isStopped }: ErasureRun): Promise<void> {
     const { registry, metadata, environment } = this.#context
     const waiting = open.filter(({ areTombstonesWritten }) => !areTombstonesWritten)
-    const filters = new Map<string, ErasureFilter>()
     for (const partition of waiting.length === 0 ? [] : [...registry.partitions()]) {
       const { replica, log, config, topicId, index } = partition
       const topic = metadata.image.topicsById.get(topicId)
@@ -86,37 +82,35 @@ export class TombstoneWriter implements ErasureWorker {
       const ids = due.map(({ id }) => id)
       if (ids.every((id) => progress.doneIds.includes(id))) continue
       if (environment.monotonicMs() < progress.retryMs || !canWrite()) continue
-      const filter = getOrCreate(filters, String(ids), () => new ErasureFilter(due))
-      const isDone = await this.#writeAll(
-        partition,
-        filter.recordsOf(uuidToString(topicId), index),
-        canWrite,
-      ).catch((error) => reportFailure(this.#context, 'failed to write tombstones', partition, error))
+      const erased = filter().recordsOf(uuidToString(topicId), index, due)
+      const isDone = await this.#writeAll(partition, erased, { canWrite, bytesPerSecondMax }).catch((error) =>
+        reportFailure(this.#context, 'failed to write tombstones', partition, error),
+      )
       if (isDone) progress.doneIds = ids
       else progress.retryMs = environment.monotonicMs() + RETRY_MS
     }
   }
 
   /** Resolves to whether all tombstones, and the records that made others unnecessary, are committed. */
-  async #writeAll(
-    partition: Partition,
-    erased: ErasedRecords | null,
-    canWrite: () => boolean,
-  ): Promise<boolean> {
+  async #writeAll(partition: Partition, erased: ErasedRecords | null, limits: ScanLimits): Promise<boolean> {
     if (erased === null) return true
     let isDone = true
     for (const shards = [{ index: 0, count: 1 }]; shards.length > 0; ) {
       const { index, count } = shards.pop()!
       const deleted = new DeletedKeys(erased, index, count, this.#context.environment)
-      if (!(await this.#scanAndWrite(partition, deleted, canWrite))) return false
+      if (!(await this.#scanAndWrite(partition, deleted, limits))) return false
       if (deleted.isFull) shards.push({ index, count: 2 * count }, { index: index + count, count: 2 * count })
       else if ([...deleted.keys.values()].includes(false)) isDone = false
     }
-    return isDone && (await waitForCommit([partition], RETRY_MS)).size === 0 && canWrite()
+    return isDone && (await waitForCommit([partition], RETRY_MS)).size === 0 && limits.canWrite()
   }
 
   /** Reads the whole log, and appends the tombstones in the same step in which it has seen the last batch. */
-  async #scanAndWrite(partition: Partition, deleted: DeletedKeys, canWrite: () => boolean): Promise<boolean> {
+  async #scanAndWrite(
+    partition: Partition,
+    deleted: DeletedKeys,
+    { canWrite, bytesPerSecondMax }: ScanLimits,
+  ): Promise<boolean> {
     const { log, replica } = partition
     const { environment } = this.#context
     let offset = log.startOffset
@@ -144,7 +138,7 @@ export class TombstoneWriter implements ErasureWorker {
         for (let at = 0; at < bytes.length; at += batchBytes(bytes, at))
           await add(bytes.subarray(at, at + batchBytes(bytes, at)))
         if (bytes.length === 0) offset = to
-        const pauseMs = Math.min(1000, Math.floor((1000 * bytes.length) / this.#bytesPerSecondMax()))
+        const pauseMs = Math.min(1000, Math.floor((1000 * bytes.length) / bytesPerSecondMax()))
         if (isThrottled && pauseMs > 0) await sleep(environment, pauseMs)
       }
     }

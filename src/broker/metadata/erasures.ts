@@ -1,6 +1,6 @@
 import { sumBy } from '../../base/collections.ts'
 import { WRITE_FENCED_MESSAGE } from '../../model/broker/write-fence.ts'
-import type { MetadataImage } from './metadata-image.ts'
+import type { MetadataChange, MetadataImage } from './metadata-image.ts'
 import { isWriteFenced } from './write-fence.ts'
 
 /** An entry of `MetadataImage.clusterState` with this prefix holds an erasure request. */
@@ -18,6 +18,11 @@ const ENTRY_LENGTH_MAX = 900 * 1024
 const TOTAL_LENGTH_MAX = 8 * 1024 * 1024
 
 type Configs = ReadonlyMap<string, string>
+
+/** Returns whether a metadata change has added, marked or removed an erasure request. */
+export function isErasureChange(change: MetadataChange): boolean {
+  return change.kind === 'cluster-configs-changed' && change.name.startsWith(ERASURE_ENTRY_PREFIX)
+}
 
 /** Returns the metadata entries of all erasure requests, as pairs of name and configs. */
 export function erasureEntries({ clusterState }: Pick<MetadataImage, 'clusterState'>): [string, Configs][] {

@@ -20,7 +20,8 @@ export function fillTailGap(
 ): PartitionRead {
   const { source, endOffset } = read
   if (source.byteLength > 0 || endOffset <= offset) return read
-  if (endOffset < (isolation === 'committed' ? read.lastStableOffset : read.highWatermark)) return read
+  // A read that ends above the watermark has overlapped a reset of the replica, and proves no gap.
+  if (endOffset !== (isolation === 'committed' ? read.lastStableOffset : read.highWatermark)) return read
   const parts = createEmptyBatches(marks, needsRecord ? endOffset - 1 : offset, endOffset)
   if (needsRecord) {
     const epoch = batchLeaderEpoch(parts[0]!, 0)

@@ -23,12 +23,12 @@ export function hashKeys(salt: string, keys: readonly Buffer[]): string {
 /** Matches records against any number of erasure requests, with one hash and one lookup per record and salt. */
 export class ErasureFilter {
   readonly #tables: readonly KeyTable[]
-  readonly #isKeyless: readonly boolean[]
+  readonly #erasures: readonly Erasure[]
   /** For each topic ID, the index of each request that covers the topic, and its entry for the topic. */
   readonly #topics = new Map<string, (readonly [request: number, topic: ErasureTopic])[]>()
 
   constructor(erasures: readonly Erasure[]) {
-    this.#isKeyless = erasures.map(({ hashes }) => hashes === null)
+    this.#erasures = erasures
     const keyed = [...erasures.entries()].filter(([, { hashes }]) => hashes !== null)
     this.#tables = Array.from(
       groupBy(keyed, ([, { salt }]) => salt),
@@ -38,17 +38,22 @@ export class ErasureFilter {
       for (const topic of topics) getOrCreate(this.#topics, topic.id, () => []).push([request, topic])
   }
 
-  /** Returns the erased records of a partition, or null if it has none. `topicId` is in Kafka's text form. */
-  recordsOf(topicId: string, partition: number): ErasedRecords | null {
-    const ends = new Float64Array(this.#isKeyless.length)
+  /**
+   * Returns the erased records of a partition, or null if it has none. `topicId` is in Kafka's text form.
+   * @param only The requests to apply, from those of the constructor. Default: all.
+   */
+  recordsOf(topicId: string, partition: number, only?: readonly Erasure[]): ErasedRecords | null {
+    const ends = new Float64Array(this.#erasures.length)
     let [endOffset, keylessEnd] = [0, 0]
     const conditions: Conditions = []
     for (const [request, topic] of this.#topics.get(topicId) ?? []) {
+      const erasure = this.#erasures[request]!
+      if (only?.includes(erasure) === false) continue
       const end = topic.endOffsets[partition] ?? 0
       ends[request] = end
       conditions[request] = conditionOf(topic, partition)
       endOffset = Math.max(endOffset, end)
-      if (this.#isKeyless[request]) keylessEnd = Math.max(keylessEnd, end)
+      if (erasure.hashes === null) keylessEnd = Math.max(keylessEnd, end)
     }
     if (endOffset === 0) return null
     const tables = this.#tables.filter(({ requests }) => requests.some((request) => ends[request]! > 0))

@@ -20,6 +20,7 @@ import {
   TOPIC_IDS_SINCE,
 } from './fetch-sessions.ts'
 import { type BrokerEndpointLookup, leaderEndpoints } from './leader-endpoints.ts'
+import { needsAbortedOrder, orderAbortedTransactions } from './order-aborted-transactions.ts'
 import { readMetadataLog } from './read-metadata-log.ts'
 import { DEBUGGING_REPLICA_ID, type ReplicaSelector } from './replica-selector.ts'
 
@@ -43,8 +44,8 @@ const READ_COMMITTED = 1
 /** A fetch with more partitions than this may be spread over several event loop iterations. */
 const LARGE_PARTITIONS_MIN = 500
 const ITEMS_PER_CLOCK_CHECK = 64
-/** Some clients of older Fetch versions, such as kafkajs, advance only past records. */
-const EMPTY_TAIL_SINCE = 12
+/** Some clients of older Fetch versions, such as kafkajs, ignore batches that have no records. */
+const EMPTY_BATCHES_SINCE = 12
 const CURRENT_LEADER_SINCE = 16
 /** The error codes that indicate that the client's leader metadata is stale. */
 const STALE_LEADER_ERRORS: ReadonlySet<number> = new Set([
@@ -220,6 +221,7 @@ class PendingFetch {
   async #read(results: ReadResult[]): Promise<number> {
     let remainingBytes = this.#flow.maxBytes
     this.#lastCheckedTopic = null
+    const needsRecords = this.#context.apiVersion < EMPTY_BATCHES_SINCE
     let bytes = 0
     let count = 0
     for (const target of this.#plan.targets.values()) {
@@ -246,13 +248,15 @@ class PendingFetch {
               undefined,
               this.#context.connection,
             )
-      const read = fillTailGap(
+      let read = fillTailGap(
         pending instanceof Promise ? await pending : pending,
         target.fetchOffset,
         this.#isolation,
         partition.log.marks,
-        this.#context.apiVersion < EMPTY_TAIL_SINCE,
+        needsRecords,
       )
+      if (needsRecords && needsAbortedOrder(partition, target.fetchOffset, read))
+        read = await orderAbortedTransactions(read, target.fetchOffset)
       fillResponse(response, read)
       if (read.errorCode === ERROR_CODES.OFFSET_OUT_OF_RANGE && target.fetchOffset > partition.log.endOffset)
         response.errorCode = await this.#confirmOutOfRange(partition)
