@@ -164,6 +164,22 @@ groups:
         annotations:
           summary: "Erasure keeps failing on broker {{ $labels.instance }}"
           description: "Check the broker log and its free disk space."
+  - name: millrace-encryption
+    rules:
+      - alert: MillraceEncryptionKeyUnavailable
+        expr: millrace_encryption_key_reload_failures > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "Broker {{ $labels.instance }} cannot reload its encryption key"
+          description: "Do not restart it. Check its log, and that the key file or command still has the key in use."
+      - alert: MillraceEncryptionIncomplete
+        expr: millrace_encryption_unencrypted_bytes > 0
+        for: 24h
+        labels: { severity: warning }
+        annotations:
+          summary: "Broker {{ $labels.instance }} still has unencrypted files"
+          description: "Check the broker log, its free disk space and log.encryption.io.max.bytes.per.second."
   - name: millrace-disk
     rules:
       - alert: MillraceDirectoryFailed

@@ -1,5 +1,6 @@
 import { parsePartitionName } from '../files/file-names.ts'
 import { type FileSystem, wrapFileSystem } from '../files/file-system.ts'
+import { isResourceExhaustion } from '../files/storage-error.ts'
 import { encryptSegments } from './encrypted-file-system.ts'
 import { KeyRing } from './key-ring.ts'
 import { throwIfEncryptedSegment } from './unencrypted-directory.ts'
@@ -39,8 +40,13 @@ export async function openEncryptedDirectory(
       if (file !== `${path}/.lock`) return lock
       try {
         // The previous holder of the lock may have changed the key ring.
-        await ring.load(keys)
-        await ring.update(keys)
+        const exists = await ring.load(keys)
+        await ring.update(keys).catch((error) => {
+          // A full disk delays a rotation or repair, but not startup.
+          if (!exists || !isResourceExhaustion(error)) throw error
+        })
+        // A process that was killed may not have made its files durable.
+        await inner.syncDirectory(path)
         return lock
       } catch (error) {
         lock.release()

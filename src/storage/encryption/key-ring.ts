@@ -34,8 +34,8 @@ export class KeyRing implements DataKeys {
   #entries: readonly Buffer[] = []
   #currentId: number | null = null
   #operatorKey: Buffer | null = null
-  /** Whether both files are known to hold the entries. */
-  #isStored = false
+  /** What both files should contain, or null if they must be written again. */
+  #stored: Buffer | null = null
 
   constructor(fileSystem: FileSystem, path: string, randomBytes: (count: number) => Buffer) {
     this.#fileSystem = fileSystem
@@ -86,7 +86,7 @@ export class KeyRing implements DataKeys {
     const { key, entries } = rings[0]!
     const others = rings[1]?.entries.filter((other) => !entries.some((entry) => entry.equals(other))) ?? []
     this.#use(key, [...others, ...entries])
-    this.#isStored = files[1]?.equals(files[0]!) === true
+    this.#stored = files[0]!
     return true
   }
 
@@ -99,7 +99,8 @@ export class KeyRing implements DataKeys {
     return this.#changes.run(async () => {
       const inUse = this.#operatorKey
       if (inUse !== null) this.#findKey(keys, keyIdOf(inUse))
-      if (inUse?.equals(keys[0]!)) return this.#isStored ? undefined : this.#store(inUse, this.#entries)
+      if (inUse?.equals(keys[0]!))
+        return (await this.#isStored()) ? undefined : this.#store(inUse, this.#entries)
       let entry = this.#randomBytes(ENTRY_BYTES)
       while (this.get(entry.readUInt32BE()) !== undefined) entry = this.#randomBytes(ENTRY_BYTES)
       await this.#store(keys[0]!, [...this.#entries, entry])
@@ -112,6 +113,14 @@ export class KeyRing implements DataKeys {
       const index = this.#entries.findIndex((entry) => entry.readUInt32BE() === id)
       return this.#store(this.#operatorKey!, this.#entries.slice(Math.max(0, index)))
     })
+  }
+
+  async #isStored(): Promise<boolean> {
+    for (const name of KEY_RING_NAMES) {
+      const bytes = await readFileIfExists(this.#fileSystem, `${this.#path}/${name}`).catch(nullIfDamaged)
+      if (bytes === null || !this.#stored?.equals(bytes)) return false
+    }
+    return true
   }
 
   #use(key: Buffer, entries: readonly Buffer[]): void {
@@ -132,9 +141,9 @@ export class KeyRing implements DataKeys {
     ]
     const bytes = Buffer.from([...parts, Buffer.alloc(CRC_BYTES)].flatMap((part) => [...part]))
     bytes.writeUInt32BE(crc32c(bytes, 0, bytes.length - CRC_BYTES), bytes.length - CRC_BYTES)
-    this.#isStored = false
+    this.#stored = null
     for (const name of KEY_RING_NAMES) await replaceFileAtomically(this.#fileSystem, this.#path, name, bytes)
-    this.#isStored = true
+    this.#stored = bytes
     this.#use(key, entries)
   }
 
