@@ -34,7 +34,7 @@ export class KeyRing implements DataKeys {
   #entries: readonly Buffer[] = []
   #currentId: number | null = null
   #operatorKey: Buffer | null = null
-  /** What both files should contain, or null if they must be written again. */
+  /** The expected contents of both files, or null if they must be written again. */
   #stored: Buffer | null = null
 
   constructor(fileSystem: FileSystem, path: string, randomBytes: (count: number) => Buffer) {
