@@ -8,7 +8,7 @@ import {
   optional,
   tupleOf,
 } from '../../base/peer-schemas.ts'
-import { type Uuid, uuidToString } from '../../base/uuid.ts'
+import { type Uuid, uuidFromString, uuidToString } from '../../base/uuid.ts'
 import type { MetadataImage } from '../metadata/metadata-image.ts'
 import type { MetadataNode } from '../metadata/metadata-node.ts'
 import { ARCHIVE_ENTRY_PREFIX, archiveEpochOf } from '../options/tiered-configs.ts'
@@ -87,6 +87,15 @@ export function archiveStateOf({ clusterState }: ArchiveMetadata, name: string):
 /** Lists the names of all states, including those of deleted topics whose objects still exist. */
 export function archiveStateNames({ clusterState }: ArchiveMetadata): string[] {
   return [...clusterState.keys()].filter((name) => name.startsWith(ARCHIVE_ENTRY_PREFIX))
+}
+
+/** Yields all states with their partitions. `id` is the topic ID in Kafka's text form. */
+export function* archiveStatesOf(metadata: ArchiveMetadata) {
+  for (const name of archiveStateNames(metadata)) {
+    const [id, , index] = name.slice(ARCHIVE_ENTRY_PREFIX.length).split('.')
+    const [topicId, state] = [uuidFromString(id!), archiveStateOf(metadata, name)]
+    if (topicId !== null && state !== null) yield { name, state, id: id!, topicId, index: Number(index) }
+  }
 }
 
 /** Yields the partitions of all tiered topics, and the names of their states. */

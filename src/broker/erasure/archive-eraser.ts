@@ -12,14 +12,14 @@ import {
   type ArchiveFolder,
   type ArchiveState,
   archiveStateName,
-  archiveStateNames,
   archiveStateOf,
+  archiveStatesOf,
   updateArchiveState,
   writerOf,
 } from '../archive/archive-state.ts'
 import { parseObjectKey } from '../archive/folder-index.ts'
 import type { TopicImage } from '../metadata/metadata-image.ts'
-import { ARCHIVE_ENTRY_PREFIX, ARCHIVE_EPOCH_CONFIG, archiveEpochOf } from '../options/tiered-configs.ts'
+import { ARCHIVE_EPOCH_CONFIG, archiveEpochOf } from '../options/tiered-configs.ts'
 import type { Partition } from '../partition/partition.ts'
 import type { ErasureContext, ErasureRun, ErasureWorker } from './erasure-worker.ts'
 import { endOffsetOf, erasureOf, type StoredErasure } from './stored-erasure.ts'
@@ -82,22 +82,13 @@ export class ArchiveEraser implements ErasureWorker {
     const { topicsById } = this.#context.metadata.image
     if (erasure.hashes === null || erasure.topics.every(({ id }) => topicsById.has(uuidFromString(id)!)))
       return []
-    return [...this.#states()]
+    return [...archiveStatesOf(this.#context.metadata.image)]
       .filter((found) => !topicsById.has(found.topicId) && endOffsetOf(erasure, found))
       .map(({ state, index }) => ({
         topic: state.topic,
         partition: index,
         isDone: lastKeyOf(state, erasure) === null,
       }))
-  }
-
-  *#states() {
-    const { image } = this.#context.metadata
-    for (const name of archiveStateNames(image)) {
-      const [id, , index] = name.slice(ARCHIVE_ENTRY_PREFIX.length).split('.')
-      const [topicId, state] = [uuidFromString(id!), archiveStateOf(image, name)]
-      if (topicId !== null && state !== null) yield { name, state, id: id!, topicId, index: Number(index) }
-    }
   }
 
   /**
@@ -125,7 +116,7 @@ export class ArchiveEraser implements ErasureWorker {
     const timeSlice = new TimeSlice(environment)
     for (const [name, atMs] of this.#retryMs)
       if (atMs <= environment.monotonicMs()) this.#retryMs.delete(name)
-    for (const found of this.#states()) {
+    for (const found of archiveStatesOf(metadata.image)) {
       const { name, state, topicId, index } = found
       const partition = metadata.image.topicsById.has(topicId) ? registry.getById(topicId, index) : null
       const isStopped = () =>

@@ -1,4 +1,5 @@
 import { scanInBackground } from '../../base/background-scan.ts'
+import { getOrCreate } from '../../base/collections.ts'
 import type { Environment } from '../../base/environment.ts'
 import { sleep } from '../../base/timing.ts'
 import { compileWildcardPattern } from '../../base/wildcard-pattern.ts'
@@ -7,11 +8,16 @@ import { scannerOf } from '../../gateway/admin/records/record-search.ts'
 import { httpProblemError } from '../../gateway/http/problem.ts'
 import type { Cluster } from '../../kafka-client/cluster.ts'
 import type { ConsumedRecord } from '../../kafka-client/record.ts'
+import type { ErasureTopic } from '../../model/broker/erasure.ts'
 import type { PermissionCheck } from '../../model/security/permissions.ts'
-import type { TopicImage } from '../metadata/metadata-image.ts'
+import { hasInternalTopicPrefix } from '../../storage/files/file-names.ts'
+import { archiveStatesOf } from '../archive/archive-state.ts'
+import type { MetadataImage, TopicImage } from '../metadata/metadata-image.ts'
 import type { MetadataNode } from '../metadata/metadata-node.ts'
 
 const PATTERNS_MAX = 100
+/** Limits the effect of an archive state from a forged backup. */
+const PARTITION_INDEX_MAX = 99_999
 const PAGE_MS = 1_000
 const STALLED_PAUSE_MS = 250
 
@@ -28,9 +34,22 @@ export function decodeKeys(texts: readonly string[], encoding: 'utf8' | 'base64'
   })
 }
 
+/** Returns the deleted topics whose objects wait for `remote.delete.delay.ms`, with all of their offsets. */
+function deletedTopicsOf(image: MetadataImage): ErasureTopic[] {
+  const topics = new Map<string, { id: string; name: string; endOffsets: number[] }>()
+  for (const { id, topicId, index, state } of archiveStatesOf(image)) {
+    if (image.topicsById.has(topicId) || state.folders.length === 0 || hasInternalTopicPrefix(state.topic))
+      continue
+    const { endOffsets } = getOrCreate(topics, id, () => ({ id, name: state.topic, endOffsets: [] }))
+    while (endOffsets.length <= Math.min(index, PARTITION_INDEX_MAX)) endOffsets.push(Number.MAX_SAFE_INTEGER)
+  }
+  return [...topics.values()]
+}
+
 /**
  * Returns the user topics that match an entry and that the caller may delete, sorted by name. `denied` has the matching
- * names that the caller may only describe. Other topics have no effect on the result.
+ * names that the caller may only describe. `deleted` has those that remain only in the archive. Other topics have no
+ * effect on the result.
  * @throws ProblemError if an entry selects no topic, because a typo must not shrink an erasure unnoticed
  */
 export async function selectTopics(
@@ -38,7 +57,7 @@ export async function selectTopics(
   environment: Environment,
   isVisible: PermissionCheck,
   entries: readonly string[] = ['*'],
-): Promise<{ covered: TopicImage[]; denied: string[] }> {
+): Promise<{ covered: TopicImage[]; deleted: ErasureTopic[]; denied: string[] }> {
   const [all, unused] = [new Set(entries), new Set(entries)]
   const patterns = [...all].filter((entry) => entry.includes('*'))
   if (patterns.length > PATTERNS_MAX)
@@ -46,17 +65,24 @@ export async function selectTopics(
   const matchers = patterns.map(compileWildcardPattern)
   const covered: TopicImage[] = []
   const denied: string[] = []
-  await scanInBackground(environment, [...image.topics.keys()].sort(), (name) => {
-    const topic = image.topics.get(name)
-    const matching = patterns.filter((_, index) => matchers[index]!(name) !== null)
-    if (topic === undefined || topic.internal || (matching.length === 0 && !all.has(name))) return
-    if (isVisible('delete', 'topic', name)) {
-      covered.push(topic)
-      for (const entry of [name, ...matching]) unused.delete(entry)
-    } else if (isVisible('describe', 'topic', name)) denied.push(name)
-  })
+  const deleted: ErasureTopic[] = []
+  const topics = [...image.topics.keys()].sort().map((name) => image.topics.get(name)!)
+  await scanInBackground(
+    environment,
+    [...topics.filter(({ internal }) => !internal), ...deletedTopicsOf(image)],
+    (topic) => {
+      const { name } = topic
+      const matching = patterns.filter((_, index) => matchers[index]!(name) !== null)
+      if (matching.length === 0 && !all.has(name)) return
+      if (isVisible('delete', 'topic', name)) {
+        if ('endOffsets' in topic) deleted.push(topic)
+        else covered.push(topic)
+        for (const entry of [name, ...matching]) unused.delete(entry)
+      } else if (!('endOffsets' in topic) && isVisible('describe', 'topic', name)) denied.push(name)
+    },
+  )
   const [missing] = unused
-  if (missing === undefined) return { covered, denied }
+  if (missing === undefined) return { covered, deleted, denied }
   throw httpProblemError(
     'unknown-topic',
     `${missing} matches no topic that you may erase: you need the 'delete' permission, and internal topics are excluded`,

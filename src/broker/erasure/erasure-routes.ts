@@ -89,7 +89,8 @@ const createErasure = defineRoute('POST', '/v1/erasures', {
     const selection = keys && (await selectTopics(metadata, backend.environment, request.isVisible, topics))
     const [erasures, owner] = [await context.erasures.load(), ownerOf(request)]
     try {
-      const erasure = await (keys ? erasures.prepare(selection!.covered, keys) : erasures.prepareServices())
+      const prepared = await (keys ? erasures.prepare(selection!.covered, keys) : erasures.prepareServices())
+      const erasure = { ...prepared, topics: [...prepared.topics, ...(selection?.deleted ?? [])] }
       const audit = () =>
         backend.recordChange(request, 'createErasure', [
           erasure.id,
@@ -120,9 +121,15 @@ const previewErasure = defineRoute('POST', '/v1/erasures/preview', {
     const { body, isVisible } = request
     const keys = body.keys && decodeKeys(body.keys, body.key_encoding)
     await passBarrier(metadata)
-    const { covered, denied } = await selectTopics(metadata, backend.environment, isVisible, body.topics)
-    const topics = covered.map(({ name }) => name)
-    const page = keys ? await countMatches(cluster, request, topics, keys, body.cursor) : null
+    const { covered, deleted, denied } = await selectTopics(
+      metadata,
+      backend.environment,
+      isVisible,
+      body.topics,
+    )
+    const names = covered.map(({ name }) => name)
+    const topics = [...new Set([...names, ...deleted.map(({ name }) => name)])]
+    const page = keys ? await countMatches(cluster, request, names, keys, body.cursor) : null
     return jsonResponse(200, { topics, denied_topics: denied, matches: [], next: null, ...page })
   },
 })

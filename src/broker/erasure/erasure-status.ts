@@ -30,7 +30,7 @@ export function mayView(viewer: Viewer, { owner, topics }: StoredErasure): boole
 }
 
 function visibleTopics(viewer: Viewer, { topics, hashes }: Described): string[] {
-  const names = topics.map(({ name }) => name)
+  const names = [...new Set(topics.map(({ name }) => name))]
   if (hashes === null && isOperator(viewer)) return names
   return names.filter((name) => viewer.isVisible('describe', 'topic', name))
 }

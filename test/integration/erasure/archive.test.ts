@@ -1,5 +1,8 @@
+// Preloaded, because a lazy import would take real time.
+import '../../../src/broker/startup/admin-backend.ts'
 import { expect, it, vi } from 'vitest'
 import { readHeader, readLatestBlock } from '../../../src/broker/archive/archive-object.ts'
+import { selectTopics } from '../../../src/broker/erasure/erasure-preview.ts'
 import { listObjects, StoreError } from '../../../src/storage/objects/object-store.ts'
 import { type FaultyStore, isRecordObject, OUTAGE } from '../../support/fakes/faulty-store.ts'
 import { ArchiveFixture, TIERED } from '../../support/fixtures/archive-fixture.ts'
@@ -108,6 +111,35 @@ it.each(['deleted', 'no longer tiered'])('erases the objects of a topic that is 
   fixture.store.fault = null
   await untilErased(fixture, id)
   expect([await objectsWithMarker(fixture.store), (await fixture.store.recordKeys()).length]).toEqual([0, 2])
+})
+
+it('covers the objects of a deleted topic whose name is in use again, if the user may delete it', async () => {
+  const fixture = await ArchiveFixture.start(1, {
+    'remote.delete.delay.ms': '86400000',
+    'http.listener': '127.0.0.1:0',
+  })
+  const {
+    cluster,
+    store,
+    running: [member],
+  } = fixture
+  await fixture.createTopic()
+  await fixture.archive('a', MARKER)
+  await fixture.deleteTopic()
+  const { metadata } = (await member!.broker.broker.erasures.load()).context
+  const mayOnlyDescribe = (operation: string) => operation === 'describe'
+  await expect(cluster.done(selectTopics(metadata, cluster.environment, mayOnlyDescribe))).rejects.toThrow(
+    'matches no topic',
+  )
+  await fixture.createTopic({})
+  await fixture.write('b')
+  const body = JSON.stringify({ keys: ['x'], topics: ['t'], confirm: true })
+  const init = { method: 'POST', headers: { 'content-type': 'application/json' }, body }
+  const { id } = (await cluster.done(
+    fetch(`${member!.broker.httpUrl}/v1/erasures`, init).then((response) => response.json()),
+  )) as { id: string }
+  await untilErased(fixture, id)
+  expect([await objectsWithMarker(store), (await store.recordKeys()).length]).toEqual([0, 1])
 })
 
 it('uploads nothing from a replica that is behind the pass over the archive', async () => {
