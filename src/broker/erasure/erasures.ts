@@ -24,7 +24,7 @@ import { ErasureProgress } from './erasure-progress.ts'
 import type { ErasureContext, ErasureRun, ErasureWorker } from './erasure-worker.ts'
 import { FollowUps } from './follow-ups.ts'
 import { linkQueryHandler } from './link-queries.ts'
-import { ReplicaEraser, reserveOffsetsOfSoleVoters } from './replica-eraser.ts'
+import { ReplicaEraser, soleVoterReserver } from './replica-eraser.ts'
 import {
   completedErasureIds,
   disksOf,
@@ -96,22 +96,28 @@ export class Erasures {
       })
       return task.start()
     })
+    let reserve: ReturnType<typeof soleVoterReserver> | null = soleVoterReserver(context.metadata.image)
+    for (const partition of context.registry.partitions()) reserve(partition)
     context.metadata.subscribe((change) => {
-      if (isErasureChange(change)) for (const task of polls) task.start()
+      if (!isErasureChange(change)) return
+      reserve = null
+      for (const task of polls) task.start()
     })
     const expire = () => this.#expire().catch((error) => this.#logFailure(error))
     this.#tasks = [...polls, new PeriodicTask(context.environment, EXPIRY_INTERVAL_MS, expire).start()]
-    reserveOffsetsOfSoleVoters(context)
     context.registry.onLeadership((partition, isLeader) => {
       // Deferred, because the listener runs inside the Raft group's callback.
       if (isLeader && partition.replica.isSoleVoter)
-        queueMicrotask(() => reserveOffsetsOfSoleVoters(context, [partition]))
+        queueMicrotask(() => {
+          reserve ??= soleVoterReserver(context.metadata.image)
+          reserve(partition)
+        })
     })
   }
 
   /** Returns the open requests, oldest first. */
   open(): StoredErasure[] {
-    return erasuresOf(this.context.metadata.image).filter(({ completion }) => completion === null)
+    return erasuresOf(this.context.metadata.image, true)
   }
 
   /**

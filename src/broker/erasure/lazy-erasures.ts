@@ -42,6 +42,7 @@ export class LazyErasures {
 export async function reserveErasedOffsets(
   context: Pick<ErasureContext, 'metadata' | 'registry'>,
 ): Promise<void> {
-  if (erasureEntries(context.metadata.image).length > 0)
-    (await import('./replica-eraser.ts')).reserveOffsetsOfSoleVoters(context)
+  if (erasureEntries(context.metadata.image).length === 0) return
+  const reserve = (await import('./replica-eraser.ts')).soleVoterReserver(context.metadata.image)
+  for (const partition of context.registry.partitions()) reserve(partition)
 }

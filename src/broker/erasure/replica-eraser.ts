@@ -1,9 +1,11 @@
+import { getOrCreate } from '../../base/collections.ts'
 import { TimeSlice } from '../../base/time-slice.ts'
 import { uuidToString } from '../../base/uuid.ts'
 import { isBeingRewritten } from '../../storage/compaction/segment-rewriter.ts'
 import { eraseSegment, removeOldFiles } from '../../storage/erasure/erase-records.ts'
 import { asStorageError, isCorruptOrUnreadable } from '../../storage/files/storage-error.ts'
 import type { Log } from '../../storage/log/log.ts'
+import type { MetadataImage } from '../metadata/metadata-image.ts'
 import type { Partition } from '../partition/partition.ts'
 import type { ErasureContext, ErasureRun, ErasureWorker } from './erasure-worker.ts'
 import { endOffsetOf, erasuresOf, type StoredErasure } from './stored-erasure.ts'
@@ -151,13 +153,18 @@ function reserveOffsets(erasures: readonly StoredErasure[], partition: Partition
   partition.skipErasedOffsets()
 }
 
-/** An unsafe recovery leaves a sole voter. Completed requests count too, because restores apply them. */
-export function reserveOffsetsOfSoleVoters(
-  { metadata, registry }: Pick<ErasureContext, 'metadata' | 'registry'>,
-  partitions: Iterable<Partition> = registry.partitions(),
-): void {
-  const stored = erasuresOf(metadata.image)
-  for (const partition of partitions) if (partition.replica.isSoleVoter) reserveOffsets(stored, partition)
+/**
+ * Returns a function that reserves the offsets of the current requests in a sole voter, which is what an unsafe recovery
+ * leaves. Completed requests count too, because restores apply them.
+ */
+export function soleVoterReserver(image: MetadataImage): (partition: Partition) => void {
+  const byTopic = new Map<string, StoredErasure[]>()
+  for (const erasure of erasuresOf(image))
+    for (const { id } of erasure.topics) getOrCreate(byTopic, id, () => []).push(erasure)
+  return (partition) => {
+    if (partition.replica.isSoleVoter)
+      reserveOffsets(byTopic.get(uuidToString(partition.topicId)) ?? [], partition)
+  }
 }
 
 /** Logs an I/O error of a worker, and starts the repair of corrupt records. */

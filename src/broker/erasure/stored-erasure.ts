@@ -81,9 +81,10 @@ export function erasureOf({ clusterState }: ClusterState, id: string): StoredEra
     : getOrCreate(parsed, configs, () => parse(id, configs))
 }
 
-/** Returns the open and the completed requests, oldest first. */
-export function erasuresOf(image: ClusterState): StoredErasure[] {
+/** Returns the requests, oldest first. There can be thousands of completed ones. */
+export function erasuresOf(image: ClusterState, isOpenOnly = false): StoredErasure[] {
   return erasureEntries(image)
+    .filter(([, configs]) => !isOpenOnly || !configs.has(ERASURE_COMPLETION))
     .flatMap(([name]) => erasureOf(image, name.slice(ERASURE_ENTRY_PREFIX.length)) ?? [])
     .sort((a, b) => a.createdMs - b.createdMs)
 }

@@ -1,6 +1,8 @@
 import { createRequire } from 'node:module'
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { ErasedRecordMatcher } from '../../../src/broker/erasure/erased-records.ts'
+import { erasureConfigs, erasureOf } from '../../../src/broker/erasure/stored-erasure.ts'
+import { ERASURE_COMPLETION, ERASURE_ENTRY_PREFIX } from '../../../src/broker/metadata/erasures.ts'
 import { fillTailGap } from '../../../src/broker/partition/tail-gap.ts'
 import {
   batchBytes,
@@ -12,7 +14,7 @@ import { decodeRecords, encodeBatch } from '../../../src/protocol/records.ts'
 import { ErasureFilter } from '../../../src/storage/erasure/erasure-filter.ts'
 import { createTopics, fetchOne, produce } from '../../support/clients/kafka-request-helpers.ts'
 import { TransactionalClient } from '../../support/clients/transactional-client.ts'
-import { ArchiveFixture } from '../../support/fixtures/archive-fixture.ts'
+import { ArchiveFixture, OFFSETS } from '../../support/fixtures/archive-fixture.ts'
 import { brokerFilesWithMarker, requestErasure, untilErased } from '../../support/fixtures/erasure.ts'
 import { startServiceCluster } from '../../support/fixtures/service-erasure.ts'
 
@@ -126,6 +128,26 @@ it('builds one key table for partitions that have different requests', async () 
   const filters = spy.mock.contexts.filter((_, call) => spy.mock.calls[call]![0] !== '')
   expect(filters.length).toBeGreaterThanOrEqual(names.length)
   expect(new Set(filters).size).toBeLessThan(names.length)
+})
+
+it('skips the offsets of a completed request after a restart with a shortened log', async () => {
+  const { fixture, cluster, metadata } = await start()
+  await fixture.write('a')
+  const id = await requestErasure(fixture, ['x'])
+  await untilErased(fixture, id)
+  const { owner, areTombstonesWritten, completion, ...stored } = erasureOf(metadata.image, id)!
+  const longer = { ...stored, id: '0'.repeat(24), topics: [{ ...stored.topics[0]!, endOffsets: [10] }] }
+  const configs = [...erasureConfigs(longer, owner), [ERASURE_COMPLETION, JSON.stringify(completion)]]
+  const changes = configs.map(([name, value]) => ({ name: name!, value: value!, operation: 'set' as const }))
+  const alterations = [
+    { resource: 'cluster', name: ERASURE_ENTRY_PREFIX + longer.id, replace: true, changes },
+  ] as const
+  await cluster.done(metadata.submit({ kind: 'alter-configs', alterations, validateOnly: false }))
+  const { fileSystem } = fixture.running[0]!.broker
+  await fixture.stop(fixture.running[0]!)
+  await fixture.join({}, fileSystem)
+  await fixture.write('x')
+  expect([await fixture.read(), await fixture.offset(OFFSETS.latest)]).toEqual([['a', 'x'], 11])
 })
 
 it('completes a request for the services if their logs have been shortened', async () => {
