@@ -9,7 +9,6 @@ import {
   batchProducerId,
   batchRecordCount,
 } from '../../../protocol/record-batch.ts'
-import type { AbortedTransaction } from '../../../storage/log/transaction-index.ts'
 import { failedRead, type Partition } from '../../partition/partition.ts'
 import type { PartitionRead } from '../../partition/partition-read.ts'
 
@@ -30,7 +29,7 @@ export async function orderAbortedTransactions(read: PartitionRead, offset: numb
   if (bytes === null) return failedRead(ERROR_CODES.KAFKA_STORAGE_ERROR)
   const aborted = read.abortedTransactions!
   const byProducer = groupBy(aborted.toReversed(), ({ producerId }) => producerId)
-  const ordered = new Set<AbortedTransaction>()
+  const ordered = new Set<(typeof aborted)[number]>()
   for (
     let at = 0;
     at + BATCH_HEADER_BYTES <= bytes.length;
