@@ -78,7 +78,7 @@ export async function fileSystemForInspection(
   }
   const directories = new Map<string, Promise<FileSystem>>()
   const fileSystemOf = async (path: string): Promise<FileSystem> => {
-    if (!/(^|\/)\d{20}\.(log(\.[^/]*)?|\d+\.torn)$/.test(path)) return inner
+    if (!/(^|\/)\d{20}\.(log(\.[^/]*)?|\d+\.(torn|aborted))$/.test(path)) return inner
     const directory = dirname(dirname(resolve(path)))
     const fileSystem = await getOrCreate(directories, directory, () => openDirectory(directory))
     if (fileSystem === inner) await throwIfEncryptedSegment(inner, path)

@@ -1,12 +1,9 @@
 import { parsePartitionName } from '../files/file-names.ts'
 import { type FileSystem, wrapFileSystem } from '../files/file-system.ts'
 import { isResourceExhaustion } from '../files/storage-error.ts'
-import { encryptSegments } from './encrypted-file-system.ts'
+import { encryptSegments, SEGMENT_NAME } from './encrypted-file-system.ts'
 import { KeyRing } from './key-ring.ts'
 import { throwIfEncryptedSegment } from './unencrypted-directory.ts'
-
-/** The name of a file with records: a segment, its temporary and deleted forms, or what `log repair` has set aside. */
-const RECORDS_NAME = /^\d{20}\.(log(\.|$)|\d+\.torn$)/
 
 /** Yields the paths of all files with records in a data directory, including those of deleted partitions. */
 export async function* recordFiles(fileSystem: FileSystem, path: string): AsyncGenerator<string> {
@@ -14,7 +11,7 @@ export async function* recordFiles(fileSystem: FileSystem, path: string): AsyncG
     if (parsePartitionName(entry) === null && !entry.endsWith('-delete')) continue
     if ((await fileSystem.stat(`${path}/${entry}`))?.isDirectory !== true) continue
     for (const name of await fileSystem.list(`${path}/${entry}`))
-      if (RECORDS_NAME.test(name)) yield `${path}/${entry}/${name}`
+      if (SEGMENT_NAME.test(name)) yield `${path}/${entry}/${name}`
   }
 }
 

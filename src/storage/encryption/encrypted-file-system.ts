@@ -5,13 +5,7 @@ import { nullIfMissing } from '../files/storage-error.ts'
 import { type DataKeys, SegmentCipher } from './segment-cipher.ts'
 
 /** The name of a segment file with any suffix, or of a file in which `log repair` saves removed batches. */
-const SEGMENT_NAME = /^\d{20}\.(log(\.|$)|\d+\.(torn|aborted)$)/
-
-/** A file system that encrypts segment files. */
-export interface EncryptedFileSystem extends FileSystem {
-  /** Resolves to whether all of a segment file is encrypted with the current data key. */
-  isCurrent(path: string): Promise<boolean>
-}
+export const SEGMENT_NAME = /^\d{20}\.(log(\.|$)|\d+\.(torn|aborted)$)/
 
 /**
  * Returns a file system that encrypts new segment files, and reads both encrypted and plain ones. Positions and lengths
@@ -21,7 +15,7 @@ export function encryptSegments(
   inner: FileSystem,
   keys: DataKeys,
   randomBytes: (count: number) => Buffer,
-): EncryptedFileSystem {
+): FileSystem {
   /** By directory and name. An entry outlasts its handles, so that reopening a file does not need another key stream. */
   const ciphers = new Map<string, Map<string, SegmentCipher>>()
   const filesOf = (path: string) => getOrCreate(ciphers, parentDirectory(path), () => new Map())
@@ -75,11 +69,7 @@ export function encryptSegments(
     unlink: (path) => inOrder([path], () => inner.unlink(path).then(() => forget(path))),
     removeDirectory: (path) => inner.removeDirectory(path).then(() => forget(path)),
   })
-  return {
-    ...fileSystem,
-    isCurrent: (path) =>
-      withFile(fileSystem, path, 'read', async () => knownCipher(path)?.isCurrent === true),
-  }
+  return fileSystem
 }
 
 /** Returns a function that runs `work` after all earlier work on any of `paths`. */

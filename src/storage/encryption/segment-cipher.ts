@@ -73,13 +73,13 @@ export class SegmentCipher {
   }
 
   /** Whether all of the file is encrypted with the current data key. */
-  get isCurrent(): boolean {
+  get #isCurrent(): boolean {
     return this.#isLoaded && this.#streams?.every(({ keyId }) => keyId === this.#keys.currentId) === true
   }
 
   /** See `OpenFile.isAppendable`. Half of the streams are kept for batches that are already queued, and for repairs. */
   get isAppendable(): boolean {
-    return this.isCurrent && this.#streams!.length < STREAMS_MAX / 2
+    return this.#isCurrent && this.#streams!.length < STREAMS_MAX / 2
   }
 
   get isLoaded(): boolean {

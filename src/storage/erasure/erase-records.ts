@@ -112,7 +112,7 @@ export function removeOldFiles(log: Log, endOffset: number): Promise<boolean> {
     const names = await context.fileSystem.list(log.path)
     rewriter.throwIfStopped()
     for (const name of names) {
-      const [, digits, suffix] = /^(\d{20})\.(log|\d+\.torn|log\..+)$/.exec(name) ?? []
+      const [, digits, suffix] = /^(\d{20})\.(log|\d+\.(?:torn|aborted)|log\..+)$/.exec(name) ?? []
       if (!(Number(digits) < endOffset) || (suffix === 'log' && listed.has(Number(digits)))) continue
       if (suffix === 'log.deleted') throw new RewriteStoppedError()
       const message = 'the file is not part of the log, but can have erased records: delete it'

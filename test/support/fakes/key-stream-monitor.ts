@@ -1,10 +1,7 @@
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import { getOrCreate } from '../../../src/base/collections.ts'
-import {
-  type EncryptedFileSystem,
-  encryptSegments,
-} from '../../../src/storage/encryption/encrypted-file-system.ts'
+import { encryptSegments } from '../../../src/storage/encryption/encrypted-file-system.ts'
 import { type FileSystem, wrapFile, wrapFileSystem } from '../../../src/storage/files/file-system.ts'
 import type { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.ts'
 
@@ -27,7 +24,7 @@ export class KeyStreamMonitor {
   }
 
   /** Returns the encrypted view of `disk` for one process. */
-  encrypt(disk: MemoryFileSystem): EncryptedFileSystem {
+  encrypt(disk: MemoryFileSystem): FileSystem {
     const keys = { currentId: 1, get: (id: number) => (id === 1 ? DATA_KEY : undefined) }
     return encryptSegments(this.#observe(disk), keys, randomBytes)
   }

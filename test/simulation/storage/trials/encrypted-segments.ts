@@ -36,7 +36,7 @@ export const encryptedSegments: Trial = {
   name: 'encrypted segments',
   async run(random) {
     for (let run = 0; run < RUNS; run++) await variation(`random faults ${run}`, () => randomFaults(random))
-    const scenarios = { crashLoop, fullDiskRetries, lostHeader, manyPatches }
+    const scenarios = { crashLoop, fullDiskRetries, lostHeader, manyPatches, preallocatedPlain }
     for (const [name, scenario] of Object.entries(scenarios))
       await variation(name, async () => {
         const replica = new Replica(1 << 20, random)
@@ -239,6 +239,13 @@ async function fullDiskRetries(replica: Replica): Promise<void> {
   await file.write([Buffer.of(1)], MANY).catch(ignoreResourceExhaustion)
   replica.disk.capacityBytes = Infinity
   await file.write([Buffer.of(2)], MANY)
+}
+
+/** The active segment was created without encryption, and has only zeros. */
+async function preallocatedPlain(replica: Replica): Promise<void> {
+  replica.disk.poke(FIRST_SEGMENT, 0, Buffer.alloc(3 * HEADER_BYTES))
+  await replica.restart('kill')
+  await replica.write(1)
 }
 
 async function lostHeader(replica: Replica): Promise<void> {
