@@ -23,6 +23,7 @@ import { consumeSuite } from './suites/consume.ts'
 import { consumerGroupsSuite } from './suites/consumer-groups.ts'
 import { countersSuite } from './suites/counters.ts'
 import { delayedSuite } from './suites/delayed-records.ts'
+import { encryptionSuite } from './suites/encryption.ts'
 import { erasureSuite } from './suites/erasure.ts'
 import { groupsSuite } from './suites/groups.ts'
 import { limitSuite } from './suites/hardware-ceiling.ts'
@@ -94,6 +95,7 @@ const SUITES: readonly Suite[] = [
   clusterSuite,
   movesSuite,
   securitySuite,
+  encryptionSuite,
 ]
 const NAMES = SUITES.map(({ name }) => name)
 

@@ -15,6 +15,7 @@ import { type LoginOutcome, type LoginTask, userName } from '../load/login-task-
 import { WireConnection } from '../load/wire-connection.ts'
 import { runWireLoad } from '../load/wire-load.ts'
 import type { Row, Section } from '../report/result.ts'
+import type { Contender } from '../systems/broker-under-test.ts'
 import { RunningPeer, settleDisk } from '../systems/running-broker.ts'
 import { Samples } from './measurement-collector.ts'
 import { contendersOf, type Plan, type Suite, type SuiteOutput } from './suite.ts'
@@ -53,7 +54,7 @@ export const securitySuite: Suite = { name: 'security', title: 'Security', run: 
 
 async function runSecurity(plan: Plan): Promise<SuiteOutput> {
   const samples = new Samples()
-  await measureTls(plan, samples)
+  await measureTls(plan, samples, contendersOf(plan, 0), BYTES)
   for (let run = 0; run < plan.runs; run++) {
     await measureLogins(plan, samples)
     samples.add('ours', 'question', await measureAuthorization(plan))
@@ -62,7 +63,13 @@ async function runSecurity(plan: Plan): Promise<SuiteOutput> {
   return { sections: [tlsSection(plan, samples), loginSection(samples), authorizationSection(samples)] }
 }
 
-async function measureTls(plan: Plan, samples: Samples): Promise<void> {
+/** Produces and consumes `bytes` over TLS on each broker in turn. The samples have the contenders' names. */
+export async function measureTls(
+  plan: Plan,
+  samples: Samples,
+  contenders: readonly Contender[],
+  bytes: number,
+): Promise<void> {
   const { authority, server } = await tlsMaterial()
   const authorityFile = join(plan.directory, 'authority.pem')
   const keystore = join(plan.directory, 'server.pem')
@@ -70,7 +77,7 @@ async function measureTls(plan: Plan, samples: Samples): Promise<void> {
   await writeFile(keystore, `${server.key}\n${server.certificate}`)
   const peers: { readonly peer: RunningPeer; readonly port: number }[] = []
   try {
-    for (const contender of contendersOf(plan, 0)) {
+    for (const contender of contenders) {
       const [port = 0] = await freePorts(1)
       const peer = await RunningPeer.start(contender, plan.directory, {}, { port, keystore })
       peers.push({ peer, port })
@@ -79,7 +86,12 @@ async function measureTls(plan: Plan, samples: Samples): Promise<void> {
     for (let run = -1; run < plan.runs; run++) {
       const ordered = run % 2 === 0 ? peers : peers.toReversed()
       for (const { peer, port } of ordered)
-        await writeAndRead(plan, peer, { port, authority: authorityFile }, run < 0 ? new Samples() : samples)
+        await writeAndRead(
+          plan,
+          peer,
+          { port, authority: authorityFile, bytes },
+          run < 0 ? new Samples() : samples,
+        )
     }
   } finally {
     for (const { peer } of peers) await peer.remove()
@@ -89,11 +101,15 @@ async function measureTls(plan: Plan, samples: Samples): Promise<void> {
 async function writeAndRead(
   plan: Plan,
   peer: RunningPeer,
-  { port, authority }: { readonly port: number; readonly authority: string },
+  {
+    port,
+    authority,
+    bytes: fullBytes,
+  }: { readonly port: number; readonly authority: string; readonly bytes: number },
   samples: Samples,
 ): Promise<void> {
   const topic = uniqueName('encrypted')
-  const recordCount = Math.ceil((BYTES * plan.scale) / RECORD_BYTES)
+  const recordCount = Math.ceil((fullBytes * plan.scale) / RECORD_BYTES)
   const load = {
     bootstrap: `127.0.0.1:${port}`,
     authority,

@@ -31,7 +31,7 @@ export const HARNESSES: Readonly<Record<string, Entry>> = {
   storage: {
     summary: 'inject disk faults into the storage engine',
     load: () => import('../simulation/storage/harness.ts'),
-    long: ['', '--mutants'],
+    long: ['', '--encrypted', '--mutants'],
   },
   effects: {
     summary: 'simulate the outboxes of state machines under faults',
@@ -87,6 +87,8 @@ export const HARNESSES: Readonly<Record<string, Entry>> = {
       '--tiered --brokers 3',
       '--tiered --workload exactly-once',
       '--tiered --workload exactly-once --brokers 3',
+      '--encrypted',
+      '--encrypted --brokers 3',
       '--workload groups --runs 20',
       '--workload groups --brokers 3',
       '--workload groups --brokers 3 --runs 6 --mutants',
@@ -113,7 +115,15 @@ export const HARNESSES: Readonly<Record<string, Entry>> = {
   chaos: {
     summary: 'run a real cluster under kills, pauses, network partitions and power failures',
     load: () => import('../process/chaos/harness.ts'),
-    long: ['--minutes 10', '--secure', '--power', '--tiered', '--mutants'],
+    long: [
+      '--minutes 10',
+      '--secure',
+      '--power',
+      '--tiered',
+      '--encrypted',
+      '--encrypted --power',
+      '--mutants',
+    ],
   },
   hosts: {
     summary: 'run three hosts of two processes with routed clients under faults, and then destroy one host',

@@ -42,6 +42,8 @@ interface ChaosPlan {
   readonly lastingShare: number
   /** Null unless the topics are tiered. */
   readonly tiering: Tiering | null
+  /** The configs for encryption at rest, or null. */
+  readonly encryption: Readonly<Record<string, string>> | null
   /** If set, every fault is a power failure. */
   readonly power: PowerFailures | null
   /** Null if clock faults are disabled. */
@@ -114,6 +116,7 @@ export async function runChaos(plan: ChaosPlan): Promise<ChaosReport> {
       ...(hasHttp && { ...HTTP_SETTINGS, ...webhookSettings(network.clientHost) }),
       ...(services.includes('keyspace') && KEYSPACE_SETTINGS),
       ...plan.tiering?.settings,
+      ...plan.encryption,
     },
     // The debug log shows when a broker became the leader of a state machine.
     ...(hasServices && { logLevel: 'debug' }),
@@ -284,8 +287,10 @@ class ChaosRun {
     await tiering?.check(`${HTTP_LOGIN}@${network.hostOf(1)}:${HTTP_PORT}`)
     const report = await this.#load.end()
     const directories = this.#cluster.ids.map((id) => this.#cluster.dataDirectoryOf(id))
+    const keyFile = this.#plan.encryption?.['log.encryption.key.file']
     // The replicas of a tiered topic have no records left, and the check of the archive replaces their comparison.
-    const differences = tiering?.violations ?? (await compareReplicas(directories, TOPIC, PARTITIONS))
+    const differences =
+      tiering?.violations ?? (await compareReplicas(directories, TOPIC, PARTITIONS, keyFile))
     const serviceViolations = await this.#services!.check()
     const violations = [...report.violations, ...replicaViolations, ...differences, ...serviceViolations]
     return { ...report, rounds: this.#rounds, responseSummary: this.#services!.responseSummary, violations }

@@ -1,5 +1,9 @@
+import { randomBytes } from 'node:crypto'
 import { join } from 'node:path'
 import { BATCH_HEADER_BYTES, batchBaseOffset, batchNextOffset } from '../../../src/protocol/record-batch.ts'
+import { openEncryptedDirectory } from '../../../src/storage/encryption/encrypted-directory.ts'
+import { readKeys } from '../../../src/storage/encryption/key-source.ts'
+import type { FileSystem } from '../../../src/storage/files/file-system.ts'
 import { nodeFileSystem } from '../../../src/storage/files/node-file-system.ts'
 import { dumpBatches } from '../../../src/storage/inspection/batch-dump.ts'
 import { type Violation, Violations } from '../crash/violations.ts'
@@ -16,12 +20,15 @@ export async function compareReplicas(
   dataDirectories: readonly string[],
   topic: string,
   partitions: number,
+  keyFile: string | undefined,
 ): Promise<Violation<ReplicaRule>[]> {
   const violations = new Violations<ReplicaRule>()
   for (let partition = 0; partition < partitions; partition++) {
     const name = `${topic}-${partition}`
     const replicas = await Promise.all(
-      dataDirectories.map((directory) => headersOf(join(directory, name), violations)),
+      dataDirectories.map(async (directory) =>
+        headersOf(await fileSystemOf(directory, keyFile), join(directory, name), violations),
+      ),
     )
     const offsets = new Set(replicas.flatMap((replica) => [...replica.keys()]))
     for (const offset of offsets) {
@@ -33,14 +40,21 @@ export async function compareReplicas(
   return violations.list()
 }
 
+async function fileSystemOf(directory: string, keyFile: string | undefined): Promise<FileSystem> {
+  if (keyFile === undefined) return nodeFileSystem
+  const keys = await readKeys(nodeFileSystem, { file: keyFile })
+  return (await openEncryptedDirectory(nodeFileSystem, directory, keys, randomBytes)).fileSystem
+}
+
 async function headersOf(
+  fileSystem: FileSystem,
   directory: string,
   violations: Violations<ReplicaRule>,
 ): Promise<Map<number, string>> {
   const headers = new Map<number, string>()
   let expectedOffset = 0
-  for (const name of (await nodeFileSystem.list(directory)).filter((each) => each.endsWith('.log'))) {
-    const file = await nodeFileSystem.open(join(directory, name), 'read')
+  for (const name of (await fileSystem.list(directory)).filter((each) => each.endsWith('.log'))) {
+    const file = await fileSystem.open(join(directory, name), 'read')
     const batches = dumpBatches(file)
     for (;;) {
       const { done, value } = await batches.next()

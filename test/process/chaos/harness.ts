@@ -6,6 +6,7 @@ import { throwIfBroken } from '../../harness/mutation-test-runner.ts'
 import { decimal, flag, integer, listOf, text, UsageError, type Values } from '../../harness/options.ts'
 import { clockSeed } from '../../harness/seeds.ts'
 import { dataDirectoryIn } from '../../support/brokers/broker-cluster.ts'
+import { encryptionSettings } from '../../support/brokers/encryption-settings.ts'
 import { secureBrokers } from '../../support/brokers/security-init.ts'
 import { fetchConfluentPython } from '../../support/clients/client-generator.ts'
 import { runUnchecked } from '../../support/runtime/child-process.ts'
@@ -28,6 +29,7 @@ const OPTIONS = {
   careless: flag("like --power, with fsync disabled for the topic's logs; the run must fail"),
   secure: flag('use mutual TLS between brokers, and authenticate clients over TLS'),
   tiered: flag('tier the topics to a bucket that fails, stalls and loses responses; not with --secure'),
+  encrypted: flag('encrypt the data directories'),
   services: listOf(SERVICE_NAMES)('the services (default: two, chosen by the seed; none with --secure)'),
   only: text("inject only faults whose name contains TEXT, such as 'kill'", ''),
   lasting: decimal('the share of faults, from 0 to 1, that outlast every timeout', 0.3),
@@ -94,6 +96,7 @@ async function run(options: Values<typeof OPTIONS>): Promise<boolean> {
     hasDeletions: !options['no-deletions'],
     lastingShare: options.lasting,
     tiering: options.tiered ? await Tiering.start(network.clientHost, seed) : null,
+    encryption: options.encrypted ? encryptionSettings(directory) : null,
     power,
     clocks,
     log: console.log,

@@ -8,6 +8,7 @@ import { flag, helpRow, integer, oneOf, UsageError, type Values } from '../../ha
 import { clockSeed } from '../../harness/seeds.ts'
 import { GROUP_MUTANTS, type GroupMutant } from '../../simulation/cluster/group-protocols/mutants.ts'
 import { JOB_MUTANTS, type JobMutant } from '../../simulation/cluster/job-mutants.ts'
+import { encryptionSettings } from '../../support/brokers/encryption-settings.ts'
 import { fetchConfluentPython } from '../../support/clients/client-generator.ts'
 import { freePorts } from '../../support/runtime/free-ports.ts'
 import { runRestoreDrill } from './backup-restore/restore-runner.ts'
@@ -67,6 +68,7 @@ const OPTIONS = {
     'records, exactly-once on a cluster: use mutual TLS between brokers, and authenticate clients',
   ),
   tiered: flag('records, exactly-once: tier the topics to a bucket that fails, stalls and loses responses'),
+  encrypted: flag('records, exactly-once: encrypt the data directories'),
   kills: flag('drain, backup-restore: also kill brokers, cancel drains and kill backups'),
   'spare-broker': flag('exactly-once: kill only the copiers'),
   careless: flag('exactly-once: commit offsets outside the transactions; the run must fail'),
@@ -121,6 +123,8 @@ async function createPlan(options: Values<typeof OPTIONS>): Promise<Plan> {
   const { tiered, workload, server, secure } = options
   if (tiered && (secure || server === 'kafka' || !['records', 'exactly-once'].includes(workload)))
     throw new UsageError('--tiered needs the workload records or exactly-once, on Millrace without --secure')
+  if (options.encrypted && (server === 'kafka' || !['records', 'exactly-once'].includes(workload)))
+    throw new UsageError('--encrypted needs the workload records or exactly-once, on Millrace')
   const tiering = tiered ? await Tiering.start('127.0.0.1', options.seed) : null
   const directory = await mkdtemp(join(tmpdir(), 'millrace-crash-'))
   const python = await fetchConfluentPython()
@@ -155,7 +159,11 @@ async function createServer(
   options: Values<typeof OPTIONS>,
   extraSettings: Readonly<Record<string, string>> = {},
 ): Promise<CrashServer> {
-  const settings = { ...(options.workload === 'exactly-once' && COPY_SETTINGS), ...extraSettings }
+  const settings = {
+    ...(options.workload === 'exactly-once' && COPY_SETTINGS),
+    ...(options.encrypted && encryptionSettings(directory)),
+    ...extraSettings,
+  }
   const brokers = options.brokers
   if (options.server === 'kafka') return await kafkaServer(directory, settings)
   return brokers > 1
