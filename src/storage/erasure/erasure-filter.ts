@@ -108,7 +108,7 @@ class KeyTable {
     this.#hash = new SipHash128(Buffer.from(salt, 'base64'))
     const lists = erasures.map(([, { hashes }]) => Buffer.from(hashes!, 'base64'))
     const count = sumBy(lists, ({ length }) => length) / KEY_HASH_BYTES
-    this.#heads = new Int32Array(2 ** Math.ceil(Math.log2(4 * count))).fill(-1)
+    this.#heads = new Int32Array(2 ** Math.ceil(Math.log2(2 * count))).fill(-1)
     this.#shift = Math.clz32(this.#heads.length - 1)
     const ids = Buffer.from(erasures.map(([, { id }]) => id).join())
     this.#hash.hash(ids, 0, ids.length)
@@ -117,15 +117,24 @@ class KeyTable {
     this.#words = new Int32Array(count * HASH_WORDS)
     this.#requestOf = new Int32Array(count)
     let entry = 0
-    for (const [index, list] of lists.entries())
-      for (let at = 0; at < list.length; at += KEY_HASH_BYTES, entry++) {
-        for (let word = 0; word < HASH_WORDS; word++)
-          this.#words[entry * HASH_WORDS + word] = list.readInt32LE(at + 4 * word)
-        const bucket = Math.imul(this.#words[entry * HASH_WORDS]!, this.#multiplier) >>> this.#shift
-        this.#requestOf[entry] = this.requests[index]!
-        this.#next[entry] = this.#heads[bucket]!
-        this.#heads[bucket] = entry
-      }
+    for (const [index, list] of lists.entries()) {
+      this.#requestOf.fill(this.requests[index]!, entry, entry + list.length / KEY_HASH_BYTES)
+      entry = this.#insert(new DataView(list.buffer, list.byteOffset, list.length), entry)
+    }
+  }
+
+  /** Inserts hashes as the entries from `first` on, and returns the next entry. */
+  #insert(hashes: DataView, first: number): number {
+    const [words, heads, next] = [this.#words, this.#heads, this.#next]
+    const end = first + hashes.byteLength / KEY_HASH_BYTES
+    for (let at = 0, word = first * HASH_WORDS; word < end * HASH_WORDS; at += 4)
+      words[word++] = hashes.getInt32(at, true)
+    for (let entry = first; entry < end; entry++) {
+      const bucket = Math.imul(words[entry * HASH_WORDS]!, this.#multiplier) >>> this.#shift
+      next[entry] = heads[bucket]!
+      heads[bucket] = entry
+    }
+    return end
   }
 
   /** Returns whether a request has the record's key, and an entry in `ends` above the record's offset. */
