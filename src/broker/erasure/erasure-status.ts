@@ -112,7 +112,7 @@ function reportedMirrors(
 
 /** The cluster has no list of its backups, standbys and mirrors, so it can only name the command that checks them. */
 function otherCopies({ id, hashes }: StoredErasure): Status['other_copies'] {
-  const backups = `run 'millrace backup erasures REPOSITORY --id ${id}'`
+  const backups = `after the next backup, run 'millrace backup erasures REPOSITORY --id ${id}'`
   const mirrors =
     hashes === null
       ? "run 'millrace erase --services' on each linked cluster"

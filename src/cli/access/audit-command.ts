@@ -62,7 +62,7 @@ function formatAuditRecord(record: AuditRecord): string {
   const parts = [
     time,
     allowed === true ? 'allowed' : 'denied ',
-    `${user}@${host}`,
+    host === '' ? user : `${user}@${host}`,
     summarizeAuditRecord(record),
   ]
   return `${parts.join('  ')}${details.length === 0 ? '' : `  (${details.join(', ')})`}`

@@ -37,7 +37,9 @@ async function erase(context: HttpContext, options: EraseOptions): Promise<void>
   const selection = services ? null : await readSelection(options)
   if (selection !== null && dryRun) return countMatches(context, selection)
   if (!yes && !io.isInteractive)
-    throw usageError('an erasure cannot be undone: check it with --dry-run, and confirm it with --yes')
+    throw usageError(
+      `an erasure cannot be undone: ${services ? '' : 'check it with --dry-run, and '}confirm it with --yes`,
+    )
   if (selection !== null) {
     const { data } = await http.POST('/v1/erasures/preview', { body: { topics: selection.topics } })
     io.log(`covers ${formatCount(data.topics.length, 'topic')}: ${data.topics.join(', ')}`)
@@ -56,6 +58,7 @@ async function erase(context: HttpContext, options: EraseOptions): Promise<void>
 }
 
 async function readSelection({ key = [], keysFile, keyEncoding, topics = ['*'] }: EraseOptions) {
+  if (key.includes('')) throw usageError('--key is empty: records without a key cannot be erased')
   const bytes = keysFile === undefined ? Buffer.alloc(0) : await readInputFile(keysFile)
   const text = tryOrNull(() => new TextDecoder('utf-8', { fatal: true }).decode(bytes))
   if (text === null) throw usageError(`${keysFile} is not UTF-8: encode binary keys, and set --key-encoding`)
@@ -149,13 +152,14 @@ function formatStatus(status: ErasureStatus): string[] {
       (copy) => `pending: ${nameOf(copy)}${copy.topic === null ? '' : `, ${copy.topic} [${copy.partition}]`}`,
     ),
     ...(unlisted > 0 ? [`pending: ${unlisted} more`] : []),
-    ...status.other_copies.map(({ name, state, expires_ms, hint }) => {
-      const expiry = expires_ms === null ? '' : `; older records expire at ${formatTimestamp(expires_ms)}`
-      return `${name}: ${state}${expiry}${hint === null ? '' : `; ${hint}`}`
-    }),
     ...status.removed_disks.map(
       (disk) => `not erased: disk ${disk.directory_id} of the removed broker ${disk.broker_id}; wipe it`,
     ),
+    'the request does not wait for these copies:',
+    ...status.other_copies.map(({ name, state, expires_ms, hint }) => {
+      const expiry = expires_ms === null ? '' : `; older records expire at ${formatTimestamp(expires_ms)}`
+      return `  ${name}: ${state}${expiry}${hint === null ? '' : `; ${hint}`}`
+    }),
   ]
 }
 

@@ -36,6 +36,8 @@ it('runs the examples of the guide, and erases nothing without confirmation', as
   expect(await cli(`erase --key ${KEY}`)).toMatch(/^2: .*--yes/)
   expect(await cli(`erase --key ${KEY}`, 'y\n')).toMatch(/^1: covers 1 topic: orders.*nothing was erased/s)
   expect(await cli(`erase --key ${KEY} --topics orders,order --yes`)).toMatch(/^3: .*order matches no topic/)
+  expect(await cli('erase --services')).toMatch(/^2: (?!.*--dry-run).*--yes/)
+  expect(await cli('erase --key= --yes')).toMatch(/^2: .*--key is empty/)
   expect(await cli('erase --key zz --key-encoding hex --yes')).toMatch(/key number 1 is not valid hex/)
   expect((await api.call('POST', '/v1/erasures', { keys: [KEY], confirm: false })).status).toBe(400)
   expect(await cli(example('erase list'))).toBe('0: no erasure requests')
@@ -47,7 +49,7 @@ it('runs the examples of the guide, and erases nothing without confirmation', as
     /orders +1\n.*would erase 1 record in 1 topic/,
   )
   expect(await cli(example('erase --key .*--wait'))).toMatch(
-    /completed at .*replica on broker 1: 1 of 1 done/s,
+    /completed at .*replica on broker 1: 1 of 1 done.*does not wait for these copies:\n {2}backups/s,
   )
   expect(await cli(`${example('erase status').replace(/\w{24}/, id!)} --wait`)).toMatch(/^0: .*completed at/)
   expect(await cli(`erase --key ${KEY} --key ${KEY}x --dry-run`)).toMatch(/would erase 0 records/)
