@@ -23,6 +23,8 @@ import type { PartitionRegistry } from '../partition/partition-registry.ts'
 const RETRY_MS = 60_000
 /** The time between passes that only update the metrics. */
 const IDLE_MS = 3_600_000
+/** Matches the files that the broker removes after `file.delete.delay.ms`. They need no action from the operator. */
+const AWAITS_DELETION = /\.deleted$|-delete\/[^/]+$/
 
 export interface ReencryptionContext extends Pick<BrokerSettings, 'options' | 'environment' | 'logger'> {
   /** The file system that does not decrypt. */
@@ -95,10 +97,10 @@ export class Reencryptor {
       }
     }
     if (outdated.size < countBefore) return 0
-    const remaining = [...outdated].find(([, file]) => isDue(file))
-    if (remaining !== undefined)
-      logger.warn('a file still lacks the current encryption key', { path: remaining[0] })
-    if (remaining !== undefined || !isComplete) return RETRY_MS
+    const remaining = [...outdated.keys()].filter((path) => isDue(outdated.get(path)))
+    const path = remaining.find((name) => !AWAITS_DELETION.test(name))
+    if (path !== undefined) logger.warn('a file still lacks the current encryption key', { path })
+    if (remaining.length > 0 || !isComplete) return RETRY_MS
     if (!this.#retiresKeys() || this.#ring.dataKeyCount === 1) return IDLE_MS
     // The operator may bring back the missing files of a damaged log.
     const isDamaged = ({ log }: { log: Log }) => log.damage !== null || log.corruptRanges.count > 0

@@ -58,7 +58,7 @@ async function backupRestore(
       onProgress: (doneBytes) => progress.update(doneBytes, backup!.byteLength, formatBytes(doneBytes)),
     })
   }).finally(() => progress.clear())
-  await reportRestore(context, target.path, restored, startMs, needsArchive)
+  await reportRestore(context, target.path, restored, startMs, needsArchive, options)
   if (!context.json)
     io.log(
       `if you use webhooks, first copy the original secrets.key to ${target.path}, or to the path in secrets.key.file if that is set`,

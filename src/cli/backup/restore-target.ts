@@ -27,7 +27,8 @@ export async function reportRestore(
   path: string,
   restored: RestoreResult,
   startMs: number,
-  needsArchive = false,
+  needsArchive: boolean,
+  { dataKeyFile, dataKeyCommand }: DataKeyOptions,
 ): Promise<void> {
   const { backup, nodeId, clusterId, isSecured, topicCount, partitionCount, byteLength } = restored
   const createdAt = new Date(backup.takenAtMs).toISOString()
@@ -47,9 +48,15 @@ export async function reportRestore(
   io.log(
     `restored the backup from ${createdAt} as new cluster ${clusterId}: ${formatCount(topicCount, 'topic')}, ${formatBytes(byteLength)} in ${seconds.toFixed(1)} s`,
   )
-  const flags = `${isSecured ? ' --config FILE' : ''}${nodeId === 1 ? '' : ` --set node.id=${nodeId}`}`
-  const archiveFlag = needsArchive ? ' --set remote.storage.url=URL' : ''
-  io.log(`start the broker with: millrace start --data ${path}${flags}${archiveFlag}`)
+  const flags = [
+    isSecured && '--config FILE',
+    nodeId !== 1 && `--set node.id=${nodeId}`,
+    needsArchive && '--set remote.storage.url=URL',
+    dataKeyFile !== undefined && `--set log.encryption.key.file=${resolve(dataKeyFile)}`,
+    // The command line can contain a secret.
+    dataKeyCommand !== undefined && '--set log.encryption.key.command=COMMAND',
+  ].filter((flag) => flag !== false)
+  io.log(`start the broker with: millrace start ${['--data', path, ...flags].join(' ')}`)
   io.log(
     'if the original broker used --config or --set, add them too: a backup does not contain the settings that enable TLS, authentication, ACLs and encryption at rest',
   )

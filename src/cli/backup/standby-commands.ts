@@ -156,7 +156,7 @@ async function backupPromote(
     ? 'the primary was fenced before this backup, so nothing is lost unless it was unfenced since'
     : 'writes that the primary acknowledged after this backup are not included'
   if (!json) io.log(`promoted ${describeBackup(io, promoted.backup)}: ${loss}`)
-  await reportRestore(context, target.path, promoted, startMs, needsArchive)
+  await reportRestore(context, target.path, promoted, startMs, needsArchive, options)
   if (json) return
   io.log(
     isDrill

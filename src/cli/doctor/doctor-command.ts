@@ -15,6 +15,7 @@ import {
   buildBrokerOptions,
   resolveStartupSettings,
 } from '../start/startup-settings.ts'
+import { checkEncryption } from './encryption-check.ts'
 import {
   checkAddons,
   checkDataDirectory,
@@ -64,6 +65,7 @@ async function doctor(
   const { values } = settings
   results.push(...checkSecurity({ options: brokerOptions, values, file, nowMs: io.environment.wallMs() }))
   results.push(...(await checkDataDirectory(dataDirectory, fileSystem, io.environment)))
+  results.push(...(await checkEncryption(brokerOptions, fileSystem, io.environment)))
   const failedCount = results.filter(({ status }) => status === 'fail').length
   if (json) for (const diagnosis of results) await output.json(diagnosis)
   else await io.out(results.map((diagnosis) => formatDiagnosis(io, diagnosis)).join(''))
@@ -99,7 +101,7 @@ export function addDoctorCommand(program: CliCommand): void {
     })
     .details(
       "Pass doctor the options that you would pass to 'millrace start'. The checks cover the Node.js version, native " +
-        'addons, the open file limit, memory, ports, security settings, the data directory, disk ' +
+        'addons, the open file limit, memory, ports, security settings, the data directory and its encryption key, disk ' +
         'space, fsync latency and the clock. Each check reports ok, warn or FAIL. The exit code is 1 ' +
         'if any check fails.',
     )

@@ -58,7 +58,9 @@ it('runs the examples of the encryption guide', async () => {
   expect(JSON.stringify(described)).not.toContain(keyFile)
 
   expect(await run(`millrace backup create ${root}/orders`)).toMatch(/^0: /)
-  expect(await run(example('millrace backup restore').replace('/restored', '/millrace'))).toMatch(/^0: /)
+  expect(await run(example('millrace backup restore').replace('/restored', '/millrace'))).toMatch(
+    new RegExp(`^0: .*millrace start .* --set log.encryption.key.file=${keyFile}$`, 'ms'),
+  )
   const io = new FakeIo(systemEnvironment)
   const following = run(example('millrace backup restore .*--follow'), io)
   onTestFinished(() => io.interrupt())
@@ -96,6 +98,14 @@ it('runs the examples of the encryption guide', async () => {
   await expectRejections('', 'specify its key with --data-key-file')
   writeFileSync(`${root}/other.key`, 'ab'.repeat(32))
   await expectRejections(` --data-key-file ${root}/other.key`, 'wrong encryption key')
+  const doctor = example('millrace doctor')
+  expect(await run(doctor)).toMatch(/ok +encryption/)
+  expect(await run(doctor.replace('data.key', 'other.key'))).toMatch(
+    /FAIL +encryption .*wrong encryption key/,
+  )
+  expect(await run(doctor.replace(/ --set .*/, ''))).toMatch(/FAIL +encryption .*is encrypted/)
+  writeFileSync(`${root}/millrace/data.key`, readFileSync(keyFile))
+  expect(await run(doctor.replace('data.key', 'millrace/data.key'))).toMatch(/warn +encryption/)
   for (const name of ['key-ring', 'key-ring.copy']) rmSync(`${root}/millrace/${name}`)
   for (const flags of ['', ` --data-key-file ${keyFile}`])
     await expectRejections(flags, 'has no key-ring file')
