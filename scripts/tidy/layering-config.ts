@@ -510,7 +510,11 @@ export const EDGES: readonly Edge[] = [
     ],
     modules: ['node:crypto'],
   },
-  { files: ['src/storage/encryption/key-source.ts'], modules: ['node:child_process'] },
+  {
+    files: ['src/storage/encryption/key-source.ts'],
+    modules: ['node:child_process', 'node:events'],
+    calls: ['process'],
+  },
   { files: ['src/backup/repository/pack-file-writer.ts'], modules: ['node:crypto', 'node:zlib'] },
   { files: ['src/backup/repository/pack-reader.ts'], modules: ['node:crypto'] },
   {

@@ -17,8 +17,8 @@ export function isCausedByDiskFull(error: unknown): boolean {
 }
 
 /**
- * Proxies an object whose methods all return promises, converting `no-space` errors to `io` errors.
- * `mapResult` transforms each method's result.
+ * Proxies an object, converting the `no-space` errors of its asynchronous methods to `io` errors.
+ * `mapResult` transforms their results.
  */
 function wrapDiskFullErrors<Port extends object>(
   port: Port,
@@ -28,14 +28,16 @@ function wrapDiskFullErrors<Port extends object>(
     get(target, name) {
       const member: unknown = Reflect.get(target, name)
       if (typeof member !== 'function') return member
-      return async (...args: unknown[]) => {
-        try {
-          return mapResult(name, await member.apply(target, args))
-        } catch (error) {
-          if (!(error instanceof StorageError) || error.kind !== 'no-space') throw error
-          throw new StorageError('io', error.path, 'the disk is full', { cause: error })
-        }
+      return (...args: unknown[]) => {
+        const result: unknown = member.apply(target, args)
+        if (!(result instanceof Promise)) return result
+        return result.then((value) => mapResult(name, value), throwAsIoError)
       }
     },
   })
+}
+
+function throwAsIoError(error: unknown): never {
+  if (!(error instanceof StorageError) || error.kind !== 'no-space') throw error
+  throw new StorageError('io', error.path, 'the disk is full', { cause: error })
 }

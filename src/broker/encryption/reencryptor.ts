@@ -4,7 +4,7 @@ import { recordFiles } from '../../storage/encryption/encrypted-directory.ts'
 import type { KeyRing } from '../../storage/encryption/key-ring.ts'
 import { decodeHeader } from '../../storage/encryption/segment-header.ts'
 import { readEncryptionHeader } from '../../storage/encryption/unencrypted-directory.ts'
-import type { FileSystem } from '../../storage/files/file-system.ts'
+import { type FileSystem, syncDirectoryStrict } from '../../storage/files/file-system.ts'
 import {
   asStorageError,
   isCorruptOrUnreadable,
@@ -108,6 +108,11 @@ export class Reencryptor {
     this.#soleKeyId = keyId
     // One pass can miss a file that is renamed meanwhile.
     if (!wasSoleKey) return 0
+    // A power failure could bring back a segment that retention has deleted. Without its key, startup would fail.
+    for (const { log } of [...registry.partitions()]) {
+      if (this.#signal.aborted) return 0
+      await log.guardWrite(() => syncDirectoryStrict(this.#context.fileSystem, log.path), log.path)
+    }
     await this.#ring.dropKeysBefore(keyId)
     logger.info('old data keys dropped')
     return IDLE_MS

@@ -1,9 +1,11 @@
 import { createDecipheriv, hkdfSync, randomBytes } from 'node:crypto'
 import { expect, it } from 'vitest'
 import { settled } from '../../../test/support/runtime/wait.ts'
+import { encodeBatch } from '../../protocol/records.ts'
 import { readFileIfExists, withFile, writeFileAndSync, writeFully } from '../files/file-system.ts'
 import { MemoryFileSystem } from '../files/memory-file-system.ts'
 import { applyRepair } from '../inspection/log-repair.ts'
+import { scanSegment } from '../recovery/segment-scan.ts'
 import { encryptSegments } from './encrypted-file-system.ts'
 
 const PATH = '/d/00000000000000000000.log'
@@ -111,6 +113,24 @@ it('does not let a failed fsync of the header be retried', async () => {
   const file = await fileSystem.open(PATH, 'update')
   disk.onOperation = ({ kind }) => (kind === 'sync' ? 'no-space' : null)
   await expect(file.write([CONTENT], CONTENT.length)).rejects.toMatchObject({ kind: 'io' })
+})
+
+it('keeps the key streams when recovery writes batches back, even if it cannot read them again', async () => {
+  const disk = new MemoryFileSystem()
+  await disk.makeDirectory('/d')
+  const batch = Buffer.from(encodeBatch({ records: [{ timestamp: 0, key: null, value: CONTENT }] }))
+  await writeFileAndSync(encryptSegments(disk, keys, randomBytes), PATH, batch)
+  const before = disk.peek(PATH)
+  const operations: string[] = []
+  const onValidBatch = () => {
+    disk.onOperation = ({ kind }) => (operations.push(kind) && kind === 'read' ? 'io' : null)
+  }
+  const rules = { expectedOffset: 0, allowsGaps: false, isEpochValid: () => true, shouldRewrite: true }
+  await withFile(encryptSegments(disk, keys, randomBytes), PATH, 'update', (file) =>
+    scanSegment(file, 0, batch.length, { ...rules, onValidBatch }),
+  )
+  expect(operations).toContain('write')
+  expect(disk.peek(PATH).equals(before)).toBe(true)
 })
 
 it('encrypts the bytes that a repair sets aside', async () => {

@@ -90,6 +90,7 @@ function encryptedFile(file: OpenFile, cipher: SegmentCipher): OpenFile {
     read: (target, position) => cipher.read(file, target, position),
     write: (buffers, position) => cipher.write(file, buffers, position, false),
     writeSynced: (buffers, position) => cipher.write(file, buffers, position, true),
+    writeBack: (bytes, position) => cipher.writeBack(file, bytes, position),
     sync: () => file.sync(),
     truncate: (byteLength) => cipher.truncate(file, byteLength),
     byteLength: () => cipher.byteLength(file),

@@ -1,4 +1,6 @@
-import { exec } from 'node:child_process'
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { systemEnvironment } from '../../base/environment.ts'
 import { type FileSystem, withFile } from '../files/file-system.ts'
 import { StorageError } from '../files/storage-error.ts'
 import { parseEncryptionKey } from '../objects/encrypted-store.ts'
@@ -48,21 +50,38 @@ function readText(fileSystem: FileSystem, path: string): Promise<string> {
   )
 }
 
-function runCommand(command: string, signal: AbortSignal | undefined): Promise<string> {
-  const limits = {
-    timeout: COMMAND_MS_MAX,
-    maxBuffer: TEXT_BYTES_MAX,
-    killSignal: 'SIGKILL',
-    signal,
-  } as const
-  return new Promise((resolve, reject) => {
-    exec(command, limits, (error, stdout) => {
-      if (error === null) return resolve(stdout)
-      const reason =
-        typeof error.code === 'number'
-          ? `exited with code ${error.code}`
-          : `did not print at most ${TEXT_BYTES_MAX} bytes and exit within ${COMMAND_MS_MAX / 1000} s`
-      reject(new Error(`${reason}: run it in a shell to see its output`))
-    }).stdin?.end()
+/** The command gets its own process group, so that one that hangs at every reload leaves no processes behind. */
+async function runCommand(command: string, signal: AbortSignal | undefined): Promise<string> {
+  // The error of `spawn` would quote the command.
+  if (command.includes('\0')) throw new Error('contains a null byte')
+  const child = spawn(command, { shell: true, detached: true, stdio: ['ignore', 'pipe', 'ignore'] })
+  const stop = new AbortController()
+  const abort = () => stop.abort()
+  const timer = systemEnvironment.setTimer(COMMAND_MS_MAX, abort)
+  signal?.addEventListener('abort', abort)
+  let text = ''
+  child.stdout?.setEncoding('latin1').on('data', (part: string) => {
+    text += part
+    if (text.length > TEXT_BYTES_MAX) abort()
   })
+  let reason: string
+  try {
+    const [code, signalName] = await once(child, 'close', { signal: stop.signal })
+    if (code === 0) return text
+    reason = `exited with code ${code ?? signalName}`
+  } catch (error) {
+    reason = stop.signal.aborted
+      ? `did not print at most ${TEXT_BYTES_MAX} bytes and exit within ${COMMAND_MS_MAX / 1000} s`
+      : `failed to start (${(error as NodeJS.ErrnoException).code})`
+    child.stdout?.destroy()
+    try {
+      process.kill(-child.pid!, 'SIGKILL')
+    } catch {
+      // The group has no processes.
+    }
+  } finally {
+    timer.cancel()
+    signal?.removeEventListener('abort', abort)
+  }
+  throw new Error(`${reason}: run it in a shell to see its output`)
 }

@@ -1,4 +1,5 @@
 import { createCipheriv, createHash, hkdfSync } from 'node:crypto'
+import { assert } from '../../base/assert.ts'
 import { getOrCreate } from '../../base/collections.ts'
 import { freeBuffer } from '../../base/free-buffer.ts'
 import { SerialQueue } from '../../base/serial-queue.ts'
@@ -52,8 +53,8 @@ const spareBuffers: Buffer[] = []
  * handles of the file share this state.
  *
  * A key stream never encrypts two different bytes at one position. Only the process that created a stream extends it,
- * and only past all that it has tried to write. Any other write that changes a byte starts a stream with a new random
- * salt, and thus a new key.
+ * and only past all that it has tried to write. Any other `write` starts a stream with a new random salt, and thus a
+ * new key.
  */
 export class SegmentCipher {
   readonly #keys: DataKeys
@@ -147,11 +148,21 @@ export class SegmentCipher {
       try {
         await writeFully(file, [bytes], HEADER_BYTES + position, shouldSync)
       } catch (error) {
-        if (own !== null) own.failed = { position, digest: sha256(join(buffers, bytes)) }
+        own.failed = { position, digest: sha256(join(buffers, bytes)) }
         throw error
       }
       if (spare !== null && spareBuffers.push(spare) > SPARE_BUFFERS_MAX) freeBuffer(spareBuffers.pop()!)
       return length
+    })
+  }
+
+  /** See `OpenFile.writeBack`. It keeps the streams, so the file gets the ciphertext that it already has. */
+  writeBack(file: OpenFile, bytes: Buffer, position: number): Promise<void> {
+    return this.#changes.run(async () => {
+      assert(this.#isLoaded, 'bytes must be read before they are written back')
+      const stored = Buffer.from(bytes)
+      this.#applyStreams(stored, position)
+      await writeFully(file, [stored], position + (this.#streams === null ? 0 : HEADER_BYTES))
     })
   }
 
@@ -171,8 +182,8 @@ export class SegmentCipher {
     })
   }
 
-  /** Ensures that the streams may encrypt `bytes` at `position`. Resolves to null if the file already has these bytes. */
-  async #prepareWrite(file: OpenFile, bytes: Buffer, position: number): Promise<OwnStream | null> {
+  /** Ensures that the streams may encrypt `bytes` at `position`. */
+  async #prepareWrite(file: OpenFile, bytes: Buffer, position: number): Promise<OwnStream> {
     const streams = this.#streams!
     const last = streams.at(-1)
     const end = position + bytes.length
@@ -183,10 +194,6 @@ export class SegmentCipher {
       if (end > last!.end) await this.#storeStreams(file, streams.with(-1, { ...last!, end }))
       return own
     }
-    // Recovery writes what it has read, to make it durable.
-    const stored = Buffer.allocUnsafe(bytes.length)
-    const isReadable = (await this.read(file, stored, position).catch(nullIfDamaged)) === bytes.length
-    if (isReadable && stored.equals(bytes)) return null
     const isAtEnd = end >= (await this.byteLength(file))
     const kept = isAtEnd
       ? streams.slice(0, streams.findLastIndex(({ start }) => start < position) + 1)

@@ -92,6 +92,11 @@ export interface OpenFile {
    * encryption key. Also works after `close`. Default: true.
    */
   readonly isAppendable?: (() => boolean) | undefined
+  /**
+   * Writes bytes that were just read at `position`, so that the next fsync includes them. A crash never damages them. Do not
+   * pass other bytes: an encrypted file would reuse a key stream. Default: `writeFully`.
+   */
+  readonly writeBack?: ((bytes: Buffer, position: number) => Promise<void>) | undefined
 }
 
 /** Returns a file system that forwards to `inner`, except for the operations in `overrides`. */
@@ -127,6 +132,7 @@ export function wrapFile(inner: OpenFile, overrides: Partial<OpenFile>): OpenFil
     byteLength: () => inner.byteLength(),
     close: () => inner.close(),
     isAppendable: inner.isAppendable,
+    writeBack: inner.writeBack,
     ...overrides,
   }
 }

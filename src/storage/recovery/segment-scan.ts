@@ -90,7 +90,7 @@ export async function scanSegment(
       chunkPosition += needed
     }
     if (options.shouldRewrite && chunkPosition > 0)
-      await writeFully(file, [chunk.subarray(0, chunkPosition)], at)
+      await writeBack(file, chunk.subarray(0, chunkPosition), at)
     at += chunkPosition
     if (error !== null) return { position: at, error }
     if (chunkPosition === 0 && at < fileBytes) {
@@ -99,6 +99,10 @@ export async function scanSegment(
     }
   }
   return { position: at, error: null }
+}
+
+function writeBack(file: OpenFile, bytes: Buffer, position: number): Promise<void> {
+  return file.writeBack?.(bytes, position) ?? writeFully(file, [bytes], position)
 }
 
 /** Reads into `target`. Resolves to the number of bytes read, or to -1 on a disk read error. */

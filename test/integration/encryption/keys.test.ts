@@ -1,32 +1,18 @@
 import { expect, it } from 'vitest'
 import { encryptionMetrics } from '../../../src/broker/encryption/encryption-metrics.ts'
-import {
-  readFileIfExists,
-  replaceFileAtomically,
-  writeFileAndSync,
-} from '../../../src/storage/files/file-system.ts'
+import { readFileIfExists, writeFileAndSync } from '../../../src/storage/files/file-system.ts'
 import { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.ts'
 import { keyIdOf } from '../../../src/storage/objects/data-encryption-key.ts'
 import { MemoryBroker } from '../../support/brokers/memory-broker.ts'
 import type { Member } from '../../support/brokers/memory-cluster.ts'
 import { ArchiveFixture } from '../../support/fixtures/archive-fixture.ts'
+import { ENCRYPTED, failPower, NEW, OLD, withKeys } from '../../support/fixtures/encryption.ts'
+import { MemoryBackups } from '../../support/fixtures/memory-backups.ts'
+import { MemoryStandby } from '../../support/fixtures/memory-standby.ts'
 import { filesWithMarker } from '../../support/runtime/find-marker.ts'
 
 const MARKER = 'x-personal-data'
-const [OLD, NEW] = [Buffer.alloc(32, 1), Buffer.alloc(32, 2)]
-const ENCRYPTED = { 'log.encryption.key.file': '/etc/key', 'log.encryption.key.reload.interval.ms': '1000' }
 const SEGMENT = '/data/t-0/00000000000000000000.log'
-
-async function withKeys(disk: MemoryFileSystem, ...keys: Buffer[]): Promise<MemoryFileSystem> {
-  await disk.makeDirectory('/etc')
-  await replaceFileAtomically(
-    disk,
-    '/etc',
-    'key',
-    Buffer.from(keys.map((key) => `${key.toString('base64')}\n`).join('')),
-  )
-  return disk
-}
 
 async function contents(disk: MemoryFileSystem, path = '/data'): Promise<Record<string, string>> {
   if (!(await disk.stat(path))!.isDirectory) return { [path]: disk.peek(path).toString('base64') }
@@ -151,4 +137,41 @@ it('rotates the key of a running broker, and retires old data keys only on reque
   await fixture.stop(member)
   await fixture.join(ENCRYPTED, disk)
   expect(await fixture.read()).toEqual(['a', 'b'])
+})
+
+it("starts after a power failure that follows the drop of a deleted segment's data key", async () => {
+  const fixture = await ArchiveFixture.start(0)
+  const disk = await withKeys(new MemoryFileSystem(), OLD)
+  await disk.syncDirectory('/')
+  const member = await fixture.join(ENCRYPTED, disk)
+  await fixture.createTopic({ 'file.delete.delay.ms': '0' })
+  await fixture.write('a')
+  await withKeys(disk, NEW, OLD)
+  await fixture.eventually(metric(member, 'key_info'), [keyIdOf(NEW)])
+  await fixture.write('b')
+  await fixture.deleteRecords(1)
+  await fixture.eventually(
+    async () => (await disk.list('/data/t-0')).some((name) => name.includes('00.log')),
+    false,
+  )
+  const configs = [{ name: 'log.encryption.retire.old.keys', value: 'true', configOperation: 0 }]
+  const request = { resources: [{ resourceType: 4, resourceName: '', configs }], validateOnly: false }
+  await fixture.cluster.done(member.client.call('IncrementalAlterConfigs', 1, request))
+  await fixture.eventually(metric(member, 'data_keys'), [1])
+  await fixture.join(ENCRYPTED, await failPower(fixture, member))
+  expect(await fixture.read(1)).toEqual(['b'])
+})
+
+it('writes no record unencrypted after a standby gets a key', async () => {
+  const fixture = await ArchiveFixture.start()
+  await fixture.createTopic({})
+  const backups = new MemoryBackups()
+  const standby = new MemoryStandby(backups.repository)
+  for (const value of ['a', MARKER]) {
+    await fixture.write(value)
+    await fixture.cluster.done(backups.takeFrom(fixture.running[0]!.broker))
+    await standby.catchUp()
+    standby.keys = [OLD]
+  }
+  expect(await filesWithMarker(standby.disk, '/data', MARKER)).toEqual([])
 })
