@@ -99,7 +99,9 @@ class Recovery {
     )
     const history = await TopicHistory.open({ ...this.#options, store: repository.store }, backups)
     const filter = new ErasureFilter(
-      await readErasuresFor(repository.store, backups.before ?? backups.after!),
+      (await readErasuresFor(repository.store, backups.before ?? backups.after!)).filter(
+        ({ hashes }) => hashes !== null,
+      ),
     )
     if (resumed === null) for (const note of describeSources(topic, backups, history)) log(note)
     else log(`resuming the recovery into ${target.name}`)

@@ -58,7 +58,7 @@ export async function readErasure(
 }
 
 /**
- * Returns the requests by key whose records a backup can still have. A request does not apply to the backups that are
+ * Returns the requests whose records a backup can still have. A request does not apply to the backups that are
  * free of its records, because a cluster that was rolled back can have given its offsets to new records.
  * @throws StoreError
  */
@@ -73,7 +73,7 @@ export async function readErasuresFor(store: ObjectStore, backup: BackupManifest
   const erasures: Erasure[] = []
   for (const [id, byteLength] of due) {
     const erasure = await readErasure(store, id, byteLength)
-    if (erasure !== null && erasure.hashes !== null) erasures.push(erasure)
+    if (erasure !== null) erasures.push(erasure)
   }
   return erasures
 }

@@ -32,6 +32,8 @@ export interface RestoreOutcome {
   readonly isSecured: boolean
   /** Whether the backup has everything that its cluster acknowledged, because that was fenced before. */
   readonly isFinal: boolean
+  /** The number of erasure requests that did not fit into the restored metadata. */
+  readonly skippedErasures: number
   readonly topicCount: number
 }
 

@@ -312,9 +312,11 @@ export class Restore {
   async #erase({ sequence, erasures = [] }: BackupManifest): Promise<void> {
     const { fileSystem, path, onProgress } = this.#target
     const isSweepDue = erasures.some(([, cleanFrom]) => (cleanFrom ?? 0) > (this.progress.sweptSequence ?? 0))
-    if (this.#erasures.length === 0 && !isSweepDue) return
-    const filter = new ErasureFilter(this.#erasures)
-    const ids = new Set(this.#erasures.map(({ id }) => id))
+    // The services need the records that a request without keys covers, until they have written a checkpoint.
+    const keyed = this.#erasures.filter(({ hashes }) => hashes !== null)
+    if (keyed.length === 0 && !isSweepDue) return
+    const filter = new ErasureFilter(keyed)
+    const ids = new Set(keyed.map(({ id }) => id))
     const onStep = () => onProgress?.(this.#copiedBytes)
     // One log at a time, because each rewrite needs the disk space of a segment.
     for (const restored of this.#logs.values()) {
@@ -387,7 +389,7 @@ export class Restore {
     )
     state.apply({ kind: 'ids-checkpoint', ...lastIssued, restoredTerm: claimed.term })
     state.apply(lineageEvent(state))
-    restoreErasures(state, backup, this.#erasures)
+    const skippedErasures = restoreErasures(state, backup, this.#erasures, environment.wallMs())
     const entry = metadataEntryOf(backup)
     const metadata = await this.#createLog({ ...entry, startOffset: entry.endOffset })
     await metadata.finish(claimed.term)
@@ -400,7 +402,7 @@ export class Restore {
     const isSecured = [...state.access.keys()].some((name) => /^(?:user|rules):/.test(name))
     const isFinal = isFinalBackup(backup, state)
     await this.#saveProgress({
-      outcome: { ...claimed, clusterId, isSecured, isFinal, topicCount: state.topics.size },
+      outcome: { ...claimed, clusterId, isSecured, isFinal, skippedErasures, topicCount: state.topics.size },
     })
   }
 

@@ -2,45 +2,99 @@ import { uuidFromString } from '../../base/uuid.ts'
 import { type ErasureDefinition, erasureConfigs, erasuresOf } from '../../broker/erasure/stored-erasure.ts'
 import { ERASURE_ENTRY_PREFIX } from '../../broker/metadata/erasures.ts'
 import type { MetadataState } from '../../broker/metadata/metadata-image.ts'
+import { mirrorOf } from '../../broker/options/mirror-configs.ts'
 import { archiveEpochOf } from '../../broker/options/tiered-configs.ts'
-import type { Erasure } from '../../model/broker/erasure.ts'
+import {
+  ERASURE_KEYS_MAX,
+  type Erasure,
+  type ErasureTopic,
+  KEY_HASH_BYTES,
+} from '../../model/broker/erasure.ts'
+import { hasInternalTopicPrefix } from '../../storage/files/file-names.ts'
 import type { BackupManifest } from '../repository/manifest.ts'
 import { partitionRefKey } from '../repository/pack-file-compaction.ts'
+import { sha256Hex } from '../repository/pack-file-writer.ts'
 
 /** The owner of the requests that a restore adds. */
 const RESTORE_OWNER = 'restore'
+/** These two limits leave space in the metadata for follow-ups and for the requests of users. */
+const ADDED_MAX = 50
+const ADDED_LENGTH_MAX = 2 * 1024 * 1024
+const HASHES_LENGTH_MAX = (ERASURE_KEYS_MAX * KEY_HASH_BYTES * 4) / 3
+/** Requests with longer topic lists are not merged, because the result might not fit into a batch. */
+const MERGED_TOPICS_LENGTH_MAX = 512 * 1024
 
 /**
  * Adapts the erasure requests in restored metadata. The new cluster reuses the offsets after the backup, so no request may
- * reach beyond it. A restore does not change the archive, so each of the `stored` requests that covers a tiered topic
- * becomes an open request.
+ * reach beyond it. A restore changes neither the archive nor the services' logs, so the `stored` requests become open
+ * requests. Returns how many of them did not fit. Those for tiered topics are always added, because consumers could
+ * otherwise read their records.
  */
 export function restoreErasures(
   state: MetadataState,
   backup: BackupManifest,
   stored: readonly Erasure[],
-): void {
+  nowMs: number,
+): number {
   const ends = new Map(backup.partitions.map((entry) => [partitionRefKey(entry), entry.endOffset]))
+  const clamp = (topic: ErasureTopic): ErasureTopic => ({
+    ...topic,
+    endOffsets: topic.endOffsets.map((end, partition) =>
+      Math.min(end, ends.get(partitionRefKey({ topicId: topic.id, partition })) ?? 0),
+    ),
+  })
   const put = (definition: ErasureDefinition, owner: string): void => {
-    const topics = definition.topics.map((topic) => ({
-      ...topic,
-      endOffsets: topic.endOffsets.map((end, partition) =>
-        Math.min(end, ends.get(partitionRefKey({ topicId: topic.id, partition })) ?? 0),
-      ),
-    }))
     const name = ERASURE_ENTRY_PREFIX + definition.id
     const marks = [...(state.clusterState.get(name) ?? [])].filter(([config]) => !/^\d+$/.test(config))
-    const configs = [...new Map([...marks, ...erasureConfigs({ ...definition, topics }, owner)])]
+    const configs = [...new Map([...marks, ...erasureConfigs(definition, owner)])]
     state.apply({ kind: 'configs-checkpoint', resource: 'cluster', name, configs })
   }
   for (const { owner, areTombstonesWritten, completion, ...definition } of erasuresOf(state))
-    put(definition, owner)
-  for (const erasure of stored) {
-    const topics = erasure.topics.filter(({ id }) => {
-      const topic = state.topicsById.get(uuidFromString(id)!)
-      return topic !== undefined && archiveEpochOf(topic.configs) !== null
-    })
-    if (topics.length > 0 && !state.clusterState.has(ERASURE_ENTRY_PREFIX + erasure.id))
-      put({ ...erasure, topics, disks: [] }, RESTORE_OWNER)
+    put({ ...definition, topics: definition.topics.map(clamp) }, owner)
+
+  const configsOf = ({ id }: ErasureTopic) => state.topicsById.get(uuidFromString(id)!)?.configs
+  const later = stored
+    .filter(({ id }) => !state.clusterState.has(ERASURE_ENTRY_PREFIX + id))
+    .map((erasure) => ({
+      ...erasure,
+      topics: erasure.topics.map(clamp).filter((topic) => configsOf(topic) && isRepeated(erasure, topic)),
+    }))
+  let [count, length, skipped] = [0, 0, 0]
+  for (const erasure of merge(later.filter(({ topics }) => topics.length > 0))) {
+    const configs = erasure.topics.map((topic) => configsOf(topic)!)
+    const newLength = length + JSON.stringify(erasure).length
+    const isFull = count >= ADDED_MAX || newLength > ADDED_LENGTH_MAX
+    if (isFull && configs.every((each) => archiveEpochOf(each) === null)) {
+      skipped++
+      continue
+    }
+    count++
+    length = newLength
+    // Under its own ID, it would pass for the last follow-up of a request, or for a link's copy with all offsets.
+    const isRenamed = erasure.hashes === null || configs.some((each) => mirrorOf(each) !== null)
+    const id = isRenamed ? sha256Hex(Buffer.from(erasure.id)).slice(0, erasure.id.length) : erasure.id
+    put({ ...erasure, id, createdMs: Math.floor(nowMs), disks: [] }, RESTORE_OWNER)
   }
+  return skipped
+}
+
+/** The restored cluster creates its own follow-ups. It needs those of the original only for offsets in the backup. */
+function isRepeated({ hashes }: Erasure, { name, endOffsets, offsets, origins }: ErasureTopic): boolean {
+  if (hashes === null) return hasInternalTopicPrefix(name)
+  return !origins && (offsets?.some((list, at) => list.some((offset) => offset < endOffsets[at]!)) ?? true)
+}
+
+/** Merges requests with the same ranges into the oldest. Most later requests have the ranges of the whole backup. */
+function merge(erasures: readonly Erasure[]): Erasure[] {
+  const merged: Erasure[] = []
+  const lastIndexes = new Map<string, number>()
+  for (const erasure of erasures.toSorted((a, b) => a.createdMs - b.createdMs)) {
+    const ranges = JSON.stringify([erasure.hashes && erasure.salt, erasure.topics])
+    const index = lastIndexes.get(ranges) ?? -1
+    const hashes = erasure.hashes && (merged[index]?.hashes ?? '') + erasure.hashes
+    if (index < 0 || (hashes?.length ?? 0) > HASHES_LENGTH_MAX || ranges.length > MERGED_TOPICS_LENGTH_MAX)
+      lastIndexes.set(ranges, merged.push(erasure) - 1)
+    else merged[index] = { ...merged[index]!, hashes }
+  }
+  return merged
 }

@@ -1,3 +1,4 @@
+import { getOrCreate } from '../../base/collections.ts'
 import { serviceTopic } from '../metadata/internal-topics.ts'
 import type { ErasureContext, ErasureRun, ErasureWorker } from './erasure-worker.ts'
 import { endOffsetOf, type StoredErasure } from './stored-erasure.ts'
@@ -13,6 +14,8 @@ export class CheckpointEraser implements ErasureWorker {
   readonly kind = 'checkpoint'
   readonly scope = 'leader'
   readonly #context: ErasureContext
+  /** The wait starts when this broker sees a request, because a restored cluster can start long after it. */
+  readonly #seenMs = new WeakMap<StoredErasure, number>()
 
   constructor(context: ErasureContext) {
     this.#context = context
@@ -29,12 +32,14 @@ export class CheckpointEraser implements ErasureWorker {
   async run({ open }: ErasureRun): Promise<void> {
     const { services, registry, environment } = this.#context
     const nowMs = environment.wallMs()
+    const waitedMs = (erasure: StoredErasure) =>
+      environment.monotonicMs() - getOrCreate(this.#seenMs, erasure, () => environment.monotonicMs())
     for (const [service, { partitions }] of services.hosts)
       for (const [index, machine] of partitions.entries()) {
         const partition = registry.get(serviceTopic(service), index)
         if (partition === undefined) continue
-        const isDue = ({ hashes, createdMs }: StoredErasure) =>
-          hashes === null && (machine.outbox.byteLength === 0 || Math.abs(nowMs - createdMs) > OUTBOX_WAIT_MS)
+        const isDue = (erasure: StoredErasure) =>
+          erasure.hashes === null && (machine.outbox.byteLength === 0 || waitedMs(erasure) > OUTBOX_WAIT_MS)
         const offset = Math.max(
           0,
           ...open.filter(isDue).map((erasure) => endOffsetOf(erasure, partition) ?? 0),

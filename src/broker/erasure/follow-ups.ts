@@ -118,7 +118,10 @@ export class FollowUps {
     const topics = await this.#findLateCopies(erasure)
     if (topics === null) return false
     const copies = image.topics.get(COPIES_TOPIC!)
-    const origins = [...(last === undefined ? erasure.topics : []), ...topics].filter(({ id }) =>
+    // The follow-ups that a restore has added have no origins.
+    const covered = earlier.findLastIndex((each) => each.topics.some(({ origins }) => origins))
+    const uncovered = covered < 0 ? [erasure, ...earlier] : earlier.slice(covered + 1)
+    const origins = [...uncovered.flatMap((each) => each.topics), ...topics].filter(({ id }) =>
       hasBeenSource(image.topicsById.get(uuidFromString(id)!)?.configs ?? new Map()),
     )
     if (copies !== undefined && origins.length > 0)

@@ -38,6 +38,10 @@ export async function reportRestore(
     io.log(
       `could not record this restore in the repository (${restored.recordingError}), so a later restore from it can issue lower fencing tokens than this cluster; allow writes to restores/`,
     )
+  if (restored.skippedErasures > 0)
+    io.log(
+      "too many erasure requests to repeat: the topics are free of their records, but the services' logs may not be; submit the requests since this backup again",
+    )
   const seconds = (io.environment.monotonicMs() - startMs) / 1_000
   if (json) {
     const counts = { topics: topicCount, partitions: partitionCount, bytes: byteLength, seconds }

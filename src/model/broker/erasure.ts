@@ -38,7 +38,7 @@ export interface Erasure {
   readonly salt: string
   /**
    * The concatenated hashes of the keys, in base64. Null in a request for the services' logs, which removes all records
-   * below the end offsets once a checkpoint has replaced them. Such a request does not apply to older backups.
+   * below the end offsets once a checkpoint has replaced them. A restore leaves that to the restored cluster.
    */
   readonly hashes: string | null
   readonly topics: readonly ErasureTopic[]

@@ -1,13 +1,18 @@
 import { expect, it, onTestFinished, vi } from 'vitest'
+import { systemEnvironment } from '../../../src/base/environment.ts'
+import { BUILT_IN_SERVICES } from '../../../src/broker/service-host/hosted-services.ts'
 import { EffectWriter } from '../../../src/broker/service-host/outbox-record-writer.ts'
+import { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.ts'
+import { DirectoryStore } from '../../../src/storage/objects/directory-store.ts'
 import { WebhookReceiver } from '../../support/fakes/webhook-receiver.ts'
-import type { ArchiveFixture } from '../../support/fixtures/archive-fixture.ts'
+import { ArchiveFixture } from '../../support/fixtures/archive-fixture.ts'
 import {
   brokerFilesWithMarker,
   pendingCopies,
   requestErasure,
   untilErased,
 } from '../../support/fixtures/erasure.ts'
+import { MemoryBackups } from '../../support/fixtures/memory-backups.ts'
 import { startServiceCluster } from '../../support/fixtures/service-erasure.ts'
 import { ACCEPT, REJECT, ShareStateFixture } from '../broker/share-state-fixture.ts'
 
@@ -111,6 +116,32 @@ it('erases a delayed record that an outbox delivers after the request, and keeps
   expect(await brokerFilesWithMarker(fixture, MARKER)).toEqual([])
   expect(await fixture.read()).toEqual(['later', 'other', 'later-delayed'])
   expect(await call('GET', 'delayed/d')).toMatchObject({ records: [] })
+})
+
+it('erases a record that an outbox delivers after the restore of an older backup', async () => {
+  const { fixture, createTopic, produce } = await startServiceCluster(1)
+  await createTopic('t')
+  await createTopic('d', { 'delayed.target': 't' })
+  const blocked = vi.spyOn(EffectWriter.prototype, 'deliver').mockResolvedValue({ kind: 'unavailable' })
+  onTestFinished(() => blocked.mockRestore())
+  await produce('d', 'x', MARKER, NOW)
+  await produce('d', 'y', 'other', NOW)
+  await untilStored(fixture, '__millrace_delayed')
+  const backups = new MemoryBackups(new DirectoryStore('/backups', new MemoryFileSystem(), systemEnvironment))
+  const backUp = () => fixture.cluster.done(backups.takeFrom(fixture.running[0]!.broker))
+  const old = await backUp()
+  blocked.mockRestore()
+  await fixture.write('a', 'b', 'c', 'd')
+  const id = await requestErasure(fixture, ['x'], ['d', 't'])
+  await untilErased(fixture, id)
+  await backUp()
+  const restored = await ArchiveFixture.start(0, {}, undefined, BUILT_IN_SERVICES)
+  restored.cluster.environment.advance(120_000)
+  await restored.join({}, await backups.restore(old))
+  await restored.write('x-new')
+  await untilErased(restored, id)
+  expect(await brokerFilesWithMarker(restored, MARKER)).toEqual([])
+  expect((await restored.read()).sort()).toEqual(['other', 'x-new'])
 })
 
 it("erases a share group's dead letters, and lets the group and a counter pass the erased records", async () => {

@@ -18,7 +18,12 @@ import { produce } from '../../support/clients/kafka-request-helpers.ts'
 import { TransactionalClient } from '../../support/clients/transactional-client.ts'
 import { WebhookReceiver } from '../../support/fakes/webhook-receiver.ts'
 import { ArchiveFixture, TIERED } from '../../support/fixtures/archive-fixture.ts'
-import { brokerFilesWithMarker, pendingCopies, untilErased } from '../../support/fixtures/erasure.ts'
+import {
+  brokerFilesWithMarker,
+  pendingCopies,
+  untilAllErased,
+  untilErased,
+} from '../../support/fixtures/erasure.ts'
 import { MemoryBackups } from '../../support/fixtures/memory-backups.ts'
 import { MemoryStandby } from '../../support/fixtures/memory-standby.ts'
 import { MirrorControl } from '../../support/fixtures/mirror-control.ts'
@@ -29,6 +34,7 @@ const MARKER = 'x-personal-data'
 const STATE_MARKER = 'deleted-service-state'
 const CODECS = ['none', 'gzip', 'snappy', 'lz4', 'zstd'] as const
 const SETTINGS = { 'remote.storage.key.file': '/archive.key', 'remote.delete.delay.ms': '86400000' }
+const ENCRYPTED = { 'log.encryption.key.file': '/archive.key' }
 const ARCHIVE_KEY = Buffer.from(randomBytes(32).toString('base64'))
 
 type Site = Awaited<ReturnType<typeof startServiceCluster>>
@@ -168,6 +174,24 @@ async function startMirror({ cluster, running }: ArchiveFixture) {
   return { mirror, link }
 }
 
+/** A restore leaves the markers in the services' logs, until the restored cluster has repeated the requests. */
+async function expectCleanRestore({ store }: ArchiveFixture, disk: MemoryFileSystem): Promise<void> {
+  const directories = directoriesOf(await markedFiles(disk))
+  expect(new Set(directories.map((name) => name!.startsWith('__millrace_')))).toEqual(new Set([true]))
+  const restored = await ArchiveFixture.start(0, SETTINGS, store, BUILT_IN_SERVICES)
+  restored.cluster.environment.advance(2 * 3_600_000)
+  await restored.join(ENCRYPTED, await withKey(disk))
+  await restored.write('x-new')
+  await untilAllErased(restored)
+  await restored.cluster.pass(5000)
+  expect(await restored.read()).toEqual([...CODECS, 'archived', 'x-new'])
+  // This proves that the search decrypts.
+  expect(await filesWithMarker(disk, '/data', 'x-new')).toEqual([])
+  expect(await brokerFilesWithMarker(restored, 'x-new')).not.toEqual([])
+  for (const marker of [MARKER, STATE_MARKER])
+    expect(await brokerFilesWithMarker(restored, marker)).toEqual([])
+}
+
 it('leaves the marker in no copy, despite kills, a full disk and a returning replica', async () => {
   const site = await startServiceCluster(3, SETTINGS, withKey)
   const { fixture, call, createTopic, produce: post } = site
@@ -209,6 +233,7 @@ it('leaves the marker in no copy, despite kills, a full disk and a returning rep
   onTestFinished(() => blocked.mockRestore())
   for (const topic of ['delay', 'late']) await post(topic, 'x', MARKER, { 'deliver-after': '0' })
   await cluster.pass(3000)
+  const withOutbox = await backUp()
 
   const offline = kill(fixture, running[2]!)
   const full = running[1]!.broker.fileSystem
@@ -227,17 +252,16 @@ it('leaves the marker in no copy, despite kills, a full disk and a returning rep
   const returned = await fixture.join({}, offline)
   await fixture.eventually(async () => rewriting !== undefined, true)
   kill(fixture, returned)
-  await fixture.join({}, rewriting)
+  // It returns with encryption at rest, so it encrypts its segments while it erases.
+  await fixture.join(ENCRYPTED, rewriting)
   await fixture.eventually(() => pendingCopies(fixture, id), ['services null'])
 
   // The controller is killed while the first follow-up is open.
   blocked.mockRestore()
   const contexts = await Promise.all(running.map(contextOf))
   await cluster.until(() => contexts.every(({ metadata }) => erasuresOf(metadata.image).length > 1))
-  await fixture.join(
-    {},
-    kill(fixture, running[contexts.findIndex(({ metadata }) => metadata.isActiveController)]!),
-  )
+  const controller = running[contexts.findIndex(({ metadata }) => metadata.isActiveController)]!
+  await fixture.join(controller.broker.broker.encryption ? ENCRYPTED : {}, kill(fixture, controller))
   await link()
   await untilErased(fixture, id)
   expect(await isInArchive(fixture)).toBe(false)
@@ -260,18 +284,5 @@ it('leaves the marker in no copy, despite kills, a full disk and a returning rep
   for (const marker of [MARKER, STATE_MARKER])
     expect(await filesWithMarker(standby.disk, '/data', marker)).toEqual([])
 
-  // An older backup keeps the services' logs, from which no record may come back.
-  const disk = await backups.restore(old)
-  expect(directoriesOf(await markedFiles(disk)).filter((name) => !name!.startsWith('__millrace_'))).toEqual(
-    [],
-  )
-  const restored = await ArchiveFixture.start(0, SETTINGS, fixture.store, BUILT_IN_SERVICES)
-  restored.cluster.environment.advance(2 * 3_600_000)
-  await restored.join({}, await withKey(disk))
-  await untilErased(restored, id)
-  await restored.cluster.pass(5000)
-  expect(await restored.read()).toEqual([...CODECS, 'archived'])
-  expect(
-    directoriesOf(await brokerFilesWithMarker(restored, MARKER)).filter((name) => !name!.includes('sched')),
-  ).toEqual([])
+  for (const backup of [old, withOutbox]) await expectCleanRestore(fixture, await backups.restore(backup))
 }, 900_000)
