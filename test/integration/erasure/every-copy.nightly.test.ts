@@ -186,8 +186,8 @@ async function expectCleanRestore({ store }: ArchiveFixture, disk: MemoryFileSys
   await restored.cluster.pass(5000)
   expect(await restored.read()).toEqual([...CODECS, 'archived', 'x-new'])
   // This proves that the search decrypts.
-  expect(await filesWithMarker(disk, '/data', 'x-new')).toEqual([])
-  expect(await brokerFilesWithMarker(restored, 'x-new')).not.toEqual([])
+  await restored.eventually(() => filesWithMarker(disk, '/data/compacted-0', 'snappy'), [])
+  expect(directoriesOf(await brokerFilesWithMarker(restored, 'snappy'))).toContain('compacted-0')
   for (const marker of [MARKER, STATE_MARKER])
     expect(await brokerFilesWithMarker(restored, marker)).toEqual([])
 }
