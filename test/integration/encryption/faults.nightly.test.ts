@@ -1,14 +1,19 @@
+import { mkdirSync, writeFileSync } from 'node:fs'
 import { expect, it } from 'vitest'
 import { ManualEnvironment } from '../../../src/base/environment.ts'
+import { HEADER_BYTES } from '../../../src/storage/encryption/segment-header.ts'
 import { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.ts'
+import { nodeFileSystem } from '../../../src/storage/files/node-file-system.ts'
 import { keyIdOf } from '../../../src/storage/objects/data-encryption-key.ts'
 import type { Member } from '../../support/brokers/memory-cluster.ts'
+import { runCli } from '../../support/clients/run-cli.ts'
 import { ArchiveFixture } from '../../support/fixtures/archive-fixture.ts'
 import { ENCRYPTED, failPower, NEW, OLD, withKeys } from '../../support/fixtures/encryption.ts'
 import { requestErasure, untilErased } from '../../support/fixtures/erasure.ts'
 import { MemoryBackups } from '../../support/fixtures/memory-backups.ts'
-import { MemoryStandby } from '../../support/fixtures/memory-standby.ts'
+import { copyDirectory, MemoryStandby } from '../../support/fixtures/memory-standby.ts'
 import { filesWithMarker } from '../../support/runtime/find-marker.ts'
+import { testDirectory } from '../../support/runtime/test-directory.ts'
 
 const MARKER = 'x-personal-data'
 const RETIRING = { ...ENCRYPTED, 'log.encryption.retire.old.keys': 'true' }
@@ -101,6 +106,47 @@ it(
     const promoted = await restored.join(ENCRYPTED, await withKeys(standby.disk, NEW))
     expect(await restored.read()).toEqual(values)
     expect(await filesWithMarker(encryptionOf(promoted).fileSystem, '/data', MARKER)).toEqual([])
+  },
+  TIMEOUT_MS,
+)
+
+it(
+  'repairs and recovers the last encrypted broker of a cluster',
+  async () => {
+    const fixture = await ArchiveFixture.start(0)
+    for (let count = 0; count < 3; count++)
+      await fixture.join(ENCRYPTED, await withKeys(new MemoryFileSystem(), OLD))
+    await fixture.createTopic({})
+    for (const value of ['a', MARKER, 'b']) await fixture.write(value)
+    await fixture.cluster.pass(10_000)
+    const disk = fixture.running[0]!.broker.fileSystem
+    for (const member of [...fixture.running]) await fixture.stop(member)
+    const segment = '/data/t-0/00000000000000000000.log'
+    // Damages the second batch.
+    disk.poke(segment, HEADER_BYTES + 100, Buffer.from('damage'))
+    const path = testDirectory()
+    const copyOut = async (name: string): Promise<void> => {
+      if (!(await disk.stat(`/data${name}`))!.isDirectory)
+        return writeFileSync(path + name, disk.peek(`/data${name}`))
+      mkdirSync(path + name, { recursive: true })
+      for (const child of await disk.list(`/data${name}`))
+        if (child !== '.reserve') await copyOut(`${name}/${child}`)
+    }
+    await copyOut('')
+    expect((await runCli(1, `unsafe-recover ${path} --yes`)).notes.join()).toContain('is encrypted')
+    for (const command of ['log repair --accept-loss', 'unsafe-recover']) {
+      const result = await runCli(
+        1,
+        `${command} ${path} --yes --data-key-command 'echo ${OLD.toString('hex')}'`,
+      )
+      expect(result.exitCode, JSON.stringify(result)).toBe(0)
+    }
+    const recovered = await withKeys(await copyDirectory(nodeFileSystem, path, '/data'), OLD)
+    expect((await recovered.list('/data/t-0')).join()).toContain('.torn')
+    expect(await filesWithMarker(recovered, '/data', MARKER)).toEqual([])
+    await fixture.join(ENCRYPTED, recovered)
+    await fixture.write('c')
+    expect(await fixture.read()).toEqual(['a', 'b', 'c'])
   },
   TIMEOUT_MS,
 )
