@@ -1,3 +1,6 @@
+/** Fills `target` from the page cache without blocking. Returns false if part of the range is not cached. */
+export type CachedRead = (fd: number, target: Buffer, position: number) => boolean
+
 /**
  * A byte range of a file, to be sent or read. It keeps the file open, even if the file is unlinked. The
  * receiver must call `release` exactly once.
@@ -12,6 +15,8 @@ export interface FileRegion {
    * read, which is 0 at the end.
    */
   read(target: Buffer, offsetBytes: number): Promise<number>
+  /** Fills `target` synchronously from an encrypted file, whose `fd` is -1. Returns false if that is not possible. */
+  decodeCached?(read: CachedRead, target: Buffer, offsetBytes: number): boolean
   release(): void
 }
 

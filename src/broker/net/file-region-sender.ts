@@ -225,7 +225,12 @@ class Transfer implements RegionTransfer {
     const { fd, position } = this.#region
     // Read synchronously if possible: during a thread pool read, the client would drain the socket and sit
     // idle.
-    if (fd >= 0 && this.#sender.syscalls?.readCached(fd, target, position + this.sentBytes)) {
+    const read = this.#sender.syscalls?.readCached
+    if (
+      fd >= 0
+        ? read?.(fd, target, position + this.sentBytes)
+        : read && this.#region.decodeCached?.(read, target, this.sentBytes)
+    ) {
       this.#writeCopy(byteLength)
       return
     }

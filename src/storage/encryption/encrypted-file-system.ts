@@ -91,6 +91,7 @@ function encryptedFile(file: OpenFile, cipher: SegmentCipher): OpenFile {
     write: (buffers, position) => cipher.write(file, buffers, position, false),
     writeSynced: (buffers, position) => cipher.write(file, buffers, position, true),
     writeBack: (bytes, position) => cipher.writeBack(file, bytes, position),
+    decodeCached: (read, target, position) => cipher.readCached(file, read, target, position),
     sync: () => file.sync(),
     truncate: (byteLength) => cipher.truncate(file, byteLength),
     byteLength: () => cipher.byteLength(file),

@@ -1,5 +1,6 @@
 import { createCipheriv, createHash, hkdfSync } from 'node:crypto'
 import { assert } from '../../base/assert.ts'
+import type { CachedRead } from '../../base/byte-source.ts'
 import { getOrCreate } from '../../base/collections.ts'
 import { freeBuffer } from '../../base/free-buffer.ts'
 import { SerialQueue } from '../../base/serial-queue.ts'
@@ -123,13 +124,26 @@ export class SegmentCipher {
     while (count < target.length) {
       const step = target.subarray(count, count + STEP_BYTES)
       const bytes = step.subarray(0, await file.read(step, HEADER_BYTES + position + count))
-      const holes = findHoles(bytes, position + count)
-      this.#applyStreams(bytes, position + count)
-      for (const at of holes) ZERO_SECTOR.copy(bytes, at)
+      this.#decrypt(bytes, position + count)
       count += bytes.length
       if (bytes.length < step.length) break
     }
     return count
+  }
+
+  /** See `FileRegion.decodeCached`. */
+  readCached({ fd }: OpenFile, read: CachedRead, target: Buffer, position: number): boolean {
+    if (fd < 0 || !this.#isLoaded) return false
+    if (this.#streams === null) return read(fd, target, position)
+    if (!read(fd, target, HEADER_BYTES + position)) return false
+    this.#decrypt(target, position)
+    return true
+  }
+
+  #decrypt(bytes: Buffer, position: number): void {
+    const holes = findHoles(bytes, position)
+    this.#applyStreams(bytes, position)
+    for (const at of holes) ZERO_SECTOR.copy(bytes, at)
   }
 
   /** Writes some or all of `buffers`, which are not modified, and returns the number of bytes. */

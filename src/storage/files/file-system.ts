@@ -1,3 +1,4 @@
+import type { CachedRead } from '../../base/byte-source.ts'
 import { asFatalError, isStorageError, nullIfMissing } from './storage-error.ts'
 
 /**
@@ -97,6 +98,8 @@ export interface OpenFile {
    * pass other bytes: an encrypted file would reuse a key stream. Default: `writeFully`.
    */
   readonly writeBack?: ((bytes: Buffer, position: number) => Promise<void>) | undefined
+  /** See `FileRegion.decodeCached`. */
+  readonly decodeCached?: ((read: CachedRead, target: Buffer, position: number) => boolean) | undefined
 }
 
 /** Returns a file system that forwards to `inner`, except for the operations in `overrides`. */
@@ -133,6 +136,7 @@ export function wrapFile(inner: OpenFile, overrides: Partial<OpenFile>): OpenFil
     close: () => inner.close(),
     isAppendable: inner.isAppendable,
     writeBack: inner.writeBack,
+    decodeCached: inner.decodeCached,
     ...overrides,
   }
 }

@@ -1,5 +1,5 @@
 import { assert } from '../../base/assert.ts'
-import type { FileRegion } from '../../base/byte-source.ts'
+import type { CachedRead, FileRegion } from '../../base/byte-source.ts'
 import type { OpenFile } from './file-system.ts'
 import { StorageError } from './storage-error.ts'
 
@@ -91,6 +91,10 @@ export class SegmentRegion implements FileRegion {
     const length = Math.min(target.length, this.byteLength - offsetBytes)
     if (length <= 0) return Promise.resolve(0)
     return this.#shared.read(target.subarray(0, length), this.position + offsetBytes)
+  }
+
+  decodeCached(read: CachedRead, target: Buffer, offsetBytes: number): boolean {
+    return this.#shared.file.decodeCached?.(read, target, this.position + offsetBytes) ?? false
   }
 
   release(): void {
