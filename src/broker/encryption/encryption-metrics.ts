@@ -17,7 +17,7 @@ export function encryptionMetrics(encryption: BrokerEncryption | null): MetricFa
       Number(encryption !== null),
     ),
     gaugeBy(
-      ['key_id'],
+      ['key'],
       'millrace_encryption_key_info',
       'Always 1. The label is the ID of your key in use.',
       () => (encryption === null ? [] : [[encryption.ring.operatorKeyId, 1]]),
