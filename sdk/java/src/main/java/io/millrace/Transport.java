@@ -128,10 +128,11 @@ final class Transport {
   void close() {
     tasks.forEach(BackgroundTask::stopNow);
     tasks.forEach(BackgroundTask::close);
-    leases.forEach(lease -> lease.lose("the client was closed"));
     // Java 17 cannot close an HttpClient. Its connections and threads end once it is unreachable.
     http = null;
     longPolls.forEach(poll -> poll.cancel(true));
+    // Last, or a cancelled holder could release its lock to a waiter of this client.
+    leases.forEach(lease -> lease.lose("the client was closed"));
   }
 
   private Response sendWithFailover(Call call, HttpRequest.Builder request) {
