@@ -182,7 +182,7 @@ export async function committingConsumer(target: WorkloadTarget, groupId: string
   })
   await consumer.connect()
   await consumer.subscribe({ topic, fromBeginning: true })
-  await consumer.run({
+  const config: Parameters<Consumer['run']>[0] = {
     autoCommit: false,
     eachBatchAutoResolve: false,
     async eachBatch({ batch: { partition, messages }, resolveOffset }) {
@@ -196,7 +196,16 @@ export async function committingConsumer(target: WorkloadTarget, groupId: string
       record({ kind: 'commit-acked', partition, offset: next })
       resolveOffset(messages.at(-1)!.offset)
     },
+  }
+  consumer.on('consumer.crash', ({ payload: { restart, error } }) => {
+    if (restart) return
+    const end = (reason: unknown) =>
+      record({ kind: 'client-ended', client: 'consumer', reason: String(reason) })
+    // If a commit returns UNKNOWN_MEMBER_ID, as after a session timeout, kafkajs gives up instead of joining again.
+    if (error.message.includes('not aware of this member')) consumer.run(config).catch(end)
+    else end(error)
   })
+  await consumer.run(config)
   return {
     name: 'consumer',
     stop: async () => await consumer.disconnect(),
