@@ -255,8 +255,6 @@ export interface ServiceMachine<Command, Event, Reply, Query = never> {
    * `StateMap.checkpointEntries`). When skipping many keys, yield null occasionally to let other work run.
    */
   checkpoint(): Iterator<Event | null, void>
-  /** Discards the replies that are kept for retries and may contain deleted data. Called before an erasure's checkpoint. */
-  discardReplies?(): void
   /** Replies to a query without changing the state. `defineService` requires it for a `Query` type. */
   query?(query: Query, context: ServiceContext): Reply
   /** Called once after the log is replayed, to set the timers that the loaded state needs. */

@@ -1,9 +1,11 @@
 import { Redis } from 'ioredis'
-import { expect, it, onTestFinished } from 'vitest'
+import { expect, it, onTestFinished, vi } from 'vitest'
+import { CheckpointEraser } from '../../../src/broker/erasure/checkpoint-eraser.ts'
 import { historyExpiry } from '../../../src/broker/erasure/history-expiry.ts'
 import { WebhookReceiver } from '../../support/fakes/webhook-receiver.ts'
 import type { ArchiveFixture } from '../../support/fixtures/archive-fixture.ts'
-import { brokerFilesWithMarker, untilErased } from '../../support/fixtures/erasure.ts'
+import { brokerFilesWithMarker, untilAllErased, untilErased } from '../../support/fixtures/erasure.ts'
+import { MemoryBackups } from '../../support/fixtures/memory-backups.ts'
 import { startServiceCluster } from '../../support/fixtures/service-erasure.ts'
 
 const MARKER = 'x-personal-data'
@@ -47,6 +49,30 @@ it('keeps the response to an Idempotency-Key for a day, and no longer', async ()
   fixture.running[0]!.system.skewMs = DAY_MS
   await eraseServices(fixture)
   expect(await servicesWith(fixture)).toEqual([])
+})
+
+it('removes a stored reply after a restore, even if an ordinary checkpoint completes the request', async () => {
+  const { fixture } = await startServiceCluster(1)
+  const { broker } = fixture.running[0]!
+  const redis = new Redis(broker.broker.resp!.port, '127.0.0.1', { retryStrategy: () => null })
+  await fixture.eventually(() => redis.set('k', MARKER).catch(String), 'OK')
+  await fixture.cluster.done(redis.getset('k', 'new'))
+  redis.disconnect()
+  const backups = new MemoryBackups()
+  const old = await fixture.cluster.done(backups.takeFrom(broker))
+  await eraseServices(fixture)
+  await fixture.cluster.done(backups.takeFrom(broker))
+
+  const eraser = vi.spyOn(CheckpointEraser.prototype, 'run').mockResolvedValue()
+  onTestFinished(() => eraser.mockRestore())
+  const { fixture: restored, call } = await startServiceCluster(1, {}, () => backups.restore(old))
+  await call('GET', 'keyspace/key?name=k')
+  expect(await servicesWith(restored)).toEqual(['keyspace'])
+  const erasures = await restored.running[0]!.broker.broker.erasures.load()
+  const { endOffsets } = erasures.open()[0]!.topics.find(({ name }) => name === '__millrace_keyspace')!
+  erasures.context.services.hosts.get('keyspace')!.partitions.checkpoint(0, endOffsets[0]!)
+  await untilAllErased(restored)
+  expect(await servicesWith(restored)).toEqual([])
 })
 
 it('removes deleted state from the logs of idle services on all brokers, and keeps live state', async () => {

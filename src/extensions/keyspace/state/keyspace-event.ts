@@ -7,6 +7,8 @@ export interface BatchReceipt {
   readonly sender: string
   readonly sequence: number
   readonly result: BatchResult | null
+  /** See `timelineOf`. Default: 0. */
+  readonly timeline?: number
 }
 
 /** A receipt, or changes to keys in the format of `KeyStore`. */

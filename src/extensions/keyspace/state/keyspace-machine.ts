@@ -99,6 +99,7 @@ export class KeyspaceMachine
   readonly stats = { commandCount: 0, rollbacks: { work: 0, size: 0, memory: 0, lua: 0, acl: 0 } }
   readonly #memory: PartitionMemory
   readonly #broker: BrokerState
+  readonly #timeline: number
   /** The latest receipt of each sender, oldest first. */
   readonly #receipts = new Map<string, BatchReceipt>()
   #clock!: KeyspaceClock
@@ -112,7 +113,9 @@ export class KeyspaceMachine
     scripting: Scripting,
     broker = new BrokerState(),
     readClockMs = () => 0,
+    timeline = 0,
   ) {
+    this.#timeline = timeline
     this.time = new LeaderTime(readClockMs)
     this.scripting = scripting
     this.#broker = broker
@@ -212,11 +215,11 @@ export class KeyspaceMachine
 
   apply(event: KeyspaceEvent): void {
     if (Buffer.isBuffer(event)) this.store.apply(event)
-    else setNewest(this.#receipts, event.sender, event, RECEIPTS_MAX)
-  }
-
-  discardReplies(): void {
-    for (const receipt of this.#receiptsWithoutReplies()) this.apply(receipt)
+    else {
+      // A restore or an unsafe recovery may have lost the events with which an erasure discarded the replies.
+      const receipt = (event.timeline ?? 0) === this.#timeline ? event : { ...event, result: null }
+      setNewest(this.#receipts, event.sender, receipt, RECEIPTS_MAX)
+    }
   }
 
   #receiptsWithoutReplies(): BatchReceipt[] {
@@ -241,7 +244,8 @@ export class KeyspaceMachine
     const events = this.#takeChanges()
     if (events.length > 0 || runner.published.length > 0 || batch.followsFailure) {
       const bytes = sumBy(result.replies, (replies) => sumBy(replies, ({ length }) => length))
-      events.push({ sender, sequence, result: bytes <= RECEIPT_REPLY_BYTES_MAX ? result : null })
+      const receipt = { sender, sequence, result: bytes <= RECEIPT_REPLY_BYTES_MAX ? result : null }
+      events.push(this.#timeline === 0 ? receipt : { ...receipt, timeline: this.#timeline })
     }
     const replies = [...this.mailboxes.send(runner.published), { requestId, reply: result }]
     return { events, replies, timers: this.#timersAfter(runner) }

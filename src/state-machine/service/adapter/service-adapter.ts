@@ -330,7 +330,6 @@ export class ServiceAdapter<Command, Event, Reply, Query = never>
   /** Makes later checkpoints omit the stored replies that have expired, even if no request arrives. */
   expireReplies(nowMs: number): void {
     this.#idempotency.removeExpired(nowMs)
-    this.machine.discardReplies?.()
   }
 
   isComplete(startOffset: number): boolean {
