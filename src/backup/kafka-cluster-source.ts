@@ -6,11 +6,12 @@ import type { Cluster } from '../kafka-client/cluster.ts'
 import { ResponseBufferPool } from '../kafka-client/connection/response-buffer-pool.ts'
 import { type FetchLimits, fetchOutcomes, fetchRequest } from '../kafka-client/consume/fetch-request.ts'
 import { partitionKey } from '../kafka-client/topic-partition.ts'
-import type {
-  ClusterSnapshot,
-  RangeChecksum,
-  SnapshotPartition,
-  SnapshotRange,
+import {
+  BACKUP_REPLICA_ID,
+  type ClusterSnapshot,
+  type RangeChecksum,
+  type SnapshotPartition,
+  type SnapshotRange,
 } from '../model/broker/cluster-snapshot.ts'
 import { ERROR_CODES } from '../protocol/error-codes.ts'
 import {
@@ -60,7 +61,7 @@ function checkClusterFormat(metadataBatches: Buffer): void {
 }
 
 /**
- * Reads a cluster for a backup through ordinary Fetch requests to the leaders listed in the snapshot. Returns
+ * Reads a cluster for a backup through Fetch requests to the leaders listed in the snapshot. Returns
  * all batches below the high watermark unmodified.
  */
 export class KafkaClusterSource implements ClusterSource {
@@ -123,7 +124,8 @@ export class KafkaClusterSource implements ClusterSource {
       offset,
       topicId: uuidFromString(partition.topicId)!,
     }
-    const body = fetchRequest([entry], FETCH_LIMITS)
+    const replicaState = { replicaId: BACKUP_REPLICA_ID, replicaEpoch: -1 }
+    const body = { ...fetchRequest([entry], FETCH_LIMITS), replicaState }
     try {
       const options = {
         channel: `fetch:${slot}`,

@@ -69,11 +69,11 @@ async function readLocalBlock(
     const limit = Math.min(end, log.corruptRanges.readableEndOffset(offset))
     const isReadable = replica.isReadyLeader && replica.lastStableOffset >= end
     const maxBytes = Math.min(READ_BYTES_MAX, BLOCK_BYTES - byteLength)
-    const read = await partition.read(offset, maxBytes, 'committed', true, end)
+    const read = await partition.read(offset, maxBytes, 'committed', true, end, undefined, true)
     if (read.errorCode !== 0) throw new Error(`failed to read offset ${offset}: ${errorName(read.errorCode)}`)
     const bytes = await readByteSource(read.source, allocate)
     if (!isReadable) throw new Error('the leader changed during the upload')
-    // A read skips empty batches, so an empty result means that there are no records up to its limit.
+    // A read skips the batches that fill a gap, so an empty result means that there are no records up to its limit.
     const to = bytes.length === 0 ? limit : read.endOffset
     const valid = findValidBatchPrefix(bytes, 0, bytes.length, { from: offset, to, epoch: null })
     if (valid.position < bytes.length) {

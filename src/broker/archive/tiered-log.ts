@@ -199,13 +199,7 @@ export class TieredLog implements ArchiveTier {
     const { log } = this.#partition
     // A producer of another cluster can have the same ID.
     const [from, end] = [log.marks.mirroredEnd, log.startOffset]
-    const found = await this.#search(from, end, (reader, start) =>
-      reader.findDuplicate(batch, start, end).catch((error: unknown) => {
-        // Lasting damage must not block the producer.
-        if (isStoreError(error, 'missing', 'corrupt')) return null
-        throw error
-      }),
-    )
+    const found = await this.#search(from, end, (reader, start) => reader.findDuplicate(batch, start, end))
     return found?.lastSequence ?? null
   }
 

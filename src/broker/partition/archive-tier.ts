@@ -42,7 +42,7 @@ export interface ArchiveTier {
   endOffset(): Promise<number | null>
   /**
    * Resolves to the last sequence of the archived batch that has the first record of an idempotent `batch`, or to null.
-   * @throws StorageError
+   * @throws StorageError also if a missing or corrupt object could have that batch, whose records may be erased
    */
   lastSequenceOfDuplicate(batch: Buffer): Promise<number | null>
   /** Starts the background work that is due. */

@@ -21,6 +21,7 @@ import {
 import { DIVERGED_MIRROR } from '../../raft/model/term-marks.ts'
 import { isCorruptOrUnreadable, StorageError } from '../../storage/files/storage-error.ts'
 import type { Log, LogReadResult, TimestampLookupResult } from '../../storage/log/log.ts'
+import { isGapFillerBatch } from '../../storage/log/log-reader.ts'
 import type { AbortedTransaction } from '../../storage/log/transaction-index.ts'
 import type { ProducerStateManager } from '../../storage/producers/producer-state-manager.ts'
 import type { TransactionMarker } from '../coordinator/transactions/transaction-marker-sender.ts'
@@ -429,6 +430,8 @@ export class Partition {
    * @param limitOffset A batch boundary above `offset` at which the read ends at the latest.
    * @param client The connection or share group that reads. If given, the call does not wait for the archive, but
    * returns an empty result with `download`.
+   * @param isCopy Also return leading empty batches that carry producer state. Without them, a copy of the log would
+   * accept the retry of an erased batch.
    */
   read(
     offset: number,
@@ -437,6 +440,7 @@ export class Partition {
     atLeastOne: boolean,
     limitOffset = Number.POSITIVE_INFINITY,
     client?: object | string,
+    isCopy = false,
   ): PartitionRead | Promise<PartitionRead> {
     // A new leader serves no records until it has learned the log start offset from a majority.
     const end = this.replica.consensus.role === 'elected' ? offset : this.replica.readEnd(isolation)
@@ -462,7 +466,7 @@ export class Partition {
       return this.createRead(EMPTY_SOURCE, offset, isReadCommitted ? NO_TRANSACTIONS : null)
     const limit = Math.min(end, limitOffset, this.log.corruptRanges.readableEndOffset(offset))
     if (limit <= offset) return failedRead(ERROR_CODES.CORRUPT_MESSAGE)
-    const read = this.log.read(offset, maxBytes, limit, atLeastOne)
+    const read = this.log.read(offset, maxBytes, limit, atLeastOne, isCopy ? isGapFillerBatch : undefined)
     if (!(read instanceof Promise)) return this.#fromLogRead(read, offset, isReadCommitted)
     return read.then(
       (result) => {
@@ -470,7 +474,7 @@ export class Partition {
         if (isUsable) return this.#fromLogRead(result, offset, isReadCommitted)
         // The records have left the local log during the read, and their aborted transactions with them.
         if ('source' in result) releaseSource(result.source)
-        return this.read(offset, maxBytes, isolation, atLeastOne, limitOffset, client)
+        return this.read(offset, maxBytes, isolation, atLeastOne, limitOffset, client, isCopy)
       },
       (error: unknown) => failedRead(this.reportReadError(error)),
     )

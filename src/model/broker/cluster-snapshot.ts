@@ -70,3 +70,9 @@ export interface SnapshotRejection {
   /** Whether a partial snapshot that skips the leaderless partitions is possible. */
   readonly isPartialPossible: boolean
 }
+
+/**
+ * The replica ID in the Fetch requests of a backup. Kafka does not use it. The broker treats the client as a consumer,
+ * but also returns the leading empty batches that carry producer state.
+ */
+export const BACKUP_REPLICA_ID = -100

@@ -135,39 +135,76 @@ it.each(['read-only', 'deleted', 'trimmed'])(
   },
 )
 
-it('does not let a restored service repeat an archived record that was erased', async () => {
-  const original = await start()
-  const timestamp = original.cluster.environment.wallMs()
-  const deliver = async (
-    fixture: ArchiveFixture,
-    producerEpoch: number,
-    baseSequence: number,
-    value: string,
-  ) => {
+/** Returns a function that writes one record as a service's outbox does. All records have the current time. */
+function outboxOf({ cluster }: ArchiveFixture) {
+  const timestamp = cluster.environment.wallMs()
+  return async (fixture: ArchiveFixture, producerEpoch: number, baseSequence: number, value: string) => {
     const { context } = await (await fixture.leader()).broker.broker.erasures.load()
     const records = [{ timestamp, key: Buffer.from(value[0]!), value: Buffer.from(value) }]
     const batch = encodeBatch({ records, producerId: MACHINE_PRODUCER_ID_MIN, producerEpoch, baseSequence })
     const target = { topicId: context.metadata.image.topics.get('t')!.id, partition: 0 }
     return fixture.cluster.done(new EffectWriter({ ...context, calls: null } as never).deliver(target, batch))
   }
+}
+
+async function startRestored({ store }: ArchiveFixture, backups: MemoryBackups): Promise<ArchiveFixture> {
+  const restored = await ArchiveFixture.start(0, {}, store)
+  restored.cluster.environment.advance(120_000)
+  await restored.join({}, await backups.restore())
+  return restored
+}
+
+it('does not let a restored service repeat an archived record that was erased', async () => {
+  const original = await start()
+  const deliver = outboxOf(original)
   for (const [sequence, value] of [MARKER, 'c'].entries()) await deliver(original, 0, sequence, value)
   await original.untilArchived()
+  const erasedKey = (await original.store.recordKeys())[2]!
+  await original.archive('b')
   const backups = new MemoryBackups()
   await original.cluster.done(backups.takeFrom(original.running[0]!.broker))
   await untilErased(original, await requestErasure(original, ['x']))
 
-  const restored = await ArchiveFixture.start(0, {}, original.store)
-  restored.cluster.environment.advance(120_000)
-  await restored.join({}, await backups.restore())
+  const restored = await startRestored(original, backups)
   original.store.fault = OUTAGE
   expect(await deliver(restored, 0, 0, MARKER)).toEqual({ kind: 'unavailable' })
+  const object = await original.store.take(erasedKey)
+  await original.store.direct.put(erasedKey, Buffer.alloc(object.length))
   original.store.fault = null
+  await restored.eventually(() => restored.read(5).then((values) => values.at(-1)), 'b')
+  expect(await deliver(restored, 0, 0, MARKER)).toEqual({ kind: 'unavailable' })
+  await original.store.take(erasedKey)
+  await original.store.direct.put(erasedKey, object)
   await restored.eventually(() => deliver(restored, 0, 0, MARKER), { kind: 'out-of-order', lastSequence: 0 })
   expect(await deliver(restored, 0, 1, 'c')).toEqual({ kind: 'out-of-order', lastSequence: 1 })
   expect(await deliver(restored, 0, 2, 'd')).toEqual({ kind: 'out-of-order', lastSequence: null })
   expect(await deliver(restored, 1, 0, 'd')).toEqual({ kind: 'committed' })
-  expect(await restored.read()).toEqual(['a', 'b', 'c', 'd'])
+  expect(await restored.read()).toEqual(['a', 'b', 'c', 'b', 'd'])
 })
+
+it.each(['upload', 'backup'])(
+  'does not let a restored service repeat a record that was erased before its %s',
+  async (copy) => {
+    const original = await ArchiveFixture.start()
+    await original.createTopic({})
+    const deliver = outboxOf(original)
+    await deliver(original, 0, 0, MARKER)
+    await original.write('a')
+    await untilErased(original, await requestErasure(original, ['x']))
+    if (copy === 'upload') {
+      await original.alter(TIERED)
+      await original.archive('b')
+    }
+    const backups = new MemoryBackups()
+    await original.cluster.done(backups.takeFrom(original.running[0]!.broker))
+    const restored = await startRestored(original, backups)
+    await restored.eventually(
+      async () => (await deliver(restored, 0, 0, MARKER)).kind !== 'unavailable',
+      true,
+    )
+    expect(await restored.read()).toEqual(copy === 'upload' ? ['a', 'b'] : ['a'])
+  },
+)
 
 it.each(['deleted', 'no longer tiered'])('erases the objects of a topic that is %s', async (change) => {
   const fixture = await start()

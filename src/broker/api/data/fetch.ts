@@ -1,6 +1,7 @@
 import { type ByteSource, EMPTY_SOURCE, releaseSource } from '../../../base/byte-source.ts'
 import type { Mutable } from '../../../base/mutable.ts'
 import { TimeSlice } from '../../../base/time-slice.ts'
+import { BACKUP_REPLICA_ID } from '../../../model/broker/cluster-snapshot.ts'
 import { type Authorizer, CLUSTER_RESOURCE_NAME } from '../../../model/security/access-control.ts'
 import type { RequestOf, ResponseOf } from '../../../protocol/api.ts'
 import { ERROR_CODES } from '../../../protocol/error-codes.ts'
@@ -136,6 +137,7 @@ class PendingFetch {
   readonly #plan: Plan
   readonly #isolation: Isolation
   readonly #isFollower: boolean
+  readonly #isBackup: boolean
   /** The consumer's rack for follower fetching, or an empty string if the consumer sent none. */
   readonly #rack: string
   readonly #canReadFromFollower: boolean
@@ -158,6 +160,7 @@ class PendingFetch {
     this.#plan = plan
     this.#isolation = request.isolationLevel === READ_COMMITTED ? 'committed' : 'uncommitted'
     this.#isFollower = request.replicaId >= 0 || request.replicaState.replicaId >= 0
+    this.#isBackup = request.replicaState.replicaId === BACKUP_REPLICA_ID
     this.#rack = request.rackId
     this.#canReadFromFollower =
       request.rackId !== '' ||
@@ -247,6 +250,7 @@ class PendingFetch {
               bytes === 0,
               undefined,
               this.#context.connection,
+              this.#isBackup,
             )
       let read = fillTailGap(
         pending instanceof Promise ? await pending : pending,
