@@ -213,6 +213,27 @@ describe('counters of linked clusters', () => {
     expect(settle(restored, b, c)).toEqual([106, 106, 106])
   })
 
+  it('differ by the records that a backup held uncounted, until an operator subtracts them', () => {
+    const countRecord = ({ machine, context }: Cluster) => {
+      const sum = { name: 'home', positiveSum: 5, negativeSum: 0, count: 1, atS: 1 }
+      const increments = [{ ...sum, otherSeconds: [], sketchUpdates: [] }]
+      const { events } = machine.consumeDigest({ namespace: 'web', increments, invalidCount: 0 }, context)!
+      for (const event of events) machine.apply(event)
+    }
+    const [a, b] = threeClusters()
+    a.add(80)
+    settle(a, b)
+    const restored = a.restored()
+    countRecord(a)
+    a.add(20)
+    b.change(...b.read(a))
+    countRecord(restored)
+    restored.change(...restored.read(b))
+    expect([restored.value, b.value]).toEqual([110, 105])
+    restored.add(-5)
+    expect(settle(restored, b)).toEqual([105, 105])
+  })
+
   it.each([
     ['lacks the counter', 0],
     ['is older than the link', 1],
