@@ -1,5 +1,6 @@
+import { existsSync } from 'node:fs'
 import { hostname } from 'node:os'
-import { resolve } from 'node:path'
+import { join, resolve } from 'node:path'
 import { InvalidArgumentError, Option } from 'commander'
 import type { Snapshot } from '../../../sdk/javascript/src/generated/paths.ts'
 import { PartitionReadError } from '../../backup/cluster-source.ts'
@@ -100,6 +101,11 @@ export async function withStore<Result>(
   work: (store: ObjectStore) => Promise<Result>,
 ): Promise<Result> {
   const resolvedLocation = location.startsWith('s3://') ? location : resolve(location)
+  // A backup in a data directory would be deleted together with the data.
+  if (existsSync(join(resolvedLocation, 'meta.properties')))
+    throw usageError(
+      `${location} is a broker's data directory; pass the path of a repository, preferably on another disk`,
+    )
   const { AWS_ENDPOINT_URL_S3, AWS_ENDPOINT_URL } = io.variables
   const options = { endpoint: endpoint ?? AWS_ENDPOINT_URL_S3 ?? AWS_ENDPOINT_URL, region }
   try {

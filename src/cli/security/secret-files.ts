@@ -2,6 +2,7 @@ import {
   chownSync,
   existsSync,
   mkdirSync,
+  readdirSync,
   readFileSync,
   renameSync,
   rmSync,
@@ -45,6 +46,11 @@ export class SecretFiles {
       createDirectory(this.directory)
       writeFileSync(join(this.directory, '.gitignore'), '*\n', { flag: 'wx', mode: OWNER_ONLY_MODE })
     })
+  }
+
+  /** Returns the names of the files in the directory. Throws CliError if the read fails. */
+  names(): readonly string[] {
+    return wrapErrors(() => readdirSync(this.directory))
   }
 
   /**

@@ -50,6 +50,12 @@ export function brokerFileName(nodeId: number, extension: string): string {
   return `broker${nodeId === 1 ? '' : `-${nodeId}`}.${extension}`
 }
 
+/** Returns the node IDs of the config files among `fileNames`, except for node 1, in ascending order. */
+export function additionalNodeIds(fileNames: readonly string[]): readonly number[] {
+  const ids = fileNames.map((name) => Number(/^broker-(\d+)\.properties$/.exec(name)?.[1]))
+  return ids.filter((id) => id > 1).sort((left, right) => left - right)
+}
+
 /**
  * Returns the `security.bootstrap.users` value for the admin user. It holds salted SCRAM keys and does not
  * reveal the password.
@@ -111,20 +117,22 @@ security.bootstrap.users=${bootstrapUsers}
 `
 }
 
-/** Returns the addresses and credentials with which clients connect to a broker as the admin user. */
+/** Returns the addresses and credentials with which clients connect as the admin user. `brokers` must not be empty. */
 export function adminClientSettings(
-  broker: SecureBrokerSpec,
+  brokers: readonly SecureBrokerSpec[],
   { directory, password, authority }: Pick<ClientFileSettings, 'directory' | 'password' | 'authority'>,
 ): ClientFileSettings {
-  const advertisedAddress = (port: number): Address =>
-    parseHostAndPort(listenerAddresses(broker, port).advertised)
+  const advertisedAddresses = (port: number): readonly Address[] =>
+    brokers.map((broker) => parseHostAndPort(listenerAddresses(broker, port).advertised))
+  const http = advertisedAddresses(HTTP_PORT)
   return {
     user: ADMIN_USER,
     password,
     mechanism: MECHANISM,
-    brokers: [advertisedAddress(KAFKA_PORT)],
-    http: advertisedAddress(HTTP_PORT),
-    redis: advertisedAddress(REDIS_PORT),
+    brokers: advertisedAddresses(KAFKA_PORT),
+    http: http[0]!,
+    httpUrl: http.every(({ port }) => port === HTTP_PORT) ? undefined : http.map(formatHostAndPort).join(','),
+    redis: advertisedAddresses(REDIS_PORT)[0]!,
     authority,
     directory,
   }

@@ -173,6 +173,37 @@ it('init gives brokers on one host distinct IDs, directories and ports', async (
     expect(new Set(settings.map((each) => each.get(name))).size).toBe(3)
 })
 
+it('init lists every broker in the client files, so that the admin can connect while one is down', async () => {
+  const dir = testDirectory()
+  for (const number of ['1', '2', '3', '2']) await cli('security', 'init', '--dir', dir, '--broker', number)
+  const files = contentsOf(dir)
+  const bootstrap = 'bootstrap.servers=localhost:9092,localhost:9093,localhost:9094\n'
+  expect(files['client.properties']).toContain(
+    `${bootstrap}http.url=localhost:9644,localhost:9645,localhost:9646\n`,
+  )
+  expect(files['kcat.conf']).toContain(bootstrap)
+  expect(files['kafkajs.mjs']).toContain("['localhost:9092', 'localhost:9093', 'localhost:9094']")
+})
+
+it('init keeps an edited client file when it adds a broker, and reports that', async () => {
+  const dir = testDirectory()
+  await cli('security', 'init', '--dir', dir, '--host', 'a.example')
+  const edited = `${contentsOf(dir)['kcat.conf']}client.id=ops\n`
+  writeFileSync(join(dir, 'kcat.conf'), edited)
+  const { notes } = await cli('security', 'init', '--dir', dir, '--host', 'b.example', '--broker', '2')
+  expect(notes).toContain('kept the edited file kcat.conf; add the address of broker 2 to it')
+  expect(contentsOf(dir)['kcat.conf']).toBe(edited)
+  expect(contentsOf(dir)['client.properties']).toContain('=a.example:9092,b.example:9092\nsecurity.protocol=')
+})
+
+it('a command reports a directory that is passed as a config file', async () => {
+  const dir = testDirectory()
+  expect(await cli('--command-config', dir, 'topic', 'list')).toMatchObject({
+    exitCode: 2,
+    notes: `error: cannot read ${dir}: it is a directory; pass the path of a file`,
+  })
+})
+
 it('doctor reports insecure settings, expiring certificates and exposed secrets', async () => {
   const dir = testDirectory()
   await cli('security', 'init', '--dir', dir, '--host', 'a.example')

@@ -15,6 +15,7 @@ import { renderClientConfigFiles } from './client-config-files.ts'
 import { randomPassword } from './password-input.ts'
 import { SecretFiles } from './secret-files.ts'
 import {
+  additionalNodeIds,
   adminClientSettings,
   brokerFileName,
   encodeBootstrapAdmin,
@@ -65,8 +66,9 @@ async function securityInit(
 }
 
 /**
- * Creates the admin user's password and client config files if they are missing. Returns the
- * `security.bootstrap.users` value, which is `existingUsers` if that is set.
+ * Creates the admin user's password and client config files if they are missing, and adds a new broker's
+ * addresses to those files that the user has not edited. Returns the `security.bootstrap.users` value, which is
+ * `existingUsers` if that is set.
  */
 async function ensureAdmin(
   io: Io,
@@ -77,12 +79,24 @@ async function ensureAdmin(
   const login = parseProperties(files.read('client.properties') ?? '').get('sasl.jaas.config') ?? ''
   const existingPassword = parseJaasOptions(login).get('password')
   // An existing admin's password is only in client.properties. It cannot be regenerated.
-  if (existingUsers !== undefined && (existingPassword === undefined || broker.nodeId > 1))
-    return existingUsers
+  if (existingUsers !== undefined && existingPassword === undefined) return existingUsers
   const password = existingPassword ?? randomPassword(io)
-  const { directory } = files
-  const settings = adminClientSettings(broker, { directory, password, authority: files.read('ca.pem') ?? '' })
-  for (const [name, text] of renderClientConfigFiles(settings)) files.createIfMissing(name, text)
+  const credentials = { directory: files.directory, password, authority: files.read('ca.pem') ?? '' }
+  const render = (nodeIds: readonly number[]) => {
+    const brokers = nodeIds.map((nodeId) =>
+      nodeId === broker.nodeId ? broker : { nodeId, hosts: readBrokerHosts(files, nodeId) },
+    )
+    return renderClientConfigFiles(adminClientSettings(brokers, credentials))
+  }
+  const names = files.names()
+  const before = render([1, ...additionalNodeIds(names)])
+  const withBroker = new Set([...names, brokerFileName(broker.nodeId, 'properties')])
+  for (const [name, text] of render([1, ...additionalNodeIds([...withBroker])])) {
+    if (broker.nodeId === 1) files.createIfMissing(name, text)
+    else if (text === before.get(name) || !names.includes(name)) continue
+    else if (files.read(name) === before.get(name)) files.replace(name, text)
+    else io.log(`kept the edited file ${name}; add the address of broker ${broker.nodeId} to it`)
+  }
   return existingUsers ?? (await encodeBootstrapAdmin(password, io.environment.randomBytes(SALT_BYTES)))
 }
 
@@ -123,7 +137,7 @@ export function addSecurityCommands(program: CliCommand): void {
     .description('generate TLS certificates, an admin user, and config files for a broker and its clients')
     .option(
       '--dir <directory>',
-      'output directory for certificates and config files; existing files are kept, but a broker certificate that expires within 30 days is renewed',
+      'output directory for certificates and config files; existing files are kept, but a broker certificate that expires within 30 days is renewed, and a new broker is added to the client files',
       OUTPUT_DIRECTORY_DEFAULT,
     )
     .option(

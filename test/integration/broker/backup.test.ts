@@ -1,4 +1,4 @@
-import { readFileSync, writeFileSync } from 'node:fs'
+import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { systemEnvironment } from '../../../src/base/environment.ts'
 import { runCli as runProgram } from '../../../src/cli/program.ts'
@@ -168,6 +168,16 @@ it('backup list fails for a missing directory, but not for an empty one', async 
     notes: [`error: cannot list backups: directory ${empty}/typo does not exist`],
   })
   expect(await runBackup(`list ${empty}`)).toMatchObject({ exitCode: 0, notes: ['no backups'] })
+})
+
+it('backup create rejects a data directory as the repository, and writes nothing to it', async () => {
+  const data = testDirectory()
+  writeFileSync(`${data}/meta.properties`, '')
+  expect(await runBackup(`create ${data} ${http()}`)).toMatchObject({
+    exitCode: 2,
+    notes: [expect.stringContaining(`${data} is a broker's data directory`)],
+  })
+  expect(readdirSync(data)).toEqual(['meta.properties'])
 })
 
 it('a user can create backups only with the ACLs listed in docs/operations/backup.md', async () => {

@@ -277,7 +277,7 @@ function defaultHttpAddresses(bootstrap = ''): string {
   const port = HTTP_DEFAULT.slice(HTTP_DEFAULT.lastIndexOf(':') + 1)
   const brokers = parseBootstrap(bootstrap, Number(port)) ?? []
   if (brokers.length === 0) return HTTP_DEFAULT
-  return brokers.map(({ host }) => formatAddress({ host, port: Number(port) })).join(',')
+  return [...new Set(brokers.map(({ host }) => formatAddress({ host, port: Number(port) })))].join(',')
 }
 
 function parseConfiguredBrokers(text: string): readonly BrokerHttpAddress[] {

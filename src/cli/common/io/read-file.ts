@@ -15,10 +15,9 @@ export async function readInputFile(path: string): Promise<Buffer> {
 /** Converts the error of a failed file read to a CliError. A missing file gets a short message. */
 export function fileReadError(path: string, error: unknown, exitCode?: number): CliError {
   const { code, message } = error as NodeJS.ErrnoException
-  return new CliError(
-    code === 'ENOENT' ? `file not found: ${path}` : `cannot read ${path}: ${message}`,
-    exitCode,
-  )
+  if (code === 'ENOENT') return new CliError(`file not found: ${path}`, exitCode)
+  const reason = code === 'EISDIR' ? 'it is a directory; pass the path of a file' : message
+  return new CliError(`cannot read ${path}: ${reason}`, exitCode)
 }
 
 /** Reads a config, key or certificate file. A failure is a usage error. */
