@@ -24,6 +24,8 @@ const FIXED_ON_KAFKA_TOPICS = [
 const STATE_SEGMENT_BYTES = 64 * 1024 * 1024
 const COPIES_RETENTION_MS = 3_600_000
 const HISTORY_RETENTION_MS = 7 * 86_400_000
+/** Without a size limit, one user's runs or webhook attempts could fill the disk. */
+const HISTORY_RETENTION_BYTES = 1024 * 1024 * 1024
 /** Retention never deletes a run message that a service has not read, so this limits only the processed ones. */
 const RUN_MESSAGES_RETENTION_BYTES = 256 * 1024 * 1024
 
@@ -50,7 +52,8 @@ function builtInConfigs(topic: string, options: BrokerOptions): Readonly<Record<
       'retention.bytes': topic === RUN_MESSAGES_TOPIC ? RUN_MESSAGES_RETENTION_BYTES : -1,
       'segment.bytes': STATE_SEGMENT_BYTES,
     }
-  if (HISTORY_TOPICS.has(topic)) return { ...common, 'retention.ms': HISTORY_RETENTION_MS }
+  if (HISTORY_TOPICS.has(topic))
+    return { ...common, 'retention.ms': HISTORY_RETENTION_MS, 'retention.bytes': HISTORY_RETENTION_BYTES }
   // A service trims its own log after a checkpoint. Retention deletes a record in a `_copies` topic only once
   // the service has released it.
   const retentionMs = topic.endsWith('_copies') ? COPIES_RETENTION_MS : -1

@@ -135,6 +135,8 @@ it('configs that were stored on an internal topic before they became fixed have 
     'retention.ms': '604800000',
     'retention.bytes': '268435456',
   })
+  for (const topic of ['__runs', '__webhook_attempts'])
+    expect(effective(topic)).toMatchObject({ 'retention.bytes': '1073741824' })
   expect(effective('__consumer_offsets')).toEqual({ 'cleanup.policy': 'compact', 'retention.ms': '1' })
   for (const topic of [LOCKS, '__runs']) expect(effective(topic)).not.toHaveProperty(['delayed.target'])
 })
