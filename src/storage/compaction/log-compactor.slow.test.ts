@@ -124,6 +124,9 @@ describe('compaction', () => {
     const names = await opened.fileSystem.list('/data/t-0')
     expect(names.filter((name) => /deleted|cleaned|swap/.test(name))).toEqual([])
     expect(names.filter((name) => name.endsWith('.log'))).toHaveLength(opened.log.segmentCount)
+    const snapshotCount = names.filter((name) => name.endsWith('.snapshot')).length
+    expect(snapshotCount).toBeGreaterThan(0)
+    expect(snapshotCount).toBeLessThanOrEqual(opened.log.segmentCount + 1)
   })
 
   it('deletes a tombstoned key and retains the tombstone for delete.retention.ms', async () => {

@@ -141,6 +141,9 @@ export class SegmentRewriter {
         isStopped: () => this.#options.isStopped(),
       })
       if (!isSwapped) throw new RewriteStoppedError()
+      // Each roll leaves a producer snapshot, and no retention deletes those of a compacted log.
+      if (group.length > 1 && this.#log.ownsFiles)
+        await this.#log.guardWrite(() => batches.snapshots.prune(this.#segments.list), batches.path)
     } finally {
       if (!isSwapped) await this.#discard(cleaned, file, path)
     }
