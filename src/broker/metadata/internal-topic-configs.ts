@@ -54,15 +54,18 @@ function builtInConfigs(topic: string, options: BrokerOptions): Readonly<Record<
     }
   if (HISTORY_TOPICS.has(topic))
     return { ...common, 'retention.ms': HISTORY_RETENTION_MS, 'retention.bytes': HISTORY_RETENTION_BYTES }
-  // A service trims its own log after a checkpoint. Retention deletes a record in a `_copies` topic only once
-  // the service has released it.
-  const retentionMs = topic.endsWith('_copies') ? COPIES_RETENTION_MS : -1
+  // A busy service can write gigabytes during the default delay.
+  const trimmed = { ...common, 'file.delete.delay.ms': 0 }
+  // Retention deletes a record in a `_copies` topic only once the service has released it.
+  if (topic.endsWith('_copies'))
+    return { ...trimmed, 'retention.ms': COPIES_RETENTION_MS, 'segment.bytes': STATE_SEGMENT_BYTES }
+  // A service trims its log by size, after a checkpoint. With a short `log.roll.ms`, a quiet log would collect
+  // thousands of segments until then, which each new leader has to open.
   return {
-    ...common,
-    'retention.ms': retentionMs,
-    'segment.bytes': STATE_SEGMENT_BYTES,
-    // A busy service can write gigabytes during the default delay.
-    'file.delete.delay.ms': 0,
+    ...trimmed,
+    'retention.ms': -1,
+    'segment.bytes': 2 * SERVICE_BATCH_BYTES_MAX,
+    'segment.ms': HISTORY_RETENTION_MS,
   }
 }
 

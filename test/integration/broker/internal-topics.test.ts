@@ -53,6 +53,18 @@ describe('a service topic', () => {
   }
   const acquire = (data = '') => lock('PUT', 'd', { ttl_ms: 600_000, data })
 
+  it('does not collect a segment for each period of log.roll.ms', async () => {
+    fixture = await DelayTopicFixture.start({ 'log.roll.ms': '1000' }, lockService.clone())
+    const { token } = await acquire()
+    await fixture.pass(2_000)
+    expect((await lock('DELETE', `d?token=${token}`, {})).status).toBeLessThan(300)
+    const { fileSystem, broker } = fixture.broker
+    const logs = (await fileSystem.list(broker.dataDirectory)).filter((name) => name.startsWith(LOCKS))
+    const files = await Promise.all(logs.map((name) => fileSystem.list(`${broker.dataDirectory}/${name}`)))
+    const segments = files.flat().filter((name) => name.endsWith('.log'))
+    expect(new Set(segments)).toEqual(new Set([`${'0'.repeat(20)}.log`]))
+  })
+
   it('keeps its records whatever clients set on it or on the brokers', async () => {
     fixture = await DelayTopicFixture.start({ 'log.retention.check.interval.ms': '500' }, lockService.clone())
     await acquire()
