@@ -1,8 +1,8 @@
-import type { Http2Server, Http2Session } from 'node:http2'
+import type { Http2Server, Http2Session, ServerHttp2Stream } from 'node:http2'
 import type { Socket } from 'node:net'
 import { versions } from 'node:process'
 import { Duplex } from 'node:stream'
-import type { Server } from '@grpc/grpc-js'
+import type { Server, ServerInterceptingCallInterface } from '@grpc/grpc-js'
 import type { ErrorBoundary } from '../../base/error-boundary.ts'
 
 /** Before 1.68.1, the HTTP/2 library in Node.js can abort the process on a frame of the wrong size (CVE-2026-27135). */
@@ -45,10 +45,29 @@ export function guardSessions(grpc: Server, errorBoundary: ErrorBoundary): void 
     const onStream = server.listeners('stream')[0]!
     // grpc-js throws if it rejects a stream that the client has already reset.
     server.removeAllListeners('stream').on('stream', (stream, headers) => {
-      if (stream.closed || stream.destroyed) stream.on('error', () => {}).destroy()
-      else onStream(stream, headers)
+      if (stream.closed || stream.destroyed) return void stream.on('error', () => {}).destroy()
+      // grpc-js would decompress all messages of a frame at once, before the login. This makes it reject them.
+      headers['grpc-encoding'] &&= 'any compression'
+      // A rejected call keeps its memory until its stream closes, which must not depend on the client.
+      stream.once('finish', () => stream.readableEnded || setImmediate(() => stream.close()))
+      onStream(stream, headers)
     })
   }
+}
+
+/** Returns the HTTP/2 stream of a call, which grpc-js keeps in a private field. */
+export function streamOf(call: ServerInterceptingCallInterface): ServerHttp2Stream {
+  return Reflect.get(call, 'stream')
+}
+
+/**
+ * Replaces a socket's remote port with a unique number, and returns what `getPeer` then returns for its calls.
+ * Address and port do not identify a connection: two can share them if the host has several addresses.
+ */
+export function setPeerNumber(socket: Socket, number: number): string {
+  const address = socket.remoteAddress
+  Object.assign(socket, { _peername: { address, port: number } })
+  return `${address}:${number}`
 }
 
 /** Returns the stream on which to run HTTP/2 for a client's socket. */

@@ -1,12 +1,15 @@
 import { once } from 'node:events'
-import { connect } from 'node:net'
+import { connect as connectHttp2, type Settings } from 'node:http2'
+import { connect, type Socket } from 'node:net'
+import { gzipSync } from 'node:zlib'
 import { Client, credentials, Metadata, type ServiceError, status } from '@grpc/grpc-js'
 import { afterEach, expect, it } from 'vitest'
 import { fakeAccessControl, NO_LISTENER_AUTH } from '../../../test/support/fakes/fake-access-control.ts'
-import { deferred, nextTurn } from '../../../test/support/runtime/wait.ts'
+import { deferred, nextTurn, until } from '../../../test/support/runtime/wait.ts'
 import { DescriptorBudget } from '../../base/descriptor-budget.ts'
 import { ManualEnvironment, systemEnvironment } from '../../base/environment.ts'
 import { silentLogger } from '../../base/logger.ts'
+import type { Encryption } from '../../base/tls-termination-types.ts'
 import type { ListenerAuth, Permission } from '../../model/security/permissions.ts'
 import { AdmissionControl } from '../admission/admission-control.ts'
 import type { UsageAccount } from '../admission/usage-account.ts'
@@ -22,6 +25,7 @@ async function startListener(
   handle: () => Promise<Buffer | string>,
   descriptors?: DescriptorBudget,
   entry: ListenerAuth = NO_LISTENER_AUTH,
+  address: { host: string; encryption?: Encryption } = { host: '127.0.0.1' },
 ) {
   const environment = new ManualEnvironment()
   const needs = (request: Buffer): readonly Permission[] => [
@@ -30,7 +34,7 @@ async function startListener(
   const methods = [{ path: '/test.Service/Method', requires: needs, handle }]
   const admission = new AdmissionControl(systemEnvironment)
   const dependencies = { admission, environment, logger: silentLogger, descriptors, security: entry }
-  const listener = await RlsListener.open({ host: '127.0.0.1', port: 0, methods, ...dependencies })
+  const listener = await RlsListener.open({ ...address, port: 0, methods, ...dependencies })
   cleanups.push(() => listener.close(0))
   const client = () => {
     const grpcClient = new Client(`127.0.0.1:${listener.port}`, credentials.createInsecure(), {
@@ -130,4 +134,79 @@ it.each([0, 1, 2, 3, 4, 5])('closes %i event loop turns after a client has disco
   socket.resetAndDestroy()
   for (let turn = 0; turn < turns; turn++) await nextTurn()
   await expect(listener.close(0)).resolves.toBeUndefined()
+})
+
+/** Opens an HTTP/2 session on a socket. The result sends bytes as a call, and leaves its stream open. */
+function rawClient(socket: Socket, settings: Settings = {}) {
+  const session = connectHttp2('http://localhost', { createConnection: () => socket, settings })
+  cleanups.push(() => session.on('error', () => {}).destroy())
+  return (body: Buffer, headers = {}) => {
+    const request = { ':method': 'POST', ':path': '/test.Service/Method', 'content-type': 'application/grpc' }
+    const stream = session.request({ ...request, ...headers }).on('error', () => {})
+    stream.write(body)
+    return stream
+  }
+}
+
+function framed(message: Buffer, isCompressed = false): Buffer {
+  const prefix = Buffer.alloc(5, Number(isCompressed))
+  prefix.writeUInt32BE(message.length, 1)
+  return Buffer.concat([prefix, message])
+}
+
+/** Resolves to the error status of a call, or to OK if a response message follows. */
+async function statusOf(stream: NodeJS.EventEmitter): Promise<number> {
+  const [headers] = await once(stream, 'response')
+  return Number(headers['grpc-status'] ?? status.OK)
+}
+
+it.runIf(process.platform === 'linux')(
+  'does not use the certificate of another connection from the same address and port',
+  async () => {
+    const encryption: Encryption = {
+      certificateExpiresMs: null,
+      clientCertificate: null,
+      handshake: (socket, done) => done({ socket, user: socket.localAddress === '127.0.0.2' ? 'ann' : null }),
+      close() {},
+    }
+    const entry = fakeAccessControl(new Set(['ann write limit edge']))
+    const address = { host: '0.0.0.0', encryption }
+    const { listener } = await startListener(async () => Buffer.from('ok'), undefined, entry, address)
+    const request = framed(Buffer.from('edge'))
+    const source = { port: listener.port, localAddress: '127.0.0.1' }
+    const socket = connect({ ...source, host: '127.0.0.1' })
+    const stranger = rawClient(socket)
+    expect(await statusOf(stranger(request).end())).toBe(status.UNAUTHENTICATED)
+    const ann = rawClient(connect({ ...source, host: '127.0.0.2', localPort: socket.localPort! }))
+    expect(await statusOf(ann(request).end())).toBe(status.OK)
+    expect(await statusOf(stranger(request).end())).toBe(status.UNAUTHENTICATED)
+  },
+)
+
+it('does not decompress messages, because one frame can expand beyond any limit', async () => {
+  const { listener } = await startListener(async () => Buffer.from('ok'))
+  const call = rawClient(connect(listener.port, '127.0.0.1'))
+  const headers = { 'grpc-encoding': 'gzip' }
+  expect(await statusOf(call(framed(gzipSync('edge'), true), headers).end())).toBe(status.UNIMPLEMENTED)
+  expect(await statusOf(call(framed(Buffer.from('edge')), headers).end())).toBe(status.OK)
+})
+
+it('charges a call to its user until the client has read the response', async () => {
+  const { listener, admission } = await startListener(async () => Buffer.from('ok'))
+  const call = rawClient(connect(listener.port, '127.0.0.1'), { initialWindowSize: 0 })
+  const stream = call(framed(Buffer.alloc(100_000))).end()
+  expect(await statusOf(stream)).toBe(status.OK)
+  const { memory } = [...admission.endpoints[0]!.accounts][0] as UsageAccount
+  expect(memory.usedBytes).toBeGreaterThan(100_000)
+  expect(memory.usedBytes).toBeLessThan(200_000)
+  stream.close(8)
+  await until(() => memory.usedBytes === 0)
+})
+
+it('ends the stream of a rejected call, which holds its message, if the client leaves it open', async () => {
+  const { listener } = await startListener(async () => Buffer.from('ok'))
+  const message = framed(Buffer.alloc(100))
+  const stream = rawClient(connect(listener.port, '127.0.0.1'))(Buffer.concat([message, message])).resume()
+  expect(await statusOf(stream)).toBe(status.UNIMPLEMENTED)
+  await until(() => stream.closed)
 })

@@ -27,7 +27,7 @@ import { LISTEN_BACKLOG } from '../admission/admission-control.ts'
 import { type ClientSlot, MEMORY_LIMIT_NAME } from '../admission/client-slot.ts'
 import { Endpoint, type SocketListenerOptions } from '../admission/endpoint.ts'
 import { REQUEST_UNITS, UNIT_BYTES } from '../admission/fair-queue.ts'
-import { guardSessions, withFrameSizeCheck } from './http2-guards.ts'
+import { guardSessions, setPeerNumber, streamOf, withFrameSizeCheck } from './http2-guards.ts'
 
 interface RlsListenerOptions extends SocketListenerOptions {
   readonly methods: readonly GrpcMethod[]
@@ -74,8 +74,9 @@ export class RlsListener {
   readonly #server: SocketServer
   readonly #sockets = new Set<Socket>()
   readonly #endpoint: Endpoint
-  /** The open connections, by the client's `address:port`. */
+  /** The open connections, by the result of `setPeerNumber`. */
   readonly #connections = new Map<string, Connection>()
+  #connectionCount = 0
 
   private constructor(options: RlsListenerOptions) {
     this.#options = options
@@ -156,48 +157,65 @@ export class RlsListener {
       socket.destroy()
       return false
     }
-    const peer = `${socket.remoteAddress}:${socket.remotePort}`
+    const peer = setPeerNumber(socket, ++this.#connectionCount)
     const connection = { slot, certificatePrincipal: user === null ? undefined : { name: user, scope: null } }
     this.#connections.set(peer, connection)
-    socket.once('close', () => {
-      if (this.#connections.get(peer) === connection) this.#connections.delete(peer)
-    })
+    socket.once('close', () => this.#connections.delete(peer))
     return true
   }
 
   /**
-   * Returns an interceptor that reserves memory for a call until its message has arrived. After that,
-   * `#handleCall` accounts for the memory.
+   * Returns an interceptor that charges the memory of a call until its stream closes, because grpc-js keeps the
+   * request for that long. While the handler runs, `#handleCall` accounts for the memory instead.
    */
   #trackCallMemory(call: ServerInterceptingCallInterface): ServerInterceptingCall {
     const connection = this.#connections.get(call.getPeer())
     const slot = connection?.slot
-    let reservedBytes = 0
-    const release = (): void => {
-      slot?.add(-reservedBytes)
-      reservedBytes = 0
+    const stream = streamOf(call)
+    let chargedBytes = 0
+    let messageBytes = 0
+    const chargeOnly = (bytes: number): void => {
+      slot?.add(bytes - chargedBytes)
+      chargedBytes = bytes
     }
     const reserve = (bytes: number): boolean => {
       const fits = slot?.reserve(bytes) === true
-      if (fits) reservedBytes += bytes
+      if (fits) chargedBytes += bytes
       else call.sendStatus(resourceExhausted(MEMORY_LIMIT_NAME))
       return fits
     }
+    const chargeResponse = (responseBytes: number): void => {
+      messageBytes += responseBytes
+      if (!stream.destroyed) chargeOnly(CALL_OVERHEAD_BYTES + messageBytes)
+    }
+    const isReceiving = (): boolean => !stream.destroyed && !stream.headersSent && chargedBytes > 0
+    stream.once('close', () => chargeOnly(0))
     return new ServerInterceptingCall(call, {
       start: (begin) =>
         begin({
           onReceiveMetadata: (metadata, next) => {
             if (!reserve(CALL_OVERHEAD_BYTES)) return connection && this.#closeOverloaded(connection)
             // The size of a message that arrives slowly is not known, so the maximum is counted for it.
-            slot!.submit(1, () => reservedBytes > 0 && reserve(REQUEST_BYTES_MAX))
+            slot!.submit(1, () => isReceiving() && reserve(REQUEST_BYTES_MAX))
             next(metadata)
           },
+          onReceiveMessage: (message: Buffer, next) => {
+            messageBytes += message.length
+            next(message)
+          },
           onReceiveHalfClose: (next) => {
-            release()
+            chargeOnly(0)
             next()
           },
-          onCancel: release,
         }),
+      sendMessage: (message: Buffer, next) => {
+        chargeResponse(message.length)
+        next(message)
+      },
+      sendStatus: (result, next) => {
+        chargeResponse(0)
+        next(result)
+      },
     })
   }
 

@@ -352,7 +352,7 @@ function reasonOf(error: NodeJS.ErrnoException & { readonly reason?: string }): 
 }
 
 function connectionKey(socket: Socket): string {
-  return `${socket.remoteAddress} ${socket.remotePort} ${socket.localPort}`
+  return `${socket.remoteAddress} ${socket.remotePort} ${socket.localAddress} ${socket.localPort}`
 }
 
 const ignoreError = (): void => {}
