@@ -1,6 +1,12 @@
+import type { ChildProcess } from 'node:child_process'
+import { EventEmitter } from 'node:events'
+import { Socket } from 'node:net'
 import { expect, it, vi } from 'vitest'
+import { nextTurn } from '../../../../test/support/runtime/wait.ts'
 import { ManualEnvironment } from '../../../base/environment.ts'
-import { watchForHang } from './broker-process.ts'
+import { silentLogger } from '../../../base/logger.ts'
+import type { Io } from '../../common/io/io.ts'
+import { BrokerProcess, type ProcessOwner, watchForHang } from './broker-process.ts'
 
 it('reports a process that does not respond for a minute, but not a slow one', async () => {
   const environment = new ManualEnvironment()
@@ -19,4 +25,24 @@ it('reports a process that does not respond for a minute, but not a slow one', a
   expect(onHang).not.toHaveBeenCalled()
   environment.advance(70_000)
   expect(onHang).toHaveBeenCalledOnce()
+})
+
+it('kills a process only when it stops working through a backlog of connections', async () => {
+  const environment = new ManualEnvironment()
+  const calls: number[] = []
+  const send = ({ id }: { id?: number }) => id !== undefined && calls.push(id)
+  const child = Object.assign(new EventEmitter(), { connected: true, send, kill: vi.fn() })
+  const owner = { onReady() {} } as ProcessOwner
+  const broker = new BrokerProcess(0, { environment } as unknown as Io, silentLogger, owner)
+  broker.start(() => child as unknown as ChildProcess)
+  child.emit('message', { method: 'onReady', args: [{}] })
+  for (let count = 0; count < 20; count++) void broker.handOff(new Socket(), 1)
+  for (let count = 0; count < 10; count++) {
+    environment.advance(10_000)
+    child.emit('message', { id: calls.shift() })
+    await nextTurn()
+  }
+  expect(child.kill).not.toHaveBeenCalled()
+  environment.advance(70_000)
+  expect(child.kill).toHaveBeenCalledWith('SIGKILL')
 })

@@ -39,6 +39,10 @@ export function watchForHang(environment: Environment, ping: () => Promise<unkno
   }).start()
 }
 
+function forkBroker(index: number): ChildProcess {
+  return fork(ENTRY, [String(index)], { stdio: ['ignore', 'ignore', 'pipe', 'ipc'] })
+}
+
 /** The supervisor's part in the life of a process. */
 export interface ProcessOwner extends Pick<SupervisorApi, 'configure' | 'waitToServe' | 'probeAll'> {
   onPeerListening(): void
@@ -72,6 +76,7 @@ export class BrokerProcess {
   #isStopped = false
   /** When each connection was sent that the process has not confirmed yet, oldest first. */
   readonly #handOffsMs: number[] = []
+  #onResponse = (): void => {}
 
   constructor(index: number, io: Io, logger: Logger, owner: ProcessOwner) {
     this.index = index
@@ -93,9 +98,9 @@ export class BrokerProcess {
     return { process: this.index, broker: this.#nodeId }
   }
 
-  start(): void {
+  start(spawn = forkBroker): void {
     const startMs = this.#io.environment.monotonicMs()
-    const child = fork(ENTRY, [String(this.index)], { stdio: ['ignore', 'ignore', 'pipe', 'ipc'] })
+    const child = spawn(this.index)
     let failure: string | null = null
     let wasReady = false
     let watchdog: PeriodicTask | undefined
@@ -115,7 +120,7 @@ export class BrokerProcess {
         wasReady = true
         watchdog = watchForHang(
           this.#io.environment,
-          () => this.#channel!.call('ping'),
+          () => this.#nextResponse(),
           () => {
             failure = 'did not respond for about a minute, and was killed'
             child.kill('SIGKILL')
@@ -169,13 +174,25 @@ export class BrokerProcess {
 
   /** Passes an unread connection to the broker's listener on `port`. It is closed if the process exits first. */
   async handOff(socket: Socket, port: number): Promise<void> {
-    const channel = this.#channel!
     this.#handOffsMs.push(this.#io.environment.monotonicMs())
-    channel.notify('accept', [port], handleOf(socket))
+    this.#channel!.notify('accept', [port], handleOf(socket))
     // Node.js drops the message above if the process has no free file descriptor, but never this one.
-    await channel.call('ping')
+    await this.#ping()
     this.#handOffsMs.shift()
     socket.destroy()
+  }
+
+  async #ping(): Promise<void> {
+    await this.#channel!.call('ping')
+    this.#onResponse()
+  }
+
+  /** Resolves on the response to any ping, because a new one can wait behind thousands of connections. */
+  #nextResponse(): Promise<void> {
+    return new Promise((resolve) => {
+      this.#onResponse = resolve
+      void this.#ping()
+    })
   }
 
   async probe(path: string): Promise<ProbeOutcome> {
