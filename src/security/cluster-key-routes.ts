@@ -58,9 +58,13 @@ export function clusterKeyRoute(getDependencies: () => ClusterKeyDependencies | 
       if (dependencies === null) return problem('not-ready', 'the broker is still starting; retry shortly')
       const isRevoking = request.query.revoke_credentials
       dependencies.audit?.recordChange(request, 'rotateClusterKey', isRevoking ? ['revoke_credentials'] : [])
+      const { clusterKey, tables } = dependencies
       // The rotation comes first, because it brings this broker's copy of the tables up to date.
-      let failure = await dependencies.clusterKey.rotate()
-      if (failure === null && isRevoking) failure = await revokeCredentials(dependencies.tables)
+      const rotateAndRevoke = async () => (await clusterKey.rotate()) ?? revokeCredentials(tables)
+      // The second round deletes the API keys that a session created during the first.
+      const failure = isRevoking
+        ? ((await rotateAndRevoke()) ?? (await rotateAndRevoke()))
+        : await clusterKey.rotate()
       return failure === null ? jsonResponse(200, { rotated: true }) : problem('not-ready', failure)
     },
   })

@@ -128,6 +128,7 @@ export class ApiKeys {
       const hasCapacity = (): boolean => isWithinOwnerLimits(this.#store.entries(TABLE), owner, change)
       if (!hasCapacity())
         await this.#revokeMatching((entry) => entry.get('owner') === owner && isExpired(entry, createdMs))
+      if (creator?.isRevoked?.() === true) return ['the credentials of this request expired or were revoked']
       return hasCapacity() ? this.#store.change([change]) : null
     })
     if (errors === null) return null

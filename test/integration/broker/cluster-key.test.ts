@@ -130,3 +130,21 @@ it('a rotation deletes the API keys, sessions and delegation tokens of all users
   expect((await post('admin', revoking)).status).toBe(200)
   expect(await credentials()).toEqual({ key: 401, session: 401, tokens: 0 })
 })
+
+it('a session cannot keep access by creating API keys during the revocation', async () => {
+  const cookie = (await post('bob', '/v1/sessions')).headers.get('set-cookie')!.split(';')[0]!
+  const url = new URL('/v1/api-keys', brokers[0]!.httpUrl)
+  const createKey = () =>
+    fetch(url, { method: 'POST', headers: { cookie, origin: url.origin, 'millrace-console': '1' } }).then(
+      ({ ok }) => ok,
+      () => false,
+    )
+  expect(await createKey()).toBe(true)
+  const loops = Array.from({ length: 8 }, async () => {
+    while (await createKey());
+  })
+  expect((await post('admin', '/v1/cluster-key/rotate?revoke_credentials=true')).status).toBe(200)
+  await Promise.all(loops)
+  const headers = { authorization: `Basic ${btoa('admin:admin-secret')}` }
+  expect(await (await fetch(url, { headers })).json()).toEqual({ keys: [] })
+})
