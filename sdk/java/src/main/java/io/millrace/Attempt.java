@@ -4,6 +4,7 @@ import io.millrace.WorkerApi.LeasedJob;
 import io.millrace.WorkerApi.Report;
 import java.lang.System.Logger.Level;
 import java.time.Duration;
+import java.util.concurrent.CompletionStage;
 import java.util.concurrent.Future;
 import java.util.concurrent.atomic.AtomicReference;
 
@@ -48,6 +49,10 @@ final class Attempt {
     try {
       span = TraceSpan.process(queue, job);
       Object result = call(handler);
+      // Jackson would serialize a future, and the job would complete before its work is done.
+      Arguments.require(
+          !(result instanceof Future || result instanceof CompletionStage),
+          "the job handler returned a future: wait for it, and return its value");
       // A cancelled handler may have returned early, so its result does not count.
       if (lease.cancelReason() == null) {
         return end(Report.complete(job, codec.writeValue("result", result), progress.get()), null);

@@ -58,6 +58,12 @@ class WorkerTest {
   }
 
   @Test
+  void doesNotCompleteAJobWhoseHandlerReturnsAFuture() throws Exception {
+    startWithJob(Integer.class, job -> new CompletableFuture<String>());
+    assertEquals("fail", nextReport(NO_JOB).path("action").asText());
+  }
+
+  @Test
   void failsAnAttemptWhoseResultIsRejectedWithoutTakingAnExtraJob() throws Exception {
     startWithJob(Integer.class, RunningJob::payload);
     nextReport(NO_JOB.replace("ok", "result-too-large"));
