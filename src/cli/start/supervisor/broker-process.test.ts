@@ -33,8 +33,9 @@ it('kills a process only when it stops working through a backlog of connections'
   const send = ({ id }: { id?: number }) => id !== undefined && calls.push(id)
   const child = Object.assign(new EventEmitter(), { connected: true, send, kill: vi.fn() })
   const owner = { onReady() {} } as ProcessOwner
-  const broker = new BrokerProcess(0, { environment } as unknown as Io, silentLogger, owner)
-  broker.start(() => child as unknown as ChildProcess)
+  const spawn = () => child as unknown as ChildProcess
+  const broker = new BrokerProcess(0, { environment } as unknown as Io, silentLogger, owner, spawn)
+  broker.start()
   child.emit('message', { method: 'onReady', args: [{}] })
   for (let count = 0; count < 20; count++) void broker.handOff(new Socket(), 1)
   for (let count = 0; count < 10; count++) {
@@ -45,4 +46,18 @@ it('kills a process only when it stops working through a backlog of connections'
   expect(child.kill).not.toHaveBeenCalled()
   environment.advance(70_000)
   expect(child.kill).toHaveBeenCalledWith('SIGKILL')
+})
+
+it('tries again if the host has no memory to restart a process', () => {
+  const environment = new ManualEnvironment()
+  const child = new EventEmitter() as ChildProcess
+  const spawn = vi.fn(() => child)
+  const owner = { hasStarted: () => true } as ProcessOwner
+  new BrokerProcess(0, { environment } as unknown as Io, silentLogger, owner, spawn).start()
+  spawn.mockImplementationOnce(() => {
+    throw new Error('spawn ENOMEM')
+  })
+  child.emit('close', null, 'SIGKILL')
+  environment.advance(60_000)
+  expect(spawn).toHaveBeenCalledTimes(3)
 })

@@ -3,6 +3,7 @@ import type { Socket } from 'node:net'
 import { fileURLToPath } from 'node:url'
 import { backoffMs } from '../../../base/backoff.ts'
 import type { Environment, Timer } from '../../../base/environment.ts'
+import { messageOf } from '../../../base/errors.ts'
 import type { Logger } from '../../../base/logger.ts'
 import { handleOf } from '../../../base/socket-hand-off.ts'
 import { PeriodicTask, withTimeout } from '../../../base/timing.ts'
@@ -65,6 +66,7 @@ export class BrokerProcess {
   readonly #io: Io
   readonly #logger: Logger
   readonly #owner: ProcessOwner
+  readonly #spawn: typeof forkBroker
   #child: ChildProcess | null = null
   #channel: Channel<ProcessApi> | null = null
   #nodeId: number | undefined
@@ -78,7 +80,8 @@ export class BrokerProcess {
   readonly #handOffsMs: number[] = []
   #onResponse = (): void => {}
 
-  constructor(index: number, io: Io, logger: Logger, owner: ProcessOwner) {
+  constructor(index: number, io: Io, logger: Logger, owner: ProcessOwner, spawn = forkBroker) {
+    this.#spawn = spawn
     this.index = index
     this.#io = io
     this.#logger = logger
@@ -98,9 +101,9 @@ export class BrokerProcess {
     return { process: this.index, broker: this.#nodeId }
   }
 
-  start(spawn = forkBroker): void {
+  start(): void {
     const startMs = this.#io.environment.monotonicMs()
-    const child = spawn(this.index)
+    const child = this.#spawn(this.index)
     let failure: string | null = null
     let wasReady = false
     let watchdog: PeriodicTask | undefined
@@ -169,7 +172,14 @@ export class BrokerProcess {
     }
     const delayMs = backoffMs(this.#restartCount++, RESTART_MS_MIN, RESTART_MS_MAX)
     this.#logger.error('a broker process exited; restarting it', { ...this.#logFields, reason, delayMs })
-    this.#restartTimer = this.#io.environment.setTimer(delayMs, () => this.start())
+    this.#restartTimer = this.#io.environment.setTimer(delayMs, () => {
+      try {
+        this.start()
+      } catch (cause) {
+        // `fork` throws on ENOMEM, which must not end the supervisor and its other processes.
+        this.#onExit(error, messageOf(cause))
+      }
+    })
   }
 
   /** Passes an unread connection to the broker's listener on `port`. It is closed if the process exits first. */
