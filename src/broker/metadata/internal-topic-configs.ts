@@ -49,7 +49,8 @@ function builtInConfigs(topic: string, options: BrokerOptions): Readonly<Record<
     return {
       ...common,
       'retention.ms': HISTORY_RETENTION_MS,
-      'retention.bytes': topic === RUN_MESSAGES_TOPIC ? RUN_MESSAGES_RETENTION_BYTES : -1,
+      'retention.bytes':
+        topic === RUN_MESSAGES_TOPIC ? RUN_MESSAGES_RETENTION_BYTES : HISTORY_RETENTION_BYTES,
       'segment.bytes': STATE_SEGMENT_BYTES,
     }
   if (HISTORY_TOPICS.has(topic))

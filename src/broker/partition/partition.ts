@@ -263,6 +263,11 @@ export class Partition {
     return (this.archive ?? this.log).startOffsetAfterRetention(nowMs, factor)
   }
 
+  /** Like `startOffsetAfterRetention`, but without the size limit. Only for internal topics, which have no archive. */
+  startOffsetAfterTimeLimit(nowMs: number, factor: number): number {
+    return this.log.startOffsetAfterRetention(nowMs, factor, Number.POSITIVE_INFINITY)
+  }
+
   /**
    * Deletes the expired records below `firstNeededOffset`, and the local segments that a tiered topic no longer
    * needs. Resolves to the number of deleted segments.

@@ -11,6 +11,7 @@ function createFixture(neededOffset: number | null, { isLed = true, topic = 'ord
     replica: { isReadyLeader: isLed },
     isRetentionUrgent: false,
     startOffset: 0,
+    startOffsetAfterTimeLimit: () => 20,
     startOffsetAfterRetention: (_nowMs: number, times = 1) => (times === 1 ? 90 : 40),
   }
   const guard = new WorkerRetentionGuard(service, new ManualEnvironment())
@@ -66,4 +67,11 @@ it('retention keeps the scheduled calls of a paused webhook', async () => {
   const { partition } = createFixture(10, { topic: '__webhook_calls' })
   const guard = new WorkerRetentionGuard(service, new ManualEnvironment(), { canPause: true })
   expect(await guard.firstNeededOffset(partition as unknown as Partition)).toBe(10)
+})
+
+it('the size limit deletes undelivered calls only if the disk is nearly full', async () => {
+  const { partition, from } = createFixture(10, { topic: '__webhook_calls' })
+  expect(await from()).toBe(20)
+  partition.isRetentionUrgent = true
+  expect(await from()).toBe(40)
 })

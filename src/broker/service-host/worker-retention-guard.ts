@@ -56,7 +56,11 @@ export class WorkerRetentionGuard {
     const desiredStartOffset = partition.startOffsetAfterRetention(nowMs)
     if (desiredStartOffset === partition.startOffset) return null
     if (!replica.isReadyLeader) return Promise.resolve(0)
-    const startOffsetMin = partition.startOffsetAfterRetention(nowMs, RETENTION_MULTIPLIER)
+    // All users share a calls topic, so one user's calls must not displace the undelivered ones of another.
+    const startOffsetMin =
+      isInternalTopic(topic) && !partition.isRetentionUrgent
+        ? partition.startOffsetAfterTimeLimit(nowMs, RETENTION_MULTIPLIER)
+        : partition.startOffsetAfterRetention(nowMs, RETENTION_MULTIPLIER)
     const source = { topicId, partition: index }
     const query = { source, startOffset: partition.startOffset, desiredStartOffset, isFormer: true }
     return this.#service.neededByAny(query).then(async (result) => {

@@ -420,13 +420,13 @@ export class Log {
 
   /**
    * Returns the log start offset that applying retention now would produce. `retentionFactor` multiplies the
-   * time and size limits.
+   * time limit, and `sizeFactor` the size limit.
    */
-  startOffsetAfterRetention(nowMs: number, retentionFactor = 1): number {
+  startOffsetAfterRetention(nowMs: number, retentionFactor = 1, sizeFactor = retentionFactor): number {
     const { list } = this.batches.segments
     const blockedEnd = this.#expiredBlockedEnd(nowMs, retentionFactor)
     if (blockedEnd !== null) return blockedEnd
-    const count = this.#countExpired(nowMs, this.highWatermark, retentionFactor)
+    const count = this.#countExpired(nowMs, this.highWatermark, retentionFactor, sizeFactor)
     return count === 0 ? this.startOffset : (list[count]?.baseOffset ?? this.endOffset)
   }
 
@@ -441,10 +441,15 @@ export class Log {
     return count > this.batches.segments.list.indexOf(segment) ? this.highWatermark : null
   }
 
-  #countExpired(nowMs: number, highWatermark: number, retentionFactor = 1): number {
+  #countExpired(
+    nowMs: number,
+    highWatermark: number,
+    retentionFactor = 1,
+    sizeFactor = retentionFactor,
+  ): number {
     // A limit of -1 (unlimited) stays negative when multiplied.
     const retentionMs = this.config.retentionMs * retentionFactor
-    const retentionBytes = this.config.retentionBytes * retentionFactor
+    const retentionBytes = this.config.retentionBytes * sizeFactor
     const limits = { retentionMs, retentionBytes, nowMs, highWatermark }
     return this.config.hasDeletePolicy
       ? countExpiredSegments(this.batches.segments.retentionInfo(), limits)

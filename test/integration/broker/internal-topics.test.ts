@@ -1,4 +1,4 @@
-import { afterEach, describe, expect, it, vi } from 'vitest'
+import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { effectiveOverrides } from '../../../src/broker/metadata/internal-topic-configs.ts'
 import { BrokerOptions } from '../../../src/broker/options/broker-options.ts'
 import { StateMachinePartition } from '../../../src/broker/partition/state-machine-partition.ts'
@@ -9,7 +9,9 @@ import { MemoryBroker } from '../../support/brokers/memory-broker.ts'
 import { createTopics } from '../../support/clients/kafka-request-helpers.ts'
 import type { WireClient } from '../../support/clients/wire-client.ts'
 import { recordingLogger } from '../../support/fakes/recording-logger.ts'
+import { WebhookReceiver } from '../../support/fakes/webhook-receiver.ts'
 import { DelayTopicFixture, recordsOf } from '../../support/fixtures/delay-topic-fixture.ts'
+import { startServiceCluster } from '../../support/fixtures/service-erasure.ts'
 import { until } from '../../support/runtime/wait.ts'
 
 const LOCKS = '__millrace_locks'
@@ -38,6 +40,32 @@ async function describeConfig(client: WireClient, resourceName: string, key: str
   })
   return results[0]!.configs[0]!.value
 }
+
+it('the size limit of __webhook_calls deletes a call only after its delivery', async () => {
+  const { fixture, call, createTopic } = await startServiceCluster(1)
+  const receiver = await WebhookReceiver.open()
+  onTestFinished(() => receiver.close())
+  await createTopic('t')
+  await call('PUT', 'webhooks/shop', { url: `${receiver.url}/shop`, topics: ['t'] })
+  await call('PUT', 'schedules/a', { pattern: '@manually', target: { webhook: 'shop', value: 'v' } })
+  const trigger = (key: string) => call('POST', 'schedules/a/trigger', {}, { 'idempotency-key': key })
+  const describeCalls = async () => JSON.stringify(await call('GET', 'topics/__webhook_calls'))
+  const hasOffset = (name: string, offset: number) => async () =>
+    new RegExp(`"${name}_offset":${offset}\\b`).test(await describeCalls())
+  await trigger('first')
+  await fixture.cluster.done(receiver.waitForRequests('/shop', 1))
+  await call('POST', 'webhooks/shop/pause', {})
+  // The worker applies the pause in a deferred callback, which needs the simulated clock.
+  await fixture.cluster.pass(1_000)
+  await trigger('second')
+  await fixture.eventually(hasOffset('end', 2), true)
+  expect(await fixture.alter({ 'retention.bytes': '0' }, '__webhook_calls')).toBe('NONE')
+  await fixture.cluster.pass(3_000)
+  expect(await hasOffset('start', 0)()).toBe(true)
+  await call('POST', 'webhooks/shop/resume', {})
+  await fixture.cluster.done(receiver.waitForRequests('/shop', 2))
+  await fixture.eventually(hasOffset('start', 2), true)
+})
 
 describe('a service topic', () => {
   let fixture: DelayTopicFixture
