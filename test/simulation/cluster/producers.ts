@@ -60,7 +60,7 @@ interface PendingBatch {
 export async function produceIdempotently(
   client: ClusterClient,
   target: Target,
-  { name, pauseMs, isFinished }: ProducerOptions,
+  { name, pauseMs, isFinished, isTiered }: ProducerOptions & { readonly isTiered: boolean },
 ): Promise<void> {
   const producerId = await initProducerId(client)
   let sequence = 0
@@ -76,10 +76,12 @@ export async function produceIdempotently(
       pending.push({ values, records, isAcknowledged: false })
       sequence += count
     }
-    for (;;) {
+    for (let isJustAcknowledged = false; ; ) {
       // As in Kafka, a broker accepts any sequence number from an unknown producer, so the first batch is
-      // sent alone. A producer is also unknown to a new replica if all its records were deleted.
-      const sending = lastOffset < target.history.startOffset ? pending.slice(0, 1) : pending
+      // sent alone. A producer is also unknown to a new replica if all its records were deleted, or are
+      // only in the archive. The simulated brokers keep no archived records locally.
+      const mayBeUnknown = lastOffset < target.history.startOffset || (isTiered && !isJustAcknowledged)
+      const sending = mayBeUnknown ? pending.slice(0, 1) : pending
       await Promise.all(
         sending.map((batch, index) => produceBatch(client, target, batch, pending.slice(0, index))),
       )
@@ -87,6 +89,8 @@ export async function produceIdempotently(
       pending = pending.filter(({ isAcknowledged }) => !isAcknowledged)
       if (pending.length === 0) break
       if (isFinished()) return
+      isJustAcknowledged = isTiered && sending.every(({ isAcknowledged }) => isAcknowledged)
+      if (isJustAcknowledged) continue
       client.invalidateMetadata(target.topic)
       await client.backOff()
     }

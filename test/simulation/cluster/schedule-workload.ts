@@ -15,6 +15,7 @@ const OVERLAP = { a: 'buffer_all', b: 'cancel_other', c: 'terminate_other' } as 
 const QUEUES = Object.keys(OVERLAP)
 /** How often the final check polls for the last reports of the queues. */
 const SETTLE_POLLS_MAX = 100
+const UNWRITTEN_ERROR = "failed to write the schedule run's record"
 const STEP_MS = 5_000
 const WORKERS = 4
 const LEASE_MS = 3_000
@@ -84,8 +85,11 @@ export class ScheduleClients {
       const found = await readPartition(client, { topic: RUNS_TOPIC, partition: 0 }, COMMITTED)
       const outcomes = new Map<string, string>()
       for (const { value } of found?.records ?? []) {
-        const { run_id: id, state, ended_at: endedAt } = JSON.parse(value)
-        if (outcomes.has(id)) throw new Violation(`schedules: ${id} became ${state} after it had ended`)
+        const { run_id: id, state, ended_at: endedAt, error } = JSON.parse(value)
+        // A run completes when it fires, and fails later if its topic is deleted before its record is written.
+        const isUnwritten = outcomes.get(id) === 'completed' && error?.startsWith(UNWRITTEN_ERROR)
+        if (outcomes.has(id) && !isUnwritten)
+          throw new Violation(`schedules: ${id} became ${state} after it had ended`)
         if (endedAt !== null) outcomes.set(id, state)
       }
       const wrong = [...this.#completed].find((id) => outcomes.get(id) !== 'completed')

@@ -124,7 +124,8 @@ function startDataClients(simulation: ClusterSimulation): void {
   const options = { pauseMs, isFinished }
   for (const [index, target] of simulation.targets.entries()) {
     const name = `p${index}`
-    simulation.spawn(produceIdempotently(simulation.newClient(name), target, { name, ...options }))
+    const isTiered = simulation.bucket !== null
+    simulation.spawn(produceIdempotently(simulation.newClient(name), target, { name, isTiered, ...options }))
     simulation.spawn(
       produceAtMostOnce(simulation.newClient(`l${index}`), target, { name: `${index}`, ...options }),
     )
