@@ -80,7 +80,8 @@ export async function produceIdempotently(
       // As in Kafka, a broker accepts any sequence number from an unknown producer, so the first batch is
       // sent alone. A producer is also unknown to a new replica if all its records were deleted, or are
       // only in the archive. The simulated brokers keep no archived records locally.
-      const mayBeUnknown = lastOffset < target.history.startOffset || (isTiered && !isJustAcknowledged)
+      const mayBeUnknown: boolean =
+        lastOffset < target.history.startOffset || (isTiered && !isJustAcknowledged)
       const sending = mayBeUnknown ? pending.slice(0, 1) : pending
       await Promise.all(
         sending.map((batch, index) => produceBatch(client, target, batch, pending.slice(0, index))),
