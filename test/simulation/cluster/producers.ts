@@ -82,7 +82,7 @@ export async function produceIdempotently(
       // only in the archive. The simulated brokers keep no archived records locally.
       const mayBeUnknown: boolean =
         lastOffset < target.history.startOffset || (isTiered && !isJustAcknowledged)
-      const sending = mayBeUnknown ? pending.slice(0, 1) : pending
+      const sending: readonly PendingBatch[] = mayBeUnknown ? pending.slice(0, 1) : pending
       await Promise.all(
         sending.map((batch, index) => produceBatch(client, target, batch, pending.slice(0, index))),
       )
