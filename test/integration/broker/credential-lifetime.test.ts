@@ -55,7 +55,9 @@ test.each([null, 'second'])(
     const { login, setPassword, createKey, createToken } = await controller()
     const ann = login('ann')
     await setPassword('ann', next)
-    expect(await createKey(ann)).toBe(REJECTED)
+    expect(await createKey(ann)).toContain('expired or were revoked')
+    // A broker with stale metadata does not know of the change, and submits the key.
+    expect(await createKey({ ...ann, isRevoked: () => false })).toBe(REJECTED)
     expect(await createToken(ann)).toBe('unavailable')
   },
 )
