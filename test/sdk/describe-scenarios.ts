@@ -50,10 +50,13 @@ export function describeScenarios(...variants: readonly Variant[]): void {
       sharedCluster,
       client: await connect({}),
       connect,
-      connectInNewProcess() {
+      async connectInNewProcess() {
         const ownDriver = new Driver(variant.driverCommand())
         defer(() => ownDriver.child.kill('SIGKILL'))
-        return ownDriver.connect({ urls: [broker.url] })
+        const client = await ownDriver.connect({ urls: [broker.url] })
+        // The first request of a JVM loads its HTTP client, which can take longer than a short lease.
+        await client.call('queues.list')
+        return client
       },
       async connectViaProxy(options) {
         const proxy = await FaultProxy.open(broker.url)

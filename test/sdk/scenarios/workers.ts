@@ -2,9 +2,15 @@ import { expect } from 'vitest'
 import type { Client, Fields } from '../driver.ts'
 import { eventually, expectError, HOUR_MS, LEASE_MS, type Scenarios } from './scenario.ts'
 
+/**
+ * On a busy machine, a short lease can end before its handler starts. With the default of one free stall, the
+ * stall that a scenario causes would then use an attempt.
+ */
+const RETRY = { retry_delay_ms: 100, stalls: 10 }
+
 /** Creates a queue with one job, and starts a worker. Resolves when the handler runs. */
 async function startJob(client: Client, queue: string, workerOptions: Fields = {}) {
-  await client.call('queues.set', { name: queue, attempts: 3, retry_delay_ms: 100 })
+  await client.call('queues.set', { name: queue, attempts: 3, ...RETRY })
   const job = await client.enqueue(queue)
   const worker = client.start('jobs.work', { queue, ...workerOptions })
   return { job, worker, handler: await worker.next('started') }
@@ -17,7 +23,7 @@ export const WORKER_SCENARIOS: Scenarios = {
     name,
   }) {
     const paused = await connectInNewProcess()
-    await client.call('queues.set', { name, retry_delay_ms: 100 })
+    await client.call('queues.set', { name, ...RETRY })
     await client.call('jobs.enqueue_many', { queue: name, payloads: [1, 2] })
     const stale = paused.start('jobs.work', { queue: name, concurrency: 2, lease_ms: LEASE_MS })
     const [finishing, blocked] = [await stale.next('started'), await stale.next('started')]
