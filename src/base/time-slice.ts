@@ -1,4 +1,5 @@
 import type { Environment } from './environment.ts'
+import { SerialQueue } from './serial-queue.ts'
 import { sleep } from './timing.ts'
 
 /** How long sliced work runs before it yields. Far below the 50 ms limit, because producers wait this long. */
@@ -57,5 +58,23 @@ export class TimeSlice {
   async next(): Promise<void> {
     await sleep(this.#environment, 0)
     this.#startMs = this.#environment.monotonicMs()
+  }
+}
+
+/**
+ * Resumes one waiting caller per event loop iteration, in FIFO order. Concurrent loops that wait for it before each
+ * slice of work then delay other requests by one slice, however many loops there are.
+ */
+export class SliceQueue {
+  readonly #environment: Pick<Environment, 'defer'>
+  readonly #queue = new SerialQueue()
+
+  constructor(environment: Pick<Environment, 'defer'>) {
+    this.#environment = environment
+  }
+
+  /** Resolves when the caller may run its next slice. */
+  next(): Promise<void> {
+    return this.#queue.run(() => new Promise((resolve) => this.#environment.defer(resolve)))
   }
 }

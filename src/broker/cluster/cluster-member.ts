@@ -226,12 +226,10 @@ export class ClusterMember {
     const onLeadershipChange = (isLeader: boolean): void => {
       if (isLeader) {
         loader.pause()
-        metadata
-          .becomeController(new StateMachinePartition(partition, registry.trimmer))
-          .catch((error: unknown) => {
-            rethrowAssertion(error)
-            logger.error('failed to load cluster metadata', { reason: String(error) })
-          })
+        metadata.becomeController(new StateMachinePartition(partition, registry)).catch((error: unknown) => {
+          rethrowAssertion(error)
+          logger.error('failed to load cluster metadata', { reason: String(error) })
+        })
       } else {
         metadata.resign()
         loader.resume()

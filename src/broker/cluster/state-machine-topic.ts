@@ -90,7 +90,7 @@ export class StateMachineTopic implements InternalTopic {
     const { registry } = this.#components
     registry.onLeadership((partition, isLeading) => {
       if (partition.topic !== this.#topic) return
-      if (isLeading) void host.lead(partition.index, new StateMachinePartition(partition, registry.trimmer))
+      if (isLeading) void host.lead(partition.index, new StateMachinePartition(partition, registry))
       else host.resign(partition.index)
     })
     const loads: Promise<void>[] = []
@@ -98,7 +98,7 @@ export class StateMachineTopic implements InternalTopic {
       const partition = registry.get(this.#topic, index)
       // Start all loads before awaiting any of them.
       if (partition?.replica.isReadyLeader)
-        loads.push(host.lead(index, new StateMachinePartition(partition, registry.trimmer)))
+        loads.push(host.lead(index, new StateMachinePartition(partition, registry)))
     }
     await Promise.all(loads)
   }

@@ -2,6 +2,7 @@ import { assert } from '../../base/assert.ts'
 import { chunksOf } from '../../base/collections.ts'
 import { type Environment, expiryMs } from '../../base/environment.ts'
 import type { Logger } from '../../base/logger.ts'
+import { SliceQueue } from '../../base/time-slice.ts'
 import { PeriodicTask } from '../../base/timing.ts'
 import type { Uuid } from '../../base/uuid.ts'
 import { ERROR_CODES } from '../../protocol/error-codes.ts'
@@ -106,6 +107,7 @@ export class PartitionRegistry {
   readonly #waiterExpiry: PeriodicTask
   readonly damageReports = new DamageReports()
   readonly trimmer: LogTrimmer
+  readonly replaySlices: SliceQueue
   /** Returns whether the cluster is fenced, according to this broker's metadata. */
   readonly isWriteFenced = (): boolean => this.image !== null && isWriteFenced(this.image)
   readonly #services: () => ServiceHooks | null
@@ -126,6 +128,7 @@ export class PartitionRegistry {
     this.#environment = options.environment
     this.#logger = options.logger
     this.trimmer = new LogTrimmer(options.environment, options.logger)
+    this.replaySlices = new SliceQueue(options.environment)
     this.#waiterExpiry = new PeriodicTask(options.environment, WAITERS_CHECK_MS, () => {
       const nowMs = this.#environment.monotonicMs()
       for (const replica of this.#replicasWithWaiters)

@@ -1,5 +1,6 @@
 import { rethrowAssertion } from '../../base/assert.ts'
 import { readByteSource } from '../../base/byte-source.ts'
+import type { SliceQueue } from '../../base/time-slice.ts'
 import { ERROR_CODES } from '../../protocol/error-codes.ts'
 import { BATCH_HEADER_BYTES, batchBytes, isBatchCrcValid } from '../../protocol/record-batch.ts'
 import { LeadershipLostError, type MachineLog, TransientLogError } from '../../state-machine/machine-log.ts'
@@ -20,10 +21,18 @@ class AppendRejectedError extends Error {
   override readonly name = 'AppendRejectedError'
 }
 
+/** What the logs of all state machines of a broker share. */
+interface SharedLogServices {
+  readonly trimmer: LogTrimmer
+  /** A failover loads dozens of state machines at once. Their replays take turns. */
+  readonly replaySlices: SliceQueue
+}
+
 /** Adapts a partition of an internal topic to serve as a state machine's log, for one leader epoch. */
 export class StateMachinePartition implements MachineLog {
   readonly #partition: Partition
   readonly #trimmer: LogTrimmer
+  readonly #replaySlices: SliceQueue
   readonly leaderEpoch: number
   /**
    * The commit callback of the current state machine. Only one is stored, so that discarded state machines
@@ -31,8 +40,9 @@ export class StateMachinePartition implements MachineLog {
    */
   #commitCallback: () => void = () => {}
 
-  constructor(partition: Partition, trimmer: LogTrimmer) {
+  constructor(partition: Partition, { trimmer, replaySlices }: SharedLogServices) {
     this.#trimmer = trimmer
+    this.#replaySlices = replaySlices
     this.#partition = partition
     this.leaderEpoch = partition.replica.leaderEpoch
     // The replica outlives this leadership, and its listener would keep the whole state machine in memory.
@@ -141,7 +151,7 @@ export class StateMachinePartition implements MachineLog {
       (buffer, position) => {
         onBatch(buffer.subarray(position, position + batchBytes(buffer, position)))
       },
-      createVerifiedWalk(sliceBytes),
+      createVerifiedWalk({ readBytes: sliceBytes, slices: this.#replaySlices }),
     )
     // The replay may have read a value and then missed the record that deletes it.
     const hasChanged = this.startOffset !== startOffset || log.batches.purgeCount !== purgeCount

@@ -86,7 +86,7 @@ export async function openMetadata(
     // A single broker leads the log and loads the image immediately. Other brokers receive the image from
     // the leader.
     if (partition.replica.isReadyLeader)
-      await metadata.becomeController(new StateMachinePartition(partition, registry.trimmer))
+      await metadata.becomeController(new StateMachinePartition(partition, registry))
     if (controllerClient !== null) {
       const { brokers, protections } = await readStoredMetadata(partition.log)
       // Without its security settings, the broker may never reach a controller and load the image.

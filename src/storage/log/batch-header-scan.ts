@@ -1,3 +1,4 @@
+import type { SliceQueue } from '../../base/time-slice.ts'
 import { loadCodecIfNeeded } from '../../protocol/compression.ts'
 import {
   BATCH_HEADER_BYTES,
@@ -74,9 +75,17 @@ export const walkBatches = createWalk({ readsAllBodies: true })
  */
 export const walkVerifiedBatches = createVerifiedWalk()
 
-/** Creates a `walkVerifiedBatches` that visits at most `readBytes`, or one batch, per event loop iteration. */
-export function createVerifiedWalk(readBytes = Number.POSITIVE_INFINITY) {
-  return createWalk({ readsAllBodies: true, shouldCheckCrc: () => true, readBytes })
+/** Limits how much of an event loop iteration a walk uses. */
+interface WalkPacing {
+  /** The walk visits at most this many bytes, or one batch, per iteration. Default: 256 KiB. */
+  readonly readBytes?: number | undefined
+  /** Of the walks that share this queue, only one visits batches in each iteration. */
+  readonly slices?: SliceQueue
+}
+
+/** Creates a `walkVerifiedBatches` with other limits per event loop iteration. */
+export function createVerifiedWalk(pacing: WalkPacing = {}) {
+  return createWalk({ readsAllBodies: true, shouldCheckCrc: () => true, ...pacing })
 }
 
 /**
@@ -94,12 +103,10 @@ export const walkHeadersAndVerifiedMarkers = createWalk({
  */
 export const walkHeadersAndMarkers = createWalk({ readsAllBodies: false })
 
-function createWalk(options: {
-  readsAllBodies: boolean
-  shouldCheckCrc?: typeof batchIsControl
-  readBytes?: number
-}) {
-  const { readsAllBodies, shouldCheckCrc, readBytes = Number.POSITIVE_INFINITY } = options
+function createWalk(
+  options: WalkPacing & { readsAllBodies: boolean; shouldCheckCrc?: typeof batchIsControl },
+) {
+  const { readsAllBodies, shouldCheckCrc, slices, readBytes = Number.POSITIVE_INFINITY } = options
   return async (
     file: OpenFile,
     path: string,
@@ -116,6 +123,7 @@ function createWalk(options: {
         if (end - at < BATCH_HEADER_BYTES) throw incompleteBatchError(path, at)
         const requestedBytes = Math.min(nextReadBytes, end - at)
         const bytesRead = await file.read(chunk.subarray(0, requestedBytes), at)
+        if (slices !== undefined) await slices.next()
         let chunkPosition = 0
         let bytes = BATCH_HEADER_BYTES
         while (at < end && chunkPosition + BATCH_HEADER_BYTES <= bytesRead) {
