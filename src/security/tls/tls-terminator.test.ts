@@ -34,7 +34,7 @@ async function startServer(values: Partial<TlsOptionValues>, environment = new M
     logger,
   })
   const clients: (TlsClient | null)[] = []
-  const server = createServer({ pauseOnConnect: true, noDelay: true }, (socket) =>
+  const server = createServer({ pauseOnConnect: true, noDelay: true, allowHalfOpen: true }, (socket) =>
     terminator.handshake(socket, (client) => {
       clients.push(client)
       client?.socket.on('error', () => {})
@@ -212,6 +212,26 @@ it('times out a handshake after 10 s', async () => {
   await once(socket, 'close')
   await until(() => clients.length === 1)
   expect(lines).toEqual([expect.stringContaining('TLS handshake timed out')])
+})
+
+it('closes the connection of a TCP health check at once, without a warning', async () => {
+  const { port, clients, lines } = await startServer(inlineStore(material.server))
+  await once(connectPlain({ port, host: '127.0.0.1' }).end().resume(), 'close')
+  await until(() => clients.length === 1)
+  expect([clients, lines]).toEqual([[null], []])
+})
+
+it('can respond to a client that has ended its side after the handshake', async () => {
+  const { clients, dial } = await startServer(inlineStore(material.server))
+  const socket = await dial()
+  expect(await readText(socket)).toBe('null;')
+  const served = clients[0]!.socket
+  served.unpipe().resume()
+  socket.end()
+  await once(served, 'end')
+  await new Promise(setImmediate)
+  served.write('late')
+  expect(await readText(socket)).toBe('late')
 })
 
 it('evicts a stalled handshake to accept a new client', async () => {

@@ -165,7 +165,11 @@ export class TlsTerminator implements MutualEncryption {
     })
     accepted.on('error', ignoreError)
     accepted.on('close', onClose)
+    // A client that ends its side during the handshake, such as a TCP health check, can never complete it.
+    const { allowHalfOpen } = accepted
+    accepted.allowHalfOpen = false
     const onSecure = (socket: TLSSocket): void => {
+      socket.allowHalfOpen = allowHalfOpen
       const user = this.#userOf(socket)
       if (user === undefined) socket.destroy()
       else finish({ socket, user })
