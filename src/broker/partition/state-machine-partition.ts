@@ -21,7 +21,7 @@ class AppendRejectedError extends Error {
   override readonly name = 'AppendRejectedError'
 }
 
-/** What the logs of all state machines of a broker share. */
+/** The objects that the logs of all state machines of a broker share. */
 interface SharedLogServices {
   readonly trimmer: LogTrimmer
   /** A failover loads dozens of state machines at once. Their replays take turns. */
