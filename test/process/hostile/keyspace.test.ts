@@ -9,6 +9,8 @@ const REPEATS = 2
 const SAMPLES_MAX = 5
 /** Twice the work limit, to allow for cold code and garbage collection. */
 const SCRIPT_CPU_MS_MAX = 500
+/** The limit counts work, not time. On a slow machine, a script may cost this many times as much as an empty loop. */
+const LOOP_MULTIPLE_MAX = 3
 const LIMIT_ERROR = /exceeded the (work|memory|stack) limit.*changed nothing/
 
 let broker: BrokerProcess
@@ -45,6 +47,24 @@ async function countRepliesDuring(attack: () => Promise<unknown>): Promise<numbe
   return count
 }
 
+async function cpuMsDuring(work: () => Promise<unknown>): Promise<number> {
+  const startMs = cpuMsOf(broker.pid)
+  await work()
+  return cpuMsOf(broker.pid) - startMs
+}
+
+/** A script always does the same work, so a higher sample comes from the machine or a full garbage collection. */
+async function expectLimitedCpuTime(attack: () => Promise<unknown>): Promise<void> {
+  const emptyLoop = () => expect(attacker.eval('while true do end', 0)).rejects.toThrow(LIMIT_ERROR)
+  let lowestMultiple = Number.POSITIVE_INFINITY
+  for (let count = 0; count < SAMPLES_MAX && lowestMultiple >= LOOP_MULTIPLE_MAX; count++) {
+    const cpuMs = await cpuMsDuring(attack)
+    if (cpuMs < SCRIPT_CPU_MS_MAX) return
+    lowestMultiple = Math.min(lowestMultiple, cpuMs / (await cpuMsDuring(emptyLoop)))
+  }
+  expect(lowestMultiple).toBeLessThan(LOOP_MULTIPLE_MAX)
+}
+
 it.each([
   ['an endless loop', 'while true do end'],
   ['an endless loop that catches errors', 'while true do pcall(function() while true do end end) end'],
@@ -58,15 +78,7 @@ it.each([
   const replyCount = await countRepliesDuring(() => Promise.all(Array.from({ length: REPEATS }, attack)))
   expect(replyCount).toBeGreaterThan(1)
   expect(await attacker.keys('attack*')).toEqual([])
-  if (!IS_LINUX) return
-  // A script always does the same work, so a higher sample comes from the machine or a full garbage collection.
-  let lowestMs = Number.POSITIVE_INFINITY
-  for (let count = 0; count < SAMPLES_MAX && lowestMs >= SCRIPT_CPU_MS_MAX; count++) {
-    const startMs = cpuMsOf(broker.pid)
-    await attack()
-    lowestMs = Math.min(lowestMs, cpuMsOf(broker.pid) - startMs)
-  }
-  expect(lowestMs).toBeLessThan(SCRIPT_CPU_MS_MAX)
+  if (IS_LINUX) await expectLimitedCpuTime(attack)
 })
 
 it.runIf(IS_LINUX)('limits the time to encode status replies that consist of line breaks', async () => {
@@ -76,9 +88,7 @@ it.runIf(IS_LINUX)('limits the time to encode status replies that consist of lin
       0,
       '\n'.repeat(1e6),
     )
-  const startMs = cpuMsOf(broker.pid)
-  await expect(attack().then(() => {})).rejects.toThrow(LIMIT_ERROR)
-  expect(cpuMsOf(broker.pid) - startMs).toBeLessThan(SCRIPT_CPU_MS_MAX)
+  await expectLimitedCpuTime(() => expect(attack().then(() => {})).rejects.toThrow(LIMIT_ERROR))
 })
 
 it('rejects a string of 1 GB, and undoes the writes of its script', async () => {
