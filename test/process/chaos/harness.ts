@@ -41,7 +41,7 @@ const OPTIONS = {
 export const harness = defineHarness({
   details: "The service 'scheduling' covers delayed records and schedules.",
   options: OPTIONS,
-  run: (options) => runInNamespace(() => run(options)),
+  run: (options) => runInNamespace(() => run(options), fetchConfluentPython),
   mutants: ({ seed }) => ({ list: CHAOS_MUTANTS, detect: (mutant: ChaosMutant) => detect(mutant, seed) }),
 })
 

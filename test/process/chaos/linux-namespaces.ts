@@ -28,9 +28,16 @@ const USER_NAMESPACE = ['--user', '--map-root-user']
 const BLOCK_PRIORITY = '50'
 const LOCAL_PRIORITY = '100'
 
-/** Runs a harness in new namespaces, and resolves to whether it passed. Skips it if they are unavailable. */
-export async function runInNamespace(run: () => Promise<boolean>): Promise<boolean> {
+/**
+ * Runs a harness in new namespaces, and resolves to whether it passed. Skips it if they are unavailable.
+ * The namespaces have no internet access, so `download` runs before them to fill the caches that `run` needs.
+ */
+export async function runInNamespace(
+  run: () => Promise<boolean>,
+  download?: () => Promise<unknown>,
+): Promise<boolean> {
   if (process.env[INSIDE] === undefined) {
+    await download?.()
     const code = rerunInNamespace()
     if (code === null) console.log('skipped: cannot create network namespaces (unshare)')
     return code === null || code === 0

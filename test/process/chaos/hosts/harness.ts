@@ -5,6 +5,7 @@ import { defineHarness } from '../../../harness/define-harness.ts'
 import { throwIfBroken } from '../../../harness/mutation-test-runner.ts'
 import { decimal, integer, listOf, text } from '../../../harness/options.ts'
 import { clockSeed } from '../../../harness/seeds.ts'
+import { fetchConfluentPython } from '../../../support/clients/client-generator.ts'
 import { runUnchecked } from '../../../support/runtime/child-process.ts'
 import { builtFile } from '../../../support/runtime/package-root.ts'
 import { buildMutantBroker } from '../../crash/build-mutant.ts'
@@ -38,7 +39,7 @@ export const harness = defineHarness({
       console.log(`${runs} faults and the loss of a host: no violations found`)
       await rm(directory, { recursive: true })
       return true
-    }),
+    }, fetchConfluentPython),
   mutants: ({ seed }) => ({ list: HOST_MUTANTS, detect: (mutant: HostMutant) => detect(mutant, seed) }),
 })
 

@@ -38,7 +38,8 @@ export const harness = defineHarness({
   async run(options) {
     if (options.publish && options.minutes < JUDGED_MINUTES_MIN)
       throw new UsageError(`--publish needs a run of at least ${JUDGED_MINUTES_MIN} minutes`)
-    if (options['publish-from'] === undefined) return await runInNamespace(() => run(options))
+    if (options['publish-from'] === undefined)
+      return await runInNamespace(() => run(options), fetchConfluentPython)
     await publish(options['publish-from'])
     return true
   },
