@@ -25,7 +25,12 @@ const usageFile = (directory: string, id: number): string => join(directory, `us
 /** The environment variables that a broker needs for `probeUsage`. */
 export function probeEnvironment(directory: string, id: number): Record<string, string> {
   const probe = pathToFileURL(builtFile('test/support/brokers/usage-probe-main.js'))
-  return { NODE_OPTIONS: `--import ${probe.href}`, MILLRACE_TEST_USAGE_FILE: usageFile(directory, id) }
+  return {
+    NODE_OPTIONS: `--import ${probe.href}`,
+    // `--import` starts libuv's thread pool before the launcher can set its size.
+    UV_THREADPOOL_SIZE: '16',
+    MILLRACE_TEST_USAGE_FILE: usageFile(directory, id),
+  }
 }
 
 /** Makes a broker collect its garbage and report its usage. Resolves to null if it does not respond in time. */
