@@ -210,7 +210,9 @@ export class ShopWorkload {
 
   /** Runs a worker until the demo stops or the user deletes its queue. */
   async #work<Payload>(queue: string, handler: JobHandler<Payload>): Promise<void> {
-    await this.#millrace.jobs.worker(queue, handler, { owner: 'worker-1', concurrency: 2, onError() {} }).done
+    // Some jobs fail on purpose. By default, the SDK would print a stack trace for each.
+    const options = { owner: 'worker-1', concurrency: 2, onError() {}, onOutcome() {} }
+    await this.#millrace.jobs.worker(queue, handler, options).done
   }
 
   async #runSchedule({ schedule_id: schedule }: LeasedJob): Promise<void> {
