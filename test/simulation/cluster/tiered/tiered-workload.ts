@@ -1,3 +1,4 @@
+import { expiryMs } from '../../../../src/base/environment.ts'
 import { uuidToString } from '../../../../src/base/uuid.ts'
 import {
   archiveStateNames,
@@ -117,8 +118,9 @@ export class TieredWorkload {
     const live = [...tieredPartitionsOf(metadata.image)]
     for (const name of archiveStateNames(metadata.image)) {
       const { topic, startOffset, deletions } = archiveStateOf(metadata.image, name)!
-      if (!live.some((partition) => partition.name === name)) return `a deleted topic ${topic} has objects`
       const [removedOffset, atMs] = deletions.at(-1) ?? [0, 0]
+      if (this.#isHeldBack(atMs)) continue
+      if (!live.some((partition) => partition.name === name)) return `a deleted topic ${topic} has objects`
       if (removedOffset < startOffset || atMs > 0) return `${topic} has objects below ${startOffset}`
     }
     for (const { topic, partition, history } of [...this.#simulation.targets, this.#expiring]) {
@@ -128,6 +130,16 @@ export class TieredWorkload {
       if (leader.startOffsetAfterRetention(0) > leader.startOffset) return `${history.name} is too large`
     }
     return null
+  }
+
+  /** Whether a clock step postpones a deletion that was recorded at `atMs` beyond the end of the run (ADR 38, 75). */
+  #isHeldBack(atMs: number): boolean {
+    const { hosts, hasClockJumped } = this.#simulation
+    const controller = hosts
+      .map(({ broker }) => broker!.archive.loaded!.context)
+      .find(({ metadata }) => metadata.isActiveController)
+    const nowMs = controller ? expiryMs(controller.environment) : 0
+    return hasClockJumped && nowMs > 0 && atMs > nowMs + SETTLE_MS_MAX
   }
 
   async #check(replicas: OpenReplicas): Promise<void> {
