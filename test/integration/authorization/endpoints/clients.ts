@@ -122,7 +122,8 @@ export class Clients {
       text = (await send(connection, command)) ?? '-closed'
     }
     if (text.startsWith('-NOPERM')) return { outcome: 'denied', text }
-    if (text.startsWith('-NOAUTH')) return { outcome: 'unauthenticated', text }
+    // Like Redis, the broker wraps the error of a rejected EXEC.
+    if (/^-(EXECABORT [^:]*: )?NOAUTH/.test(text)) return { outcome: 'unauthenticated', text }
     return { outcome: text.startsWith('-') ? 'failed' : 'succeeded', text }
   }
 

@@ -54,6 +54,7 @@ function on(fixture: FixtureKind, ...rows: readonly Row[]): Expectation[] {
 const listOf = (type: string): Options => ({ lists: { text: '"$"', permission: `describe ${type} $` } })
 const KEY_LIST = { lists: { text: '\n$\r', permission: 'read key $' } }
 const MOVE_NEEDS = 'read key $, write key $, write key second'
+const USER_NEEDS = 'alter cluster, describe cluster'
 const PUBLIC = { isPublic: true }
 const TOKEN = { body: { token: '%token' } }
 const runReport = (action: string) => ({ body: { reports: [{ id: '%run', token: '%token', action }] } })
@@ -179,9 +180,9 @@ export const EXPECTATIONS: readonly Expectation[] = [
     'user',
     ['GET /v1/users', 'describe cluster'],
     ['GET /v1/users/account-$', 'describe cluster'],
-    ['POST /v1/users', 'alter cluster', { body: { name: 'account-$-new', password: 'x' }, deniesKeys: true }],
-    ['PUT /v1/users/account-$/password', 'alter cluster', { body: { password: 'x' }, deniesKeys: true }],
-    ['DELETE /v1/users/account-$', 'alter cluster'],
+    ['POST /v1/users', USER_NEEDS, { body: { name: 'account-$-new', password: 'x' }, deniesKeys: true }],
+    ['PUT /v1/users/account-$/password', USER_NEEDS, { body: { password: 'x' }, deniesKeys: true }],
+    ['DELETE /v1/users/account-$', USER_NEEDS],
     ['GET /v1/audit-events?limit=1', 'read topic __audit'],
   ),
   ...on(

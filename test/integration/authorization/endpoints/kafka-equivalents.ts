@@ -186,8 +186,8 @@ export const KAFKA_EQUIVALENTS: Readonly<Record<string, readonly KafkaRequest[]>
 
   'GET /v1/users': [DESCRIBE_USERS],
   'GET /v1/users/account-$': [DESCRIBE_USERS],
-  'POST /v1/users': [ALTER_USERS],
-  'PUT /v1/users/account-$/password': [ALTER_USERS],
-  'DELETE /v1/users/account-$': [ALTER_USERS],
+  'POST /v1/users': [DESCRIBE_USERS, ALTER_USERS],
+  'PUT /v1/users/account-$/password': [DESCRIBE_USERS, ALTER_USERS],
+  'DELETE /v1/users/account-$': [DESCRIBE_USERS, ALTER_USERS],
   'GET /v1/audit-events?limit=1': [fetch('__audit')],
 }
