@@ -13,11 +13,13 @@ function validateKey(key: string): string | null {
 
 /** Returns a key with the size of a real one, which would be slow to generate. */
 function rsaKey(bits: number): KeyObject {
-  const n = Buffer.alloc(bits / 8, 0xff).toString('base64url')
-  const p = Buffer.alloc(bits / 16, 0xff).toString('base64url')
+  const encode = (value: bigint) => Buffer.from(value.toString(16), 'hex').toString('base64url')
+  const factor = 2n ** BigInt(bits / 2) - 1n
+  // Node.js 26 checks that the modulus is the product of the factors.
+  const [n, p, q] = [encode(factor * (factor - 2n)), encode(factor), encode(factor - 2n)]
   return createPrivateKey({
     format: 'jwk',
-    key: { kty: 'RSA', e: 'AQAB', n, d: n, p, q: p, dp: p, dq: p, qi: p },
+    key: { kty: 'RSA', e: 'AQAB', n, d: n, p, q, dp: p, dq: p, qi: p },
   })
 }
 

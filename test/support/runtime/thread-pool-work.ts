@@ -1,4 +1,5 @@
 import crypto from 'node:crypto'
+import files from 'node:fs/promises'
 import { syncBuiltinESMExports } from 'node:module'
 import zlib from 'node:zlib'
 
@@ -24,6 +25,8 @@ function countCalls(): void {
   countUntilCallback(crypto as unknown as Functions, 'pbkdf2')
   for (const name of ['gzip', 'gunzip']) countUntilCallback(zlib as unknown as Functions, name)
   for (const name of ['digest', 'verify']) countUntilSettled(crypto.subtle as unknown as Functions, name)
+  // Node.js 26 runs each of these as one job that it does not list.
+  for (const name of ['readFile', 'writeFile']) countUntilSettled(files as unknown as Functions, name)
   syncBuiltinESMExports()
 }
 
