@@ -33,7 +33,7 @@ async function createFixture(isSlow = (path: string) => path.endsWith('.log')) {
       await settled()
     }
   }
-  return { logged, log, directory, stall, advance, resume: () => resume() }
+  return { environment, logged, log, directory, stall, advance, resume: () => resume() }
 }
 
 describe('DiskStallMonitor', () => {
@@ -71,6 +71,33 @@ describe('DiskStallMonitor', () => {
     expect([log.appendRejection(), log.durableEndOffset, directory.failure]).toEqual([null, 2, null])
     await appendFlushed(log)
     await directory.close()
+  })
+
+  it('does not mistake an overloaded event loop for a slow disk, but still detects a hung one', async () => {
+    const { environment, logged, log, directory, stall, resume } = await createFixture(() => true)
+    const deferred: (() => void)[] = []
+    environment.defer = (callback) => void deferred.push(callback)
+    const runSlowIteration = async () => {
+      environment.advance(500)
+      await settled()
+      for (const callback of deferred.splice(0)) callback()
+    }
+    stall()
+    void log.rollSegment()
+    await settled()
+    append(log)
+    // The disk completes each operation at once, but the broker sees only one result per iteration.
+    while (log.durableEndOffset < log.endOffset) {
+      resume()
+      stall()
+      await runSlowIteration()
+    }
+    expect(environment.monotonicMs()).toBeGreaterThan(4000)
+    expect(logged).toEqual([])
+
+    append(log)
+    for (let count = 0; count < 110; count++) await runSlowIteration()
+    expect(directory.health).toMatchObject({ isSlow: true, isStalled: true })
   })
 
   it('does not mistake a process pause for a disk stall', async () => {

@@ -5,6 +5,11 @@ const POLL_INTERVAL_MS = 1000
 /** A disk wait of `SLOW_MS` logs a warning. After `STALLED_MS`, writes are rejected (ADR 8). */
 const SLOW_MS = 2000
 const STALLED_MS = 10_000
+/**
+ * The event loop iterations that a wait must last. Each file operation takes at least one, and a segment roll
+ * chains dozens. An overloaded broker can thus need seconds for a write although its disk is fast.
+ */
+const ITERATIONS_MIN = 100
 
 /** The write progress of a log, which `DiskStallMonitor` polls to detect a hung disk. */
 export interface MonitoredLog {
@@ -18,12 +23,14 @@ interface WaitState {
   readonly durableEnd: number
   readonly sinceMs: number
   pollCount: number
+  iterationCount: number
   isSlow: boolean
 }
 
 /**
  * Detects a slow or hung disk by polling whether logs with pending writes make progress. A wait counts only
- * after two polls without progress, so that a process pause is not mistaken for a disk stall.
+ * after two polls and many event loop iterations without progress, so that neither a process pause nor a lack
+ * of CPU is mistaken for a disk stall.
  */
 export class DiskStallMonitor {
   /** The number of times that a log has waited more than 2 s for the disk. */
@@ -73,18 +80,18 @@ export class DiskStallMonitor {
     }
     for (const log of this.#waiting.keys()) if (!this.#busyLogs.has(log)) this.#waiting.delete(log)
     if (newlySlow !== null)
-      logger.warn('disk is slow; writes are delayed', { path: newlySlow.path, ms: longestMs })
+      logger.warn('disk is slow; writes are delayed', { path: newlySlow.path, ms: Math.round(longestMs) })
     health.isSlow = longestMs >= SLOW_MS
     const isStalled = longestMs >= STALLED_MS
     if (isStalled === health.isStalled) return
     health.isStalled = isStalled
     if (isStalled)
-      logger.error('disk is not responding; rejecting writes until it recovers', { ms: longestMs })
+      logger.error('disk is not responding; rejecting writes until it recovers', { ms: Math.round(longestMs) })
     else logger.info('disk is responding again; accepting writes', {})
   }
 
   /**
-   * Returns how long the log has made no progress, or 0 until two polls confirm that. A full disk does not
+   * Returns how long the log has made no progress, or 0 until that is confirmed. A full disk does not
    * count as a stall.
    */
   #trackWaitMs(log: MonitoredLog, nowMs: number): number {
@@ -93,10 +100,16 @@ export class DiskStallMonitor {
     const isStuck = state !== undefined && state.durableEnd === log.durableEndOffset
     if (!isStuck || (rejection !== null && rejection !== 'stalled')) {
       const durableEnd = log.durableEndOffset
-      this.#waiting.set(log, { durableEnd, sinceMs: nowMs, pollCount: 0, isSlow: false })
+      this.#waiting.set(log, { durableEnd, sinceMs: nowMs, pollCount: 0, iterationCount: 0, isSlow: false })
       return 0
     }
-    state.pollCount++
-    return state.pollCount < 2 ? 0 : nowMs - state.sinceMs
+    if (++state.pollCount === 1) this.#countIterations(state)
+    return state.pollCount < 2 || state.iterationCount < ITERATIONS_MIN ? 0 : nowMs - state.sinceMs
+  }
+
+  #countIterations(state: WaitState): void {
+    this.#context.environment.defer(() => {
+      if (++state.iterationCount < ITERATIONS_MIN) this.#countIterations(state)
+    })
   }
 }
