@@ -39,6 +39,8 @@ const consumer = kafka.consumer({
   sessionTimeout: settings.sessionTimeoutMs,
   heartbeatInterval: 200,
   maxWaitTimeInMs: 50,
+  // kafkajs needs seconds to decode its default of 1 MiB per partition, so a backlog would end every session.
+  maxBytesPerPartition: 16 * 1024,
   readUncommitted: false,
   retry: { ...retry, restartOnFailure: async () => false },
 })
