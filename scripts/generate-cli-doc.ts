@@ -23,6 +23,8 @@ that depends on the package. \`millrace help COMMAND\` prints the same informati
 
 const CONVENTIONS = `Data goes to stdout, and status messages go to stderr. With \`--json\`, errors are printed on stderr as
 \`{"error":"...","code":"...","exitCode":1}\`. The \`code\` field is present if the broker returned a Kafka error.
+Fields that come from the [HTTP API](http.md) keep their snake_case names, so that you can send them back to it.
+Fields that come from the Kafka protocol are in camelCase.
 
 Durations combine the units \`ms\`, \`s\`, \`m\`, \`h\`, \`d\` and \`w\`, as in \`90s\` or \`1h30m\`.
 
@@ -37,7 +39,7 @@ after 30 seconds, \`consume\` after one minute and \`produce\` after two.
 | \`MILLRACE_HTTP\` | Default for \`--http\`. If neither is set, commands use port 9644 on the bootstrap hosts. |
 | \`MILLRACE_COMMAND_CONFIG\` | Default for \`--command-config\`. |
 | \`NO_COLOR\` | Disables colored output. |
-| \`UV_THREADPOOL_SIZE\` | Number of threads for the broker's file I/O. Default: 16. |
+| \`UV_THREADPOOL_SIZE\` | Number of threads for the broker's file I/O. Default: 16. If you preload a module with \`--import\`, Node.js starts 4 threads first, so set it yourself. |
 
 ## Exit codes
 
