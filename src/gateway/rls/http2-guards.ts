@@ -25,6 +25,8 @@ const TYPE = {
   priorityUpdate: 16,
 } as const
 const FLAG = { ack: 0x01, padded: 0x08, priority: 0x20 } as const
+/** A gRPC message starts with a compression flag (1 byte) and its size (4). */
+const MESSAGE_PREFIX_BYTES = 5
 
 /**
  * Guards the HTTP/2 sessions and streams in whose events grpc-js parses a client's input. grpc-js passes its
@@ -58,6 +60,38 @@ export function guardSessions(grpc: Server, errorBoundary: ErrorBoundary): void 
 /** Returns the HTTP/2 stream of a call, which grpc-js keeps in a private field. */
 export function streamOf(call: ServerInterceptingCallInterface): ServerHttp2Stream {
   return Reflect.get(call, 'stream')
+}
+
+/**
+ * Replaces the private message decoder of a unary call with one that copies its input and stops at a second message.
+ * The decoder of grpc-js retains a 64 KiB read buffer for each DATA frame, and decodes any number of messages.
+ */
+export function useUnaryDecoder(call: ServerInterceptingCallInterface, messageBytesMax: number): void {
+  let buffer = Buffer.alloc(0)
+  let length = 0
+  let isComplete = false
+  // grpc-js rejects the call when it gets a second message, whatever its content.
+  const surplus = (): Buffer => Buffer.alloc(MESSAGE_PREFIX_BYTES)
+  const write = (data: Buffer): Buffer[] => {
+    if (isComplete) return [surplus()]
+    if (length + data.length > buffer.length) {
+      const grownBytes = Math.min(2 * length, MESSAGE_PREFIX_BYTES + messageBytesMax)
+      const grown = Buffer.allocUnsafe(Math.max(length + data.length, grownBytes))
+      buffer.copy(grown)
+      buffer = grown
+    }
+    length += data.copy(buffer, length)
+    if (length < MESSAGE_PREFIX_BYTES) return []
+    const size = buffer.readUInt32BE(1)
+    if (size > messageBytesMax)
+      throw new Error(`the message has ${size} bytes, but the limit is ${messageBytesMax}`)
+    const end = MESSAGE_PREFIX_BYTES + size
+    if (length < end) return []
+    isComplete = true
+    if (buffer.length > end) buffer = Buffer.from(buffer.subarray(0, end))
+    return length === end ? [buffer] : [buffer, surplus()]
+  }
+  Reflect.set(call, 'decoder', { write })
 }
 
 /**

@@ -1,9 +1,11 @@
 import { once } from 'node:events'
 import { connect as connectHttp2, type Settings } from 'node:http2'
 import { connect, type Socket } from 'node:net'
+import { setFlagsFromString } from 'node:v8'
+import { runInNewContext } from 'node:vm'
 import { gzipSync } from 'node:zlib'
-import { Client, credentials, Metadata, type ServiceError, status } from '@grpc/grpc-js'
-import { afterEach, expect, it } from 'vitest'
+import { Client, credentials, Metadata, Server, type ServiceError, status } from '@grpc/grpc-js'
+import { afterEach, expect, it, vi } from 'vitest'
 import { fakeAccessControl, NO_LISTENER_AUTH } from '../../../test/support/fakes/fake-access-control.ts'
 import { deferred, nextTurn, until } from '../../../test/support/runtime/wait.ts'
 import { DescriptorBudget } from '../../base/descriptor-budget.ts'
@@ -209,4 +211,70 @@ it('ends the stream of a rejected call, which holds its message, if the client l
   const stream = rawClient(connect(listener.port, '127.0.0.1'))(Buffer.concat([message, message])).resume()
   expect(await statusOf(stream)).toBe(status.UNIMPLEMENTED)
   await until(() => stream.closed)
+})
+
+function http2Frame(type: number, flags: number, streamId: number, payload: Buffer): Buffer {
+  const header = Buffer.from([0, 0, 0, type, flags, 0, 0, 0, streamId])
+  header.writeUIntBE(payload.length, 0, 3)
+  return Buffer.concat([header, payload])
+}
+
+/** Encodes the HEADERS frame of a call, and its first DATA frame. */
+function callFrames(streamId: number, data: Buffer): Buffer {
+  const target = { ':method': 'POST', ':scheme': 'http', ':authority': 'a', ':path': '/test.Service/Method' }
+  const literal = (text: string) => [text.length, ...Buffer.from(text)]
+  const headers = Object.entries({ ...target, 'content-type': 'application/grpc' })
+  const block = Buffer.from(headers.flatMap(([name, value]) => [0, ...literal(name), ...literal(value)]))
+  return Buffer.concat([http2Frame(1, 4, streamId, block), http2Frame(0, 0, streamId, data)])
+}
+
+/** Sends frames, and resolves to the growth of live memory at the time when the listener has read them. */
+async function bytesRetainedBy(frames: readonly Buffer[]): Promise<number> {
+  setFlagsFromString('--expose-gc')
+  const liveBytes = (): number => {
+    runInNewContext('gc(); gc()')
+    const { heapUsed, arrayBuffers } = process.memoryUsage()
+    return heapUsed + arrayBuffers
+  }
+  const after = deferred<number>()
+  const { listener } = await startListener(async () => {
+    after.resolve(liveBytes())
+    return Buffer.from('ok')
+  })
+  const socket = connect(listener.port, '127.0.0.1').resume()
+  cleanups.push(() => socket.destroy())
+  const before = liveBytes()
+  const empty = Buffer.alloc(0)
+  socket.write('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n')
+  const lastCall = [callFrames(255, framed(empty)), http2Frame(0, 1, 255, empty)]
+  for (const frame of [http2Frame(4, 0, 0, empty), ...frames, ...lastCall]) socket.write(frame)
+  return (await after.promise) - before
+}
+
+it('does not retain a read buffer for each byte of an incomplete message', async () => {
+  const ignored = http2Frame(99, 0, 0, Buffer.alloc(16_000))
+  const oneByte = Buffer.concat([http2Frame(0, 0, 1, Buffer.alloc(1)), ignored, ignored])
+  const start = callFrames(1, framed(Buffer.alloc(1_000)).subarray(0, 5))
+  expect(await bytesRetainedBy([start, ...Array(400).fill(oneByte)])).toBeLessThan(3_000_000)
+})
+
+it('does not decode the thousands of empty messages that fit in one frame', async () => {
+  const decode = vi.fn((bytes: Buffer) => bytes)
+  const spy = vi.spyOn(Server.prototype, 'register')
+  spy.mockImplementation(function (this: Server, path, handler, encode, _decode, type) {
+    spy.mockRestore()
+    return this.register(path, handler, encode, decode, type)
+  })
+  const { listener } = await startListener(async () => Buffer.from('ok'))
+  const stream = rawClient(connect(listener.port, '127.0.0.1'))(Buffer.alloc(16_000))
+  expect(await statusOf(stream)).toBe(status.UNIMPLEMENTED)
+  expect(decode).toHaveBeenCalledTimes(2)
+})
+
+it('reassembles a message of the maximum size, and rejects a larger one', async () => {
+  const name = 'abcdefg'.repeat(150_000).slice(0, 1024 * 1024)
+  const entry = fakeAccessControl(new Set([`ann write limit ${name}`]))
+  const call = (await startListener(async () => Buffer.from('ok'), undefined, entry)).client()
+  expect(await call(Buffer.from(name), 'Bearer token-ann')).toEqual(Buffer.from('ok'))
+  expect(await call(Buffer.from(`${name}x`))).toMatchObject({ code: status.RESOURCE_EXHAUSTED })
 })

@@ -27,7 +27,13 @@ import { LISTEN_BACKLOG } from '../admission/admission-control.ts'
 import { type ClientSlot, MEMORY_LIMIT_NAME } from '../admission/client-slot.ts'
 import { Endpoint, type SocketListenerOptions } from '../admission/endpoint.ts'
 import { REQUEST_UNITS, UNIT_BYTES } from '../admission/fair-queue.ts'
-import { guardSessions, setPeerNumber, streamOf, withFrameSizeCheck } from './http2-guards.ts'
+import {
+  guardSessions,
+  setPeerNumber,
+  streamOf,
+  useUnaryDecoder,
+  withFrameSizeCheck,
+} from './http2-guards.ts'
 
 interface RlsListenerOptions extends SocketListenerOptions {
   readonly methods: readonly GrpcMethod[]
@@ -172,6 +178,7 @@ export class RlsListener {
     const connection = this.#connections.get(call.getPeer())
     const slot = connection?.slot
     const stream = streamOf(call)
+    useUnaryDecoder(call, REQUEST_BYTES_MAX)
     let chargedBytes = 0
     let messageBytes = 0
     const chargeOnly = (bytes: number): void => {
