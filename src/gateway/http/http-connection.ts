@@ -9,6 +9,8 @@ import { CLIENT_CLOSED_STATUS, type HttpRequestStats } from '../admission/http-r
 const PIPELINED_REQUESTS_MAX = 100
 /** The estimated heap size of the objects that Node creates for a request and its response. */
 const REQUEST_OVERHEAD_BYTES = 2_048
+/** The estimated memory of the Buffer that Node creates for each piece of a body, however small. */
+const PIECE_BYTES_MIN = 512
 /** The part of a body that Node reads before the request is served: the high-water mark of the stream. */
 const UNREAD_BODY_BYTES = 16 * 1024
 /**
@@ -161,10 +163,28 @@ export class HttpConnection {
     }
     if (isAdmitted) this.chargeMemory(exchange, bytes)
     else request.resume()
+    if (bodyBytes > PIECE_BYTES_MIN || request.headers['transfer-encoding'] !== undefined)
+      this.#chargeSmallPieces(exchange)
     this.pendingExchanges.push(exchange)
     this.#unqueuedCount++
     response.on('close', () => this.#onResponseClosed(exchange))
     if (!this.#isStarting) this.startNext()
+  }
+
+  /** Charges the overhead of a body that arrives in tiny pieces, which can be hundreds of times its size. */
+  #chargeSmallPieces(exchange: HttpExchange): void {
+    const { request } = exchange
+    const push = request.push.bind(request)
+    let unchargedBytes = -REQUEST_OVERHEAD_BYTES
+    request.push = (piece: Buffer | null): boolean => {
+      if (piece !== null) unchargedBytes += PIECE_BYTES_MIN - piece.length
+      if (unchargedBytes > 0) {
+        if (this.slot.fits(unchargedBytes)) this.chargeMemory(exchange, unchargedBytes)
+        else this.#abort(MEMORY_LIMIT_NAME)
+        unchargedBytes = 0
+      }
+      return push(piece)
+    }
   }
 
   /** Reserves memory for the rest of the body, before it is read. Returns false if it does not fit. */

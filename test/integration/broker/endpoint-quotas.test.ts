@@ -120,6 +120,15 @@ test('a chunked body is served, and counts as request memory while it arrives', 
   await Promise.race(unfinished.map((socket) => new Promise((resolve) => socket.once('close', resolve))))
 })
 
+test('a body in tiny chunks counts with the memory of their buffers', async () => {
+  const head = `POST ${RECORDS} HTTP/1.1\r\nhost: localhost\r\nauthorization: ${basic('bob')}\r\n`
+  const socket = open(broker.broker.http!.port).resume()
+  socket.write(`${head}content-type: application/json\r\ntransfer-encoding: chunked\r\n\r\n`)
+  // These 50 KB take 10 MB of heap.
+  socket.write('1\r\n \r\n'.repeat(50_000))
+  await expect.poll(() => socket.closed, { timeout: 4_000 }).toBe(true)
+})
+
 test('the page of a stream counts as request memory until the client has read it', async () => {
   const client = await broker.connect()
   await broker.createTopic(client, 'large')
