@@ -37,7 +37,8 @@ export class HttpExchange implements Dispatcher.DispatchHandler, PendingRequest 
   #informationalCount = 0
   #status = 0
   #headers: Readonly<Record<string, string>> = {}
-  #chunks: Buffer[] = []
+  /** The body so far, one character per byte. Each retained chunk would keep a 64 KiB read buffer alive. */
+  #body = ''
   #bytesLeft: number
 
   constructor(
@@ -97,8 +98,7 @@ export class HttpExchange implements Dispatcher.DispatchHandler, PendingRequest 
   }
 
   onResponseData(controller: Dispatcher.DispatchController, chunk: Buffer): void {
-    if (!this.isSettled)
-      this.#chunks.push(chunk.length > this.#bytesLeft ? chunk.subarray(0, this.#bytesLeft) : chunk)
+    if (!this.isSettled) this.#body += chunk.toString('latin1', 0, this.#bytesLeft)
     this.#bytesLeft -= chunk.length
     if (this.#bytesLeft >= 0) return
     const abort = (): void =>
@@ -126,7 +126,7 @@ export class HttpExchange implements Dispatcher.DispatchHandler, PendingRequest 
   }
 
   #deliverResponse(): void {
-    const body = this.#chunks.length === 1 ? this.#chunks[0]! : Buffer.concat(this.#chunks)
+    const body = Buffer.from(this.#body, 'latin1')
     const response = { status: this.#status, headers: this.#headers, body: body.toString() }
     const settle = this.#takeResolver()
     if (settle !== null) this.#deferredResponses.add(() => settle(response))
@@ -139,7 +139,7 @@ export class HttpExchange implements Dispatcher.DispatchHandler, PendingRequest 
   #takeResolver(): Settle | null {
     const settle = this.#settle
     this.#settle = null
-    this.#chunks = []
+    this.#body = ''
     this.#timer.cancel()
     this.#pending?.delete(this)
     return settle
