@@ -136,6 +136,14 @@ describe('webhook ordering checker', () => {
     expect(rules({ ...byKey, requests: rejected })).toContain('inverted')
   })
 
+  it('allows one late duplicate for each attempt that got no response', () => {
+    const attempts = [attempt(0, 'no-response'), ...VALID.attempts]
+    const requests = [...VALID.requests, request(0, 6)]
+    expect(rules({ ...byKey, requests })).toContain('inverted')
+    expect(rules({ ...byKey, requests, attempts })).toEqual([])
+    expect(rules({ ...byKey, requests: [...requests, request(0, 8)], attempts })).toEqual(['inverted'])
+  })
+
   it('allows a new leader to redeliver records, but only in order', () => {
     const late = { receivedMs: LATE_MS }
     const redeliveries = [request(0, 6, late), request(1, 8, late), request(2, 10, late)]

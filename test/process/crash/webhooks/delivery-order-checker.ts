@@ -1,3 +1,4 @@
+import { groupBy } from '../../../../src/base/collections.ts'
 import type { ReceivedRequest, TestedWebhook, WebhookHistory, WrittenRecord } from './history.ts'
 
 /** The longest delay before a busy receiver sees a request. */
@@ -42,7 +43,8 @@ export function isAnyBetween(
 
 /**
  * Yields a message for each request that arrived before an earlier record of its partition or key had
- * finished. Also reports requests that arrived after a later record without a failover in between.
+ * finished. Also reports requests that arrived after a later record without a failover in between. Each attempt
+ * that got no response may arrive late once, because a busy receiver can read it after its retry.
  */
 export function* outOfOrder(
   history: WebhookHistory,
@@ -52,6 +54,10 @@ export function* outOfOrder(
   const queues = queuesOf(history, webhook)
   const dead = new Set(
     history.deadLetters.filter((one) => one.webhook === webhook.id).map(({ name }) => name),
+  )
+  const abandoned = groupBy(
+    history.attempts.filter((one) => one.webhook === webhook.id && one.state === 'no-response'),
+    ({ messageId }) => messageId,
   )
   for (const request of history.requests) {
     const queue = request.webhook === webhook.id ? queues.get(request.name) : undefined
@@ -69,6 +75,7 @@ export function* outOfOrder(
     if (last !== null && last.name !== request.name && !mayHaveFailedOver(webhook, last, request)) {
       const isInOrder = indexes.get(last.name)! < index
       const isDone = last.acceptedAt < request.receivedAt || dead.has(last.name)
+      if (!isInOrder && isFinished(index) && abandoned.get(request.messageId)?.pop()) continue
       if (!isInOrder) yield `${label} after ${last.name}`
       else if (!isDone) yield `${label} while ${last.name} was in flight`
     }
