@@ -48,11 +48,17 @@ export function guardSessions(grpc: Server, errorBoundary: ErrorBoundary): void 
     // grpc-js throws if it rejects a stream that the client has already reset.
     server.removeAllListeners('stream').on('stream', (stream, headers) => {
       if (stream.closed || stream.destroyed) return void stream.on('error', () => {}).destroy()
-      // grpc-js would decompress all messages of a frame at once, before the login. This makes it reject them.
-      headers['grpc-encoding'] &&= 'any compression'
       // A rejected call keeps its memory until its stream closes, which must not depend on the client.
       stream.once('finish', () => stream.readableEnded || setImmediate(() => stream.close()))
-      onStream(stream, headers)
+      // grpc-js would retain the unused headers too, with a Buffer for each comma of a binary header.
+      onStream(stream, {
+        ':path': headers[':path'],
+        'content-type': headers['content-type'],
+        authorization: headers.authorization,
+        'grpc-timeout': headers['grpc-timeout'],
+        // grpc-js would decompress all messages of a frame at once, before the login. This makes it reject them.
+        'grpc-encoding': headers['grpc-encoding'] && 'any compression',
+      })
     })
   }
 }

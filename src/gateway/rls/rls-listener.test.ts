@@ -1,12 +1,11 @@
 import { once } from 'node:events'
 import { connect as connectHttp2, type Settings } from 'node:http2'
 import { connect, type Socket } from 'node:net'
-import { setFlagsFromString } from 'node:v8'
-import { runInNewContext } from 'node:vm'
 import { gzipSync } from 'node:zlib'
 import { Client, credentials, Metadata, Server, type ServiceError, status } from '@grpc/grpc-js'
 import { afterEach, expect, it, vi } from 'vitest'
 import { fakeAccessControl, NO_LISTENER_AUTH } from '../../../test/support/fakes/fake-access-control.ts'
+import { liveBytes } from '../../../test/support/runtime/live-bytes.ts'
 import { deferred, nextTurn, until } from '../../../test/support/runtime/wait.ts'
 import { DescriptorBudget } from '../../base/descriptor-budget.ts'
 import { ManualEnvironment, systemEnvironment } from '../../base/environment.ts'
@@ -220,22 +219,17 @@ function http2Frame(type: number, flags: number, streamId: number, payload: Buff
 }
 
 /** Encodes the HEADERS frame of a call, and its first DATA frame. */
-function callFrames(streamId: number, data: Buffer): Buffer {
+function callFrames(streamId: number, data: Buffer, encodedHeaders: number[] = []): Buffer {
   const target = { ':method': 'POST', ':scheme': 'http', ':authority': 'a', ':path': '/test.Service/Method' }
   const literal = (text: string) => [text.length, ...Buffer.from(text)]
   const headers = Object.entries({ ...target, 'content-type': 'application/grpc' })
-  const block = Buffer.from(headers.flatMap(([name, value]) => [0, ...literal(name), ...literal(value)]))
+  const fields = headers.flatMap(([name, value]) => [0, ...literal(name), ...literal(value)])
+  const block = Buffer.from([...fields, ...encodedHeaders])
   return Buffer.concat([http2Frame(1, 4, streamId, block), http2Frame(0, 0, streamId, data)])
 }
 
 /** Sends frames, and resolves to the growth of live memory at the time when the listener has read them. */
 async function bytesRetainedBy(frames: readonly Buffer[]): Promise<number> {
-  setFlagsFromString('--expose-gc')
-  const liveBytes = (): number => {
-    runInNewContext('gc(); gc()')
-    const { heapUsed, arrayBuffers } = process.memoryUsage()
-    return heapUsed + arrayBuffers
-  }
   const after = deferred<number>()
   const { listener } = await startListener(async () => {
     after.resolve(liveBytes())
@@ -277,4 +271,12 @@ it('reassembles a message of the maximum size, and rejects a larger one', async 
   const call = (await startListener(async () => Buffer.from('ok'), undefined, entry)).client()
   expect(await call(Buffer.from(name), 'Bearer token-ann')).toEqual(Buffer.from('ok'))
   expect(await call(Buffer.from(`${name}x`))).toMatchObject({ code: status.RESOURCE_EXHAUSTED })
+})
+
+it('does not retain a buffer for each comma of a binary header', async () => {
+  // The first call adds a header with 3,967 commas to the HPACK table. Index 62 repeats it in one byte.
+  const header = [0x40, 5, ...Buffer.from('a-bin'), 127, 0x80, 30, ...Buffer.alloc(3_967, ',')]
+  const repeats = Array(14).fill(0x80 + 62)
+  const calls = [1, 3, 5].map((id) => callFrames(id, Buffer.alloc(1), id === 1 ? header : repeats))
+  expect(await bytesRetainedBy(calls)).toBeLessThan(3_000_000)
 })
