@@ -133,3 +133,12 @@ export function readLatin1(bytes: Buffer, start: number, end: number): string {
   for (let index = 0; index < codes.length; index++) codes[index] = bytes[start + index]!
   return String.fromCharCode(...codes)
 }
+
+/** V8 copies shorter substrings and concatenations. */
+export const SHARED_LENGTH_MIN = 13
+
+/** Copies a string for long-term storage. In V8, a substring keeps its whole parent string in memory. */
+export function unsharedCopy(text: string): string {
+  // Unlike `+`, `join` writes its parts into a new string.
+  return text.length < SHARED_LENGTH_MIN ? text : [text[0], text.slice(1)].join('')
+}

@@ -1,3 +1,4 @@
+import { unsharedCopy } from '../../base/bytes.ts'
 import type { HttpRoute } from '../../endpoint/http-route.ts'
 import type { JsonSchema } from '../../endpoint/json-schemas.ts'
 import { REQUIREMENT } from '../../endpoint/json-schemas.ts'
@@ -36,7 +37,8 @@ function coerceValue(value: unknown, type: unknown): unknown {
   if ((type === 'integer' || type === 'number') && /^-?\d+(?:\.\d+)?(?:e[+-]?\d+)?$/i.test(text))
     return Number(text)
   if (type === 'boolean' && (text === 'true' || text === 'false')) return text === 'true'
-  return text
+  // A service may store the value, which is a substring of a URL of up to 16 KiB.
+  return unsharedCopy(text)
 }
 
 /** The fields of an Ajv validation error that are used in error messages. */

@@ -2,20 +2,12 @@ import type { ByteString } from '../../../endpoint/resp-reply.ts'
 
 /** Below this length, a loop is faster than a call into Node.js. */
 const NATIVE_WRITE_LENGTH_MIN = 24
-/** V8 copies shorter substrings and concatenations. */
-export const SHARED_LENGTH_MIN = 13
 
 /** Copies `text` into `buffer`, which must have space for it. */
 export function writeByteString(buffer: Buffer, position: number, text: ByteString): void {
   const { length } = text
   if (length >= NATIVE_WRITE_LENGTH_MIN) buffer.latin1Write(text, position, length)
   else for (let index = 0; index < length; index++) buffer[position + index] = text.charCodeAt(index)
-}
-
-/** Copies a string for long-term storage. In V8, a substring keeps its whole parent string in memory. */
-export function unsharedCopy(text: ByteString): ByteString {
-  // Unlike `+`, `join` writes its parts into a new string.
-  return text.length < SHARED_LENGTH_MIN ? text : [text[0], text.slice(1)].join('')
 }
 
 /** Returns a name that is unique across databases: one byte for the database, followed by the key. */

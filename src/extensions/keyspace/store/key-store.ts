@@ -1,11 +1,11 @@
 import { assert } from '../../../base/assert.ts'
+import { unsharedCopy } from '../../../base/bytes.ts'
 import { getOrCreate, sumBy } from '../../../base/collections.ts'
 import { MemoryPool, NO_USER } from '../../../base/memory-pool.ts'
 import type { HashSecret } from '../../../base/rate/key-hash.ts'
 import { DATABASE_COUNT } from '../../../endpoint/resp-database.ts'
 import type { ByteString } from '../../../endpoint/resp-reply.ts'
 import { LimitError, type WorkMeter } from '../limit-error.ts'
-import { unsharedCopy } from './byte-strings.ts'
 import { EntryTable } from './entry-table.ts'
 import {
   COLLECTION_BYTES_MAX,

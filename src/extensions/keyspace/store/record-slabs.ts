@@ -1,6 +1,6 @@
-import { readLatin1 } from '../../../base/bytes.ts'
+import { readLatin1, unsharedCopy } from '../../../base/bytes.ts'
 import type { ByteString } from '../../../endpoint/resp-reply.ts'
-import { unsharedCopy, writeByteString } from './byte-strings.ts'
+import { writeByteString } from './byte-strings.ts'
 import type { Value } from './values.ts'
 
 /** The deadline of a key without a TTL. */
