@@ -11,6 +11,8 @@ const PIPELINED_REQUESTS_MAX = 100
 const REQUEST_OVERHEAD_BYTES = 2_048
 /** The estimated memory of the Buffer that Node creates for each piece of a body, however small. */
 const PIECE_BYTES_MIN = 512
+/** The estimated heap size of a header's name or value, without its characters. */
+const STRING_OVERHEAD_BYTES = 32
 /** The part of a body that Node reads before the request is served: the high-water mark of the stream. */
 const UNREAD_BODY_BYTES = 16 * 1024
 /**
@@ -143,7 +145,8 @@ export class HttpConnection {
     errorBoundary.guard(request, this.slot)
     errorBoundary.guard(response, this.slot)
     const bodyBytes = Math.min(Number(request.headers['content-length'] ?? 0), bodyBytesMax)
-    const bytes = REQUEST_OVERHEAD_BYTES + headerBytesOf(request) + Math.min(bodyBytes, UNREAD_BODY_BYTES)
+    const headBytes = (request.url?.length ?? 0) + headerBytesOf(request.rawHeaders)
+    const bytes = REQUEST_OVERHEAD_BYTES + headBytes + Math.min(bodyBytes, UNREAD_BODY_BYTES)
     const isAdmitted = this.slot.fits(bytes)
     const { length } = this.pendingExchanges
     if (this.#socket.destroyed || length >= PIPELINED_REQUESTS_MAX || (length > 0 && !isAdmitted)) {
@@ -171,13 +174,14 @@ export class HttpConnection {
     if (!this.#isStarting) this.startNext()
   }
 
-  /** Charges the overhead of a body that arrives in tiny pieces, which can be hundreds of times its size. */
+  /** Charges trailers, and the overhead of a body in tiny pieces, which can be hundreds of times its size. */
   #chargeSmallPieces(exchange: HttpExchange): void {
     const { request } = exchange
     const push = request.push.bind(request)
     let unchargedBytes = -REQUEST_OVERHEAD_BYTES
     request.push = (piece: Buffer | null): boolean => {
       if (piece !== null) unchargedBytes += PIECE_BYTES_MIN - piece.length
+      else unchargedBytes = headerBytesOf(request.rawTrailers)
       if (unchargedBytes > 0) {
         if (this.slot.fits(unchargedBytes)) this.chargeMemory(exchange, unchargedBytes)
         else this.#abort(MEMORY_LIMIT_NAME)
@@ -290,8 +294,8 @@ export class HttpConnection {
   }
 }
 
-function headerBytesOf({ url = '', rawHeaders }: IncomingMessage): number {
-  let bytes = url.length
+function headerBytesOf(rawHeaders: readonly string[]): number {
+  let bytes = rawHeaders.length * STRING_OVERHEAD_BYTES
   for (const text of rawHeaders) bytes += text.length
   return bytes
 }

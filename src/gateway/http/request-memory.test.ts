@@ -50,7 +50,7 @@ async function startListener(
     )
     return { socket, status }
   }
-  return { send, endpoint: admission.endpoints[0]! }
+  return { send, port: listener.port, endpoint: admission.endpoints[0]! }
 }
 
 it('a request stays counted after its client disconnects, until its route ends', async () => {
@@ -150,4 +150,23 @@ it('a login that is delayed does not retain the requests of closed connections',
   await until(() => endpoint.unauthenticated.slots.size === 0)
   await new Promise((resolve) => setImmediate(resolve))
   expect(liveBytes() - beforeBytes).toBeLessThan(200_000)
+})
+
+it.each(['headers', 'trailers'])('tiny %s count with the memory of their strings', async (place) => {
+  const usedBytes = deferred<number>()
+  const { port, endpoint } = await startListener({
+    method: 'POST',
+    handle: () => {
+      usedBytes.resolve(endpoint.memory.usedBytes)
+      return jsonResponse(200, {})
+    },
+  })
+  const fields = 'ab:cd\r\n'.repeat(900)
+  const [headers, trailers] = place === 'headers' ? [fields, ''] : ['', fields]
+  const head = 'POST / HTTP/1.1\r\nhost: localhost\r\ncontent-type: application/json\r\n'
+  connect(port, '127.0.0.1')
+    .on('error', () => {})
+    .resume()
+    .write(`${head}transfer-encoding: chunked\r\n${headers}\r\n2\r\n{}\r\n0\r\n${trailers}\r\n`)
+  expect(await usedBytes.promise).toBeGreaterThan(50_000)
 })
