@@ -1,4 +1,5 @@
 import type { Dispatcher } from 'undici'
+import { ByteCollector } from '../base/byte-collector.ts'
 import type { Environment, Timer } from '../base/environment.ts'
 import type { OutboundRequest, OutboundResponse, PendingRequest, SendErrorCode } from '../base/http-sender.ts'
 
@@ -37,8 +38,8 @@ export class HttpExchange implements Dispatcher.DispatchHandler, PendingRequest 
   #informationalCount = 0
   #status = 0
   #headers: Readonly<Record<string, string>> = {}
-  /** The body so far, one character per byte. Each retained chunk would keep a 64 KiB read buffer alive. */
-  #body = ''
+  /** A copy of the body so far. Each retained chunk would keep a 64 KiB read buffer alive. */
+  readonly #body = new ByteCollector()
   #bytesLeft: number
 
   constructor(
@@ -98,7 +99,7 @@ export class HttpExchange implements Dispatcher.DispatchHandler, PendingRequest 
   }
 
   onResponseData(controller: Dispatcher.DispatchController, chunk: Buffer): void {
-    if (!this.isSettled) this.#body += chunk.toString('latin1', 0, this.#bytesLeft)
+    if (!this.isSettled) this.#body.add(chunk.subarray(0, this.#bytesLeft))
     this.#bytesLeft -= chunk.length
     if (this.#bytesLeft >= 0) return
     const abort = (): void =>
@@ -126,8 +127,7 @@ export class HttpExchange implements Dispatcher.DispatchHandler, PendingRequest 
   }
 
   #deliverResponse(): void {
-    const body = Buffer.from(this.#body, 'latin1')
-    const response = { status: this.#status, headers: this.#headers, body: body.toString() }
+    const response = { status: this.#status, headers: this.#headers, body: this.#body.bytes.toString() }
     const settle = this.#takeResolver()
     if (settle !== null) this.#deferredResponses.add(() => settle(response))
   }
@@ -139,7 +139,7 @@ export class HttpExchange implements Dispatcher.DispatchHandler, PendingRequest 
   #takeResolver(): Settle | null {
     const settle = this.#settle
     this.#settle = null
-    this.#body = ''
+    this.#body.clear()
     this.#timer.cancel()
     this.#pending?.delete(this)
     return settle

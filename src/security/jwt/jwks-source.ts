@@ -1,6 +1,7 @@
 import { createReadStream } from 'node:fs'
 import type { Readable } from 'node:stream'
 import { fileURLToPath } from 'node:url'
+import { ByteCollector } from '../../base/byte-collector.ts'
 import type { Environment } from '../../base/environment.ts'
 
 /**
@@ -50,12 +51,12 @@ async function download(url: URL, environment: Environment): Promise<string> {
 }
 
 async function readText(stream: Readable): Promise<string> {
-  const chunks: Buffer[] = []
+  const document = new ByteCollector()
   let byteCount = 0
   for await (const chunk of stream as AsyncIterable<Buffer>) {
     byteCount += chunk.length
     if (byteCount > BYTES_MAX) throw new Error(`the JWKS document is larger than ${BYTES_MAX} bytes`)
-    chunks.push(chunk)
+    document.add(chunk)
   }
-  return Buffer.concat(chunks).toString()
+  return document.bytes.toString()
 }

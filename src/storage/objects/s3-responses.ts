@@ -1,6 +1,7 @@
 import type { Readable } from 'node:stream'
 import { finished } from 'node:stream/promises'
 import type { GetObjectCommandOutput } from '@aws-sdk/client-s3'
+import { ByteCollector } from '../../base/byte-collector.ts'
 import type { Environment } from '../../base/environment.ts'
 import { freeBuffer } from '../../base/free-buffer.ts'
 import { readBuffer, type StoredObject } from './object-store.ts'
@@ -11,14 +12,14 @@ const ENTITIES: Readonly<Record<string, string>> = { amp: '&', lt: '<', gt: '>',
 
 /** Reads an XML response. @throws Error if it is too large */
 export async function readDocument(body: Readable): Promise<Buffer> {
-  const chunks: Buffer[] = []
+  const document = new ByteCollector()
   let byteLength = 0
   for await (const chunk of body as AsyncIterable<Buffer>) {
     byteLength += chunk.length
     if (byteLength > DOCUMENT_BYTES_MAX) throw new Error(`the response exceeds ${DOCUMENT_BYTES_MAX} bytes`)
-    chunks.push(chunk)
+    document.add(chunk)
   }
-  return Buffer.concat(chunks)
+  return document.bytes
 }
 
 /** Reads the response to a ranged GET into one buffer. @throws Error unless it has exactly the requested bytes */
