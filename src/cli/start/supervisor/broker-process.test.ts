@@ -61,3 +61,17 @@ it('tries again if the host has no memory to restart a process', () => {
   environment.advance(60_000)
   expect(spawn).toHaveBeenCalledTimes(3)
 })
+
+it('keeps trying while the host has no file descriptors to restart a process', () => {
+  const environment = new ManualEnvironment()
+  const spawn = vi.fn(() => new EventEmitter() as ChildProcess)
+  const owner = { hasStarted: () => true, onFatal() {} } as unknown as ProcessOwner
+  new BrokerProcess(0, { environment } as unknown as Io, silentLogger, owner, spawn).start()
+  for (let count = 0; count < 10; count++) {
+    const child: ChildProcess = spawn.mock.results.at(-1)!.value
+    child.emit('error', new Error('spawn EMFILE'))
+    child.emit('close', -24, null)
+    environment.advance(60_000)
+  }
+  expect(spawn).toHaveBeenCalledTimes(11)
+})

@@ -1,5 +1,6 @@
 import { type ChildProcess, fork } from 'node:child_process'
 import type { Socket } from 'node:net'
+import { constants } from 'node:os'
 import { fileURLToPath } from 'node:url'
 import { backoffMs } from '../../../base/backoff.ts'
 import type { Environment, Timer } from '../../../base/environment.ts'
@@ -20,6 +21,8 @@ const RESTART_MS_MAX = 5000
 const STABLE_MS = 30_000
 /** The number of consecutive starts that end with an error, after which the error counts as permanent. */
 const FAILED_STARTS_MAX = 5
+/** The exit codes with which `fork` reports that the host has no free process or file descriptor. */
+const SHORTAGE_CODES = [-constants.errno.EAGAIN, -constants.errno.EMFILE, -constants.errno.ENFILE]
 /** Half of Prometheus's default scrape timeout. */
 const PROBE_MS_MAX = 5000
 /** A process gets no new connections while it has not confirmed an earlier one for this long. */
@@ -153,7 +156,9 @@ export class BrokerProcess {
           `process ${this.index}: ${reason}`,
           code === EXIT_USAGE ? code : EXIT_FAILED,
         )
-        this.#failedStartCount = wasReady ? 0 : this.#failedStartCount + Number(signal === null)
+        // A shortage on the host is temporary, so it does not count as a failed start.
+        const hasFailed = code !== null && !SHORTAGE_CODES.includes(code)
+        this.#failedStartCount = wasReady ? 0 : this.#failedStartCount + Number(hasFailed)
         if (this.#io.environment.monotonicMs() - startMs > STABLE_MS) this.#restartCount = 0
         this.#onExit(error, reason)
         // SIGTERM and SIGINT end a process that is still starting.
