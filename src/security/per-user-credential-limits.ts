@@ -43,7 +43,7 @@ interface InheritedLimits {
   readonly expiresMsMax: number
   /**
    * The stored passwords of the creator and the owner, if they are users in the metadata. Creation fails if
-   * either has changed.
+   * either has changed, or if the creator's console session has been deleted.
    */
   readonly preconditions: readonly StoredCredential[]
 }
@@ -55,7 +55,8 @@ interface InheritedLimits {
 export function inheritedLimits(store: SecurityStore, owner: string, creator?: Principal): InheritedLimits {
   const preconditions = creator?.credential === undefined ? [] : [creator.credential]
   const keys = serializeUserKeys(store.entries('user').get(owner))
-  if (keys !== '') preconditions.push({ user: owner, keys })
+  if (creator?.session !== undefined) preconditions.push({ user: owner, keys, sessionId: creator.session.id })
+  else if (keys !== '') preconditions.push({ user: owner, keys })
   return { expiresMsMax: creator?.expiresMs ?? Number.POSITIVE_INFINITY, preconditions }
 }
 

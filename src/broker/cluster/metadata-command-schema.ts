@@ -123,7 +123,12 @@ const COMMAND_SCHEMAS: { readonly [Kind in MetadataCommand['kind']]: PeerSchema<
           ITEMS_MAX,
         ),
         mirror: optional(objectOf({ from: nullOr(isMirrorSource), to: nullOr(isMirrorSource) })),
-        preconditions: optional(listOf(objectOf({ user: isKafkaString, keys: isKafkaString }), ITEMS_MAX)),
+        preconditions: optional(
+          listOf(
+            objectOf({ user: isKafkaString, keys: isKafkaString, sessionId: optional(isKafkaString) }),
+            ITEMS_MAX,
+          ),
+        ),
       }),
       ITEMS_MAX,
     ),

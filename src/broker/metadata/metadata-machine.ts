@@ -440,7 +440,7 @@ export class MetadataMachine implements StateMachine<MetadataCommand, MetadataEv
 
 const CREDENTIAL_CHANGED: ItemRejection = reject(
   'INVALID_REQUEST',
-  'The user was deleted or its password was changed while the request was in progress',
+  'The user was deleted, its password was changed or its session ended during the request',
 )
 
 /** The rejection for exceeding the cluster-wide config size limit. */

@@ -68,6 +68,8 @@ export interface Principal {
 export interface StoredCredential {
   readonly user: string
   readonly keys: string
+  /** In a precondition, the ID of a console session that must also still exist. */
+  readonly sessionId?: string | undefined
 }
 
 /** One rule of an API key's scope: an operation on the resources that match a pattern. */

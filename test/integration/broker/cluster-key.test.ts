@@ -1,11 +1,13 @@
 import { randomBytes } from 'node:crypto'
-import { afterAll, beforeAll, expect, it } from 'vitest'
+import { afterAll, beforeAll, expect, it, vi } from 'vitest'
+import { MetadataSecurityStore } from '../../../src/broker/auth/metadata-security-store.ts'
 import { METADATA_TOPIC } from '../../../src/broker/metadata/internal-topics.ts'
 import { CLUSTER_MECHANISM, respondToClusterChallenge } from '../../../src/security/sasl/cluster-mechanism.ts'
 import { readFileIfExists } from '../../../src/storage/files/file-system.ts'
 import { MemoryBroker } from '../../support/brokers/memory-broker.ts'
 import { createTopics, fetchOne, offsetAt } from '../../support/clients/kafka-request-helpers.ts'
 import { WireClient } from '../../support/clients/wire-client.ts'
+import { deferred } from '../../support/runtime/wait.ts'
 import { connectAs } from '../authorization/connect-as.ts'
 
 const USERS = 'PlainLoginModule required user_admin="admin-secret" user_bob="bob-secret";'
@@ -145,6 +147,24 @@ it('a session cannot keep access by creating API keys during the revocation', as
   })
   expect((await post('admin', '/v1/cluster-key/rotate?revoke_credentials=true')).status).toBe(200)
   await Promise.all(loops)
+  const headers = { authorization: `Basic ${btoa('admin:admin-secret')}` }
+  expect(await (await fetch(url, { headers })).json()).toEqual({ keys: [] })
+})
+
+it("the controller rejects a session's API key that arrives after the revocation", async () => {
+  const cookie = (await post('bob', '/v1/sessions')).headers.get('set-cookie')!.split(';')[0]!
+  const url = new URL('/v1/api-keys', brokers[1]!.httpUrl)
+  const delayed = deferred<() => Promise<unknown>>()
+  const spy = vi.spyOn(MetadataSecurityStore.prototype, 'change')
+  spy.mockImplementation(async function (this: MetadataSecurityStore, changes) {
+    spy.mockRestore()
+    delayed.resolve(() => this.change(changes))
+    return ['timed out']
+  })
+  await fetch(url, { method: 'POST', headers: { cookie, origin: url.origin, 'millrace-console': '1' } })
+  const deliver = await delayed.promise
+  expect((await post('admin', '/v1/cluster-key/rotate?revoke_credentials=true')).status).toBe(200)
+  await deliver()
   const headers = { authorization: `Basic ${btoa('admin:admin-secret')}` }
   expect(await (await fetch(url, { headers })).json()).toEqual({ keys: [] })
 })

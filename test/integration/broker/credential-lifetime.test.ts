@@ -13,7 +13,7 @@ import { startMetadataNode } from '../../support/fixtures/metadata-fixture.ts'
 
 const SHA_256 = 'SCRAM-SHA-256'
 const DAY_MS = 86_400_000
-const REJECTED = 'The user was deleted or its password was changed while the request was in progress'
+const REJECTED = 'The user was deleted, its password was changed or its session ended during the request'
 
 /** The users, API keys and delegation tokens of a controller that has the users ann and admin. */
 async function controller() {

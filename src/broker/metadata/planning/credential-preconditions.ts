@@ -20,7 +20,11 @@ export function arePreconditionsMet(
   { preconditions = [] }: ConfigAlteration,
   access: AccessEntries,
 ): boolean {
-  return preconditions.every(({ user, keys }) => serializeUserKeys(access.get(USER_PREFIX + user)) === keys)
+  return preconditions.every(
+    ({ user, keys, sessionId }) =>
+      serializeUserKeys(access.get(USER_PREFIX + user)) === keys &&
+      (sessionId === undefined || access.has(`session:${sessionId}`)),
+  )
 }
 
 /**
