@@ -41,6 +41,16 @@ describe('OAUTHBEARER', () => {
     expect(await responsesTo(message)).toEqual([{ kind: 'authenticated', bytes: Buffer.alloc(0), session }])
   })
 
+  it('revokes the principal when its signing key is withdrawn', async () => {
+    const signingKey = { id: 'leaked', isWithdrawn: () => true }
+    const step = await oauthBearerMechanism({
+      validate: async () => ({ isValid: true, user: 'alice', expiresMs: EXPIRES_MS, signingKey }),
+    })
+      .createExchange({ clientHost: '127.0.0.1', channelBinding: Buffer.alloc(0) })
+      .respond(Buffer.from('n,,\x01auth=Bearer GOOD\x01\x01'))
+    expect(step).toMatchObject({ session: { principal: { isRevoked: signingKey.isWithdrawn } } })
+  })
+
   it('reports an invalid token in a challenge and fails after the next client message', async () => {
     const text = '{"status":"invalid_token"}'
     expect(await responsesTo('n,,^auth=Bearer BAD^^', '^')).toEqual([

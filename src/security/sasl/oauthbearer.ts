@@ -49,11 +49,12 @@ function createExchange(validator: Pick<JwtValidator, 'validate'>): SaslExchange
       return saslRejection(
         `Authentication failed: Client requested an authorization id (${authorizationId}) that is different from the token's principal name (${user})`,
       )
+    const revocation = signingKey && { isRevoked: signingKey.isWithdrawn }
     const session = {
-      principal: { name: user, scope: null, expiresMs },
+      principal: { name: user, scope: null, expiresMs, ...revocation },
       expiresMs,
       isTokenAuthenticated: false,
-      ...(signingKey && { isRevoked: signingKey.isWithdrawn }),
+      ...revocation,
     }
     return { kind: 'authenticated', bytes: NO_BYTES, session }
   }

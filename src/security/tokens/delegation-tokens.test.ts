@@ -41,6 +41,14 @@ describe('delegation token', () => {
       }
   })
 
+  it('is not created if the credential of its creator is revoked while the request is queued', async () => {
+    let isRevoked = false
+    const created = tokens.create(REQUEST, { name: 'alice', scope: null, isRevoked: () => isRevoked })
+    isRevoked = true
+    expect(await created).toBe('revoked')
+    expect([...tokens.all()]).toEqual([])
+  })
+
   it('never has an ID that looks like a command-line flag', async () => {
     environment.randomBytes = (count) => Buffer.alloc(count, 0xf8)
     expect((await createToken()).id).toMatch(/^\w[\w-]{21}$/)

@@ -57,6 +57,8 @@ export type TokenRejection =
   | 'owner-mismatch'
   /** The owner has reached the per-user token limit. */
   | 'too-many'
+  /** The credential of the creator is no longer valid. */
+  | 'revoked'
   /** The cluster metadata cannot be updated at present. */
   | 'unavailable'
 
@@ -150,6 +152,7 @@ export class DelegationTokens {
         'SCRAM-SHA-256': await this.#deriveKeys(id, 'SCRAM-SHA-256'),
         'SCRAM-SHA-512': await this.#deriveKeys(id, 'SCRAM-SHA-512'),
       }
+      if (creator?.isRevoked?.() === true) return 'revoked'
       const issuedMs = this.#environment.wallMs()
       const allowedMs = lifetimeMs > 0 ? Math.min(lifetimeMs, lifetimeMsMax) : lifetimeMsMax
       const maxTimestampMs = Math.min(issuedMs + allowedMs, expiresMsMax)

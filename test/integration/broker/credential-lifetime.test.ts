@@ -58,7 +58,7 @@ test.each([null, 'second'])(
     expect(await createKey(ann)).toContain('expired or were revoked')
     // A broker with stale metadata does not know of the change, and submits the key.
     expect(await createKey({ ...ann, isRevoked: () => false })).toBe(REJECTED)
-    expect(await createToken(ann)).toBe('unavailable')
+    expect(await createToken({ ...ann, isRevoked: () => false })).toBe('unavailable')
   },
 )
 
