@@ -3,6 +3,7 @@ import type { Socket } from 'node:net'
 import { versions } from 'node:process'
 import { Duplex } from 'node:stream'
 import type { Server, ServerInterceptingCallInterface } from '@grpc/grpc-js'
+import { sumBy } from '../../base/collections.ts'
 import type { ErrorBoundary } from '../../base/error-boundary.ts'
 
 /** Before 1.68.1, the HTTP/2 library in Node.js can abort the process on a frame of the wrong size (CVE-2026-27135). */
@@ -27,6 +28,7 @@ const TYPE = {
 const FLAG = { ack: 0x01, padded: 0x08, priority: 0x20 } as const
 /** A gRPC message starts with a compression flag (1 byte) and its size (4). */
 const MESSAGE_PREFIX_BYTES = 5
+const HEADER_BYTES_KEY = Symbol('header bytes')
 
 /**
  * Guards the HTTP/2 sessions and streams in whose events grpc-js parses a client's input. grpc-js passes its
@@ -50,6 +52,8 @@ export function guardSessions(grpc: Server, errorBoundary: ErrorBoundary): void 
       if (stream.closed || stream.destroyed) return void stream.on('error', () => {}).destroy()
       // A rejected call keeps its memory until its stream closes, which must not depend on the client.
       stream.once('finish', () => stream.readableEnded || setImmediate(() => stream.close()))
+      const headerBytes = sumBy(Object.values(headers), (value) => String(value).length)
+      Reflect.set(stream, HEADER_BYTES_KEY, headerBytes)
       // grpc-js would retain the unused headers too, with a Buffer for each comma of a binary header.
       onStream(stream, {
         ':path': headers[':path'],
@@ -66,6 +70,11 @@ export function guardSessions(grpc: Server, errorBoundary: ErrorBoundary): void 
 /** Returns the HTTP/2 stream of a call, which grpc-js keeps in a private field. */
 export function streamOf(call: ServerInterceptingCallInterface): ServerHttp2Stream {
   return Reflect.get(call, 'stream')
+}
+
+/** Returns the size of the header values of a call. Node and grpc-js retain some of them until its stream closes. */
+export function headerBytesOf(stream: ServerHttp2Stream): number {
+  return Reflect.get(stream, HEADER_BYTES_KEY)
 }
 
 /**

@@ -29,6 +29,7 @@ import { Endpoint, type SocketListenerOptions } from '../admission/endpoint.ts'
 import { REQUEST_UNITS, UNIT_BYTES } from '../admission/fair-queue.ts'
 import {
   guardSessions,
+  headerBytesOf,
   setPeerNumber,
   streamOf,
   useUnaryDecoder,
@@ -172,13 +173,14 @@ export class RlsListener {
 
   /**
    * Returns an interceptor that charges the memory of a call until its stream closes, because grpc-js keeps the
-   * request for that long. While the handler runs, `#handleCall` accounts for the memory instead.
+   * request for that long. While the handler runs, `#handleCall` accounts for all but the headers instead.
    */
   #trackCallMemory(call: ServerInterceptingCallInterface): ServerInterceptingCall {
     const connection = this.#connections.get(call.getPeer())
     const slot = connection?.slot
     const stream = streamOf(call)
     useUnaryDecoder(call, REQUEST_BYTES_MAX)
+    const headerBytes = headerBytesOf(stream)
     let chargedBytes = 0
     let messageBytes = 0
     const chargeOnly = (bytes: number): void => {
@@ -193,15 +195,16 @@ export class RlsListener {
     }
     const chargeResponse = (responseBytes: number): void => {
       messageBytes += responseBytes
-      if (!stream.destroyed) chargeOnly(CALL_OVERHEAD_BYTES + messageBytes)
+      if (!stream.destroyed) chargeOnly(CALL_OVERHEAD_BYTES + headerBytes + messageBytes)
     }
-    const isReceiving = (): boolean => !stream.destroyed && !stream.headersSent && chargedBytes > 0
+    const isReceiving = (): boolean => !stream.destroyed && !stream.headersSent && chargedBytes > headerBytes
     stream.once('close', () => chargeOnly(0))
     return new ServerInterceptingCall(call, {
       start: (begin) =>
         begin({
           onReceiveMetadata: (metadata, next) => {
-            if (!reserve(CALL_OVERHEAD_BYTES)) return connection && this.#closeOverloaded(connection)
+            if (!reserve(CALL_OVERHEAD_BYTES + headerBytes))
+              return connection && this.#closeOverloaded(connection)
             // The size of a message that arrives slowly is not known, so the maximum is counted for it.
             slot!.submit(1, () => isReceiving() && reserve(REQUEST_BYTES_MAX))
             next(metadata)
@@ -211,7 +214,7 @@ export class RlsListener {
             next(message)
           },
           onReceiveHalfClose: (next) => {
-            chargeOnly(0)
+            if (!stream.destroyed) chargeOnly(headerBytes)
             next()
           },
         }),

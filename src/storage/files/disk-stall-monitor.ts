@@ -86,7 +86,9 @@ export class DiskStallMonitor {
     if (isStalled === health.isStalled) return
     health.isStalled = isStalled
     if (isStalled)
-      logger.error('disk is not responding; rejecting writes until it recovers', { ms: Math.round(longestMs) })
+      logger.error('disk is not responding; rejecting writes until it recovers', {
+        ms: Math.round(longestMs),
+      })
     else logger.info('disk is responding again; accepting writes', {})
   }
 

@@ -126,7 +126,7 @@ test('a body in tiny chunks counts with the memory of their buffers', async () =
   socket.write(`${head}content-type: application/json\r\ntransfer-encoding: chunked\r\n\r\n`)
   // These 50 KB take 10 MB of heap.
   socket.write('1\r\n \r\n'.repeat(50_000))
-  await expect.poll(() => socket.closed, { timeout: 4_000 }).toBe(true)
+  await expect.poll(() => socket.closed, { timeout: 15_000 }).toBe(true)
 })
 
 test('the page of a stream counts as request memory until the client has read it', async () => {

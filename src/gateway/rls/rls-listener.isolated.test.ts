@@ -204,6 +204,14 @@ it('charges a call to its user until the client has read the response', async ()
   await until(() => memory.usedBytes === 0)
 })
 
+it('charges the headers of a call too', async () => {
+  const { listener, admission } = await startListener(async () => Buffer.from('ok'))
+  const call = rawClient(connect(listener.port, '127.0.0.1'), { initialWindowSize: 0 })
+  await statusOf(call(framed(Buffer.alloc(0)), { ':authority': 'a'.repeat(50_000) }).end())
+  const { memory } = [...admission.endpoints[0]!.accounts][0] as UsageAccount
+  expect(memory.usedBytes).toBeGreaterThan(50_000)
+})
+
 it('ends the stream of a rejected call, which holds its message, if the client leaves it open', async () => {
   const { listener } = await startListener(async () => Buffer.from('ok'))
   const message = framed(Buffer.alloc(100))
