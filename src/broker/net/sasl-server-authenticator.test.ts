@@ -5,6 +5,7 @@ import {
   type RawClient,
   startNetFixture,
 } from '../../../test/support/fixtures/net-fixture.ts'
+import { until } from '../../../test/support/runtime/wait.ts'
 import { ManualEnvironment } from '../../base/environment.ts'
 import { ZERO_UUID } from '../../base/uuid.ts'
 import type { Principal } from '../../model/security/access-control.ts'
@@ -404,4 +405,15 @@ it('lets a broker authenticate on a listener that does not require authenticatio
   client.write(Buffer.concat([handshake('HIDDEN'), authenticate('b'), heartbeat()]))
   for (let count = 0; count < 3; count++) await client.next()
   expect(fixture.users).toEqual(['ANONYMOUS', 'b'])
+})
+
+it('releases the memory of a rejected request if its client disconnects during the delay', async () => {
+  const fixture = await startLoginFixture({ isRequired: false })
+  const client = await fixture.connect()
+  client.write(Buffer.concat([handshake('HIDDEN'), heartbeat()]))
+  await until(() => fixture.rejections.length === 1)
+  client.socket.destroy()
+  await until(() => fixture.listener.connectionCount === 0)
+  fixture.environment.advance(DELAY_MS)
+  expect(fixture.budget.usedBytes).toBe(0)
 })

@@ -69,6 +69,8 @@ export class SaslServerAuthenticator {
   /** The monotonic time at which the session expires, or Infinity if it never does. */
   #expiresAtMs = Number.POSITIVE_INFINITY
   #failureTimer: Timer | null = null
+  /** The request that `#failureTimer` settles. Its memory stays reserved until then. */
+  #rejectedExchange: KafkaExchange | null = null
 
   constructor(client: ClientConnectionInfo, options: SaslServerOptions, endConnection: () => void) {
     this.#client = client
@@ -84,6 +86,7 @@ export class SaslServerAuthenticator {
   /** Cancels any delayed failure response. Call when the connection closes. */
   close(): void {
     this.#failureTimer?.cancel()
+    if (this.#rejectedExchange?.outcome === 'pending') this.#rejectedExchange.closeConnection()
   }
 
   /**
@@ -252,6 +255,7 @@ export class SaslServerAuthenticator {
     const delayMs = this.#recordFailure(reason)
     // Accept no further SASL messages from a rejected client.
     this.#saslExchange = null
+    this.#rejectedExchange = exchange
     this.#failureTimer = this.#options.environment.setTimer(delayMs, () => {
       if (response === null) exchange.closeConnection()
       else {
