@@ -1,5 +1,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
+import { ByteCollector } from '../../base/byte-collector.ts'
+import { mergeUnreadInput } from '../../base/merge-unread-input.ts'
 import type { HttpRoute } from '../../endpoint/http-route.ts'
 import { type ClientSlot, MEMORY_LIMIT_NAME } from '../admission/client-slot.ts'
 import { REQUEST_UNITS, UNIT_BYTES } from '../admission/fair-queue.ts'
@@ -20,6 +22,8 @@ const UNREAD_BODY_BYTES = 16 * 1024
  * its limit.
  */
 const MUTATION_OVERDRAFT_FACTOR = 2
+/** Further unparsed chunks are merged, because one read can contain thousands of TLS records. */
+const UNMERGED_CHUNKS_MAX = 16
 /** llhttp stops parsing the current chunk when a callback returns this. */
 const STOP_PARSING = 2
 
@@ -67,6 +71,7 @@ export class HttpConnection {
   #isStarting = false
   /** Input that waits in the user's queue before it is parsed. null stands for the end of the input. */
   #unparsed = NO_INPUT
+  #mergedChunks: ByteCollector | null = null
   readonly #push: Socket['push']
   /** Whether input is being parsed in a time slice that also covers the start of one request. */
   #hasSlice = false
@@ -90,6 +95,7 @@ export class HttpConnection {
     // A client that is still sending its request may never finish it.
     slot.idleSince = () => (this.#isBusy ? null : this.#idleSince)
     socket.once('close', () => this.#onClose())
+    mergeUnreadInput(socket)
     this.#push = socket.push.bind(socket)
     socket.push = (chunk: Buffer | null) => this.#onData(chunk)
   }
@@ -118,7 +124,11 @@ export class HttpConnection {
       this.#parse(false)
       return this.#push(chunk)
     }
-    this.#unparsed = isFirst ? [chunk] : [...this.#unparsed, chunk]
+    if (chunk !== null && this.#unparsed.length >= UNMERGED_CHUNKS_MAX) {
+      this.#mergedChunks ??= new ByteCollector()
+      this.#mergedChunks.add(chunk)
+      this.#unparsed = [...this.#unparsed.slice(0, UNMERGED_CHUNKS_MAX), this.#mergedChunks.bytes]
+    } else this.#unparsed = isFirst ? [chunk] : [...this.#unparsed, chunk]
     slot.add(bytes)
     if (isFirst) slot.submit(REQUEST_UNITS + bytes / UNIT_BYTES, this.#parseInSlice)
     return isFirst && this.#socket.readableLength === 0
@@ -129,6 +139,7 @@ export class HttpConnection {
   #parse(hasSlice: boolean): void {
     const chunks = this.#unparsed
     this.#unparsed = NO_INPUT
+    this.#mergedChunks = null
     this.#hasSlice = hasSlice
     for (const chunk of chunks) {
       this.slot.add(-(chunk?.length ?? 0))

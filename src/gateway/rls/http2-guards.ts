@@ -5,6 +5,7 @@ import { Duplex } from 'node:stream'
 import type { Server, ServerInterceptingCallInterface } from '@grpc/grpc-js'
 import { sumBy } from '../../base/collections.ts'
 import type { ErrorBoundary } from '../../base/error-boundary.ts'
+import { mergeUnreadInput } from '../../base/merge-unread-input.ts'
 
 /** Before 1.68.1, the HTTP/2 library in Node.js can abort the process on a frame of the wrong size (CVE-2026-27135). */
 const NEEDS_SIZE_CHECK =
@@ -133,6 +134,8 @@ class FrameSizeCheck extends Duplex {
   constructor(socket: Socket) {
     super()
     this.#socket = socket
+    mergeUnreadInput(socket)
+    mergeUnreadInput(this)
   }
 
   /** Starts passing input to the session that runs on this stream. */

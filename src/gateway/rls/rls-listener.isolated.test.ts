@@ -288,3 +288,28 @@ it('does not retain a buffer for each comma of a binary header', async () => {
   const calls = [1, 3, 5].map((id) => callFrames(id, Buffer.alloc(1), id === 1 ? header : repeats))
   expect(await bytesRetainedBy(calls)).toBeLessThan(3_000_000)
 })
+
+it('retains no buffer for each TCP segment from a client that reads nothing', async () => {
+  const encryption = {
+    handshake(socket, done) {
+      // As with a full send buffer, no write completes.
+      socket.cork()
+      done({ socket, user: null })
+    },
+    close() {},
+  } as Encryption
+  const host = '127.0.0.1'
+  const { listener, environment } = await startListener(async () => '', undefined, undefined, {
+    host,
+    encryption,
+  })
+  const client = connect({ host, port: listener.port, noDelay: true }).on('error', () => {})
+  cleanups.push(() => setImmediate(() => environment.advance(0)))
+  const send = (bytes: Buffer | string) => new Promise((sent) => client.write(bytes, sent)).then(nextTurn)
+  await send('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0')
+  const unknownFrame = Buffer.concat([Buffer.from([0, 0x40, 0, 0xf0]), Buffer.alloc(5 + 0x4000)])
+  await send(unknownFrame)
+  const before = liveBytes()
+  for (let count = 0; count < 2; count++) for (const byte of unknownFrame) await send(Buffer.of(byte))
+  expect(liveBytes() - before).toBeLessThan(1_500_000)
+}, 60_000)
