@@ -8,6 +8,8 @@ const SIZE_BYTES = 4
 const FIRST_BUFFER_BYTES_MAX = 1024 * 1024
 /** Larger frames are read from the socket directly into their own buffer, which avoids a copy. */
 const DIRECT_READ_BYTES_MIN = 32 * 1024
+/** Queued chunks are merged up to this size. A paused socket can still deliver thousands of one-byte TLS records. */
+const MERGED_CHUNK_BYTES_MAX = 1024
 
 /** Provides the buffers in which `FrameSplitter` assembles frames. */
 export interface FrameAllocator {
@@ -106,8 +108,13 @@ export class FrameSplitter {
     this.#isBorrowed = false
     const last = this.#chunks.length - 1
     const isHead = this.#head === last
-    this.#chunks[last] = Buffer.from(this.#chunks[last]!.subarray(isHead ? this.#position : 0))
+    const unread = this.#chunks.pop()!.subarray(isHead ? this.#position : 0)
     if (isHead) this.#position = 0
+    const shouldMerge = !isHead && this.#chunks[last - 1]!.length + unread.length <= MERGED_CHUNK_BYTES_MAX
+    const previous = shouldMerge ? this.#chunks.pop() : undefined
+    const copy = Buffer.allocUnsafe((previous?.length ?? 0) + unread.length)
+    unread.copy(copy, previous?.copy(copy))
+    this.#chunks.push(copy)
   }
 
   /**
