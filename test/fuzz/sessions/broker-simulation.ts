@@ -139,6 +139,12 @@ export class BrokerSimulation {
       .map(({ name }) => name)
   }
 
+  /** The memory that is reserved for the requests of all connections. */
+  get requestMemoryBytes(): number {
+    const { budget, unauthenticatedBudget, waiting } = this.#settings.get('OPEN')!
+    return budget.usedBytes + unauthenticatedBudget.usedBytes + waiting.usedBytes
+  }
+
   /** Connects a client from the address `host`. */
   connect(listener: string, host: string): RawClient {
     return new RawClient(host, listener, (socket) => {

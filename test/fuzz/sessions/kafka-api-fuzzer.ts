@@ -91,7 +91,7 @@ export class KafkaRun {
     this.#apis = simulation.apis
   }
 
-  /** Throws if a client reads or changes anything without authorization. */
+  /** Throws if a client reads or changes anything without authorization, or if request memory leaks. */
   async run(requestsMax: number): Promise<void> {
     try {
       await this.#prepare()
@@ -99,9 +99,29 @@ export class KafkaRun {
       for (const session of this.#sessions) session.client.disconnect()
       await this.#checkAuditLog()
       await attackInternalTopics(this.#simulation, this.#state.permissions)
+      await this.#abandonRequests()
     } catch (error) {
       if (error instanceof Error) error.message += `\n${this.#steps.join('\n')}`
       throw error
+    }
+  }
+
+  /** Disconnects during a request of each API, and checks that the broker releases all request memory. */
+  async #abandonRequests(): Promise<void> {
+    const [random, simulation] = [this.#random, this.#simulation]
+    const handshake = encodeRequest(API_TABLE.SaslHandshake, 1, 0, ANONYMOUS, { mechanism: 'PLAIN' })
+    for (const api of this.#apis) {
+      const client = simulation.connect('CLOSED', random.pick(HOSTS))
+      if (random.chance(0.8)) await logIn(random, simulation, client, random.pick(USERS))
+      if (random.chance(0.1)) client.send(Buffer.concat(handshake.pieces as Buffer[]))
+      client.send(this.#createRequest(api, null).frame)
+      await settled(random.below(3))
+      client.disconnect()
+      const isReleased = await simulation.until(() => simulation.requestMemoryBytes === 0)
+      invariant(
+        isReleased,
+        `${simulation.requestMemoryBytes} bytes stayed reserved after a disconnect in ${api}`,
+      )
     }
   }
 

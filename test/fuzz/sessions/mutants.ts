@@ -104,6 +104,12 @@ export const MUTANTS: readonly Mutant[] = [
     'if (false)',
   ),
   mutant(
+    'a rejected login keeps its request memory after a disconnect',
+    'src/broker/net/sasl-server-authenticator.js',
+    'this.#rejectedExchange = exchange;',
+    '',
+  ),
+  mutant(
     'an allow ACL overrides a deny ACL',
     'src/security/acl/acl-authorizer.js',
     'return (result & (ACL_ALLOWED | ACL_DENIED)) === ACL_ALLOWED;',
