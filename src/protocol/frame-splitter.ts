@@ -110,11 +110,16 @@ export class FrameSplitter {
     const isHead = this.#head === last
     const unread = this.#chunks.pop()!.subarray(isHead ? this.#position : 0)
     if (isHead) this.#position = 0
-    const shouldMerge = !isHead && this.#chunks[last - 1]!.length + unread.length <= MERGED_CHUNK_BYTES_MAX
-    const previous = shouldMerge ? this.#chunks.pop() : undefined
-    const copy = Buffer.allocUnsafe((previous?.length ?? 0) + unread.length)
-    unread.copy(copy, previous?.copy(copy))
-    this.#chunks.push(copy)
+    const previous = isHead ? null : this.#chunks[last - 1]!
+    if (previous === null || previous.length + unread.length > MERGED_CHUNK_BYTES_MAX) {
+      this.#chunks.push(Buffer.from(unread))
+      return
+    }
+    // A pooled buffer would keep a slab alive that is full of its predecessors.
+    const merged = Buffer.allocUnsafeSlow(previous.length + unread.length)
+    merged.set(previous)
+    merged.set(unread, previous.length)
+    this.#chunks[last - 1] = merged
   }
 
   /**
