@@ -255,7 +255,7 @@ export const EXPECTATIONS: readonly Expectation[] = [
     ],
     ['POST /v1/cluster/reassignments/cancel', 'alter cluster', { body: {} }],
     ['POST /v1/cluster/elections', 'alter cluster', { body: { partitions: [{ topic: '$', partition: 0 }] } }],
-    ['POST /v1/cluster/rebalance', 'alter cluster, describe-configs cluster', { body: {} }],
+    ['POST /v1/cluster/rebalance', 'alter cluster, describe cluster, describe-configs cluster', { body: {} }],
     ['GET /v1/cluster/throttle', 'describe-configs cluster'],
     ['PUT /v1/cluster/throttle', 'alter-configs cluster', { body: {} }],
     ['GET /v1/cluster/features', ''],
@@ -510,7 +510,7 @@ export const EXPECTATIONS: readonly Expectation[] = [
   ),
   ...on(
     'webhook',
-    ['GET /v1/webhooks', '', listOf('webhook')],
+    ['GET /v1/webhooks', '', { lists: { text: '"id":"$"', permission: 'describe webhook $' } }],
     ['GET /v1/webhooks/$', 'describe webhook $'],
     ['GET /v1/webhooks/$/attempts', 'read webhook $'],
     ['PUT /v1/webhooks/$', WEBHOOK_NEEDS, { body: WEBHOOK }],

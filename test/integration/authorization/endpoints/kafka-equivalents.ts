@@ -167,7 +167,7 @@ export const KAFKA_EQUIVALENTS: Readonly<Record<string, readonly KafkaRequest[]>
   'POST /v1/cluster/reassignments': [MOVE],
   'POST /v1/cluster/reassignments/cancel': [LIST_MOVES, MOVE],
   'POST /v1/cluster/elections': [ELECT],
-  'POST /v1/cluster/rebalance': [describeConfigs(BROKER, '1'), MOVE],
+  'POST /v1/cluster/rebalance': [describeConfigs(BROKER, '1'), LOG_DIRS, MOVE],
   'GET /v1/cluster/throttle': [describeConfigs(BROKER, '')],
   'PUT /v1/cluster/throttle': [alterConfigs(BROKER, '')],
   'GET /v1/cluster/features': [['ApiVersions', 0, {}]],
