@@ -483,6 +483,7 @@ export const EDGES: readonly Edge[] = [
   {
     files: [
       'src/endpoint/server-sent-events.ts',
+      'src/base/merge-unread-input.ts',
       'src/endpoint/http-route.ts',
       'src/gateway/http/route-authorization.ts',
     ],
