@@ -1,8 +1,9 @@
-import { expect, it } from 'vitest'
+import { expect, it, vi } from 'vitest'
 import { promisesSettled } from '../../../test/support/runtime/wait.ts'
 import { ManualEnvironment } from '../../base/environment.ts'
 import { silentLogger } from '../../base/logger.ts'
 import type { Uuid } from '../../base/uuid.ts'
+import { ERROR_CODES } from '../../protocol/error-codes.ts'
 import { encodeBatch, RecordCursor } from '../../protocol/records.ts'
 import type { BuiltInService } from '../../state-machine/service/define-service.ts'
 import type { PartitionLeaderRpc } from '../cluster/partition-leader-rpc.ts'
@@ -48,14 +49,17 @@ it('only the confirmed leader of the same topic id reports a record as deleted',
   expect(await findIn(RECREATED_TOPIC_ID, confirmed)).toBeNull()
 })
 
-it('retries topic creation promptly only if the controller was unavailable', async () => {
+it('logs an error and backs off only if the controller rejects a topic that does not exist', async () => {
   const environment = new ManualEnvironment()
+  const error = vi.fn()
   const attempts: string[] = []
   const metadata = {
     image: { topics: new Map() },
     async createTopics(creations: readonly { readonly name: string }[]) {
       const { name } = creations[0]!
       attempts.push(name)
+      if (name === 'raced')
+        return { topics: [{ errorCode: ERROR_CODES.TOPIC_ALREADY_EXISTS, message: 'exists' }] }
       return name === 'unreached'
         ? { rejected: 'unavailable' }
         : { topics: [{ message: 'there is no room' }] }
@@ -67,15 +71,16 @@ it('retries topic creation promptly only if the controller was unavailable', asy
     calls: null,
     batchThreads: {} as BatchWorkerPool,
     environment,
-    logger: silentLogger,
+    logger: { ...silentLogger, error },
   }).forService({ sources: null } as BuiltInService, 1)
   for (let second = 0; second < 10; second++) {
-    for (const name of ['unreached', 'refused']) lookups.createTopic(name)
+    for (const name of ['unreached', 'refused', 'raced']) lookups.createTopic(name)
     await promisesSettled()
     environment.advance(1_000)
   }
   expect(attempts.filter((name) => name === 'unreached')).toHaveLength(10)
   expect(attempts.filter((name) => name === 'refused')).toHaveLength(1)
+  expect(error.mock.calls.map(([, fields]) => fields.topic)).toEqual(['refused'])
 })
 
 async function find(batch: Buffer, offsets: readonly number[], recordBytesMax: number) {

@@ -2,6 +2,7 @@ import { rethrowAssertion } from '../../base/assert.ts'
 import type { Environment } from '../../base/environment.ts'
 import type { Logger } from '../../base/logger.ts'
 import { type Infer, integerInRange, listOf, objectOf, optional } from '../../base/peer-schemas.ts'
+import { ERROR_CODES } from '../../protocol/error-codes.ts'
 import { contentBytes, decodedBytes } from '../../protocol/record-fields.ts'
 import type { RecordCursor } from '../../protocol/records.ts'
 import type { BuiltInService } from '../../state-machine/service/define-service.ts'
@@ -105,8 +106,10 @@ export class RecordLookup {
   async #createTopic(name: string): Promise<number | null> {
     const outcome = await this.#metadata.createTopics([defaultTopicCreation(name)], false)
     if ('rejected' in outcome) return null
-    const reason = outcome.topics[0]!.message
+    const { errorCode, message: reason } = outcome.topics[0]!
     if (reason === null) return 0
+    // Another broker created the topic first, and the local metadata does not show it yet.
+    if (errorCode === ERROR_CODES.TOPIC_ALREADY_EXISTS) return UNAVAILABLE_RETRY_MS
     this.#logger.error(
       'failed to create a topic that a built-in service, such as schedules or webhooks, writes to',
       { topic: name, reason },
