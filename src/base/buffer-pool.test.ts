@@ -22,6 +22,19 @@ describe('BufferPool', () => {
     expect(pool.idleBytes).toBe(131_072)
   })
 
+  it('drops the buffers of a burst, and keeps those that were used between two trims', () => {
+    const pool = new BufferPool(1_000_000)
+    const burst = [16_384, 16_384, 16_384, 65_536].map((bytes) => pool.acquire(bytes))
+    for (const buffer of burst) pool.release(buffer)
+    BufferPool.trimAll()
+    expect(pool.idleBytes).toBe(114_688)
+    pool.release(pool.acquire(16_384))
+    BufferPool.trimAll()
+    expect(pool.idleBytes).toBe(16_384)
+    expect(pool.acquireIdle(16_384)).toBe(burst[2])
+    expect(pool.acquireIdle(16_384)).toBeNull()
+  })
+
   it('pools a buffer that was requested with length 0', () => {
     const pool = new BufferPool(100_000)
     pool.release(pool.acquire(0))

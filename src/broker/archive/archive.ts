@@ -26,9 +26,8 @@ const OPEN_RETRY_MS = 5_000
 const CONCURRENT_LISTINGS = 8
 /** Each upload holds one object in memory. */
 const CONCURRENT_UPLOADS = 4
-/** The memory that finished uploads and responses keep for the next ones, until the end of `IDLE_BUFFERS_MS`. */
+/** The memory that finished uploads and responses keep for the next ones. */
 const IDLE_BUFFER_BYTES = 128 * 1024 * 1024
-const IDLE_BUFFERS_MS = 30_000
 
 /** Tiered storage on one broker: uploads and reads for the partitions that it leads, and deletions on the controller. */
 export class Archive {
@@ -70,7 +69,6 @@ export class Archive {
     const clean = () => cleanArchive(this.context, options.get('remote.delete.delay.ms'))
     this.#tasks = [
       new PeriodicTask(environment, POLL_INTERVAL_MS, poll).start(),
-      new PeriodicTask(environment, IDLE_BUFFERS_MS, () => this.context.bufferPool.clear()).start(),
       new PeriodicTask(environment, options.get('log.retention.check.interval.ms'), clean).start(),
       new PeriodicTask(
         environment,

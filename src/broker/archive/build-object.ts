@@ -1,3 +1,4 @@
+import { POOLED_BUFFER_BYTES_MAX } from '../../base/buffer-pool.ts'
 import { readByteSource } from '../../base/byte-source.ts'
 import type { Environment } from '../../base/environment.ts'
 import { TimeSlice } from '../../base/time-slice.ts'
@@ -15,9 +16,6 @@ import {
   ObjectEncoder,
   type ObjectLocation,
 } from './archive-object.ts'
-
-/** The largest size that a `BufferPool` reuses. */
-const READ_BYTES_MAX = 2 * 1024 * 1024
 
 /** An object ends with the block that reaches this size. Large batches would otherwise multiply its memory. */
 const OBJECT_BYTES = BLOCKS_MAX * BLOCK_BYTES
@@ -68,7 +66,7 @@ async function readLocalBlock(
     if (offset < log.startOffset) throw new Error(`offset ${offset} was deleted during the upload`)
     const limit = Math.min(end, log.corruptRanges.readableEndOffset(offset))
     const isReadable = replica.isReadyLeader && replica.lastStableOffset >= end
-    const maxBytes = Math.min(READ_BYTES_MAX, BLOCK_BYTES - byteLength)
+    const maxBytes = Math.min(POOLED_BUFFER_BYTES_MAX, BLOCK_BYTES - byteLength)
     const read = await partition.read(offset, maxBytes, 'committed', true, end, undefined, true)
     if (read.errorCode !== 0) throw new Error(`failed to read offset ${offset}: ${errorName(read.errorCode)}`)
     const bytes = await readByteSource(read.source, allocate)

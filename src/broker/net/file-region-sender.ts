@@ -1,5 +1,6 @@
 import type { Socket } from 'node:net'
 import { precondition } from '../../base/assert.ts'
+import { BufferPool } from '../../base/buffer-pool.ts'
 import { ByteBudget } from '../../base/byte-budget.ts'
 import type { FileRegion } from '../../base/byte-source.ts'
 import { asError } from '../../base/errors.ts'
@@ -58,7 +59,7 @@ export class FileRegionSender {
   copiedBytes = 0
   /** Counts calls, not bytes. */
   readonly #diskSlots = new ByteBudget(COLD_CALLS_MAX)
-  readonly #spareBuffers: Buffer[] = []
+  readonly #spareBuffers = new BufferPool(SPARE_BUFFERS_MAX * COPY_BYTES)
 
   /**
    * Creates a sender of file regions to sockets. If `syscalls` is null, it copies through a buffer instead of
@@ -102,12 +103,12 @@ export class FileRegionSender {
 
   /** @internal */
   borrowBuffer(): Buffer {
-    return this.#spareBuffers.pop() ?? Buffer.allocUnsafeSlow(COPY_BYTES)
+    return this.#spareBuffers.acquire(COPY_BYTES)
   }
 
   /** @internal */
   returnBuffer(buffer: Buffer): void {
-    if (this.#spareBuffers.length < SPARE_BUFFERS_MAX) this.#spareBuffers.push(buffer)
+    this.#spareBuffers.release(buffer)
   }
 }
 

@@ -1,10 +1,9 @@
 import { precondition } from '../../base/assert.ts'
+import { BufferPool, POOLED_BUFFER_BYTES_MAX } from '../../base/buffer-pool.ts'
 import type { FrameAllocator } from '../../protocol/frame-splitter.ts'
 
 const SCRATCH_BYTES = 64 * 1024
-const CLASS_BITS_MIN = 12
-const CLASS_BYTES_MIN = 1 << CLASS_BITS_MIN
-const CLASS_BYTES_MAX = 2 * 1024 * 1024
+const CLASS_BYTES_MIN = 4096
 const IDLE_BYTES_MAX = 32 * 1024 * 1024
 const PREALLOCATED_BYTES_MAX = 8 * 1024 * 1024
 
@@ -33,11 +32,8 @@ export class FrameBufferPool implements FrameAllocator {
    */
   readonly scratch: Buffer = Buffer.allocUnsafeSlow(SCRATCH_BYTES)
   readonly #isRecycling: boolean
-  readonly #idleBytesMax: number
   readonly #poisonByte: number | null
-  /** The idle buffers, indexed by size class. */
-  readonly #idle: Buffer[][] = []
-  #idleBytes = 0
+  readonly #pool: BufferPool
   #preallocatedBytes = 0
   /** The numbers of pooled buffers that were newly allocated and that were reused. */
   allocatedCount = 0
@@ -45,13 +41,12 @@ export class FrameBufferPool implements FrameAllocator {
 
   constructor(options: FrameBufferPoolOptions = {}) {
     this.#isRecycling = options.recycling ?? false
-    this.#idleBytesMax = options.idleBytesMax ?? IDLE_BYTES_MAX
+    this.#pool = new BufferPool(options.idleBytesMax ?? IDLE_BYTES_MAX, CLASS_BYTES_MIN)
     this.#poisonByte = options.poisonByte ?? null
-    for (let bytes = CLASS_BYTES_MIN; bytes <= CLASS_BYTES_MAX; bytes *= 2) this.#idle.push([])
   }
 
   get idleBytes(): number {
-    return this.#idleBytes
+    return this.#pool.idleBytes
   }
 
   get preallocatedBytes(): number {
@@ -60,11 +55,11 @@ export class FrameBufferPool implements FrameAllocator {
 
   acquire(bytesMin: number, preferredBytes: number): Buffer {
     if (bytesMin < CLASS_BYTES_MIN) return Buffer.allocUnsafe(bytesMin)
-    if (!this.#isRecycling || bytesMin > CLASS_BYTES_MAX) return Buffer.allocUnsafeSlow(bytesMin)
-    const idle = this.#takeIdle(preferredBytes) ?? this.#takeIdle(bytesMin)
-    if (idle !== null) return idle
-    this.allocatedCount++
-    return Buffer.allocUnsafeSlow(CLASS_BYTES_MIN << sizeClassOf(bytesMin))
+    if (!this.#isRecycling || bytesMin > POOLED_BUFFER_BYTES_MAX) return Buffer.allocUnsafeSlow(bytesMin)
+    const idle = this.#pool.acquireIdle(preferredBytes) ?? this.#pool.acquireIdle(bytesMin)
+    if (idle === null) this.allocatedCount++
+    else this.reusedCount++
+    return idle ?? this.#pool.acquire(bytesMin)
   }
 
   /**
@@ -73,8 +68,8 @@ export class FrameBufferPool implements FrameAllocator {
    * keeps its one buffer.
    */
   preallocate(bytes: number): Buffer | null {
-    if (!this.#isRecycling || bytes > CLASS_BYTES_MAX) return null
-    const length = CLASS_BYTES_MIN << sizeClassOf(bytes)
+    if (!this.#isRecycling || bytes > POOLED_BUFFER_BYTES_MAX) return null
+    const length = this.#pool.sizeFor(bytes)
     if (this.#preallocatedBytes + length > PREALLOCATED_BYTES_MAX) return null
     this.#preallocatedBytes += length
     return this.acquire(length, length)
@@ -87,24 +82,9 @@ export class FrameBufferPool implements FrameAllocator {
 
   release(buffer: Buffer): void {
     const { length } = buffer
-    if (!this.#isRecycling || length < CLASS_BYTES_MIN || length > CLASS_BYTES_MAX) return
+    if (!this.#isRecycling || length < CLASS_BYTES_MIN || length > POOLED_BUFFER_BYTES_MAX) return
     precondition(buffer.buffer.byteLength === length, 'a request buffer must be returned to the pool in full')
     if (this.#poisonByte !== null) buffer.fill(this.#poisonByte)
-    if (this.#idleBytes + length > this.#idleBytesMax) return
-    this.#idle[sizeClassOf(length)]!.push(buffer)
-    this.#idleBytes += length
+    this.#pool.release(buffer)
   }
-
-  #takeIdle(bytes: number): Buffer | null {
-    const buffer = this.#idle[sizeClassOf(bytes)]?.pop()
-    if (buffer === undefined) return null
-    this.#idleBytes -= buffer.length
-    this.reusedCount++
-    return buffer
-  }
-}
-
-/** Returns the index of the smallest size class that fits `bytes`. */
-function sizeClassOf(bytes: number): number {
-  return bytes <= CLASS_BYTES_MIN ? 0 : 32 - Math.clz32((bytes - 1) >>> CLASS_BITS_MIN)
 }

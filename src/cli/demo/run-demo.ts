@@ -6,6 +6,7 @@ import { EmbeddedBroker } from '../../embedded/embedded-broker.ts'
 import { CliError } from '../common/cli-error.ts'
 import type { CommandContext } from '../common/command-context.ts'
 import type { Io } from '../common/io/io.ts'
+import { manageProcessMemory } from '../start/process-memory.ts'
 import { shopSetupCommands } from './shop-setup.ts'
 import { ShopWorkload } from './shop-workload.ts'
 
@@ -42,6 +43,7 @@ export async function runDemo(context: CommandContext, options: DemoOptions, run
   try {
     io.setStatus('starting the demo')
     while (brokers.length < Number(options.brokers)) brokers.push(await startBroker(options, brokers[0]))
+    manageProcessMemory(io.environment)
     const broker = brokers[0]!
     for (const commands of shopSetupCommands(`http://${HOST}:${(receiver.address() as AddressInfo).port}`))
       await Promise.all(commands.map((command) => runSetupCommand(command, broker, io, runCli)))

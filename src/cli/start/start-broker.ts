@@ -1,5 +1,4 @@
 import { existsSync } from 'node:fs'
-import { setFlagsFromString } from 'node:v8'
 import type { Environment } from '../../base/environment.ts'
 import type { Logger } from '../../base/logger.ts'
 import type { BrokerSettings } from '../../broker/broker-settings.ts'
@@ -8,6 +7,7 @@ import { Broker } from '../../broker/startup/broker.ts'
 import { PROCESS_COUNT_NAME, PROCESSES_NAME } from '../../storage/files/file-names.ts'
 import { nodeFileSystem } from '../../storage/files/node-file-system.ts'
 import { restrictDataDirectory } from './data-directory-permissions.ts'
+import { manageProcessMemory } from './process-memory.ts'
 import type { ProcessStatus } from './supervisor/protocol.ts'
 
 /** The part of a running broker, or of a supervisor with its shared addresses, that the `start` command uses. */
@@ -42,15 +42,6 @@ export const startBroker: StartBroker = async (options, defaults, environment, l
   restrictDataDirectory(root, logger)
   const broker = await Broker.start({ options, ...defaults, environment, logger, processId: process.pid })
   await directories?.recordProcessCount(nodeFileSystem, root, 1, logger)
-  disablePretenuring()
+  manageProcessMemory(environment)
   return broker
-}
-
-/**
- * Stops V8 from allocating objects directly in the old generation. V8 starts to do so for the objects of requests
- * once these have queued up, and every later request then survives until a full collection. Call this after
- * startup, because a changed flag invalidates the code cache of Node.js.
- */
-export function disablePretenuring(): void {
-  setFlagsFromString('--no-allocation-site-pretenuring')
 }

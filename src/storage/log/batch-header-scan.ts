@@ -1,3 +1,4 @@
+import { BufferPool } from '../../base/buffer-pool.ts'
 import type { SliceQueue } from '../../base/time-slice.ts'
 import { loadCodecIfNeeded } from '../../protocol/compression.ts'
 import {
@@ -22,8 +23,7 @@ const LARGE_BATCH_BYTES = 32768
 /** The read size for the header of a large batch. */
 const LARGE_BATCH_READ_BYTES = 4096
 /** Reusable read buffers. Startup scans thousands of files, a few at a time. */
-const chunkPool: Buffer[] = []
-const POOLED_CHUNKS_MAX = 16
+const chunkPool = new BufferPool(16 * WALK_CHUNK_BYTES)
 
 /**
  * Receives a batch, or only its header, at `position` in `buffer`. `filePosition` is its position in the
@@ -114,7 +114,7 @@ function createWalk(
     end: number,
     visit: BatchVisitor,
   ): Promise<number> => {
-    const pooledChunk = chunkPool.pop() ?? Buffer.allocUnsafeSlow(WALK_CHUNK_BYTES)
+    const pooledChunk = chunkPool.acquire(WALK_CHUNK_BYTES)
     let chunk = pooledChunk
     let nextReadBytes = Math.min(chunk.length, readBytes)
     let at = start
@@ -151,7 +151,7 @@ function createWalk(
       }
       return end
     } finally {
-      if (chunkPool.length < POOLED_CHUNKS_MAX) chunkPool.push(pooledChunk)
+      chunkPool.release(pooledChunk)
     }
   }
 }

@@ -11,7 +11,7 @@ import type { HttpRequest, HttpRoute } from '../../../endpoint/http-route.ts'
 import { CliError, EXIT_FAILED, EXIT_OK } from '../../common/cli-error.ts'
 import { translateBrokerError } from '../broker-errors.ts'
 import { LOG_LEVELS } from '../broker-logger.ts'
-import { disablePretenuring } from '../start-broker.ts'
+import { manageProcessMemory } from '../process-memory.ts'
 import { Channel } from './channel.ts'
 import { forWholeHost } from './host-routes.ts'
 import type { ProcessApi, SupervisorApi } from './protocol.ts'
@@ -113,7 +113,7 @@ try {
     processId: process.pid,
     supervision,
   })
-  disablePretenuring()
+  manageProcessMemory(environment)
   await serve(broker)
   // The response shows that the supervisor has received all log lines.
   await supervisor.call('onStopping')

@@ -1,0 +1,15 @@
+import { expect, it } from 'vitest'
+import { freeBuffer } from '../../base/free-buffer.ts'
+import { trimMemory } from './process-memory.ts'
+
+const MIB = 1024 * 1024
+const hasGlibc = 'glibcVersionRuntime' in (process.report.getReport() as { header: object }).header
+
+it.runIf(hasGlibc)('returns the free memory between live buffers to the operating system', async () => {
+  const buffers = Array.from({ length: 2048 }, () => Buffer.allocUnsafeSlow(MIB / 16).fill(1))
+  for (const [index, buffer] of buffers.entries()) if (index % 8 !== 7) freeBuffer(buffer)
+  const before = process.memoryUsage.rss()
+  await trimMemory()
+  expect(before - process.memoryUsage.rss()).toBeGreaterThan(64 * MIB)
+  expect(buffers.at(-1)!.at(-1)).toBe(1)
+})

@@ -1,0 +1,42 @@
+import { createRequire } from 'node:module'
+import { setFlagsFromString } from 'node:v8'
+import { BufferPool } from '../../base/buffer-pool.ts'
+import type { Environment } from '../../base/environment.ts'
+import { tryOrNull } from '../../base/errors.ts'
+import { PeriodicTask } from '../../base/timing.ts'
+
+const TRIM_INTERVAL_MS = 30_000
+/** A smaller process has too little free memory to justify loading the binding. */
+const TRIMMED_RSS_BYTES_MIN = 128 * 1024 * 1024
+
+let mallocTrim: (() => Promise<unknown>) | null | undefined
+
+/**
+ * Configures the memory management of a process that runs brokers, so that a burst of load has no lasting effect.
+ * Call this once, after startup, because a changed V8 flag invalidates the code cache of Node.js.
+ */
+export function manageProcessMemory(environment: Environment): void {
+  // Once requests have queued up, V8 would allocate their objects directly in the old generation, and every later
+  // request would survive until a full collection.
+  setFlagsFromString('--no-allocation-site-pretenuring')
+  new PeriodicTask(environment, TRIM_INTERVAL_MS, trimMemory).start()
+}
+
+/** Drops unused pooled buffers, and returns the free pages of the C allocator to the operating system. */
+export async function trimMemory(): Promise<void> {
+  BufferPool.trimAll()
+  // Reading the resident size needs a file descriptor.
+  if ((tryOrNull(() => process.memoryUsage.rss()) ?? 0) < TRIMMED_RSS_BYTES_MIN) return
+  if (mallocTrim === undefined) mallocTrim = tryOrNull(bindMallocTrim)
+  await mallocTrim?.()
+}
+
+/**
+ * Binds malloc_trim(3), to run in the thread pool. Without it, glibc keeps all free pages below the highest
+ * allocation of an arena. Throws with another C library.
+ */
+function bindMallocTrim(): () => Promise<unknown> {
+  const koffi = createRequire(import.meta.url)('koffi') as typeof import('koffi')
+  const trim = koffi.load(null).func('int malloc_trim(size_t pad)')
+  return () => new Promise((resolve) => trim.async(0, resolve))
+}
