@@ -6,6 +6,7 @@ Output lines:
   "committed PARTITION:FIRST:END ..." when a commit is acknowledged, with the source ranges
   "ended REASON" after a fatal error (exit code 3); the harness must start a replacement
 """
+import faulthandler
 import json
 import random
 import select
@@ -15,6 +16,7 @@ import time
 from login import login_settings
 from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
 
+faulthandler.enable()
 settings = json.loads(sys.argv[1])
 source, target = settings["source"], settings["target"]
 TRY_S = 5

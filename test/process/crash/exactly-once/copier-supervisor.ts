@@ -107,18 +107,18 @@ export class Pipeline {
     this.#stalled.clear()
   }
 
-  /** Stops the copiers gracefully. Resolves to the number that had to be killed after `waitMs`. */
-  async stop(waitMs: number): Promise<number> {
+  /** Stops the copiers gracefully. Resolves to a description of each that had to be killed after `waitMs`. */
+  async stop(waitMs: number): Promise<string[]> {
     this.#isStopping = true
-    const stopping = this.#copiers.map(async ({ child }) => {
+    const stopping = this.#copiers.map(async ({ slot, child }) => {
       child.process.stdin!.end()
-      const timer = setTimeout(() => child.process.kill('SIGKILL'), waitMs)
-      const { signal } = await child.exited
+      // The Python copier prints its stack on this signal.
+      const timer = setTimeout(() => child.process.kill('SIGABRT'), waitMs)
+      const { signal, stderr } = await child.exited
       clearTimeout(timer)
-      return signal === 'SIGKILL'
+      return signal === 'SIGABRT' ? [`${this.plan.name} copier ${slot}: ${stderr.slice(-1_000)}`] : []
     })
-    const killed = await Promise.all(stopping)
-    return killed.filter((wasKilled) => wasKilled).length
+    return (await Promise.all(stopping)).flat()
   }
 
   /** Kills all copiers without replacing them. */

@@ -234,7 +234,7 @@ class CopyRun {
     await observer.waitUntilSettled(this.#pipelines, QUIET_MS)
     for (const pipeline of this.#pipelines) {
       const late = await pipeline.stop(STOP_MS)
-      if (late > 0) throw new Error(`${late} ${pipeline.plan.name} copiers did not exit in ${STOP_MS} ms`)
+      if (late.length > 0) throw new Error(`copiers did not exit in ${STOP_MS} ms: ${late.join('\n')}`)
     }
     const seen = await this.#finishReader(observer)
     const state = await observer.finalState(this.#pipelines, seen)
