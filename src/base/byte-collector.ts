@@ -5,8 +5,14 @@ const NO_BYTES = Buffer.alloc(0)
  * string would take 32 bytes or more for each piece, however small.
  */
 export class ByteCollector {
+  readonly #expectedBytesMax: number
   #buffer = NO_BYTES
   #length = 0
+
+  /** The buffer gets no spare capacity beyond `expectedBytesMax`. */
+  constructor(expectedBytesMax = Number.POSITIVE_INFINITY) {
+    this.#expectedBytesMax = expectedBytesMax
+  }
 
   get bytes(): Buffer {
     return this.#buffer.subarray(0, this.#length)
@@ -15,7 +21,7 @@ export class ByteCollector {
   add(piece: Buffer): void {
     const length = this.#length + piece.length
     if (length > this.#buffer.length) {
-      const grown = Buffer.allocUnsafe(Math.max(length, 2 * this.#length))
+      const grown = Buffer.allocUnsafe(Math.max(length, Math.min(2 * this.#length, this.#expectedBytesMax)))
       this.#buffer.copy(grown)
       this.#buffer = grown
     }

@@ -3,6 +3,7 @@ import type { Socket } from 'node:net'
 import { versions } from 'node:process'
 import { Duplex } from 'node:stream'
 import type { Server, ServerInterceptingCallInterface } from '@grpc/grpc-js'
+import { ByteCollector } from '../../base/byte-collector.ts'
 import { sumBy } from '../../base/collections.ts'
 import type { ErrorBoundary } from '../../base/error-boundary.ts'
 import { mergeUnreadInput } from '../../base/merge-unread-input.ts'
@@ -83,29 +84,25 @@ export function headerBytesOf(stream: ServerHttp2Stream): number {
  * The decoder of grpc-js retains a 64 KiB read buffer for each DATA frame, and decodes any number of messages.
  */
 export function useUnaryDecoder(call: ServerInterceptingCallInterface, messageBytesMax: number): void {
-  let buffer = Buffer.alloc(0)
-  let length = 0
+  const collector = new ByteCollector(MESSAGE_PREFIX_BYTES + messageBytesMax)
   let isComplete = false
   // grpc-js rejects the call when it gets a second message, whatever its content.
   const surplus = (): Buffer => Buffer.alloc(MESSAGE_PREFIX_BYTES)
   const write = (data: Buffer): Buffer[] => {
     if (isComplete) return [surplus()]
-    if (length + data.length > buffer.length) {
-      const grownBytes = Math.min(2 * length, MESSAGE_PREFIX_BYTES + messageBytesMax)
-      const grown = Buffer.allocUnsafe(Math.max(length + data.length, grownBytes))
-      buffer.copy(grown)
-      buffer = grown
-    }
-    length += data.copy(buffer, length)
-    if (length < MESSAGE_PREFIX_BYTES) return []
-    const size = buffer.readUInt32BE(1)
+    collector.add(data)
+    const { bytes } = collector
+    if (bytes.length < MESSAGE_PREFIX_BYTES) return []
+    const size = bytes.readUInt32BE(1)
     if (size > messageBytesMax)
       throw new Error(`the message has ${size} bytes, but the limit is ${messageBytesMax}`)
     const end = MESSAGE_PREFIX_BYTES + size
-    if (length < end) return []
+    if (bytes.length < end) return []
     isComplete = true
-    if (buffer.length > end) buffer = Buffer.from(buffer.subarray(0, end))
-    return length === end ? [buffer] : [buffer, surplus()]
+    collector.clear()
+    // A message that arrived in pieces or with a surplus is in a larger buffer.
+    const message = bytes.length === end && data.length === end ? bytes : Buffer.from(bytes.subarray(0, end))
+    return bytes.length === end ? [message] : [message, surplus()]
   }
   Reflect.set(call, 'decoder', { write })
 }
