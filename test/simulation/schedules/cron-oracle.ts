@@ -38,6 +38,8 @@ export function checkSchedules(options: CheckOptions): number | string {
   const { zone, fromMs, untilMs, unit } = options
   const tracked = patternsFor(options)
   const localTimes = new LocalTimeFactory(unit)
+  const describe = ({ text }: ReferencePattern, dst: DstMode, atMs: number): string =>
+    `'${text}' in ${zone} (${dst}), ${iso(atMs)}`
   let latestSeen: number | null = null
   let steps = 0
   let runs = 0
@@ -49,15 +51,14 @@ export function checkSchedules(options: CheckOptions): number | string {
     const shouldRecompute = ++steps % RECOMPUTE_INTERVAL === 0 || isRepeated || skipped.length > 0
     for (const { pattern, modes } of tracked) {
       const isMatch = pattern.matches(localTime)
-      const isMissed = skipped.some((one) => pattern.matches(one))
+      const isMissed = skipped.some(pattern.matches)
       for (const mode of modes) {
         const { dst, schedule, nextMs } = mode
-        const describe = () => `'${pattern.text}' in ${zone} (${dst}), ${iso(atMs)}`
         if (shouldRecompute && nextRun(schedule, atMs - 1) !== nextMs)
-          return `${describe()}: the recomputed next run differs from ${iso(nextMs)}`
+          return `${describe(pattern, dst, atMs)}: the recomputed next run differs from ${iso(nextMs)}`
         const isRun = runsNow(pattern, dst, isMatch, isRepeated, isMissed)
         if (isRun !== (nextMs === atMs))
-          return `${describe()}: should ${isRun ? '' : 'not '}run, but the next run is ${iso(nextMs)}`
+          return `${describe(pattern, dst, atMs)}: should ${isRun ? '' : 'not '}run, but the next run is ${iso(nextMs)}`
         if (!isRun) continue
         runs++
         mode.nextMs = nextRun(schedule, atMs)
