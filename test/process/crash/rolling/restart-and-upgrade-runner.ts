@@ -288,8 +288,8 @@ class RollingRun {
   }
 
   async end(): Promise<RollingReport> {
-    await this.#load.settle()
-    await this.#services!.settle()
+    // The consumer catches up sooner once the clients of the services have stopped.
+    await Promise.all([this.#load.settle(), this.#services!.settle()])
     const report = await this.#load.end()
     const loggedErrors = this.cluster.ids.flatMap((id): Violation[] => {
       const lines = readFileSync(logFileIn(this.#plan.directory, id), 'utf8').split('\n')
