@@ -195,6 +195,8 @@ const setReplicationThrottle = defineRoute('PUT', '/v1/cluster/throttle', {
   body: exactObject('ReplicationThrottleRequest', { properties: RATE, required: [] }),
   responseSchemas: { 200: THROTTLE },
   async handle({ body }, { cluster }: AdminContext) {
+    // A client that may not read the result must be denied before the change.
+    await throttleOf(cluster)
     await alterConfigs(
       cluster,
       { kind: 'broker', name: '' },

@@ -253,6 +253,7 @@ const redriveDeadLetters = defineRoute('POST', '/v1/dead-letters/:topic/redrive'
     const name = redriveGroupId(parameters.topic)
     yield { operation: 'write', type: 'transactional-id', name }
     yield { operation: 'read', type: 'group', name }
+    yield { operation: 'describe', type: 'group', name }
     if (body.to !== undefined) yield { operation: 'write', type: 'topic', name: body.to }
   },
   responseSchemas: { 200: REDRIVE_RESULT },

@@ -16,6 +16,8 @@ export interface Expectation {
   readonly fixture: FixtureKind
   /** All of these are required. */
   readonly needs: readonly Permission[]
+  /** For these resource types, the request also requires the permissions that `needs` implies, which an ACL can deny. */
+  readonly looksUp?: readonly string[]
   /** A permission that replaces `needs`. */
   readonly alternative?: Permission
   readonly body?: unknown
@@ -183,7 +185,7 @@ export const EXPECTATIONS: readonly Expectation[] = [
     ['POST /v1/users', USER_NEEDS, { body: { name: 'account-$-new', password: 'x' }, deniesKeys: true }],
     ['PUT /v1/users/account-$/password', USER_NEEDS, { body: { password: 'x' }, deniesKeys: true }],
     ['DELETE /v1/users/account-$', USER_NEEDS],
-    ['GET /v1/audit-events?limit=1', 'read topic __audit'],
+    ['GET /v1/audit-events?limit=1', 'read topic __audit', { looksUp: ['topic'] }],
   ),
   ...on(
     'access',
@@ -216,15 +218,15 @@ export const EXPECTATIONS: readonly Expectation[] = [
     ['GET /v1/topics/$/records', 'read topic $'],
     ['GET /v1/topics/$/partitions/0/records', 'read topic $'],
     ['GET /v1/topics/$/records/watch', 'read topic $'],
-    ['GET /v1/topics/$/records/search', 'read topic $'],
-    ['GET /v1/topics/$/partitions/0/records/0', 'read topic $'],
+    ['GET /v1/topics/$/records/search', 'read topic $', { looksUp: ['topic'] }],
+    ['GET /v1/topics/$/partitions/0/records/0', 'read topic $', { looksUp: ['topic'] }],
     ['GET /v1/dead-letters', '', { lists: { text: '"$.in.dlq"', permission: 'read topic $.in.dlq' } }],
-    ['GET /v1/dead-letters/$', 'read topic $'],
-    ['GET /v1/dead-letters/$/records', 'read topic $'],
+    ['GET /v1/dead-letters/$', 'read topic $', { looksUp: ['topic'] }],
+    ['GET /v1/dead-letters/$/records', 'read topic $', { looksUp: ['topic'] }],
     [
       'POST /v1/dead-letters/$/redrive',
       'read topic $, write topic $.out, read group $.redrive, write transactional-id $.redrive',
-      { body: { to: '$.out' } },
+      { looksUp: ['topic', 'group', 'transactional-id'], body: { to: '$.out' } },
     ],
     ['GET /v1/delayed', '', { lists: { text: '"$"', permission: 'read topic $' } }],
     ['GET /v1/delayed/$', 'read topic $'],
@@ -253,17 +255,21 @@ export const EXPECTATIONS: readonly Expectation[] = [
       'alter cluster',
       { body: { reassignments: [{ topic: '$', partition: 0, replicas: [1] }] } },
     ],
-    ['POST /v1/cluster/reassignments/cancel', 'alter cluster', { body: {} }],
+    ['POST /v1/cluster/reassignments/cancel', 'alter cluster', { looksUp: ['cluster'], body: {} }],
     ['POST /v1/cluster/elections', 'alter cluster', { body: { partitions: [{ topic: '$', partition: 0 }] } }],
     ['POST /v1/cluster/rebalance', 'alter cluster, describe cluster, describe-configs cluster', { body: {} }],
     ['GET /v1/cluster/throttle', 'describe-configs cluster'],
-    ['PUT /v1/cluster/throttle', 'alter-configs cluster', { body: {} }],
+    [
+      'PUT /v1/cluster/throttle',
+      'alter-configs cluster',
+      { looksUp: ['cluster'], body: { bytes_per_second: 1e9 } },
+    ],
     ['GET /v1/cluster/features', ''],
     ['POST /v1/cluster/features/upgrade', 'alter cluster'],
     [
       'POST /v1/hanging-transactions/abort',
       'alter cluster, read topic $',
-      { body: { topic: '$', partition: 0, start_offset: 0 }, error: '400' },
+      { looksUp: ['topic'], body: { topic: '$', partition: 0, start_offset: 0 }, error: '400' },
     ],
     ['GET /v1/quotas', 'describe-configs cluster'],
     [
@@ -277,16 +283,24 @@ export const EXPECTATIONS: readonly Expectation[] = [
     'transaction',
     ['GET /v1/transactions', '', listOf('transactional-id')],
     ['GET /v1/transactions/$', 'describe transactional-id $'],
-    ['POST /v1/transactions/$/abort', 'write transactional-id $'],
+    ['POST /v1/transactions/$/abort', 'write transactional-id $', { looksUp: ['transactional-id'] }],
   ),
   ...on(
     'managedTopic',
     ['GET /v1/topics', '', listOf('topic')],
     ['GET /v1/topics/$.managed', 'describe topic $.managed'],
     ['POST /v1/topics', 'create topic $.new', { body: { name: '$.new' } }],
-    ['DELETE /v1/topics/$.managed', 'delete topic $.managed', { alternative: 'delete cluster' }],
+    [
+      'DELETE /v1/topics/$.managed',
+      'delete topic $.managed',
+      { looksUp: ['topic'], alternative: 'delete cluster' },
+    ],
     ['POST /v1/topics/$.managed/partitions', 'alter topic $.managed', { body: { partition_count: 2 } }],
-    ['POST /v1/topics/$.managed/delete-records', 'delete topic $.managed', { body: { before: 'latest' } }],
+    [
+      'POST /v1/topics/$.managed/delete-records',
+      'delete topic $.managed',
+      { looksUp: ['topic'], body: { before: 'latest' } },
+    ],
     ['GET /v1/configs/topic/$.managed', 'describe-configs topic $.managed'],
     [
       'POST /v1/configs/topic/$.managed',
@@ -302,14 +316,14 @@ export const EXPECTATIONS: readonly Expectation[] = [
     [
       'POST /v1/groups/$.queue/reset-offsets',
       'read group $.queue, read topic $',
-      { body: { to: 'latest', topics: [{ topic: '$' }] } },
+      { looksUp: ['group', 'topic'], body: { to: 'latest', topics: [{ topic: '$' }] } },
     ],
     [
       'POST /v1/groups/$.queue/delete-offsets',
       'delete group $.queue, read topic $',
-      { body: { topics: [{ topic: '$' }] } },
+      { looksUp: ['group', 'topic'], body: { topics: [{ topic: '$' }] } },
     ],
-    ['DELETE /v1/groups/$.queue', 'delete group $.queue'],
+    ['DELETE /v1/groups/$.queue', 'delete group $.queue', { looksUp: ['group'] }],
   ),
   ...on(
     'group',
@@ -322,14 +336,14 @@ export const EXPECTATIONS: readonly Expectation[] = [
     [
       'POST /v1/groups/$/reset-offsets',
       'read group $, read topic $',
-      { body: { to: 'latest', topics: [{ topic: '$' }] } },
+      { looksUp: ['group', 'topic'], body: { to: 'latest', topics: [{ topic: '$' }] } },
     ],
     [
       'POST /v1/groups/$/delete-offsets',
       'delete group $, read topic $',
-      { body: { topics: [{ topic: '$' }] } },
+      { looksUp: ['group', 'topic'], body: { topics: [{ topic: '$' }] } },
     ],
-    ['DELETE /v1/groups/$', 'delete group $'],
+    ['DELETE /v1/groups/$', 'delete group $', { looksUp: ['group'] }],
     ['GET /v1/configs/group/$', 'describe-configs group $'],
     [
       'POST /v1/configs/group/$',

@@ -1,5 +1,6 @@
 import { Readable } from 'node:stream'
 import { afterAll, beforeAll, expect, test, vi } from 'vitest'
+import { groupBy } from '../../../../src/base/collections.ts'
 import { BUILT_IN_SERVICES } from '../../../../src/broker/service-host/hosted-services.ts'
 import type { HttpRoute } from '../../../../src/endpoint/http-route.ts'
 import { RESOURCE_TYPES } from '../../../../src/extensions/service-topics-and-configs.ts'
@@ -12,7 +13,7 @@ import type { Acl, Identity, Permission } from './access-model.ts'
 import { EndpointFixture } from './endpoint-fixture.ts'
 import { EXPECTATIONS, type Expectation } from './expected-permissions.ts'
 import { KEY_COMMANDS } from './key-commands.ts'
-import { expectedOutcome, Prober, protocolOf, routeOf, type Subject } from './prober.ts'
+import { expectedOutcome, impliedBy, Prober, protocolOf, routeOf, type Subject } from './prober.ts'
 import { FIXTURES, type FixtureKind, NAMES } from './resource-fixtures.ts'
 
 const [NAME, OTHER_NAME] = NAMES
@@ -33,6 +34,8 @@ type Grant = 'user' | 'role' | 'scoped key' | 'key of a limited user'
 interface Plan {
   readonly grant: Grant
   readonly permissions: readonly Permission[]
+  /** A permission that `permissions` imply, but that an ACL denies. */
+  readonly denied?: Permission
   readonly expectations: readonly Expectation[]
 }
 
@@ -79,6 +82,11 @@ function* plans(): Generator<Plan> {
   for (const [key, expectations] of boundarySets())
     for (const grant of ['user', 'role', 'scoped key', 'key of a limited user'] as const)
       yield { grant, permissions: key.split(','), expectations }
+  for (const [key, expectations] of groupBy(EXPECTATIONS, ({ needs }) => `${needs}`)) {
+    const permissions = key.replaceAll('$', NAME).split(',')
+    for (const denied of new Set(permissions.map(impliedBy)))
+      if (!permissions.includes(denied)) yield { grant: 'user', permissions, denied, expectations }
+  }
 }
 
 async function createTrials(): Promise<Trial[]> {
@@ -95,13 +103,14 @@ async function createTrials(): Promise<Trial[]> {
   const acls: Acl[] = everything.map((permission) => ({ principal: 'User:key-owner', permission }))
   await fixture.addUsers(['key-owner'])
   const identities: Identity[] = []
-  for (const [index, { grant, permissions }] of all.entries()) {
+  for (const [index, { grant, permissions, denied }] of all.entries()) {
     const { user } = users[index]!
     if (grant === 'role') {
       await fixture.addRole(user)
       await fixture.setMember(user, user, true)
     }
     const principal = `${grant === 'role' ? 'Role' : 'User'}:${user}`
+    if (denied !== undefined) acls.push({ principal, permission: denied, isDeny: true })
     if (grant === 'scoped key') identities.push(await fixture.addKey('key-owner', permissions))
     else {
       acls.push(...permissions.map((permission) => ({ principal, permission })))

@@ -35,19 +35,27 @@ export function routeOf(routes: readonly string[], request: string): string | un
   )
 }
 
+/** Returns the `describe` or `describe-configs` permission that `permission` implies, or else `permission`. */
+export function impliedBy(permission: Permission): Permission {
+  return permission.replace(/^(read|write|delete|alter)/, 'describe')
+}
+
 /** The outcome that the documentation requires. */
 export function expectedOutcome(
   { identity, may }: Subject,
   expectation: Expectation,
   name: string,
 ): Response['outcome'] {
-  const { needs, alternative, isPublic, deniesKeys } = expectation
+  const { needs, looksUp, alternative, isPublic, deniesKeys } = expectation
   if (isPublic) return 'succeeded'
   if (may === null) return 'unauthenticated'
   if (deniesKeys && identity!.isKey) return 'denied'
   const has = (permission: Permission): boolean =>
     may(permission.replace('$', name)) || (permission.startsWith('create topic') && may('create cluster'))
-  return needs.every(has) || (alternative !== undefined && has(alternative)) ? 'succeeded' : 'denied'
+  const lookups = needs.filter((need) => looksUp?.includes(need.split(' ')[1]!)).map(impliedBy)
+  return [...needs, ...lookups].every(has) || (alternative !== undefined && has(alternative))
+    ? 'succeeded'
+    : 'denied'
 }
 
 /** Sends the requests of the endpoint table, and throws if a response differs from what the model expects. */
