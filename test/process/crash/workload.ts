@@ -327,7 +327,10 @@ export async function readAllRecords(
   await consumer.connect()
   await consumer.subscribe({ topic, fromBeginning: true })
   await new Promise<void>((resolve, reject) => {
-    consumer.on('consumer.crash', ({ payload }) => reject(payload.error))
+    consumer.on('consumer.crash', ({ payload: { error, restart } }) => {
+      // kafkajs retries a JoinGroup to a coordinator that has moved or is loading only by restarting the consumer.
+      if (!restart || !error.message.includes('coordinator')) reject(error)
+    })
     // After a leader change, kafkajs rejoins its group and reads every partition from the start again.
     let joinCount = 0
     consumer.on('consumer.group_join', () => joinCount++)
