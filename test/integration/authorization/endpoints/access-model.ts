@@ -12,6 +12,7 @@ import {
 
 export const ADMIN = 'admin'
 const HOST = '127.0.0.1'
+const READ_AUDIT = 'read topic __audit'
 
 /**
  * An operation on a resource, such as `read topic orders` or `alter cluster`. In a rule, `orders*` is a
@@ -100,15 +101,21 @@ export class AccessModel {
       userAcls,
       ...(scope === null ? [] : [scope.map((permission) => ({ principal, permission }))]),
     ]
-    const permissions = layers.map((acls) => new AclModel(acls.map(ruleOf), ADMIN))
-    // A wildcard or a prefix can deny reading the audit log, but cannot allow it.
-    const namesAuditTopic = layers.every((acls) =>
-      acls.some((acl) => /^(read|all) topic __audit$/.test(acl.permission)),
-    )
-    return (permission) => {
-      if (permission === 'read topic __audit' && user !== ADMIN && !namesAuditTopic) return false
-      const { operation, type, name } = ruleOf({ principal, permission })
-      return permissions.every((layer) => layer.allows(user, HOST, operation, type, name))
+    const checkOf = (acls: readonly Acl[]) => {
+      const model = new AclModel(acls.map(ruleOf), ADMIN)
+      return (permission: Permission): boolean => {
+        const { operation, type, name } = ruleOf({ principal, permission })
+        return model.allows(user, HOST, operation, type, name)
+      }
     }
+    const checks = layers.map(checkOf)
+    const allows = (permission: Permission): boolean => checks.every((check) => check(permission))
+    // A wildcard or a prefix allows reading the audit log only with `cluster-action`, and never in a scope.
+    const reachesAuditTopic = layers.every(
+      (acls) =>
+        checkOf(acls.filter(({ permission }) => permission.endsWith(' __audit')))(READ_AUDIT) ||
+        (acls === userAcls && allows('cluster-action cluster')),
+    )
+    return (permission) => allows(permission) && (permission !== READ_AUDIT || reachesAuditTopic)
   }
 }
