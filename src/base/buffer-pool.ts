@@ -2,6 +2,8 @@
 export const POOLED_BUFFER_BYTES_MAX = 2 * 1024 * 1024
 /** The default size of the smallest pooled buffer. Smaller ones are cheap to allocate. */
 const BUFFER_BYTES_MIN = 16 * 1024
+/** How often the owner of a broker calls `BufferPool.trimAll`. */
+export const TRIM_INTERVAL_MS = 30_000
 
 /** The idle buffers of one size, in LIFO order. */
 interface SizeClass {

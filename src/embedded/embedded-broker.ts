@@ -1,9 +1,11 @@
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { BufferPool, TRIM_INTERVAL_MS } from '../base/buffer-pool.ts'
 import { systemEnvironment } from '../base/environment.ts'
 import { type Logger, silentLogger } from '../base/logger.ts'
 import { OptionsError } from '../base/options.ts'
+import { PeriodicTask } from '../base/timing.ts'
 import { memberMarkerOf } from '../broker/cluster/membership/directory-records.ts'
 import { BrokerOptions } from '../broker/options/broker-options.ts'
 import { formatHostAndPort } from '../broker/options/host-and-port.ts'
@@ -68,6 +70,7 @@ export class EmbeddedBroker {
   readonly disk: MemoryFileSystem | null
   readonly #broker: Broker
   readonly #temporaryDirectory: string | null
+  readonly #poolTrimming = new PeriodicTask(systemEnvironment, TRIM_INTERVAL_MS, BufferPool.trimAll).start()
   #closing: Promise<void> | null = null
 
   private constructor(broker: Broker, location: DataLocation) {
@@ -156,6 +159,7 @@ export class EmbeddedBroker {
    * Deletes the data directory if it is temporary.
    */
   close(): Promise<void> {
+    this.#poolTrimming.close()
     this.#closing ??= this.#broker.close().finally(() => removeTemporaryDirectory(this.#temporaryDirectory))
     return this.#closing
   }

@@ -1,6 +1,8 @@
 import { expect, it } from 'vitest'
+import { BufferPool, TRIM_INTERVAL_MS } from '../../base/buffer-pool.ts'
+import { ManualEnvironment } from '../../base/environment.ts'
 import { freeBuffer } from '../../base/free-buffer.ts'
-import { trimMemory } from './process-memory.ts'
+import { manageProcessMemory, trimMemory } from './process-memory.ts'
 
 const MIB = 1024 * 1024
 const hasGlibc = 'glibcVersionRuntime' in (process.report.getReport() as { header: object }).header
@@ -12,4 +14,14 @@ it.runIf(hasGlibc)('returns the free memory between live buffers to the operatin
   await trimMemory()
   expect(before - process.memoryUsage.rss()).toBeGreaterThan(64 * MIB)
   expect(buffers.at(-1)!.at(-1)).toBe(1)
+})
+
+it('drops unused pooled buffers periodically', () => {
+  const [pool, environment] = [new BufferPool(MIB), new ManualEnvironment()]
+  pool.release(pool.acquire(MIB))
+  BufferPool.trimAll()
+  manageProcessMemory(environment)
+  expect(pool.idleBytes).toBe(MIB)
+  environment.advance(TRIM_INTERVAL_MS)
+  expect(pool.idleBytes).toBe(0)
 })

@@ -1,11 +1,10 @@
 import { createRequire } from 'node:module'
 import { setFlagsFromString } from 'node:v8'
-import { BufferPool } from '../../base/buffer-pool.ts'
+import { BufferPool, TRIM_INTERVAL_MS } from '../../base/buffer-pool.ts'
 import type { Environment } from '../../base/environment.ts'
 import { tryOrNull } from '../../base/errors.ts'
 import { PeriodicTask } from '../../base/timing.ts'
 
-const TRIM_INTERVAL_MS = 30_000
 /** A smaller process has too little free memory to justify loading the binding. */
 const TRIMMED_RSS_BYTES_MIN = 128 * 1024 * 1024
 
@@ -28,7 +27,8 @@ export async function trimMemory(): Promise<void> {
   // Reading the resident size needs a file descriptor.
   if ((tryOrNull(() => process.memoryUsage.rss()) ?? 0) < TRIMMED_RSS_BYTES_MIN) return
   if (mallocTrim === undefined) mallocTrim = tryOrNull(bindMallocTrim)
-  await mallocTrim?.()
+  // koffi rejects a call if too many are in progress. The next interval tries again.
+  await mallocTrim?.().catch(() => {})
 }
 
 /**

@@ -1,5 +1,6 @@
 import { createCipheriv, createHash, hkdfSync } from 'node:crypto'
 import { assert } from '../../base/assert.ts'
+import { BufferPool } from '../../base/buffer-pool.ts'
 import type { CachedRead } from '../../base/byte-source.ts'
 import { getOrCreate } from '../../base/collections.ts'
 import { freeBuffer } from '../../base/free-buffer.ts'
@@ -46,8 +47,7 @@ interface OwnStream {
 }
 
 const streamKeys = new WeakMap<Buffer, Buffer>()
-/** Unused buffers of `STEP_BYTES` for large writes. */
-const spareBuffers: Buffer[] = []
+const spareBuffers = new BufferPool(SPARE_BUFFERS_MAX * STEP_BYTES, LARGE_BYTES_MIN)
 
 /**
  * Encrypts one segment file with AES-256-CTR (NIST SP 800-38A). The counter is the position divided by 16. All open
@@ -155,7 +155,7 @@ export class SegmentCipher {
       let length = 0
       for (const buffer of buffers) length = Math.min(STEP_BYTES, length + buffer.length)
       if (length === 0) return 0
-      const spare = length < LARGE_BYTES_MIN ? null : (spareBuffers.pop() ?? Buffer.allocUnsafe(STEP_BYTES))
+      const spare = length < LARGE_BYTES_MIN ? null : spareBuffers.acquire(length)
       const bytes = join(buffers, spare?.subarray(0, length) ?? Buffer.allocUnsafe(length))
       const own = await this.#prepareWrite(file, bytes, position)
       this.#applyStreams(bytes, position)
@@ -165,7 +165,7 @@ export class SegmentCipher {
         own.failed = { position, digest: sha256(join(buffers, bytes)) }
         throw error
       }
-      if (spare !== null && spareBuffers.push(spare) > SPARE_BUFFERS_MAX) freeBuffer(spareBuffers.pop()!)
+      if (spare !== null) spareBuffers.release(spare)
       return length
     })
   }
