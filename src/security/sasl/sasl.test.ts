@@ -123,8 +123,13 @@ describe('SCRAM', () => {
   })
 
   it('authenticates the owner of a delegation token while the token is valid', async () => {
-    tokens.set('token-1', { keys: await scramKeys('hmac'), owner: 'alice', expiresMs: 7 })
-    const session = { principal: { name: 'alice', scope: null }, expiresMs: 7, isTokenAuthenticated: true }
+    const isRevoked = () => false
+    tokens.set('token-1', { keys: await scramKeys('hmac'), owner: 'alice', expiresMs: 7, isRevoked })
+    const session = {
+      principal: { name: 'alice', scope: null, isRevoked },
+      expiresMs: 7,
+      isTokenAuthenticated: true,
+    }
     expect(await login('token-1', 'hmac', { isToken: true })).toMatchObject({
       kind: 'authenticated',
       session,

@@ -121,11 +121,12 @@ class ScramExchange implements SaslExchange {
     const token = tokens(user, mechanism)
     if (token?.keys.storedKey.equals(keys.storedKey) !== true) return null
     const { owner, expiresMs, isRevoked } = token
+    const revocation = isRevoked && { isRevoked }
     return {
-      principal: { name: owner, scope: null },
+      principal: { name: owner, scope: null, ...revocation },
       expiresMs,
       isTokenAuthenticated: true,
-      ...(isRevoked && { isRevoked }),
+      ...revocation,
     }
   }
 }
