@@ -1,7 +1,7 @@
 import {
   approveReplacement,
   cancelReplacement,
-  describeBrokerStates,
+  visibleBrokerStates,
 } from '../../kafka-client/admin/broker-state-admin.ts'
 import {
   type BrokerDescription,
@@ -108,7 +108,7 @@ async function fetchBrokerSummaries({ cluster }: CliSession): Promise<BrokerSumm
   const [{ brokers }, placements, states] = await Promise.all([
     cluster.withRetries({}, () => describeBrokers(cluster)),
     listPlacements(cluster),
-    describeBrokerStates(cluster),
+    visibleBrokerStates(cluster),
   ])
   const voters = brokers.some(({ controller }) => controller)
     ? await describeMetadataVoters(cluster).catch(ignoreClientError)

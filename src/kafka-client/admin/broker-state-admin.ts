@@ -15,21 +15,24 @@ const STATE_CONFIG_NAMES = Object.keys(BROKER_STATE_OPTIONS) as (keyof typeof BR
 
 /**
  * Returns the state of each broker that is in maintenance, draining or leaving, by broker ID. The map is
- * empty on Apache Kafka, or if the user may not describe configs.
+ * empty on Apache Kafka.
  * @throws KafkaError if the request fails
  */
 export async function describeBrokerStates(cluster: Cluster): Promise<ReadonlyMap<number, BrokerState>> {
   const states = new Map<number, BrokerState>()
-  const entries = await describeConfigs(cluster, CLUSTER_DEFAULT_RESOURCE, STATE_CONFIG_NAMES).catch(
-    (error) => {
-      if (isKafkaError(error, 'CLUSTER_AUTHORIZATION_FAILED')) return []
-      throw error
-    },
-  )
+  const entries = await describeConfigs(cluster, CLUSTER_DEFAULT_RESOURCE, STATE_CONFIG_NAMES)
   for (const configName of STATE_CONFIG_NAMES)
     for (const id of splitList(entries.find(({ name }) => name === configName)?.value ?? ''))
       states.set(Number(id), BROKER_STATE_OPTIONS[configName])
   return states
+}
+
+/** Like `describeBrokerStates`, but empty if the user may not describe configs. Do not base a change on it. */
+export function visibleBrokerStates(cluster: Cluster): Promise<ReadonlyMap<number, BrokerState>> {
+  return describeBrokerStates(cluster).catch((error) => {
+    if (isKafkaError(error, 'CLUSTER_AUTHORIZATION_FAILED')) return new Map()
+    throw error
+  })
 }
 
 /**

@@ -10,7 +10,7 @@ import { formatAddress } from '../connection/address.ts'
 import { type Placement, scanPlacements } from '../reassignment/partition-placement.ts'
 import { listOngoingReassignments } from '../reassignment/reassignments.ts'
 import { partitionKey, type TopicPartition } from '../topic-partition.ts'
-import { describeBrokerStates } from './broker-state-admin.ts'
+import { visibleBrokerStates } from './broker-state-admin.ts'
 import { type BrokerDescription, describeBrokers } from './cluster-admin.ts'
 import { describeConfigs } from './config-admin.ts'
 import { describeFeatures, type FeatureDescription } from './feature-admin.ts'
@@ -86,7 +86,7 @@ export async function checkClusterHealth(
     listOngoingReassignments(cluster)
       .catch(ignoreClientError)
       .then((ongoing) => ongoing ?? []),
-    describeBrokerStates(cluster),
+    visibleBrokerStates(cluster),
   ])
   const addingCounts = new Map(
     reassignments.map(({ topic, partition, adding }) => [partitionKey(topic, partition), adding.length]),

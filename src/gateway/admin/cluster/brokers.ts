@@ -13,7 +13,7 @@ import {
   object,
   string,
 } from '../../../endpoint/json-schemas.ts'
-import { alterBrokerState } from '../../../kafka-client/admin/broker-state-admin.ts'
+import { alterBrokerState, describeBrokerStates } from '../../../kafka-client/admin/broker-state-admin.ts'
 import {
   describeLogDirectories,
   describeMetadataQuorum,
@@ -33,6 +33,7 @@ import {
   type Placement,
   scanPlacements,
 } from '../../../kafka-client/reassignment/partition-placement.ts'
+import { listOngoingReassignments } from '../../../kafka-client/reassignment/reassignments.ts'
 import { formatPartitions } from '../../../kafka-client/topic-partition.ts'
 import { httpProblemError } from '../../http/problem.ts'
 import type { AdminContext } from '../admin-route.ts'
@@ -206,9 +207,11 @@ const setBrokerState = defineRoute('PUT', '/v1/cluster/brokers/:id/state', {
   async handle({ parameters: { id }, body: { state } }, { cluster }: AdminContext) {
     const members = await describeMembers(cluster)
     findBroker(members, id)
-    const previous = members.states.get(id)
+    const previous = (await describeBrokerStates(cluster)).get(id)
     const wasDraining = previous === 'draining' || previous === 'leaving'
     if (state === 'active') {
+      // A client that may not list the moves must be denied before the change.
+      await listOngoingReassignments(cluster)
       await alterBrokerState(cluster, id, null)
       if (wasDraining) await cancelMovesFrom(cluster, id)
       else await ifAvailable(cluster, restoreLeadership(cluster, id, await scanPlacements(cluster)))

@@ -1,7 +1,7 @@
 import { filterInBackground, scanInBackground, sortInBackground } from '../../../base/background-scan.ts'
 import { withTimeout } from '../../../base/timing.ts'
 import type { HttpRequest } from '../../../endpoint/http-route.ts'
-import { describeBrokerStates } from '../../../kafka-client/admin/broker-state-admin.ts'
+import { visibleBrokerStates } from '../../../kafka-client/admin/broker-state-admin.ts'
 import { describeBrokers } from '../../../kafka-client/admin/cluster-admin.ts'
 import { ignoreClientError } from '../../../kafka-client/client-error.ts'
 import type { Cluster } from '../../../kafka-client/cluster.ts'
@@ -31,7 +31,7 @@ export type Members = Awaited<ReturnType<typeof describeMembers>>
 
 /** Returns the brokers, including those that are down, and their administrative states. */
 export async function describeMembers(cluster: Cluster) {
-  const [description, states] = await Promise.all([describeBrokers(cluster), describeBrokerStates(cluster)])
+  const [description, states] = await Promise.all([describeBrokers(cluster), visibleBrokerStates(cluster)])
   return { ...description, states }
 }
 

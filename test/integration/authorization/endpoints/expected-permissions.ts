@@ -240,12 +240,12 @@ export const EXPECTATIONS: readonly Expectation[] = [
     [
       'PUT /v1/cluster/brokers/1/state',
       'alter-configs cluster',
-      { body: { state: 'draining' }, error: '409' },
+      { looksUp: ['cluster'], body: { state: 'draining' }, error: '409' },
     ],
     [
       'PUT /v1/cluster/brokers/1/state',
       'alter-configs cluster, alter cluster',
-      { body: { state: 'active' } },
+      { looksUp: ['cluster'], body: { state: 'active' } },
     ],
     ['DELETE /v1/cluster/brokers/1', 'alter cluster', { error: '400' }],
     ['GET /v1/cluster/partitions', 'describe cluster', listOf('topic')],
