@@ -466,7 +466,7 @@ export const EDGES: readonly Edge[] = [
   { files: ['src/gateway/rls/rls-listener.ts'], modules: ['node:net'] },
   {
     files: ['src/gateway/rls/http2-guards.ts'],
-    modules: ['node:http2', 'node:net', 'node:process', 'node:stream'],
+    modules: ['node:http2', 'node:net', 'node:stream'],
     calls: ['timer'],
   },
   { files: ['src/base/require-in-slices.ts'], modules: ['node:module'] },

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest'
 import fc from '../../test/support/data/seeded-fast-check.ts'
-import { isJson, parseJsonEnvelope, type RawJson } from './json-syntax.ts'
+import { hasLongKey, isJson, parseJsonEnvelope, type RawJson } from './json-syntax.ts'
 
 /** Returns the parsed value, or undefined after a syntax error. */
 function attempt(parse: () => unknown): unknown {
@@ -60,4 +60,14 @@ it.each([
   ['more than 16000 values', `[${'0,'.repeat(16_000)}0]`],
 ])('rejects an envelope with the error "%s"', (message, text) => {
   expect(() => parseEnvelope(text)).toThrow(message)
+})
+
+it.each([
+  ['{"LONG":0}', true],
+  ['[{"a\\"":"\\\\","LONG" \n:0}, invalid', true],
+  ['{"a":"LONG","b":["LONG"]}', false],
+  ['["\\"LONG\\":"]', false],
+  ['{"LONG', false],
+])('checks %j for a long key', (json, expected) => {
+  expect(hasLongKey(Buffer.from(json.replaceAll('LONG', 'k'.repeat(16_001))))).toBe(expected)
 })

@@ -14,6 +14,24 @@ const LITERALS = new Map(['true', 'false', 'null'].map((word) => [word.charCodeA
 const INVALID = -1
 
 /**
+ * The longest object key in JSON that the broker parses. V8 keeps all keys in one table, and hashes those of over
+ * 16,383 characters by length alone. Each such key would slow down later ones, across requests.
+ */
+export const JSON_KEY_BYTES_MAX = 16_000
+
+/** Returns whether `JSON.parse` could meet a key above `JSON_KEY_BYTES_MAX`. The JSON may be invalid. */
+export function hasLongKey(bytes: Buffer): boolean {
+  for (let at = 0; at < bytes.length - JSON_KEY_BYTES_MAX; at++) {
+    if (bytes[at] !== QUOTE) continue
+    const end = skipString(bytes, at)
+    if (end === INVALID) return false
+    if (end - at - 2 > JSON_KEY_BYTES_MAX && bytes[skipWhitespace(bytes, end)] === COLON) return true
+    at = end - 1
+  }
+  return false
+}
+
+/**
  * Returns whether the bytes are one JSON text (RFC 8259) that nests at most `depthMax` deep. Unlike
  * `JSON.parse`, it builds no values, so its time is linear for any size and nesting depth.
  */
@@ -143,6 +161,7 @@ export function parseJsonEnvelope(bytes: Buffer, rawFields: readonly string[]): 
     if (known !== undefined) return known
     const name = scalar()
     if (typeof name !== 'string') fail()
+    if (at - start - 2 > JSON_KEY_BYTES_MAX) fail(`a key is longer than ${JSON_KEY_BYTES_MAX} bytes`)
     if (name === '__proto__') fail('forbidden key __proto__')
     if (keys.add(name).size > ENVELOPE_KEYS_MAX) fail(`more than ${ENVELOPE_KEYS_MAX} different keys`)
     if (plainKeys.length < PLAIN_KEYS_MAX && at - start === name.length + 2) plainKeys.push(name)

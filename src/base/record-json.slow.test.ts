@@ -107,3 +107,7 @@ describe('JSON text scanning', () => {
     )
   })
 })
+
+it('does not parse a record with a key that V8 would not hash', () => {
+  expect(parseRecordJson(Buffer.from(`{"${'k'.repeat(16_384)}":0}`))).toBeNull()
+})

@@ -1,5 +1,5 @@
 import type { JsonPath } from './json-path.ts'
-import { extractRawJson, isJson } from './json-syntax.ts'
+import { extractRawJson, hasLongKey, isJson } from './json-syntax.ts'
 import { JSON_DEPTH_MAX } from './json-text.ts'
 
 /**
@@ -17,11 +17,11 @@ export interface ParsedJson {
 }
 
 /**
- * Parses a record value. Returns null if it is not JSON, or so large or deeply nested that parsing would
+ * Parses a record value. Returns null if it is not JSON, or if its size, its depth or a long key would
  * block the event loop.
  */
 export function parseRecordJson(value: Buffer | null): ParsedJson | null {
-  if (value === null || value.length > JSON_BYTES_MAX) return null
+  if (value === null || value.length > JSON_BYTES_MAX || hasLongKey(value)) return null
   if (value.length > 2 * JSON_DEPTH_MAX && !isJson(withoutByteOrderMark(value), JSON_DEPTH_MAX)) return null
   try {
     const text = UTF8.decode(value)
@@ -32,7 +32,7 @@ export function parseRecordJson(value: Buffer | null): ParsedJson | null {
   }
 }
 
-/** Returns the source text at each path of a record value. Finds nothing if `parseRecordJson` would fail. */
+/** Returns the source text at each path of a record value. Finds nothing in invalid, oversized or too deep JSON. */
 export function extractRecordJson(value: Buffer, paths: readonly JsonPath[]): (Buffer | undefined)[] {
   return value.length > JSON_BYTES_MAX
     ? []

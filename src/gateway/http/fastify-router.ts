@@ -9,7 +9,7 @@ import {
 } from 'fastify'
 import type { Environment } from '../../base/environment.ts'
 import type { ErrorBoundary } from '../../base/error-boundary.ts'
-import { parseJsonEnvelope } from '../../base/json-syntax.ts'
+import { hasLongKey, JSON_KEY_BYTES_MAX, parseJsonEnvelope } from '../../base/json-syntax.ts'
 import { type Steps, TimeSlice } from '../../base/time-slice.ts'
 import { ProblemError } from '../../endpoint/http-problem.ts'
 import type { HttpRequest, HttpResponse, HttpRoute } from '../../endpoint/http-route.ts'
@@ -264,6 +264,7 @@ function createJsonParser(app: FastifyInstance) {
     try {
       if (!isUtf8(body)) throw new SyntaxError('invalid UTF-8')
       if (rawJsonFields !== undefined && body.length > 0) value = parseJsonEnvelope(body, rawJsonFields)
+      else if (hasLongKey(body)) throw new SyntaxError(`a key is longer than ${JSON_KEY_BYTES_MAX} bytes`)
     } catch (error) {
       done(httpProblemError('bad-request', `cannot parse the request body: ${(error as Error).message}`))
       return

@@ -15,8 +15,8 @@ const REQUEST_OVERHEAD_BYTES = 2_048
 const PIECE_BYTES_MIN = 512
 /** The estimated heap size of a header's name or value, without its characters. */
 const STRING_OVERHEAD_BYTES = 32
-/** The part of a body that Node reads before the request is served: the high-water mark of the stream. */
-const UNREAD_BODY_BYTES = 16 * 1024
+/** The part of a body that is reserved together with its headers. */
+const EARLY_BODY_BYTES = 16 * 1024
 /**
  * Responses to mutating (non-GET) requests are sent until the user's memory usage reaches this multiple of
  * its limit.
@@ -35,6 +35,14 @@ export interface HttpExchange {
   /** The Content-Length, capped at the maximum body size. 0 for a chunked body. */
   readonly bodyBytes: number
   chargedBytes: number
+  /** The part of `chargedBytes` that covers the body and the trailers. */
+  chargedBodyBytes: number
+  /**
+   * The body bytes that `reserveBody` has yet to charge, or null if bytes are charged on arrival. Node reads ahead
+   * at most 128 KiB of a request that is not pipelined. Charging that before the login would let unauthenticated
+   * clients make valid requests fail.
+   */
+  readAheadBytes: number | null
   /** The request body, if its route has `rawJsonFields`. */
   rawBody?: Buffer
   /** False if the request exceeded the memory limit. Its body is then discarded. */
@@ -157,7 +165,8 @@ export class HttpConnection {
     errorBoundary.guard(response, this.slot)
     const bodyBytes = Math.min(Number(request.headers['content-length'] ?? 0), bodyBytesMax)
     const headBytes = (request.url?.length ?? 0) + headerBytesOf(request.rawHeaders)
-    const bytes = REQUEST_OVERHEAD_BYTES + headBytes + Math.min(bodyBytes, UNREAD_BODY_BYTES)
+    const chargedBodyBytes = Math.min(bodyBytes, EARLY_BODY_BYTES)
+    const bytes = REQUEST_OVERHEAD_BYTES + headBytes + chargedBodyBytes
     const isAdmitted = this.slot.fits(bytes)
     const { length } = this.pendingExchanges
     if (this.#socket.destroyed || length >= PIPELINED_REQUESTS_MAX || (length > 0 && !isAdmitted)) {
@@ -170,6 +179,8 @@ export class HttpConnection {
       response,
       bodyBytes,
       chargedBytes: 0,
+      chargedBodyBytes,
+      readAheadBytes: length === 0 ? 0 : null,
       isAdmitted,
       receivedMs: this.#stats.clock.monotonicMs(),
       route: null,
@@ -177,48 +188,50 @@ export class HttpConnection {
     }
     if (isAdmitted) this.chargeMemory(exchange, bytes)
     else request.resume()
-    if (bodyBytes > PIECE_BYTES_MIN || request.headers['transfer-encoding'] !== undefined)
-      this.#chargeSmallPieces(exchange)
+    if (bodyBytes > 0 || request.headers['transfer-encoding'] !== undefined) this.#chargeOnArrival(exchange)
     this.pendingExchanges.push(exchange)
     this.#unqueuedCount++
     response.on('close', () => this.#onResponseClosed(exchange))
     if (!this.#isStarting) this.startNext()
   }
 
-  /** Charges trailers, and the overhead of a body in tiny pieces, which can be hundreds of times its size. */
-  #chargeSmallPieces(exchange: HttpExchange): void {
+  /**
+   * Charges what arrives beyond the reservation: a chunked body, a pipelined body that Node reads ahead,
+   * trailers, and the overhead of tiny pieces, which can be hundreds of times their size.
+   */
+  #chargeOnArrival(exchange: HttpExchange): void {
     const { request } = exchange
-    const push = request.push.bind(request)
-    let unchargedBytes = -REQUEST_OVERHEAD_BYTES
+    const { push } = request
+    let receivedBytes = 0
+    let pieceBytes = -REQUEST_OVERHEAD_BYTES
     request.push = (piece: Buffer | null): boolean => {
-      if (piece !== null) unchargedBytes += PIECE_BYTES_MIN - piece.length
-      else unchargedBytes = headerBytesOf(request.rawTrailers)
-      if (unchargedBytes > 0) {
-        if (this.slot.fits(unchargedBytes)) this.chargeMemory(exchange, unchargedBytes)
-        else this.#abort(MEMORY_LIMIT_NAME)
-        unchargedBytes = 0
-      }
-      return push(piece)
+      receivedBytes += piece === null ? headerBytesOf(request.rawTrailers) : piece.length
+      pieceBytes += PIECE_BYTES_MIN
+      if (piece !== null && exchange.readAheadBytes !== null) exchange.readAheadBytes += piece.length
+      const totalBytes = Math.max(receivedBytes - (exchange.readAheadBytes ?? 0), pieceBytes)
+      if (!this.#chargeBody(exchange, totalBytes)) this.#abort(MEMORY_LIMIT_NAME)
+      return push.call(request, piece)
     }
+  }
+
+  /** Raises the charge for a body to `totalBytes`. Returns false if that does not fit. */
+  #chargeBody(exchange: HttpExchange, totalBytes: number): boolean {
+    const bytes = totalBytes - exchange.chargedBodyBytes
+    if (bytes <= 0) return true
+    if (!this.slot.fits(bytes)) return false
+    exchange.chargedBodyBytes = totalBytes
+    this.chargeMemory(exchange, bytes)
+    return true
   }
 
   /** Reserves memory for the rest of the body, before it is read. Returns false if it does not fit. */
   reserveBody(exchange: HttpExchange): boolean {
-    const { request, bodyBytes, isAdmitted } = exchange
-    const bytes = Math.max(0, bodyBytes - UNREAD_BODY_BYTES)
+    const totalBytes = Math.max(exchange.bodyBytes, exchange.readAheadBytes ?? 0)
     // Unread responses may have filled the user's share since this request arrived.
-    if (!isAdmitted || !this.slot.fits(Math.max(1, bytes))) {
-      this.slot.recordRejection(MEMORY_LIMIT_NAME)
-      return false
-    }
-    this.chargeMemory(exchange, bytes)
-    // An explicitly paused stream does not start to flow for a new listener.
-    if (request.headers['transfer-encoding'] !== undefined)
-      request.pause().on('data', ({ length }: Buffer | string) => {
-        if (this.slot.fits(length)) this.chargeMemory(exchange, length)
-        else this.#abort(MEMORY_LIMIT_NAME)
-      })
-    return true
+    const fits = exchange.isAdmitted && this.slot.fits(1) && this.#chargeBody(exchange, totalBytes)
+    if (fits) exchange.readAheadBytes = null
+    else this.slot.recordRejection(MEMORY_LIMIT_NAME)
+    return fits
   }
 
   /** Charges request memory to the user until the response has been sent. */

@@ -12,6 +12,7 @@ import { eventStreamResponse } from '../../endpoint/server-sent-events.ts'
 import type { Principal } from '../../model/security/access-control.ts'
 import type { ListenerAuth } from '../../model/security/permissions.ts'
 import { AdmissionControl } from '../admission/admission-control.ts'
+import type { UsageAccount } from '../admission/usage-account.ts'
 import { HttpListener } from './http-listener.ts'
 import { HttpRoutes } from './http-routes.ts'
 
@@ -169,4 +170,57 @@ it.each(['headers', 'trailers'])('tiny %s count with the memory of their strings
     .resume()
     .write(`${head}transfer-encoding: chunked\r\n${headers}\r\n2\r\n{}\r\n0\r\n${trailers}\r\n`)
   expect(await usedBytes.promise).toBeGreaterThan(50_000)
+})
+
+/** Opens a listener whose logins wait until the test resolves `login`, and one connection to it. */
+async function connectWithDelayedLogin() {
+  const login = deferred<Principal>()
+  const authenticator = { verifyToken: () => login.promise, verifyPassword: () => login.promise }
+  const route = { method: 'POST', handle: () => jsonResponse(200, {}) } as const
+  const { port, endpoint } = await startListener(route, { ...NO_LISTENER_AUTH, authenticator })
+  const socket = connect({ port, host: '127.0.0.1', noDelay: true }).on('error', () => {})
+  const head =
+    'POST / HTTP/1.1\r\nhost: localhost\r\nauthorization: Bearer x\r\ncontent-type: application/json'
+  return { login, endpoint, socket, send: (rest: string) => socket.write(`${head}\r\n${rest}`) }
+}
+
+const JSON_OF_30_KB = '{}'.padEnd(30_000)
+const WITH_LENGTH = `content-length: 30000\r\n\r\n${JSON_OF_30_KB}`
+const CHUNKED = `transfer-encoding: chunked\r\n\r\n7530\r\n${JSON_OF_30_KB}\r\n0\r\n\r\n`
+
+it.each([WITH_LENGTH, CHUNKED])('a pipelined body counts while a login is delayed (%#)', async (rest) => {
+  const { send, endpoint } = await connectWithDelayedLogin()
+  send('\r\n')
+  send(rest)
+  await expect.poll(() => endpoint.memory.usedBytes, { timeout: 10_000 }).toBeGreaterThan(30_000)
+})
+
+it('a small body in tiny pieces counts with the memory of their buffers', async () => {
+  const { send, socket, endpoint } = await connectWithDelayedLogin()
+  send('content-length: 512\r\n\r\n')
+  await until(() => endpoint.memory.usedBytes > 0)
+  for (let count = 0; count < 512; count++) {
+    socket.write(' ')
+    await new Promise((resolve) => setImmediate(resolve))
+  }
+  expect(endpoint.memory.usedBytes).toBeGreaterThan(50_000)
+})
+
+it.each([WITH_LENGTH, CHUNKED])(
+  'unauthenticated clients cannot make a first request fail (%#)',
+  async (rest) => {
+    const { send, socket, endpoint, login } = await connectWithDelayedLogin()
+    const { memory } = endpoint.unauthenticated as UsageAccount
+    memory.add(USER_BYTES)
+    send(rest)
+    await until(() => endpoint.memory.usedBytes > USER_BYTES)
+    login.resolve({ name: 'ann', scope: null })
+    expect(String(await once(socket, 'data'))).toContain('HTTP/1.1 200')
+  },
+)
+
+it.each([{}, { rawJsonFields: [] }])('rejects a JSON key that V8 would not hash (%j)', async (options) => {
+  const { send } = await startListener({ method: 'POST', handle: () => jsonResponse(200, {}), ...options })
+  expect(await send(`{"${'k'.repeat(16_000)}":"${'v'.repeat(20_000)}"}`).status).toBe(200)
+  expect(await send(`{"${'k'.repeat(16_001)}":0}`).status).toBe(400)
 })

@@ -1,6 +1,5 @@
 import type { Http2Server, Http2Session, ServerHttp2Stream } from 'node:http2'
 import type { Socket } from 'node:net'
-import { versions } from 'node:process'
 import { Duplex } from 'node:stream'
 import type { Server, ServerInterceptingCallInterface } from '@grpc/grpc-js'
 import { ByteCollector } from '../../base/byte-collector.ts'
@@ -8,14 +7,15 @@ import { sumBy } from '../../base/collections.ts'
 import type { ErrorBoundary } from '../../base/error-boundary.ts'
 import { mergeUnreadInput } from '../../base/merge-unread-input.ts'
 
-/** Before 1.68.1, the HTTP/2 library in Node.js can abort the process on a frame of the wrong size (CVE-2026-27135). */
-const NEEDS_SIZE_CHECK =
-  (versions['nghttp2'] ?? '').replace(/\d+/g, (part) => part.padStart(3, '0')) < '001.068.001'
-
 /** A connection is a preface, then frames: payload size (3 bytes), type, flags, stream (4), payload (RFC 9113). */
 const PREFACE_BYTES = 24
 const HEADER_BYTES = 9
 const PAYLOAD_BYTES_MAX = 16_384
+/**
+ * The most encoded bytes of headers or trailers. HPACK needs 5 bits per character, so no name reaches the length
+ * that `JSON_KEY_BYTES_MAX` guards against. An HTTP/2 setting would apply only if the client acknowledged it.
+ */
+const HEADER_BLOCK_BYTES_MAX = 10_000
 const TYPE = {
   headers: 1,
   priority: 2,
@@ -25,6 +25,7 @@ const TYPE = {
   ping: 6,
   goAway: 7,
   windowUpdate: 8,
+  continuation: 9,
   priorityUpdate: 16,
 } as const
 const FLAG = { ack: 0x01, padded: 0x08, priority: 0x20 } as const
@@ -117,16 +118,16 @@ export function setPeerNumber(socket: Socket, number: number): string {
   return `${address}:${number}`
 }
 
-/** Returns the stream on which to run HTTP/2 for a client's socket. */
-export function withFrameSizeCheck(socket: Socket): Duplex {
-  return NEEDS_SIZE_CHECK ? new FrameSizeCheck(socket) : socket
-}
-
-/** Passes on only whole frames of a valid size, and closes the socket on any other. */
-class FrameSizeCheck extends Duplex {
+/**
+ * The stream on which HTTP/2 runs for a client's socket. Passes on only whole frames of a valid size, and closes the
+ * socket on any other. Before nghttp2 1.68.1, a frame of the wrong size can abort the process (CVE-2026-27135).
+ */
+export class FrameSizeCheck extends Duplex {
   readonly #socket: Socket
   #incomplete = Buffer.alloc(0)
   #firstFramePosition = PREFACE_BYTES
+  /** The size of the latest HEADERS frame and its complete CONTINUATION frames. */
+  #headerBlockBytes = 0
 
   constructor(socket: Socket) {
     super()
@@ -150,12 +151,18 @@ class FrameSizeCheck extends Duplex {
     let end = 0
     for (let position = this.#firstFramePosition; position + HEADER_BYTES <= bytes.length; ) {
       const size = bytes.readUIntBE(position, 3)
-      if (size > PAYLOAD_BYTES_MAX || !isValidSize(size, bytes[position + 3]!, bytes[position + 4]!)) {
+      const type = bytes[position + 3]!
+      const blockBytes =
+        type === TYPE.continuation ? this.#headerBlockBytes + size : type === TYPE.headers ? size : 0
+      const isTooLarge = size > PAYLOAD_BYTES_MAX || blockBytes > HEADER_BLOCK_BYTES_MAX
+      if (isTooLarge || !isValidSize(size, type, bytes[position + 4]!)) {
         this.#socket.destroy()
         return
       }
       position += HEADER_BYTES + size
-      if (position <= bytes.length) end = position
+      if (position > bytes.length) break
+      end = position
+      this.#headerBlockBytes = blockBytes
     }
     this.#incomplete = Buffer.from(bytes.subarray(end))
     if (end === 0) return

@@ -207,9 +207,11 @@ it('charges a call to its user until the client has read the response', async ()
 it('charges the headers of a call too', async () => {
   const { listener, admission } = await startListener(async () => Buffer.from('ok'))
   const call = rawClient(connect(listener.port, '127.0.0.1'), { initialWindowSize: 0 })
-  await statusOf(call(framed(Buffer.alloc(0)), { ':authority': 'a'.repeat(50_000) }).end())
+  await statusOf(call(framed(Buffer.alloc(0))).end())
   const { memory } = [...admission.endpoints[0]!.accounts][0] as UsageAccount
-  expect(memory.usedBytes).toBeGreaterThan(50_000)
+  const plainBytes = memory.usedBytes
+  await statusOf(call(framed(Buffer.alloc(0)), { ':authority': 'a'.repeat(15_000) }).end())
+  expect(memory.usedBytes - 2 * plainBytes).toBeGreaterThan(14_900)
 })
 
 it('ends the stream of a rejected call, which holds its message, if the client leaves it open', async () => {
@@ -235,6 +237,25 @@ function callFrames(streamId: number, data: Buffer, encodedHeaders: number[] = [
   const block = Buffer.from([...fields, ...encodedHeaders])
   return Buffer.concat([http2Frame(1, 4, streamId, block), http2Frame(0, 0, streamId, data)])
 }
+
+it.each([[10_001], [6_000, 4_001]])(
+  'closes a connection whose header block is too large (%#)',
+  async (...sizes) => {
+    const { listener } = await startListener(async () => Buffer.from('ok'))
+    const socket = connect(listener.port, '127.0.0.1')
+      .on('error', () => {})
+      .resume()
+    cleanups.push(() => socket.destroy())
+    socket.write('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n')
+    socket.write(http2Frame(4, 0, 0, Buffer.alloc(0)))
+    const payloads = sizes.map((size) => Buffer.alloc(size, 'n'))
+    // The start of a literal header whose name has 16,511 characters.
+    payloads[0]!.set([0, 127, 0x80, 0x80, 1])
+    for (const [index, payload] of payloads.entries())
+      socket.write(http2Frame(index === 0 ? 1 : 9, 0, 1, payload))
+    await expect.poll(() => socket.closed, { timeout: 4_000 }).toBe(true)
+  },
+)
 
 /** Sends frames, and resolves to the growth of live memory at the time when the listener has read them. */
 async function bytesRetainedBy(frames: readonly Buffer[]): Promise<number> {

@@ -28,12 +28,12 @@ import { type ClientSlot, MEMORY_LIMIT_NAME } from '../admission/client-slot.ts'
 import { Endpoint, type SocketListenerOptions } from '../admission/endpoint.ts'
 import { REQUEST_UNITS, UNIT_BYTES } from '../admission/fair-queue.ts'
 import {
+  FrameSizeCheck,
   guardSessions,
   headerBytesOf,
   setPeerNumber,
   streamOf,
   useUnaryDecoder,
-  withFrameSizeCheck,
 } from './http2-guards.ts'
 
 interface RlsListenerOptions extends SocketListenerOptions {
@@ -104,7 +104,7 @@ export class RlsListener {
       if (slot === null) return
       const connect = (client: TlsClient | null): void => {
         if (client !== null && this.#connect(client, slot))
-          injector.injectConnection(withFrameSizeCheck(client.socket))
+          injector.injectConnection(new FrameSizeCheck(client.socket))
       }
       if (options.encryption) options.encryption.handshake(accepted, connect)
       else connect({ socket: accepted, user: null })

@@ -66,6 +66,15 @@ describe('signed JWTs', () => {
     })
   })
 
+  it('rejects a header that could contain a key that V8 would not hash', async () => {
+    const { validator, sign, issuer, environment } = await createFixture()
+    const [allowed, tooLong] = ['k'.repeat(11_000), 'k'.repeat(13_000)]
+    issuer.text = await jwksOf({ [allowed]: first, [tooLong]: first })
+    environment.advance(TIMES.refreshMs)
+    expect(await validator.validate(await sign({}, allowed))).toMatchObject({ isValid: true })
+    expect(await validator.validate(await sign({}, tooLong))).toEqual(INVALID)
+  })
+
   it('ends the sessions of a withdrawn key without a further login, even if its kid is reused', async () => {
     const { validator, sign, issuer, environment } = await createFixture()
     const token = await sign({ exp: 2 ** 40 })

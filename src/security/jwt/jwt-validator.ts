@@ -1,6 +1,7 @@
 import type { CryptoKey, JWTClaimVerificationOptions, JWTPayload } from 'jose'
 import { calendarMs, type Environment } from '../../base/environment.ts'
 import { messageOf } from '../../base/errors.ts'
+import { JSON_KEY_BYTES_MAX } from '../../base/json-syntax.ts'
 import { LogThrottle } from '../../base/log-throttle.ts'
 import type { Logger } from '../../base/logger.ts'
 import type { JwksCache, SigningKey } from './jwks-cache.ts'
@@ -66,6 +67,9 @@ export class JwtValidator {
   async validate(token: string): Promise<JwtValidationResult> {
     if (token.length > TOKEN_LENGTH_MAX)
       return this.#reject(`the OAuth token is longer than ${TOKEN_LENGTH_MAX} characters`)
+    // The header is parsed before the signature is checked.
+    if (token.indexOf('.') > JSON_KEY_BYTES_MAX)
+      return this.#reject(`the OAuth token's header is longer than ${JSON_KEY_BYTES_MAX} characters`)
     try {
       return await this.#verify(token)
     } catch (error) {

@@ -1,6 +1,7 @@
 import type { Environment } from '../../../base/environment.ts'
 import { tryOrNull } from '../../../base/errors.ts'
 import type { HttpSender, OutboundRequest, SendErrorCode } from '../../../base/http-sender.ts'
+import { hasLongKey } from '../../../base/json-syntax.ts'
 import { boundedString, listOf, objectOf, printablePeerMessage } from '../../../base/peer-schemas.ts'
 import { SerialQueue } from '../../../base/serial-queue.ts'
 import { sleep } from '../../../base/timing.ts'
@@ -77,7 +78,7 @@ export class LinkHttpClient {
     const text = response.body
     if (text.length > INLINE_LENGTH_MAX) await this.#turns.run(() => sleep(this.#environment, 0))
     const isCheap = text.length <= INLINE_LENGTH_MAX || parseCost(text) <= PARSE_COST_MAX
-    const json: unknown = isCheap ? tryOrNull(() => JSON.parse(text)) : null
+    const json: unknown = isCheap && !hasLongKey(Buffer.from(text)) ? tryOrNull(() => JSON.parse(text)) : null
     if (status !== 200) {
       const detail = printablePeerMessage((json as { detail?: unknown } | null)?.detail)
       return {

@@ -1,4 +1,5 @@
 import { sumBy } from '../../../base/collections.ts'
+import { hasLongKey } from '../../../base/json-syntax.ts'
 import { parseRfc3339, TIMESTAMP_REQUIREMENT } from '../../../base/rfc3339.ts'
 import { defineRoute } from '../../../endpoint/define-route.ts'
 import { failWith } from '../../../endpoint/http-problem.ts'
@@ -191,5 +192,7 @@ function containsText({ payload, last }: StoredJob, text: string): boolean {
 
 /** Returns JSON text, and the same without optional escapes, which some serializers use for all non-ASCII text. */
 function spellingsOf(json: string): string[] {
-  return /\\[u/]/.test(json) ? [json, JSON.stringify(JSON.parse(json))] : [json]
+  return /\\[u/]/.test(json) && !hasLongKey(Buffer.from(json))
+    ? [json, JSON.stringify(JSON.parse(json))]
+    : [json]
 }
