@@ -18,6 +18,9 @@ import {
   variableType,
 } from './struct.ts'
 
+/** The int32 fields that `Reader.id` reads. It also reads the elements of every int32 array. */
+const ID_FIELD = /^(index|partition|partitionIndex|(partition|broker|node|leader)Id)$/
+
 /**
  * Generates the statements that read a field. `target` is the left side of the assignment: `name` or `const
  * name`.
@@ -50,7 +53,9 @@ function readField(context: Context, name: string, field: AnyField, within: Rang
     }
     return lines
   }
-  return [`${target} = ${ternary(test, readValue(context, field, range, flexible, test), defaultValue)}`]
+  const isId = field.type === 'int32' && ID_FIELD.test(name)
+  const value = isId ? 'reader.id()' : readValue(context, field, range, flexible, test)
+  return [`${target} = ${ternary(test, value, defaultValue)}`]
 }
 
 function readValue(context: Context, field: AnyField, range: Range, flexible: string, test: string): string {

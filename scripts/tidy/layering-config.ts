@@ -347,6 +347,7 @@ export const EDGES: readonly Edge[] = [
       'src/broker/mirror/control/link-definition.ts',
       'src/broker/mirror/control/erasure-sync.ts',
       'src/broker/erasure/link-queries.ts',
+      'src/broker/net/quotas/quota-buckets.ts',
     ],
     modules: ['node:crypto'],
   },

@@ -15,6 +15,14 @@ const STRING_BYTES_MAX = 0x7fff
  * quadratic time. The margin covers keys that add a prefix to a string.
  */
 const LONG_STRING_BYTES = 16_000
+/**
+ * V8 hashes integers without a seed, so a client can choose thousands that collide in a set. Below this value, too few
+ * collide to matter.
+ */
+const LARGE_ID_MIN = 2 ** 17
+/** The limits of `Reader.limit`. */
+const LONG_STRINGS_MAX = 64
+const LARGE_IDS_MAX = 256
 const TAGS_MAX = 128
 const UNBOUNDED_ELEMENTS = 2 ** 30 - 1
 
@@ -28,15 +36,25 @@ export class Reader {
   readonly end: number
   /** The position of the next byte to read. */
   position: number
-  /** Remaining budget of array elements. Set it to bound the memory that the decoded message can use. */
+  /** Remaining budget of array elements. It bounds the memory that the decoded message can use. */
   elementsLeft = UNBOUNDED_ELEMENTS
-  /** Remaining budget of strings of over 16,000 bytes. Set it to bound the time that deduplication takes. */
+  /** Remaining budget of strings of over 16,000 bytes. It bounds the time that deduplication takes. */
   longStringsLeft = UNBOUNDED_ELEMENTS
+  #isLimited = false
+  #largeIds: Set<number> | null = null
 
   constructor(buffer: Buffer, position = 0, end: number = buffer.length) {
     this.buffer = buffer
     this.position = position
     this.end = end
+  }
+
+  /** Limits array elements, long strings and large IDs. Call it before you decode bytes from outside the cluster. */
+  limit(elementsMax: number, longStringsMax = LONG_STRINGS_MAX): this {
+    this.elementsLeft = elementsMax
+    this.longStringsLeft = longStringsMax
+    this.#isLimited = true
+    return this
   }
 
   get bytesLeft(): number {
@@ -61,6 +79,15 @@ export class Reader {
 
   int32(): number {
     return readInt32(this.buffer, this.#advance(4))
+  }
+
+  /** Reads an int32 that may become the key of a map, such as a partition number or a broker ID. */
+  id(): number {
+    const id = this.int32()
+    if ((id >= -1 && id < LARGE_ID_MIN) || !this.#isLimited) return id
+    this.#largeIds ??= new Set()
+    if (this.#largeIds.add(id).size <= LARGE_IDS_MAX) return id
+    throw new MalformedError(`too many partition numbers or broker IDs outside 0 to ${LARGE_ID_MIN - 1}`)
   }
 
   /** Reads an int64. The result is exact within ±2^53, and the nearest double otherwise. */
@@ -170,7 +197,7 @@ export class Reader {
 
   int32Array(count: number): number[] {
     const values: number[] = []
-    for (let index = 0; index < count; index++) values.push(this.int32())
+    for (let index = 0; index < count; index++) values.push(this.id())
     return values
   }
 

@@ -31,12 +31,7 @@ import {
 } from './handler.ts'
 import type { KafkaExchange } from './kafka-exchange.ts'
 import type { ClientQuotas } from './quotas/client-quotas.ts'
-import {
-  ELEMENT_BYTES,
-  REQUEST_LONG_STRINGS_MAX,
-  requestElementsMax,
-  UNCHARGED_ELEMENTS_MAX,
-} from './request-limits.ts'
+import { ELEMENT_BYTES, requestElementsMax, UNCHARGED_ELEMENTS_MAX } from './request-limits.ts'
 
 /**
  * The request metrics of one Kafka API. `failures` counts the requests that failed and closed their
@@ -180,8 +175,7 @@ export class RequestDispatcher {
     let response: AnyHandlerResult | Promise<AnyHandlerResult>
     const startMs = exchange.requestBytes > 0 ? this.#environment.monotonicMs() : 0
     try {
-      reader.elementsLeft = entry.elementsMax
-      reader.longStringsLeft = REQUEST_LONG_STRINGS_MAX
+      reader.limit(entry.elementsMax)
       const request = entry.api.readRequest(reader, exchange.apiVersion)
       const elements = entry.elementsMax - reader.elementsLeft
       if (elements > UNCHARGED_ELEMENTS_MAX) exchange.charge(elements * ELEMENT_BYTES)

@@ -75,6 +75,29 @@ test.each([
   await until(() => fixture.budget.usedBytes === 0)
 })
 
+test.each(['DescribeProducers', 'DeleteRecords'] as const)(
+  'limits the large partition numbers of %s, which can collide in a set',
+  async (api) => {
+    const respond = () => ({ throttleTimeMs: 0, topics: [] })
+    fixture = await startNetFixture({ DescribeProducers: respond, DeleteRecords: respond })
+    const client = await fixture.connect()
+    const send = (largeCount: number): void => {
+      const partitionIndexes = Array.from(
+        { length: 1_000 + largeCount },
+        (_, index) => 2 ** 17 - 1_000 + index,
+      )
+      const partitions = partitionIndexes.map((partitionIndex) => ({ partitionIndex, offset: 0 }))
+      const topic = { name: 'orders', partitionIndexes, partitions }
+      client.write(frameOf(api, 1, { topics: [topic, topic], timeoutMs: 0 }, 0))
+    }
+    send(256)
+    await client.next()
+    send(257)
+    await client.closed
+    expect(fixture.lines.at(-1)).toContain('too many partition numbers')
+  },
+)
+
 test('disconnects a stalled large request after 5 s if others are waiting for memory', async () => {
   const environment = new ManualEnvironment()
   const budget = new ByteBudget(1_000_000)

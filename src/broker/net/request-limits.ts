@@ -14,9 +14,6 @@ export const REQUEST_ELEMENTS_MAX = 100_000
  */
 const EXPENSIVE_ELEMENTS_MAX = 20_000
 
-/** The maximum number of strings of over 16,000 bytes in one request. See `Reader.longStringsLeft`. */
-export const REQUEST_LONG_STRINGS_MAX = 64
-
 /** The bytes charged to the request memory budget for each decoded array element. */
 export const ELEMENT_BYTES = 128
 

@@ -124,13 +124,15 @@ export function setPeerNumber(socket: Socket, number: number): string {
  */
 export class FrameSizeCheck extends Duplex {
   readonly #socket: Socket
+  readonly #onLargeHeaders: () => void
   #incomplete = Buffer.alloc(0)
   #firstFramePosition = PREFACE_BYTES
   /** The size of the latest HEADERS frame and its complete CONTINUATION frames. */
   #headerBlockBytes = 0
 
-  constructor(socket: Socket) {
+  constructor(socket: Socket, onLargeHeaders: () => void) {
     super()
+    this.#onLargeHeaders = onLargeHeaders
     this.#socket = socket
     mergeUnreadInput(socket)
     mergeUnreadInput(this)
@@ -156,6 +158,7 @@ export class FrameSizeCheck extends Duplex {
         type === TYPE.continuation ? this.#headerBlockBytes + size : type === TYPE.headers ? size : 0
       const isTooLarge = size > PAYLOAD_BYTES_MAX || blockBytes > HEADER_BLOCK_BYTES_MAX
       if (isTooLarge || !isValidSize(size, type, bytes[position + 4]!)) {
+        if (blockBytes > HEADER_BLOCK_BYTES_MAX) this.#onLargeHeaders()
         this.#socket.destroy()
         return
       }

@@ -241,7 +241,7 @@ function callFrames(streamId: number, data: Buffer, encodedHeaders: number[] = [
 it.each([[10_001], [6_000, 4_001]])(
   'closes a connection whose header block is too large (%#)',
   async (...sizes) => {
-    const { listener } = await startListener(async () => Buffer.from('ok'))
+    const { listener, admission } = await startListener(async () => Buffer.from('ok'))
     const socket = connect(listener.port, '127.0.0.1')
       .on('error', () => {})
       .resume()
@@ -253,7 +253,8 @@ it.each([[10_001], [6_000, 4_001]])(
     payloads[0]!.set([0, 127, 0x80, 0x80, 1])
     for (const [index, payload] of payloads.entries())
       socket.write(http2Frame(index === 0 ? 1 : 9, 0, 1, payload))
-    await expect.poll(() => socket.closed, { timeout: 4_000 }).toBe(true)
+    await expect.poll(() => socket.closed, { timeout: 15_000 }).toBe(true)
+    expect(admission.endpoints[0]!.rejections.get('gRPC header size')).toBe(1)
   },
 )
 

@@ -104,7 +104,9 @@ export class RlsListener {
       if (slot === null) return
       const connect = (client: TlsClient | null): void => {
         if (client !== null && this.#connect(client, slot))
-          injector.injectConnection(new FrameSizeCheck(client.socket))
+          injector.injectConnection(
+            new FrameSizeCheck(client.socket, () => slot.recordRejection('gRPC header size')),
+          )
       }
       if (options.encryption) options.encryption.handshake(accepted, connect)
       else connect({ socket: accepted, user: null })

@@ -6,7 +6,7 @@ import type { StreamsGroupDescribeResponseGroup } from '../../protocol/generated
 import { ignoreClientError, KafkaError, missingEntryError, throwOnError } from '../client-error.ts'
 import type { Cluster } from '../cluster.ts'
 import type { Connection } from '../connection/connection.ts'
-import { CONSUMER_PROTOCOL, decodeAssignment } from '../consume/consumer-protocol.ts'
+import { CONSUMER_PROTOCOL, decodeAssignment, groupBudget } from '../consume/consumer-protocol.ts'
 import { flattenTopics, type TopicPartition } from '../topic-partition.ts'
 
 /** Kafka's group types: the classic protocol, KIP-848, KIP-932 and KIP-1071. */
@@ -118,16 +118,16 @@ export async function requestMemberships(connection: Connection, type: GroupType
   }
 }
 
-/** Decodes a consumer's assignment. The group leader supplies the bytes, so they may be malformed. */
-function assignmentOrEmpty(bytes: Buffer): TopicPartition[] {
-  try {
-    return decodeAssignment(bytes)
-  } catch (error) {
-    return ignoreClientError(error) ?? []
-  }
-}
-
 function fromClassicGroup(group: DescribeGroupsResponseGroup): GroupMembership {
+  const budget = groupBudget()
+  // The group leader supplies the bytes, so they may be malformed.
+  const assignmentOrEmpty = (bytes: Buffer): TopicPartition[] => {
+    try {
+      return decodeAssignment(bytes, budget)
+    } catch (error) {
+      return ignoreClientError(error) ?? []
+    }
+  }
   return {
     groupId: group.groupId,
     state: group.groupState,

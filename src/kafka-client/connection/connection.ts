@@ -254,9 +254,7 @@ export class Connection {
       const table = API_TABLE[api] as Api<Name>
       if (limits === undefined) return decodeResponse(table, version, correlationId, frame)
       const { elementsMax } = limits.of(api)
-      const reader = new Reader(frame)
-      reader.elementsLeft = elementsMax
-      reader.longStringsLeft = LONG_STRINGS_MAX
+      const reader = new Reader(frame).limit(elementsMax, LONG_STRINGS_MAX)
       const response = decodeResponse(table, version, correlationId, frame, reader)
       limits.onDecoded?.(api, frame.length + (elementsMax - reader.elementsLeft) * ELEMENT_BYTES)
       return response

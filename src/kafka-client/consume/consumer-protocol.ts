@@ -21,6 +21,9 @@ const ENCODE_VERSION = 1
  * versions only append fields.
  */
 const DECODE_VERSION = 0
+/** The most topics and partitions that are decoded for one group. Any member can supply the bytes. */
+const GROUP_ELEMENTS_MAX = 100_000
+const TOPIC_NAME_LENGTH_MAX = 249
 
 /** Encodes a member's topic subscription for a JoinGroup request. */
 export function encodeSubscription(topics: readonly string[]): Buffer {
@@ -34,7 +37,7 @@ export function encodeSubscription(topics: readonly string[]): Buffer {
  * @throws InvalidResponseError if the bytes are malformed
  */
 export function decodeSubscription(bytes: Buffer): string[] {
-  return decode(readConsumerProtocolSubscription, bytes, 'subscription').topics
+  return decode(readConsumerProtocolSubscription, bytes, 'subscription', groupBudget()).topics
 }
 
 /** Encodes a member's partition assignment for the group leader's SyncGroup request. */
@@ -44,26 +47,35 @@ export function encodeAssignment(partitions: readonly TopicPartition[]): Buffer 
   return encodeVersioned(writeConsumerProtocolAssignment, ENCODE_VERSION, assignment)
 }
 
+/** Returns a budget to share between the `decodeAssignment` calls for the members of one group. */
+export function groupBudget(): { elementsLeft: number } {
+  return { elementsLeft: GROUP_ELEMENTS_MAX }
+}
+
 /**
- * Decodes a member's assigned partitions. An empty buffer is an empty assignment.
- * @throws InvalidResponseError if the bytes are malformed
+ * Decodes a member's assigned partitions, without names too long for a topic. An empty buffer is an empty assignment.
+ * @throws InvalidResponseError if the bytes are malformed or exceed the budget
  */
-export function decodeAssignment(bytes: Buffer): TopicPartition[] {
+export function decodeAssignment(bytes: Buffer, budget = groupBudget()): TopicPartition[] {
   if (bytes.length === 0) return []
-  const { assignedPartitions } = decode(readConsumerProtocolAssignment, bytes, 'assignment')
-  return flattenTopics(assignedPartitions)
+  const { assignedPartitions } = decode(readConsumerProtocolAssignment, bytes, 'assignment', budget)
+  return flattenTopics(assignedPartitions.filter(({ topic }) => topic.length <= TOPIC_NAME_LENGTH_MAX))
 }
 
 function decode<Value>(
   read: (reader: Reader, version: number) => Value,
   bytes: Buffer,
   label: string,
+  budget: { elementsLeft: number },
 ): Value {
+  const reader = new Reader(bytes, 2).limit(budget.elementsLeft, 0)
   try {
     readVersionPrefix(bytes)
-    return read(new Reader(bytes, 2), DECODE_VERSION)
+    return read(reader, DECODE_VERSION)
   } catch (error) {
     if (!(error instanceof MalformedError)) throw error
     throw new InvalidResponseError(`the ${label} of a group member is malformed: ${error.message}`)
+  } finally {
+    budget.elementsLeft = reader.elementsLeft
   }
 }

@@ -154,7 +154,7 @@ export function defaultDescribeQuorumRequestTopicPartition(): DescribeQuorumRequ
 }
 
 function readDescribeQuorumRequestTopicPartition(reader: Reader, _version: number): DescribeQuorumRequestTopicPartition {
-  const partitionIndex = reader.int32()
+  const partitionIndex = reader.id()
   reader.skipTags()
   return { partitionIndex }
 }
@@ -244,10 +244,10 @@ export function defaultDescribeQuorumResponseTopicPartition(): DescribeQuorumRes
 }
 
 function readDescribeQuorumResponseTopicPartition(reader: Reader, version: number): DescribeQuorumResponseTopicPartition {
-  const partitionIndex = reader.int32()
+  const partitionIndex = reader.id()
   const errorCode = reader.int16()
   const errorMessage = version >= 2 ? reader.nullableString(true) : ''
-  const leaderId = reader.int32()
+  const leaderId = reader.id()
   const leaderEpoch = reader.int32()
   const highWatermark = reader.int64()
   const currentVotersCount = reader.arrayCount(true, 13)
@@ -321,7 +321,7 @@ export function defaultDescribeQuorumResponseNode(): DescribeQuorumResponseNode 
 }
 
 function readDescribeQuorumResponseNode(reader: Reader, version: number): DescribeQuorumResponseNode {
-  const nodeId = reader.int32()
+  const nodeId = reader.id()
   const listenersCount = reader.arrayCount(true, 5)
   const listeners: DescribeQuorumResponseNodeListener[] = []
   for (let index = 0; index < listenersCount; index++) listeners.push(readDescribeQuorumResponseNodeListener(reader, version))
@@ -424,7 +424,7 @@ export function defaultUnregisterBrokerRequest(): UnregisterBrokerRequest {
 }
 
 export function readUnregisterBrokerRequest(reader: Reader, _version: number): UnregisterBrokerRequest {
-  const brokerId = reader.int32()
+  const brokerId = reader.id()
   reader.skipTags()
   return { brokerId }
 }

@@ -321,7 +321,7 @@ export function defaultConsumerGroupPartitionMetadataValueTopicPartitionMetadata
 }
 
 function readConsumerGroupPartitionMetadataValueTopicPartitionMetadata(reader: Reader, _version: number): ConsumerGroupPartitionMetadataValueTopicPartitionMetadata {
-  const partition = reader.int32()
+  const partition = reader.id()
   const racksCount = reader.arrayCount(true, 1)
   const racks = reader.stringArray(racksCount, true)
   reader.skipTags()

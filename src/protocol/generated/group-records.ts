@@ -137,7 +137,7 @@ export function defaultOffsetCommitKey(): OffsetCommitKey {
 export function readOffsetCommitKey(reader: Reader, _version: number): OffsetCommitKey {
   const group = reader.string(false)
   const topic = reader.string(false)
-  const partition = reader.int32()
+  const partition = reader.id()
   return { group, topic, partition }
 }
 

@@ -289,7 +289,7 @@ export function readFindCoordinatorResponse(reader: Reader, version: number): Fi
   const throttleTimeMs = version >= 1 ? reader.int32() : 0
   const errorCode = version <= 3 ? reader.int16() : 0
   const errorMessage = version >= 1 && version <= 3 ? reader.nullableString(flexible) : ''
-  const nodeId = version <= 3 ? reader.int32() : 0
+  const nodeId = version <= 3 ? reader.id() : 0
   const host = version <= 3 ? reader.string(flexible) : ''
   const port = version <= 3 ? reader.int32() : 0
   const coordinatorsCount = version >= 4 ? reader.arrayCount(flexible, 14) : 0
@@ -331,7 +331,7 @@ export function defaultFindCoordinatorResponseCoordinator(): FindCoordinatorResp
 
 function readFindCoordinatorResponseCoordinator(reader: Reader, _version: number): FindCoordinatorResponseCoordinator {
   const key = reader.string(true)
-  const nodeId = reader.int32()
+  const nodeId = reader.id()
   const host = reader.string(true)
   const port = reader.int32()
   const errorCode = reader.int16()

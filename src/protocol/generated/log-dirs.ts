@@ -147,7 +147,7 @@ export function defaultAlterReplicaLogDirsResponseResultPartition(): AlterReplic
 
 function readAlterReplicaLogDirsResponseResultPartition(reader: Reader, version: number): AlterReplicaLogDirsResponseResultPartition {
   const flexible = version >= 2
-  const partitionIndex = reader.int32()
+  const partitionIndex = reader.id()
   const errorCode = reader.int16()
   if (flexible) reader.skipTags()
   return { partitionIndex, errorCode }
@@ -321,7 +321,7 @@ export function defaultDescribeLogDirsResponseResultTopicPartition(): DescribeLo
 function readDescribeLogDirsResponseResultTopicPartition(reader: Reader, version: number): DescribeLogDirsResponseResultTopicPartition {
   const flexible = version >= 2
   let archivedSize: number = -1
-  const partitionIndex = reader.int32()
+  const partitionIndex = reader.id()
   const partitionSize = reader.int64()
   const offsetLag = reader.int64()
   const isFutureKey = reader.bool()

@@ -105,7 +105,7 @@ export function defaultDescribeClusterResponseBroker(): DescribeClusterResponseB
 
 function readDescribeClusterResponseBroker(reader: Reader, version: number): DescribeClusterResponseBroker {
   let hostId: string | null = null
-  const brokerId = reader.int32()
+  const brokerId = reader.id()
   const host = reader.string(true)
   const port = reader.int32()
   const rack = reader.nullableString(true)
@@ -202,7 +202,7 @@ export function defaultDescribeTopicPartitionsRequestCursor(): DescribeTopicPart
 
 function readDescribeTopicPartitionsRequestCursor(reader: Reader, _version: number): DescribeTopicPartitionsRequestCursor {
   const topicName = reader.string(true)
-  const partitionIndex = reader.int32()
+  const partitionIndex = reader.id()
   reader.skipTags()
   return { topicName, partitionIndex }
 }
@@ -298,8 +298,8 @@ export function defaultDescribeTopicPartitionsResponseTopicPartition(): Describe
 
 function readDescribeTopicPartitionsResponseTopicPartition(reader: Reader, _version: number): DescribeTopicPartitionsResponseTopicPartition {
   const errorCode = reader.int16()
-  const partitionIndex = reader.int32()
-  const leaderId = reader.int32()
+  const partitionIndex = reader.id()
+  const leaderId = reader.id()
   const leaderEpoch = reader.int32()
   const replicaNodesCount = reader.arrayCount(true, 4)
   const replicaNodes = reader.int32Array(replicaNodesCount)
@@ -352,7 +352,7 @@ export function defaultDescribeTopicPartitionsResponseNextCursor(): DescribeTopi
 
 function readDescribeTopicPartitionsResponseNextCursor(reader: Reader, _version: number): DescribeTopicPartitionsResponseNextCursor {
   const topicName = reader.string(true)
-  const partitionIndex = reader.int32()
+  const partitionIndex = reader.id()
   reader.skipTags()
   return { topicName, partitionIndex }
 }
@@ -501,7 +501,7 @@ export function defaultMetadataResponseBroker(): MetadataResponseBroker {
 
 function readMetadataResponseBroker(reader: Reader, version: number): MetadataResponseBroker {
   const flexible = version >= 9
-  const nodeId = reader.int32()
+  const nodeId = reader.id()
   const host = reader.string(flexible)
   const port = reader.int32()
   const rack = version >= 1 ? reader.nullableString(flexible) : null
@@ -572,8 +572,8 @@ export function defaultMetadataResponseTopicPartition(): MetadataResponseTopicPa
 function readMetadataResponseTopicPartition(reader: Reader, version: number): MetadataResponseTopicPartition {
   const flexible = version >= 9
   const errorCode = reader.int16()
-  const partitionIndex = reader.int32()
-  const leaderId = reader.int32()
+  const partitionIndex = reader.id()
+  const leaderId = reader.id()
   const leaderEpoch = version >= 7 ? reader.int32() : -1
   const replicaNodesCount = reader.arrayCount(flexible, 4)
   const replicaNodes = reader.int32Array(replicaNodesCount)

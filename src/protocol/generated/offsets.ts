@@ -90,7 +90,7 @@ export function defaultOffsetCommitRequestTopicPartition(): OffsetCommitRequestT
 
 function readOffsetCommitRequestTopicPartition(reader: Reader, version: number): OffsetCommitRequestTopicPartition {
   const flexible = version >= 8
-  const partitionIndex = reader.int32()
+  const partitionIndex = reader.id()
   const committedOffset = reader.int64()
   const committedLeaderEpoch = version >= 6 ? reader.int32() : -1
   const committedMetadata = reader.nullableString(flexible)
@@ -175,7 +175,7 @@ export function defaultOffsetCommitResponseTopicPartition(): OffsetCommitRespons
 
 function readOffsetCommitResponseTopicPartition(reader: Reader, version: number): OffsetCommitResponseTopicPartition {
   const flexible = version >= 8
-  const partitionIndex = reader.int32()
+  const partitionIndex = reader.id()
   const errorCode = reader.int16()
   if (flexible) reader.skipTags()
   return { partitionIndex, errorCode }
@@ -243,7 +243,7 @@ export function defaultOffsetDeleteRequestTopicPartition(): OffsetDeleteRequestT
 }
 
 function readOffsetDeleteRequestTopicPartition(reader: Reader, _version: number): OffsetDeleteRequestTopicPartition {
-  const partitionIndex = reader.int32()
+  const partitionIndex = reader.id()
   return { partitionIndex }
 }
 
@@ -310,7 +310,7 @@ export function defaultOffsetDeleteResponseTopicPartition(): OffsetDeleteRespons
 }
 
 function readOffsetDeleteResponseTopicPartition(reader: Reader, _version: number): OffsetDeleteResponseTopicPartition {
-  const partitionIndex = reader.int32()
+  const partitionIndex = reader.id()
   const errorCode = reader.int16()
   return { partitionIndex, errorCode }
 }
@@ -530,7 +530,7 @@ export function defaultOffsetFetchResponseTopicPartition(): OffsetFetchResponseT
 
 function readOffsetFetchResponseTopicPartition(reader: Reader, version: number): OffsetFetchResponseTopicPartition {
   const flexible = version >= 6
-  const partitionIndex = reader.int32()
+  const partitionIndex = reader.id()
   const committedOffset = reader.int64()
   const committedLeaderEpoch = version >= 5 ? reader.int32() : -1
   const metadata = reader.nullableString(flexible)
@@ -612,7 +612,7 @@ export function defaultOffsetFetchResponseGroupTopicPartition(): OffsetFetchResp
 }
 
 function readOffsetFetchResponseGroupTopicPartition(reader: Reader, _version: number): OffsetFetchResponseGroupTopicPartition {
-  const partitionIndex = reader.int32()
+  const partitionIndex = reader.id()
   const committedOffset = reader.int64()
   const committedLeaderEpoch = reader.int32()
   const metadata = reader.nullableString(true)

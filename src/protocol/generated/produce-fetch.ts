@@ -73,7 +73,7 @@ export function defaultDeleteRecordsRequestTopicPartition(): DeleteRecordsReques
 
 function readDeleteRecordsRequestTopicPartition(reader: Reader, version: number): DeleteRecordsRequestTopicPartition {
   const flexible = version >= 2
-  const partitionIndex = reader.int32()
+  const partitionIndex = reader.id()
   const offset = reader.int64()
   if (flexible) reader.skipTags()
   return { partitionIndex, offset }
@@ -152,7 +152,7 @@ export function defaultDeleteRecordsResponseTopicPartition(): DeleteRecordsRespo
 
 function readDeleteRecordsResponseTopicPartition(reader: Reader, version: number): DeleteRecordsResponseTopicPartition {
   const flexible = version >= 2
-  const partitionIndex = reader.int32()
+  const partitionIndex = reader.id()
   const lowWatermark = reader.int64()
   const errorCode = reader.int16()
   if (flexible) reader.skipTags()
@@ -348,7 +348,7 @@ function readFetchRequestTopicPartition(reader: Reader, version: number): FetchR
   const flexible = version >= 12
   let replicaDirectoryId: Uuid = ZERO_UUID
   let highWatermark: number = 9223372036854776000
-  const partition = reader.int32()
+  const partition = reader.id()
   const currentLeaderEpoch = version >= 9 ? reader.int32() : -1
   const fetchOffset = reader.int64()
   const lastFetchedEpoch = version >= 12 ? reader.int32() : -1
@@ -568,7 +568,7 @@ function readFetchResponseResponsePartition(reader: Reader, version: number): Fe
   let divergingEpoch: FetchResponseResponsePartitionDivergingEpoch = defaultFetchResponseResponsePartitionDivergingEpoch()
   let currentLeader: FetchResponseResponsePartitionCurrentLeader = defaultFetchResponseResponsePartitionCurrentLeader()
   let snapshotId: FetchResponseResponsePartitionSnapshotId = defaultFetchResponseResponsePartitionSnapshotId()
-  const partitionIndex = reader.int32()
+  const partitionIndex = reader.id()
   const errorCode = reader.int16()
   const highWatermark = reader.int64()
   const lastStableOffset = reader.int64()
@@ -683,7 +683,7 @@ export function defaultFetchResponseResponsePartitionCurrentLeader(): FetchRespo
 }
 
 function readFetchResponseResponsePartitionCurrentLeader(reader: Reader, _version: number): FetchResponseResponsePartitionCurrentLeader {
-  const leaderId = reader.int32()
+  const leaderId = reader.id()
   const leaderEpoch = reader.int32()
   reader.skipTags()
   return { leaderId, leaderEpoch }
@@ -747,7 +747,7 @@ export function defaultFetchResponseNodeEndpoint(): FetchResponseNodeEndpoint {
 }
 
 function readFetchResponseNodeEndpoint(reader: Reader, _version: number): FetchResponseNodeEndpoint {
-  const nodeId = reader.int32()
+  const nodeId = reader.id()
   const host = reader.string(true)
   const port = reader.int32()
   const rack = reader.nullableString(true)
@@ -848,7 +848,7 @@ export function defaultListOffsetsRequestTopicPartition(): ListOffsetsRequestTop
 
 function readListOffsetsRequestTopicPartition(reader: Reader, version: number): ListOffsetsRequestTopicPartition {
   const flexible = version >= 6
-  const partitionIndex = reader.int32()
+  const partitionIndex = reader.id()
   const currentLeaderEpoch = version >= 4 ? reader.int32() : -1
   const timestamp = reader.int64()
   if (flexible) reader.skipTags()
@@ -931,7 +931,7 @@ export function defaultListOffsetsResponseTopicPartition(): ListOffsetsResponseT
 
 function readListOffsetsResponseTopicPartition(reader: Reader, version: number): ListOffsetsResponseTopicPartition {
   const flexible = version >= 6
-  const partitionIndex = reader.int32()
+  const partitionIndex = reader.id()
   const errorCode = reader.int16()
   const timestamp = reader.int64()
   const offset = reader.int64()
@@ -1017,7 +1017,7 @@ export function defaultOffsetForLeaderEpochRequestTopicPartition(): OffsetForLea
 
 function readOffsetForLeaderEpochRequestTopicPartition(reader: Reader, version: number): OffsetForLeaderEpochRequestTopicPartition {
   const flexible = version >= 4
-  const partition = reader.int32()
+  const partition = reader.id()
   const currentLeaderEpoch = reader.int32()
   const leaderEpoch = reader.int32()
   if (flexible) reader.skipTags()
@@ -1100,7 +1100,7 @@ export function defaultOffsetForLeaderEpochResponseTopicPartition(): OffsetForLe
 function readOffsetForLeaderEpochResponseTopicPartition(reader: Reader, version: number): OffsetForLeaderEpochResponseTopicPartition {
   const flexible = version >= 4
   const errorCode = reader.int16()
-  const partition = reader.int32()
+  const partition = reader.id()
   const leaderEpoch = reader.int32()
   const endOffset = reader.int64()
   if (flexible) reader.skipTags()
@@ -1190,7 +1190,7 @@ export function defaultProduceRequestTopicDataPartitionData(): ProduceRequestTop
 
 function readProduceRequestTopicDataPartitionData(reader: Reader, version: number): ProduceRequestTopicDataPartitionData<Buffer> {
   const flexible = version >= 9
-  const indexField = reader.int32()
+  const indexField = reader.id()
   const records = reader.nullableBytes(flexible)
   if (flexible) reader.skipTags()
   return { index: indexField, records }
@@ -1312,7 +1312,7 @@ export function defaultProduceResponseResponsePartitionResponse(): ProduceRespon
 function readProduceResponseResponsePartitionResponse(reader: Reader, version: number): ProduceResponseResponsePartitionResponse {
   const flexible = version >= 9
   let currentLeader: ProduceResponseResponsePartitionResponseCurrentLeader = defaultProduceResponseResponsePartitionResponseCurrentLeader()
-  const indexField = reader.int32()
+  const indexField = reader.id()
   const errorCode = reader.int16()
   const baseOffset = reader.int64()
   const logAppendTimeMs = reader.int64()
@@ -1405,7 +1405,7 @@ export function defaultProduceResponseResponsePartitionResponseCurrentLeader(): 
 }
 
 function readProduceResponseResponsePartitionResponseCurrentLeader(reader: Reader, _version: number): ProduceResponseResponsePartitionResponseCurrentLeader {
-  const leaderId = reader.int32()
+  const leaderId = reader.id()
   const leaderEpoch = reader.int32()
   reader.skipTags()
   return { leaderId, leaderEpoch }
@@ -1427,7 +1427,7 @@ export function defaultProduceResponseNodeEndpoint(): ProduceResponseNodeEndpoin
 }
 
 function readProduceResponseNodeEndpoint(reader: Reader, _version: number): ProduceResponseNodeEndpoint {
-  const nodeId = reader.int32()
+  const nodeId = reader.id()
   const host = reader.string(true)
   const port = reader.int32()
   const rack = reader.nullableString(true)

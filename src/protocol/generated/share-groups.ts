@@ -68,7 +68,7 @@ export function defaultAlterShareGroupOffsetsRequestTopicPartition(): AlterShare
 }
 
 function readAlterShareGroupOffsetsRequestTopicPartition(reader: Reader, _version: number): AlterShareGroupOffsetsRequestTopicPartition {
-  const partitionIndex = reader.int32()
+  const partitionIndex = reader.id()
   const startOffset = reader.int64()
   reader.skipTags()
   return { partitionIndex, startOffset }
@@ -150,7 +150,7 @@ export function defaultAlterShareGroupOffsetsResponseResponsePartition(): AlterS
 }
 
 function readAlterShareGroupOffsetsResponseResponsePartition(reader: Reader, _version: number): AlterShareGroupOffsetsResponseResponsePartition {
-  const partitionIndex = reader.int32()
+  const partitionIndex = reader.id()
   const errorCode = reader.int16()
   const errorMessage = reader.nullableString(true)
   reader.skipTags()
@@ -437,7 +437,7 @@ export function defaultDescribeShareGroupOffsetsResponseGroupTopicPartition(): D
 }
 
 function readDescribeShareGroupOffsetsResponseGroupTopicPartition(reader: Reader, version: number): DescribeShareGroupOffsetsResponseGroupTopicPartition {
-  const partitionIndex = reader.int32()
+  const partitionIndex = reader.id()
   const startOffset = reader.int64()
   const leaderEpoch = reader.int32()
   const lag = version >= 1 ? reader.int64() : -1
@@ -528,7 +528,7 @@ export function defaultShareAcknowledgeRequestTopicPartition(): ShareAcknowledge
 }
 
 function readShareAcknowledgeRequestTopicPartition(reader: Reader, version: number): ShareAcknowledgeRequestTopicPartition {
-  const partitionIndex = reader.int32()
+  const partitionIndex = reader.id()
   const acknowledgementBatchesCount = reader.arrayCount(true, 18)
   const acknowledgementBatches: ShareAcknowledgeRequestTopicPartitionAcknowledgementBatche[] = []
   for (let index = 0; index < acknowledgementBatchesCount; index++) acknowledgementBatches.push(readShareAcknowledgeRequestTopicPartitionAcknowledgementBatche(reader, version))
@@ -654,7 +654,7 @@ export function defaultShareAcknowledgeResponseResponsePartition(): ShareAcknowl
 }
 
 function readShareAcknowledgeResponseResponsePartition(reader: Reader, version: number): ShareAcknowledgeResponseResponsePartition {
-  const partitionIndex = reader.int32()
+  const partitionIndex = reader.id()
   const errorCode = reader.int16()
   const errorMessage = reader.nullableString(true)
   const currentLeader = readShareAcknowledgeResponseResponsePartitionCurrentLeader(reader, version)
@@ -678,7 +678,7 @@ export function defaultShareAcknowledgeResponseResponsePartitionCurrentLeader():
 }
 
 function readShareAcknowledgeResponseResponsePartitionCurrentLeader(reader: Reader, _version: number): ShareAcknowledgeResponseResponsePartitionCurrentLeader {
-  const leaderId = reader.int32()
+  const leaderId = reader.id()
   const leaderEpoch = reader.int32()
   reader.skipTags()
   return { leaderId, leaderEpoch }
@@ -700,7 +700,7 @@ export function defaultShareAcknowledgeResponseNodeEndpoint(): ShareAcknowledgeR
 }
 
 function readShareAcknowledgeResponseNodeEndpoint(reader: Reader, _version: number): ShareAcknowledgeResponseNodeEndpoint {
-  const nodeId = reader.int32()
+  const nodeId = reader.id()
   const host = reader.string(true)
   const port = reader.int32()
   const rack = reader.nullableString(true)
@@ -825,7 +825,7 @@ export function defaultShareFetchRequestTopicPartition(): ShareFetchRequestTopic
 }
 
 function readShareFetchRequestTopicPartition(reader: Reader, version: number): ShareFetchRequestTopicPartition {
-  const partitionIndex = reader.int32()
+  const partitionIndex = reader.id()
   const acknowledgementBatchesCount = reader.arrayCount(true, 18)
   const acknowledgementBatches: ShareFetchRequestTopicPartitionAcknowledgementBatche[] = []
   for (let index = 0; index < acknowledgementBatchesCount; index++) acknowledgementBatches.push(readShareFetchRequestTopicPartitionAcknowledgementBatche(reader, version))
@@ -978,7 +978,7 @@ export function defaultShareFetchResponseResponsePartition(): ShareFetchResponse
 }
 
 function readShareFetchResponseResponsePartition(reader: Reader, version: number): ShareFetchResponseResponsePartition<Buffer> {
-  const partitionIndex = reader.int32()
+  const partitionIndex = reader.id()
   const errorCode = reader.int16()
   const errorMessage = reader.nullableString(true)
   const acknowledgeErrorCode = reader.int16()
@@ -1022,7 +1022,7 @@ export function defaultShareFetchResponseResponsePartitionCurrentLeader(): Share
 }
 
 function readShareFetchResponseResponsePartitionCurrentLeader(reader: Reader, _version: number): ShareFetchResponseResponsePartitionCurrentLeader {
-  const leaderId = reader.int32()
+  const leaderId = reader.id()
   const leaderEpoch = reader.int32()
   reader.skipTags()
   return { leaderId, leaderEpoch }
@@ -1067,7 +1067,7 @@ export function defaultShareFetchResponseNodeEndpoint(): ShareFetchResponseNodeE
 }
 
 function readShareFetchResponseNodeEndpoint(reader: Reader, _version: number): ShareFetchResponseNodeEndpoint {
-  const nodeId = reader.int32()
+  const nodeId = reader.id()
   const host = reader.string(true)
   const port = reader.int32()
   const rack = reader.nullableString(true)

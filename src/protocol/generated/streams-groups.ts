@@ -355,7 +355,7 @@ export function defaultStreamsGroupDescribeResponseGroupMemberTaskOffset(): Stre
 
 function readStreamsGroupDescribeResponseGroupMemberTaskOffset(reader: Reader, _version: number): StreamsGroupDescribeResponseGroupMemberTaskOffset {
   const subtopologyId = reader.string(true)
-  const partition = reader.int32()
+  const partition = reader.id()
   const offset = reader.int64()
   reader.skipTags()
   return { subtopologyId, partition, offset }
@@ -748,7 +748,7 @@ export function defaultStreamsGroupHeartbeatRequestTaskOffset(): StreamsGroupHea
 
 function readStreamsGroupHeartbeatRequestTaskOffset(reader: Reader, _version: number): StreamsGroupHeartbeatRequestTaskOffset {
   const subtopologyId = reader.string(true)
-  const partition = reader.int32()
+  const partition = reader.id()
   const offset = reader.int64()
   reader.skipTags()
   return { subtopologyId, partition, offset }

@@ -71,7 +71,7 @@ export function defaultAlterPartitionReassignmentsRequestTopicPartition(): Alter
 }
 
 function readAlterPartitionReassignmentsRequestTopicPartition(reader: Reader, _version: number): AlterPartitionReassignmentsRequestTopicPartition {
-  const partitionIndex = reader.int32()
+  const partitionIndex = reader.id()
   const replicasCount = reader.nullableArrayCount(true, 4)
   const replicas = replicasCount < 0 ? null : reader.int32Array(replicasCount)
   reader.skipTags()
@@ -155,7 +155,7 @@ export function defaultAlterPartitionReassignmentsResponseResponsePartition(): A
 }
 
 function readAlterPartitionReassignmentsResponseResponsePartition(reader: Reader, _version: number): AlterPartitionReassignmentsResponseResponsePartition {
-  const partitionIndex = reader.int32()
+  const partitionIndex = reader.id()
   const errorCode = reader.int16()
   const errorMessage = reader.nullableString(true)
   reader.skipTags()
@@ -388,7 +388,7 @@ export function defaultCreateTopicsRequestTopicAssignment(): CreateTopicsRequest
 
 function readCreateTopicsRequestTopicAssignment(reader: Reader, version: number): CreateTopicsRequestTopicAssignment {
   const flexible = version >= 5
-  const partitionIndex = reader.int32()
+  const partitionIndex = reader.id()
   const brokerIdsCount = reader.arrayCount(flexible, 4)
   const brokerIds = reader.int32Array(brokerIdsCount)
   if (flexible) reader.skipTags()
@@ -806,7 +806,7 @@ export function defaultElectLeadersResponseReplicaElectionResultPartitionResult(
 
 function readElectLeadersResponseReplicaElectionResultPartitionResult(reader: Reader, version: number): ElectLeadersResponseReplicaElectionResultPartitionResult {
   const flexible = version >= 2
-  const partitionId = reader.int32()
+  const partitionId = reader.id()
   const errorCode = reader.int16()
   const errorMessage = reader.nullableString(flexible)
   if (flexible) reader.skipTags()
@@ -939,7 +939,7 @@ export function defaultListPartitionReassignmentsResponseTopicPartition(): ListP
 }
 
 function readListPartitionReassignmentsResponseTopicPartition(reader: Reader, _version: number): ListPartitionReassignmentsResponseTopicPartition {
-  const partitionIndex = reader.int32()
+  const partitionIndex = reader.id()
   const replicasCount = reader.arrayCount(true, 4)
   const replicas = reader.int32Array(replicasCount)
   const addingReplicasCount = reader.arrayCount(true, 4)

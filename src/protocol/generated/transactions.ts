@@ -278,7 +278,7 @@ export function defaultAddPartitionsToTxnResponseResultsByTransactionTopicResult
 
 function readAddPartitionsToTxnResponseResultsByTransactionTopicResultResultsByPartition(reader: Reader, version: number): AddPartitionsToTxnResponseResultsByTransactionTopicResultResultsByPartition {
   const flexible = version >= 3
-  const partitionIndex = reader.int32()
+  const partitionIndex = reader.id()
   const partitionErrorCode = reader.int16()
   if (flexible) reader.skipTags()
   return { partitionIndex, partitionErrorCode }
@@ -401,7 +401,7 @@ export function defaultDescribeProducersResponseTopicPartition(): DescribeProduc
 }
 
 function readDescribeProducersResponseTopicPartition(reader: Reader, version: number): DescribeProducersResponseTopicPartition {
-  const partitionIndex = reader.int32()
+  const partitionIndex = reader.id()
   const errorCode = reader.int16()
   const errorMessage = reader.nullableString(true)
   const activeProducersCount = reader.arrayCount(true, 37)
@@ -905,7 +905,7 @@ export function defaultTxnOffsetCommitRequestTopicPartition(): TxnOffsetCommitRe
 
 function readTxnOffsetCommitRequestTopicPartition(reader: Reader, version: number): TxnOffsetCommitRequestTopicPartition {
   const flexible = version >= 3
-  const partitionIndex = reader.int32()
+  const partitionIndex = reader.id()
   const committedOffset = reader.int64()
   const committedLeaderEpoch = version >= 2 ? reader.int32() : -1
   const committedMetadata = reader.nullableString(flexible)
@@ -987,7 +987,7 @@ export function defaultTxnOffsetCommitResponseTopicPartition(): TxnOffsetCommitR
 
 function readTxnOffsetCommitResponseTopicPartition(reader: Reader, version: number): TxnOffsetCommitResponseTopicPartition {
   const flexible = version >= 3
-  const partitionIndex = reader.int32()
+  const partitionIndex = reader.id()
   const errorCode = reader.int16()
   if (flexible) reader.skipTags()
   return { partitionIndex, errorCode }
@@ -1164,7 +1164,7 @@ export function defaultWriteTxnMarkersResponseMarkerTopicPartition(): WriteTxnMa
 }
 
 function readWriteTxnMarkersResponseMarkerTopicPartition(reader: Reader, _version: number): WriteTxnMarkersResponseMarkerTopicPartition {
-  const partitionIndex = reader.int32()
+  const partitionIndex = reader.id()
   const errorCode = reader.int16()
   reader.skipTags()
   return { partitionIndex, errorCode }

@@ -1,3 +1,4 @@
+import { hash } from 'node:crypto'
 import { type BucketSize, charge, type FullAtMs, waitMs } from '../../../base/rate/token-bucket.ts'
 
 /** The longest throttle time, which is an int32 in the Kafka protocol. */
@@ -6,6 +7,7 @@ const THROTTLE_MS_MAX = 2 ** 31 - 1
 /** Full buckets are not evicted until there are at least this many buckets. */
 const SWEEP_THRESHOLD_MIN = 1000
 const BUCKETS_MAX = 100_000
+const PLAIN_KEY_LENGTH_MAX = 1_000
 
 /**
  * The token bucket of the clients that share a quota. It can be overdrawn, and the deficit determines the
@@ -88,18 +90,18 @@ export class QuotaBuckets<Bucket extends QuotaBucket = QuotaBucket> {
   }
 
   get(key: string): Bucket | undefined {
-    return this.#buckets.get(key)
+    return this.#buckets.get(mapKeyOf(key))
   }
 
   getOrCreate(key: string, size: BucketSize, nowMs: number): Bucket {
-    const existing = this.#buckets.get(key)
+    const existing = this.#buckets.get(mapKeyOf(key))
     if (existing !== undefined) {
       existing.resize(size, nowMs)
       return existing
     }
     if (this.#buckets.size >= this.#sweepThreshold) this.#sweep(nowMs)
     const bucket = this.#create(size, key)
-    this.#buckets.set(key, bucket)
+    this.#buckets.set(mapKeyOf(key), bucket)
     return bucket
   }
 
@@ -113,6 +115,11 @@ export class QuotaBuckets<Bucket extends QuotaBucket = QuotaBucket> {
     this.#sweepThreshold = Math.max(SWEEP_THRESHOLD_MIN, this.#buckets.size * 2)
     this.sweepCount++
   }
+}
+
+/** Replaces a long key with its digest. Clients choose their IDs, and V8 hashes very long strings by length alone. */
+function mapKeyOf(key: string): string {
+  return key.length > PLAIN_KEY_LENGTH_MAX ? hash('sha256', key) : key
 }
 
 /** Rounds up to whole ms within the protocol's range, ignoring floating-point error just above an integer. */

@@ -33,3 +33,7 @@ test('returns null for a truncated or malformed subscription', () => {
     expect(parseSubscribedTopics(metadata.subarray(0, length))).toBeNull()
   expect(parseSubscribedTopics(Buffer.from('ffff', 'hex'))).toBeNull()
 })
+
+test('returns null for a name that V8 would not hash', () => {
+  expect(parseSubscribedTopics(subscription('a'.repeat(16_384)))).toBeNull()
+})

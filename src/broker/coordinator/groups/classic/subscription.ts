@@ -23,8 +23,7 @@ const TOPICS_PER_MEMBER_MAX = 20_000
 export function parseSubscribedTopics(metadata: Buffer): readonly string[] | null {
   try {
     readVersionPrefix(metadata)
-    const reader = new Reader(metadata, 2)
-    reader.elementsLeft = TOPICS_PER_MEMBER_MAX
+    const reader = new Reader(metadata, 2).limit(TOPICS_PER_MEMBER_MAX, 0)
     return readConsumerProtocolSubscription(reader, TOPICS_VERSION).topics
   } catch (error) {
     if (error instanceof MalformedError) return null

@@ -108,9 +108,8 @@ function tryRead<Value>(
   version: number,
 ): Value | null {
   try {
-    const reader = new Reader(bytes)
+    const reader = new Reader(bytes).limit(ELEMENTS_MAX, 0)
     reader.int16()
-    reader.elementsLeft = ELEMENTS_MAX
     return read(reader, version)
   } catch (error) {
     if (error instanceof MalformedError) return null
