@@ -41,7 +41,7 @@ jobs:
     timeout-minutes: 90
     container:
       # .ci/run installs Debian's builds of the clients.
-      image: node:26-bookworm
+      image: node:24-bookworm
       # The chaos harness creates network namespaces, and is skipped without that privilege.
       options: --init --privileged
     steps:
