@@ -89,11 +89,13 @@ export async function runHosts(plan: HostsPlan): Promise<readonly Violation[]> {
       await progress()
     }
     await load.checkCommits()
-    const loss = loseHost({ cluster, network, random }, randomHost())
+    const lostHost = randomHost()
+    const loss = loseHost({ cluster, network, random }, lostHost)
     log(loss.name)
     await timeline.begin(loss)
     await progress()
     await load.checkCommits()
+    sender.settle(HOSTS.indexOf(lostHost))
     await Promise.all([load.settle(), services.settle()])
     log(`settled; requests by route:\n${sender.summary}`)
   } finally {

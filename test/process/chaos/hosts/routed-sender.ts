@@ -28,9 +28,10 @@ interface RouteCounts {
  */
 export class RoutedSender {
   readonly #transport: Transport
-  readonly #shared: readonly Endpoint[]
+  readonly #shared: Endpoint[]
   readonly #random: () => number
   readonly #counts = new Map<Route['service'], RouteCounts>()
+  #isPaced = true
 
   /** @param urls the shared HTTP address of each host */
   constructor(urls: readonly string[], random: () => number) {
@@ -54,7 +55,7 @@ export class RoutedSender {
   }
 
   readonly send: SendRequest = async (method, path, { body, headers } = {}) => {
-    if (PACED.test(path)) await sleep(this.#random() * PAUSE_MS_MAX)
+    if (this.#isPaced && PACED.test(path)) await sleep(this.#random() * PAUSE_MS_MAX)
     const { router, closed } = this.#transport
     const route = this.#routeOf(path, body)
     const leader = route && router.targetOf(route)
@@ -79,6 +80,12 @@ export class RoutedSender {
       } else counts['millrace-forwarded' in response.headers ? 'forwarded' : 'direct']++
     }
     return response && { status: response.status, body: JSON.parse(response.text || 'null') }
+  }
+
+  /** Prepares for the checkers' hundreds of final reads, which must neither pause nor wait for the lost host. */
+  settle(lostHostIndex: number): void {
+    this.#isPaced = false
+    this.#shared.splice(lostHostIndex, 1)[0]!.close()
   }
 
   close(): void {
