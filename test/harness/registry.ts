@@ -98,7 +98,7 @@ export const HARNESSES: Readonly<Record<string, Entry>> = {
       '--workload counters --brokers 3 --runs 20',
       '--workload jobs',
       '--workload jobs --brokers 3',
-      '--workload jobs --runs 3 --mutants',
+      '--workload jobs --runs 12 --mutants',
       '--workload scheduling --runs 20',
       '--workload webhooks --runs 20',
       '--workload backup-restore --runs 20',

@@ -24,6 +24,8 @@ interface JobEnvironment {
   readonly pauseMs: number
   /** The payload size of the jobs that only make the log grow. */
   readonly fillerBytes: number
+  /** The queues that receive those jobs in turn, and cancel them at once. Default: one queue. */
+  readonly fillerQueues?: readonly string[] | undefined
   random(): number
   nowMs(): number
   sleep(ms: number): Promise<void>
@@ -91,9 +93,9 @@ const QUEUES = {
   hanging: { ...CHECKED_QUEUE, retry: { attempts: 1 }, timeout_ms: 100 },
   /** An operator promotes, cancels, retries and deletes its jobs. */
   operated: CHECKED_QUEUE,
-  /** Receives large jobs that are cancelled at once, to cause checkpoints. */
-  filler: { retention_jobs: 1 },
 }
+/** At full size, this many jobs fill more than one segment, so that the log is trimmed. */
+const FILLER_JOBS_PER_TURN = 100
 const ACTIONS = ['complete', 'complete', 'complete', 'fail', 'release', 'renew', 'abandon'] as const
 const GROUPS = ['ann', 'ann', 'ann', 'bob', undefined]
 const BATCH_JOBS_MAX = 5
@@ -113,16 +115,20 @@ export class JobWorkload {
   readonly #repeatable: { readonly queue: string; readonly job: NewJob }[] = []
   /** The job that was last acknowledged in each queue. */
   readonly #newest = new Map<string, { readonly name: string; readonly id: string }>()
+  readonly #fillerQueues: readonly string[]
+  #fillerCount = 0
   #sequence = 0
 
   constructor(environment: JobEnvironment) {
     this.#environment = environment
+    this.#fillerQueues = environment.fillerQueues ?? ['filler']
   }
 
   /** Creates the queues. `DEAD_LETTER_TOPIC` must exist. */
   async createQueues(): Promise<void> {
+    const fillers = this.#fillerQueues.map((queue) => [queue, { retention_jobs: 1 }] as const)
     await Promise.all(
-      Object.entries(QUEUES).map(([queue, body]) =>
+      [...Object.entries(QUEUES), ...fillers].map(([queue, body]) =>
         this.#call({ method: 'PUT', path: `queues/${queue}`, body }),
       ),
     )
@@ -151,8 +157,7 @@ export class JobWorkload {
 
   /** Finishes the remaining jobs, then checks the final state of every job. */
   async drain(): Promise<void> {
-    const queues = Object.keys(QUEUES).filter((queue) => queue !== 'filler')
-    await Promise.all(queues.map((queue) => this.#finishJobs(queue)))
+    await Promise.all(Object.keys(QUEUES).map((queue) => this.#finishJobs(queue)))
     for (const [queue, limits] of Object.entries(LIMITS)) this.history.checkLimits(queue, limits)
     await mapConcurrently(this.history.acknowledgedJobs(), async (job) =>
       this.history.checkFinal(job.payload.name, await this.lookUp(job)),
@@ -293,8 +298,11 @@ export class JobWorkload {
 
   async #growLog(): Promise<void> {
     const payload = 'x'.repeat(this.#environment.fillerBytes)
-    const { id } = await this.#post<EnqueuedJob>('filler', 'queues/filler/jobs', { payload })
-    await this.#post('filler', `queues/filler/jobs/${id}/cancel`)
+    const turn = Math.floor(this.#fillerCount / FILLER_JOBS_PER_TURN)
+    this.#fillerCount++
+    const path = `queues/${this.#fillerQueues[turn % this.#fillerQueues.length]}/jobs`
+    const { id } = await this.#post<EnqueuedJob>('filler', path, { payload })
+    await this.#post('filler', `${path}/${id}/cancel`)
   }
 
   /** Takes jobs and reports a random action for each, sometimes too late. Renewed jobs are then abandoned. */

@@ -2,6 +2,7 @@ import { sumBy } from '../../../../src/base/collections.ts'
 import { serviceTopic } from '../../../../src/broker/metadata/internal-topics.ts'
 import type { Cluster } from '../../../../src/kafka-client/cluster.ts'
 import { resolveOffsets } from '../../../../src/kafka-client/consume/offset-lookup.ts'
+import { partitionOfKey } from '../../../../src/state-machine/partition-of-key.ts'
 import { DEAD_LETTER_TOPIC, type JobWorkload } from '../../../support/checkers/job-workload.ts'
 import { openCluster } from '../../../support/clients/connect-kafka-client.ts'
 import { createTopic } from '../../../support/clients/create-topic.ts'
@@ -13,7 +14,7 @@ import { CrashingBroker, type MillraceCrashPlan, progress } from '../crashing-br
 import { toAnyBroker } from '../http-request.ts'
 import { randomLeader } from '../random-leader.ts'
 import type { Violation } from '../violations.ts'
-import { httpJobWorkload, readDeadLetters } from './http-workload.ts'
+import { FULL_LOAD, httpJobWorkload, readDeadLetters } from './http-workload.ts'
 import { WorkerProcesses } from './worker-processes.ts'
 
 interface JobPlan extends MillraceCrashPlan {
@@ -42,7 +43,8 @@ export async function runJobRounds(plan: JobPlan): Promise<JobRunReport> {
   const kills = { leaderKills: 0, isLeaderSpared: false }
   const broker = await startBrokers(plan, random, kills)
   const abandonment = new AbortController()
-  const workload = httpJobWorkload(toAnyBroker(broker.http), abandonment.signal)
+  const load = { ...FULL_LOAD, fillerQueues: fillerQueues() }
+  const workload = httpJobWorkload(toAnyBroker(broker.http), abandonment.signal, load)
   const workers = new WorkerProcesses(workload, random)
   const cluster = await openCluster(broker.bootstrap)
   try {
@@ -75,6 +77,16 @@ export async function runJobRounds(plan: JobPlan): Promise<JobRunReport> {
     await workers.stop()
     await broker.stop()
   }
+}
+
+/** Returns a queue name for each partition, so that every log is trimmed. The backlog's partition comes first. */
+function fillerQueues(): string[] {
+  const partitionOf = (queue: string): number => partitionOfKey(queue, PARTITION_COUNT)
+  const names = Array.from({ length: 100 }, (_, index) => `filler${index}`)
+  return Array.from({ length: PARTITION_COUNT }, (_, turn) => {
+    const partition = (partitionOf('backlog') + turn) % PARTITION_COUNT
+    return names.find((name) => partitionOf(name) === partition)!
+  })
 }
 
 /** Counts the kills of the queues' leader. In the other rounds, only the dead-letter topic's leader is killed. */

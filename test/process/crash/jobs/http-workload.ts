@@ -10,7 +10,7 @@ import type { ServiceWorkload, ServiceWorkloadContext } from '../service-workloa
 
 const POLL_MS = 500
 const DEAD_LETTER_POLLS_MAX = 40
-const FULL_LOAD = { pauseMs: 100, fillerBytes: 250_000 }
+export const FULL_LOAD = { pauseMs: 100, fillerBytes: 250_000 }
 const LIGHT_LOAD = { pauseMs: 800, fillerBytes: 20_000 }
 
 /**
