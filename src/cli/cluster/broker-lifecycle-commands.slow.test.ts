@@ -1,4 +1,4 @@
-import { afterAll, beforeAll, expect, it } from 'vitest'
+import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest'
 import { startWithFollower } from '../../../test/support/brokers/lagging-metadata.ts'
 import { MemoryBroker } from '../../../test/support/brokers/memory-broker.ts'
 import { jsonOf, runCli } from '../../../test/support/clients/run-cli.ts'
@@ -175,4 +175,23 @@ it('broker maintenance neither replaces nor cancels a drain', async () => {
   for (const args of ['broker maintenance 1', 'broker maintenance 1 --disable'])
     expect((await cli(args)).notes.join()).toContain('broker 1 is draining')
   await cli('broker drain 1 --cancel')
+})
+
+it('broker drain --cancel changes nothing if the user may not cancel moves', async () => {
+  const broker = await MemoryBroker.start({
+    'authorizer.class.name': 'org.apache.kafka.metadata.authorizer.StandardAuthorizer',
+    'allow.everyone.if.no.acl.found': 'true',
+    'http.listener': '127.0.0.1:0',
+  })
+  onTestFinished(() => broker.stop())
+  const run = (args: string) => runCli(broker.port, args)
+  await run('config set broker all draining.brokers=1')
+  const { notes } = await run(
+    `acl add ANONYMOUS --allow describe,alter-configs --cluster --http ${broker.httpUrl}`,
+  )
+  expect(notes).toEqual(['added 2 ACLs'])
+  expect((await run('broker drain 1 --cancel')).notes).toEqual([
+    expect.stringContaining('authorization failed'),
+  ])
+  expect(jsonOf(await run('broker list --json'))).toMatchObject([{ state: 'draining' }])
 })

@@ -8,7 +8,7 @@ import {
 } from '../../kafka-client/admin/cluster-admin.ts'
 import { fetchBalanceInput } from '../../kafka-client/reassignment/balance-input.ts'
 import {
-  cancelMovesFrom,
+  cancelDrain,
   findDrainObstacles,
   rackWarning,
   restoreLeadership,
@@ -135,7 +135,9 @@ async function brokerMaintenance(
       `cannot change maintenance mode while broker ${id} is ${previousState}: run 'millrace broker drain ${id} --cancel' first`,
     )
   if (options.disable === true) {
-    await reactivateBroker(session, id, 'is out of maintenance mode and can lead partitions again')
+    await findBroker(session, id)
+    await alterBrokerState(session.cluster, id, null)
+    await printActive(session, id, 'is out of maintenance mode and can lead partitions again')
     return restoreLeadership(session.cluster, id, await listPlacements(session.cluster))
   }
   await findSuccessors(session, id)
@@ -169,12 +171,13 @@ async function brokerDrain(
   if (options.cancel === true) {
     if (waitMs !== null || options.dryRun === true)
       throw usageError('--cancel cannot be used with --wait or --dry-run')
-    await reactivateBroker(
+    await findBroker(session, id)
+    await cancelDrain(cluster, id)
+    return printActive(
       session,
       id,
       'is active again and keeps its remaining replicas; it is no longer being drained',
     )
-    return cancelMovesFrom(cluster, id)
   }
   if (brokerState === 'leaving' && !(await isMember(session, id)))
     return output.status(
@@ -223,10 +226,7 @@ async function isMember({ cluster }: CliSession, id: number): Promise<boolean> {
   return brokers.some(({ brokerId }) => brokerId === id)
 }
 
-async function reactivateBroker(session: CliSession, id: number, message: string): Promise<void> {
-  const { output } = session
-  await findBroker(session, id)
-  await alterBrokerState(session.cluster, id, null)
+function printActive({ output }: CliSession, id: number, message: string): Promise<void> {
   return output.status({ broker: id, state: 'active' }, `broker ${id} ${message}`)
 }
 

@@ -1,5 +1,6 @@
 import type { BrokerState } from '../../model/broker/broker-state.ts'
 import { hostOf } from '../../model/broker/host.ts'
+import { alterBrokerState } from '../admin/broker-state-admin.ts'
 import type { BrokerDescription } from '../admin/cluster-admin.ts'
 import { electLeaders } from '../admin/election-admin.ts'
 import { ignoreClientError } from '../client-error.ts'
@@ -56,8 +57,15 @@ export function rackWarning(id: number, brokers: readonly BrokerDescription[]): 
     : null
 }
 
-/** Cancels the reassignments that remove a replica from broker `id`. */
-export async function cancelMovesFrom(cluster: Cluster, id: number): Promise<void> {
+/**
+ * Returns broker `id` to service, and cancels the reassignments that remove a replica from it. The state changes
+ * first, because the controller would otherwise restart them.
+ */
+export async function cancelDrain(cluster: Cluster, id: number): Promise<void> {
+  // A user who may not list or cancel the moves must be denied before the state changes.
+  await listOngoingReassignments(cluster, [])
+  await reassign(cluster, [])
+  await alterBrokerState(cluster, id, null)
   const cancellations = (await listOngoingReassignments(cluster))
     .filter(({ removing }) => removing.includes(id))
     .map((move) => ({ ...move, replicas: null }))

@@ -21,7 +21,7 @@ import {
 } from '../../../kafka-client/admin/cluster-admin.ts'
 import type { Cluster } from '../../../kafka-client/cluster.ts'
 import {
-  cancelMovesFrom,
+  cancelDrain,
   findDrainObstacles,
   rackWarning,
   restoreLeadership,
@@ -33,7 +33,6 @@ import {
   type Placement,
   scanPlacements,
 } from '../../../kafka-client/reassignment/partition-placement.ts'
-import { listOngoingReassignments } from '../../../kafka-client/reassignment/reassignments.ts'
 import { formatPartitions } from '../../../kafka-client/topic-partition.ts'
 import { httpProblemError } from '../../http/problem.ts'
 import type { AdminContext } from '../admin-route.ts'
@@ -210,11 +209,11 @@ const setBrokerState = defineRoute('PUT', '/v1/cluster/brokers/:id/state', {
     const previous = (await describeBrokerStates(cluster)).get(id)
     const wasDraining = previous === 'draining' || previous === 'leaving'
     if (state === 'active') {
-      // A client that may not list the moves must be denied before the change.
-      await listOngoingReassignments(cluster)
-      await alterBrokerState(cluster, id, null)
-      if (wasDraining) await cancelMovesFrom(cluster, id)
-      else await ifAvailable(cluster, restoreLeadership(cluster, id, await scanPlacements(cluster)))
+      if (wasDraining) await cancelDrain(cluster, id)
+      else {
+        await alterBrokerState(cluster, id, null)
+        await ifAvailable(cluster, restoreLeadership(cluster, id, await scanPlacements(cluster)))
+      }
       return jsonResponse(200, { state })
     }
     if (state === 'maintenance' && wasDraining)
