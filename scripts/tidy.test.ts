@@ -163,6 +163,10 @@ describe('banned calls', () => {
     expect(lint(`const x = a / b\nconst y = 'Date.now()' / 2\n`)).toEqual([])
   })
 
+  it.each(['a++', 'a[0]!'])('reads a slash after %s as a division', (operand) => {
+    expect(lint(`const x = ${operand} / Date.now() / 2\n`)).toEqual(['1 clock'])
+  })
+
   it('accepts new Date(ms) and properties named like banned globals', () => {
     expect(lint('const x = new Date(ms)\nenvironment.setTimeout(f)\nthis.process.end()\n')).toEqual([])
   })

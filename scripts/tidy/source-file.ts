@@ -189,5 +189,5 @@ function startsExpression(text: string, at: number, comments: readonly Span[]): 
   }
   if (end === 0) return true
   if (/[\w$]/.test(text[end - 1]!)) return WORD_BEFORE_EXPRESSION.test(text.slice(Math.max(0, end - 13), end))
-  return !/[)\]}'"`]/.test(text[end - 1]!)
+  return !/(?:[)\]}'"`]|[\w)\]]!|\+\+|--)$/.test(text.slice(Math.max(0, end - 2), end))
 }

@@ -171,12 +171,15 @@ describe('a hostile cluster that shares services', () => {
   })
   const ONE = ['x', { epoch: 1, up: 1, down: 0 }]
 
-  it('cannot block the event loop with a response of very many values', async () => {
+  it.each([
+    ['very many values', `{"a":"\\\\","b":[${'{},'.repeat(1_300_000)}{}]}`],
+    ['very long keys', `{${`"${'k'.repeat(17_000)}":0,`.repeat(100)}"a":0}`],
+  ])('cannot block the event loop with a response of %s', async (_, hostileBody) => {
     let body = pageOf([])
     const local = await startPeer({ counters: ['web'] }, () => body)
     const parse = vi.spyOn(JSON, 'parse')
     onTestFinished(() => parse.mockRestore())
-    body = `{"a":"\\\\","b":[${'{},'.repeat(1_300_000)}{}]}`
+    body = hostileBody
     await local.expectStatus(failure('invalid or oversized'))
     expect(parse.mock.calls.filter(([text]) => text.length > 1_000_000).length).toBe(0)
   })

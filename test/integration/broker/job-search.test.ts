@@ -49,6 +49,13 @@ async function payloadsOf(queue: string, query: string, cursor = ''): Promise<un
   return next === null ? payloads : [...payloads, ...(await payloadsOf(queue, query, next))]
 }
 
+it('searches a payload with a very long key without parsing it', async () => {
+  await createQueue('long-key', 1)
+  await call('POST /long-key/jobs', `{"payload":{"${'k'.repeat(17_000)}":"M\\u00fcller"}}`)
+  expect(await payloadsOf('long-key', 'search=u00fcller')).toHaveLength(1)
+  expect(await payloadsOf('long-key', 'search=M%C3%BCller')).toEqual([])
+})
+
 it('finds jobs by ID, text and time, newest first', async () => {
   await createQueue('search', 700)
   const { id } = await call(

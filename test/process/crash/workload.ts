@@ -246,7 +246,11 @@ const logArgs = ({ logs }: WorkloadTarget, client: string): string[] =>
  */
 function childWorkload(name: string, child: Child, record: WorkloadTarget['record']): Workload {
   let isStopping = false
+  // Without a broker, librdkafka can block forever, and the client would not notice that its stdin has closed.
+  const kill = () => child.process.kill('SIGKILL')
+  process.once('exit', kill)
   void child.exited.then(({ code, signal, stderr }) => {
+    process.off('exit', kill)
     if (!isStopping) record({ kind: 'client-ended', client: name, reason: `${code ?? signal}, ${stderr}` })
   })
   return {

@@ -1,4 +1,4 @@
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, vi } from 'vitest'
 import { ManualEnvironment } from '../../../base/environment.ts'
 import { ANONYMOUS } from '../../../model/security/access-control.ts'
 import type { ConnectionInfo, RequestContext } from '../handler.ts'
@@ -52,6 +52,19 @@ describe('client quotas', () => {
     expect(quotas.recordAndGetThrottleMs(request, 'Fetch', 50)).toBe(1000)
     environment.advance(1000)
     expect(quotas.recordAndGetThrottleMs(request, 'Metadata', 50)).toBe(0)
+  })
+
+  it('keep very long client IDs apart without using them as map keys, which would collide', () => {
+    const { quotas, set } = createFixture()
+    set('producer_byte_rate', 100)
+    const produce = (suffix: string) =>
+      quotas.recordAndGetThrottleMs(requestOf('c'.repeat(17_000) + suffix), 'Produce', 1000)
+    const mapSet = vi.spyOn(Map.prototype, 'set')
+    const throttles = ['a', 'b'].map(produce)
+    const longKeys = mapSet.mock.calls.filter(([key]) => typeof key === 'string' && key.length > 16_000)
+    mapSet.mockRestore()
+    expect(longKeys).toHaveLength(0)
+    expect([...throttles, produce('a')]).toEqual([0, 0, 10_000])
   })
 
   it('exempt Heartbeat and OffsetCommit from request_percentage', () => {
