@@ -2,8 +2,8 @@ import { gzipSync } from 'node:zlib'
 import { getOrCreate } from '../../base/collections.ts'
 import { FORMAT_VERSION, unsupportedFormatMessage } from '../../base/format-version.ts'
 import { isReservedTopic } from '../../broker/metadata/internal-topics.ts'
-import { validateTopicName } from '../../broker/metadata/topic-name.ts'
 import { exactObject } from '../../endpoint/json-schemas.ts'
+import { validateTopicName } from '../../model/formats/topic-name.ts'
 import { StoreError } from '../../storage/objects/object-store.ts'
 import {
   BACKUP_OFFSET_MAX,

@@ -8,12 +8,12 @@ import {
   tupleOf,
 } from '../../base/peer-schemas.ts'
 import type { Uuid } from '../../base/uuid.ts'
+import { TOPIC_NAME_LENGTH_MAX } from '../../model/formats/topic-name.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
 import { type PeerNetwork, tryRequest } from '../peers/peer-network.ts'
 import type { RequesterConnection } from '../peers/peer-requests.ts'
 
 const REQUEST_MS_MAX = 35_000
-const TOPIC_LENGTH_MAX = 249
 
 const MACHINE_REQUEST = 'machine'
 const NOT_LEADER = Promise.resolve({ rejected: 'not-leader' })
@@ -87,7 +87,7 @@ export class PartitionLeaderRpc {
     body: PeerSchema<Body>,
     handler: (topic: string, index: number, body: Body, connection: RequesterConnection) => Promise<unknown>,
   ): void {
-    const schema = tupleOf(boundedString(TOPIC_LENGTH_MAX), integerInRange(0), nullOr(isUuid), body)
+    const schema = tupleOf(boundedString(TOPIC_NAME_LENGTH_MAX), integerInRange(0), nullOr(isUuid), body)
     this.#peers.serve(name, schema, ([topic, index, topicId, requestBody], _, connection) => {
       if (topicId !== null && this.#registry.get(topic, index)?.topicId !== topicId)
         return Promise.resolve(null)

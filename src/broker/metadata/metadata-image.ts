@@ -1,6 +1,7 @@
 import { assert } from '../../base/assert.ts'
 import { getOrCreate } from '../../base/collections.ts'
 import type { Uuid } from '../../base/uuid.ts'
+import { collisionKey } from '../../model/formats/topic-name.ts'
 import type { ReplicaId } from '../../raft/model/replica-id.ts'
 import type { DynamicBrokerConfigs } from '../options/resolved-option.ts'
 import type { BrokerImage } from './broker-image.ts'
@@ -21,7 +22,6 @@ import {
   type ReplicaAssignment,
 } from './partition-image.ts'
 import { recentExpansions } from './topic-expansions.ts'
-import { collisionKey } from './topic-name.ts'
 
 /** A topic in the metadata image. Immutable. */
 export interface TopicImage extends Omit<TopicFields, 'configs'> {

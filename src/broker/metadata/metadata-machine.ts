@@ -3,6 +3,7 @@ import type { Uuid } from '../../base/uuid.ts'
 import { SOURCE_OPTIONS } from '../../extensions/service-topics-and-configs.ts'
 import { BROKER_LIST_OPTIONS, REPLACING_OPTION } from '../../model/broker/broker-state.ts'
 import { LINKS_MAX } from '../../model/broker/link.ts'
+import { collisionKey, validateTopicName } from '../../model/formats/topic-name.ts'
 import { ERROR_CODES } from '../../protocol/error-codes.ts'
 import { FIRST_GENERATION, replicaIdOf } from '../../raft/model/replica-id.ts'
 import { idFloorForTerm } from '../../raft/model/unsafe-recovery-term-gap.ts'
@@ -60,7 +61,6 @@ import {
 } from './planning/replica-changes.ts'
 import { planPartitionsAddition, planTopicCreation, planTopicDeletion } from './planning/topic-changes.ts'
 import { TopicDeletions } from './topic-deletions.ts'
-import { collisionKey, validateTopicName } from './topic-name.ts'
 import { isAllowedWhileFenced, isWriteFenced, rejectTopicChange, WRITE_FENCED } from './write-fence.ts'
 
 /**

@@ -10,6 +10,7 @@ import {
   string,
 } from '../../endpoint/json-schemas.ts'
 import { WEBHOOK_CALLS_TOPIC } from '../../model/formats/scheduled-webhook-records.ts'
+import { TOPIC_NAME_LENGTH_MAX } from '../../model/formats/topic-name.ts'
 import { RECORD_FILTER_FIELDS } from './filter/filter-schemas.ts'
 import { WEBHOOK_BODY_FORMATS, WEBHOOK_MODES } from './message/settings.ts'
 import { CIRCUIT_BREAKER_SCHEMA } from './worker/circuit-breaker.ts'
@@ -39,8 +40,11 @@ export const PARKED_POLICIES = ['shorten_retries', 'wait', 'dead_letter'] as con
 const WEBHOOK_TIMEOUT_MS_MAX = 30_000
 const DAY_MS = 86_400_000
 const PEM_LENGTH_MAX = 32_768
-const TOPIC_LENGTH_MAX = 249
-export const WEBHOOK_TOPIC_SCHEMA = { type: 'string', minLength: 1, maxLength: TOPIC_LENGTH_MAX } as const
+export const WEBHOOK_TOPIC_SCHEMA = {
+  type: 'string',
+  minLength: 1,
+  maxLength: TOPIC_NAME_LENGTH_MAX,
+} as const
 const RATE = exactObject('WebhookRateLimit', {
   description:
     'Limits the rate of requests to the webhook receiver. Waiting for the limit does not count as a delivery attempt.',

@@ -2,6 +2,7 @@ import { createPrivateKey, X509Certificate } from 'node:crypto'
 import { tryOrNull } from '../../base/errors.ts'
 import type { TlsIdentity } from '../../base/http-sender.ts'
 import { LIMIT_FIELDS, validateFields, validateLimitDefinition } from '../../base/rate/limit-definition.ts'
+import { validateTopicName } from '../../model/formats/topic-name.ts'
 import { webhookDeadLetterTopic } from './dead-letter-topic.ts'
 import { ORDERINGS, PARKED_POLICIES, type WebhookDefinition } from './definition.ts'
 import { RecordFilter } from './filter/record-filter.ts'
@@ -29,7 +30,6 @@ export type WebhookInput = WebhookDefinition & {
 const DEFINITION_BYTES_MAX = 100_000
 /** The maximum number of query parameters in a webhook URL. Each value is encrypted separately. */
 const URL_PARAMETERS_MAX = 50
-const TOPIC_NAME = /^(?!\.{1,2}$)[A-Za-z0-9._-]{1,249}$/
 const INTERNAL_TOPIC_PREFIX = '__'
 /** Matches a PEM private key after `-----BEGIN `, if it is no larger than a 4,096-bit RSA key. */
 const PRIVATE_KEY_BLOCK = /^(?:RSA |EC )?PRIVATE KEY-----([\w+/=\s]{1,3400})-----END /
@@ -81,7 +81,7 @@ function validateTopics(definition: WebhookDefinition): string | null {
   const statusTopic = statusTopicOf(definition)
   for (const name of [...topics, configuredTopic, statusTopic]) {
     if (name === undefined || name === null) continue
-    if (!TOPIC_NAME.test(name))
+    if (validateTopicName(name) !== null)
       return `invalid topic name '${name}': use up to 249 letters, digits, dots, hyphens and underscores`
     if (name.startsWith(INTERNAL_TOPIC_PREFIX))
       return `a webhook cannot use topic ${name}: names that start with __ are reserved for internal topics`
@@ -92,7 +92,7 @@ function validateTopics(definition: WebhookDefinition): string | null {
     return 'the webhook field topics lists the same topic more than once'
   for (const topic of topics) {
     const deadLetterTopic = webhookDeadLetterTopic(definition, topic)
-    if (!TOPIC_NAME.test(deadLetterTopic))
+    if (validateTopicName(deadLetterTopic) !== null)
       return `the default dead-letter topic name ${deadLetterTopic} is longer than 249 characters: set the webhook field dead_letter to a shorter name`
     if (topics.includes(deadLetterTopic))
       return `the dead-letter topic ${deadLetterTopic} is also a source topic of this webhook: set dead_letter to a different topic`

@@ -1,3 +1,4 @@
+import { TOPIC_NAME_LENGTH_MAX } from '../../model/formats/topic-name.ts'
 import {
   defaultConsumerProtocolAssignment,
   defaultConsumerProtocolSubscription,
@@ -23,7 +24,6 @@ const ENCODE_VERSION = 1
 const DECODE_VERSION = 0
 /** The most topics and partitions that are decoded for one group. Any member can supply the bytes. */
 const GROUP_ELEMENTS_MAX = 100_000
-const TOPIC_NAME_LENGTH_MAX = 249
 
 /** Encodes a member's topic subscription for a JoinGroup request. */
 export function encodeSubscription(topics: readonly string[]): Buffer {

@@ -11,6 +11,7 @@ import {
   WEBHOOK_CALLS_TOPIC,
   WEBHOOK_ENDPOINT_HEADER,
 } from '../../model/formats/scheduled-webhook-records.ts'
+import { validateTopicName } from '../../model/formats/topic-name.ts'
 import { headerText, textHeader } from '../../protocol/record-fields.ts'
 import type { ConsumedRecord, OutgoingRecord, RecordHeader } from '../record.ts'
 import { containing } from '../search/record-filter.ts'
@@ -32,7 +33,6 @@ const RETRY_TOPIC_HEADER = 'retry.topic'
 /** The prefix that escapes a consumed record's delay headers, which a dead-letter topic would reject. */
 const ESCAPE_PREFIX = 'dlq.kept.'
 const DELAY_HEADERS = [DELIVER_AT, DELIVER_AFTER]
-const TOPIC_NAME = /^[\w.-]{1,249}$/
 const STACK_LENGTH_MAX = 4_000
 
 /** A record whose last handler attempt failed, with the error and the consumer group. */
@@ -129,7 +129,7 @@ export function parseShareOrigin(headers: readonly RecordHeader[]) {
   const partition = headerNumber(headers, `${SHARE_PREFIX}partition`)
   const offset = headerNumber(headers, `${SHARE_PREFIX}offset`)
   // A client that fails on a share group's dead letter keeps its headers and adds its own.
-  if (!TOPIC_NAME.test(topic) || partition === null || offset === null || hasClientFailure(headers))
+  if (validateTopicName(topic) !== null || partition === null || offset === null || hasClientFailure(headers))
     return null
   return { topic, partition, offset, topicId: headerText(headers, `${SHARE_PREFIX}topic.id`) }
 }

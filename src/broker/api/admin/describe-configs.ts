@@ -1,6 +1,7 @@
 import { TimeSlice } from '../../../base/time-slice.ts'
 import { ERASURE_QUERY } from '../../../model/broker/erasure.ts'
 import { HEALTH_CONFIG } from '../../../model/broker/health-report.ts'
+import { validateTopicName } from '../../../model/formats/topic-name.ts'
 import { type ApiError, apiError, ERROR_CODES, invalidRequest } from '../../../protocol/error-codes.ts'
 import {
   type DescribeConfigsRequestResource,
@@ -9,7 +10,6 @@ import {
 } from '../../../protocol/generated/index.ts'
 import { effectiveOverrides } from '../../metadata/internal-topic-configs.ts'
 import { defaultReplicationFactor } from '../../metadata/planning/topic-changes.ts'
-import { validateTopicName } from '../../metadata/topic-name.ts'
 import type { Handler } from '../../net/handler.ts'
 import {
   brokerConfigEntries,

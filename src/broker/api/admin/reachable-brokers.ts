@@ -1,10 +1,10 @@
 import { ZERO_UUID } from '../../../base/uuid.ts'
+import { validateTopicName } from '../../../model/formats/topic-name.ts'
 import { ERROR_CODES } from '../../../protocol/error-codes.ts'
 import { hasLostVoter, isInCurrentDirectory } from '../../metadata/broker-image.ts'
 import { isInternalTopic } from '../../metadata/internal-topics.ts'
 import type { TopicImage } from '../../metadata/metadata-image.ts'
 import { type PartitionImage, reassignmentOf } from '../../metadata/partition-image.ts'
-import { validateTopicName } from '../../metadata/topic-name.ts'
 import type { ConnectionInfo } from '../../net/handler.ts'
 import type { AdminPorts } from './handler-dependencies.ts'
 

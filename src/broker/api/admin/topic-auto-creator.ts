@@ -1,7 +1,7 @@
 import { withTimeout } from '../../../base/timing.ts'
+import { validateTopicName } from '../../../model/formats/topic-name.ts'
 import { isInternalTopic, isReservedTopic } from '../../metadata/internal-topics.ts'
 import { defaultTopicCreation } from '../../metadata/metadata-command.ts'
-import { validateTopicName } from '../../metadata/topic-name.ts'
 import type { AdminPorts } from './handler-dependencies.ts'
 
 /**

@@ -1,10 +1,10 @@
 import type { Environment } from '../../../base/environment.ts'
 import { fixedLimits, MemoryPool, type PoolLimits } from '../../../base/memory-pool.ts'
 import { type Uuid, ZERO_UUID } from '../../../base/uuid.ts'
+import { TOPIC_NAME_LENGTH_MAX } from '../../../model/formats/topic-name.ts'
 import { ANONYMOUS } from '../../../model/security/access-control.ts'
 import type { RequestOf } from '../../../protocol/api.ts'
 import { ERROR_CODES } from '../../../protocol/error-codes.ts'
-import { TOPIC_NAME_LENGTH_MAX } from '../../metadata/topic-name.ts'
 
 /**
  * One partition of a fetch: the consumer's latest request parameters, and the offsets last sent to the

@@ -1,7 +1,7 @@
 import { findDuplicates } from '../../../base/collections.ts'
+import { validateTopicName } from '../../../model/formats/topic-name.ts'
 import { requiredTopicsOf, type Topology } from '../../coordinator/groups/streams/topology.ts'
 import { isReservedTopic } from '../../metadata/internal-topics.ts'
-import { validateTopicName } from '../../metadata/topic-name.ts'
 
 /** The maximum total of subtopologies, topics, topic configs and copartition entries in a topology. */
 export const TOPOLOGY_ELEMENTS_MAX = 5_000

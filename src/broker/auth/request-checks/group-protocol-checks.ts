@@ -1,10 +1,10 @@
 import { TimeSlice } from '../../../base/time-slice.ts'
 import { ZERO_UUID } from '../../../base/uuid.ts'
+import { validateTopicName } from '../../../model/formats/topic-name.ts'
 import type { ApiName, RequestOf, ResponseOf } from '../../../protocol/api.ts'
 import { ERROR_CODES, standardError } from '../../../protocol/error-codes.ts'
 import { AUTHORIZED_OPERATIONS_OMITTED } from '../../api/admin/authorized-operations.ts'
 import { isReservedTopic } from '../../metadata/internal-topics.ts'
-import { validateTopicName } from '../../metadata/topic-name.ts'
 import type { RequestContext } from '../../net/handler.ts'
 import { filterGroupOperations, groupOf } from './group-checks.ts'
 import {

@@ -1,6 +1,7 @@
 import { type OptionDefinition, parseOption, splitList, unknownOptionMessage } from '../../../base/options.ts'
 import { BROKER_LIST_OPTIONS } from '../../../model/broker/broker-state.ts'
 import type { MirrorSource } from '../../../model/broker/link.ts'
+import { validateTopicName } from '../../../model/formats/topic-name.ts'
 import { DERIVED_CREDENTIAL_TABLES } from '../../../model/security/credential-changes.ts'
 import type { ErrorName } from '../../../protocol/error-codes.ts'
 import { brokerOptions } from '../../options/broker-option-table.ts'
@@ -42,7 +43,6 @@ import { ERASURE_ENTRY_PREFIX, validateErasureLimits } from '../erasures.ts'
 import { type ConfigAlteration, type ItemOutcome, reject } from '../metadata-command.ts'
 import type { ConfigChange, ConfigResource } from '../metadata-event.ts'
 import { configsLengthOf, type MetadataImage } from '../metadata-image.ts'
-import { validateTopicName } from '../topic-name.ts'
 import { validateReplacements } from './broker-replacement.ts'
 
 /** The maximum number of configs on one topic, group or broker. */

@@ -1,6 +1,7 @@
 import { assert } from '../../../base/assert.ts'
 import { uuidFromString } from '../../../base/uuid.ts'
 import { countHosts } from '../../../model/broker/host.ts'
+import { collisionKey, validateTopicName } from '../../../model/formats/topic-name.ts'
 import type { DecisionContext } from '../../../state-machine/state-machine.ts'
 import type { BrokerOptions } from '../../options/broker-options.ts'
 import { mirrorConfigsOf, mirrorOf, mirrorReadOnlyMessage } from '../../options/mirror-configs.ts'
@@ -18,7 +19,6 @@ import {
 } from '../metadata-command.ts'
 import type { MetadataEvent } from '../metadata-event.ts'
 import type { MetadataImage, MetadataState, TopicImage } from '../metadata-image.ts'
-import { collisionKey, validateTopicName } from '../topic-name.ts'
 import { brokerStatesOf, isBeingDrained, placeableBrokers } from './broker-states.ts'
 import { validateTieringChange, validateTopicConfigs } from './config-validation.ts'
 import {
