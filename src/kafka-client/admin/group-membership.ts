@@ -89,22 +89,27 @@ export function describeMembership(cluster: Cluster, groupId: string): Promise<G
       if (result === undefined) throw missingEntryError(`group ${groupId}`)
       if (ABSENT_ERRORS.includes(result.errorCode)) continue
       throwOnError(result.errorCode, operation, result.errorMessage, subject)
-      if (result.group.state !== 'Dead') return result.group
+      const group = result.decode()
+      if (group.state !== 'Dead') return group
     }
     throw new KafkaError(ERROR_CODES.GROUP_ID_NOT_FOUND, operation, { subject })
   })
 }
 
-/** Describes groups of one type in one request to their coordinator, without retries. */
+/**
+ * Describes groups of one type in one request to their coordinator, without retries. A decoded group can be ten times
+ * as large as its bytes, so each result decodes its group on demand.
+ */
 export async function requestMemberships(connection: Connection, type: GroupType, groupIds: string[]) {
-  const convert = <Entry extends ApiError>(
+  const convert = <Entry extends ApiError & { groupId: string }>(
     { groups }: { groups: Entry[] },
     from: (entry: Entry) => GroupMembership,
   ) =>
     groups.map((entry) => ({
       errorCode: entry.errorCode,
       errorMessage: entry.errorMessage,
-      group: from(entry),
+      groupId: entry.groupId,
+      decode: () => from(entry),
     }))
   switch (type) {
     case 'classic':

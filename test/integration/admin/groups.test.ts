@@ -1,4 +1,4 @@
-import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
+import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest'
 import type {
   Group,
   GroupPage,
@@ -6,7 +6,9 @@ import type {
   Topic,
   TopicPage,
 } from '../../../sdk/javascript/src/client.ts'
+import { PartitionReader } from '../../../src/kafka-client/admin/partition-reader.ts'
 import type { Cluster } from '../../../src/kafka-client/cluster.ts'
+import { encodeAssignment, encodeSubscription } from '../../../src/kafka-client/consume/consumer-protocol.ts'
 import { GroupMember } from '../../../src/kafka-client/consume/group-member.ts'
 import { AdminApi } from '../../support/fixtures/admin-api.ts'
 import { createConsumedTopic, offsetsOf, timeOf } from '../../support/fixtures/consumed-topic.ts'
@@ -42,6 +44,34 @@ test('reports lag in records and in time, by topic and largest first', async () 
   expect(await ageMinutes(2)).toBeLessThan(0.5)
   await api.call('POST', '/v1/topics/lagged/delete-records', { before: 'offset', offset: 6 })
   expect(await ageMinutes(6)).toBeLessThan(0.5)
+})
+
+test('lists groups with huge forged assignments one at a time', async () => {
+  const ids = ['forged-a', 'forged-b', 'forged-c', 'forged-d']
+  for (const groupId of ids) {
+    await kafka.withRetries({}, () => kafka.coordinator(groupId))
+    const member = { groupId, groupInstanceId: 'forger', protocolType: 'consumer' }
+    const { memberId, generationId } = await kafka.sendToAny('JoinGroup', {
+      ...member,
+      sessionTimeoutMs: 60_000,
+      rebalanceTimeoutMs: 60_000,
+      protocols: [{ name: 'range', metadata: encodeSubscription([groupId]) }],
+    })
+    const partitions = Array.from({ length: 10_000 }, (_, partition) => ({ topic: groupId, partition }))
+    const assignments = [{ memberId, assignment: encodeAssignment(partitions) }]
+    await kafka.sendToAny('SyncGroup', {
+      ...member,
+      memberId,
+      generationId,
+      protocolName: 'range',
+      assignments,
+    })
+  }
+  const lookups = vi.spyOn(PartitionReader.prototype, 'topics')
+  onTestFinished(() => lookups.mockRestore())
+  const { groups } = await list('search=forged-&details=true')
+  expect(groups).toMatchObject(ids.map((id) => ({ id, member_count: 1 })))
+  expect(lookups.mock.calls.map(([topics]) => topics.join()).filter(Boolean)).toEqual(ids)
 })
 
 test('pages through, describes and deletes groups with hostile IDs', async () => {

@@ -1,6 +1,7 @@
 import { createHash } from 'node:crypto'
 import { scanInBackground } from '../../../base/background-scan.ts'
 import { groupBy, sumBy } from '../../../base/collections.ts'
+import { TimeSlice } from '../../../base/time-slice.ts'
 import {
   type GroupDescription,
   type GroupWithOffsets,
@@ -32,6 +33,7 @@ import type { AdminBackend, ListedGroup } from '../admin-backend.ts'
 
 const GROUPS_PER_REQUEST = 50
 const OFFSETS_PER_REQUEST = 300
+const ASSIGNED_PARTITIONS_PER_CHUNK = 10_000
 const PLAIN_ID_LENGTH_MAX = 200
 const HASH_SUFFIX = /~[0-9a-f]{32}$/
 /**
@@ -100,13 +102,33 @@ export async function* describeAvailableGroups(
       const ids = coordinated.splice(0, batchSize).map(({ groupId }) => groupId)
       const described =
         (await reader.tryBroker(nodeId, () => describeOnBroker(reader.cluster, nodeId, type, ids))) ?? []
-      const measured = await measureLags(reader, described)
-      yield* measured
-      const partitionCount = sumBy(measured, ({ progress }) => progress.length)
+      let partitionCount = 0
+      for await (const group of measureInChunks(reader, described)) {
+        partitionCount += group.progress.length
+        yield group
+      }
       // The size of a group is unknown until it is described, so the last batch serves as an estimate.
       const fittingCount = Math.ceil((batchSize * OFFSETS_PER_REQUEST) / partitionCount)
       batchSize = Math.min(fittingCount, batchSize * 8, GROUPS_PER_REQUEST)
     }
+}
+
+/** Decodes groups and measures their lag. Any group can be huge, so only a chunk is decoded at a time. */
+async function* measureInChunks(
+  reader: PartitionReader,
+  decoders: readonly (() => GroupWithOffsets)[],
+): AsyncGenerator<GroupDescription> {
+  const timeSlice = new TimeSlice(reader.cluster.environment)
+  for (let index = 0; index < decoders.length; ) {
+    const chunk: GroupWithOffsets[] = []
+    for (let count = 0; count < ASSIGNED_PARTITIONS_PER_CHUNK && index < decoders.length; index++) {
+      const entry = decoders[index]!()
+      chunk.push(entry)
+      count += sumBy(entry.group.members, ({ assignment }) => assignment.length)
+      if (timeSlice.isExpired) await timeSlice.next()
+    }
+    yield* await measureLags(reader, chunk)
+  }
 }
 
 async function describeOnBroker(
@@ -114,16 +136,16 @@ async function describeOnBroker(
   nodeId: number,
   type: GroupType,
   ids: string[],
-): Promise<GroupWithOffsets[]> {
+): Promise<(() => GroupWithOffsets)[]> {
   const connection = await cluster.connection(nodeId, 'main')
   const described = await requestMemberships(connection, type, ids)
   const offsetsById = await (type === 'share' ? requestStartOffsets : requestCommittedOffsets)(
     connection,
     ids,
   )
-  return described.flatMap(({ errorCode, group }) => {
-    const offsets = offsetsById.get(group.groupId)
-    return errorCode === 0 && offsets ? { group, offsets } : []
+  return described.flatMap(({ errorCode, groupId, decode }) => {
+    const offsets = offsetsById.get(groupId)
+    return errorCode === 0 && offsets ? () => ({ group: decode(), offsets }) : []
   })
 }
 

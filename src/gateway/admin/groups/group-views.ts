@@ -28,18 +28,19 @@ export async function groupPage(request: ListRequest, { cluster, backend }: Admi
     ? selectSurveyed(request, backend)
     : selectListed(request, reader, backend))
   const wanted = items.filter(({ groupId }) => query.details && isVisible('describe', 'group', groupId))
-  const described = new Map<string, GroupDescription>()
+  const described = new Map<string, { summary: ReturnType<typeof summaryOf>; progress: PartitionLag[] }>()
   for await (const group of describeAvailableGroups(reader, wanted)) {
     const progress = group.progress.filter(
       ({ topic }) => topic === (query.topic ?? topic) && isVisible('describe', 'topic', topic),
     )
-    described.set(group.groupId, { ...group, progress })
+    // The members of a whole page may not fit in memory.
+    described.set(group.groupId, { summary: summaryOf({ ...group, progress }), progress })
   }
   const partitions = Array.from(described.values(), ({ progress }) => progress)
   const ages = await measureLagAges(reader, partitions, (topic) => isVisible('read', 'topic', topic))
   const groups = items.map((item) => {
     const group = described.get(item.groupId)
-    return group === undefined ? identityOf(item) : summaryOf(group, ages)
+    return group === undefined ? identityOf(item) : { ...group.summary, ...lagOf(group.progress, ages) }
   })
   return { groups, ...page }
 }
@@ -91,7 +92,8 @@ export async function groupView(cluster: Cluster, groupId: string, isVisible: Pe
   const shown =
     progress.length > PARTITIONS_MAX ? progress.toSorted((a, b) => (b.lag ?? 0) - (a.lag ?? 0)) : progress
   return {
-    ...summaryOf({ ...group, progress }, ages),
+    ...summaryOf({ ...group, progress }),
+    ...lagOf(progress, ages),
     assignor: group.assignor,
     epoch: group.epoch,
     assignment_epoch: group.assignmentEpoch,
@@ -136,7 +138,7 @@ function identityOf({ groupId, type, state }: Omit<ListedGroup, 'nodeId'>) {
   return { id: groupId, key: groupKey(groupId), type, state }
 }
 
-function summaryOf(group: GroupDescription, ages: Ages) {
+function summaryOf(group: GroupDescription) {
   const { members, progress } = group
   return {
     ...identityOf(group),
@@ -144,7 +146,6 @@ function summaryOf(group: GroupDescription, ages: Ages) {
     partition_count: progress.length,
     unknown_lag_count: unknownLagCount(progress) || undefined,
     topics: [...new Set(progress.map(({ topic }) => topic))].slice(0, TOPICS_MAX),
-    ...lagOf(progress, ages),
   }
 }
 
