@@ -335,6 +335,8 @@ export const EDGES: readonly Edge[] = [
     modules: ['node:net'],
     calls: ['next-tick'],
   },
+  // The seed is not observable: maps iterate in insertion order.
+  { files: ['src/base/seeded-key.ts'], modules: [], calls: ['random'], isPure: true },
   { files: ['src/base/local-address.ts'], modules: ['node:dgram'] },
   {
     files: ['src/base/channel-binding.ts', 'src/base/tls-termination-types.ts'],

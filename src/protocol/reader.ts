@@ -1,4 +1,5 @@
 import { readInt16, readInt32, readInt64 } from '../base/bytes.ts'
+import { seededKey } from '../base/seeded-key.ts'
 import type { Uuid } from '../base/uuid.ts'
 
 /** Thrown if received bytes violate the Kafka protocol. The connection cannot be used afterwards. */
@@ -16,8 +17,8 @@ const STRING_BYTES_MAX = 0x7fff
  */
 const LONG_STRING_BYTES = 16_000
 /**
- * V8 hashes integers without a seed, so a client can choose thousands that collide in a set. Below this value, too few
- * collide to matter.
+ * V8 hashes integers without a seed, so a client can choose thousands that collide in a set. Below this value, at most
+ * about 500 can share a bucket.
  */
 const LARGE_ID_MIN = 2 ** 17
 /** The limits of `Reader.limit`. */
@@ -86,7 +87,7 @@ export class Reader {
     const id = this.int32()
     if ((id >= -1 && id < LARGE_ID_MIN) || !this.#isLimited) return id
     this.#largeIds ??= new Set()
-    if (this.#largeIds.add(id).size <= LARGE_IDS_MAX) return id
+    if (this.#largeIds.add(seededKey(id)).size <= LARGE_IDS_MAX) return id
     throw new MalformedError(`too many partition numbers or broker IDs outside 0 to ${LARGE_ID_MIN - 1}`)
   }
 

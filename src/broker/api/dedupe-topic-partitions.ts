@@ -12,7 +12,10 @@ export async function dedupeTopicPartitions(
   const indexesByTopic = new Map<string, Set<number>>()
   for (const { name, partitionIndexes } of topics) {
     const indexes = getOrCreate(indexesByTopic, name, () => new Set())
-    for (const index of partitionIndexes) indexes.add(index)
+    for (const index of partitionIndexes) {
+      indexes.add(index)
+      if (timeSlice.isExpired) await timeSlice.next()
+    }
     if (timeSlice.isExpired) await timeSlice.next()
   }
   return indexesByTopic

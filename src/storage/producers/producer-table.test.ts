@@ -1,4 +1,5 @@
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, vi } from 'vitest'
+import { seededKey } from '../../base/seeded-key.ts'
 import { SLAB_PRODUCERS_MAX } from './producer-slab.ts'
 import { ProducerTable, slabRowOf } from './producer-table.ts'
 
@@ -9,6 +10,18 @@ function tableOf(count: number): ProducerTable {
 }
 
 describe('ProducerTable', () => {
+  it('keeps all valid producer IDs apart, under keys that a client cannot predict', () => {
+    const table = new ProducerTable()
+    const ids = [0, 1, 2 ** 31, 2 ** 53 - 2, 2 ** 53 - 1]
+    const mapSet = vi.spyOn(Map.prototype, 'set')
+    for (const id of ids) table.add(id, 0)
+    const keys = mapSet.mock.calls.map(([key]) => key)
+    mapSet.mockRestore()
+    expect(keys).toEqual(ids.map(seededKey))
+    table.remove(3)
+    expect(ids.map((id) => table.find(id))).toEqual([0, 1, 2, -1, 4])
+  })
+
   it('copies a slab on the first write only while snapshots reference it', () => {
     const table = tableOf(SLAB_PRODUCERS_MAX + 1)
     const before = table.slab(0)

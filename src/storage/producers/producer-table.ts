@@ -1,3 +1,4 @@
+import { seededKey } from '../../base/seeded-key.ts'
 import { tagOfProducer } from '../../protocol/producer-id-tag.ts'
 import { MACHINE_PRODUCER_ID_MIN } from '../../protocol/record-batch.ts'
 import { PendingProducerSnapshot, type SnapshotBlock } from './pending-producer-snapshot.ts'
@@ -26,6 +27,7 @@ export function slabRowOf(slot: number): number {
  * slabs.
  */
 export class ProducerTable {
+  /** By `seededKey`, because a client can produce with IDs of its choice. */
   #slots = new Map<number, number>()
   #slabs: (ProducerSlab | null)[] = []
   #lists = new SlotLinkedLists(FIRST_IDLE)
@@ -45,7 +47,7 @@ export class ProducerTable {
 
   /** Returns the producer's slot, or −1 if the producer is unknown. */
   find(producerId: number): number {
-    return this.#slots.get(producerId) ?? NONE
+    return this.#slots.get(seededKey(producerId)) ?? NONE
   }
 
   /** Adds a new producer as the most recently active, and returns its slot. */
@@ -55,7 +57,7 @@ export class ProducerTable {
     else this.#lists.remove(FREE, slot)
     this.#ensureCapacity(slot)
     this.writableSlab(slot).initRow(slabRowOf(slot), producerId, epoch)
-    this.#slots.set(producerId, slot)
+    this.#slots.set(seededKey(producerId), slot)
     this.#lists.append(this.#listOf(this.slab(slot), slabRowOf(slot)), slot)
     return slot
   }
@@ -65,7 +67,7 @@ export class ProducerTable {
     const slab = this.writableSlab(slot)
     const row = slabRowOf(slot)
     this.#lists.remove(this.#listOf(slab, row), slot)
-    this.#slots.delete(slab.producerId(row))
+    this.#slots.delete(seededKey(slab.producerId(row)))
     slab.free(row)
     if (slab.producerCount === 0) this.#slabs[slot >> SLAB_BITS] = null
     if (this.count === 0) this.clear()
