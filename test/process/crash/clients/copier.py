@@ -14,7 +14,7 @@ import sys
 import time
 
 from login import login_settings
-from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
+from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition, libversion
 
 faulthandler.enable()
 settings = json.loads(sys.argv[1])
@@ -33,8 +33,12 @@ common = {
     "retry.backoff.ms": 50,
     "log_level": 0,
 }
+# After a re-bootstrap, which librdkafka 2.10 added, send_offsets_to_transaction waits for a connection that the
+# client has discarded, also against Kafka (librdkafka issue 5511).
+recovery = {"metadata.recovery.strategy": "none"} if libversion()[1] >= 0x020A0000 else {}
 producer = Producer({
     **common,
+    **recovery,
     "transactional.id": settings["transactionalId"],
     "transaction.timeout.ms": settings["transactionTimeoutMs"],
     "linger.ms": 5,
