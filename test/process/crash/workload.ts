@@ -178,6 +178,9 @@ export async function committingConsumer(target: WorkloadTarget, groupId: string
     heartbeatInterval: 300,
     sessionTimeout: 10_000,
     maxWaitTimeInMs: 100,
+    // kafkajs sends no heartbeat while it decompresses a response. With the default of 1 MiB, a backlog of small
+    // batches can take longer than the session timeout, and the consumer never commits again.
+    maxBytesPerPartition: 64 * 1024,
     retry: { ...RETRY, restartOnFailure: async () => true },
   })
   await consumer.connect()
@@ -259,7 +262,7 @@ function childWorkload(name: string, child: Child, record: WorkloadTarget['recor
       isStopping = true
       child.process.stdin!.end()
       const { code, stderr } = await child.exited
-      if (code !== 0) throw new Error(`librdkafka client ${name} exited with code ${code}: ${stderr}`)
+      if (code !== 0) throw new Error(`${name} exited: ${code}, ${stderr}`)
     },
   }
 }
