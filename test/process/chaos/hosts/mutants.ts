@@ -15,7 +15,7 @@ export const HOST_MUTANTS: readonly HostMutant[] = [
   {
     name: 'a leader acknowledges writes that only its own host has',
     // librdkafka treats the loss of its acknowledged records as a fatal sequence error.
-    finding: /^(lost|counters: miscount|Error: librdkafka exited): .*/m,
+    finding: /^(lost:|counters: miscount:|Error: librdkafka exited: 1, fatal error) .*/m,
     edits: [edit('src/raft/leader-state.js', 'return quorumPosition(', 'return durable ?? quorumPosition(')],
   },
 ]

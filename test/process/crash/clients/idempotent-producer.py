@@ -10,21 +10,17 @@ After a fatal librdkafka error, the program prints the error and exits.
 """
 import select
 import sys
+import time
 
 from login import login_settings
 from logs import log_settings
-from confluent_kafka import Producer
+from confluent_kafka import KafkaException, Producer
 
 bootstrap, topic = sys.argv[1:3]
 partitions, rate = int(sys.argv[3]), int(sys.argv[4])
 OUTSTANDING_MAX = 2000
 TICK_S = 0.02
-
-
-def on_error(error):
-    if error.fatal():
-        sys.exit(f"{error.name()}: {error.str()}")
-
+FLUSH_S = 60
 
 producer = Producer({
     "bootstrap.servers": bootstrap,
@@ -38,10 +34,18 @@ producer = Producer({
     "reconnect.backoff.max.ms": 200,
     "retry.backoff.ms": 50,
     "topic.metadata.refresh.interval.ms": 1000,
-    "error_cb": on_error,
     **log_settings(sys.argv[5:], "msg,eos,broker,protocol,topic,metadata"),
 })
 out = sys.stdout
+
+
+def poll(seconds):
+    """Prints the delivery reports. Only poll reports the cause of a fatal error; produce and flush can lose it."""
+    try:
+        producer.poll(seconds)
+    except KafkaException as error:
+        sys.exit(f"fatal error {error.args[0].name()}: {error.args[0].str()}")
+    out.flush()
 
 
 def reporter(partition, sequence):
@@ -68,10 +72,15 @@ while not select.select([sys.stdin], [], [], max(TICK_S, 1 / rate))[0]:
         key = f"{'-' if sequence % 5 == 4 else ''}w{sequence % 40}"
         out.write(f"s {partition} {sequence}\n")
         report = reporter(partition, sequence)
-        producer.produce(topic, key=key, value=value, partition=partition, on_delivery=report)
+        try:
+            producer.produce(topic, key=key, value=value, partition=partition, on_delivery=report)
+        except KafkaException:
+            poll(1)
+            raise
     out.flush()
-    producer.poll(0)
-    out.flush()
-left = producer.flush(60)
-out.flush()
-sys.exit(1 if left > 0 else 0)
+    poll(0)
+deadline = time.monotonic() + FLUSH_S
+while len(producer) > 0:
+    if time.monotonic() > deadline:
+        sys.exit(f"{len(producer)} records were not acknowledged in {FLUSH_S} s")
+    poll(TICK_S)

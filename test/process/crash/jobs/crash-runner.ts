@@ -57,10 +57,9 @@ export async function runJobRounds(plan: JobPlan): Promise<JobRunReport> {
     })
     const [logTrims] = await Promise.all([faults, workload.run(() => isFinished)])
     const { history } = workload
-    if (history.violations().length === 0) {
-      await withStepTimeout('the queues drain', workload.drain())
-      history.checkDeadLetters(await readDeadLetters(cluster, history))
-    }
+    if (history.violations().length === 0) await withStepTimeout('the queues drain', workload.drain())
+    // If the drain found corrupt payloads, the dead letters may not parse, and that error would hide the finding.
+    if (history.violations().length === 0) history.checkDeadLetters(await readDeadLetters(cluster, history))
     return {
       counts: {
         brokerKills: broker.stopTimesMs.length,
