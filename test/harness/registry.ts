@@ -147,6 +147,7 @@ export const HARNESSES: Readonly<Record<string, Entry>> = {
   flood: {
     summary: "measure a user's latency while another user floods every service",
     load: () => import('../process/hostile/flood-harness.ts'),
+    long: ['', '--endless-scripts'],
   },
   connections: {
     summary: 'measure HTTP throughput over 10,000 connections',

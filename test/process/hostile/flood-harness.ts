@@ -1,6 +1,6 @@
 import { once } from 'node:events'
 import { defineHarness } from '../../harness/define-harness.ts'
-import { decimal, integer, text, untimed } from '../../harness/options.ts'
+import { decimal, flag, integer, text, untimed } from '../../harness/options.ts'
 import { percentile } from '../../support/checkers/statistics.ts'
 import { Child } from '../../support/runtime/child-process.ts'
 import { builtFile } from '../../support/runtime/package-root.ts'
@@ -15,7 +15,10 @@ import {
   startSecuredBroker,
 } from './secured-broker.ts'
 
-const P99_MS_MAX = 50
+/** The flooder's Redis script and the other user's latency limit. This script is just too short to need a turn. */
+const SHORT_SCRIPT = { source: 'for i = 1, 3680000 do end', p99MsMax: 50 }
+/** A script that has a turn may block the broker for 250 ms (ADR 85). */
+const ENDLESS_SCRIPT = { source: 'while true do end', p99MsMax: SHORT_SCRIPT.p99MsMax + 250 }
 const PAUSE_MS = 10
 const [FLOODER, USER] = ['flooder', 'user']
 
@@ -102,22 +105,26 @@ async function measureAll(
 
 export const harness = defineHarness({
   details: `Runs pipelined loads as one user, without quotas, and measures another user and the longest event loop pause.
-Fails if a request of the other user fails, or its p99 reaches ${P99_MS_MAX} ms.`,
+Fails if a request of the other user fails, or its p99 reaches ${SHORT_SCRIPT.p99MsMax} ms.`,
   options: {
     seconds: decimal('the duration of the measurement', 15),
     'warm-up': decimal('seconds of flooding before the measurement', 5),
     connections: integer('connections per load', 20),
     only: text('run only the loads whose name contains TEXT', ''),
+    'endless-scripts': flag(
+      `send Redis scripts that never end; the p99 limit is ${ENDLESS_SCRIPT.p99MsMax} ms`,
+    ),
     broker: text('the launcher of the build to measure', builtFile('bin/millrace.cjs')),
     untimed,
   },
   async run(options) {
+    const { source, p99MsMax } = options['endless-scripts'] ? ENDLESS_SCRIPT : SHORT_SCRIPT
     const nodeArgs = ['--require', builtFile('test/process/hostile/pause-monitor.cjs'), options.broker]
     const broker = await startSecuredBroker([FLOODER, USER], {}, nodeArgs)
     try {
       const probes = await probesOf(broker.ports)
       await measureAll(broker, 'alone', probes, 2)
-      const args = [JSON.stringify(broker.ports), FLOODER, `${options.connections}`, options.only]
+      const args = [JSON.stringify(broker.ports), FLOODER, `${options.connections}`, options.only, source]
       const flooder = new Child(process.execPath, [
         builtFile('test/process/hostile/flooder-main.js'),
         ...args,
@@ -129,7 +136,7 @@ Fails if a request of the other user fails, or its p99 reaches ${P99_MS_MAX} ms.
       console.log(`responses to the flooder: ${await flooder.nextLine()}`)
       console.log(metrics.match(/^millrace_endpoint_(rejections|request_memory).*/gm)?.join('\n'))
       console.log(`peak memory of the broker: ${await peakMemoryMib(broker.pid)} MiB`)
-      return !results.some(({ errors, p99Ms }) => errors > 0 || (p99Ms >= P99_MS_MAX && !options.untimed))
+      return !results.some(({ errors, p99Ms }) => errors > 0 || (p99Ms >= p99MsMax && !options.untimed))
     } finally {
       await broker.stop()
     }

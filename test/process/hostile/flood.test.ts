@@ -1,3 +1,3 @@
 import { harnessTests } from '../../harness/harness-tests.ts'
 
-harnessTests('flood --seconds 1 --warm-up 1 --connections 2 --untimed')
+harnessTests('flood --seconds 1 --warm-up 1 --connections 2 --endless-scripts --untimed')

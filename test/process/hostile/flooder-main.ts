@@ -3,10 +3,10 @@ import { basic, type Ports } from './secured-broker.ts'
 
 /**
  * Floods every service as one user, until its input ends. Arguments: ports as JSON, user, connections per
- * load, filter.
+ * load, filter, Lua script.
  */
 const ports = JSON.parse(process.argv[2]!) as Ports
-const [user, connections, only] = process.argv.slice(3) as [string, string, string]
+const [user, connections, only, script] = process.argv.slice(3) as [string, string, string, string]
 const HTTP_DEPTH = 16
 const REDIS_DEPTH = 1_000
 const GRPC_DEPTH = 32
@@ -78,7 +78,7 @@ const LOADS: Readonly<Record<string, (load: string) => void>> = {
   'http consume': http('GET', `/v1/topics/${user}/records`, undefined, 1),
   'redis counters': redis(`COUNTER.INCR ${user}:c`, '\n'),
   'redis keys': redis(`INCR ${user}:k`, '\n'),
-  'redis endless scripts': redis('EVAL "while true do end" 0', '\n'),
+  'redis scripts': redis(`EVAL "${script}" 0`, '\n'),
   'http key scans': http('GET', '/v1/keyspace/keys'),
   'redis pings': redis('PING', '\n'),
   'grpc limit checks': grpc,
