@@ -110,8 +110,10 @@ Prints the ratio of their CPU times, and fails if a median exceeds ${RATIO_MAX}.
         }
         const ratios: number[] = []
         for (let round = options.untimed ? 0 : -WARM_UP_ROUNDS; round < options.runs; round++) {
-          const [withMs, withoutMs] = await Promise.all([cpuMs(0), cpuMs(1)])
-          if (round >= 0) ratios.push(withMs / withoutMs)
+          // The loads share this process, so the order in which they start must not favor one broker.
+          const first = Math.abs(round % 2)
+          const [firstMs, secondMs] = await Promise.all([cpuMs(first), cpuMs(1 - first)])
+          if (round >= 0) ratios.push(first === 0 ? firstMs / secondMs : secondMs / firstMs)
         }
         const [low, high] = [0.25, 0.75].map((share) => percentile(ratios, share).toFixed(2))
         console.log(`${name}: ${median(ratios).toFixed(2)} (quartiles ${low} to ${high})`)
