@@ -30,12 +30,16 @@ async function probesOf(ports: Ports): Promise<Readonly<Record<string, Probe>>> 
     const send = httpOf(ports.http, USER)
     return async () => (await send(method, path, body))[0] < 300
   }
-  const socket = openTls(ports.redis)
-  const redis = async (command: string): Promise<boolean> => {
-    socket.write(`${command}\r\n`)
-    return !String(await once(socket, 'data')).startsWith('-')
+  // The probes run concurrently. On a shared connection, each would take the other's reply for its own.
+  const redis = async (command: string): Promise<Probe> => {
+    const socket = openTls(ports.redis)
+    const send = async (line: string): Promise<boolean> => {
+      socket.write(`${line}\r\n`)
+      return !String(await once(socket, 'data')).startsWith('-')
+    }
+    await send(`AUTH ${USER} ${USER}`)
+    return () => send(command)
   }
-  await redis(`AUTH ${USER} ${USER}`)
   const lock = httpOf(ports.http, USER)
   let lockCount = 0
   const session = openGrpc(ports.grpc)
@@ -46,8 +50,8 @@ async function probesOf(ports: Ports): Promise<Readonly<Record<string, Probe>>> 
       (await lock('PUT', `/v1/locks/${USER}-${++lockCount}`, { ttl_ms: 1_000 }))[0] < 300,
     'http produce': http('POST', `/v1/topics/${USER}/records`, { value: 'v' }),
     'http consume': http('GET', `/v1/topics/${USER}/records?limit=1`),
-    'redis counter': () => redis(`COUNTER.INCR ${USER}:c`),
-    'redis key': () => redis(`INCR ${USER}:k`),
+    'redis counter': await redis(`COUNTER.INCR ${USER}:c`),
+    'redis key': await redis(`INCR ${USER}:k`),
     'grpc limit check': () => checkByGrpc(session, USER),
   }
 }

@@ -62,6 +62,7 @@ export async function startJobWorkload({
       await running
       if (history.violations().length > 0) return
       await workload.drain()
+      if (history.violations().length > 0) return
       const cluster = await openCluster(bootstrap)
       history.checkDeadLetters(await readDeadLetters(cluster, history).finally(() => cluster.close()))
     },
