@@ -64,10 +64,6 @@ export class BrokerCluster {
   /** Bootstraps the cluster: starts the first broker, then joins the others to it. */
   async startAll(): Promise<void> {
     this.#wasStarted = true
-    // The harness may exit at any time, and must not leave brokers behind.
-    process.once('exit', () => {
-      for (const { pid } of this.#running.values()) process.kill(pid, 'SIGKILL')
-    })
     try {
       for (const id of this.ids) await this.start(id)
       this.#isBootstrapped = true

@@ -55,6 +55,22 @@ const LOCALHOST = '127.0.0.1'
 const READY_MS = 30_000
 const READY = /^\{.*"port":\s*\d+.*\}$/m
 
+const running = new Set<Child>()
+
+/** A harness may exit at any time, and must not leave brokers behind. */
+function killAtExit(child: Child): void {
+  if (running.size === 0) process.on('exit', killRunning)
+  running.add(child)
+  void child.exited.then(() => {
+    running.delete(child)
+    if (running.size === 0) process.off('exit', killRunning)
+  })
+}
+
+function killRunning(): void {
+  for (const child of running) child.process.kill('SIGKILL')
+}
+
 /** Starts a broker and resolves when it accepts connections. Rejects with its output if startup fails. */
 export async function startBroker(options: BrokerOptions = {}): Promise<BrokerProcess> {
   const external = process.env['MILLRACE_TEST_BOOTSTRAP']
@@ -69,6 +85,7 @@ export async function startBroker(options: BrokerOptions = {}): Promise<BrokerPr
     { pattern: READY, withinMs: readyMs },
     { environment },
   )
+  killAtExit(child)
   const { port } = JSON.parse(match[0]) as { port: number }
   void child.exited.then(({ stderr }) => options.onExit?.(stderr))
   return {
