@@ -1,5 +1,5 @@
 import { jobNumberOfKey, payloadKey, slotOfKey } from './job-values.ts'
-import { read24, read48, write24, write48 } from './row-fields.ts'
+import { allocateRows, read24, read48, rowsOf, write24, write48 } from './row-fields.ts'
 import { SortedRows } from './sorted-rows.ts'
 
 /** The location of an attempt's record or progress on disk. */
@@ -16,28 +16,29 @@ export interface AttemptValue {
 
 /** Layout of a row: job number (6 bytes), slot (1), offset (6), size (3), error hash (4), message hash (2). */
 const ROW_BYTES = 22
-const KEY = Buffer.alloc(7)
+const KEY = allocateRows(7)
 /** The memory of a row, including the unused space in its block. */
 const VALUE_MEMORY_BYTES = 24
 
 /** Encodes values as consecutive rows, for an event. */
 export function encodeAttemptValues(values: readonly AttemptValue[]): Buffer {
-  const rows = Buffer.allocUnsafe(values.length * ROW_BYTES)
+  const encoded = Buffer.allocUnsafe(values.length * ROW_BYTES)
+  const rows = rowsOf(encoded)
   let at = 0
   for (const { key, offset, bytes, errorHash, messageHash } of values) {
-    rows.set(rowKey(key), at)
+    writeKey(rows, at, key)
     write48(rows, at + 7, offset)
     write24(rows, at + 13, bytes)
-    rows.writeInt32BE(errorHash, at + 16)
-    rows.writeUInt16BE(messageHash, at + 20)
+    rows.setInt32(at + 16, errorHash)
+    rows.setUint16(at + 20, messageHash)
     at += ROW_BYTES
   }
-  return rows
+  return encoded
 }
 
 /** Finds the attempt history of a queue's jobs on disk. A job that never ran has no rows here. */
 export class AttemptIndex {
-  readonly #rows = new SortedRows(KEY.length, ROW_BYTES)
+  readonly #rows = new SortedRows(KEY.byteLength, ROW_BYTES)
   memoryBytes = 0
   diskBytes = 0
 
@@ -54,13 +55,14 @@ export class AttemptIndex {
   }
 
   /** Applies the output of `encodeAttemptValues`. */
-  apply(rows: Buffer): void {
-    for (let at = 0; at < rows.length; at += ROW_BYTES) {
+  apply(encoded: Buffer): void {
+    const rows = rowsOf(encoded)
+    for (let at = 0; at < encoded.length; at += ROW_BYTES) {
       const { key, bytes } = decodeRow(rows, at)
       const before = this.get(key)
       if (before !== undefined) this.#remove(before)
       if (bytes === 0) continue
-      this.#rows.set(rows.subarray(at, at + ROW_BYTES))
+      this.#rows.set(rows, at)
       this.memoryBytes += VALUE_MEMORY_BYTES
       this.diskBytes += bytes
     }
@@ -77,18 +79,22 @@ export class AttemptIndex {
   }
 }
 
-function rowKey(key: number): Buffer {
-  write48(KEY, 0, jobNumberOfKey(key))
-  KEY[6] = slotOfKey(key)
+function rowKey(key: number): DataView {
+  writeKey(KEY, 0, key)
   return KEY
 }
 
-function decodeRow(rows: Buffer, at: number): AttemptValue {
+function writeKey(rows: DataView, at: number, key: number): void {
+  write48(rows, at, jobNumberOfKey(key))
+  rows.setUint8(at + 6, slotOfKey(key))
+}
+
+function decodeRow(rows: DataView, at: number): AttemptValue {
   return {
-    key: payloadKey({ number: read48(rows, at) }) + rows[at + 6]!,
+    key: payloadKey({ number: read48(rows, at) }) + rows.getUint8(at + 6),
     offset: read48(rows, at + 7),
     bytes: read24(rows, at + 13),
-    errorHash: rows.readInt32BE(at + 16),
-    messageHash: rows.readUInt16BE(at + 20),
+    errorHash: rows.getInt32(at + 16),
+    messageHash: rows.getUint16(at + 20),
   }
 }

@@ -20,6 +20,13 @@ import type { Queue } from './queue-store.ts'
 /** An attempt's record up to this length is stored as it is, even in a full queue. */
 const SHORT_RECORD_LENGTH = 250
 
+/** The text of an attempt's record, and the inputs that can differ within one step. */
+interface EncodedRecord extends Pick<AttemptRecord, 'attempt' | 'outcome'> {
+  readonly lease: Lease | undefined
+  readonly error: AttemptError | null
+  readonly header: string
+}
+
 /** Collects the changes that one step makes to the jobs of a queue. Its lookups include those changes. */
 export class JobChanges {
   readonly queue: Queue
@@ -29,6 +36,8 @@ export class JobChanges {
   readonly #jobs = new Map<number, Job>()
   readonly #attempts: AttemptValue[] = []
   readonly #dependencies: JobDependencies[] = []
+  /** Jobs that were leased together mostly end with equal records, which are then encoded once. */
+  #lastRecord: EncodedRecord | null = null
 
   constructor(queue: Queue, wallMs: number) {
     this.queue = queue
@@ -83,14 +92,27 @@ export class JobChanges {
     const { wallMs: endedMs, queue } = this
     const { owner = '', startedMs = endedMs } = lease ?? {}
     if (lease !== undefined) queue.stats.runTime.record(Math.max(0, endedMs - startedMs) / 1_000)
-    const record = { attempt: job.attempt, owner, startedMs, endedMs, outcome, ...error }
-    const header = encodeValue(record)
-    const isShortened = header.length > SHORT_RECORD_LENGTH && queue.isFull()
-    const text = (isShortened ? encodeValue(shorten(record)) : header) + result
-    this.store(recordKey(job, 0), text, error)
+    const { attempt } = job
+    let last = this.#lastRecord
+    if (
+      !last ||
+      last.lease !== lease ||
+      last.attempt !== attempt ||
+      last.outcome !== outcome ||
+      last.error !== error
+    ) {
+      const header = this.#encodeRecord({ attempt, owner, startedMs, endedMs, outcome, ...error })
+      last = this.#lastRecord = { lease, attempt, outcome, error, header }
+    }
+    this.store(recordKey(job, 0), last.header + result, error)
     if (job.sequence >= HISTORY_ATTEMPTS_MAX) this.#removeRecord(job, HISTORY_ATTEMPTS_MAX)
     if (job.sequence > 0 && queue.isFull()) this.#removeRecord(job, 1)
     return { ...job, sequence: nextSequence(job) }
+  }
+
+  #encodeRecord(record: AttemptRecord): string {
+    const header = encodeValue(record)
+    return header.length > SHORT_RECORD_LENGTH && this.queue.isFull() ? encodeValue(shorten(record)) : header
   }
 
   #removeRecord(job: Job, age: number): void {

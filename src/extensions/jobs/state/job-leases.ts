@@ -3,7 +3,7 @@ import { QUEUE_DEFAULTS } from '../queue-settings.ts'
 import { JobChanges } from './job-changes.ts'
 import type { JobReport, JobTimer, LeasedJob, ReportStatus } from './job-commands.ts'
 import type { JobDecision, Steps } from './job-decision.ts'
-import { availableIn, isRunning, type Job, jobIdOf, STATE_OF_STAGE } from './job-row.ts'
+import { availableIn, encodeJobs, isRunning, type Job, jobIdOf, STATE_OF_STAGE } from './job-row.ts'
 import { type AttemptError, type AttemptRecord, encodeValue, payloadKey, progressKey } from './job-values.ts'
 import {
   cancelLeaseTimer,
@@ -20,7 +20,7 @@ import { isHeldBy, type Lease, type LeaseIndex } from './leases/lease-index.ts'
 import { RECEIPT_RETENTION_MS, RECEIPTS_MAX } from './leases/report-receipts.ts'
 import type { Allowance, WorkSource } from './leases/work-source.ts'
 import { chooseJobs, startEvents } from './limits/start-limits.ts'
-import { jobEvents, LEASE_BYTES, type Queue, type QueueStore } from './queue-store.ts'
+import { LEASE_BYTES, type Queue, type QueueStore } from './queue-store.ts'
 
 /** Returns the timeout of each attempt at a job, or undefined if it has none. */
 export function timeoutMsOf({ stored }: Queue, job: Job): number | undefined {
@@ -61,15 +61,16 @@ export class JobLeases implements WorkSource {
     )
     if (jobs.length === 0) return []
     for (const { atMs } of jobs) queue.stats.waitTime.record(Math.max(0, context.wallMs - atMs) / 1_000)
+    const ids = jobs.map(jobIdOf)
     const groups = jobs.map(({ group }) => group).filter(Boolean)
     yield {
       events: [
-        ...jobEvents(queue, jobs, lease),
+        { kind: 'jobs', queue: name, rows: encodeJobs(jobs), leases: [[lease, ids]] },
         ...startEvents(queue, 'group_rate_limit', groups, context.wallMs),
       ],
-      timers: jobs.map((job) => this.#timer(queue, job, lease, context)),
+      timers: jobs.map((job, index) => this.#timer(queue, job, ids[index]!, lease, context)),
     }
-    return jobs.map((job) => leasedJob(queue, job, lease, context))
+    return jobs.map((job, index) => leasedJob(queue, job, ids[index]!, lease, context))
   }
 
   /** Returns how many more jobs a user may run, given the slots and the memory of the queue. */
@@ -85,13 +86,13 @@ export class JobLeases implements WorkSource {
     return countMax
   }
 
-  #timer(queue: Queue, job: Job, lease: Lease, { monotonicMs }: ServiceContext): JobTimer {
-    return this.#index.timer(queue.stored.name, jobIdOf(job), lease, timeoutMsOf(queue, job), monotonicMs)
+  #timer(queue: Queue, job: Job, id: string, lease: Lease, { monotonicMs }: ServiceContext): JobTimer {
+    return this.#index.timer(queue.stored.name, id, lease, timeoutMsOf(queue, job), monotonicMs)
   }
 
   describe(name: string, id: string, context: ServiceContext): LeasedJob {
     const queue = this.#queues.get(name)!
-    return leasedJob(queue, queue.jobs.find(id)!, queue.leases.get(id)!, context)
+    return leasedJob(queue, queue.jobs.find(id)!, id, queue.leases.get(id)!, context)
   }
 
   *report(
@@ -137,7 +138,7 @@ export class JobLeases implements WorkSource {
     changes.set(job)
     // A cancelled job ends with its current lease, even if its handler never returns.
     if (job.stage === 'stopping') return 'stopping'
-    changes.timers.push(this.#timer(changes.queue, job, lease, context))
+    changes.timers.push(this.#timer(changes.queue, job, jobIdOf(job), lease, context))
     return 'ok'
   }
 
@@ -226,7 +227,7 @@ function failAttempt(
   }
 }
 
-function leasedJob(queue: Queue, job: Job, { token }: Lease, context: ServiceContext): LeasedJob {
+function leasedJob(queue: Queue, job: Job, id: string, { token }: Lease, context: ServiceContext): LeasedJob {
   const payload = context.readValue(payloadKey(job), true)
-  return { id: jobIdOf(job), token, attempt: job.attempt, payload, timeoutMs: timeoutMsOf(queue, job) }
+  return { id, token, attempt: job.attempt, payload, timeoutMs: timeoutMsOf(queue, job) }
 }

@@ -1,5 +1,5 @@
 import type { JobState } from './job-commands.ts'
-import { read24, read48, write24, write48 } from './row-fields.ts'
+import { read24, read40, read48, rowsOf, write24, write40, write48 } from './row-fields.ts'
 
 /**
  * The stages of a job, each with the state that clients see. Rows store the index.
@@ -28,6 +28,13 @@ export const STATE_OF_STAGE = {
 
 export type Stage = keyof typeof STATE_OF_STAGE
 export const STAGES = Object.keys(STATE_OF_STAGE) as readonly Stage[]
+
+/** Returns the position of a stage in `STAGES`. V8 inlines this loop, but not `indexOf`. */
+export function stageIndex(stage: Stage): number {
+  let index = STAGES.length - 1
+  while (index > 0 && STAGES[index] !== stage) index--
+  return index
+}
 
 /** A keyed 96-bit hash of a deduplication ID. The first word is never 0. */
 export type DeduplicationHash = readonly [number, number, number]
@@ -86,80 +93,83 @@ export const ROW_BYTES = 69
 /** The bit of the `priority` byte that stores `isResultDropped`. */
 const RESULT_DROPPED = 0x80
 export const TAG_COUNT = 2 ** 24
-const BASE_36 = '0123456789abcdefghijklmnopqrstuvwxyz'
+const HYPHEN = 0x2d
+const BASE_36 = Buffer.from('0123456789abcdefghijklmnopqrstuvwxyz')
 
 /** Decodes the row at the position `at`. The result does not refer to `rows`. */
-export function decodeJob(rows: Buffer, at: number): Job {
-  const hash = rows.readInt32BE(at + AT.hash)
+export function decodeJob(rows: DataView, at: number): Job {
+  const hash = rows.getInt32(at + AT.hash)
   return {
     number: read48(rows, at + AT.number),
     tag: read24(rows, at + AT.tag),
-    stage: STAGES[rows[at + AT.stage]!]!,
-    priority: rows[at + AT.priority]! & ~RESULT_DROPPED,
-    isResultDropped: rows[at + AT.priority]! >= RESULT_DROPPED,
-    attempt: rows[at + AT.attempt]!,
+    stage: STAGES[rows.getUint8(at + AT.stage)]!,
+    priority: rows.getUint8(at + AT.priority) & ~RESULT_DROPPED,
+    isResultDropped: rows.getUint8(at + AT.priority) >= RESULT_DROPPED,
+    attempt: rows.getUint8(at + AT.attempt),
     enqueuedMs: read48(rows, at + AT.enqueuedMs),
     atMs: read48(rows, at + AT.atMs),
     payloadOffset: read48(rows, at + AT.payloadOffset),
     payloadBytes: read24(rows, at + AT.payloadBytes),
-    group: rows.readUIntBE(at + AT.group, 5),
-    timeoutMs: rows.readUInt32BE(at + AT.timeoutMs),
-    delayMs: rows.readUIntBE(at + AT.delayMs, 5),
-    stallCount: rows[at + AT.stallCount]!,
-    sequence: rows[at + AT.sequence]!,
-    reportedToken: rows.readDoubleBE(at + AT.reportedToken),
-    hash: hash === 0 ? null : [hash, rows.readInt32BE(at + AT.hash + 4), rows.readInt32BE(at + AT.hash + 8)],
+    group: read40(rows, at + AT.group),
+    timeoutMs: rows.getUint32(at + AT.timeoutMs),
+    delayMs: read40(rows, at + AT.delayMs),
+    stallCount: rows.getUint8(at + AT.stallCount),
+    sequence: rows.getUint8(at + AT.sequence),
+    reportedToken: rows.getFloat64(at + AT.reportedToken),
+    hash: hash === 0 ? null : [hash, rows.getInt32(at + AT.hash + 4), rows.getInt32(at + AT.hash + 8)],
   }
 }
 
 /** Encodes jobs as consecutive rows. Times are rounded down to whole milliseconds. */
 export function encodeJobs(jobs: readonly Job[]): Buffer {
-  const rows = Buffer.allocUnsafe(jobs.length * ROW_BYTES)
+  const encoded = Buffer.allocUnsafe(jobs.length * ROW_BYTES)
+  const rows = rowsOf(encoded)
   let at = 0
   for (const job of jobs) {
     write48(rows, at + AT.number, job.number)
     write24(rows, at + AT.tag, job.tag)
-    rows[at + AT.stage] = STAGES.indexOf(job.stage)
-    rows[at + AT.priority] = job.priority | (job.isResultDropped ? RESULT_DROPPED : 0)
-    rows[at + AT.attempt] = job.attempt
+    rows.setUint8(at + AT.stage, stageIndex(job.stage))
+    rows.setUint8(at + AT.priority, job.priority | (job.isResultDropped ? RESULT_DROPPED : 0))
+    rows.setUint8(at + AT.attempt, job.attempt)
     write48(rows, at + AT.enqueuedMs, job.enqueuedMs)
     write48(rows, at + AT.atMs, job.atMs)
     write48(rows, at + AT.payloadOffset, job.payloadOffset)
     write24(rows, at + AT.payloadBytes, job.payloadBytes)
-    rows.writeUIntBE(job.group, at + AT.group, 5)
-    rows.writeUInt32BE(job.timeoutMs, at + AT.timeoutMs)
-    rows.writeUIntBE(Math.floor(job.delayMs), at + AT.delayMs, 5)
-    rows[at + AT.stallCount] = job.stallCount
-    rows[at + AT.sequence] = job.sequence
-    rows.writeDoubleBE(job.reportedToken, at + AT.reportedToken)
-    for (let word = 0; word < 3; word++) rows.writeInt32BE(job.hash?.[word] ?? 0, at + AT.hash + 4 * word)
+    write40(rows, at + AT.group, job.group)
+    rows.setUint32(at + AT.timeoutMs, job.timeoutMs)
+    write40(rows, at + AT.delayMs, job.delayMs)
+    rows.setUint8(at + AT.stallCount, job.stallCount)
+    rows.setUint8(at + AT.sequence, job.sequence)
+    rows.setFloat64(at + AT.reportedToken, job.reportedToken)
+    for (let word = 0; word < 3; word++) rows.setInt32(at + AT.hash + 4 * word, job.hash?.[word] ?? 0)
     at += ROW_BYTES
   }
-  return rows
+  return encoded
 }
 
 /** Reads one field of the row at the position `at`, which is faster than decoding the row. */
 export const ROW_FIELDS = {
-  number: (rows: Buffer, at: number) => read48(rows, at + AT.number),
-  stage: (rows: Buffer, at: number) => STAGES[rows[at + AT.stage]!]!,
-  sequence: (rows: Buffer, at: number) => rows[at + AT.sequence]!,
-  enqueuedMs: (rows: Buffer, at: number) => read48(rows, at + AT.enqueuedMs),
+  number: (rows: DataView, at: number) => read48(rows, at + AT.number),
+  stage: (rows: DataView, at: number) => STAGES[rows.getUint8(at + AT.stage)]!,
+  sequence: (rows: DataView, at: number) => rows.getUint8(at + AT.sequence),
+  enqueuedMs: (rows: DataView, at: number) => read48(rows, at + AT.enqueuedMs),
   /** Undefined if the payload was removed. */
-  payloadOffset: (rows: Buffer, at: number) =>
+  payloadOffset: (rows: DataView, at: number) =>
     read24(rows, at + AT.payloadBytes) === 0 ? undefined : read48(rows, at + AT.payloadOffset),
 }
 
-export function writePayloadOffset(rows: Buffer, at: number, offset: number): void {
+export function writePayloadOffset(rows: DataView, at: number, offset: number): void {
   write48(rows, at + AT.payloadOffset, offset)
 }
 
 /** Returns the ID by which clients know a job. Unlike a run ID, it has no `@`. */
 export function jobIdOf({ number, tag }: Job): string {
-  // `tag.toString(36)` is several times slower.
-  let suffix = BASE_36[tag % 36]!
-  for (let rest = Math.floor(tag / 36); rest > 0; rest = Math.floor(rest / 36))
-    suffix = BASE_36[rest % 36]! + suffix
-  return `${number}-${suffix}`
+  // `tag.toString(36)` is several times slower, so it formats only the few tags with less than five digits.
+  if (tag < 36 ** 4) return `${number}-${tag.toString(36)}`
+  const digit = (weight: number) => BASE_36[Math.floor(tag / weight) % 36]!
+  return (
+    number + String.fromCharCode(HYPHEN, digit(36 ** 4), digit(36 ** 3), digit(36 ** 2), digit(36), digit(1))
+  )
 }
 
 /** Extracts the number from a job ID, or returns 0, which no job has. */
@@ -173,7 +183,7 @@ export function isRunning({ stage }: Job): boolean {
 }
 
 export function isPinned(stage: Stage): boolean {
-  return stage.startsWith('pinned')
+  return stage === 'pinned-completed' || stage === 'pinned-failed' || stage === 'pinned-cancelled'
 }
 
 export function isFinished(job: Job): boolean {

@@ -14,11 +14,12 @@ import {
   STAGES,
   STATE_OF_STAGE,
   type Stage,
+  stageIndex,
   writePayloadOffset,
 } from './job-row.ts'
 import { jobNumberOfKey, recordKey, slotOfKey } from './job-values.ts'
 import { GROUP_BYTES, JobGroups } from './limits/job-groups.ts'
-import { read48, write48 } from './row-fields.ts'
+import { allocateRows, read48, write48 } from './row-fields.ts'
 import { SortedRows } from './sorted-rows.ts'
 
 /** The memory of a job's row and its entry in the order index, including the unused space in their blocks. */
@@ -33,12 +34,13 @@ const SCAN_ROWS_MAX = 100_000
 
 // Reused for each lookup.
 /** Layout: job number (6 bytes). */
-const NUMBER_KEY = Buffer.alloc(6)
+const NUMBER_KEY = allocateRows(6)
+const NUMBER_END_KEY = allocateRows(NUMBER_KEY.byteLength)
 /** Layout: stage (1 byte), rank in the stage (6), job number (6). */
-const ORDER_KEY = Buffer.alloc(13)
-const STAGE_END_KEY = Buffer.alloc(ORDER_KEY.length)
+const ORDER_KEY = allocateRows(13)
+const STAGE_END_KEY = allocateRows(ORDER_KEY.byteLength)
 /** Layout: first word of the deduplication hash (4 bytes), job number (6). */
-const HASH_KEY = Buffer.alloc(10)
+const HASH_KEY = allocateRows(10)
 
 /**
  * The jobs of one queue, with two indexes. The order index sorts each stage in the order in which its jobs
@@ -48,9 +50,9 @@ export class JobTable {
   readonly attempts = new AttemptIndex()
   readonly dependencies = new DependencyIndex()
   readonly groups = new JobGroups()
-  readonly #rows = new SortedRows(NUMBER_KEY.length, ROW_BYTES)
-  readonly #order = new SortedRows(ORDER_KEY.length)
-  readonly #hashes = new SortedRows(HASH_KEY.length)
+  readonly #rows = new SortedRows(NUMBER_KEY.byteLength, ROW_BYTES)
+  readonly #order = new SortedRows(ORDER_KEY.byteLength)
+  readonly #hashes = new SortedRows(HASH_KEY.byteLength)
   readonly #counts = STAGES.map(() => 0)
   /** The number of waiting jobs by the Unix second in which they became available. */
   readonly #waitingBySecond = new Map<number, number>()
@@ -80,12 +82,12 @@ export class JobTable {
   }
 
   count(stage: Stage): number {
-    return this.#counts[STAGES.indexOf(stage)]!
+    return this.#counts[stageIndex(stage)]!
   }
 
   /** Counts the jobs of a finished stage that ended after `wallMs`. */
   countEndedAfter(stage: Stage, wallMs: number): number {
-    STAGE_END_KEY[0] = STAGES.indexOf(stage) + 1
+    STAGE_END_KEY.setUint8(0, stageIndex(stage) + 1)
     return this.#order.countBetween(orderKey(stage, Math.floor(wallMs) + 1, 0), STAGE_END_KEY)
   }
 
@@ -145,7 +147,7 @@ export class JobTable {
   lastRecordKeys(stage: Stage, countMax: number): number[] {
     const found: number[] = []
     const count = Math.min(countMax, this.count(stage))
-    STAGE_END_KEY[0] = STAGES.indexOf(stage) + 1
+    STAGE_END_KEY.setUint8(0, stageIndex(stage) + 1)
     if (count > 0)
       this.#order.scan(STAGE_END_KEY, -1, (keys, at) => {
         const number = read48(keys, at + 7)
@@ -182,38 +184,38 @@ export class JobTable {
   countBetween(after: number, before: number): number {
     return after + 1 >= before
       ? 0
-      : this.#rows.countBetween(Buffer.from(numberKey(after + 1)), numberKey(before))
+      : this.#rows.countBetween(numberKey(after + 1), numberKey(before, NUMBER_END_KEY))
   }
 
   /** Returns the highest number of a job, or 0. */
   newestNumber(): number {
     let newest = 0
-    this.#rows.scan(NUMBER_KEY.fill(0xff), -1, (rows, at) => {
+    this.#rows.scan(numberKey(2 ** 48 - 1), -1, (rows, at) => {
       newest = ROW_FIELDS.number(rows, at)
       return false
     })
     return newest
   }
 
-  #inOrder(from: Buffer, countMax: number, accepts: (job: Job) => boolean): Job[] {
+  #inOrder(from: DataView, countMax: number, accepts: (job: Job) => boolean): Job[] {
     return this.#order.range(from, 0, countMax, (keys, at) => {
       const job = this.get(read48(keys, at + 7))!
       return accepts(job) ? job : undefined
     })
   }
 
-  /** Adds, replaces or removes a job, given also as its `row`. Returns the job that it replaced. */
-  set(job: Job, row: Buffer): Job | undefined {
+  /** Adds, replaces or removes a job, given also as its row at the position `at`. Returns the job that it replaced. */
+  set(job: Job, rows: DataView, at: number): Job | undefined {
     const before = this.get(job.number)
     const isKept = job.stage !== 'removed'
     if (before !== undefined) this.#order.delete(orderKeyOf(before))
     if (isKept) {
-      this.#rows.set(row)
+      this.#rows.set(rows, at)
       this.#order.set(orderKeyOf(job))
       this.#tally(job, 1)
-    } else this.#rows.delete(row)
+    } else this.#rows.delete(numberKey(job.number))
     if (before !== undefined) this.#tally(before, -1)
-    if (STATE_OF_STAGE[job.stage] === null) this.attempts.removeJob(job.number)
+    if (!isKept || job.stage === 'tombstone') this.attempts.removeJob(job.number)
     this.dependencies.onChanged(job)
     const hash = isKept ? job.hash : null
     if (before?.hash?.[0] !== hash?.[0]) {
@@ -224,7 +226,7 @@ export class JobTable {
   }
 
   #tally(job: Job, sign: 1 | -1): void {
-    this.#counts[STAGES.indexOf(job.stage)]! += sign
+    this.#counts[stageIndex(job.stage)]! += sign
     this.#rowBytes += sign * (job.hash === null ? JOB_BYTES : JOB_BYTES + HASH_BYTES)
     this.#payloadBytes += sign * job.payloadBytes
     this.groups.tally(job, sign)
@@ -242,12 +244,12 @@ export class JobTable {
   }
 }
 
-function numberKey(number: number): Buffer {
-  write48(NUMBER_KEY, 0, number)
-  return NUMBER_KEY
+function numberKey(number: number, key = NUMBER_KEY): DataView {
+  write48(key, 0, number)
+  return key
 }
 
-function orderKeyOf(job: Job): Buffer {
+function orderKeyOf(job: Job): DataView {
   return orderKey(job.stage, rankOf(job), job.number)
 }
 
@@ -257,15 +259,15 @@ function rankOf(job: Job): number {
   return isRunning(job) ? 0 : job.atMs
 }
 
-function orderKey(stage: Stage, rank: number, number: number): Buffer {
-  ORDER_KEY[0] = STAGES.indexOf(stage)
+function orderKey(stage: Stage, rank: number, number: number): DataView {
+  ORDER_KEY.setUint8(0, stageIndex(stage))
   write48(ORDER_KEY, 1, rank)
   write48(ORDER_KEY, 7, number)
   return ORDER_KEY
 }
 
-function hashKey([word]: DeduplicationHash, number: number): Buffer {
-  HASH_KEY.writeInt32BE(word, 0)
+function hashKey([word]: DeduplicationHash, number: number): DataView {
+  HASH_KEY.setInt32(0, word)
   write48(HASH_KEY, 4, number)
   return HASH_KEY
 }

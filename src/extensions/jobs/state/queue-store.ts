@@ -17,6 +17,7 @@ import { type ReceiptsEvent, ReportReceipts } from './leases/report-receipts.ts'
 import { RATE_SCOPES, type RateChange, type RateScope, RateUsage } from './limits/rate-usage.ts'
 import { QueueHasher } from './queue-hasher.ts'
 import { QueueStats } from './queue-stats.ts'
+import { rowsOf } from './row-fields.ts'
 
 /** The additional memory of a running job: its lease and timer. */
 export const LEASE_BYTES = 1_500
@@ -92,11 +93,10 @@ export interface Queue {
   lastNumber: number
 }
 
-/** Returns the events that store these versions of a queue's jobs, and lease them if `lease` is set. */
-export function jobEvents({ stored }: Queue, jobs: readonly Job[], lease?: Lease): JobsEvent[] {
+/** Returns the events that store these versions of a queue's jobs. */
+export function jobEvents({ stored }: Queue, jobs: readonly Job[]): JobsEvent[] {
   if (jobs.length === 0) return []
-  const event = { kind: 'jobs', queue: stored.name, rows: encodeJobs(jobs) } as const
-  return [lease === undefined ? event : { ...event, leases: [[lease, jobs.map(jobIdOf)]] }]
+  return [{ kind: 'jobs', queue: stored.name, rows: encodeJobs(jobs) }]
 }
 
 /** Returns the estimated memory of a queue without its jobs. */
@@ -245,9 +245,10 @@ export class QueueStore implements ValueCapability {
     this.diskOf(queue.stored).add(queue.jobs.diskBytes - diskBytes)
   }
 
-  #applyJobs({ queue: name, rows, leases = [], attempts, dependencies = [] }: JobsEvent): void {
+  #applyJobs({ queue: name, rows: encoded, leases = [], attempts, dependencies = [] }: JobsEvent): void {
     const jobs: Job[] = []
-    for (let at = 0; at < rows.length; at += ROW_BYTES) jobs.push(decodeJob(rows, at))
+    const rows = rowsOf(encoded)
+    for (let at = 0; at < encoded.length; at += ROW_BYTES) jobs.push(decodeJob(rows, at))
     // The counters also advance for an unknown queue, which may be deleted before a checkpoint reaches it.
     for (const { number } of jobs) this.#lastRange = Math.max(this.#lastRange, rangeOf(number))
     for (const [{ token }] of leases) this.#leaseIndex.observeToken(token)
@@ -255,13 +256,13 @@ export class QueueStore implements ValueCapability {
       for (const [lease, ids] of leases) for (const id of ids) this.#setLease(queue, id, lease)
       if (attempts !== undefined) queue.jobs.attempts.apply(attempts)
       for (const entry of dependencies) queue.jobs.dependencies.set(entry)
-      for (const [index, job] of jobs.entries())
-        this.#setJob(queue, job, rows.subarray(index * ROW_BYTES, (index + 1) * ROW_BYTES))
+      for (let index = 0; index < jobs.length; index++)
+        this.#setJob(queue, jobs[index]!, rows, index * ROW_BYTES)
     })
   }
 
-  #setJob(queue: Queue, job: Job, row: Buffer): void {
-    const before = queue.jobs.set(job, row)
+  #setJob(queue: Queue, job: Job, rows: DataView, at: number): void {
+    const before = queue.jobs.set(job, rows, at)
     const growth = Number(job.stage !== 'removed') - Number(before !== undefined)
     if (growth !== 0) {
       const range = rangeOf(job.number)

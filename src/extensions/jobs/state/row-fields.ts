@@ -1,25 +1,43 @@
 /*
- * Big-endian unsigned integers in binary rows. Unlike the methods of `Buffer`, these do not validate their
- * arguments, and are small enough for V8 to inline. Values must be non-negative and fit their field.
+ * Big-endian unsigned integers in binary rows. Rows are `DataView`s, because V8 compiles their methods to single
+ * instructions. Values must be non-negative and fit their field. A fraction is rounded down.
  */
 
-export function read24(rows: Buffer, at: number): number {
-  return (rows[at]! << 16) | (rows[at + 1]! << 8) | rows[at + 2]!
+const LOW_24_BITS = 0xff_ffff
+
+/** Allocates zero-filled memory for rows or a key. */
+export function allocateRows(byteLength: number): DataView {
+  return new DataView(new ArrayBuffer(byteLength))
 }
 
-export function read48(rows: Buffer, at: number): number {
-  return read24(rows, at) * 2 ** 24 + read24(rows, at + 3)
+/** Returns a view that shares the memory of `bytes`. */
+export function rowsOf(bytes: Buffer): DataView {
+  return new DataView(bytes.buffer, bytes.byteOffset, bytes.length)
 }
 
-/** Ignores a fraction and any higher bits. */
-export function write24(rows: Buffer, at: number, value: number): void {
-  rows[at] = value >> 16
-  rows[at + 1] = value >> 8
-  rows[at + 2] = value
+export function read24(rows: DataView, at: number): number {
+  return (rows.getUint16(at) << 8) | rows.getUint8(at + 2)
 }
 
-/** A fraction is rounded down. */
-export function write48(rows: Buffer, at: number, value: number): void {
-  write24(rows, at, value / 2 ** 24)
-  write24(rows, at + 3, value)
+export function read40(rows: DataView, at: number): number {
+  return rows.getUint16(at) * 2 ** 24 + (rows.getInt32(at + 1) & LOW_24_BITS)
+}
+
+export function read48(rows: DataView, at: number): number {
+  return (rows.getInt32(at) >>> 8) * 2 ** 24 + (rows.getInt32(at + 2) & LOW_24_BITS)
+}
+
+export function write24(rows: DataView, at: number, value: number): void {
+  rows.setUint8(at, value >> 16)
+  rows.setUint16(at + 1, value)
+}
+
+export function write40(rows: DataView, at: number, value: number): void {
+  rows.setUint8(at, value / 2 ** 32)
+  rows.setUint32(at + 1, value)
+}
+
+export function write48(rows: DataView, at: number, value: number): void {
+  rows.setUint16(at, value / 2 ** 32)
+  rows.setUint32(at + 2, value)
 }

@@ -1,15 +1,16 @@
 import { expect, it } from 'vitest'
+import { rowsOf } from './row-fields.ts'
 import { SortedRows } from './sorted-rows.ts'
 
 const KEY_COUNT = 2_003
 
-function rowOf(key: number, value = 0): Buffer {
+function rowOf(key: number, value = 0): DataView {
   const row = Buffer.alloc(250, value)
   row.writeUInt16BE(key)
-  return row
+  return rowsOf(row)
 }
 
-const decode = (rows: Buffer, at: number) => [rows.readUInt16BE(at), rows[at + 249]]
+const decode = (rows: DataView, at: number) => [rows.getUint16(at), rows.getUint8(at + 249)]
 
 it.each([1, 701, KEY_COUNT - 1])(
   'matches a map while blocks split and merge, with keys %i apart',

@@ -1,3 +1,5 @@
+import { rowsOf } from './row-fields.ts'
+
 const BLOCK_BYTES_MAX = 8 * 1024
 /** A sole block grows and shrinks with its rows, but not below this size. */
 const BLOCK_BYTES_MIN = 256
@@ -11,6 +13,8 @@ const SCRATCH = Buffer.allocUnsafeSlow(WINDOW_BLOCKS * BLOCK_BYTES_MAX)
 
 interface Block {
   bytes: Buffer
+  /** The same memory as `bytes`. */
+  view: DataView
   /** The position after the last row. */
   end: number
 }
@@ -24,7 +28,7 @@ export class SortedRows {
   readonly #keyBytes: number
   readonly #rowBytes: number
   /** The blocks in key order. Only a sole block can be empty. */
-  readonly #blocks: Block[] = [{ bytes: Buffer.allocUnsafeSlow(BLOCK_BYTES_MIN), end: 0 }]
+  readonly #blocks: Block[] = [emptyBlock(BLOCK_BYTES_MIN)]
   /** The block and the position in it that `#seek` found. */
   #index = 0
   #position = 0
@@ -36,8 +40,8 @@ export class SortedRows {
   }
 
   /** Decodes the row with this key, or returns undefined if there is none. */
-  get<Row>(key: Buffer, decode: (bytes: Buffer, position: number) => Row): Row | undefined {
-    return this.#seek(key) ? decode(this.#blocks[this.#index]!.bytes, this.#position) : undefined
+  get<Row>(key: DataView, decode: (view: DataView, position: number) => Row): Row | undefined {
+    return this.#seek(key) ? decode(this.#blocks[this.#index]!.view, this.#position) : undefined
   }
 
   /**
@@ -45,10 +49,10 @@ export class SortedRows {
    * `decode` returns undefined.
    */
   range<Row>(
-    key: Buffer,
+    key: DataView,
     prefixBytes: number,
     countMax: number,
-    decode: (bytes: Buffer, position: number) => Row | undefined,
+    decode: (view: DataView, position: number) => Row | undefined,
   ): Row[] {
     this.#seek(key)
     const rows: Row[] = []
@@ -57,9 +61,9 @@ export class SortedRows {
       index < this.#blocks.length;
       index++, position = 0
     )
-      for (const { bytes, end } = this.#blocks[index]!; position < end; position += this.#rowBytes) {
-        if (rows.length >= countMax || compare(bytes, position, key, prefixBytes) !== 0) return rows
-        const row = decode(bytes, position)
+      for (const { view, end } = this.#blocks[index]!; position < end; position += this.#rowBytes) {
+        if (rows.length >= countMax || compare(view, position, key, 0, prefixBytes) !== 0) return rows
+        const row = decode(view, position)
         if (row === undefined) return rows
         rows.push(row)
       }
@@ -70,13 +74,13 @@ export class SortedRows {
    * Visits the rows from `key` onwards, or if `direction` is -1, the rows before `key` in reverse. Stops and
    * returns false when `visit` does.
    */
-  scan(key: Buffer, direction: 1 | -1, visit: (bytes: Buffer, position: number) => boolean): boolean {
+  scan(key: DataView, direction: 1 | -1, visit: (view: DataView, position: number) => boolean): boolean {
     this.#seek(key)
     const step = direction * this.#rowBytes
     let position = this.#position + Math.min(0, step)
     for (let index = this.#index, block = this.#blocks[index]; block !== undefined; ) {
-      for (const { bytes, end } = block; position >= 0 && position < end; position += step)
-        if (!visit(bytes, position)) return false
+      for (const { view, end } = block; position >= 0 && position < end; position += step)
+        if (!visit(view, position)) return false
       index += direction
       block = this.#blocks[index]
       position = step > 0 ? 0 : (block?.end ?? 0) + step
@@ -85,7 +89,7 @@ export class SortedRows {
   }
 
   /** Counts the rows from the key `first` up to, but excluding, the key `end`. */
-  countBetween(first: Buffer, end: Buffer): number {
+  countBetween(first: DataView, end: DataView): number {
     this.#seek(first)
     let index = this.#index
     let bytes = -this.#position
@@ -94,25 +98,25 @@ export class SortedRows {
     return (bytes + this.#position) / this.#rowBytes
   }
 
-  /** Adds a copy of a row, or replaces the row that has its key. */
-  set(row: Buffer): void {
-    const exists = this.#seek(row)
-    if (!exists) this.#makeSpace(row)
+  /** Adds a copy of the row at the position `at`, or replaces the row that has its key. */
+  set(source: DataView, at = 0): void {
+    const exists = this.#seek(source, at)
+    if (!exists) this.#makeSpace(source, at)
     const block = this.#blocks[this.#index]!
     if (!exists) {
       if (this.#position < block.end)
         block.bytes.copyWithin(this.#position + this.#rowBytes, this.#position, block.end)
       block.end += this.#rowBytes
     }
-    block.bytes.set(row, this.#position)
+    copy(source, at, block.view, this.#position, this.#rowBytes)
   }
 
   clear(): void {
-    this.#blocks.splice(0, this.#blocks.length, { bytes: Buffer.allocUnsafeSlow(BLOCK_BYTES_MIN), end: 0 })
+    this.#blocks.splice(0, this.#blocks.length, emptyBlock(BLOCK_BYTES_MIN))
   }
 
   /** Removes the row with this key, if there is one. */
-  delete(key: Buffer): void {
+  delete(key: DataView): void {
     if (!this.#seek(key)) return
     const block = this.#blocks[this.#index]!
     block.bytes.copyWithin(this.#position, this.#position + this.#rowBytes, block.end)
@@ -123,36 +127,36 @@ export class SortedRows {
   }
 
   /** Finds where a key is or belongs, and returns whether it exists. */
-  #seek(key: Buffer): boolean {
-    if (!this.#seekNearby(key)) this.#bisect(key)
-    const { bytes, end } = this.#blocks[this.#index]!
-    return this.#position < end && compare(bytes, this.#position, key, this.#keyBytes) === 0
+  #seek(key: DataView, at = 0): boolean {
+    if (!this.#seekNearby(key, at)) this.#bisect(key, at)
+    const { view, end } = this.#blocks[this.#index]!
+    return this.#position < end && compare(view, this.#position, key, at, this.#keyBytes) === 0
   }
 
   /** Tries the previous position and the row after it, because jobs mostly arrive and leave in order. */
-  #seekNearby(key: Buffer): boolean {
+  #seekNearby(key: DataView, at: number): boolean {
     const block = this.#blocks[this.#index]
     if (block === undefined || block.end === 0) return false
     const position = Math.min(this.#position, block.end - this.#rowBytes)
-    const order = compare(block.bytes, position, key, this.#keyBytes)
+    const order = compare(block.view, position, key, at, this.#keyBytes)
     this.#position = order < 0 ? position + this.#rowBytes : position
     if (order >= 0) return order === 0
     if (this.#position === block.end) return this.#index === this.#blocks.length - 1
-    return compare(block.bytes, this.#position, key, this.#keyBytes) >= 0
+    return compare(block.view, this.#position, key, at, this.#keyBytes) >= 0
   }
 
-  #bisect(key: Buffer): void {
+  #bisect(key: DataView, at: number): void {
     let index = 0
     for (let last = this.#blocks.length - 1; index < last; ) {
       const middle = (index + last + 1) >>> 1
-      if (compare(this.#blocks[middle]!.bytes, 0, key, this.#keyBytes) <= 0) index = middle
+      if (compare(this.#blocks[middle]!.view, 0, key, at, this.#keyBytes) <= 0) index = middle
       else last = middle - 1
     }
-    const { bytes, end } = this.#blocks[index]!
+    const { view, end } = this.#blocks[index]!
     let row = 0
     for (let rowEnd = end / this.#rowBytes; row < rowEnd; ) {
       const middle = (row + rowEnd) >>> 1
-      if (compare(bytes, middle * this.#rowBytes, key, this.#keyBytes) < 0) row = middle + 1
+      if (compare(view, middle * this.#rowBytes, key, at, this.#keyBytes) < 0) row = middle + 1
       else rowEnd = middle
     }
     this.#index = index
@@ -160,7 +164,7 @@ export class SortedRows {
   }
 
   /** Ensures that a new row fits where `#seek` points, which may then be in another block. */
-  #makeSpace(row: Buffer): void {
+  #makeSpace(source: DataView, at: number): void {
     const block = this.#blocks[this.#index]!
     if (block.end + this.#rowBytes <= block.bytes.length) return
     if (block.bytes.length < BLOCK_BYTES_MAX) resize(block, 2 * block.bytes.length)
@@ -170,7 +174,7 @@ export class SortedRows {
       this.#position = 0
     } else {
       this.#redistribute(true)
-      this.#seek(row)
+      this.#seek(source, at)
     }
   }
 
@@ -194,21 +198,32 @@ export class SortedRows {
   }
 }
 
-function emptyBlock(): Block {
-  return { bytes: Buffer.allocUnsafeSlow(BLOCK_BYTES_MAX), end: 0 }
+function emptyBlock(byteLength = BLOCK_BYTES_MAX): Block {
+  const bytes = Buffer.allocUnsafeSlow(byteLength)
+  return { bytes, view: rowsOf(bytes), end: 0 }
 }
 
 function resize(block: Block, byteLength: number): void {
-  const bytes = Buffer.allocUnsafeSlow(byteLength)
+  const { bytes, view } = emptyBlock(byteLength)
   block.bytes.copy(bytes, 0, 0, block.end)
   block.bytes = bytes
+  block.view = view
 }
 
 /** Compares `length` bytes. For short keys, this is several times faster than `Buffer.compare`. */
-function compare(bytes: Buffer, position: number, key: Buffer, length: number): number {
-  for (let index = 0; index < length; index++) {
-    const difference = bytes[position + index]! - key[index]!
+function compare(view: DataView, position: number, key: DataView, at: number, length: number): number {
+  let index = 0
+  while (index + 4 <= length && view.getInt32(position + index) === key.getInt32(at + index)) index += 4
+  for (; index < length; index++) {
+    const difference = view.getUint8(position + index) - key.getUint8(at + index)
     if (difference !== 0) return difference
   }
   return 0
+}
+
+/** Copies `length` bytes. Unlike `Buffer.copy`, this allocates nothing. */
+function copy(source: DataView, at: number, target: DataView, position: number, length: number): void {
+  let index = 0
+  for (; index + 4 <= length; index += 4) target.setInt32(position + index, source.getInt32(at + index))
+  for (; index < length; index++) target.setUint8(position + index, source.getUint8(at + index))
 }

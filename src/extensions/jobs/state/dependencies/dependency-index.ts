@@ -1,5 +1,5 @@
 import { isFinished, isPinned, type Job } from '../job-row.ts'
-import { read48, write48 } from '../row-fields.ts'
+import { allocateRows, read48, write48 } from '../row-fields.ts'
 import { SortedRows } from '../sorted-rows.ts'
 
 /** The numbers of a job and of the jobs that it depends on. */
@@ -8,15 +8,15 @@ export type JobDependencies = readonly [dependent: number, dependencies: readonl
 /** The memory of one dependency: two rows, and its job's entries in the work lists. */
 export const DEPENDENCY_BYTES = 100
 /** Layout: two job numbers of 6 bytes. */
-const PAIR = Buffer.alloc(12)
+const PAIR = allocateRows(12)
 
 /**
  * The dependencies between the jobs of one queue. A job keeps its dependencies until it completes or is removed,
  * so that it can be retried.
  */
 export class DependencyIndex {
-  readonly #byDependent = new SortedRows(PAIR.length)
-  readonly #byDependency = new SortedRows(PAIR.length)
+  readonly #byDependent = new SortedRows(PAIR.byteLength)
+  readonly #byDependency = new SortedRows(PAIR.byteLength)
   /** The jobs that may have to start, end, be unpinned or lose their dependencies. */
   readonly unchecked = new Set<number>()
   /** The finished jobs whose dependents must be checked, each with the last dependent that was. */
@@ -54,7 +54,7 @@ export class DependencyIndex {
   }
 
   hasDependents(number: number): boolean {
-    return this.dependentsOf(number, 1).length > 0
+    return this.size > 0 && this.dependentsOf(number, 1).length > 0
   }
 
   /** Replaces the dependencies of a job. */
@@ -86,12 +86,12 @@ export class DependencyIndex {
   }
 }
 
-function pair(first: number, second: number): Buffer {
+function pair(first: number, second: number): DataView {
   write48(PAIR, 0, first)
   write48(PAIR, 6, second)
   return PAIR
 }
 
-function secondOf(rows: Buffer, at: number): number {
+function secondOf(rows: DataView, at: number): number {
   return read48(rows, at + 6)
 }

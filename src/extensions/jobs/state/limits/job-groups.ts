@@ -1,4 +1,5 @@
 import { isFinished, isRunning, type Job } from '../job-row.ts'
+import { allocateRows, read40, write40, write48 } from '../row-fields.ts'
 import { SortedRows } from '../sorted-rows.ts'
 
 /** The maximum number of groups with unfinished jobs in one queue. It bounds the work of a settings change. */
@@ -8,7 +9,7 @@ export const GROUP_BYTES = 200
 /** The maximum number of throttled groups that rejoin the rotation at once. */
 const WAKE_GROUPS_MAX = 1_000
 /** Layout: wake time (6 bytes), group (5). */
-const WAKE_KEY = Buffer.alloc(11)
+const WAKE_KEY = allocateRows(11)
 
 /** The unfinished jobs of one group. The jobs without a group form the group 0. */
 export interface Group {
@@ -26,7 +27,7 @@ export class JobGroups {
   readonly #ungrouped = createGroup(0)
   /** Holds every group that can start a job, and possibly others. The first has the next turn. */
   readonly #rotation = new Set<Group>()
-  readonly #throttled = new SortedRows(WAKE_KEY.length)
+  readonly #throttled = new SortedRows(WAKE_KEY.byteLength)
 
   get size(): number {
     return this.#groups.size
@@ -46,7 +47,7 @@ export class JobGroups {
   tally(job: Job, sign: 1 | -1): void {
     if (isFinished(job)) return
     if (this.isNew(job.group)) this.#groups.set(job.group, createGroup(job.group))
-    const group = this.#groups.get(job.group) ?? this.#ungrouped
+    const group = job.group === 0 ? this.#ungrouped : this.#groups.get(job.group)!
     group.unfinishedCount += sign
     if (job.stage === 'waiting') group.waitingCount += sign
     else if (isRunning(job)) group.runningCount += sign
@@ -79,8 +80,8 @@ export class JobGroups {
   wake(monotonicMs: number): number {
     if (this.#groups.size === 0) return Number.POSITIVE_INFINITY
     for (let count = 0; ; count++) {
-      const [group] = this.#throttled.range(WAKE_KEY.fill(0), 0, 1, (keys, at) =>
-        this.#groups.get(keys.readUIntBE(at + 6, 5)),
+      const [group] = this.#throttled.range(wakeKey({ wakeMs: 0, id: 0 }), 0, 1, (keys, at) =>
+        this.#groups.get(read40(keys, at + 6)),
       )
       const leftMs = (group?.wakeMs ?? Number.POSITIVE_INFINITY) - monotonicMs
       if (leftMs > 0 || count === WAKE_GROUPS_MAX) return Math.max(0, leftMs)
@@ -108,8 +109,8 @@ function createGroup(id: number): Group {
   return { id, unfinishedCount: 0, waitingCount: 0, runningCount: 0, wakeMs: 0 }
 }
 
-function wakeKey({ wakeMs, id }: Group): Buffer {
-  WAKE_KEY.writeUIntBE(wakeMs, 0, 6)
-  WAKE_KEY.writeUIntBE(id, 6, 5)
+function wakeKey({ wakeMs, id }: Pick<Group, 'wakeMs' | 'id'>): DataView {
+  write48(WAKE_KEY, 0, wakeMs)
+  write40(WAKE_KEY, 6, id)
   return WAKE_KEY
 }
