@@ -1,4 +1,5 @@
-import { comparedRows, rangesOverlap, worseByPercent } from './report/comparison.ts'
+import { sumBy } from '../src/base/collections.ts'
+import { comparedRows, type MeasuredRow, worseByPercent } from './report/comparison.ts'
 import { COMPARISONS } from './report/published-rows.ts'
 import { formatSamples } from './report/table.ts'
 import { Samples } from './suites/measurement-collector.ts'
@@ -8,7 +9,7 @@ import type { Contender } from './systems/broker-under-test.ts'
 /** A row counts as a regression if its median is worse than the baseline's by more than this. */
 export const REGRESSION_PERCENT = 5
 
-export const BASELINE_HEADINGS = ['', 'unit', 'this build', 'baseline', 'worse by', 'ranges overlap']
+export const BASELINE_HEADINGS = ['', 'unit', 'this build', 'baseline', 'worse by', 'in pairs']
 
 /** The table cells of one published row, measured on two builds. */
 export interface BaselineRow {
@@ -22,28 +23,63 @@ export async function compareWithBaseline(
   suite: Suite,
   baseline: Contender,
 ): Promise<BaselineRow[]> {
-  const samples = new Samples()
-  const rows = new Map<string, { unit: string; better: 'higher' | 'lower' }>()
-  const builds = [plan.ours, baseline]
-  for (let run = 0; run < plan.runs; run++, builds.reverse())
-    for (const ours of builds) {
-      const { sections } = await suite.run({ ...plan, runs: 1, ours })
-      for (const comparison of COMPARISONS)
-        for (const row of comparedRows({ ...comparison, reference: null }, [
-          { suite: suite.name, sections },
-        ])) {
-          const name = `${comparison.heading}: ${row.label}`
-          rows.set(name, row)
-          samples.add(ours.name, name, row.ours[0]!)
-        }
-    }
-  return Array.from(rows, ([name, { unit, better }]) => {
-    const row = { better, ours: samples.of(plan.ours.name, name), theirs: samples.of(baseline.name, name) }
+  const startsKafka = COMPARISONS.some(
+    ({ reference, measures }) =>
+      reference === 'Kafka' && measures.some(({ source }) => source[0] === suite.name),
+  )
+  // In Kafka's place, the baseline runs beside this build, and the two measurements of a pair are seconds apart.
+  const rows = await (startsKafka
+    ? measure({ ...plan, kafka: baseline }, suite)
+    : measureInTurns(plan, suite, baseline))
+  return rows.map((row) => {
     const percent = worseByPercent(row)
     const figures = [formatSamples(row.ours), formatSamples(row.theirs), `${percent.toFixed(1)} %`]
     return {
-      cells: [name, unit, ...figures, rangesOverlap(row) ? 'yes' : 'no'],
+      cells: [row.label, row.unit, ...figures, pairedChange(row)],
       isRegression: percent > REGRESSION_PERCENT,
     }
   })
+}
+
+async function measure(plan: Plan, suite: Suite): Promise<MeasuredRow[]> {
+  const results = [{ suite: suite.name, ...(await suite.run(plan)) }]
+  return COMPARISONS.flatMap((comparison) =>
+    comparedRows({ ...comparison, reference: plan.kafka?.name ?? null }, results).map((row) => ({
+      ...row,
+      label: `${comparison.heading}: ${row.label}`,
+    })),
+  )
+}
+
+async function measureInTurns(plan: Plan, suite: Suite, baseline: Contender): Promise<MeasuredRow[]> {
+  const samples = new Samples()
+  const builds = [plan.ours, baseline]
+  let rows: MeasuredRow[] = []
+  for (let run = 0; run < plan.runs; run++, builds.reverse())
+    for (const ours of builds) {
+      rows = await measure({ ...plan, runs: 1, ours }, suite)
+      for (const row of rows) samples.add(ours.name, row.label, row.ours[0]!)
+    }
+  return rows.map((row) => ({
+    ...row,
+    ours: samples.of(plan.ours.name, row.label),
+    theirs: samples.of(baseline.name, row.label),
+  }))
+}
+
+/**
+ * Formats how much worse this build is by the geometric mean of each run's ratio, with the standard error. Unlike a
+ * ratio of medians, it ignores slow periods of the machine that affect both builds. Empty if it cannot be computed.
+ */
+export function pairedChange({
+  ours,
+  theirs,
+  better,
+}: Pick<MeasuredRow, 'ours' | 'theirs' | 'better'>): string {
+  const logs = ours.map((value, run) => Math.log(value / theirs[run]!))
+  const mean = sumBy(logs, (log) => log) / logs.length
+  const error = Math.sqrt(sumBy(logs, (log) => (log - mean) ** 2) / (logs.length - 1) / logs.length)
+  const ratio = Math.exp(mean)
+  const percent = worseByPercent({ ours: [ratio], theirs: [1], better })
+  return Number.isFinite(error) ? `${percent.toFixed(1)} ± ${(100 * ratio * error).toFixed(1)} %` : ''
 }

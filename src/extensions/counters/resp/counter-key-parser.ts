@@ -61,7 +61,7 @@ export function keyPermissions(
   end = Number.POSITIVE_INFINITY,
 ): (call: RespCall) => readonly Permission[] {
   return (call) => {
-    // Most commands have one key. A set would add 1 % to their CPU time.
+    // Most commands have one key, which needs no set.
     if (Math.min(end, call.count) === from + 1)
       return [{ operation, type: 'counter', name: namespaceOf(call.text(from)) }]
     const namespaces = new Set<string>()
