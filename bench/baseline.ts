@@ -31,7 +31,9 @@ export async function compareWithBaseline(
   const rows = await (startsKafka
     ? measure({ ...plan, kafka: baseline }, suite)
     : measureInTurns(plan, suite, baseline))
-  return rows.map((row) => {
+  // The row for Kafka with fsync has no figures of the baseline.
+  const compared = rows.filter(({ theirs }) => theirs.length > 0)
+  return compared.map((row) => {
     const percent = worseByPercent(row)
     const figures = [formatSamples(row.ours), formatSamples(row.theirs), `${percent.toFixed(1)} %`]
     return {
@@ -44,7 +46,7 @@ export async function compareWithBaseline(
 async function measure(plan: Plan, suite: Suite): Promise<MeasuredRow[]> {
   const results = [{ suite: suite.name, ...(await suite.run(plan)) }]
   return COMPARISONS.flatMap((comparison) =>
-    comparedRows({ ...comparison, reference: plan.kafka?.name ?? null }, results).map((row) => ({
+    comparedRows({ ...comparison, reference: null }, results).map((row) => ({
       ...row,
       label: `${comparison.heading}: ${row.label}`,
     })),

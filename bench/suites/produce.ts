@@ -62,7 +62,8 @@ function variants(plan: Plan, run: number, peers: readonly RunningPeer[], { reco
   return contendersOf(plan, run).flatMap((contender) => {
     const peer = peers.find((candidate) => candidate.contender === contender)!
     const plain = { name: contender.name, peer, configs: {} }
-    if (contender !== plan.kafka || (plan.isPublishedOnly && recordBytes !== 1024)) return [plain]
+    const isKafka = contender === plan.kafka && plan.hasReferences
+    if (!isKafka || (plan.isPublishedOnly && recordBytes !== 1024)) return [plain]
     return [plain, { name: syncingName(contender.name), peer, configs: SYNCING }]
   })
 }

@@ -11,7 +11,7 @@ export interface Plan {
   readonly scale: number
   readonly load: LoadGenerator
   readonly ours: Contender
-  /** Null if Kafka is unavailable, which leaves its column empty. */
+  /** Kafka, or an older build if `hasReferences` is false. Null leaves its column empty. */
   readonly kafka: Contender | null
   /** Whether to skip the measurements that docs/benchmarks.md does not show. Their rows stay empty. */
   readonly isPublishedOnly: boolean
