@@ -23,16 +23,22 @@ import { builtFile } from '../../support/runtime/package-root.ts'
 
 const BROKER_RESOURCE = 4
 
-/** Runs `millrace start`, and returns the text of all bundle files that the process has loaded. */
-async function loadedCode(settings: Record<string, string>): Promise<string> {
+/** Runs `millrace start`, and returns the text of each bundle file that the process has loaded. */
+async function loadedFiles(settings: Record<string, string>): Promise<string[]> {
   const directory = mkdtempSync(join(tmpdir(), 'millrace-'))
   onTestFinished(() => rmSync(directory, { recursive: true }))
   const broker = await startBroker({ settings, environment: { NODE_V8_COVERAGE: directory } })
   await broker.stop()
   const reports = readdirSync(directory).map((name) => readFileSync(join(directory, name), 'utf8'))
   const urls = reports.join().match(/file:[^"]+\/bundle\/[^"]+/g)!
-  return urls.map((url) => readFileSync(new URL(url), 'utf8')).join()
+  return [...new Set(urls)].map((url) => readFileSync(new URL(url), 'utf8'))
 }
+
+const loadedCode = async (settings: Record<string, string>) => (await loadedFiles(settings)).join()
+
+it('a broker starts from few files, because each one delays the start', async () => {
+  expect((await loadedFiles({ 'peer.listener': '127.0.0.1:0' })).length).toBeLessThan(140)
+})
 
 it('an idle broker loads no service code, and no command other than start', async () => {
   const machines = ['Limiter', 'Counter', 'Lock', 'Delayed', 'Scheduler', 'Job', 'Webhook'].map(
