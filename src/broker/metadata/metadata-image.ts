@@ -139,6 +139,8 @@ export class MetadataState implements MetadataImage {
   readonly links = this.configs.link
   readonly #namesByCollisionKey = new Map<string, Set<string>>()
   readonly #internedIds = new Map<ReplicaId, ReplicaId>()
+  /** Cached, because the services read their limits for every command. Null after a config change. */
+  #dynamicConfigs: DynamicBrokerConfigs | null = null
   lastIssued: IssuedIds = { brokerId: 0, brokerEpoch: -1, generation: 0, restoredTerm: 0 }
 
   constructor(clusterId: string, nodeId: number) {
@@ -151,7 +153,11 @@ export class MetadataState implements MetadataImage {
   }
 
   get dynamicConfigs(): DynamicBrokerConfigs {
-    return { broker: this.brokerConfigs(String(this.nodeId)), cluster: this.brokerConfigs('') }
+    this.#dynamicConfigs ??= {
+      broker: this.brokerConfigs(String(this.nodeId)),
+      cluster: this.brokerConfigs(''),
+    }
+    return this.#dynamicConfigs
   }
 
   groupConfigs(group: string): ReadonlyMap<string, string> {
@@ -264,6 +270,7 @@ export class MetadataState implements MetadataImage {
       target.clear()
       for (const [key, value] of source) target.set(key, value)
     }
+    this.#dynamicConfigs = null
     this.#namesByCollisionKey.clear()
     for (const name of this.topics.keys()) this.#indexTopicName(name)
     this.nextProducerId = other.nextProducerId
@@ -429,6 +436,7 @@ export class MetadataState implements MetadataImage {
     this.configsLength += resourceLengthOf(name, configs) - resourceLengthOf(name, current)
     if (configs.size === 0) this.configs[resource].delete(name)
     else this.configs[resource].set(name, configs)
+    this.#dynamicConfigs = null
   }
 
   #putTopic(topic: TopicImage): void {

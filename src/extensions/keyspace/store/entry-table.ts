@@ -150,10 +150,18 @@ export class EntryTable {
   /**
    * Passes the keys of one bucket to `visit`, starting at `cursor` and including expired keys.
    * Returns the next cursor, or 0 at the end. `visit` must not change the table.
+   * @param tryVisitEncoded Receives an inline record first. If it returns true, `visit` skips that record.
    */
-  scanBucket(cursor: number, visit: (key: ByteString, entry: Entry) => void): number {
+  scanBucket(
+    cursor: number,
+    visit: (key: ByteString, entry: Entry) => void,
+    tryVisitEncoded?: (entry: EncodedEntry) => boolean,
+  ): number {
     const records = this.#records
-    return this.#index.scanSlot(cursor, (address) => visit(records.keyOf(address), records.read(address)))
+    return this.#index.scanSlot(cursor, (address) => {
+      const encoded = tryVisitEncoded && records.readEncoded(address)
+      if (!encoded || !tryVisitEncoded(encoded)) visit(records.keyOf(address), records.read(address))
+    })
   }
 
   /** See `RecordSlabs.searchPrefix`. */

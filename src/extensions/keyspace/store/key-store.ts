@@ -16,7 +16,7 @@ import {
   STRING_BYTES_MAX,
   TRANSACTION_BYTES_MAX,
 } from './limits.ts'
-import { type Entry, memoryBytesOf, NO_DEADLINE } from './record-slabs.ts'
+import { type EncodedEntry, type Entry, memoryBytesOf, NO_DEADLINE } from './record-slabs.ts'
 import { CHUNK_LENGTH_MAX } from './sequence.ts'
 import { CHECKPOINT_FLAGS, EventReader, EventWriter } from './store-event.ts'
 import {
@@ -446,10 +446,13 @@ export class KeyStore {
       if (writer.length >= stepBytes) postponed.push(key)
       else if (entry !== undefined) writer.put(key, entry)
     }
+    const tryCopy = (entry: EncodedEntry) =>
+      this.pendingBytes === 0 && writer.length < stepBytes && writer.tryPutEncoded(entry)
     let cursor = 0
     do {
       const { database } = writer
-      cursor = this.#tables[database]!.keyCount === 0 ? 0 : this.#tables[database]!.scanBucket(cursor, write)
+      const table = this.#tables[database]!
+      cursor = table.keyCount === 0 ? 0 : table.scanBucket(cursor, write, tryCopy)
       while (postponed.length > 0) {
         this.#bytesSinceStep = 0
         yield writer.takeCheckpointEvent(this.#clockMs, this.#table.secret, flags)

@@ -15,7 +15,7 @@ export interface Entry<Type extends Value = Value> {
   readonly owner: string
 }
 
-/** A key with a string for which `isInline` holds, as ranges of an event. A replay then creates no strings. */
+/** A key with a string for which `isInline` holds, as byte ranges. Replays and checkpoints then create no strings. */
 export interface EncodedEntry {
   readonly source: Buffer
   readonly keyStart: number
@@ -219,6 +219,23 @@ export class RecordSlabs {
   read(address: Address): Entry {
     const owner = this.#pageOf(address).ownerAt(indexOf(address))
     return { value: this.#valueOf(address), deadlineMs: this.deadlineOf(address), owner }
+  }
+
+  /** Returns a view that is valid until the next change of any record, or null if the record is not inline. */
+  readEncoded(address: Address): EncodedEntry | null {
+    if (isOnHeap(address)) return null
+    const page = this.#pageOf(address)
+    const position = positionOf(address)
+    const keyLength = page.bytes[position + KEY_LENGTH]!
+    return {
+      source: page.bytes,
+      keyStart: position + KEY,
+      keyLength,
+      valueStart: position + KEY + keyLength,
+      valueLength: page.bytes[position + VALUE_LENGTH]!,
+      deadlineMs: this.deadlineOf(address),
+      owner: page.ownerAt(indexOf(address)),
+    }
   }
 
   keyOf(address: Address): ByteString {

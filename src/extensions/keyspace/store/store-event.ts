@@ -104,6 +104,16 @@ export class EventWriter {
     else this.spliceSortedSet(key, 0, 0, value)
   }
 
+  /** Like `put`, if the database and the owner are unchanged. Otherwise does nothing and returns false. */
+  tryPutEncoded(entry: EncodedEntry): boolean {
+    if (entry.owner !== this.#owner || this.database !== this.#selected) return false
+    this.#count(PUT_STRING)
+    this.#bytes(entry.source, entry.keyStart, entry.keyLength)
+    this.#deadline(entry.deadlineMs)
+    this.#bytes(entry.source, entry.valueStart, entry.valueLength)
+    return true
+  }
+
   /** Writes the deadline and the owner of an entry. */
   setAttributes(key: ByteString, entry: Entry): void {
     this.#startEntry(SET_ATTRIBUTES, key, entry)
@@ -150,6 +160,10 @@ export class EventWriter {
     if (owner !== this.#owner) this.#start(OWNER, Buffer.from(owner).toString('latin1'))
     this.#owner = owner
     this.#start(code, key)
+    this.#deadline(deadlineMs)
+  }
+
+  #deadline(deadlineMs: number): void {
     this.#count(deadlineMs === NO_DEADLINE ? 0 : 1)
     if (deadlineMs !== NO_DEADLINE) this.#float(deadlineMs)
   }
@@ -168,6 +182,15 @@ export class EventWriter {
     this.#reserve(text.length)
     writeByteString(this.#buffer, this.#position, text)
     this.#position += text.length
+  }
+
+  #bytes(source: Buffer, start: number, length: number): void {
+    this.#count(length)
+    this.#reserve(length)
+    const buffer = this.#buffer
+    const position = this.#position
+    for (let index = 0; index < length; index++) buffer[position + index] = source[start + index]!
+    this.#position += length
   }
 
   #count(count: number): void {
