@@ -1,4 +1,4 @@
-import { readFileSync } from 'node:fs'
+import { readFileSync, realpathSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { basename, dirname, join } from 'node:path'
 import { build, type OutputFile, type Plugin } from 'esbuild'
@@ -56,10 +56,12 @@ function keepTogether(core: string, entryPoints: readonly string[]): Plugin {
 }
 
 /**
- * Bundles the compiled CLI and library in `buildDirectory`. Returns the files for its `bundle/` folder
+ * Bundles the compiled CLI and library in `directory`. Returns the files for its `bundle/` folder
  * without writing them.
  */
-export async function bundleProgram(buildDirectory: string): Promise<readonly OutputFile[]> {
+export async function bundleProgram(directory: string): Promise<readonly OutputFile[]> {
+  // esbuild passes real paths to plugins.
+  const buildDirectory = realpathSync(directory)
   const entryPoints = {
     millrace: join(buildDirectory, 'bin/millrace.js'),
     index: join(buildDirectory, 'src/index.js'),

@@ -2,6 +2,7 @@ import { describe, expect, it } from 'vitest'
 import { AdminFixture } from '../../../test/support/fixtures/admin-fixture.ts'
 import { BrokerOptions } from '../options/broker-options.ts'
 import { dynamicOption } from './dynamic-option.ts'
+import { MetadataState } from './metadata-image.ts'
 
 async function set(fixture: AdminFixture, broker: string, value: string | null): Promise<void> {
   const operation = value === null ? 'delete' : 'set'
@@ -33,5 +34,18 @@ describe('a dynamic numeric option', () => {
     expect(current()).toBe(3000)
     await set(fixture, '1', null)
     expect(current()).toBe(1000)
+  })
+})
+
+describe('the cached dynamic configs', () => {
+  it('are replaced when the state is copied from another state', () => {
+    const configs: [string, string][] = [['producer.id.expiration.ms', '2000']]
+    const state = new MetadataState('cluster', 1)
+    state.apply({ kind: 'configs-checkpoint', resource: 'broker', name: '1', configs })
+    expect(state.dynamicConfigs).toEqual({ broker: new Map(configs), cluster: new Map() })
+    const other = new MetadataState('cluster', 1)
+    other.apply({ kind: 'configs-checkpoint', resource: 'broker', name: '', configs })
+    state.copyFrom(other)
+    expect(state.dynamicConfigs).toEqual({ broker: new Map(), cluster: new Map(configs) })
   })
 })
