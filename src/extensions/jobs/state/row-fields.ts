@@ -27,16 +27,19 @@ export function read48(rows: DataView, at: number): number {
   return (rows.getInt32(at) >>> 8) * 2 ** 24 + (rows.getInt32(at + 2) & LOW_24_BITS)
 }
 
+/** Writes the low 24 bits of `value`, without a range check. */
 export function write24(rows: DataView, at: number, value: number): void {
   rows.setUint8(at, value >> 16)
   rows.setUint16(at + 1, value)
 }
 
+/** Writes the low 40 bits of `value`, without a range check. */
 export function write40(rows: DataView, at: number, value: number): void {
   rows.setUint8(at, value / 2 ** 32)
   rows.setUint32(at + 1, value)
 }
 
+/** Writes the low 48 bits of `value`, without a range check. */
 export function write48(rows: DataView, at: number, value: number): void {
   rows.setUint16(at, value / 2 ** 32)
   rows.setUint32(at + 2, value)
