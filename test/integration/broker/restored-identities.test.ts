@@ -136,7 +136,8 @@ const IDENTITIES: Readonly<Record<string, Readonly<Record<string, Issue>>>> = {
     'ETag of a rate limit': etagOf('limits/export', (limit) => ({
       algorithm: 'concurrency',
       limit,
-      lease: '30s',
+      // Leases are distinct only if their expiry times are, and restored clusters can repeat a millisecond.
+      lease: `${30 * limit}s`,
     })),
     'Lease of a concurrency limit': async ({ http }) =>
       (await http('POST', 'limit-checks', { name: 'export' })).lease,
