@@ -29,8 +29,8 @@ export const rateLimiterService = defineService<
 >({
   ...rateLimiterManifest,
   codec: messagePackCodec(),
-  createMachine: (_timerQueue, tokenFloor, { state }, _timeline, shard) =>
-    new LimiterMachine(state, shard, tokenFloor),
+  createMachine: (_timerQueue, tokenFloor, { state }, timeline, shard) =>
+    new LimiterMachine(state, shard, tokenFloor, timeline),
   isBackground: ({ kind }) => kind === 'sync-usage',
   startWorker: ({ partitioning }, { environment }, port) =>
     startDefinitionCopier(partitioning, port, environment),

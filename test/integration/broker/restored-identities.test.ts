@@ -136,8 +136,7 @@ const IDENTITIES: Readonly<Record<string, Readonly<Record<string, Issue>>>> = {
     'ETag of a rate limit': etagOf('limits/export', (limit) => ({
       algorithm: 'concurrency',
       limit,
-      // Leases are distinct only if their expiry times are, and restored clusters can repeat a millisecond.
-      lease: `${30 * limit}s`,
+      lease: '30s',
     })),
     'Lease of a concurrency limit': async ({ http }) =>
       (await http('POST', 'limit-checks', { name: 'export' })).lease,

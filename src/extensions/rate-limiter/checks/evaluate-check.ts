@@ -121,17 +121,18 @@ const UNLIMITED = {
 /**
  * Evaluates a check against several limits atomically: all are charged or none is (see `chargesRejected` for
  * exceptions). For other actions, such as a refund, the caller has already applied the action and this only
- * returns the quota status.
+ * returns the quota status. Only the leader issues leases, and passes its `timeline` for them.
  */
 export function evaluateCheck(
   levels: readonly LimitLevel<CheckableLimit>[],
   check: LimitCheck,
   nowMs: number,
+  timeline = 0,
 ): CheckResult {
   const { cost, action, priority } = check
   if (levels.length === 0) return UNLIMITED
   if (levels.length === 1 && action.kind === 'check' && levels[0]!.limit.rule.envoy === undefined)
-    return evaluateSingleLimit(levels[0]!, check, nowMs)
+    return evaluateSingleLimit(levels[0]!, check, nowMs, timeline)
   const isCheck = action.kind === 'check' || action.kind === 'consume'
   const evaluated = levels.map(({ limit, key }) => {
     const waitMs = limit.waitMs(key, isCheck ? cost : 0, priority, nowMs)
@@ -147,7 +148,7 @@ export function evaluateCheck(
       isCheck && cost > 0 && ((isAllowed && waitMs === 0) || chargesRejected(limit.rule, check))
     if (isCharged) {
       const lease = limit.charge(key, cost, nowMs)
-      if (lease !== null) leases.push({ name: limit.rule.name, lease })
+      if (lease !== null) leases.push({ name: limit.rule.name, lease, timeline })
     }
     const status = limit.status(key, waitMs, priority, nowMs)
     // Skip the statistics of a limit that was not charged only because another limit rejected the check.
@@ -184,13 +185,14 @@ function evaluateSingleLimit(
   { limit, key }: LimitLevel<CheckableLimit>,
   { cost, priority }: LimitCheck,
   nowMs: number,
+  timeline: number,
 ): CheckResult {
   const { rule } = limit
   const waitMs = limit.waitMs(key, cost, priority, nowMs)
   const lease = waitMs === 0 && cost > 0 ? limit.charge(key, cost, nowMs) : null
   const status = limit.status(key, waitMs, priority, nowMs)
   if (cost > 0) limit.recordCheck(key, cost, status, nowMs)
-  const leases = lease === null ? NO_LEASES : [{ name: rule.name, lease }]
+  const leases = lease === null ? NO_LEASES : [{ name: rule.name, lease, timeline }]
   if (rule.shadow === true) return { ...UNLIMITED, leases }
   const { allowed, remaining, resetMs, retryAfterMs } = status
   const rejectedBy = waitMs > 0 ? [rule.name] : NO_NAMES

@@ -4,7 +4,10 @@ import type { RlsEntry } from '../envoy/rls-messages.ts'
 /** Identifies an acquired slot of a `concurrency` limit, so that the client can release it. */
 export interface ConcurrencyLease {
   readonly name: string
+  /** The expiry time, which is unique for a key within one timeline. */
   readonly lease: number
+  /** The timeline that issued the lease (see `timelineOf`). A restored cluster can repeat an expiry time. */
+  readonly timeline: number
 }
 
 /**
@@ -55,7 +58,7 @@ export function simpleCheck(name: string, key: string, cost: number): LimitCheck
 }
 
 export const LEVELS_MAX = 16
-const LEASE_PATTERN = /^([\w.-]+)@(\d{1,15}(?:\.\d{1,7})?)$/
+const LEASE_PATTERN = /^([\w.-]+)@(\d{1,15}(?:\.\d{1,7})?)(?::(\d{1,15}))?$/
 
 /** The JSON body of a rate limit check. */
 export interface CheckBody {
@@ -105,13 +108,19 @@ function parseAction({ action: kind = 'check', for: duration, lease }: CheckBody
   return { kind }
 }
 
-/** Formats concurrency leases as the string that clients receive: comma-separated `name@lease` entries. */
+/** Formats concurrency leases for clients, as comma-separated `name@lease[:timeline]` entries. */
 export function formatLeases(leases: readonly ConcurrencyLease[]): string {
-  return leases.map((slot) => `${slot.name}@${slot.lease}`).join(',')
+  return leases
+    .map(({ name, lease, timeline }) => `${name}@${lease}${timeline > 0 ? `:${timeline}` : ''}`)
+    .join(',')
 }
 
 function parseLeases(text: string): readonly ConcurrencyLease[] | null {
   const matches = text.split(',', LEVELS_MAX + 1).map((part) => LEASE_PATTERN.exec(part))
   if (matches.length > LEVELS_MAX || matches.includes(null)) return null
-  return matches.map((match) => ({ name: match![1]!, lease: Number(match![2]) }))
+  return matches.map((match) => ({
+    name: match![1]!,
+    lease: Number(match![2]),
+    timeline: Number(match![3] ?? 0),
+  }))
 }

@@ -34,7 +34,7 @@ const isTime = numberUpTo(2 ** 43)
 /** The key for a descriptor is the JSON of up to 16 values. */
 const isKey = boundedString(32_768)
 const isNumber = (value: unknown): value is number => Number.isFinite(value)
-const isLeases = listOf(objectOf({ name: isLimitName, lease: numberUpTo(1e15) }), 1_000)
+const isLeases = listOf(objectOf({ name: isLimitName, lease: numberUpTo(1e15), timeline: isCount }), 1_000)
 
 const REPORT = {
   limit: isLimitName,

@@ -16,7 +16,7 @@ it('transmits every kind of check', () => {
     { name: 'b', key: 'bob', cost: 9 },
     { levels: [{ name: 'a' }, { name: 'b', key: 'k' }], action: 'refund' },
     { descriptor: { user: 'ann', path: '' }, action: 'block', for: '1m' },
-    { name: 'a', action: 'release', lease: 'a@1.5,b@2' },
+    { name: 'a', action: 'release', lease: 'a@1.5,b@2:25000' },
   ]
   const envoyChecks = [null, { limit: 3, window: '1m' }].map((override, position): LimitCheck => {
     const envoy = { entries: [{ key: 'a b', value: 'c' }], override, position }
@@ -38,7 +38,7 @@ it('transmits every kind of result', () => {
       ...status,
       allowed: true,
       rule: { name: 'c', limit: 1, algorithm: 'concurrency' },
-      leases: [{ name: 'c', lease: 1.5 }],
+      leases: [{ name: 'c', lease: 1.5, timeline: 25_000 }],
     },
     { error: 'unknown' },
     { error: 'invalid', isInvalid: true },

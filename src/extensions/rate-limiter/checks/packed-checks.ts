@@ -1,5 +1,11 @@
 import { type CheckResult, NO_LEASES, NO_NAMES, type ReportedRule, redirectTo } from './evaluate-check.ts'
-import { type LimitAction, type LimitCheck, type LimitCheckTarget, simpleCheck } from './limit-check.ts'
+import {
+  type ConcurrencyLease,
+  type LimitAction,
+  type LimitCheck,
+  type LimitCheckTarget,
+  simpleCheck,
+} from './limit-check.ts'
 
 /**
  * A batch of checks as it travels between brokers. Most checks take three elements: the limit's name (null if
@@ -8,11 +14,12 @@ import { type LimitAction, type LimitCheck, type LimitCheckTarget, simpleCheck }
 export type PackedChecks = readonly (string | number | null | PackedCheck)[]
 
 type Pair<Value = string> = readonly [string, Value]
+type PackedLease = readonly [name: string, lease: number, timeline: number]
 type PackedCheck = readonly [
   cost: number,
   priority: string | null,
   action: LimitAction['kind'],
-  durationOrLeases: number | readonly Pair<number>[] | null,
+  durationOrLeases: number | readonly PackedLease[] | null,
   target: LimitCheckTarget['kind'],
   levelsOrAttributes: readonly Pair[],
   envoy: readonly [entries: readonly Pair[], override: Pair<number> | null, position: number] | null,
@@ -27,7 +34,7 @@ export type PackedResults = readonly [rules: readonly (PackedRule | null)[], val
 
 type PackedRule = readonly [string, number, ReportedRule['window'], ReportedRule['algorithm'], boolean]
 /** Null if the check has no leases and only the reported rule can have rejected it. */
-type Details = readonly [rejectedBy: readonly string[], leases: readonly Pair<number>[]] | null
+type Details = readonly [rejectedBy: readonly string[], leases: readonly PackedLease[]] | null
 
 /** Packs checks for another broker. */
 export function packChecks(checks: readonly LimitCheck[]): PackedChecks {
@@ -50,8 +57,7 @@ export function packChecks(checks: readonly LimitCheck[]): PackedChecks {
 }
 
 function packCheck({ target, cost, priority, action }: LimitCheck): PackedCheck {
-  const leases =
-    action.kind === 'release' ? action.leases.map(({ name, lease }) => [name, lease] as const) : null
+  const leases = action.kind === 'release' ? packLeases(action.leases) : null
   const head = [cost, priority, action.kind, action.kind === 'block' ? action.durationMs : leases] as const
   if (target.kind === 'levels')
     return [...head, 'levels', target.levels.map(({ name, key }) => [name, key]), null]
@@ -80,7 +86,7 @@ function unpackCheck([cost, priority, kind, argument, targetKind, pairs, envoy]:
     kind === 'block'
       ? { kind, durationMs: argument as number }
       : kind === 'release'
-        ? { kind, leases: unpackLeases(argument as readonly Pair<number>[]) }
+        ? { kind, leases: unpackLeases(argument as readonly PackedLease[]) }
         : { kind }
   const checkOf = (target: LimitCheckTarget) => ({ target, cost, priority, action })
   if (targetKind === 'levels')
@@ -92,8 +98,12 @@ function unpackCheck([cost, priority, kind, argument, targetKind, pairs, envoy]:
   return checkOf({ kind: targetKind, descriptor, envoy: { entries, override, position: envoy[2] } })
 }
 
-function unpackLeases(pairs: readonly Pair<number>[]) {
-  return pairs.map(([name, lease]) => ({ name, lease }))
+function packLeases(leases: readonly ConcurrencyLease[]): PackedLease[] {
+  return leases.map(({ name, lease, timeline }) => [name, lease, timeline])
+}
+
+function unpackLeases(packed: readonly PackedLease[]): ConcurrencyLease[] {
+  return packed.map(([name, lease, timeline]) => ({ name, lease, timeline }))
 }
 
 /** Packs results for another broker. Of each rule, only the fields of `ReportedRule` are kept. */
@@ -113,7 +123,7 @@ export function packResults(results: readonly CheckResult[]): PackedResults {
       leases.length === 0 &&
       rejectedBy.length === (allowed ? 0 : 1) &&
       (allowed || rejectedBy[0] === rule?.name)
-    const details: Details = isPlain ? null : [rejectedBy, leases.map(({ name, lease }) => [name, lease])]
+    const details: Details = isPlain ? null : [rejectedBy, packLeases(leases)]
     values.push(2 * index + (allowed ? 1 : 0), remaining, resetMs, retryAfterMs, details)
   }
   const packRule = (rule: ReportedRule | null): PackedRule | null =>

@@ -7,7 +7,7 @@ import {
   type ReadonlyLimits,
   resolveLevels,
 } from '../checks/evaluate-check.ts'
-import type { LimitCheck } from '../checks/limit-check.ts'
+import type { LimitAction, LimitCheck } from '../checks/limit-check.ts'
 import type { ImportedLimits, ReplacedLimits } from '../envoy/imported-limits.ts'
 import type { CheckGuard } from './domain-partitioning.ts'
 import type { LeaderLimit, LimitRow } from './leader-limit-state.ts'
@@ -34,6 +34,7 @@ export function continueCheckBatch(
   checks: readonly LimitCheck[],
   { results, usedKeys, replaced }: CheckBatchProgress,
   nowMs: number,
+  timeline: number,
 ): void {
   for (let work = 0; results.length < checks.length && work < CHECK_WORK_PER_ITERATION_MAX; ) {
     const check = checks[results.length]!
@@ -48,20 +49,27 @@ export function continueCheckBatch(
       results.push(rejection ?? { error: resolved as string })
       continue
     }
+    const action = withoutForeignLeases(check.action, timeline)
     const levels = resolved.map(({ limit, key }) => {
       usedKeys?.add(limit, key)
-      limit.applyAction(key, check.action, check.cost, nowMs)
+      limit.applyAction(key, action, check.cost, nowMs)
       return { limit: limit.forKey(key), key }
     })
     work += estimateCheckWork(check.target, levels, limits.size)
     const level = imported?.resolveLevel(check.target, replaced) ?? null
     if (level !== null) {
       usedKeys?.add(level.limit.counters, level.key)
-      level.limit.applyAction(level.key, check.action, check.cost, nowMs)
+      level.limit.applyAction(level.key, action, check.cost, nowMs)
       work += estimateCheckWork(check.target, [level], limits.size)
     }
-    results.push(evaluateCheck(level === null ? levels : [...levels, level], check, nowMs))
+    results.push(evaluateCheck(level === null ? levels : [...levels, level], check, nowMs, timeline))
   }
+}
+
+/** Drops the leases of other timelines from a release, because their expiry times can name another client's slot. */
+function withoutForeignLeases(action: LimitAction, timeline: number): LimitAction {
+  if (action.kind !== 'release') return action
+  return { kind: 'release', leases: action.leases.filter((lease) => lease.timeline === timeline) }
 }
 
 /**

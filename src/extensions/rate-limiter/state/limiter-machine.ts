@@ -223,6 +223,7 @@ export class LimiterMachine implements ServiceMachine<LimiterCommand, LimiterEve
   /** Index of the limits imported from Envoy, by domain. Rebuilt on the first check after a rule change. */
   readonly #imported = new Map<string, ImportedLimits>()
   readonly #memory: MemoryPool
+  readonly #timeline: number
   readonly #clock = new SteadyClock()
   #nowMs = 0
   #isFlushScheduled = false
@@ -247,7 +248,9 @@ export class LimiterMachine implements ServiceMachine<LimiterCommand, LimiterEve
     memory = new MemoryPool(),
     shard: Shard = { partition: 0, partitionCount: 1 },
     revisionFloor = 0,
+    timeline = 0,
   ) {
+    this.#timeline = timeline
     this.#memory = memory
     this.partitioning = new DomainPartitioning(shard, memory, revisionFloor)
   }
@@ -642,6 +645,7 @@ export class LimiterMachine implements ServiceMachine<LimiterCommand, LimiterEve
       checks,
       progress,
       this.#nowMs,
+      this.#timeline,
     )
     const timers = this.#scheduleUsageTimers(domain)
     if (results.length === checks.length) {
