@@ -29,7 +29,7 @@ export async function compareWithBaseline(
   )
   // In Kafka's place, the baseline runs beside this build, and the two measurements of a pair are seconds apart.
   const rows = await (startsKafka
-    ? measure({ ...plan, kafka: baseline }, suite)
+    ? measure({ ...plan, theirs: baseline }, suite)
     : measureInTurns(plan, suite, baseline))
   // The row for Kafka with fsync has no figures of the baseline.
   const compared = rows.filter(({ theirs }) => theirs.length > 0)

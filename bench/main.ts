@@ -150,7 +150,7 @@ async function main(): Promise<void> {
     scale: Number(values.scale ?? (hasBaseline ? 0.4 : 1)),
     load: await chooseLoad(),
     ours: millrace(),
-    kafka: values['without-kafka'] || values.tables || hasBaseline ? null : await chooseKafka(),
+    theirs: values['without-kafka'] || values.tables || hasBaseline ? null : await chooseKafka(),
     isPublishedOnly,
     hasReferences: !hasBaseline,
     directory: await mkdtemp(join(values.directory, 'millrace-bench-')),
@@ -182,7 +182,7 @@ async function publish(plan: Plan): Promise<void> {
   const { commit, isModified } = await measuredCommit()
   if (!isTrial && (commit === null || isModified))
     throw new Error('published results must belong to a commit: commit your changes first')
-  if (!isTrial && (plan.kafka === null || plan.load.name !== 'rdkafka_performance'))
+  if (!isTrial && (plan.theirs === null || plan.load.name !== 'rdkafka_performance'))
     throw new Error('published results need Kafka and rdkafka_performance')
   const directory = values.results ?? join(benchCache, `${isTrial ? 'trial' : 'published'}-${commit}`)
   const store = new ResultStore(directory)

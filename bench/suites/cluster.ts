@@ -49,10 +49,10 @@ type Measurement = (cluster: RunningCluster, variant: Variant, samples: Samples)
 
 async function runCluster(plan: Plan): Promise<SuiteOutput> {
   const samples = new Samples()
-  const { ours, kafka, isPublishedOnly } = plan
+  const { ours, theirs, isPublishedOnly } = plan
   const three = { name: THREE, start: ours.startCluster, count: BROKERS }
   const variants: Variant[] = [three]
-  if (kafka !== null) variants.push({ name: kafka.name, start: kafka.startCluster, count: BROKERS })
+  if (theirs !== null) variants.push({ name: theirs.name, start: theirs.startCluster, count: BROKERS })
   if (!isPublishedOnly)
     variants.push(
       { ...three, name: ONE, count: 1 },
@@ -193,7 +193,7 @@ function figuresOf(samples: Samples, measure: string, ours: string, reference: s
 }
 
 function sections(plan: Plan, samples: Samples): Section[] {
-  const kafkaName = plan.kafka?.name ?? 'Kafka'
+  const kafkaName = plan.theirs?.name ?? 'Kafka'
   const against = (reference: string, measure: string, ours = THREE) =>
     figuresOf(samples, measure, ours, reference)
   const throughputRows = (

@@ -84,7 +84,7 @@ function metricName(size: Size, codec: Compression, what: 'rate' | 'CPU'): strin
 }
 
 function section(plan: Plan, samples: Samples): SuiteOutput['sections'][number] {
-  const kafka = plan.kafka?.name ?? 'Kafka'
+  const kafka = plan.theirs?.name ?? 'Kafka'
   const figures = (measure: string): Pick<Row, 'ours' | 'theirs'> => ({
     ours: samples.of(plan.ours.name, measure),
     theirs: samples.of(kafka, measure),

@@ -154,7 +154,7 @@ async function measureLag(peers: readonly RunningPeer[], plan: Plan, samples: Sa
 }
 
 function sections(plan: Plan, samples: Samples): Section[] {
-  const reference = plan.kafka?.name ?? 'Kafka'
+  const reference = plan.theirs?.name ?? 'Kafka'
   const rows = (name: string, targets: Partial<typeof TARGETS> = {}): Row[] => [
     {
       what: name,

@@ -57,7 +57,7 @@ async function measureJoin(plan: Plan): Promise<Section> {
   )
   return {
     title: '1,000 members on 5,000 partitions',
-    reference: plan.kafka?.name ?? 'Kafka',
+    reference: plan.theirs?.name ?? 'Kafka',
     rows: [
       { what: 'time until the first 999 members are stable', unit: 's', ...both('formSeconds') },
       { what: 'one more join: response time', unit: 'ms', ...both('joinMs') },
@@ -92,7 +92,7 @@ async function measureHeartbeats(plan: Plan): Promise<Section> {
   )
   return {
     title: '10,000 members in 1,000 groups',
-    reference: plan.kafka?.name ?? 'Kafka',
+    reference: plan.theirs?.name ?? 'Kafka',
     rows: [
       { what: 'time until all groups are stable', unit: 's', ...both('formSeconds') },
       { what: 'heartbeat, p50', unit: 'ms', ...both('p50') },

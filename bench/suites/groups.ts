@@ -69,7 +69,7 @@ async function measureRebalances(peer: RunningPeer, plan: Plan, samples: Samples
 }
 
 function section(plan: Plan, samples: Samples): Section {
-  const reference = plan.kafka?.name ?? 'Kafka'
+  const reference = plan.theirs?.name ?? 'Kafka'
   const both = (metric: string) => samples.compare(plan, metric)
   const rebalances = REBALANCE_HEARTBEATS_MS.flatMap((heartbeatMs, index): Row[] => {
     const interval = `heartbeats every ${heartbeatMs / 1000} s`

@@ -154,7 +154,7 @@ function sections(
   pooled: ReadonlyMap<string, number[]>,
   notes: readonly string[],
 ): Section[] {
-  const reference = plan.kafka?.name ?? 'Kafka'
+  const reference = plan.theirs?.name ?? 'Kafka'
   const both = (measure: string): Pick<Row, 'ours' | 'theirs' | 'jitPercent'> => ({
     jitPercent: samples.of(reference, 'JIT'),
     ours: samples.of(plan.ours.name, measure),

@@ -48,7 +48,7 @@ interface Source {
 }
 
 async function runLinks(plan: Plan): Promise<SuiteOutput> {
-  if (plan.kafka === null) return { sections: [] }
+  if (plan.theirs === null) return { sections: [] }
   const samples = new Samples()
   for (let count = 0; count < plan.runs; count++)
     await withSource(plan, async (source) => {

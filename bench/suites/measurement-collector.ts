@@ -18,7 +18,7 @@ export class Samples {
   }
 
   /** Returns a metric's values for Millrace and for Kafka, as the columns of a table row. */
-  compare({ ours, kafka }: Plan, metric: string): Pick<Row, 'ours' | 'theirs'> {
-    return { ours: this.of(ours.name, metric), theirs: kafka === null ? [] : this.of(kafka.name, metric) }
+  compare({ ours, theirs }: Plan, metric: string): Pick<Row, 'ours' | 'theirs'> {
+    return { ours: this.of(ours.name, metric), theirs: theirs === null ? [] : this.of(theirs.name, metric) }
   }
 }

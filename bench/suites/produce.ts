@@ -62,7 +62,7 @@ function variants(plan: Plan, run: number, peers: readonly RunningPeer[], { reco
   return contendersOf(plan, run).flatMap((contender) => {
     const peer = peers.find((candidate) => candidate.contender === contender)!
     const plain = { name: contender.name, peer, configs: {} }
-    const isKafka = contender === plan.kafka && plan.hasReferences
+    const isKafka = contender === plan.theirs && plan.hasReferences
     if (!isKafka || (plan.isPublishedOnly && recordBytes !== 1024)) return [plain]
     return [plain, { name: syncingName(contender.name), peer, configs: SYNCING }]
   })
@@ -136,7 +136,7 @@ function cpuOf(workload: Case): string {
 const LARGE_BYTES_MIN = 1024
 
 function sections(plan: Plan, samples: Samples): Section[] {
-  const kafkaName = plan.kafka?.name ?? 'Kafka'
+  const kafkaName = plan.theirs?.name ?? 'Kafka'
   const figures = (measure: string, reference: string): Pick<Row, 'ours' | 'theirs'> => ({
     ours: samples.of(plan.ours.name, measure),
     theirs: samples.of(reference, measure),

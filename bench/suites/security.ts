@@ -249,7 +249,7 @@ async function measureAuthorization(plan: Plan): Promise<number> {
 }
 
 function tlsSection(plan: Plan, samples: Samples): Section {
-  const reference = plan.kafka?.name ?? 'Kafka'
+  const reference = plan.theirs?.name ?? 'Kafka'
   const rows = (['produce', 'consume'] as const).flatMap((what): Row[] => [
     {
       what,

@@ -86,11 +86,11 @@ async function measure(
 function section(plan: Plan, partitions: number, samples: Samples): Section {
   const both = (metric: string) => ({
     ...samples.compare(plan, metric),
-    jitPercent: samples.of(plan.kafka?.name ?? 'Kafka', 'jitPercent'),
+    jitPercent: samples.of(plan.theirs?.name ?? 'Kafka', 'jitPercent'),
   })
   return {
     title: `${CONSUMERS} consumers, 1 KiB records, ${partitions} partition${partitions > 1 ? 's' : ''}`,
-    reference: plan.kafka?.name ?? 'Kafka',
+    reference: plan.theirs?.name ?? 'Kafka',
     rows: [
       { what: 'acknowledged records', unit: '/s', ...both('rate'), bars: [{ of: 'ratio', atLeast: 2 }] },
       {

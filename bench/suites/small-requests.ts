@@ -81,7 +81,7 @@ async function measure(
 }
 
 function section(plan: Plan, samples: Samples): SuiteOutput['sections'][number] {
-  const kafka = plan.kafka?.name ?? 'Kafka'
+  const kafka = plan.theirs?.name ?? 'Kafka'
   const row = (what: string, unit: string, measure: string, targets: Row['bars']): Row => ({
     what,
     unit,

@@ -93,7 +93,7 @@ async function holdConnections(
 }
 
 function section(plan: Plan, samples: Samples, canDropCaches: boolean): Section {
-  const reference = plan.kafka?.name ?? 'Kafka'
+  const reference = plan.theirs?.name ?? 'Kafka'
   const both = (measure: string): Pick<Row, 'ours' | 'theirs'> => ({
     ours: samples.of(plan.ours.name, measure),
     theirs: samples.of(reference, measure),

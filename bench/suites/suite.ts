@@ -12,7 +12,7 @@ export interface Plan {
   readonly load: LoadGenerator
   readonly ours: Contender
   /** Kafka, or an older build if `hasReferences` is false. Null leaves its column empty. */
-  readonly kafka: Contender | null
+  readonly theirs: Contender | null
   /** Whether to skip the measurements that docs/benchmarks.md does not show. Their rows stay empty. */
   readonly isPublishedOnly: boolean
   /** False if the published suites should not measure Redis, BullMQ and the other references. */
@@ -35,9 +35,9 @@ export interface SuiteOutput {
 }
 
 /** Returns the brokers to measure. Their order alternates between runs to avoid bias. */
-export function contendersOf({ ours, kafka }: Plan, run: number): Contender[] {
-  if (kafka === null) return [ours]
-  return run % 2 === 0 ? [ours, kafka] : [kafka, ours]
+export function contendersOf({ ours, theirs }: Plan, run: number): Contender[] {
+  if (theirs === null) return [ours]
+  return run % 2 === 0 ? [ours, theirs] : [theirs, ours]
 }
 
 /** Returns running brokers in the order of `contendersOf`. */
