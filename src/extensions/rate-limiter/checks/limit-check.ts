@@ -4,7 +4,7 @@ import type { RlsEntry } from '../envoy/rls-messages.ts'
 /** Identifies an acquired slot of a `concurrency` limit, so that the client can release it. */
 export interface ConcurrencyLease {
   readonly name: string
-  /** The expiry time, which is unique for a key within one timeline. */
+  /** The expiry time, which differs from that of every other slot that the leader has recorded for the key. */
   readonly lease: number
   /** The timeline that issued the lease (see `timelineOf`). A restored cluster can repeat an expiry time. */
   readonly timeline: number
