@@ -185,6 +185,13 @@ it.each([...issued, ['Cluster ID', clusterIds] as const])(
   },
 )
 
+it('the leases of restored clusters differ in more than their expiry times', () => {
+  const leases = issued.get('Lease of a concurrency limit')!
+  const withoutExpiry = new Set(leases.map((lease) => String(lease).replace(/@[\d.]+/, '')))
+  const restoreCount = clusterIds.length
+  expect(withoutExpiry.size).toBe(restoreCount + 1)
+})
+
 it('lists the identities of every service', () => {
   expect(SERVICES.map(({ manifest }) => manifest.name).filter((name) => !(name in IDENTITIES))).toEqual([])
 })

@@ -4,9 +4,9 @@ import type { RlsEntry } from '../envoy/rls-messages.ts'
 /** Identifies an acquired slot of a `concurrency` limit, so that the client can release it. */
 export interface ConcurrencyLease {
   readonly name: string
-  /** The expiry time, which differs from that of every other slot that the leader has recorded for the key. */
+  /** The expiry time in Unix milliseconds. It differs from the key's other leases that the leader has recorded. */
   readonly lease: number
-  /** The timeline that issued the lease (see `timelineOf`). A restored cluster can repeat an expiry time. */
+  /** A number that increases with each restore (see `timelineOf`), after which an expiry time can repeat. */
   readonly timeline: number
 }
 
