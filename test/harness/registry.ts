@@ -38,6 +38,11 @@ export const HARNESSES: Readonly<Record<string, Entry>> = {
     load: () => import('../simulation/effects/harness.ts'),
     long: ['', '--mutants'],
   },
+  lifecycle: {
+    summary: 'simulate operators who tier, erase, back up, restore and roll back under faults',
+    load: () => import('../simulation/lifecycle/harness.ts'),
+    long: ['--runs 1000'],
+  },
   links: {
     summary: 'simulate two clusters that mirror, promote and fail back under faults',
     load: () => import('../simulation/links/harness.ts'),

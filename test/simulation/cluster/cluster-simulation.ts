@@ -84,6 +84,8 @@ export class ClusterSimulation {
   readonly admin: ClusterClient
   /** Null unless the topics are tiered. */
   readonly bucket: SimulatedBucket | null
+  /** The brokers whose operator has given them another bucket. It applies from their next start. */
+  readonly otherBuckets = new Map<BrokerHost, SimulatedBucket>()
   readonly #processes = new Map<string, SimulatedProcess>()
   readonly #hostContext: HostContext
   /** The machines that an operator started by mistake. They are not part of the cluster. */
@@ -134,13 +136,14 @@ export class ClusterSimulation {
       optionsOf: (host: BrokerHost) => ({
         ...OPTIONS,
         ...(this.bucket && TIERED_OPTIONS),
+        ...scenario.options,
         ...sites?.options[this.hosts.indexOf(host)],
         ...this.#peersOf(host),
       }),
       machineAt: (hostName: string) => this.#machineAt(hostName),
       hosts,
       outboundHttp: ((process, request) => this.outboundHttp(process, request)) satisfies OutboundHttpHandler,
-      archiveStoreOf: (host: BrokerHost) => this.bucket?.storeOf(host),
+      archiveStoreOf: (host: BrokerHost) => (this.otherBuckets.get(host) ?? this.bucket)?.storeOf(host),
       onExit: () => this.disruptionsMs.push(this.clock.nowMs),
       onError: (error: unknown) => this.fail(error),
     }

@@ -48,6 +48,8 @@ export interface Scenario {
   readonly only: readonly string[]
   /** Whether the topics are tiered, and the brokers share a faulty bucket. A seed never draws this. */
   readonly isTiered?: boolean
+  /** Further options of all brokers. */
+  readonly options?: Readonly<Record<string, string>>
   /** Puts each broker in its own rack, with this one-way delay between them and its own broker options. */
   readonly sites?: { readonly delayMs: number; readonly options: readonly Readonly<Record<string, string>>[] }
 }

@@ -1,3 +1,4 @@
+import { createHash } from 'node:crypto'
 import { type ObjectStore, StoreError } from '../../../../src/storage/objects/object-store.ts'
 import type { BrokerHost } from '../broker-host.ts'
 import type { ClusterClient } from '../cluster-client.ts'
@@ -33,6 +34,10 @@ export class SimulatedBucket {
   onRequest: ((host: BrokerHost, operation: BucketOperation) => number | null) | null = null
   /** Called when a request takes effect. */
   onEffect: ((host: BrokerHost, operation: BucketOperation, key: string) => void) | null = null
+  /** Called before a broker's request deletes an object. */
+  onDelete: ((key: string, bytes: Buffer) => void) | null = null
+  /** For the content of a replaced object, what it replaced. A bucket with versioning keeps that. */
+  readonly previousVersions = new WeakMap<Buffer, Buffer>()
   readonly #simulation: BucketContext
   /** Fail the requests that got no response. */
   readonly #unanswered: (() => void)[] = []
@@ -41,10 +46,15 @@ export class SimulatedBucket {
     this.#simulation = simulation
   }
 
-  /** Returns the store for the current process of `host`. */
-  storeOf(host: BrokerHost): ObjectStore {
+  /** Returns the store for the current process of `host`, or for a command that runs in `process` on that host. */
+  storeOf(host: BrokerHost, process = host.process): ObjectStore {
     const { objects } = this
-    const { process } = host
+    const existing = (key: string): Buffer => {
+      const bytes = objects.get(key)
+      if (bytes === undefined) throw new StoreError('missing', `${key} does not exist`)
+      return bytes
+    }
+    const versionOf = (key: string) => createHash('sha256').update(existing(key)).digest('hex')
     const send = <Result>(operation: BucketOperation, key: string, apply: () => Result) =>
       new Promise<Result>((resolve, reject) => {
         if (!process.isAlive) return
@@ -56,18 +66,19 @@ export class SimulatedBucket {
       })
     return {
       url: '/archive',
-      put: (key, content) => {
+      put: (key, content, _signal, replacedVersion) => {
         const bytes = Buffer.concat([content as Buffer | readonly Buffer[]].flat())
         return send('put', key, () => {
-          if (objects.has(key)) throw new StoreError('exists', `${key} already exists`)
+          if (replacedVersion === undefined ? objects.has(key) : versionOf(key) !== replacedVersion)
+            throw new StoreError('exists', `${key} already exists`)
+          if (replacedVersion !== undefined) this.previousVersions.set(bytes, existing(key))
           objects.set(key, bytes)
         })
       },
-      versionOf: () => Promise.reject(new StoreError('rejected', 'this simulation erases nothing')),
+      versionOf: (key) => send('get', key, () => versionOf(key)),
       get: (key, position, byteLength) =>
         send('get', key, () => {
-          const bytes = objects.get(key)
-          if (bytes === undefined) throw new StoreError('missing', `${key} does not exist`)
+          const bytes = existing(key)
           if (position > 0) this.#simulation.countEvent('archive: a block is downloaded')
           return Buffer.from(bytes.subarray(position, position + byteLength))
         }),
@@ -85,7 +96,11 @@ export class SimulatedBucket {
           after = page[PAGE_OBJECTS - 1]?.key
         }
       },
-      delete: (key) => send('delete', key, () => void objects.delete(key)),
+      delete: (key) =>
+        send('delete', key, () => {
+          if (objects.has(key)) this.onDelete?.(key, existing(key))
+          objects.delete(key)
+        }),
       lock: () => Promise.reject(new Error('an archive has no lock')),
     }
   }

@@ -1,0 +1,172 @@
+import { createBackup } from '../../../src/backup/create-backup.ts'
+import { KafkaClusterSource } from '../../../src/backup/kafka-cluster-source.ts'
+import { restoreBackup } from '../../../src/backup/restore/restore.ts'
+import { selectBackupsToPrune } from '../../../src/backup/retention.ts'
+import { verifyRepository } from '../../../src/backup/verify-repository.ts'
+import type { Broker } from '../../../src/broker/startup/broker.ts'
+import { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.ts'
+import { Violation } from '../cluster/violation.ts'
+import { applyRetention, runArchiveCheck } from './checks.ts'
+import type { ErasureModel, Timeline } from './model.ts'
+import { deleteRecords, fixArchive, restart } from './operations.ts'
+import { type BackupModel, type Backups, diskFrom, type Site } from './site.ts'
+
+export async function backUp(site: Site): Promise<void> {
+  const { model, process: environment } = site
+  const { repository, all } = site.backups.at(-1)!
+  // The time of a backup identifies it.
+  await environment.sleep(2)
+  const folders = new Map(site.folders)
+  const call = async <Result>(work: (snapshots: Broker['clusterSnapshots']) => Promise<Result>) => {
+    const result = await site.onBroker(
+      async ({ clusterSnapshots }) => [await work(clusterSnapshots)] as const,
+    )
+    if (result === null) throw new Error('no broker responded')
+    return result[0]
+  }
+  const lock = await repository.store.lock('operator', 0, () => {})
+  site.log('back up')
+  const backup = await site
+    .withCluster((cluster) => {
+      const source = new KafkaClusterSource(cluster, {
+        async takeSnapshot(isPartial) {
+          const snapshot = await call((snapshots) => snapshots.take({ isPartial }))
+          if ('partitions' in snapshot && 'clusterId' in snapshot) return snapshot
+          throw new Error(`no snapshot: ${JSON.stringify(snapshot)}`)
+        },
+        setHold: (id, isHeld) => call((snapshots) => snapshots.setHold(id, isHeld)),
+        checksums: (ranges) => call((snapshots) => snapshots.checksums(ranges)),
+      })
+      return createBackup({ repository, lock, source, environment, bytesPerSecond: null, isPartial: false })
+    })
+    .catch(site.nullIfFailed)
+  await lock.release()
+  if (backup === null) return
+  applyRetention(site)
+  const { sequence, takenAtMs } = backup
+  all.push({ sequence, takenAtMs, folders, timeline: model.capture(), branch: model.branch, isPruned: false })
+  site.log(`took backup ${sequence} at ${takenAtMs}`)
+}
+
+export async function prune(site: Site): Promise<void> {
+  const { repository, all } = site.backups.at(-1)!
+  const policy = {
+    last: site.pick([0, 1, 2]),
+    withinMs: site.pick([0, 20_000]),
+    hourly: 48,
+    daily: 30,
+    weekly: 0,
+    monthly: 12,
+  }
+  const pruned = selectBackupsToPrune(await repository.listHeaders(), policy, site.nowMs)
+  site.log(`prune the backups [${pruned.map(({ sequence }) => sequence)}]`)
+  await repository.delete(pruned, () => true)
+  for (const backup of all) backup.isPruned ||= pruned.some(({ sequence }) => sequence === backup.sequence)
+  const { errors } = await verifyRepository(repository, false)
+  if (errors.length > 0) throw new Violation(`a pruned repository is damaged: ${errors[0]}`)
+}
+
+/** Returns the requests that a restore or a recovery from `backup` must apply: those of that backup and all later ones. */
+export function erasuresSince({ all }: Backups, backup: BackupModel): ErasureModel[] {
+  const later = all.filter(({ sequence }) => sequence >= backup.sequence)
+  return [...new Map(later.flatMap(({ timeline }) => timeline.erasures).map((one) => [one.id, one])).values()]
+}
+
+/** Loses all disks, and follows "Recover from the loss of all disks" with any backup. The adoption is another operation. */
+export async function restore(site: Site): Promise<void> {
+  const { simulation, model } = site
+  const backups = site.backups.at(-1)!
+  const { repository } = backups
+  const kept = backups.all.filter(({ isPruned }) => !isPruned)
+  const chosen = site.chance(0.6) ? kept.at(-1)! : site.pick(kept)
+  await fixArchive(site)
+  await site.endFaults()
+  site.log(`lose all disks, and restore backup ${chosen.sequence}`)
+  for (const host of simulation.hosts) host.kill()
+  const headers = (await repository.listHeaders()).filter(({ sequence }) => sequence === chosen.sequence)
+  const [first, ...others] = simulation.hosts
+  for (const host of simulation.hosts) host.disk = new MemoryFileSystem()
+  for (const host of others) host.nodeId = null
+  await restoreBackup({
+    ...{ store: repository.store, backup: (await repository.read(headers))[0]!, nodeId: first!.nodeId! },
+    ...{
+      path: '/data',
+      fileSystem: first!.disk,
+      environment: site.process,
+      logger: simulation.events.loggerOf('restore'),
+    },
+  })
+  const { timeline } = chosen
+  const topicIds = [...timeline.deletedTopicIds, ...Array.from(timeline.topics.values(), ({ id }) => id)]
+  const repeated = erasuresSince(backups, chosen)
+    .filter(({ id }) => !timeline.erasures.some((known) => known.id === id))
+    .map(({ id, values }) => ({
+      id: `restored ${id}`,
+      values: values.filter((value) => topicIds.includes(model.written.get(value)!.topicId)),
+    }))
+  site.addRepository()
+  site.snapshot = null
+  site.needsAdoption = true
+  await resume(site, { ...timeline, erasures: [...timeline.erasures, ...repeated] })
+}
+
+export async function adopt(site: Site): Promise<void> {
+  await site.change('adopt the archive', async () => {
+    return (await site.onBroker(({ archive }) => archive.loaded!.admin.adopt(false))) !== null
+  })
+  site.needsAdoption = false
+}
+
+export async function snapshotDisks(site: Site): Promise<void> {
+  await site.endFaults()
+  site.log('take a snapshot of all disks')
+  const disks = await site.readDisks()
+  applyRetention(site)
+  site.snapshot = { disks, timeline: site.model.capture() }
+  // The brokers then start from the same files twice, so both histories have the same leader epochs.
+  if (site.chance(0.7)) await restart(site)
+}
+
+export async function rollBack(site: Site): Promise<void> {
+  const { disks, timeline } = site.snapshot!
+  const { hosts } = site.simulation
+  await fixArchive(site)
+  await site.endFaults()
+  site.log('roll all disks back to their snapshot')
+  for (const host of hosts) host.kill()
+  for (const [index, host] of hosts.entries()) host.disk = await diskFrom(disks[index]!)
+  await resume(site, timeline)
+}
+
+/** Starts the brokers on an earlier state, and gives up the archived records that were removed since then. */
+async function resume(site: Site, timeline: Timeline): Promise<void> {
+  applyRetention(site)
+  site.model.revert(timeline, site.nowMs)
+  site.folders.clear()
+  site.restartProducers()
+  for (const name of timeline.topics.keys()) site.client.invalidateMetadata(name)
+  await site.endFaults()
+  if (site.expired.size > 0) await giveUpExpiredRecords(site)
+}
+
+/** Applies the last remedy of the guide to the ranges whose objects an earlier timeline has rightly removed. */
+export async function giveUpExpiredRecords(site: Site): Promise<void> {
+  for (const topic of site.model.timeline.topics.values())
+    for (const partition of topic.partitions) {
+      const last = partition.records.findLast(({ value }) => site.expired.has(value))
+      if (last !== undefined && topic.isTiered) site.model.release(partition, last.offset! + 1, site.nowMs)
+    }
+  await site.eventually(async () => {
+    const report = await runArchiveCheck(site, false)
+    if (report === null) return 'archive check cannot complete'
+    for (const { kind, topic: name, partition: index, startOffset, endOffset } of report.damaged) {
+      const topic = site.model.timeline.topics.get(name)
+      if (kind !== 'missing' || topic === undefined) continue
+      const isNeeded = ({ offset }: { offset: number | null }) =>
+        startOffset <= offset! && offset! < endOffset
+      if (!site.model.required(topic, topic.partitions[index]!).some(isNeeded))
+        await deleteRecords(site, topic, index, endOffset)
+    }
+    return null
+  })
+}

@@ -1,0 +1,150 @@
+import { recoverTopic } from '../../../src/backup/recover/recover-topic.ts'
+import { uuidToString } from '../../../src/base/uuid.ts'
+import { ArchiveStore } from '../../../src/broker/archive/archive-store.ts'
+import { metadataOf } from '../cluster/cluster-state.ts'
+import { COMMITTED, readPartition } from '../cluster/consumers.ts'
+import { Violation } from '../cluster/violation.ts'
+import { erasuresSince } from './backup-operations.ts'
+import { completelyErased } from './checks.ts'
+import { endOf, type TopicModel, valuesIn, type Written } from './model.ts'
+import { deleteTopicById } from './operations.ts'
+import type { BackupModel, Backups, Site } from './site.ts'
+
+/** The backup from which a recovery must start, and the topic as it was then. */
+interface Base {
+  readonly backup: BackupModel
+  readonly topic: TopicModel
+}
+
+/** Recovers a topic from any repository, to its end or to a time, and follows the time that the command suggests. */
+export async function recover(site: Site, name: string): Promise<void> {
+  const backups = site.pick(site.backups.filter(({ all }) => all.length > 0))
+  const candidates = backups.all.flatMap((backup): Base[] => {
+    const topic = backup.timeline.topics.get(name)
+    return topic === undefined ? [] : [{ backup, topic }]
+  })
+  if (candidates.length === 0) return
+  await site.endFaults()
+  // A deleted tiered topic must be recoverable for the deletion delay, whatever was pruned.
+  const isPromised = ({ backup, topic }: Base) =>
+    !backup.isPruned ||
+    (topic.isTiered &&
+      backup.branch === site.model.branch &&
+      site.nowMs - (site.deletedMs.get(topic.id) ?? 0) < site.deleteDelayMs &&
+      candidates.findLast((other) => other.topic.id === topic.id)!.backup === backup)
+  const bases = candidates.filter(isPromised)
+  if (site.chance(0.5)) {
+    const { takenAtMs } = site.pick(candidates).backup
+    const untilMs = Math.floor(takenAtMs + site.simulation.random() * (site.nowMs - takenAtMs))
+    const base = candidates.findLast(({ backup }) => !backup.isPruned && backup.takenAtMs <= untilMs)
+    const isLast = base === candidates.findLast(({ backup }) => backup.takenAtMs <= untilMs)
+    await recoverAndCheck(site, backups, name, untilMs, isLast ? base : undefined)
+    return
+  }
+  const isNewest = bases.at(-1) === candidates.at(-1)
+  const suggestedMs = await recoverAndCheck(site, backups, name, null, isNewest ? bases.at(-1) : undefined)
+  const earlier = candidates.findLast(({ topic }) => topic.id !== candidates.at(-1)!.topic.id)
+  const isOneBranch = candidates.every(({ backup }) => backup.branch === candidates[0]!.backup.branch)
+  if (suggestedMs !== null && isNewest && isOneBranch && earlier !== undefined && bases.includes(earlier))
+    await recoverAndCheck(site, backups, name, suggestedMs, earlier, true)
+}
+
+/** Resolves to the time that the command suggests for an earlier topic of the same name, or to null. */
+async function recoverAndCheck(
+  site: Site,
+  backups: Backups,
+  name: string,
+  untilMs: number | null,
+  base: Base | undefined,
+  isSuggested = false,
+): Promise<number | null> {
+  const target = `recovered-${site.simulation.clock.firedCount}`
+  const store = site.bucket.storeOf(site.simulation.hosts[0]!, site.process)
+  const erased = await completelyErased(site)
+  const limitMs = isSuggested || untilMs === null ? Number.POSITIVE_INFINITY : untilMs
+  const expected = base === undefined ? [] : expectedRecords(site, backups, base, limitMs)
+  let suggestedMs: number | null = null
+  site.log(`recover ${name} until ${untilMs} into ${target}`)
+  const result = await site
+    .withCluster((cluster) =>
+      recoverTopic({
+        ...{ cluster, repository: backups.repository, archive: new ArchiveStore(store, null, site.process) },
+        ...{ topic: name, target: { name: target, configs: {} }, skipsMissing: true },
+        until: untilMs === null ? null : { ms: untilMs, text: `${untilMs}` },
+        signal: new AbortController().signal,
+        onProgress: () => {},
+        log(message) {
+          site.log(message)
+          const [, time] = /pass --until (\S+)/.exec(message) ?? []
+          if (time !== undefined) suggestedMs = Date.parse(time)
+        },
+      }),
+    )
+    .catch(site.nullIfFailed)
+  const recovered = await readAndDelete(site, target)
+  const lost = valuesIn(site.removed.values())
+  for (const { value } of expected)
+    if (!recovered.includes(value) && !site.expired.has(value) && !lost.has(value))
+      throw new Violation(
+        `the recovery of ${name}${isSuggested ? ' to the suggested time' : ''} ${result === null ? 'fails, and ' : ''}lacks ${value}`,
+      )
+  const applied =
+    base === undefined ? [] : erasuresSince(backups, base.backup).flatMap(({ values }) => values)
+  const putBack = valuesIn(site.objectsOf().flatMap(([, bytes]) => (site.wasPutBack(bytes) ? [bytes] : [])))
+  for (const [position, value] of recovered.entries()) {
+    const { outcome, topicId } = site.model.written.get(value)!
+    if (outcome === 'aborted' || recovered.indexOf(value) < position || (base && topicId !== base.topic.id))
+      throw new Violation(
+        `the recovery of ${name} has ${value}, which is aborted, repeated or of another topic`,
+      )
+    if (applied.includes(value) || (erased.has(value) && putBack.has(value)))
+      throw new Violation(`the recovery of ${name} has the erased ${value}`)
+  }
+  return suggestedMs
+}
+
+/** Returns the records of the base, and those that continue it without a gap in the archive or in the next backup. */
+function expectedRecords(site: Site, { all }: Backups, { backup, topic }: Base, untilMs: number): Written[] {
+  const { model } = site
+  const next = all.find(({ sequence, isPruned }) => sequence > backup.sequence && !isPruned)
+  const later = next?.branch === backup.branch ? next.timeline.topics.get(topic.name) : undefined
+  return topic.partitions.flatMap((partition, index) => {
+    const records = model.required(topic, partition)
+    // Only the archive of the same history continues a backup.
+    const folder =
+      topic.isTiered && backup.branch === model.branch && backup.folders.get(`${topic.id}/${index}`)
+    const isLastFolder = folder && folder === site.folders.get(`${topic.id}/${index}`)
+    const available =
+      isLastFolder && partition.releasedEnd < endOf(partition)
+        ? site.archivedValues(folder)
+        : new Set<string>()
+    if (later?.id === topic.id)
+      for (const { value } of model.required(later, later.partitions[index]!)) available.add(value)
+    const known = new Set(partition.records.map(({ value }) => value))
+    const continuation = [...available]
+      .map((value) => model.written.get(value)!)
+      .filter(({ value }) => !known.has(value))
+    for (let offset = endOf(partition); ; offset++) {
+      const record = continuation.find((one) => one.offset === offset)
+      if (!record || record.isTransactional || record.timestampMs > untilMs || site.expired.has(record.value))
+        break
+      if (!model.erasable.has(record.value)) records.push(record)
+    }
+    return records
+  })
+}
+
+/** Resolves to the committed values of a topic, if it exists. */
+async function readAndDelete(site: Site, name: string): Promise<string[]> {
+  await site.process.sleep(500)
+  const topic = (await metadataOf(site.client))?.topics.find((one) => one.name === name)
+  const values: string[] = []
+  for (const partition of topic?.partitions.keys() ?? [])
+    await site.eventually(async () => {
+      const found = await readPartition(site.client, { topic: name, partition }, COMMITTED)
+      values.push(...(found?.records ?? []).flatMap(({ value, isTombstone }) => (isTombstone ? [] : value)))
+      return found === null ? `${name} cannot be read` : null
+    })
+  if (topic !== undefined) await deleteTopicById(site, name, uuidToString(topic.topicId))
+  return values
+}
