@@ -129,17 +129,21 @@ export function firstRecordAtOrAfter(
 }
 
 /**
- * Returns the first record with the batch's largest timestamp (E13), or null if no record is readable. If the
- * batch is too large to scan on the event loop, returns its last offset.
+ * Returns the first record with the largest timestamp from `offsetMin` on (E13), or null if no such record is
+ * readable. If the batch is too large to scan on the event loop, returns its last offset.
  */
-export function maxTimestampRecord(batch: Buffer, position: number): OffsetAndTimestamp | null {
+export function maxTimestampRecord(
+  batch: Buffer,
+  position: number,
+  offsetMin = 0,
+): OffsetAndTimestamp | null {
   const cursor = new RecordCursor(batch, position, EVENT_LOOP_LIMITS)
   if (exceedsEventLoopLimits(cursor, batch, position))
     return { offset: batchNextOffset(batch, position) - 1, timestamp: batchMaxTimestamp(batch, position) }
   let offset = -1
   let timestamp = NO_TIMESTAMP
   while (cursor.next()) {
-    if (offset >= 0 && cursor.timestamp <= timestamp) continue
+    if (cursor.offset < offsetMin || (offset >= 0 && cursor.timestamp <= timestamp)) continue
     offset = cursor.offset
     timestamp = cursor.timestamp
     if (batchHasLogAppendTime(batch, position)) break

@@ -3,6 +3,7 @@ import {
   batchBaseOffset,
   batchBaseSequence,
   batchBaseTimestamp,
+  batchBytes,
   batchLastOffsetDelta,
   batchLastSequence,
   batchMaxTimestamp,
@@ -10,7 +11,12 @@ import {
   batchProducerEpoch,
   batchProducerId,
 } from '../../protocol/record-batch.ts'
-import { findRecordByTimestamp, type TimestampLookupResult } from '../../storage/log/log-reader.ts'
+import { findLatestRecord, LatestBatches } from '../../storage/log/latest-record.ts'
+import {
+  findLatestInBatch,
+  findRecordByTimestamp,
+  type TimestampLookupResult,
+} from '../../storage/log/log-reader.ts'
 import type { AbortedTransaction } from '../../storage/log/transaction-index.ts'
 import type { ReadRequest } from '../partition/archive-tier.ts'
 import { BLOCK_BYTES, type Block, type BlockEntry } from './archive-object.ts'
@@ -36,6 +42,13 @@ interface BlockLocation {
   readonly key: string
   readonly entry: BlockEntry
   readonly endOffset: number
+}
+
+/** The part of an object or block that a lookup covers, and an upper bound of its timestamps. */
+interface OffsetRange {
+  readonly baseOffset: number
+  readonly endOffset: number
+  readonly maxTimestamp: number
 }
 
 /** Looks up the records of one partition in the archive. Every method throws StoreError on failure. */
@@ -172,14 +185,54 @@ export class ArchiveReader {
     }
   }
 
-  /** Returns the largest timestamp of the objects that overlap the offsets `[from, end)`, or -1. */
-  maxTimestamp(from: number, end: number): number {
-    let maxTimestamp = -1
-    this.#index.every(from, ({ timestampMs }, firstOffset) => {
-      if (firstOffset < end) maxTimestamp = Math.max(maxTimestamp, timestampMs)
-      return firstOffset < end
+  /**
+   * Finds the first record with the largest timestamp in the offsets `[from, end)`. Resolves to `local` unless the
+   * archive has a record that is at least as new. The timestamps of objects and blocks are only upper bounds.
+   */
+  maxTimestampOffset(from: number, end: number, local: TimestampLookupResult | null) {
+    const objects: OffsetRange[] = []
+    this.#index.every(from, ({ timestampMs: maxTimestamp, endOffset }, firstOffset) => {
+      if (firstOffset >= end) return false
+      if (maxTimestamp >= (local?.timestamp ?? 0))
+        objects.push({
+          baseOffset: Math.max(from, firstOffset),
+          endOffset: Math.min(end, endOffset),
+          maxTimestamp,
+        })
+      return true
     })
-    return maxTimestamp
+    const searchObject = async (object: OffsetRange, latest: TimestampLookupResult | null) =>
+      findLatestRecord(await this.#blocksOf(object), (block) => this.#findLatestInBlock(block), latest)
+    return findLatestRecord(objects, searchObject, local)
+  }
+
+  async #blocksOf(object: OffsetRange): Promise<OffsetRange[]> {
+    const blocks: OffsetRange[] = []
+    for (let baseOffset = object.baseOffset; baseOffset < object.endOffset; ) {
+      const location = await untilLoaded(() => this.#locate(baseOffset))
+      const endOffset = Math.min(location.endOffset, object.endOffset)
+      blocks.push({ baseOffset, endOffset, maxTimestamp: location.entry.maxTimestamp })
+      baseOffset = endOffset
+    }
+    return blocks
+  }
+
+  async #findLatestInBlock({ baseOffset, endOffset }: OffsetRange): Promise<TimestampLookupResult | null> {
+    const batches = await untilLoaded(() => {
+      const block = this.#blockAt(baseOffset)
+      if (block instanceof Promise) return block
+      const { bytes, positions } = block
+      const latest = new LatestBatches(baseOffset)
+      for (const at of positions) if (batchBaseOffset(bytes, at) < endOffset) latest.add(bytes, at, at)
+      // The search yields, and the cache can then reuse the block's memory.
+      return latest.batches.map((batch) => ({
+        ...batch,
+        bytes: Buffer.from(
+          bytes.subarray(batch.position, batch.position + batchBytes(bytes, batch.position)),
+        ),
+      }))
+    })
+    return findLatestRecord(batches, ({ bytes }) => findLatestInBatch(bytes, baseOffset))
   }
 }
 

@@ -186,13 +186,11 @@ export class TieredLog implements ArchiveTier {
 
   async maxTimestampOffset(limitOffset: number): Promise<TimestampLookupResult | null> {
     const { log } = this.#partition
-    const local = await log.maxTimestampOffset(limitOffset)
+    const local = await log.maxTimestampOffset(Number.POSITIVE_INFINITY)
     const end = log.startOffset
-    const archived = await this.#search(0, end, async (reader, start) => {
-      const timestampMs = reader.maxTimestamp(start, end)
-      return timestampMs < (local?.timestamp ?? 0) ? null : reader.offsetForTimestamp(timestampMs, start, end)
-    })
-    return archived ?? local
+    const latest =
+      (await this.#search(0, end, (reader, start) => reader.maxTimestampOffset(start, end, local))) ?? local
+    return latest !== null && latest.offset < limitOffset ? latest : null
   }
 
   async lastSequenceOfDuplicate(batch: Buffer): Promise<number | null> {

@@ -19,6 +19,7 @@ import { decompressBatchAsync, needsAsyncDecompression } from '../../protocol/re
 import type { RefCountedFile } from '../files/ref-counted-file.ts'
 import { isCorruptOrUnreadable, nullIfDamaged, StorageError } from '../files/storage-error.ts'
 import { readExactly, readHeaderAt, walkHeaders } from './batch-header-scan.ts'
+import { findLatestRecord, LatestBatches } from './latest-record.ts'
 import {
   bufferReadResult,
   emptyReadResult,
@@ -86,6 +87,8 @@ export class LogReader {
   readonly #tailCache: LogTailCache
   readonly #segmentCache: SegmentIndexCache
   readonly #positionCache = new ReadPositionCache()
+  /** The scan of a partly deleted segment for its largest timestamp. The next lookup continues at `position`. */
+  #remainder: { readonly segment: Segment; readonly latest: LatestBatches; position: number } | null = null
 
   constructor(
     log: ReadableLog,
@@ -102,6 +105,7 @@ export class LogReader {
   /** Clears the cached file positions, which a truncation invalidates. */
   clearPositionCache(): void {
     this.#positionCache.clear()
+    this.#remainder = null
   }
 
   /** Makes later reads verify the offsets of all batches written so far. See `findVerifiedEnd`. */
@@ -447,29 +451,56 @@ export class LogReader {
   }
 
   /**
-   * Finds the first record with the log's largest timestamp (E13). Resolves to null unless that record is
-   * below `limitOffset`.
+   * Finds the first record with the largest timestamp from the log start offset on (E13). Resolves to null
+   * unless that record is below `limitOffset`.
    */
   async maxTimestampOffset(limitOffset: number): Promise<TimestampLookupResult | null> {
-    let latest: Segment | null = null
-    for (const segment of this.#segments) {
-      if (segment.maxTimestamp >= 0 && segment.maxTimestamp > (latest?.maxTimestamp ?? -1)) latest = segment
+    for (;;) {
+      const { startOffset } = this.#log
+      const segments = this.#segments.filter(({ endOffset }) => endOffset > startOffset)
+      let isStale = false
+      const latest = await findLatestRecord(segments, async (segment) => {
+        const found = await this.#withSegment(segment, (shared) =>
+          this.#findLatest(segment, shared, startOffset),
+        )
+        isStale ||= found === 'deleted'
+        return found === 'deleted' ? null : found
+      })
+      if (!isStale) return latest !== null && latest.offset < limitOffset ? latest : null
     }
-    if (latest === null) return null
-    const segment = latest
-    const offset = segment.maxTimestampOffset
-    const found = await this.#withSegment(segment, async (shared) => {
-      const batch = await this.#findBatch(segment, shared, offset, this.#log.writtenBytes(segment))
-      if (batch === null) return null
-      const bytes = await readSegmentBatch(segment, shared, batch.position)
-      const readableBatch = await decompressIfExpensive(bytes)
-      const record =
-        readableBatch === null
-          ? { offset: batchNextOffset(bytes, 0) - 1, timestamp: batchMaxTimestamp(bytes, 0) }
-          : maxTimestampRecord(readableBatch, 0)
-      return record === null ? null : { ...record, leaderEpoch: batchLeaderEpoch(bytes, 0) }
-    })
-    return found === 'deleted' || found === null || found.offset >= limitOffset ? null : found
+  }
+
+  async #findLatest(
+    segment: Segment,
+    shared: RefCountedFile,
+    startOffset: number,
+  ): Promise<TimestampLookupResult | null> {
+    const { maxTimestamp: timestamp, maxTimestampOffset: offset } = segment
+    // The batch cannot be read yet, and is above the limit of every client.
+    if (offset >= this.#log.writtenEndOffset) return { offset, timestamp, leaderEpoch: -1 }
+    const fileEnd = this.#log.writtenBytes(segment)
+    const readLatest = async ({ position }: { readonly position: number }) =>
+      findLatestInBatch(await readSegmentBatch(segment, shared, position), startOffset)
+    const indexed = offset < startOffset ? null : await this.#findBatch(segment, shared, offset, fileEnd)
+    const found = indexed && (await readLatest(indexed))
+    if (segment.baseOffset >= startOffset || found?.timestamp === timestamp) return found
+    // The largest timestamp was deleted, and the time index has no entry for a smaller one that follows it.
+    if (this.#remainder?.segment !== segment || this.#remainder.latest.startOffset !== startOffset)
+      this.#remainder = { segment, latest: new LatestBatches(startOffset), position: 0 }
+    const remainder = this.#remainder
+    remainder.position ||= (await this.#findBatch(segment, shared, startOffset, fileEnd))?.position ?? fileEnd
+    const { latest, position: from } = remainder
+    remainder.position = await walkHeaders(
+      shared.file,
+      segment.logPath,
+      from,
+      fileEnd,
+      (buffer, at, position) => {
+        latest.add(buffer, at, position)
+        return true
+      },
+    )
+    return findLatestRecord(latest.batches, readLatest)
   }
 
   /**
@@ -554,6 +585,20 @@ export async function findRecordByTimestamp(
     readableBatch === null
       ? { offset: Math.max(minOffset, batchBaseOffset(batch, 0)), timestamp: timestampMs }
       : firstRecordAtOrAfter(readableBatch, 0, timestampMs, minOffset)
+  return record && { ...record, leaderEpoch: batchLeaderEpoch(batch, 0) }
+}
+
+/** Finds a verified batch's first record with the largest timestamp from `minOffset` on. */
+export async function findLatestInBatch(
+  batch: Buffer,
+  minOffset: number,
+): Promise<TimestampLookupResult | null> {
+  await loadCodecIfNeeded(batchCompression(batch, 0))
+  const readableBatch = await decompressIfExpensive(batch)
+  const record =
+    readableBatch === null
+      ? { offset: batchNextOffset(batch, 0) - 1, timestamp: batchMaxTimestamp(batch, 0) }
+      : maxTimestampRecord(readableBatch, 0, minOffset)
   return record && { ...record, leaderEpoch: batchLeaderEpoch(batch, 0) }
 }
 

@@ -234,6 +234,17 @@ describe('timestamp lookup', () => {
     await appendFlushed(log)
     expect(await log.maxTimestampOffset(1000)).toMatchObject({ offset: 66, timestamp: 1_800_000_000_001 })
   })
+
+  it('E13: finds the largest timestamp of a partly deleted segment that still grows', async () => {
+    const { log } = await openTestLog()
+    for (const timestamp of [9000, 50, 20]) await appendFlushed(log, 1, { records: 1, timestamp })
+    log.highWatermark = 3
+    await log.advanceStartTo(1)
+    expect(await log.maxTimestampOffset(10)).toMatchObject({ offset: 1, timestamp: 50 })
+    await appendFlushed(log, 1, { records: 1, timestamp: 60 })
+    expect(await log.maxTimestampOffset(10)).toMatchObject({ offset: 3, timestamp: 60 })
+    expect(await log.maxTimestampOffset(3)).toBeNull()
+  })
 })
 
 describe('a directory with many logs', () => {

@@ -431,7 +431,7 @@ export class Segment {
     this.endOffset = batchNextOffset(buffer, at)
     this.#bytesSinceIndexEntry = batchBytes(buffer, at)
     this.byteLength += this.#bytesSinceIndexEntry
-    if (batchMaxTimestamp(buffer, at) > this.maxTimestamp) {
+    if (batchMaxTimestamp(buffer, at) > this.maxTimestamp && batchRecordCount(buffer, at) > 0) {
       this.maxTimestamp = batchMaxTimestamp(buffer, at)
       this.maxTimestampOffset = this.endOffset - 1
     }
