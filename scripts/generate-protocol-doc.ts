@@ -29,7 +29,8 @@ const NOTES: { readonly [Name in ApiName]?: string } = {
     'Versions 0 to 2 are advertised only so that old clients enable compression; version 3 is the lowest accepted. An out-of-order batch gets a retriable error for 10 s after a leader election, and for 1 s after another batch got one, because the missing batch may be in flight. Kafka returns OUT_OF_ORDER_SEQUENCE_NUMBER immediately.',
   Fetch:
     'The response that exceeds a quota contains records, and the next one is empty; Kafka empties the first. Only leaders serve consumers that have no rack, unless the replica ID is -2. A follower returns OFFSET_NOT_AVAILABLE for offsets that it has not replicated yet; Kafka returns OFFSET_OUT_OF_RANGE.',
-  ListOffsets: 'Waits until earlier appends are durable. Kafka does not wait.',
+  ListOffsets:
+    'Waits until earlier appends are durable. Kafka does not wait. The largest timestamp (-3) ignores the records below the log start offset; Kafka can return one of them.',
   DeleteRecords: 'Waits until earlier appends are durable. Kafka does not wait.',
   CreateTopics: "A majority of each partition's replicas must be on live brokers. Kafka requires only one.",
   AlterConfigs:

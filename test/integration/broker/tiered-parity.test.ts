@@ -35,7 +35,8 @@ it('ListOffsets returns the same earliest, newest, local, tiered and pending off
     [3, 4, 4, 3, 4],
     [4, 4, 4, 3, 4],
     // Kafka still returns 3 as the tiered offset. Both name a deleted record, without a leader epoch.
-    [5, 4, 5, 4, 5],
+    // For the largest timestamp, Kafka returns the deleted offset 4.
+    [5, 5, 5, 4, 5],
   ]) {
     expect(await fixture.deleteRecords(offset!)).toBe(offset)
     expect(await offsets()).toEqual([offset, ...expected])
