@@ -16,6 +16,7 @@ export function logConfigOf(config: TopicConfig): LogConfig {
     shouldPreallocate: config.shouldPreallocate,
     // A mirror follows the log start offset of its source instead. Archived records can always be deleted here.
     hasDeletePolicy: config.archiveEpoch !== null || (config.hasDeletePolicy && config.mirror === null),
+    isUploaded: config.archiveEpoch !== null && !config.isArchiveReadOnly,
     durability: config.durability,
   }
 }

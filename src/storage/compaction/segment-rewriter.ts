@@ -110,7 +110,8 @@ export class SegmentRewriter {
   async rewrite(filter: CompactionFilter, group: readonly Segment[]): Promise<void> {
     const first = group[0]!
     const last = group.at(-1)!
-    const cleaned = new Segment(this.#log.batches, first.baseOffset, { createdMs: last.createdMs })
+    const { createdMs, modifiedMs } = last
+    const cleaned = new Segment(this.#log.batches, first.baseOffset, { createdMs, modifiedMs })
     const path = `${first.logPath}${CLEANED_SUFFIX}`
     this.throwIfStopped()
     const file = await this.#log.guardWrite(() => cleaned.file.openTemporary(path), path)

@@ -221,10 +221,12 @@ export class LogBatches {
   /** Appends a batch, rolling first if needed, and returns the segment that received it. */
   #add(batch: Buffer): Segment {
     let segment = this.segments.active
-    if (segment.shouldRoll(batch, this.config) || this.#isLargeForDisk(segment))
+    const nowMs = this.context.environment.wallMs()
+    if (segment.shouldRoll(batch, this.config, nowMs) || this.#isLargeForDisk(segment))
       segment = this.roll(this.#endOffset)
     const position = segment.add(batch, 0, this.config.indexIntervalBytes)
     segment.recentBytes += batch.length
+    segment.modifiedMs = nowMs
     this.#endOffset = segment.endOffset
     if (batchRecordCount(batch, 0) === 0) this.#gapsEnd = Math.max(this.#gapsEnd, this.#endOffset)
     this.snapshots.bytesSinceSnapshot += batch.length

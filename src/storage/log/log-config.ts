@@ -29,6 +29,11 @@ export interface LogConfig {
    */
   readonly hasDeletePolicy: boolean
   /**
+   * Whether closed segments are uploaded to an archive. A timestamp in the future then delays neither the roll nor
+   * the deletion of a local segment (KAFKA-20609).
+   */
+  readonly isUploaded: boolean
+  /**
    * When a batch may be acknowledged: after fsync (`fsync`), or after the write, with fsync in the background
    * (`cached`).
    */
@@ -46,5 +51,6 @@ export const DEFAULT_LOG_CONFIG: LogConfig = {
   fileDeleteDelayMs: 60000,
   shouldPreallocate: false,
   hasDeletePolicy: true,
+  isUploaded: false,
   durability: 'fsync',
 }

@@ -278,13 +278,15 @@ export class LogSegments {
     else this.#unlinkTimers.add(timer)
   }
 
-  /** Returns the size, timestamp and end offset of each segment, for retention checks. */
-  retentionInfo(): SegmentRetentionInfo[] {
-    return this.list.map((segment) => ({
-      byteLength: segment.byteLength,
-      timestampMs: segment.maxTimestamp >= 0 ? segment.maxTimestamp : segment.createdMs,
-      endOffset: segment.endOffset,
-    }))
+  /**
+   * Returns the size, timestamp and end offset of each segment, for retention checks. A segment with a timestamp
+   * above `timestampMax` ages from its last write instead.
+   */
+  retentionInfo(timestampMax = Number.POSITIVE_INFINITY): SegmentRetentionInfo[] {
+    return this.list.map(({ byteLength, endOffset, maxTimestamp, createdMs, modifiedMs }) => {
+      const timestampMs = maxTimestamp >= 0 ? maxTimestamp : createdMs
+      return { byteLength, timestampMs: timestampMs > timestampMax ? modifiedMs : timestampMs, endOffset }
+    })
   }
 
   /** Waits for pending file changes, then closes all segment files. */

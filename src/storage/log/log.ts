@@ -451,8 +451,9 @@ export class Log {
     const retentionMs = this.config.retentionMs * retentionFactor
     const retentionBytes = this.config.retentionBytes * sizeFactor
     const limits = { retentionMs, retentionBytes, nowMs, highWatermark }
+    const timestampMax = this.config.isUploaded ? nowMs : Number.POSITIVE_INFINITY
     return this.config.hasDeletePolicy
-      ? countExpiredSegments(this.batches.segments.retentionInfo(), limits)
+      ? countExpiredSegments(this.batches.segments.retentionInfo(timestampMax), limits)
       : 0
   }
 

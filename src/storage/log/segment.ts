@@ -46,6 +46,8 @@ interface SegmentDirectory {
 
 interface SegmentOptions {
   readonly createdMs: number
+  /** Default: `createdMs`. */
+  readonly modifiedMs?: number
   /** The time subtracted from `segment.ms` for this segment. Default: 0. */
   readonly jitterMs?: number
   /** Whether the `.log` file exists. Default: false. */
@@ -77,6 +79,8 @@ export class Segment {
   readonly #indexFiles: IndexFiles
   /** The first offset of the records that the file has lost, up to `endOffset`; null if it has lost none. */
   missingFrom: number | null = null
+  /** When this replica last appended a batch. After a restart, the modification time of the file. */
+  modifiedMs: number
   byteLength = 0
   /** Bytes appended since the last retention check. They have had too little time to be corrupted on disk. */
   recentBytes = 0
@@ -107,6 +111,7 @@ export class Segment {
     this.endOffset = baseOffset
     this.path = `${directory.path}/${formatFileOffset(baseOffset)}`
     this.createdMs = options.createdMs
+    this.modifiedMs = options.modifiedMs ?? options.createdMs
     this.jitterMs = options.jitterMs ?? 0
     this.file = new SegmentFile({ openFiles, path: `${this.path}.log`, isOnDisk, preallocatedBytes })
     this.#indexFiles = new IndexFiles(fileSystem, this.path, hasIndexFiles)
@@ -151,12 +156,15 @@ export class Segment {
    * Returns whether `batch` needs a new segment because of size, age, a full index or relative offset
    * overflow.
    */
-  shouldRoll(batch: Buffer, config: LogConfig): boolean {
+  shouldRoll(batch: Buffer, config: LogConfig, nowMs: number): boolean {
     const bytes = batchBytes(batch, 0)
     if (batchLastOffset(batch, 0) - this.baseOffset > RELATIVE_OFFSET_MAX) return true
     if (this.byteLength === 0) return false
     if (this.byteLength + bytes > config.segmentBytesMax || this.file.isAppendable?.() === false) return true
-    if (this.#ageMs(batchMaxTimestamp(batch, 0)) > config.segmentMs - this.jitterMs) return true
+    const ageMsMax = config.segmentMs - this.jitterMs
+    if (this.#ageMs(batchMaxTimestamp(batch, 0)) > ageMsMax) return true
+    // Measured from a timestamp in the future, the age of every later batch is negative.
+    if (config.isUploaded && this.firstTimestamp > nowMs && nowMs - this.createdMs > ageMsMax) return true
     return this.#isIndexFull(config.segmentIndexBytesMax)
   }
 

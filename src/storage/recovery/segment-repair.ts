@@ -86,8 +86,8 @@ export class SegmentRepair {
     this.#segment = segment
     this.#sources = options.sources
     this.#isStopped = options.isStopped
-    const { baseOffset, createdMs, jitterMs } = segment
-    this.#newSegment = new Segment(log.batches, baseOffset, { createdMs, jitterMs })
+    const { baseOffset, createdMs, modifiedMs, jitterMs } = segment
+    this.#newSegment = new Segment(log.batches, baseOffset, { createdMs, modifiedMs, jitterMs })
   }
 
   async run(): Promise<SegmentRepairOutcome> {
