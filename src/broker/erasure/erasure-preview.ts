@@ -14,6 +14,7 @@ import { hasInternalTopicPrefix } from '../../storage/files/file-names.ts'
 import { archiveStatesOf } from '../archive/archive-state.ts'
 import type { MetadataImage, TopicImage } from '../metadata/metadata-image.ts'
 import type { MetadataNode } from '../metadata/metadata-node.ts'
+import type { DelayedCopies } from './delayed-copies.ts'
 
 const PATTERNS_MAX = 100
 /** Limits the effect of an archive state from a forged backup. */
@@ -91,11 +92,13 @@ export async function selectTopics(
 
 /**
  * Counts the records with the keys for about a second. It reads as the caller, like a record search, so it includes
- * archived records and is subject to the caller's permissions and quotas.
+ * archived records and is subject to the caller's permissions and quotas. The last page of a delay topic
+ * also counts its records that remain only as copies.
  * @param cursor Empty at first, then the `next` of the previous page: a topic name, a slash and a scan cursor.
  */
 export async function countMatches(
   cluster: Cluster,
+  delayedCopies: DelayedCopies,
   request: Pick<HttpRequest, 'traffic' | 'aborted' | 'isVisible'>,
   topics: readonly string[],
   keys: readonly Buffer[],
@@ -127,7 +130,9 @@ export async function countMatches(
     const [[offline], [skipped]] = [page.unavailable, page.skipped]
     const unread = skipped && `partition ${skipped.partition}, offset ${skipped.offset}: ${skipped.reason}`
     const warning = offline === undefined ? (unread ?? null) : `partition ${offline} has no leader`
-    counts.push({ topic, count, warning })
+    const copies = page.remainingCount === 0 ? await delayedCopies.count(topic, keys) : null
+    const uncounted = copies?.isComplete === false ? 'some long-delayed records were not read' : null
+    counts.push({ topic, count: count + (copies?.count ?? 0), warning: warning ?? uncounted })
     if (page.remainingCount === 0) continue
     if (page.next === page.previous) await sleep(environment, STALLED_PAUSE_MS)
     return { matches: counts, next: `${topic}/${page.next}` }

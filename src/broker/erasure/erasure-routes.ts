@@ -117,7 +117,7 @@ const previewErasure = defineRoute('POST', '/v1/erasures/preview', {
   isReadOnly: true,
   body: PREVIEW_REQUEST,
   responseSchemas: { 200: PREVIEW },
-  async handle(request, { metadata, backend, cluster }: Context) {
+  async handle(request, { metadata, backend, cluster, erasures }: Context) {
     const { body, isVisible } = request
     const keys = body.keys && decodeKeys(body.keys, body.key_encoding)
     await passBarrier(metadata)
@@ -129,7 +129,9 @@ const previewErasure = defineRoute('POST', '/v1/erasures/preview', {
     )
     const names = covered.map(({ name }) => name)
     const topics = [...new Set([...names, ...deleted.map(({ name }) => name)])]
-    const page = keys ? await countMatches(cluster, request, names, keys, body.cursor) : null
+    const page = keys
+      ? await countMatches(cluster, erasures.delayedCopies, request, names, keys, body.cursor)
+      : null
     return jsonResponse(200, { topics, denied_topics: denied, matches: [], next: null, ...page })
   },
 })

@@ -3,7 +3,6 @@ import { getOrCreate } from '../../base/collections.ts'
 import { boundedString, type Infer, integerInRange, listOf, objectOf } from '../../base/peer-schemas.ts'
 import { sleep, withTimeout } from '../../base/timing.ts'
 import { uuidFromString } from '../../base/uuid.ts'
-import { SERVICES } from '../../extensions/services.ts'
 import { ERASURE_KEYS_MAX, type Erasure, type ErasureTopic } from '../../model/broker/erasure.ts'
 import { REDRIVE_COUNT_HEADER } from '../../model/formats/dead-letter-headers.ts'
 import { type RecordCursor, readRecord } from '../../protocol/records.ts'
@@ -15,6 +14,7 @@ import { hasBeenSource } from '../options/service-topic-configs.ts'
 import type { Partition } from '../partition/partition.ts'
 import { SourcePartition } from '../partition/service-input-partition.ts'
 import { registerLeaderQuery } from '../service-host/partition-leader-query.ts'
+import { COPIES_TOPIC } from './delayed-copies.ts'
 import { ErasedRecordMatcher } from './erased-records.ts'
 import type { ErasureContext } from './erasure-worker.ts'
 import { erasureOf, erasuresOf, type StoredErasure } from './stored-erasure.ts'
@@ -27,7 +27,6 @@ const RETRY_MS = 30_000
 const PAUSE_MS_MIN = 100
 /** A follow-up takes no further copies beyond this many. The next one takes the rest. */
 const OFFSETS_MAX = 10_000
-const [COPIES_TOPIC] = SERVICES.flatMap(({ manifest }) => manifest.sources?.copiesTopic ?? [])
 
 /** `laterKeys` has the hashes of the erased keys that clients have produced again before `offset`. */
 const isScan = objectOf({

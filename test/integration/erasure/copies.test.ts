@@ -1,4 +1,5 @@
 import { expect, it, onTestFinished, vi } from 'vitest'
+import type { ErasurePreview } from '../../../sdk/javascript/src/generated/paths.ts'
 import { systemEnvironment } from '../../../src/base/environment.ts'
 import { BUILT_IN_SERVICES } from '../../../src/broker/service-host/hosted-services.ts'
 import { EffectWriter } from '../../../src/broker/service-host/outbox-record-writer.ts'
@@ -50,6 +51,34 @@ it('erases the copies of long-delayed records only if their delay topic is cover
     async () => (await fixture.read()).filter((value) => value !== 'done'),
     ['not-covered'],
   )
+})
+
+it.each([1, 3])('counts each long-delayed record once in a dry run on %i brokers', async (brokerCount) => {
+  const { fixture, call, createTopic, produce } = await startServiceCluster(brokerCount)
+  const dryRun = async (topics: string[]) =>
+    (await call<ErasurePreview>('POST', 'erasures/preview', { keys: ['x'], topics })).matches
+  const counted = (topic: string, count: number) => ({ topic, count, warning: null })
+  const later = { 'deliver-after': '3600000' }
+  await createTopic('t')
+  for (const topic of ['d', 'foreign']) {
+    await createTopic(topic, { 'delayed.target': 't', 'retention.ms': '-1', 'segment.ms': '1' })
+    await produce(topic, 'x', `${MARKER}-${topic}`, later)
+    await produce(topic, 'z', 'other-key', later)
+    for (let count = 0; count < 12; count++) await produce(topic, 'y', 'done', NOW)
+    expect(await dryRun([topic])).toEqual([counted(topic, 1)])
+    await fixture.alter({ 'retention.ms': '100' }, topic)
+    await untilStored(fixture, '__millrace_delayed_copies', `${MARKER}-${topic}`)
+    await untilStored(fixture, topic, MARKER, false)
+  }
+  await fixture.alter({ 'retention.ms': '-1' }, 'd')
+  await produce('d', 'x', `${MARKER}-d`, later)
+  for (const _ of fixture.running) {
+    fixture.running.push(fixture.running.shift()!)
+    expect(await dryRun(['d', 't'])).toEqual([counted('d', 2), counted('t', 0)])
+  }
+  await untilErased(fixture, await requestErasure(fixture, ['x'], ['d']))
+  expect(await brokerFilesWithMarker(fixture, `${MARKER}-d`)).toEqual([])
+  expect(await dryRun(['d', 'foreign'])).toEqual([counted('d', 0), counted('foreign', 1)])
 })
 
 it('sends no erased record from memory, writes no dead letter for one, and continues after them', async () => {
