@@ -177,7 +177,11 @@ it('broker maintenance neither replaces nor cancels a drain', async () => {
   await cli('broker drain 1 --cancel')
 })
 
-it('broker drain --cancel changes nothing if the user may not cancel moves', async () => {
+it.each([
+  ['broker drain 1 --cancel', 'draining'],
+  ['broker maintenance 1 --disable', 'maintenance'],
+  ['broker add 1', 'maintenance'],
+])('%s changes nothing if the user may not alter the cluster', async (command, state) => {
   const broker = await MemoryBroker.start({
     'authorizer.class.name': 'org.apache.kafka.metadata.authorizer.StandardAuthorizer',
     'allow.everyone.if.no.acl.found': 'true',
@@ -185,13 +189,17 @@ it('broker drain --cancel changes nothing if the user may not cancel moves', asy
   })
   onTestFinished(() => broker.stop())
   const run = (args: string) => runCli(broker.port, args)
-  await run('config set broker all draining.brokers=1')
+  await run(`config set broker all ${state}.brokers=1`)
   const { notes } = await run(
     `acl add ANONYMOUS --allow describe,alter-configs --cluster --http ${broker.httpUrl}`,
   )
   expect(notes).toEqual(['added 2 ACLs'])
-  expect((await run('broker drain 1 --cancel')).notes).toEqual([
-    expect.stringContaining('authorization failed'),
-  ])
-  expect(jsonOf(await run('broker list --json'))).toMatchObject([{ state: 'draining' }])
+  const response = await fetch(`${broker.httpUrl}/v1/cluster/brokers/1/state`, {
+    method: 'PUT',
+    headers: { 'content-type': 'application/json' },
+    body: JSON.stringify({ state: 'active' }),
+  })
+  expect(response.status).toBe(403)
+  expect((await run(command)).notes).toEqual([expect.stringContaining('authorization failed')])
+  expect(jsonOf(await run('broker list --json'))).toMatchObject([{ state }])
 })

@@ -8,6 +8,7 @@ import {
 } from '../../kafka-client/admin/cluster-admin.ts'
 import { fetchBalanceInput } from '../../kafka-client/reassignment/balance-input.ts'
 import {
+  activateBroker,
   cancelDrain,
   findDrainObstacles,
   rackWarning,
@@ -136,7 +137,7 @@ async function brokerMaintenance(
     )
   if (options.disable === true) {
     await findBroker(session, id)
-    await alterBrokerState(session.cluster, id, null)
+    await activateBroker(session.cluster, id)
     await printActive(session, id, 'is out of maintenance mode and can lead partitions again')
     return restoreLeadership(session.cluster, id, await listPlacements(session.cluster))
   }
@@ -306,7 +307,7 @@ async function brokerAdd(session: CliSession, id: number, options: AddOptions): 
   const shouldApply = options.dryRun !== true
   if (!(await isMember(session, id)))
     throw new CliError(`broker ${id} has not joined the cluster: start it with --join first`, EXIT_NOT_FOUND)
-  if (shouldApply) await alterBrokerState(cluster, id, null)
+  if (shouldApply) await activateBroker(cluster, id)
   const { brokers, partitions } = await fetchBalanceInput(cluster, await listPlacements(cluster))
   const candidates = brokers.map((broker) => (broker.id === id ? { ...broker, isEligible: true } : broker))
   const plan = planRebalance(candidates, partitions, { targetIds: [id] })

@@ -37,7 +37,7 @@ export function visibleBrokerStates(cluster: Cluster): Promise<ReadonlyMap<numbe
 
 /**
  * Sets a broker's state to maintenance, draining or leaving. A null state returns the broker to normal
- * operation.
+ * operation; use `activateBroker` for that.
  * @throws KafkaError if the request fails
  */
 export async function alterBrokerState(

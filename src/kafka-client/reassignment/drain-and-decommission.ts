@@ -58,14 +58,22 @@ export function rackWarning(id: number, brokers: readonly BrokerDescription[]): 
 }
 
 /**
+ * Makes broker `id` active. The elections and reassignments that follow need `alter` on the cluster, so a user who
+ * lacks it is denied before the state changes.
+ * @throws KafkaError if a request fails
+ */
+export async function activateBroker(cluster: Cluster, id: number): Promise<void> {
+  await listOngoingReassignments(cluster, [])
+  await reassign(cluster, [])
+  await alterBrokerState(cluster, id, null)
+}
+
+/**
  * Returns broker `id` to service, and cancels the reassignments that remove a replica from it. The state changes
  * first, because the controller would otherwise restart them.
  */
 export async function cancelDrain(cluster: Cluster, id: number): Promise<void> {
-  // A user who may not list or cancel the moves must be denied before the state changes.
-  await listOngoingReassignments(cluster, [])
-  await reassign(cluster, [])
-  await alterBrokerState(cluster, id, null)
+  await activateBroker(cluster, id)
   const cancellations = (await listOngoingReassignments(cluster))
     .filter(({ removing }) => removing.includes(id))
     .map((move) => ({ ...move, replicas: null }))

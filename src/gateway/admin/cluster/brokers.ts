@@ -21,6 +21,7 @@ import {
 } from '../../../kafka-client/admin/cluster-admin.ts'
 import type { Cluster } from '../../../kafka-client/cluster.ts'
 import {
+  activateBroker,
   cancelDrain,
   findDrainObstacles,
   rackWarning,
@@ -33,7 +34,6 @@ import {
   type Placement,
   scanPlacements,
 } from '../../../kafka-client/reassignment/partition-placement.ts'
-import { listOngoingReassignments } from '../../../kafka-client/reassignment/reassignments.ts'
 import { formatPartitions } from '../../../kafka-client/topic-partition.ts'
 import { httpProblemError } from '../../http/problem.ts'
 import type { AdminContext } from '../admin-route.ts'
@@ -210,11 +210,9 @@ const setBrokerState = defineRoute('PUT', '/v1/cluster/brokers/:id/state', {
     const previous = (await describeBrokerStates(cluster)).get(id)
     const wasDraining = previous === 'draining' || previous === 'leaving'
     if (state === 'active') {
-      // The route requires the same permissions in every previous state.
-      await listOngoingReassignments(cluster)
       if (wasDraining) await cancelDrain(cluster, id)
       else {
-        await alterBrokerState(cluster, id, null)
+        await activateBroker(cluster, id)
         await ifAvailable(cluster, restoreLeadership(cluster, id, await scanPlacements(cluster)))
       }
       return jsonResponse(200, { state })
