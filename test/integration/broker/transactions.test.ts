@@ -1,5 +1,6 @@
-import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest'
 import { systemEnvironment } from '../../../src/base/environment.ts'
+import { seededKey } from '../../../src/base/seeded-key.ts'
 import { ERROR_CODES } from '../../../src/protocol/error-codes.ts'
 import { defaultListOffsetsRequest } from '../../../src/protocol/generated/produce-fetch.ts'
 import { batchIsControl, batchIsTransactional, batchLastOffset } from '../../../src/protocol/record-batch.ts'
@@ -405,6 +406,21 @@ describe('transaction admin APIs', () => {
     ])
     expect(second!.activeProducers).toEqual([])
     expect(third!.errorCode).toBe(ERROR_CODES.UNKNOWN_TOPIC_OR_PARTITION)
+  })
+
+  it('store the producer IDs of a filter under keys that a client cannot predict', async () => {
+    const id = 2 ** 40 + 17
+    const request = {
+      stateFilters: [],
+      producerIdFilters: [id],
+      durationFilter: -1,
+      transactionalIdPattern: null,
+    }
+    const add = vi.spyOn(Set.prototype, 'add')
+    const { transactionStates } = await wire.call('ListTransactions', 2, request)
+    const keys = add.mock.calls.map(([key]) => key).filter((key) => key === id || key === seededKey(id))
+    add.mockRestore()
+    expect([keys, transactionStates]).toEqual([[seededKey(id)], []])
   })
 
   it('list transactions by state, producer and pattern, and report unknown state filters', async () => {

@@ -1,3 +1,4 @@
+import { seededKey } from '../../../base/seeded-key.ts'
 import { TimeSlice } from '../../../base/time-slice.ts'
 import { ERROR_CODES } from '../../../protocol/error-codes.ts'
 import {
@@ -31,9 +32,10 @@ export function listTransactionsHandler({
     const filter =
       pattern === '' ? null : (await import('../../../base/untrusted-pattern.ts')).compilePattern(pattern)
     if (typeof filter === 'string') return { ...response, errorCode: ERROR_CODES.INVALID_REGULAR_EXPRESSION }
+    const producerKeys = new Set(request.producerIdFilters.map(seededKey))
     const listed = await transactions.list({
       states: new Set(states),
-      producerIds: new Set(request.producerIdFilters),
+      producerIds: { size: producerKeys.size, has: (id) => producerKeys.has(seededKey(id)) },
       durationMs: request.durationFilter,
     })
     if ('rejected' in listed) return { ...response, errorCode: coordinatorErrorCode(listed.rejected) }

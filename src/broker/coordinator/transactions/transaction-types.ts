@@ -145,7 +145,7 @@ export interface ListCommand {
   /** The transaction states to list. An empty set matches all. */
   readonly states: ReadonlySet<TransactionState>
   /** The producer IDs to list. An empty set matches all. */
-  readonly producerIds: ReadonlySet<number>
+  readonly producerIds: Pick<ReadonlySet<number>, 'size' | 'has'>
   /** Lists only transactions that started more than this long ago. A negative value matches all. */
   readonly durationMs: number
 }
