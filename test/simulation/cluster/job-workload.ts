@@ -56,6 +56,8 @@ export class JobClients {
     await this.#running
     this.#throwOnViolation()
     await this.#workload.drain()
+    // If the drain found corrupt payloads, the dead letters may not parse, and that error would hide the finding.
+    this.#throwOnViolation()
     await this.#client.process.sleep(DEAD_LETTERS_MS)
     const { jobs } = await this.#call({ method: 'POST', path: 'queues/reminders/take' })
     if (jobs?.length !== 0) throw new Violation('jobs: a wrong clock ended a delay of 12 hours')
