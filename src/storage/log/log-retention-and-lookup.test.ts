@@ -14,6 +14,7 @@ import {
 import { settled } from '../../../test/support/runtime/wait.ts'
 import { ManualEnvironment } from '../../base/environment.ts'
 import { createProducerHooks } from '../../broker/partition/producer-state-log-hooks.ts'
+import { emptyBatch, stampCreateTime } from '../../protocol/record-batch.ts'
 import { MemoryFileSystem } from '../files/memory-file-system.ts'
 import type { Log } from './log.ts'
 import { TailCache } from './tail-cache.ts'
@@ -244,6 +245,19 @@ describe('timestamp lookup', () => {
     await appendFlushed(log, 1, { records: 1, timestamp: 60 })
     expect(await log.maxTimestampOffset(10)).toMatchObject({ offset: 3, timestamp: 60 })
     expect(await log.maxTimestampOffset(3)).toBeNull()
+  })
+
+  it('E13: ignores the timestamp of an emptied batch at the last index entry after a restart', async () => {
+    const config = { indexIntervalBytes: 0 }
+    const { log, directory, fileSystem } = await openTestLog({ config })
+    append(log, { timestamp: 50 })
+    const emptied = emptyBatch(1, 2, log.marks.last().term)
+    stampCreateTime(emptied, 0, 9000)
+    log.append(emptied)
+    await log.flushAll()
+    await directory.close()
+    const reopened = (await openDirectory(fileSystem, { config })).get('t', 0)!
+    expect(await reopened.maxTimestampOffset(2)).toMatchObject({ offset: 0, timestamp: 50 })
   })
 })
 
