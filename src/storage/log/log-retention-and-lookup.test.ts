@@ -14,6 +14,7 @@ import {
 import { settled } from '../../../test/support/runtime/wait.ts'
 import { ManualEnvironment } from '../../base/environment.ts'
 import { createProducerHooks } from '../../broker/partition/producer-state-log-hooks.ts'
+import { emptyBatch, stampCreateTime } from '../../protocol/record-batch.ts'
 import { MemoryFileSystem } from '../files/memory-file-system.ts'
 import type { Log } from './log.ts'
 import { TailCache } from './tail-cache.ts'
@@ -233,6 +234,30 @@ describe('timestamp lookup', () => {
     append(log, { records: 2, timestamp: 1_800_000_000_000 })
     await appendFlushed(log)
     expect(await log.maxTimestampOffset(1000)).toMatchObject({ offset: 66, timestamp: 1_800_000_000_001 })
+  })
+
+  it('E13: finds the largest timestamp of a partly deleted segment that still grows', async () => {
+    const { log } = await openTestLog()
+    for (const timestamp of [9000, 50, 20]) await appendFlushed(log, 1, { records: 1, timestamp })
+    log.highWatermark = 3
+    await log.advanceStartTo(1)
+    expect(await log.maxTimestampOffset(10)).toMatchObject({ offset: 1, timestamp: 50 })
+    await appendFlushed(log, 1, { records: 1, timestamp: 60 })
+    expect(await log.maxTimestampOffset(10)).toMatchObject({ offset: 3, timestamp: 60 })
+    expect(await log.maxTimestampOffset(3)).toBeNull()
+  })
+
+  it('E13: ignores the timestamp of an emptied batch at the last index entry after a restart', async () => {
+    const config = { indexIntervalBytes: 0 }
+    const { log, directory, fileSystem } = await openTestLog({ config })
+    append(log, { timestamp: 50 })
+    const emptied = emptyBatch(1, 2, log.marks.last().term)
+    stampCreateTime(emptied, 0, 9000)
+    log.append(emptied)
+    await log.flushAll()
+    await directory.close()
+    const reopened = (await openDirectory(fileSystem, { config })).get('t', 0)!
+    expect(await reopened.maxTimestampOffset(2)).toMatchObject({ offset: 0, timestamp: 50 })
   })
 })
 
