@@ -1,6 +1,8 @@
 import { tryOrNull } from '../../base/errors.ts'
 import { parseOption } from '../../base/options.ts'
 import { uuidFromString } from '../../base/uuid.ts'
+import { LINEAGE } from '../../broker/metadata/cluster-lineage.ts'
+import { ERASURES } from '../../broker/metadata/erasure-entry.ts'
 import { METADATA_TOPIC } from '../../broker/metadata/internal-topics.ts'
 import { metadataEventCodec } from '../../broker/metadata/metadata-codec.ts'
 import type { MetadataEvent } from '../../broker/metadata/metadata-event.ts'
@@ -54,6 +56,10 @@ export function validateRestoredMetadata(
   state: MetadataState,
   partitions: readonly ManifestPartition[],
 ): void {
+  // A restore must limit each request to the backup's offsets, and a backup must know which ones are open. An invalid
+  // archive state is kept instead: it affects only its partition, and the restored cluster reports it.
+  for (const type of [ERASURES, LINEAGE])
+    for (const name of type.invalidNames(state)) throw corruptMetadataError(type.invalidError(name).message)
   for (const { name, configs } of state.topicsById.values()) {
     if (validateTopicName(name) !== null || name === METADATA_TOPIC)
       throw corruptMetadataError('a topic name is invalid')

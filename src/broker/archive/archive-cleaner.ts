@@ -4,6 +4,7 @@ import { expiryMs } from '../../base/environment.ts'
 import { messageOf } from '../../base/errors.ts'
 import { TimeSlice } from '../../base/time-slice.ts'
 import { isStoreError } from '../../storage/objects/object-store.ts'
+import { ARCHIVE_STATES } from '../metadata/archive-entry.ts'
 import { isWriteFenced } from '../metadata/write-fence.ts'
 import type { ArchiveContext } from './archive-context.ts'
 import { type ObjectLocation, readHeader } from './archive-object.ts'
@@ -56,7 +57,10 @@ export async function cleanArchive(context: ArchiveContext, delayMs: number): Pr
     } catch (error) {
       rethrowAssertion(error)
       failures.delete++
-      const fields = { topic: archiveStateOf(metadata.image, name)?.topic ?? '', reason: messageOf(error) }
+      const topic = ARCHIVE_STATES.isInvalid(metadata.image, name)
+        ? ''
+        : (archiveStateOf(metadata.image, name)?.topic ?? '')
+      const fields = { topic, reason: messageOf(error) }
       log.log('error', 'failed to remove expired objects from the archive', fields)
     }
     if (timeSlice.isExpired) await timeSlice.next()

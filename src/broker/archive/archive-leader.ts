@@ -5,7 +5,8 @@ import type { SerialQueue } from '../../base/serial-queue.ts'
 import { uuidToString } from '../../base/uuid.ts'
 import { segmentIndexOf } from '../../storage/log/log-reader.ts'
 import { isStoreError } from '../../storage/objects/object-store.ts'
-import { ERASURE_COMPLETION, ERASURE_ENTRY_PREFIX } from '../metadata/erasures.ts'
+import { erasureOf, isInvalidErasure } from '../erasure/stored-erasure.ts'
+import { ARCHIVE_STATES } from '../metadata/archive-entry.ts'
 import type { Partition } from '../partition/partition.ts'
 import type { ArchiveContext } from './archive-context.ts'
 import { decodeHeader, readHeader } from './archive-object.ts'
@@ -58,6 +59,7 @@ export class ArchiveLeader {
     this.#startChanges = startChanges
   }
 
+  /** @throws InvalidEntryError */
   get #state(): ArchiveState | null {
     return archiveStateOf(this.#context.metadata.image, this.name)
   }
@@ -71,8 +73,9 @@ export class ArchiveLeader {
     )
   }
 
-  /** The index, or null if it is not loaded. */
+  /** The index, or null if it is not loaded. Reads, uploads and retention all need it, so an invalid state stops them. */
   get loadedIndex(): PartitionIndex | null {
+    if (ARCHIVE_STATES.isInvalid(this.#context.metadata.image, this.name)) return null
     const state = this.#state
     const index = this.#listing?.folder === state?.folders.at(-1)?.path ? this.#listing?.index.value : null
     if (state !== null) index?.trimBelow(state.startOffset)
@@ -81,7 +84,7 @@ export class ArchiveLeader {
     return index && !(index.openFolder !== null && index.endOffset < startOffset) ? index : null
   }
 
-  /** Returns the index, and loads it if necessary. @throws StoreError */
+  /** Returns the index, and loads it if necessary. @throws StoreError, InvalidEntryError */
   index(): Attempt<PartitionIndex> {
     const loaded = this.loadedIndex
     if (loaded !== null) return loaded
@@ -184,11 +187,10 @@ export class ArchiveLeader {
   /** Erasure does not visit an object twice, so a replica that is behind that pass must not upload the records again. */
   #awaitsErasure(offset: number): boolean {
     const { metadata, isErasedFrom } = this.#context
-    const isOpen = (id: string) =>
-      metadata.image.clusterState.get(ERASURE_ENTRY_PREFIX + id)?.has(ERASURE_COMPLETION) === false
-    return (
-      this.#state?.erased?.some(([id]) => isOpen(id) && !isErasedFrom(id, this.#partition, offset)) === true
-    )
+    const isBehind = (id: string) =>
+      isInvalidErasure(metadata.image, id) ||
+      (erasureOf(metadata.image, id)?.completion === null && !isErasedFrom(id, this.#partition, offset))
+    return this.#state?.erased?.some(([id]) => isBehind(id)) === true
   }
 
   async #uploadAll(): Promise<void> {
@@ -286,8 +288,8 @@ export class ArchiveLeader {
    */
   async verifiedEndOffset(endOffset: number): Promise<number> {
     const { log } = this.#partition
-    const state = this.#state
     const index = this.loadedIndex
+    const state = index && this.#state
     if (state === null || !index?.openFolder) return log.startOffset
     let offset = Math.max(log.startOffset, state.startOffset)
     try {

@@ -14,6 +14,7 @@ import {
 import { gatewayProblemResponse, STILL_STARTING } from '../../gateway/http/problem.ts'
 import { StoreError } from '../../storage/objects/object-store.ts'
 import type { BrokerSecurity } from '../auth/broker-security.ts'
+import { InvalidEntryError } from '../metadata/cluster-entry.ts'
 import type { CheckReport } from './archive-admin.ts'
 import type { LazyArchive } from './lazy-archive.ts'
 
@@ -159,6 +160,7 @@ const adoptArchive = defineRoute('POST', '/v1/archive/adopt', {
         previous_owners: await admin.adopt(confirm === undefined),
       })
     } catch (error) {
+      if (error instanceof InvalidEntryError) return gatewayProblemResponse('conflict', error.message)
       if (!(error instanceof StoreError)) throw error
       return gatewayProblemResponse(error.kind === 'exists' ? 'conflict' : 'not-ready', error.message)
     }

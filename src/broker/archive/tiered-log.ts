@@ -8,13 +8,14 @@ import { StorageError } from '../../storage/files/storage-error.ts'
 import type { TimestampLookupResult } from '../../storage/log/log.ts'
 import type { SegmentRetentionInfo } from '../../storage/log/retention.ts'
 import { isStoreError } from '../../storage/objects/object-store.ts'
+import { ARCHIVE_STATES } from '../metadata/archive-entry.ts'
 import type { ArchiveStatus, ArchiveTier, ReadRequest } from '../partition/archive-tier.ts'
 import { failedRead, type Partition } from '../partition/partition.ts'
 import type { PartitionRead } from '../partition/partition-read.ts'
 import type { ArchiveContext } from './archive-context.ts'
 import { ArchiveLeader } from './archive-leader.ts'
 import { ArchiveReader } from './archive-reader.ts'
-import { type ArchiveState, archiveStateName, archiveStateOf, updateArchiveState } from './archive-state.ts'
+import { archiveStateName, archiveStateOf, updateArchiveState } from './archive-state.ts'
 import { untilLoaded } from './block-cache.ts'
 import { pooledRegion } from './pooled-region.ts'
 
@@ -52,9 +53,13 @@ export class TieredLog implements ArchiveTier {
     return this.#stateName.name
   }
 
-  get #state(): ArchiveState | null {
+  /** The start offset in the partition's state, or null if it has no state. */
+  get #storedStartOffset(): number | null {
     const name = this.#name
-    return name === null ? null : archiveStateOf(this.#context.metadata.image, name)
+    const { image } = this.#context.metadata
+    if (name === null) return null
+    // An invalid state proves no deletion, so reads of archived offsets get a storage error and are not out of range.
+    return ARCHIVE_STATES.isInvalid(image, name) ? 0 : (archiveStateOf(image, name)?.startOffset ?? null)
   }
 
   /** Whether this replica is a leader whose metadata may lack what earlier leaders have archived. */
@@ -76,7 +81,7 @@ export class TieredLog implements ArchiveTier {
   get startOffset(): number | null {
     const { startOffset } = this.#partition.log
     if (startOffset > 0 && this.#isUnconfirmed) return null
-    return Math.min(startOffset, this.#state?.startOffset ?? startOffset)
+    return Math.min(startOffset, this.#storedStartOffset ?? startOffset)
   }
 
   confirmMetadata(): Promise<boolean> {
@@ -84,7 +89,7 @@ export class TieredLog implements ArchiveTier {
     const { leaderEpoch } = this.#partition.replica
     const { barrier } = this.#context.metadata
     // A stale state has a start offset that is too low, which is safe. A missing one would hide the whole archive.
-    this.#confirming ??= (this.#state === null ? barrier.pass() : barrier.passOrUseLocal()).then(
+    this.#confirming ??= (this.#storedStartOffset === null ? barrier.pass() : barrier.passOrUseLocal()).then(
       (isCurrent) => {
         if (isCurrent) this.#confirmedEpoch = leaderEpoch
         this.#confirming = null

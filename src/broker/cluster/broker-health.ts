@@ -1,10 +1,11 @@
 import { filterInBackground, scanInBackground } from '../../base/background-scan.ts'
 import { isSameSet, sumBy } from '../../base/collections.ts'
-import { anyValue } from '../../base/peer-schemas.ts'
+import { anyValue, printablePeerMessage } from '../../base/peer-schemas.ts'
 import type { HealthProblem, HealthReport } from '../../model/broker/health-report.ts'
 import { onePerHost } from '../../model/broker/host.ts'
 import { nodeOfReplica, type ReplicaId } from '../../raft/model/replica-id.ts'
 import { hostOfBroker } from '../metadata/broker-image.ts'
+import { invalidEntryNames } from '../metadata/cluster-entry-types.ts'
 import { METADATA_TOPIC } from '../metadata/internal-topics.ts'
 import { brokerStatesOf, isBeingDrained, placeableHostCount } from '../metadata/planning/broker-states.ts'
 import { targetReplicationFactor } from '../metadata/planning/replica-changes.ts'
@@ -86,6 +87,11 @@ export class BrokerHealth {
     const fence = isController ? writeFenceOf(metadata.image) : null
     const problems = [
       ...problemIfAny('cluster-fenced', fence && `the cluster is fenced and rejects writes: ${fence.reason}`),
+      ...problemListing(
+        'metadata-invalid',
+        "invalid entries in the cluster metadata (see 'millrace cluster discard-entry --help')",
+        invalidEntryNames(metadata.image).map(printablePeerMessage),
+      ),
       ...problemListing('disconnected', 'no direct connection to brokers', this.#disconnectedBrokers()),
       ...problemListing('replica-missing', 'replicas that are not open', missing),
       ...problemListing('replica-corrupt', 'replicas that are corrupt or being repaired', corrupt),

@@ -1,9 +1,8 @@
 import { boundedString, type Infer, integerInRange, nullOr, objectOf } from '../../base/peer-schemas.ts'
 import { withTimeout } from '../../base/timing.ts'
 import type { WriteFence, WriteFenceOutcome } from '../../model/broker/write-fence.ts'
-import { ERROR_CODES } from '../../protocol/error-codes.ts'
-import { alterConfigsCommand } from '../metadata/metadata-command.ts'
-import { WRITE_FENCE_ENTRY, writeFenceOf } from '../metadata/write-fence.ts'
+import { EntryWriteError, InvalidEntryError, removeEntry } from '../metadata/cluster-entry.ts'
+import { WRITE_FENCE, WRITE_FENCE_ENTRY, writeFenceOf } from '../metadata/write-fence.ts'
 import { waitForCommit } from '../partition/wait-for-commit.ts'
 import { type PeerNetwork, tryRequest } from '../peers/peer-network.ts'
 import type { ClusterContext } from './cluster-context.ts'
@@ -65,39 +64,38 @@ export class WriteFenceCoordinator {
   async set(reason: string, isReplaced: boolean): Promise<WriteFenceOutcome> {
     const { environment } = this.#dependencies
     if (!(await this.catchUp())) return UNAVAILABLE
-    const fields = {
+    const created: WriteFence = {
       id: environment.randomBytes(12).toString('hex'),
       reason,
-      since: `${environment.wallMs()}`,
+      sinceMs: Math.floor(environment.wallMs()),
+      isConfirmed: false,
+      isReplaced: false,
     }
-    if (this.fence === null && !(await this.#store(fields, true))) return UNAVAILABLE
+    if (!(await this.#update((fence) => fence ?? created))) return UNAVAILABLE
     const id = this.fence?.id
     if (id === undefined) return UNAVAILABLE
-    if (isReplaced && !(await this.#store({ replaced: id }, false))) return UNAVAILABLE
+    if (isReplaced && !(await this.#mark(id, 'isReplaced'))) return UNAVAILABLE
     if (this.fence?.isConfirmed) return { unconfirmedBrokers: [] }
     const unconfirmedBrokers = await this.#findUnconfirmed(id)
     if (unconfirmedBrokers.length > 0) return { unconfirmedBrokers }
-    await this.#store({ confirmed: id }, false)
+    await this.#mark(id, 'isConfirmed')
     return this.fence?.isConfirmed ? { unconfirmedBrokers } : UNAVAILABLE
   }
 
   /** Unfences the cluster. A broker that does not confirm this accepts writes when it has caught up. */
   async remove(): Promise<WriteFenceOutcome> {
-    return (await this.#store({}, true))
+    return (await isStored(removeEntry(this.#dependencies.metadata, WRITE_FENCE_ENTRY)))
       ? { unconfirmedBrokers: await this.#findUnconfirmed(null) }
       : UNAVAILABLE
   }
 
-  async #store(fields: Readonly<Record<string, string>>, replace: boolean): Promise<boolean> {
-    const changes = Object.entries(fields).map(([name, value]) => ({
-      name,
-      operation: 'set' as const,
-      value,
-    }))
-    const alterations = [{ resource: 'cluster' as const, name: WRITE_FENCE_ENTRY, replace, changes }]
-    const { metadata } = this.#dependencies
-    const outcome = await metadata.submit(alterConfigsCommand(alterations))
-    return !('rejected' in outcome) && outcome.alterations[0]!.errorCode === ERROR_CODES.NONE
+  /** Sets a flag, unless the fence with this ID has been removed meanwhile. */
+  #mark(id: string, flag: 'isConfirmed' | 'isReplaced'): Promise<boolean> {
+    return this.#update((fence) => (fence?.id === id && !fence[flag] ? { ...fence, [flag]: true } : fence))
+  }
+
+  #update(change: (fence: WriteFence | null) => WriteFence | null): Promise<boolean> {
+    return isStored(WRITE_FENCE.update(this.#dependencies.metadata, WRITE_FENCE_ENTRY, change))
   }
 
   /**
@@ -138,5 +136,15 @@ export class WriteFenceCoordinator {
     await new Promise<void>((resolve) => environment.defer(resolve))
     const led = [...registry.partitions()].filter(({ replica }) => replica.consensus.isRaftLeader)
     return (await waitForCommit(led, STEP_MS_MAX)).size === 0
+  }
+}
+
+async function isStored(write: Promise<void>): Promise<boolean> {
+  try {
+    await write
+    return true
+  } catch (error) {
+    if (error instanceof EntryWriteError || error instanceof InvalidEntryError) return false
+    throw error
   }
 }

@@ -18,6 +18,7 @@ import {
   writerOf,
 } from '../archive/archive-state.ts'
 import { FolderIndex, parseObjectKey, SEAL } from '../archive/folder-index.ts'
+import { ARCHIVE_STATES } from '../metadata/archive-entry.ts'
 import type { TopicImage } from '../metadata/metadata-image.ts'
 import { ARCHIVE_EPOCH_CONFIG, archiveEpochOf } from '../options/tiered-configs.ts'
 import type { Partition } from '../partition/partition.ts'
@@ -72,7 +73,9 @@ export class ArchiveEraser implements ErasureWorker {
       epoch >= 0;
       epoch--
     ) {
-      const state = archiveStateOf(image, archiveStateName(partition.topicId, epoch, partition.index))
+      const name = archiveStateName(partition.topicId, epoch, partition.index)
+      if (ARCHIVE_STATES.isInvalid(image, name)) return null
+      const state = archiveStateOf(image, name)
       if (lastKeyOf(state, erasure) !== null) return null
       folderCount += state?.folders.length ?? 0
     }

@@ -1,3 +1,4 @@
+import { ERASURES } from '../metadata/erasure-entry.ts'
 import { isFollowUp } from '../metadata/erasures.ts'
 import { type MetricFamily, metricsPer } from '../metrics/metric-family.ts'
 import type { Erasures } from './erasures.ts'
@@ -6,18 +7,20 @@ import type { LazyErasures } from './lazy-erasures.ts'
 /** Returns the metrics of erasure. They have no series on a cluster that has no request. */
 export function erasureMetrics(lazy: LazyErasures): MetricFamily[] {
   const { gauge, counter } = metricsPer<Erasures>([], () => (lazy.loaded === null ? [] : [[lazy.loaded]]))
+  const invalidCountOf = ({ context }: Erasures) => ERASURES.invalidNames(context.metadata.image).length
   return [
     gauge(
       'millrace_erasure_open_requests',
-      'Open erasure requests in the cluster.',
-      (all) => all.open().filter(({ owner }) => !isFollowUp(owner)).length,
+      'Open erasure requests in the cluster, including invalid ones.',
+      (all) => all.open().filter(({ owner }) => !isFollowUp(owner)).length + invalidCountOf(all),
     ),
     gauge(
       'millrace_erasure_oldest_open_seconds',
-      'Age of the oldest open erasure request in the cluster, or 0 if none is open.',
+      'Age of the oldest open erasure request in the cluster, or 0 if none is open. An invalid request counts as open since 1970.',
       (all) => {
         const nowMs = all.context.environment.wallMs()
-        return Math.max(0, nowMs - (all.open()[0]?.createdMs ?? nowMs)) / 1000
+        const createdMs = invalidCountOf(all) > 0 ? 0 : (all.open()[0]?.createdMs ?? nowMs)
+        return Math.max(0, nowMs - createdMs) / 1000
       },
     ),
     counter(

@@ -9,11 +9,12 @@ import {
 } from '../../base/peer-schemas.ts'
 import { uuidFromString, uuidToString } from '../../base/uuid.ts'
 import { nodeOfReplica } from '../../raft/model/replica-id.ts'
+import { ARCHIVE_STATES, partitionOfState } from '../metadata/archive-entry.ts'
 import { retainedReplicas } from '../metadata/partition-image.ts'
 import { tryRequest } from '../peers/peer-network.ts'
 import { type ErasureContext, type ErasureWorker, REPORT_REQUEST } from './erasure-worker.ts'
 import { areServicesDone } from './follow-ups.ts'
-import { erasureOf, type StoredErasure } from './stored-erasure.ts'
+import { endOffsetOf, erasureOf, type StoredErasure } from './stored-erasure.ts'
 
 const REQUEST_MS_MAX = 5_000
 const ITEMS_MAX = 1_000_000
@@ -22,7 +23,7 @@ const ITEMS_MAX = 1_000_000
 interface CopyStatus {
   /** An `ErasureWorker.kind`, `disk` for a broker's files of deleted and moved partitions, or `services` for `FollowUps`. */
   readonly kind: string
-  /** Null for `disk` and `services`. */
+  /** Null for `disk`, `services` and invalid archive states. */
   readonly topic: string | null
   readonly partition: number | null
   /** Null for a copy that any leader can erase. */
@@ -104,7 +105,23 @@ export class ErasureProgress {
     for (const worker of this.#workers)
       for (const copy of worker.deletedCopies?.(erasure) ?? [])
         copies.push({ ...copy, kind: worker.kind, brokerId: null })
+    if (this.#mayCoverInvalidArchive(erasure))
+      copies.push({ kind: 'archive', topic: null, partition: null, brokerId: null, isDone: false })
     return { copies, token: JSON.stringify(Array.from(reports, ([id, report]) => [id, report?.token])) }
+  }
+
+  /** A request selects a deleted topic by the name in its archive state. If that state is invalid, any request can be meant. */
+  #mayCoverInvalidArchive(erasure: StoredErasure): boolean {
+    const { image } = this.#context.metadata
+    if (erasure.hashes === null) return false
+    return ARCHIVE_STATES.invalidNames(image).some((name) => {
+      const partition = partitionOfState(name)
+      return (
+        partition === null ||
+        !image.topicsById.has(partition.topicId) ||
+        endOffsetOf(erasure, partition) !== null
+      )
+    })
   }
 
   /** Returns this broker's report, or null if it does not know the request yet. */

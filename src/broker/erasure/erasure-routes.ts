@@ -9,13 +9,14 @@ import { gatewayProblemResponse, httpProblemError } from '../../gateway/http/pro
 import { WRITE_FENCED_MESSAGE } from '../../model/broker/write-fence.ts'
 import { CLUSTER_RESOURCE_NAME } from '../../model/security/access-control.ts'
 import type { Permission } from '../../model/security/permissions.ts'
+import { EntryWriteError, InvalidEntryError } from '../metadata/cluster-entry.ts'
 import type { MetadataNode } from '../metadata/metadata-node.ts'
 import { isWriteFenced } from '../metadata/write-fence.ts'
 import { countMatches, decodeKeys, selectTopics } from './erasure-preview.ts'
 import { CREATE_REQUEST, DOCS, LIST, PREVIEW, PREVIEW_REQUEST, STATUS, SUMMARY } from './erasure-schemas.ts'
-import { mayView, ownerOf, statusOf, summaryOf } from './erasure-status.ts'
+import { isOperator, mayView, ownerOf, statusOf, summaryOf } from './erasure-status.ts'
 import type { LazyErasures } from './lazy-erasures.ts'
-import { ErasureError, erasureOf, erasuresOf, type StoredErasure } from './stored-erasure.ts'
+import { erasureOf, erasuresOf, type StoredErasure, validErasuresOf } from './stored-erasure.ts'
 
 interface Components {
   readonly erasures: LazyErasures
@@ -23,6 +24,8 @@ interface Components {
 }
 type Context = AdminContext & Components
 
+const INVALID_ENTRY_MESSAGE =
+  "the cluster metadata has an invalid entry: ask an operator to run 'millrace cluster health'"
 const IDEMPOTENCY_MS = 24 * 60 * 60 * 1000
 
 /** Returns the routes of `millrace erase`. `components` is called only while the broker has an admin backend. */
@@ -32,9 +35,18 @@ export function erasureRoutes(loadBackend: LoadBackend, components: () => Compon
     routes[id] = {
       ...route,
       ...DOCS[id as keyof typeof DOCS],
-      handle(request, context) {
+      async handle(request, context) {
         const { erasures, metadata } = components()
-        return route.handle(request, { ...context, erasures, metadata })
+        try {
+          return await route.handle(request, { ...context, erasures, metadata })
+        } catch (error) {
+          if (!(error instanceof InvalidEntryError)) throw error
+          // The error has the ID of a request that can belong to another user.
+          return gatewayProblemResponse(
+            'conflict',
+            isOperator(request) ? error.message : INVALID_ENTRY_MESSAGE,
+          )
+        }
       },
     }
   return bindAdminRoutes('Erasure', routes, loadBackend)
@@ -56,7 +68,7 @@ function findRetried(request: HttpRequest, { metadata, backend }: Context): Stor
   if (request.idempotency === undefined) return undefined
   const { key, requestHash } = request.idempotency
   const sinceMs = backend.environment.wallMs() - IDEMPOTENCY_MS
-  const earlier = erasuresOf(metadata.image).findLast(
+  const earlier = validErasuresOf(metadata.image).findLast(
     ({ idempotency, owner, createdMs }) =>
       idempotency?.key === key && owner === ownerOf(request) && createdMs > sinceMs,
   )
@@ -104,7 +116,7 @@ const createErasure = defineRoute('POST', '/v1/erasures', {
       audit()
       return jsonResponse(202, summaryOf(request, { ...erasure, owner, completion: null }))
     } catch (error) {
-      if (!(error instanceof ErasureError)) throw error
+      if (!(error instanceof EntryWriteError)) throw error
       return gatewayProblemResponse(error.kind === 'rejected' ? 'conflict' : 'unavailable', error.message)
     }
   },

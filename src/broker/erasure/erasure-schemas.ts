@@ -104,8 +104,12 @@ const PENDING = object('ErasurePendingCopy', {
   description: 'A copy that may still have the records.',
   properties: {
     ...COPY_FIELDS,
-    topic: nullableString('The topic name. Null for `disk` and `services`.'),
-    partition: nullableInteger('The partition index. Null for `disk` and `services`.'),
+    topic: nullableString(
+      'The topic name. Null if the copy belongs to no known partition, as for `disk` and `services`.',
+    ),
+    partition: nullableInteger(
+      'The partition index. Null if the copy belongs to no known partition, as for `disk` and `services`.',
+    ),
   },
 })
 const OTHER_COPY = object('ErasureOtherCopy', {
@@ -165,13 +169,14 @@ export const DOCS = {
   },
   listErasures: {
     summary: 'List erasure requests',
-    description: 'Returns your requests, or those of all users if you have `describe` on the cluster.',
+    description:
+      'Returns your requests, or those of all users if you have `describe` on the cluster. The status is 409 if any stored request is invalid.',
     example: { response: { erasures: [OPEN], next: null } },
   },
   getErasure: {
     summary: 'Get the status of an erasure',
     description:
-      "Returns which copies are done. Another user's request requires `describe` on the cluster, or the status is 404.",
+      "Returns which copies are done. Another user's request requires `describe` on the cluster, or the status is 404. It is 409 if the stored request is invalid.",
     example: {
       parameters: { id: ID },
       response: {

@@ -18,7 +18,7 @@ export function ownerOf({ principal }: Viewer): string {
   return `User:${principal.name}`
 }
 
-function isOperator({ isVisible }: Viewer): boolean {
+export function isOperator({ isVisible }: Viewer): boolean {
   return isVisible('describe', 'cluster', CLUSTER_RESOURCE_NAME)
 }
 

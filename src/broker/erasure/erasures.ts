@@ -8,6 +8,7 @@ import type { Erasure, ErasureTopic } from '../../model/broker/erasure.ts'
 import { ErasureFilter, hashKeys } from '../../storage/erasure/erasure-filter.ts'
 import { fetchLogBounds } from '../cluster/log-ranges.ts'
 import { dynamicOption } from '../metadata/dynamic-option.ts'
+import { type ErasureCompletion, TOMBSTONES_WRITTEN } from '../metadata/erasure-entry.ts'
 import {
   ERASURE_COMPLETION,
   erasuresToEvict,
@@ -28,16 +29,14 @@ import { ReplicaEraser, soleVoterReserver } from './replica-eraser.ts'
 import {
   completedErasureIds,
   disksOf,
-  type ErasureCompletion,
   ErasureError,
   erasureConfigs,
-  erasuresOf,
   markErasure,
   removeErasure,
   replaceErasure,
   type StoredErasure,
   storeErasure,
-  TOMBSTONES_WRITTEN,
+  validErasuresOf,
 } from './stored-erasure.ts'
 import { TombstoneWriter } from './tombstone-writer.ts'
 
@@ -115,9 +114,9 @@ export class Erasures {
     })
   }
 
-  /** Returns the open requests, oldest first. */
+  /** Returns the open requests, oldest first. An invalid request is not among them, so it never completes. */
   open(): StoredErasure[] {
-    return erasuresOf(this.context.metadata.image, true)
+    return validErasuresOf(this.context.metadata.image, true)
   }
 
   /**
@@ -140,7 +139,7 @@ export class Erasures {
     })
     // With one salt, a pass hashes each key once for any number of requests.
     const salt =
-      erasuresOf(metadata.image).findLast(({ link }) => link === undefined)?.salt ??
+      validErasuresOf(metadata.image).findLast(({ link }) => link === undefined)?.salt ??
       environment.randomBytes(16).toString('base64')
     const id = environment.randomBytes(12).toString('hex')
     return {
@@ -166,7 +165,7 @@ export class Erasures {
     return this.prepare(topics, null)
   }
 
-  /** Stores a request, after which it cannot be cancelled. @throws ErasureError */
+  /** Stores a request, after which it cannot be cancelled. @throws EntryWriteError */
   async submit(erasure: Erasure, owner: string, link?: string, idempotency?: IdempotencyKey): Promise<void> {
     const { metadata, environment } = this.context
     const { id, createdMs, salt, hashes, topics } = erasure

@@ -17,7 +17,7 @@ import { SourcePartition } from '../partition/service-input-partition.ts'
 import { registerLeaderQuery } from '../service-host/partition-leader-query.ts'
 import { ErasedRecordMatcher } from './erased-records.ts'
 import type { ErasureContext } from './erasure-worker.ts'
-import { erasureOf, erasuresOf, type StoredErasure } from './stored-erasure.ts'
+import { erasureOf, type StoredErasure, validErasuresOf } from './stored-erasure.ts'
 
 /** A request's step continues in the background after this time, so that it does not delay other requests. */
 const STEP_WAIT_MS = 1_000
@@ -93,7 +93,7 @@ export class FollowUps {
   /** Stops the services from sending or copying the erased records that they have in memory. */
   #updateServices(): void {
     const { metadata, services } = this.#context
-    const known = erasuresOf(metadata.image).filter(
+    const known = validErasuresOf(metadata.image).filter(
       ({ id, hashes, completion }) => hashes !== null && (completion === null || this.#seen.has(id)),
     )
     if (known.length === this.#seen.size && known.every(({ id }) => this.#seen.has(id))) return
@@ -233,6 +233,7 @@ function copyingLogs({ services, metadata }: ErasureContext): TopicImage[] {
   return [...services.copyingHosts.keys()].flatMap((name) => metadata.image.topics.get(name) ?? [])
 }
 
+/** @throws InvalidEntryError, so that a request with an invalid follow-up stays open */
 function followUpsOf({ metadata }: ErasureContext, erasure: Erasure): StoredErasure[] {
   const found: StoredErasure[] = []
   for (;;) {

@@ -7,7 +7,7 @@ import { ERASURE_QUERY } from '../../model/broker/erasure.ts'
 import { ERASURE_ENTRY_PREFIX, erasureEntries } from '../metadata/erasures.ts'
 import type { MetadataImage } from '../metadata/metadata-image.ts'
 import type { MetadataNode } from '../metadata/metadata-node.ts'
-import { endOffsetOf, erasureOf, erasuresOf, markErasure, type StoredErasure } from './stored-erasure.ts'
+import { endOffsetOf, erasureOf, markErasure, type StoredErasure, validErasuresOf } from './stored-erasure.ts'
 
 const QUERY = new RegExp(`^${ERASURE_QUERY}(list|topic|keys|pending|done) ([\\w./-]{1,100}) (\\w{0,64})$`)
 /** A link's report is the config `STATE MIRROR PRINCIPAL` of the request's metadata entry. */
@@ -37,7 +37,7 @@ export function mirrorCopiesOf({ clusterState }: MetadataImage, id: string): Map
  */
 export function linkQueryHandler(metadata: MetadataNode, principal: string) {
   const { image } = metadata
-  const all = erasuresOf(image)
+  const all = validErasuresOf(image)
   const user = principal.slice(0, 100).replace(/\p{C}/gu, '?')
   const isFull = sumBy(erasureEntries(image), ([, { size }]) => size) >= CONFIGS_MAX
   const hasSpace = (states: ReadonlyMap<string, unknown>) =>

@@ -8,7 +8,7 @@ import type { Log } from '../../storage/log/log.ts'
 import type { MetadataImage } from '../metadata/metadata-image.ts'
 import type { Partition } from '../partition/partition.ts'
 import type { ErasureContext, ErasureRun, ErasureWorker } from './erasure-worker.ts'
-import { endOffsetOf, erasuresOf, type StoredErasure } from './stored-erasure.ts'
+import { endOffsetOf, type StoredErasure, validErasuresOf } from './stored-erasure.ts'
 
 const RETRY_MS = 60_000
 /** The time after which a run starts no further round over the partitions, so that the next run sees new requests. */
@@ -159,7 +159,7 @@ function reserveOffsets(erasures: readonly StoredErasure[], partition: Partition
  */
 export function soleVoterReserver(image: MetadataImage): (partition: Partition) => void {
   const byTopic = new Map<string, StoredErasure[]>()
-  for (const erasure of erasuresOf(image))
+  for (const erasure of validErasuresOf(image))
     for (const { id } of erasure.topics) getOrCreate(byTopic, id, () => []).push(erasure)
   return (partition) => {
     if (partition.replica.isSoleVoter)

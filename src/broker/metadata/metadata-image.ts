@@ -96,6 +96,8 @@ export interface MetadataImage {
   readonly access: ReadonlyMap<string, ReadonlyMap<string, string>>
   /** State of the whole cluster that clients cannot alter as a config, such as the services' partition counts. */
   readonly clusterState: ReadonlyMap<string, ReadonlyMap<string, string>>
+  /** Changes whenever `clusterState` does. It is local to this image. */
+  readonly clusterStateVersion: number
   /** The stored links to other clusters, by name. Read them with `linkOf`. */
   readonly links: ReadonlyMap<string, ReadonlyMap<string, string>>
 }
@@ -136,6 +138,7 @@ export class MetadataState implements MetadataImage {
   readonly clientQuotas = this.configs['client-quota']
   readonly access = this.configs.access
   readonly clusterState = this.configs.cluster
+  clusterStateVersion = 0
   readonly links = this.configs.link
   readonly #namesByCollisionKey = new Map<string, Set<string>>()
   readonly #internedIds = new Map<ReplicaId, ReplicaId>()
@@ -436,6 +439,7 @@ export class MetadataState implements MetadataImage {
     this.configsLength += resourceLengthOf(name, configs) - resourceLengthOf(name, current)
     if (configs.size === 0) this.configs[resource].delete(name)
     else this.configs[resource].set(name, configs)
+    if (resource === 'cluster') this.clusterStateVersion++
     this.#dynamicConfigs = null
   }
 

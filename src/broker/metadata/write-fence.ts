@@ -1,43 +1,51 @@
+import { booleanValue, boundedString, integerInRange, objectOf } from '../../base/peer-schemas.ts'
 import { BROKER_LIST_OPTIONS } from '../../model/broker/broker-state.ts'
 import { WRITE_FENCED_MESSAGE, type WriteFence } from '../../model/broker/write-fence.ts'
 import { ARCHIVE_ENTRY_PREFIX } from '../options/tiered-configs.ts'
+import { ClusterEntryType, type ClusterState } from './cluster-entry.ts'
 import {
   type ConfigAlteration,
   type MetadataCommand,
   type MetadataOutcome,
   reject,
 } from './metadata-command.ts'
-import type { MetadataImage } from './metadata-image.ts'
 
-/**
- * The entry of `MetadataImage.clusterState` that holds the fence, in the configs `id`, `reason` and `since`. The
- * config `confirmed` repeats the ID once all brokers have confirmed that fence, and `replaced` does once a standby
- * has replaced the cluster.
- */
+/** The entry of `MetadataImage.clusterState` that exists while the cluster is fenced. */
 export const WRITE_FENCE_ENTRY = 'fence'
 
 export const WRITE_FENCED = reject('POLICY_VIOLATION', WRITE_FENCED_MESSAGE)
 
-type ClusterState = Pick<MetadataImage, 'clusterState'>
+const isFence = objectOf<WriteFence>({
+  id: boundedString(50),
+  reason: boundedString(1_000),
+  sinceMs: integerInRange(0),
+  isConfirmed: booleanValue,
+  isReplaced: booleanValue,
+})
+
+export const WRITE_FENCE = new ClusterEntryType({
+  name: WRITE_FENCE_ENTRY,
+  label: 'write fence',
+  parse: (json) => (isFence(json) ? json : null),
+})
+
+/** An invalid entry still rejects writes. It is never confirmed, so no backup counts as final because of it. */
+const INVALID_FENCE: WriteFence = {
+  id: 'invalid',
+  reason: "the stored fence is invalid; remove it with 'millrace cluster unfence'",
+  sinceMs: 0,
+  isConfirmed: false,
+  isReplaced: false,
+}
 
 export function isWriteFenced({ clusterState }: ClusterState): boolean {
-  return clusterState.get(WRITE_FENCE_ENTRY)?.has('id') === true
+  return clusterState.has(WRITE_FENCE_ENTRY)
 }
 
 /** Returns the cluster's fence, or null if the cluster accepts writes. */
-export function writeFenceOf({ clusterState }: ClusterState): WriteFence | null {
-  const fields = clusterState.get(WRITE_FENCE_ENTRY)
-  const id = fields?.get('id')
-  if (fields === undefined || id === undefined) return null
-  const isConfirmed = fields.get('confirmed') === id
-  const isReplaced = fields.get('replaced') === id
-  return {
-    id,
-    reason: fields.get('reason') ?? '',
-    sinceMs: Number(fields.get('since')),
-    isConfirmed,
-    isReplaced,
-  }
+export function writeFenceOf(image: ClusterState): WriteFence | null {
+  if (WRITE_FENCE.isInvalid(image, WRITE_FENCE_ENTRY)) return INVALID_FENCE
+  return WRITE_FENCE.read(image, WRITE_FENCE_ENTRY)
 }
 
 /** Returns the outcome of a client's command that changes topics in a fenced cluster, or null for other commands. */

@@ -78,6 +78,7 @@ export function brokerHttpRoutes(settings: ResolvedSettings, dependencies: Route
     const { erasureRoutes } = await import('../erasure/erasure-routes.ts')
     return erasureRoutes(adminBackend, () => components()!)
   })
+  routes.addLazily(async () => (await import('./invalid-entry-routes.ts')).invalidEntryRoutes(components))
   routes.addLazily(() => loadEndpoints(settings.services, 'routes'))
   routes.add(openApiRoute(routes, environment), ...apiReferenceRoutes())
   if (options.get('console.enable')) routes.add(...consoleRoutes())

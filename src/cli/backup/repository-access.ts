@@ -6,6 +6,7 @@ import type { Snapshot } from '../../../sdk/javascript/src/generated/paths.ts'
 import { PartitionReadError } from '../../backup/cluster-source.ts'
 import { KafkaClusterSource } from '../../backup/kafka-cluster-source.ts'
 import { Repository } from '../../backup/repository/repository.ts'
+import { InvalidEntryError } from '../../broker/metadata/cluster-entry.ts'
 import type { Cluster } from '../../kafka-client/cluster.ts'
 import type { ClusterSnapshot } from '../../model/broker/cluster-snapshot.ts'
 import { StorageError } from '../../storage/files/storage-error.ts'
@@ -120,6 +121,7 @@ export async function withStore<Result>(
  * errors unchanged.
  */
 export function translateBackupError(error: unknown): unknown {
+  if (error instanceof InvalidEntryError) return new CliError(error.message)
   if (error instanceof StoreError) {
     const code =
       error.kind === 'missing' ? EXIT_NOT_FOUND : error.kind === 'rejected' ? EXIT_USAGE : EXIT_FAILED

@@ -9,6 +9,7 @@ import { listTopics } from '../../kafka-client/admin/topic-admin.ts'
 import type { TopicMetadata } from '../../kafka-client/topic-metadata.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'
+import { addDiscardEntryCommand } from './discard-entry-command.ts'
 import { addClusterFeaturesCommand } from './features-command.ts'
 import { addClusterFenceCommands } from './fence-commands.ts'
 import { addClusterHealthCommand } from './health-command.ts'
@@ -75,6 +76,7 @@ export function addClusterCommands(program: CliCommand): void {
     .examples('millrace cluster describe')
   addClusterFeaturesCommand(cluster)
   addClusterFenceCommands(cluster)
+  addDiscardEntryCommand(cluster)
   addClusterHealthCommand(cluster)
   addClusterLogDirsCommand(cluster)
   addClusterRebalanceCommand(cluster)

@@ -4,6 +4,7 @@ import { systemEnvironment } from '../../../src/base/environment.ts'
 import { ArchiveAdmin } from '../../../src/broker/archive/archive-admin.ts'
 import type { ArchiveContext, ArchiveDependencies } from '../../../src/broker/archive/archive-context.ts'
 import { ArchiveStore } from '../../../src/broker/archive/archive-store.ts'
+import { entryConfigs } from '../../../src/broker/metadata/cluster-entry.ts'
 import { replaceFileAtomically } from '../../../src/storage/files/file-system.ts'
 import { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.ts'
 import { rotateKey } from '../../../src/storage/objects/data-encryption-key.ts'
@@ -123,7 +124,7 @@ describe('archive adopt', () => {
   function adminOf(bucket: FaultyStore, ...lineage: string[]): ArchiveAdmin {
     const clusterId = lineage.pop()
     const clusterState = new Map(
-      lineage.length === 0 ? [] : [['lineage', new Map([['ancestors', lineage.join()]])]],
+      lineage.length === 0 ? [] : [['lineage', new Map(entryConfigs({ ancestors: lineage }))]],
     )
     const metadata = {
       image: { clusterId, clusterState, topicsById: new Map() },

@@ -2050,9 +2050,9 @@ export type ErasurePendingCopy = {
   "kind": string
   /** The broker that has the copy. Null if the partition's leader erases it. */
   "broker_id": number | null
-  /** The topic name. Null for `disk` and `services`. */
+  /** The topic name. Null if the copy belongs to no known partition, as for `disk` and `services`. */
   "topic": string | null
-  /** The partition index. Null for `disk` and `services`. */
+  /** The partition index. Null if the copy belongs to no known partition, as for `disk` and `services`. */
   "partition": number | null
 }
 
@@ -2104,6 +2104,12 @@ export type ErasureStatus = {
   "other_copies": (ErasureOtherCopy)[]
   /** The disks that can still have the records. Wipe them. */
   "removed_disks": (ErasureRemovedDisk)[]
+}
+
+/** The entry that was removed. */
+export type DiscardedEntry = {
+  /** The name of the entry, as the health check reports it. */
+  "name": string
 }
 
 export type EnvoyWildcard = {
@@ -6121,6 +6127,25 @@ export interface Paths {
     put?: never
     post?: never
     delete?: never
+  }
+  "/v1/cluster/invalid-entries/{name}": {
+    get?: never
+    put?: never
+    post?: never
+    /** Discard an invalid metadata entry */
+    delete: {
+      parameters: { query?: never; header?: never; path: {
+        /** The name of the entry, as the health check reports it. */
+        "name": string
+      }; cookie?: never }
+      requestBody?: never
+      responses: {
+        200: { headers: { [name: string]: unknown }; content: { "application/json": DiscardedEntry } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
   }
   "/v1/limits": {
     /** List rate limits */

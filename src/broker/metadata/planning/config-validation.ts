@@ -39,6 +39,7 @@ import {
 } from '../../options/tiered-configs.ts'
 import { validateTopicDefaults } from '../../options/topic-config.ts'
 import { topicOptions } from '../../options/topic-options.ts'
+import { validateClusterEntry } from '../cluster-entry-types.ts'
 import { ERASURE_ENTRY_PREFIX, validateErasureLimits } from '../erasures.ts'
 import { type ConfigAlteration, type ItemOutcome, reject } from '../metadata-command.ts'
 import type { ConfigChange, ConfigResource } from '../metadata-event.ts'
@@ -353,7 +354,7 @@ function validateCombination(
     case 'link':
       return null
     case 'cluster':
-      return validateErasureLimits(name, configs, image)
+      return validateClusterEntry(name, configs) ?? validateErasureLimits(name, configs, image)
     case 'broker': {
       const isLocalBroker = name === String(image.nodeId)
       if (name !== '' && !isLocalBroker) return null

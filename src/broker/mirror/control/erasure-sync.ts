@@ -9,12 +9,12 @@ import type { Link, MirrorPartitionStatus } from '../../../model/broker/link.ts'
 import { CONFIG_RESOURCE } from '../../api/admin/describe-configs.ts'
 import {
   completedErasureIds,
-  DEFERRED,
   deferredErasuresOf,
   disksOf,
   erasureConfigs,
-  erasuresOf,
+  validErasuresOf,
 } from '../../erasure/stored-erasure.ts'
+import { DEFERRED } from '../../metadata/erasure-entry.ts'
 import { ERASURE_ENTRY_PREFIX, erasuresToEvict } from '../../metadata/erasures.ts'
 import { alterConfigsCommand } from '../../metadata/metadata-command.ts'
 import { mirrorOf } from '../../options/mirror-configs.ts'
@@ -128,11 +128,14 @@ export class ErasureCopier {
     return requests
   }
 
-  /** Returns by `coverageKey` whether the local request is complete. The empty topic ID marks that one exists. */
+  /** Returns by `coverageKey` whether the local request is complete. The empty topic ID marks that one exists. An invalid copy counts as missing, and thus as pending. */
   #coverage(link: Link): Map<string, boolean> {
     const { image } = this.#context.metadata
     const isComplete = new Map<string, boolean>()
-    for (const { id, topics, completion } of [...erasuresOf(image), ...deferredErasuresOf(image, link.name)])
+    for (const { id, topics, completion } of [
+      ...validErasuresOf(image),
+      ...deferredErasuresOf(image, link.name),
+    ])
       for (const topic of [...topics, { id: '' }])
         isComplete.set(coverageKey(id, topic.id), completion !== null)
     return isComplete
@@ -185,7 +188,7 @@ export class ErasureCopier {
     const names = mirrors.map(({ name }) => name)
     await this.#sync.change(link, async () => {
       const own = [
-        ...erasuresOf(image).filter((other) => other.link === link.name),
+        ...validErasuresOf(image).filter((other) => other.link === link.name),
         ...deferredErasuresOf(image, link.name),
       ]
       const candidates = new Set(completedErasureIds(image, context.environment))

@@ -67,6 +67,7 @@ const ADVICE: Readonly<Record<string, readonly [Finding['severity'], string]>> =
   ],
   'quorum-incomplete': ['warning', CATCH_UP],
   'replica-corrupt': ['warning', CHECK_DISK],
+  'metadata-invalid': ['error', 'Run the release that wrote the entries, or discard them.'],
   'failover-blocked': ['error', 'Add disk space, or delete a topic.'],
   'retention-held': ['warning', 'Restore the service, add disk space, or delete the records.'],
   'archive-failing': ['warning', 'Restore access to the archive. The local disks fill until then.'],

@@ -99,6 +99,7 @@ export const EXPECTATIONS: readonly Expectation[] = [
     // A valid request would fence the cluster for all later requests.
     ['PUT /v1/cluster/fence', 'alter cluster', { body: { reason: ' ' }, error: '400' }],
     ['DELETE /v1/cluster/fence', 'alter cluster'],
+    ['DELETE /v1/cluster/invalid-entries/e', 'alter cluster', { error: '404' }],
     ['POST /v1/backups/snapshots', 'cluster-action cluster', { body: {} }],
     [
       'PUT /v1/backups/fence',

@@ -1,0 +1,67 @@
+import {
+  boundedString,
+  integerInRange,
+  listOf,
+  nullOr,
+  objectOf,
+  optional,
+  tupleOf,
+} from '../../base/peer-schemas.ts'
+import { type Uuid, uuidFromString } from '../../base/uuid.ts'
+import { ARCHIVE_ENTRY_PREFIX } from '../options/tiered-configs.ts'
+import { ClusterEntryType } from './cluster-entry.ts'
+
+/** A chain of objects that one cluster wrote for one partition. Each object starts where the previous one ends. */
+export interface ArchiveFolder {
+  /** `CLUSTER_ID/TOPIC_ID/PARTITION/FOLDER_ID/` */
+  readonly path: string
+  readonly startOffset: number
+  /** The offset from which later folders replace this one, or null for the newest folder. */
+  readonly endOffset: number | null
+}
+
+/** The cluster metadata's entry for the archived records of one partition (ADR 101). */
+export interface ArchiveState {
+  readonly topic: string
+  /** The identity of the archive that holds the folders, or null if there are none yet. */
+  readonly archiveId: string | null
+  /** The offset below which retention or DeleteRecords has deleted the records. */
+  readonly startOffset: number
+  /** Oldest first. */
+  readonly folders: readonly ArchiveFolder[]
+  /** Earlier start offsets whose objects still exist, and when the controller noticed them. Oldest first. */
+  readonly deletions: readonly (readonly [offset: number, atMs: number])[]
+  /** For open erasure requests, the key of the last erased object, or null once all are erased. A new folder resets it. */
+  readonly erased?: readonly (readonly [id: string, lastKey: string | null])[] | undefined
+}
+
+const FOLDER_PATH = /^[\w-]+\/[\w-]+\/\d+\/[0-9a-f]+\/$/
+
+const isOffset = integerInRange(0)
+const isFolderPath = (value: unknown): value is string => typeof value === 'string' && FOLDER_PATH.test(value)
+const isState = objectOf<ArchiveState>({
+  topic: boundedString(255),
+  archiveId: nullOr(boundedString(64)),
+  startOffset: isOffset,
+  folders: listOf(
+    objectOf<ArchiveFolder>({ path: isFolderPath, startOffset: isOffset, endOffset: nullOr(isOffset) }),
+    10_000,
+  ),
+  deletions: listOf(tupleOf<readonly [number, number]>(isOffset, isOffset), 100),
+  erased: optional(
+    listOf(tupleOf<readonly [string, string | null]>(boundedString(24), nullOr(boundedString(300))), 10_000),
+  ),
+})
+
+export const ARCHIVE_STATES = new ClusterEntryType({
+  name: ARCHIVE_ENTRY_PREFIX,
+  label: 'archive state',
+  parse: (json, _configs, name) => (isState(json) && partitionOfState(name) !== null ? json : null),
+})
+
+/** Returns the partition that a state's name refers to, or null if the name is malformed. `id` is the topic ID as text. */
+export function partitionOfState(name: string): { id: string; topicId: Uuid; index: number } | null {
+  const [, id = '', index] = /^([\w-]+)\.\d+\.(\d+)$/.exec(name.slice(ARCHIVE_ENTRY_PREFIX.length)) ?? []
+  const topicId = uuidFromString(id)
+  return topicId === null ? null : { id, topicId, index: Number(index) }
+}
