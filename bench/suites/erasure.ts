@@ -49,7 +49,10 @@ async function erase(log: Log, keyCount: number): Promise<void> {
     Array.from({ length: keyCount }, (_, index) => Buffer.from(`user-${index}`)),
   )
   const topics = [{ id: '', name: '', endOffsets: [log.batches.segments.active.baseOffset] }]
-  const erased = new ErasureFilter([{ id: '', createdMs: 0, salt, hashes, topics }]).recordsOf('', 0)!
+  const erased = new ErasureFilter([{ kind: 'keys', id: '', createdMs: 0, salt, hashes, topics }]).recordsOf(
+    '',
+    0,
+  )!
   for (let offset = 0; offset < erased.endOffset; )
     offset = (await eraseSegment(log, offset, erased, UNTHROTTLED)).endOffset
 }

@@ -100,7 +100,7 @@ class Recovery {
     const history = await TopicHistory.open({ ...this.#options, store: repository.store }, backups)
     const filter = new ErasureFilter(
       (await readErasuresFor(repository.store, backups.before ?? backups.after!)).filter(
-        ({ hashes }) => hashes !== null,
+        ({ kind }) => kind === 'keys',
       ),
     )
     if (resumed === null) for (const note of describeSources(topic, backups, history)) log(note)

@@ -1,7 +1,6 @@
 import { sumBy } from '../../base/collections.ts'
 import { tryOrNull } from '../../base/errors.ts'
-import { objectOf } from '../../base/peer-schemas.ts'
-import { ERASURE_FIELDS, type Erasure, isErasureId } from '../../model/broker/erasure.ts'
+import { bareErasure, type Erasure, isErasure, isErasureId } from '../../model/broker/erasure.ts'
 import {
   listObjects,
   nullIfObjectMissing,
@@ -17,8 +16,6 @@ const REQUEST_BYTES_MAX = 8 * 1024 * 1024
 /** The maximum size of the requests that apply to one backup. They are all in memory during a restore. */
 const TOTAL_BYTES_MAX = 256 * 1024 * 1024
 
-const isErasure = objectOf<Erasure>(ERASURE_FIELDS)
-
 /** Returns the size of each stored request, by ID. */
 export async function listErasures(store: ObjectStore): Promise<Map<string, number>> {
   const objects = await listObjects(store, ERASURES_PREFIX)
@@ -33,9 +30,7 @@ export function erasedIdsOf({ erasures = [] }: BackupManifest): Set<string> {
 
 /** Stores a request as its SHA-256 in hex, a newline, and JSON. */
 export function writeErasure(store: ObjectStore, erasure: Erasure): Promise<void> {
-  const json = JSON.stringify(
-    Object.fromEntries(Object.entries(erasure).filter(([field]) => field in ERASURE_FIELDS)),
-  )
+  const json = JSON.stringify(bareErasure(erasure))
   return store.put(ERASURES_PREFIX + erasure.id, Buffer.from(`${sha256Hex(Buffer.from(json))}\n${json}`))
 }
 

@@ -313,7 +313,7 @@ export class Restore {
     const { fileSystem, path, onProgress } = this.#target
     const isSweepDue = erasures.some(([, cleanFrom]) => (cleanFrom ?? 0) > (this.progress.sweptSequence ?? 0))
     // The services need the records that a request without keys covers, until they have written a checkpoint.
-    const keyed = this.#erasures.filter(({ hashes }) => hashes !== null)
+    const keyed = this.#erasures.filter(({ kind }) => kind === 'keys')
     if (keyed.length === 0 && !isSweepDue) return
     const filter = new ErasureFilter(keyed)
     const ids = new Set(keyed.map(({ id }) => id))

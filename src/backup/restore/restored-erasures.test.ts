@@ -11,8 +11,13 @@ const idOf = (index: number) => index.toString(16).padStart(24, '0')
 const requestOf = (index: number, keyCount: number, topic: Partial<ErasureTopic> = {}): Erasure => ({
   id: idOf(index),
   createdMs: index,
-  salt: Buffer.alloc(16).toString('base64'),
-  hashes: keyCount === 0 ? null : Buffer.alloc(12 * keyCount, index).toString('base64'),
+  ...(keyCount === 0
+    ? { kind: 'services' }
+    : {
+        kind: 'keys',
+        salt: Buffer.alloc(16).toString('base64'),
+        hashes: Buffer.alloc(12 * keyCount, index).toString('base64'),
+      }),
   topics: [{ ...TOPIC, ...topic }],
 })
 
@@ -33,7 +38,11 @@ function restore(stored: readonly Erasure[]) {
 it('merges later requests, up to the number of keys of one request', () => {
   const { skipped, added } = restore(Array.from({ length: 1500 }, (_, index) => requestOf(index, 10)))
   expect(skipped).toBe(0)
-  expect(added.map(({ id, hashes, topics }) => [id, hashes!.length / 16, topics[0]!.endOffsets])).toEqual([
+  expect(
+    added
+      .filter((each) => each.kind === 'keys')
+      .map(({ id, hashes, topics }) => [id, hashes.length / 16, topics[0]!.endOffsets]),
+  ).toEqual([
     [idOf(0), 10_000, [1000]],
     [idOf(1000), 5000, [1000]],
   ])

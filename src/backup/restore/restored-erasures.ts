@@ -71,7 +71,7 @@ export function restoreErasures(
     count++
     length = newLength
     // Under its own ID, it would pass for the last follow-up of a request, or for a link's copy with all offsets.
-    const isRenamed = erasure.hashes === null || configs.some((each) => mirrorOf(each) !== null)
+    const isRenamed = erasure.kind === 'services' || configs.some((each) => mirrorOf(each) !== null)
     const id = isRenamed ? sha256Hex(Buffer.from(erasure.id)).slice(0, erasure.id.length) : erasure.id
     put({ ...erasure, id, createdMs: Math.floor(nowMs), disks: [] }, RESTORE_OWNER)
   }
@@ -79,8 +79,8 @@ export function restoreErasures(
 }
 
 /** The restored cluster creates its own follow-ups. It needs those of the original only for offsets in the backup. */
-function isRepeated({ hashes }: Erasure, { name, endOffsets, offsets, origins }: ErasureTopic): boolean {
-  if (hashes === null) return hasInternalTopicPrefix(name)
+function isRepeated({ kind }: Erasure, { name, endOffsets, offsets, origins }: ErasureTopic): boolean {
+  if (kind === 'services') return hasInternalTopicPrefix(name)
   return !origins && (offsets?.some((list, at) => list.some((offset) => offset < endOffsets[at]!)) ?? true)
 }
 
@@ -89,12 +89,13 @@ function merge(erasures: readonly Erasure[]): Erasure[] {
   const merged: Erasure[] = []
   const lastIndexes = new Map<string, number>()
   for (const erasure of erasures.toSorted((a, b) => a.createdMs - b.createdMs)) {
-    const ranges = JSON.stringify([erasure.hashes && erasure.salt, erasure.topics])
+    const ranges = JSON.stringify([erasure.kind === 'keys' ? erasure.salt : null, erasure.topics])
     const index = lastIndexes.get(ranges) ?? -1
-    const hashes = erasure.hashes && (merged[index]?.hashes ?? '') + erasure.hashes
-    if (index < 0 || (hashes?.length ?? 0) > HASHES_LENGTH_MAX || ranges.length > MERGED_TOPICS_LENGTH_MAX)
+    const into = merged[index]
+    const hashes = into?.kind === 'keys' && erasure.kind === 'keys' ? into.hashes + erasure.hashes : ''
+    if (into === undefined || hashes.length > HASHES_LENGTH_MAX || ranges.length > MERGED_TOPICS_LENGTH_MAX)
       lastIndexes.set(ranges, merged.push(erasure) - 1)
-    else merged[index] = { ...merged[index]!, hashes }
+    else if (into.kind === 'keys') merged[index] = { ...into, hashes }
   }
   return merged
 }

@@ -7,6 +7,7 @@ import { isStoreError } from '../../storage/objects/object-store.ts'
 import { ARCHIVE_STATES } from '../metadata/archive-entry.ts'
 import { isWriteFenced } from '../metadata/write-fence.ts'
 import type { ArchiveContext } from './archive-context.ts'
+import { EVERYTHING, planRemoval, type Removal, recordDeletion, recordRemoval } from './archive-deletions.ts'
 import { type ObjectLocation, readHeader } from './archive-object.ts'
 import {
   type ArchiveFolder,
@@ -20,13 +21,7 @@ import {
 import type { ArchiveStore } from './archive-store.ts'
 import { parseObjectKey } from './folder-index.ts'
 
-/** The start offset of a partition that was deleted, or whose tiering was turned off. */
-const EVERYTHING = Number.MAX_SAFE_INTEGER
-/** How many start offsets are recorded per delay. Objects can outlast the delay by this fraction of it. */
-const STEPS_PER_DELAY = 8
 const CONCURRENT_DELETIONS = 8
-/** The time of a step whose objects are gone. The step stays, to show that its offset needs no further one. */
-const DONE = 0
 
 /**
  * Removes the objects whose records were deleted at least `delayMs` ago, so that older backups stay complete. Runs
@@ -39,21 +34,10 @@ export async function cleanArchive(context: ArchiveContext, delayMs: number): Pr
   const liveNames = new Set(Array.from(tieredPartitionsOf(metadata.image), ({ name }) => name))
   const timeSlice = new TimeSlice(environment)
   for (const name of archiveStateNames(metadata.image)) {
+    // The standby that replaces a fenced cluster reads the same objects. The time is 0 while the clock is not trusted.
     if (!metadata.isActiveController || isWriteFenced(metadata.image) || expiryMs(environment) === 0) return
     try {
-      await updateArchiveState(
-        metadata,
-        name,
-        (state) =>
-          state &&
-          recordDeletion(
-            state,
-            liveNames.has(name) ? state.startOffset : EVERYTHING,
-            environment.wallMs(),
-            delayMs,
-          ),
-      )
-      await removeDueObjects(context, name, expiryMs(environment) - delayMs)
+      await cleanPartition(context, name, liveNames.has(name), delayMs)
     } catch (error) {
       rethrowAssertion(error)
       failures.delete++
@@ -67,52 +51,43 @@ export async function cleanArchive(context: ArchiveContext, delayMs: number): Pr
   }
 }
 
-/** Returns the state with a new step in `deletions` if the start offset has moved, and the last step is not recent. */
-function recordDeletion(state: ArchiveState, offset: number, wallMs: number, delayMs: number): ArchiveState {
-  const nowMs = Math.floor(wallMs)
-  const [lastOffset, lastMs] = state.deletions.at(-1) ?? [0, Number.NEGATIVE_INFINITY]
-  // A clock that was far ahead must not keep the objects forever.
-  const isInFuture = lastMs > nowMs + delayMs
-  if (!isInFuture && (offset <= lastOffset || nowMs - lastMs < delayMs / STEPS_PER_DELAY)) return state
-  const past = state.deletions.filter(([, atMs]) => atMs <= nowMs)
-  return { ...state, deletions: [...past.slice(0, 2 * STEPS_PER_DELAY), [offset, nowMs]] }
+async function cleanPartition(
+  context: ArchiveContext,
+  name: string,
+  isLive: boolean,
+  delayMs: number,
+): Promise<void> {
+  const { metadata, environment } = context
+  const startOffsetOf = (state: ArchiveState) => (isLive ? state.startOffset : EVERYTHING)
+  await updateArchiveState(
+    metadata,
+    name,
+    (state) => state && recordDeletion(state, startOffsetOf(state), environment.wallMs(), delayMs),
+  )
+  const state = archiveStateOf(metadata.image, name)
+  const removal = state && planRemoval(state, startOffsetOf(state), expiryMs(environment) - delayMs)
+  if (state === null || removal === null) return
+  const cleaned = await cleanFolders(context, state.archiveId, removal)
+  await updateArchiveState(metadata, name, (latest) => latest && recordRemoval(latest, removal, cleaned))
 }
 
-async function removeDueObjects(
+/** Deletes the objects of a removal, and resolves to the folders in which it has done so. */
+async function cleanFolders(
   { metadata, store }: ArchiveContext,
-  name: string,
-  dueMs: number,
-): Promise<void> {
-  const state = archiveStateOf(metadata.image, name)
-  const step = state?.deletions.findLast(([, atMs]) => atMs <= dueMs)
-  if (state === null || step === undefined || step[1] === DONE) return
-  const [offset, atMs] = step
-  const emptied = new Set<string>()
-  let isDone = true
-  for (const folder of state.folders) {
-    const isExpired = offset >= (folder.endOffset ?? EVERYTHING)
-    if (!isExpired && offset <= folder.startOffset) continue
-    await store.identify(state.archiveId)
-    if ((await store.ownerOf(writerOf(folder))) !== metadata.image.clusterId) {
-      isDone = false
-      continue
-    }
-    await removeObjects(store, folder, isExpired ? EVERYTHING : offset)
-    await store.identify(state.archiveId)
-    if (isExpired) emptied.add(folder.path)
+  archiveId: string | null,
+  { deletion, folders }: Removal,
+): Promise<Removal['folders']> {
+  const cleaned: Removal['folders'][number][] = []
+  for (const entry of folders) {
+    await store.identify(archiveId)
+    // After a restore, the original cluster can still need the objects. After an adoption, the adopter does.
+    if ((await store.ownerOf(writerOf(entry.folder))) !== metadata.image.clusterId) continue
+    await removeObjects(store, entry.folder, entry.isWhole ? EVERYTHING : deletion.offset)
+    // A directory that was unmounted meanwhile has listed nothing.
+    await store.identify(archiveId)
+    cleaned.push(entry)
   }
-  await updateArchiveState(metadata, name, (latest) => {
-    const position =
-      latest?.deletions.findLastIndex((other) => other[0] === offset && other[1] === atMs) ?? -1
-    if (latest === null || position < 0 || (!isDone && position === 0 && emptied.size === 0)) return latest
-    const folders = latest.folders.filter(({ path }) => !emptied.has(path))
-    if (offset === EVERYTHING && folders.length === 0) return null
-    return {
-      ...latest,
-      folders,
-      deletions: [[offset, isDone ? DONE : atMs], ...latest.deletions.slice(position + 1)],
-    }
-  })
+  return cleaned
 }
 
 /** Deletes the objects of a folder that end at or below `offset`. */

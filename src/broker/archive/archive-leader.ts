@@ -240,7 +240,7 @@ export class ArchiveLeader {
             { path, startOffset: from, endOffset: null },
           ],
           // Backups can refer to the objects that this folder replaces, so their delay starts again.
-          deletions: state?.deletions.filter(([offset]) => offset < from) ?? [],
+          deletions: state?.deletions.filter(({ offset }) => offset < from) ?? [],
         }
       })
     })

@@ -6,6 +6,7 @@ import {
   partitionOfState,
 } from '../metadata/archive-entry.ts'
 import type { ClusterState } from '../metadata/cluster-entry.ts'
+import { updateEntry } from '../metadata/cluster-entry-writes.ts'
 import type { MetadataImage } from '../metadata/metadata-image.ts'
 import type { MetadataNode } from '../metadata/metadata-node.ts'
 import { ARCHIVE_ENTRY_PREFIX, archiveEpochOf } from '../options/tiered-configs.ts'
@@ -82,11 +83,11 @@ export function writerOf({ path }: ArchiveFolder): string {
   return path.slice(0, path.indexOf('/'))
 }
 
-/** Replaces a state by compare-and-swap. See `ClusterEntryType.update`. */
+/** Replaces a state by compare-and-swap. See `updateEntry`. */
 export function updateArchiveState(
   metadata: Pick<MetadataNode, 'image' | 'submit'>,
   name: string,
   change: (state: ArchiveState | null) => ArchiveState | null,
 ): Promise<void> {
-  return ARCHIVE_STATES.update(metadata, name, change)
+  return updateEntry(ARCHIVE_STATES, metadata, name, change)
 }

@@ -1,7 +1,8 @@
 import { boundedString, type Infer, integerInRange, nullOr, objectOf } from '../../base/peer-schemas.ts'
 import { withTimeout } from '../../base/timing.ts'
 import type { WriteFence, WriteFenceOutcome } from '../../model/broker/write-fence.ts'
-import { EntryWriteError, InvalidEntryError, removeEntry } from '../metadata/cluster-entry.ts'
+import { InvalidEntryError } from '../metadata/cluster-entry.ts'
+import { EntryWriteError, removeEntry, updateEntry } from '../metadata/cluster-entry-writes.ts'
 import { WRITE_FENCE, WRITE_FENCE_ENTRY, writeFenceOf } from '../metadata/write-fence.ts'
 import { waitForCommit } from '../partition/wait-for-commit.ts'
 import { type PeerNetwork, tryRequest } from '../peers/peer-network.ts'
@@ -95,7 +96,7 @@ export class WriteFenceCoordinator {
   }
 
   #update(change: (fence: WriteFence | null) => WriteFence | null): Promise<boolean> {
-    return isStored(WRITE_FENCE.update(this.#dependencies.metadata, WRITE_FENCE_ENTRY, change))
+    return isStored(updateEntry(WRITE_FENCE, this.#dependencies.metadata, WRITE_FENCE_ENTRY, change))
   }
 
   /**

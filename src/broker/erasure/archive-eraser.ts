@@ -60,8 +60,8 @@ export class ArchiveEraser implements ErasureWorker {
     this.#log = new LogThrottle(context.logger, context.environment)
   }
 
-  appliesTo({ hashes }: StoredErasure, { configs }: TopicImage): boolean {
-    return hashes !== null && (archiveEpochOf(configs) !== null || configs.has(ARCHIVE_EPOCH_CONFIG))
+  appliesTo({ kind }: StoredErasure, { configs }: TopicImage): boolean {
+    return kind === 'keys' && (archiveEpochOf(configs) !== null || configs.has(ARCHIVE_EPOCH_CONFIG))
   }
 
   doneToken(erasure: StoredErasure, partition: Partition): number | null {
@@ -85,7 +85,7 @@ export class ArchiveEraser implements ErasureWorker {
   /** Returns the partitions of a request's deleted topics whose objects still exist. */
   deletedCopies(erasure: StoredErasure): { topic: string; partition: number; isDone: boolean }[] {
     const { topicsById } = this.#context.metadata.image
-    if (erasure.hashes === null || erasure.topics.every(({ id }) => topicsById.has(uuidFromString(id)!)))
+    if (erasure.kind === 'services' || erasure.topics.every(({ id }) => topicsById.has(uuidFromString(id)!)))
       return []
     return [...archiveStatesOf(this.#context.metadata.image)]
       .filter((found) => !topicsById.has(found.topicId) && endOffsetOf(erasure, found))

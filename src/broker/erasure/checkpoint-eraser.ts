@@ -39,7 +39,8 @@ export class CheckpointEraser implements ErasureWorker {
         const partition = registry.get(serviceTopic(service), index)
         if (partition === undefined) continue
         const isDue = (erasure: StoredErasure) =>
-          erasure.hashes === null && (machine.outbox.byteLength === 0 || waitedMs(erasure) > OUTBOX_WAIT_MS)
+          erasure.kind === 'services' &&
+          (machine.outbox.byteLength === 0 || waitedMs(erasure) > OUTBOX_WAIT_MS)
         const offset = Math.max(
           0,
           ...open.filter(isDue).map((erasure) => endOffsetOf(erasure, partition) ?? 0),

@@ -1,5 +1,4 @@
 import { ERASURES } from '../metadata/erasure-entry.ts'
-import { isFollowUp } from '../metadata/erasures.ts'
 import { type MetricFamily, metricsPer } from '../metrics/metric-family.ts'
 import type { Erasures } from './erasures.ts'
 import type { LazyErasures } from './lazy-erasures.ts'
@@ -12,7 +11,7 @@ export function erasureMetrics(lazy: LazyErasures): MetricFamily[] {
     gauge(
       'millrace_erasure_open_requests',
       'Open erasure requests in the cluster, including invalid ones.',
-      (all) => all.open().filter(({ owner }) => !isFollowUp(owner)).length + invalidCountOf(all),
+      (all) => all.open().filter(({ followUpOf }) => followUpOf === undefined).length + invalidCountOf(all),
     ),
     gauge(
       'millrace_erasure_oldest_open_seconds',

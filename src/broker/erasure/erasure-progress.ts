@@ -113,7 +113,7 @@ export class ErasureProgress {
   /** A request selects a deleted topic by the name in its archive state. If that state is invalid, any request can be meant. */
   #mayCoverInvalidArchive(erasure: StoredErasure): boolean {
     const { image } = this.#context.metadata
-    if (erasure.hashes === null) return false
+    if (erasure.kind === 'services') return false
     return ARCHIVE_STATES.invalidNames(image).some((name) => {
       const partition = partitionOfState(name)
       return (

@@ -9,7 +9,8 @@ import { gatewayProblemResponse, httpProblemError } from '../../gateway/http/pro
 import { WRITE_FENCED_MESSAGE } from '../../model/broker/write-fence.ts'
 import { CLUSTER_RESOURCE_NAME } from '../../model/security/access-control.ts'
 import type { Permission } from '../../model/security/permissions.ts'
-import { EntryWriteError, InvalidEntryError } from '../metadata/cluster-entry.ts'
+import { InvalidEntryError } from '../metadata/cluster-entry.ts'
+import { EntryWriteError } from '../metadata/cluster-entry-writes.ts'
 import type { MetadataNode } from '../metadata/metadata-node.ts'
 import { isWriteFenced } from '../metadata/write-fence.ts'
 import { countMatches, decodeKeys, selectTopics } from './erasure-preview.ts'
@@ -99,7 +100,8 @@ const createErasure = defineRoute('POST', '/v1/erasures', {
     if (earlier !== undefined) return jsonResponse(202, summaryOf(request, earlier))
     if (isWriteFenced(metadata.image)) throw httpProblemError('cluster-fenced', WRITE_FENCED_MESSAGE)
     const selection = keys && (await selectTopics(metadata, backend.environment, request.isVisible, topics))
-    const [erasures, owner] = [await context.erasures.load(), ownerOf(request)]
+    const erasures = await context.erasures.load()
+    const owner = ownerOf(request)
     try {
       const prepared = await (keys ? erasures.prepare(selection!.covered, keys) : erasures.prepareServices())
       const erasure = { ...prepared, topics: [...prepared.topics, ...(selection?.deleted ?? [])] }
@@ -108,7 +110,7 @@ const createErasure = defineRoute('POST', '/v1/erasures', {
           erasure.id,
           ...erasure.topics.map(({ name }) => name),
         ])
-      await erasures.submit(erasure, owner, undefined, request.idempotency).catch((error) => {
+      await erasures.submit(erasure, owner, { idempotency: request.idempotency }).catch((error) => {
         // Without a response from the controller, the request may still take effect.
         if (error.kind === 'unavailable') audit()
         throw error
@@ -158,7 +160,8 @@ const listErasures = defineRoute('GET', '/v1/erasures', {
       .filter(({ position }) => cursor === '' || position < cursor)
       .sort((a, b) => (a.position < b.position ? 1 : -1))
     const erasures: ReturnType<typeof summaryOf>[] = []
-    let [last, next]: [string, string | null] = ['', null]
+    let last = ''
+    let next: string | null = null
     await scanInBackground(backend.environment, all, ({ erasure, position }) => {
       if (next !== null || !mayView(request, erasure)) return
       if (erasures.length === limit) next = last

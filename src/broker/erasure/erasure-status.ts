@@ -1,9 +1,8 @@
 import { getOrCreate } from '../../base/collections.ts'
 import type { HttpRequest } from '../../endpoint/http-route.ts'
 import type { JsonOf } from '../../endpoint/json-schemas.ts'
-import { KEY_HASH_BYTES } from '../../model/broker/erasure.ts'
+import { type Erasure, KEY_HASH_BYTES } from '../../model/broker/erasure.ts'
 import { CLUSTER_RESOURCE_NAME } from '../../model/security/access-control.ts'
-import { isFollowUp } from '../metadata/erasures.ts'
 import { PENDING_LISTED_MAX, type STATUS } from './erasure-schemas.ts'
 import type { Erasures } from './erasures.ts'
 import { historyExpiry } from './history-expiry.ts'
@@ -12,7 +11,7 @@ import type { StoredErasure } from './stored-erasure.ts'
 
 type Viewer = Pick<HttpRequest, 'principal' | 'isVisible'>
 type Status = JsonOf<typeof STATUS>
-type Described = Omit<StoredErasure, 'disks' | 'areTombstonesWritten'>
+type Described = Erasure & Pick<StoredErasure, 'owner' | 'link' | 'completion'>
 
 export function ownerOf({ principal }: Viewer): string {
   return `User:${principal.name}`
@@ -23,24 +22,25 @@ export function isOperator({ isVisible }: Viewer): boolean {
 }
 
 /** Returns whether the caller may know that a request exists. An API key can have fewer topics than its user. */
-export function mayView(viewer: Viewer, { owner, topics }: StoredErasure): boolean {
-  if (isFollowUp(owner)) return false
+export function mayView(viewer: Viewer, { owner, topics, followUpOf }: StoredErasure): boolean {
+  if (followUpOf !== undefined) return false
   if (isOperator(viewer)) return true
   return owner === ownerOf(viewer) && topics.some(({ name }) => viewer.isVisible('describe', 'topic', name))
 }
 
-function visibleTopics(viewer: Viewer, { topics, hashes }: Described): string[] {
+function visibleTopics(viewer: Viewer, { topics, kind }: Described): string[] {
   const names = [...new Set(topics.map(({ name }) => name))]
-  if (hashes === null && isOperator(viewer)) return names
+  if (kind === 'services' && isOperator(viewer)) return names
   return names.filter((name) => viewer.isVisible('describe', 'topic', name))
 }
 
 /** Describes a request without its hashes, and without the topics that the caller may not describe. */
 export function summaryOf(viewer: Viewer, erasure: Described) {
-  const { id, owner, link = null, createdMs, completion, hashes } = erasure
+  const { id, owner, link = null, createdMs, completion } = erasure
   return {
     ...{ id, owner, link, created_at_ms: createdMs, completed_at_ms: completion?.completedMs ?? null },
-    key_count: hashes === null ? null : Buffer.byteLength(hashes, 'base64') / KEY_HASH_BYTES,
+    key_count:
+      erasure.kind === 'services' ? null : Buffer.byteLength(erasure.hashes, 'base64') / KEY_HASH_BYTES,
     topic_count: visibleTopics(viewer, erasure).length,
   }
 }
@@ -111,10 +111,10 @@ function reportedMirrors(
 }
 
 /** The cluster has no list of its backups, standbys and mirrors, so it can only name the command that checks them. */
-function otherCopies({ id, hashes }: StoredErasure): Status['other_copies'] {
+function otherCopies({ id, kind }: StoredErasure): Status['other_copies'] {
   const backups = `after the next backup, run 'millrace backup erasures REPOSITORY --id ${id}'`
   const mirrors =
-    hashes === null
+    kind === 'services'
       ? "run 'millrace erase --services' on each linked cluster"
       : `run 'millrace erase list' on each, and look for an ID that starts with ${id.slice(0, 16)}`
   const unknown = { state: 'unknown', expires_at_ms: null } as const

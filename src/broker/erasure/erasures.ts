@@ -3,8 +3,7 @@ import { chunksOf, isSameJson, isSameList } from '../../base/collections.ts'
 import { messageOf } from '../../base/errors.ts'
 import { PeriodicTask, sleep } from '../../base/timing.ts'
 import { uuidFromString, uuidToString } from '../../base/uuid.ts'
-import type { IdempotencyKey } from '../../endpoint/idempotency-key.ts'
-import type { Erasure, ErasureTopic } from '../../model/broker/erasure.ts'
+import { bareErasure, type Erasure, type ErasureTopic } from '../../model/broker/erasure.ts'
 import { ErasureFilter, hashKeys } from '../../storage/erasure/erasure-filter.ts'
 import { fetchLogBounds } from '../cluster/log-ranges.ts'
 import { dynamicOption } from '../metadata/dynamic-option.ts'
@@ -13,7 +12,6 @@ import {
   ERASURE_COMPLETION,
   erasuresToEvict,
   isErasureChange,
-  isFollowUp,
   validateErasureSize,
   validateFollowUpLimits,
 } from '../metadata/erasures.ts'
@@ -29,6 +27,7 @@ import { ReplicaEraser, soleVoterReserver } from './replica-eraser.ts'
 import {
   completedErasureIds,
   disksOf,
+  type ErasureDefinition,
   ErasureError,
   erasureConfigs,
   markErasure,
@@ -121,34 +120,36 @@ export class Erasures {
 
   /**
    * Describes the erasure of the records that the topics have now, without storing it. The caller checks permissions.
-   * @param keys Null for the logs of services. See `Erasure.hashes`.
+   * @param keys Null for the logs of services. See `ServicesErasure`.
    * @throws ErasureError if a partition has no leader
    */
   async prepare(topics: readonly TopicImage[], keys: readonly Buffer[] | null): Promise<Erasure> {
     const { environment, metadata } = this.context
+    const covered = await this.currentRanges(topics)
+    const id = environment.randomBytes(12).toString('hex')
+    const scope = { id, createdMs: Math.floor(environment.wallMs()), topics: covered }
+    if (keys === null) return { kind: 'services', ...scope }
+    // With one salt, a pass hashes each key once for any number of requests. A link's request has the salt of its source.
+    const salt =
+      validErasuresOf(metadata.image)
+        .filter((erasure) => erasure.kind === 'keys')
+        .findLast(({ link }) => link === undefined)?.salt ?? environment.randomBytes(16).toString('base64')
+    return { kind: 'keys', ...scope, salt, hashes: hashKeys(salt, keys) }
+  }
+
+  /** Returns the topics with the end offsets of all acknowledged records. @throws ErasureError if a partition has no leader */
+  async currentRanges(topics: readonly TopicImage[]): Promise<ErasureTopic[]> {
     const boundsOf = await fetchLogBounds(
       this.context,
       topics.map(({ id }) => id),
       'acknowledged',
     )
-    const covered = topics.map(({ id, name, partitions }): ErasureTopic => {
+    return topics.map(({ id, name, partitions }): ErasureTopic => {
       const endOffsets = partitions.map(({ index }) => boundsOf(id, index)?.endOffset ?? -1)
       if (endOffsets.includes(-1))
         throw new ErasureError('unavailable', `partition ${name} [${endOffsets.indexOf(-1)}] has no leader`)
       return { id: uuidToString(id), name, endOffsets }
     })
-    // With one salt, a pass hashes each key once for any number of requests.
-    const salt =
-      validErasuresOf(metadata.image).findLast(({ link }) => link === undefined)?.salt ??
-      environment.randomBytes(16).toString('base64')
-    const id = environment.randomBytes(12).toString('hex')
-    return {
-      id,
-      createdMs: Math.floor(environment.wallMs()),
-      salt,
-      hashes: keys && hashKeys(salt, keys),
-      topics: covered,
-    }
   }
 
   /** Describes the erasure of all that the services have deleted so far. @throws ErasureError as `prepare` does */
@@ -166,26 +167,23 @@ export class Erasures {
   }
 
   /** Stores a request, after which it cannot be cancelled. @throws EntryWriteError */
-  async submit(erasure: Erasure, owner: string, link?: string, idempotency?: IdempotencyKey): Promise<void> {
+  async submit(
+    erasure: Erasure,
+    owner: string,
+    provenance: Pick<ErasureDefinition, 'idempotency' | 'followUpOf'> = {},
+  ): Promise<void> {
     const { metadata, environment } = this.context
-    const { id, createdMs, salt, hashes, topics } = erasure
-    const definition = {
-      id,
-      createdMs,
-      salt,
-      hashes,
-      topics,
-      disks: disksOf(metadata.image),
-      link,
-      idempotency,
-    }
+    const definition = { ...bareErasure(erasure), disks: disksOf(metadata.image), ...provenance }
     const configs = new Map(erasureConfigs(definition, owner))
     const sizeError = validateErasureSize(configs)
     if (sizeError !== null) throw new ErasureError('rejected', sizeError)
     await this.#remove(
       erasuresToEvict(configs, metadata.image, completedErasureIds(metadata.image, environment)),
     )
-    const limitError = isFollowUp(owner) && hashes !== null && validateFollowUpLimits(configs, metadata.image)
+    const limitError =
+      provenance.followUpOf !== undefined &&
+      erasure.kind === 'keys' &&
+      validateFollowUpLimits(configs, metadata.image)
     if (limitError) throw new ErasureError('rejected', limitError)
     await storeErasure(metadata, definition, owner)
   }
@@ -259,7 +257,7 @@ export class Erasures {
     )
       await markErasure(metadata, erasure, TOMBSTONES_WRITTEN, 'true')
     if (!first.copies.every(({ kind, isDone }) => isDone || kind === 'services'))
-      return erasure.hashes === null ? this.#lowerEndOffsets(erasure) : undefined
+      return erasure.kind === 'services' ? this.#lowerEndOffsets(erasure) : undefined
     if (!(await this.#followUps.advance(erasure))) return
     const second = await this.progress.collect(erasure)
     if (second.token !== first.token || !second.copies.every(({ isDone }) => isDone)) return
@@ -270,7 +268,7 @@ export class Erasures {
     }
     await markErasure(metadata, erasure, ERASURE_COMPLETION, JSON.stringify(completion))
     const actor = { principal: { name: erasure.owner.replace(/^User:/, ''), scope: null }, clientHost: '' }
-    if (!isFollowUp(erasure.owner))
+    if (erasure.followUpOf === undefined)
       this.context.security.audit?.recordChange(actor, 'completeErasure', [erasure.id])
     logger.info('completed an erasure request', { id: erasure.id })
   }

@@ -4,12 +4,17 @@ import { boundedString, type Infer, integerInRange, listOf, objectOf } from '../
 import { sleep, withTimeout } from '../../base/timing.ts'
 import { uuidFromString } from '../../base/uuid.ts'
 import { SERVICES } from '../../extensions/services.ts'
-import { ERASURE_KEYS_MAX, type Erasure, type ErasureTopic } from '../../model/broker/erasure.ts'
+import {
+  ERASURE_KEYS_MAX,
+  type Erasure,
+  type ErasureTopic,
+  type KeyErasure,
+} from '../../model/broker/erasure.ts'
 import { REDRIVE_COUNT_HEADER } from '../../model/formats/dead-letter-headers.ts'
 import { type RecordCursor, readRecord } from '../../protocol/records.ts'
 import { isRejected } from '../../state-machine/pending-requests.ts'
-import { ErasureFilter, hashKeys } from '../../storage/erasure/erasure-filter.ts'
-import { FOLLOW_UP_PREFIX, isErasureChange } from '../metadata/erasures.ts'
+import { hashKeys, keyMatcherOf } from '../../storage/erasure/erasure-filter.ts'
+import { isErasureChange } from '../metadata/erasures.ts'
 import type { TopicImage } from '../metadata/metadata-image.ts'
 import { hasBeenSource } from '../options/service-topic-configs.ts'
 import type { Partition } from '../partition/partition.ts'
@@ -17,14 +22,13 @@ import { SourcePartition } from '../partition/service-input-partition.ts'
 import { registerLeaderQuery } from '../service-host/partition-leader-query.ts'
 import { ErasedRecordMatcher } from './erased-records.ts'
 import type { ErasureContext } from './erasure-worker.ts'
+import { type FollowUpPlan, hasFollowUps, nextFollowUpStep, planFollowUp } from './follow-up-steps.ts'
 import { erasureOf, type StoredErasure, validErasuresOf } from './stored-erasure.ts'
 
 /** A request's step continues in the background after this time, so that it does not delay other requests. */
 const STEP_WAIT_MS = 1_000
 /** A step can scan many records, so one that has failed is not repeated at once. */
 const RETRY_MS = 30_000
-/** The pause after a follow-up starts at this and doubles, so a producer that forges origins causes few of them. */
-const PAUSE_MS_MIN = 100
 /** A follow-up takes no further copies beyond this many. The next one takes the rest. */
 const OFFSETS_MAX = 10_000
 const [COPIES_TOPIC] = SERVICES.flatMap(({ manifest }) => manifest.sources?.copiesTopic ?? [])
@@ -40,7 +44,8 @@ type Scan = Infer<typeof isScan>
 /** The methods of `Erasures` that create a request. */
 interface Requests {
   prepare(topics: readonly TopicImage[], keys: null): Promise<Erasure>
-  submit(erasure: Erasure, owner: string): Promise<void>
+  currentRanges(topics: readonly TopicImage[]): Promise<ErasureTopic[]>
+  submit(erasure: Erasure, owner: string, provenance: { followUpOf: string }): Promise<void>
 }
 
 /**
@@ -94,7 +99,7 @@ export class FollowUps {
   #updateServices(): void {
     const { metadata, services } = this.#context
     const known = validErasuresOf(metadata.image).filter(
-      ({ id, hashes, completion }) => hashes !== null && (completion === null || this.#seen.has(id)),
+      ({ id, kind, completion }) => kind === 'keys' && (completion === null || this.#seen.has(id)),
     )
     if (known.length === this.#seen.size && known.every(({ id }) => this.#seen.has(id))) return
     this.#seen = new Set(known.map(({ id }) => id))
@@ -104,38 +109,46 @@ export class FollowUps {
 
   async #step(erasure: StoredErasure): Promise<boolean> {
     if (!hasFollowUps(erasure)) return true
-    const { image } = this.#context.metadata
+    const { metadata, environment } = this.#context
     const earlier = followUpsOf(this.#context, erasure)
-    const last = earlier.at(-1)
-    if (last !== undefined && (last.completion === null || last.hashes === null))
-      return last.completion !== null
-    const pausedMs = Math.abs(this.#context.environment.wallMs() - (last?.completion?.completedMs ?? 0))
-    if (last !== undefined && pausedMs < PAUSE_MS_MIN * 2 ** earlier.length) return false
+    const step = nextFollowUpStep(earlier, environment.wallMs())
+    if (step !== 'search') return step === 'done'
+    // A copy that is still in an outbox would arrive after the search.
     const logs = copyingLogs(this.#context)
+    if (!(await this.#areOutboxesDrained(logs, erasure.id))) return false
+    const lateCopies = await this.#findLateCopies(erasure)
+    if (lateCopies === null) return false
+    const { topics, topicsById } = metadata.image
+    const plan = planFollowUp(erasure, earlier, {
+      lateCopies,
+      hasCopiesTopic: topics.has(COPIES_TOPIC!),
+      hasCopyingLogs: logs.length > 0,
+      hasBeenSource: (id) => hasBeenSource(topicsById.get(uuidFromString(id)!)?.configs ?? new Map()),
+    })
+    if (plan.kind === 'none') return true
+    const next =
+      plan.kind === 'keys' ? await this.#prepareKeys(erasure, plan) : await this.#erasures.prepare(logs, null)
+    const id = followUpId(erasure, earlier.length)
+    await this.#erasures.submit({ ...next, id }, erasure.owner, { followUpOf: erasure.id })
+    return false
+  }
+
+  async #prepareKeys(
+    erasure: KeyErasure,
+    { lateCopies, origins }: Extract<FollowUpPlan, { kind: 'keys' }>,
+  ): Promise<Erasure> {
+    const { metadata, environment } = this.#context
+    const copiesTopics = origins.length === 0 ? [] : [metadata.image.topics.get(COPIES_TOPIC!)!]
+    const ranges = await this.#erasures.currentRanges(copiesTopics)
+    const topics = [...lateCopies, ...ranges.map((range) => ({ ...range, origins }))]
+    return { ...erasure, createdMs: Math.floor(environment.wallMs()), topics }
+  }
+
+  async #areOutboxesDrained(logs: readonly TopicImage[], id: string): Promise<boolean> {
     for (const { id: topicId, partitions } of logs)
       for (const { index: partition } of partitions)
-        if (!(await this.#isDrained({ topicId, partition }, erasure.id))) return false
-    const topics = await this.#findLateCopies(erasure)
-    if (topics === null) return false
-    const copies = image.topics.get(COPIES_TOPIC!)
-    // The follow-ups that a restore has added have no origins.
-    const covered = earlier.findLastIndex((each) => each.topics.some(({ origins }) => origins))
-    const uncovered = covered < 0 ? [erasure, ...earlier] : earlier.slice(covered + 1)
-    const origins = [...uncovered.flatMap((each) => each.topics), ...topics].filter(({ id }) =>
-      hasBeenSource(image.topicsById.get(uuidFromString(id)!)?.configs ?? new Map()),
-    )
-    if (copies !== undefined && origins.length > 0)
-      topics.push({ ...(await this.#erasures.prepare([copies], null)).topics[0]!, origins })
-    if (topics.length + logs.length === 0) return true
-    const next =
-      topics.length > 0
-        ? { ...erasure, createdMs: Math.floor(this.#context.environment.wallMs()), topics }
-        : await this.#erasures.prepare(logs, null)
-    await this.#erasures.submit(
-      { ...next, id: followUpId(erasure, earlier.length) },
-      FOLLOW_UP_PREFIX + erasure.owner,
-    )
-    return false
+        if (!(await this.#isDrained({ topicId, partition }, id))) return false
+    return true
   }
 
   /** Returns the offsets of the copies after a request's end offsets, or null if a leader is unavailable. */
@@ -145,8 +158,9 @@ export class FollowUps {
     const { topicsById } = this.#context.metadata.image
     const existing = topics.filter((topic) => topicsById.has(uuidFromString(topic.id)!))
     const images = existing.map((topic) => topicsById.get(uuidFromString(topic.id)!)!)
-    for (const [index, { endOffsets }] of (await this.#erasures.prepare(images, null)).topics.entries()) {
-      const [topic, image] = [existing[index]!, images[index]!]
+    for (const [index, { endOffsets }] of (await this.#erasures.currentRanges(images)).entries()) {
+      const topic = existing[index]!
+      const image = images[index]!
       const offsets = endOffsets.map((): number[] => [])
       for (const [partition, endOffset] of endOffsets.entries())
         for (
@@ -171,10 +185,11 @@ export class FollowUps {
     const matchers = this.#matchersOf(id)
     if (matchers === null) return null
     const startMs = environment.monotonicMs()
-    const [offsets, later] = [[] as number[], new Set(laterKeys)]
+    const offsets: number[] = []
+    const later = new Set(laterKeys)
     const visit = (cursor: RecordCursor): boolean => {
       if (offsets.length === OFFSETS_MAX) return false
-      if (!matchers.keys.isErased(cursor)) return true
+      if (!matchers.hasErasedKey(cursor)) return true
       const record = readRecord(cursor)
       const key = hashKeys(matchers.salt, [record.key!])
       // A redrive removes the origin. It is a copy of an erased record unless the key has been produced again.
@@ -193,7 +208,8 @@ export class FollowUps {
   async #isOutboxDrained({ topic, index }: Partition, id: string): Promise<boolean> {
     const { partitions } = this.#context.services.copyingHosts.get(topic) ?? {}
     const outbox = () => new Map(partitions?.entries()).get(index)?.outbox
-    const [before, erased] = [outbox(), this.#matchersOf(id)?.erased]
+    const before = outbox()
+    const erased = this.#matchersOf(id)?.erased
     // The first query proves that the state is loaded, and the second that it is committed.
     const isServing = async () => !isRejected(await partitions!.queryPartition(index, { kind: 'ping' }))
     if (before === undefined || erased === undefined || !(await isServing())) return false
@@ -202,10 +218,10 @@ export class FollowUps {
 
   #matchersOf(id: string) {
     const erasure = erasureOf(this.#context.metadata.image, id)
-    if (erasure === null) return null
+    if (erasure?.kind !== 'keys') return null
     const family = [erasure, ...followUpsOf(this.#context, erasure)]
     if (this.#matchers.get(erasure)?.count !== family.length)
-      this.#matchers.set(erasure, { ...matchersOf(this.#context, family), count: family.length })
+      this.#matchers.set(erasure, { ...matchersOf(this.#context, erasure, family), count: family.length })
     return this.#matchers.get(erasure)!
   }
 }
@@ -214,19 +230,17 @@ export class FollowUps {
 export function areServicesDone(context: ErasureContext, erasure: StoredErasure): boolean | null {
   if (!hasFollowUps(erasure) || copyingLogs(context).length === 0) return null
   return followUpsOf(context, erasure).some(
-    ({ hashes, completion }) => hashes === null && completion !== null,
+    ({ kind, completion }) => kind === 'services' && completion !== null,
   )
 }
 
-/** `keys` matches the keys of the first request at any offset. */
-function matchersOf({ metadata }: ErasureContext, family: readonly Erasure[]) {
-  const anywhere = { ...family[0]!, topics: [{ id: '', name: '', endOffsets: [Number.POSITIVE_INFINITY] }] }
-  const keys = new ErasureFilter([anywhere]).recordsOf('', 0)!
-  return { salt: anywhere.salt, keys, erased: new ErasedRecordMatcher(metadata, family) }
-}
-
-function hasFollowUps({ hashes, topics }: Erasure): boolean {
-  return hashes !== null && topics.every(({ offsets, origins }) => !offsets && !origins)
+/** `family` has a request and its follow-ups. */
+function matchersOf({ metadata }: ErasureContext, erasure: KeyErasure, family: readonly Erasure[]) {
+  return {
+    salt: erasure.salt,
+    hasErasedKey: keyMatcherOf(erasure),
+    erased: new ErasedRecordMatcher(metadata, family),
+  }
 }
 
 function copyingLogs({ services, metadata }: ErasureContext): TopicImage[] {
@@ -234,7 +248,7 @@ function copyingLogs({ services, metadata }: ErasureContext): TopicImage[] {
 }
 
 /** @throws InvalidEntryError, so that a request with an invalid follow-up stays open */
-function followUpsOf({ metadata }: ErasureContext, erasure: Erasure): StoredErasure[] {
+function followUpsOf({ metadata }: ErasureContext, erasure: KeyErasure): StoredErasure[] {
   const found: StoredErasure[] = []
   for (;;) {
     const next = erasureOf(metadata.image, followUpId(erasure, found.length))
@@ -244,6 +258,6 @@ function followUpsOf({ metadata }: ErasureContext, erasure: Erasure): StoredEras
 }
 
 /** The ID is derived, so that a new controller does not store a follow-up twice. */
-function followUpId({ id, salt }: Erasure, index: number): string {
+function followUpId({ id, salt }: KeyErasure, index: number): string {
   return Buffer.from(hashKeys(salt, [Buffer.from(`${id} ${index}`)]), 'base64').toString('hex')
 }

@@ -51,7 +51,7 @@ export function linkQueryHandler(metadata: MetadataNode, principal: string) {
     if (operation === undefined || topicId === undefined) return null
     const name = `${mirror} ${user}`
     const covers = (erasure: StoredErasure) =>
-      erasure.hashes !== null && endOffsetOf(erasure, { topicId, index: 0 }) !== null
+      erasure.kind === 'keys' && endOffsetOf(erasure, { topicId, index: 0 }) !== null
     if (operation === 'list') {
       const ids = all.filter(covers).map(({ id }) => id)
       const digest = createHash('sha256').update(ids.join()).digest('hex')
@@ -63,7 +63,7 @@ export function linkQueryHandler(metadata: MetadataNode, principal: string) {
       return { digest, requests }
     }
     const erasure = erasureOf(image, argument!)
-    if (erasure === null || !covers(erasure)) return null
+    if (erasure?.kind !== 'keys' || !covers(erasure)) return null
     if (operation === 'keys') return { salt: erasure.salt, hashes: erasure.hashes }
     if (operation === 'topic') return erasure.topics.find(({ id }) => id === uuidToString(topicId))
     await getOrCreate(reportQueues, metadata, () => new SerialQueue()).run(async () => {

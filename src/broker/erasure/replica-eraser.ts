@@ -132,7 +132,7 @@ function isReady(erasure: StoredErasure, partition: Partition): boolean {
   const endOffset = endOffsetOf(erasure, partition)
   if (endOffset === null || log.appendRejection() !== null || log.isBeingRepaired || log.batches.isTruncating)
     return false
-  if (erasure.hashes === null) return log.startOffset >= endOffset
+  if (erasure.kind === 'services') return log.startOffset >= endOffset
   return log.highWatermark >= endOffset && (erasure.areTombstonesWritten || !config.isCompacted)
 }
 
@@ -146,7 +146,7 @@ function unlinkDeleted(log: Log): Promise<void> {
  */
 function reserveOffsets(erasures: readonly StoredErasure[], partition: Partition): void {
   for (const erasure of erasures) {
-    const endOffset = erasure.hashes === null ? 0 : (endOffsetOf(erasure, partition) ?? 0)
+    const endOffset = erasure.kind === 'services' ? 0 : (endOffsetOf(erasure, partition) ?? 0)
     if (endOffset > partition.nextOffsetMin && endOffset - partition.log.endOffset <= SKIPPED_OFFSETS_MAX)
       partition.nextOffsetMin = endOffset
   }

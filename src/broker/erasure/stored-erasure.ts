@@ -1,14 +1,10 @@
+import { assert } from '../../base/assert.ts'
 import { getOrCreate } from '../../base/collections.ts'
 import { type Environment, expiryMs } from '../../base/environment.ts'
 import { type Uuid, uuidFromString, uuidToString } from '../../base/uuid.ts'
 import type { Erasure } from '../../model/broker/erasure.ts'
-import {
-  alterEntry,
-  type ClusterState,
-  EntryWriteError,
-  entryConfigs,
-  removeEntry,
-} from '../metadata/cluster-entry.ts'
+import { type ClusterState, entryConfigs } from '../metadata/cluster-entry.ts'
+import { alterEntry, EntryWriteError, removeEntry } from '../metadata/cluster-entry-writes.ts'
 import {
   type BrokerDisk,
   DEFERRED,
@@ -16,7 +12,12 @@ import {
   type ErasureDefinition,
   type StoredErasure,
 } from '../metadata/erasure-entry.ts'
-import { ERASURE_COMPLETION, ERASURE_ENTRY_PREFIX, ERASURE_OWNER } from '../metadata/erasures.ts'
+import {
+  ERASURE_COMPLETION,
+  ERASURE_ENTRY_PREFIX,
+  ERASURE_FOLLOW_UP_OF,
+  ERASURE_OWNER,
+} from '../metadata/erasures.ts'
 import type { MetadataImage } from '../metadata/metadata-image.ts'
 import type { MetadataNode } from '../metadata/metadata-node.ts'
 
@@ -117,7 +118,11 @@ export function erasureConfigs(
   definition: ErasureDefinition,
   owner: string,
 ): [name: string, value: string][] {
-  return [[ERASURE_OWNER, owner], ...entryConfigs(definition)]
+  // The controller applies its limits by the configs `owner` and `follow-up-of`, also to an invalid entry.
+  const { followUpOf, ...json } = definition
+  const configs: [string, string][] = [[ERASURE_OWNER, owner], ...entryConfigs(json)]
+  if (followUpOf !== undefined) configs.push([ERASURE_FOLLOW_UP_OF, followUpOf])
+  return configs
 }
 
 /** Why a request was rejected before it reached the controller. */
@@ -136,6 +141,7 @@ export function storeErasure(
 /** Replaces the definition of an open request, and removes its marks. @throws EntryWriteError */
 export function replaceErasure(metadata: Metadata, erasure: StoredErasure): Promise<void> {
   const { owner, areTombstonesWritten, completion, ...definition } = erasure
+  assert(completion === null, 'a completed erasure request must not change')
   const changes = erasureConfigs(definition, owner).map(([name, value]) => ({ name, value }))
   return alter(metadata, erasure.id, changes, true)
 }

@@ -49,9 +49,9 @@ export class TombstoneWriter implements ErasureWorker {
     this.#context = context
   }
 
-  appliesTo({ hashes }: StoredErasure, topic: TopicImage): boolean {
+  appliesTo({ kind }: StoredErasure, topic: TopicImage): boolean {
     const { isCompacted, mirror } = this.#context.metadata.topicConfig(topic)
-    return hashes !== null && isCompacted && mirror === null && !hasInternalTopicPrefix(topic.name)
+    return kind === 'keys' && isCompacted && mirror === null && !hasInternalTopicPrefix(topic.name)
   }
 
   doneToken({ id, areTombstonesWritten }: StoredErasure, partition: Partition): number | null {

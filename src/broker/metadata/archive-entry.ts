@@ -1,9 +1,11 @@
 import {
   boundedString,
+  either,
   integerInRange,
   listOf,
   nullOr,
   objectOf,
+  oneOf,
   optional,
   tupleOf,
 } from '../../base/peer-schemas.ts'
@@ -20,6 +22,13 @@ export interface ArchiveFolder {
   readonly endOffset: number | null
 }
 
+/** An earlier start offset of a partition. The objects below it are kept for a delay, because backups refer to them. */
+export type ArchiveDeletion =
+  /** The objects still exist. `sinceMs` is when the controller noticed the offset. */
+  | { readonly kind: 'waiting'; readonly offset: number; readonly sinceMs: number }
+  /** The objects are gone. The entry stays, so that the offset is not recorded again. */
+  | { readonly kind: 'removed'; readonly offset: number }
+
 /** The cluster metadata's entry for the archived records of one partition (ADR 101). */
 export interface ArchiveState {
   readonly topic: string
@@ -29,8 +38,8 @@ export interface ArchiveState {
   readonly startOffset: number
   /** Oldest first. */
   readonly folders: readonly ArchiveFolder[]
-  /** Earlier start offsets whose objects still exist, and when the controller noticed them. Oldest first. */
-  readonly deletions: readonly (readonly [offset: number, atMs: number])[]
+  /** Oldest first. */
+  readonly deletions: readonly ArchiveDeletion[]
   /** For open erasure requests, the key of the last erased object, or null once all are erased. A new folder resets it. */
   readonly erased?: readonly (readonly [id: string, lastKey: string | null])[] | undefined
 }
@@ -39,6 +48,10 @@ const FOLDER_PATH = /^[\w-]+\/[\w-]+\/\d+\/[0-9a-f]+\/$/
 
 const isOffset = integerInRange(0)
 const isFolderPath = (value: unknown): value is string => typeof value === 'string' && FOLDER_PATH.test(value)
+const isDeletion = either(
+  objectOf({ kind: oneOf('waiting'), offset: isOffset, sinceMs: integerInRange(0) }),
+  objectOf({ kind: oneOf('removed'), offset: isOffset }),
+)
 const isState = objectOf<ArchiveState>({
   topic: boundedString(255),
   archiveId: nullOr(boundedString(64)),
@@ -47,7 +60,7 @@ const isState = objectOf<ArchiveState>({
     objectOf<ArchiveFolder>({ path: isFolderPath, startOffset: isOffset, endOffset: nullOr(isOffset) }),
     10_000,
   ),
-  deletions: listOf(tupleOf<readonly [number, number]>(isOffset, isOffset), 100),
+  deletions: listOf(isDeletion, 100),
   erased: optional(
     listOf(tupleOf<readonly [string, string | null]>(boundedString(24), nullOr(boundedString(300))), 10_000),
   ),

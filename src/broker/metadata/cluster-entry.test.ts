@@ -1,6 +1,7 @@
 import { expect, it } from 'vitest'
 import { boundedString, objectOf } from '../../base/peer-schemas.ts'
 import { ClusterEntryType, entryConfigs, InvalidEntryError } from './cluster-entry.ts'
+import { updateEntry } from './cluster-entry-writes.ts'
 import type { ConfigAlteration } from './metadata-command.ts'
 import type { MetadataNode } from './metadata-node.ts'
 
@@ -33,7 +34,7 @@ function fakeMetadata() {
 it('grows, shrinks and removes a value of several parts', async () => {
   const { metadata } = fakeMetadata()
   for (const value of [{ text: 'a' }, { text: 'b'.repeat(70_000) }, { text: 'c' }, null]) {
-    await NOTES.update(metadata, 'note:1', () => value)
+    await updateEntry(NOTES, metadata, 'note:1', () => value)
     expect(NOTES.read(metadata.image, 'note:1')).toEqual(value)
   }
 })
@@ -41,7 +42,7 @@ it('grows, shrinks and removes a value of several parts', async () => {
 it('loses none of several concurrent updates', async () => {
   const { metadata } = fakeMetadata()
   const append = (text: string) =>
-    NOTES.update(metadata, 'note:1', (note) => ({ text: (note?.text ?? '') + text }))
+    updateEntry(NOTES, metadata, 'note:1', (note) => ({ text: (note?.text ?? '') + text }))
   await Promise.all(['a', 'b', 'c'].map(append))
   expect(NOTES.read(metadata.image, 'note:1')).toEqual({ text: 'abc' })
 })
@@ -55,7 +56,7 @@ it.each([
   clusterState.set('note:1', new Map([[config, text]]))
   expect(NOTES.invalidNames(metadata.image)).toEqual(['note:1'])
   expect(() => NOTES.read(metadata.image, 'note:1')).toThrow(InvalidEntryError)
-  await expect(NOTES.update(metadata, 'note:1', () => null)).rejects.toThrow(InvalidEntryError)
+  await expect(updateEntry(NOTES, metadata, 'note:1', () => null)).rejects.toThrow(InvalidEntryError)
 })
 
 it('does not split a character between two parts', () => {

@@ -1,13 +1,10 @@
 import { getOrCreate } from '../../base/collections.ts'
 import { tryOrNull } from '../../base/errors.ts'
 import { printablePeerMessage } from '../../base/peer-schemas.ts'
-import { alterConfigsCommand, type ConfigAlteration } from './metadata-command.ts'
 import type { MetadataImage } from './metadata-image.ts'
-import type { MetadataNode } from './metadata-node.ts'
 
 /** Peer messages limit the length of one config value, so the JSON of an entry is stored in parts. */
 const PART_LENGTH = 32_000
-const UPDATE_ATTEMPTS_MAX = 5
 const INVALID = Symbol('invalid')
 
 /** The part of the cluster metadata that holds the entries. A backup has it too. */
@@ -19,7 +16,7 @@ type Configs = ReadonlyMap<string, string>
 interface EntryFormat<Value> {
   /** The name of the only entry of this type, or a prefix that ends in `:`. */
   readonly name: string
-  /** What an entry holds, for error messages. */
+  /** The term for an entry in error messages. */
   readonly label: string
   /** Returns the value of an entry, or null if it is invalid. `configs` can have fields that change separately. */
   parse(json: unknown, configs: Configs, name: string): Value | null
@@ -31,16 +28,6 @@ export class InvalidEntryError extends Error {
     super(
       `the ${label} '${printablePeerMessage(name)}' in the cluster metadata is invalid: see 'millrace cluster discard-entry --help'`,
     )
-  }
-}
-
-/** Why an entry was not changed. After `unavailable`, the change may still take effect. */
-export class EntryWriteError extends Error {
-  readonly kind: 'unavailable' | 'rejected'
-
-  constructor(kind: EntryWriteError['kind'], message: string) {
-    super(message)
-    this.kind = kind
   }
 }
 
@@ -57,6 +44,10 @@ export class ClusterEntryType<Value extends object> {
 
   constructor(format: EntryFormat<Value>) {
     this.#format = format
+  }
+
+  get label(): string {
+    return this.#format.label
   }
 
   hasName(name: string): boolean {
@@ -102,40 +93,6 @@ export class ClusterEntryType<Value extends object> {
     return new InvalidEntryError(this.#format.label, name)
   }
 
-  /**
-   * Replaces a value by compare-and-swap, and resolves when the local metadata has the result. `change` can be called
-   * again. It returns its argument to keep the value, or null to remove it. Configs other than the parts are kept.
-   * @throws InvalidEntryError if the stored entry is invalid, which thus is never overwritten
-   * @throws EntryWriteError
-   */
-  async update(
-    metadata: Pick<MetadataNode, 'image' | 'submit'>,
-    name: string,
-    change: (value: Value | null) => Value | null,
-  ): Promise<void> {
-    const storedParts = () => partsOf(metadata.image.clusterState.get(name) ?? new Map())
-    for (let attempt = 1; ; attempt++) {
-      const expected = storedParts()
-      const value = this.read(metadata.image, name)
-      const next = change(value)
-      if (next === value) return
-      const parts = new Map(next === null ? [] : entryConfigs(next))
-      const changes = Array.from({ length: Math.max(parts.size, expected.length) }, (_, index) => {
-        const part = parts.get(String(index)) ?? null
-        const operation = part === null ? 'delete' : 'set'
-        return { name: String(index), operation, value: part, expected: expected[index] ?? null } as const
-      })
-      try {
-        return await alterEntry(metadata, name, changes, false)
-      } catch (error) {
-        if (!(error instanceof EntryWriteError)) throw error
-        if (storedParts().join('') !== expected.join('') && attempt < UPDATE_ATTEMPTS_MAX) continue
-        const message = `failed to store the ${this.#format.label} in the cluster metadata: ${error.message}`
-        throw new EntryWriteError(error.kind, message)
-      }
-    }
-  }
-
   #parse(name: string, configs: Configs): Value | typeof INVALID {
     return getOrCreate(this.#values, configs, () => {
       const json = tryOrNull((): unknown => JSON.parse(partsOf(configs).join('')))
@@ -158,27 +115,8 @@ export function entryConfigs(value: object): [name: string, value: string][] {
   return configs
 }
 
-/** Changes the configs of an entry. With `replace`, it removes all others. @throws EntryWriteError */
-export async function alterEntry(
-  metadata: Pick<MetadataNode, 'submit'>,
-  name: string,
-  changes: ConfigAlteration['changes'],
-  replace: boolean,
-): Promise<void> {
-  const outcome = await metadata.submit(
-    alterConfigsCommand([{ resource: 'cluster', name, replace, changes }]),
-  )
-  if ('rejected' in outcome) throw new EntryWriteError('unavailable', 'the controller is unavailable')
-  const { errorCode, message } = outcome.alterations[0]!
-  if (errorCode !== 0) throw new EntryWriteError('rejected', message ?? 'the controller rejected the change')
-}
-
-/** Removes an entry, whether it is valid or not. @throws EntryWriteError */
-export function removeEntry(metadata: Pick<MetadataNode, 'submit'>, name: string): Promise<void> {
-  return alterEntry(metadata, name, [], true)
-}
-
-function partsOf(configs: Configs): string[] {
+/** Returns the parts of an entry's JSON, in order. */
+export function partsOf(configs: Configs): string[] {
   const parts: string[] = []
   while (configs.has(String(parts.length))) parts.push(configs.get(String(parts.length))!)
   return parts

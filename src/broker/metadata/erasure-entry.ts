@@ -1,9 +1,9 @@
 import { tryOrNull } from '../../base/errors.ts'
 import { boundedString, integerInRange, listOf, objectOf, optional } from '../../base/peer-schemas.ts'
 import type { IdempotencyKey } from '../../endpoint/idempotency-key.ts'
-import { ERASURE_FIELDS, type Erasure } from '../../model/broker/erasure.ts'
+import { type Erasure, isErasure } from '../../model/broker/erasure.ts'
 import { ClusterEntryType } from './cluster-entry.ts'
-import { ERASURE_COMPLETION, ERASURE_ENTRY_PREFIX, ERASURE_OWNER } from './erasures.ts'
+import { ERASURE_COMPLETION, ERASURE_ENTRY_PREFIX, ERASURE_FOLLOW_UP_OF, ERASURE_OWNER } from './erasures.ts'
 
 /** The config that an entry gets when the leaders of compacted partitions have written their tombstones. */
 export const TOMBSTONES_WRITTEN = 'tombstones'
@@ -17,8 +17,8 @@ export interface BrokerDisk {
   readonly directoryId: string
 }
 
-/** The part of a stored erasure request that never changes. */
-export interface ErasureDefinition extends Erasure {
+/** Where a request comes from. */
+interface ErasureProvenance {
   /** The brokers at the time of the request. */
   readonly disks: readonly BrokerDisk[]
   /** The link that copied the request from its source cluster. */
@@ -27,6 +27,13 @@ export interface ErasureDefinition extends Erasure {
   readonly idempotency?: IdempotencyKey | undefined
 }
 
+/** The part of a stored erasure request that is known when it is made. */
+export type ErasureDefinition = Erasure &
+  ErasureProvenance & {
+    /** In a follow-up, the ID of the request for which the controller has added it. */
+    readonly followUpOf?: string | undefined
+  }
+
 export interface ErasureCompletion {
   readonly completedMs: number
   /** The disks that left the cluster while the request was open. They can still have the records. */
@@ -34,7 +41,8 @@ export interface ErasureCompletion {
 }
 
 /** An erasure request in the cluster metadata. */
-export interface StoredErasure extends ErasureDefinition {
+export type StoredErasure = ErasureDefinition & {
+  /** The principal who made the request, `links` or `restore`. A follow-up has the owner of its original. */
   readonly owner: string
   readonly areTombstonesWritten: boolean
   /** Null while the request is open. */
@@ -45,8 +53,7 @@ const isDisks = listOf(
   objectOf<BrokerDisk>({ brokerId: integerInRange(0), directoryId: boundedString(22) }),
   10_000,
 )
-const isDefinition = objectOf<ErasureDefinition>({
-  ...ERASURE_FIELDS,
+const isProvenance = objectOf<ErasureProvenance>({
   disks: isDisks,
   link: optional(boundedString(255)),
   idempotency: optional(
@@ -60,11 +67,12 @@ export const ERASURES = new ClusterEntryType<StoredErasure>({
   label: 'erasure request',
   parse(definition, configs, name) {
     const owner = configs.get(ERASURE_OWNER)
-    if (!isDefinition(definition) || name !== ERASURE_ENTRY_PREFIX + definition.id || owner === undefined)
-      return null
+    if (!isErasure(definition) || !isProvenance(definition)) return null
+    if (name !== ERASURE_ENTRY_PREFIX + definition.id || owner === undefined) return null
     const open = {
       ...definition,
       owner,
+      followUpOf: configs.get(ERASURE_FOLLOW_UP_OF),
       areTombstonesWritten: configs.has(TOMBSTONES_WRITTEN),
       completion: null,
     }

@@ -9,9 +9,8 @@ export const ERASURE_ENTRY_PREFIX = 'erasure:'
 export const ERASURE_OWNER = 'owner'
 /** The config that an erasure entry gets when the request is complete. */
 export const ERASURE_COMPLETION = 'completion'
-
-/** Precedes the original's owner in the owner of a request that the controller adds to complete another one. */
-export const FOLLOW_UP_PREFIX = 'follow-up:'
+/** The config of a follow-up that has the ID of its original. The controller adds a follow-up to complete that request. */
+export const ERASURE_FOLLOW_UP_OF = 'follow-up-of'
 
 const OPEN_MAX = 100
 const ENTRY_LENGTH_MAX = 900 * 1024
@@ -29,18 +28,13 @@ export function erasureEntries({ clusterState }: Pick<MetadataImage, 'clusterSta
   return [...clusterState].filter(([name]) => name.startsWith(ERASURE_ENTRY_PREFIX))
 }
 
-/** Returns whether a request with this owner was added by the controller. */
-export function isFollowUp(owner = ''): boolean {
-  return owner.startsWith(FOLLOW_UP_PREFIX)
-}
-
 /**
  * Returns an error message if a follow-up with keys must wait for space. Producers determine how many there are, so they
  * count for the original's owner. They get a larger share, so that the owner's own requests do not block them.
  */
 export function validateFollowUpLimits(added: Configs, image: MetadataImage): string | null {
   return excessOf(added, image, lengthOf, TOTAL_LENGTH_MAX) > 0
-    ? `The erasure requests of ${payerOf(added)} have reached their size limit: this one continues when older ones are evicted`
+    ? `The erasure requests of ${ownerOf(added)} have reached their size limit: this one continues when older ones are evicted`
     : null
 }
 
@@ -55,11 +49,11 @@ export function validateErasureSize(configs: Configs): string | null {
 export function validateErasureLimits(name: string, added: Configs, image: MetadataImage): string | null {
   if (!name.startsWith(ERASURE_ENTRY_PREFIX) || image.clusterState.has(name) || added.size === 0) return null
   // A request cannot complete without its follow-ups, so they have limits of their own.
-  if (isFollowUp(added.get(ERASURE_OWNER))) return null
+  if (added.has(ERASURE_FOLLOW_UP_OF)) return null
   // The final backup of a fenced cluster must have every acknowledged request.
   if (isWriteFenced(image)) return WRITE_FENCED_MESSAGE
   const countOpen = (configs: Configs) =>
-    configs.has(ERASURE_COMPLETION) || isFollowUp(configs.get(ERASURE_OWNER)) ? 0 : 1
+    configs.has(ERASURE_COMPLETION) || configs.has(ERASURE_FOLLOW_UP_OF) ? 0 : 1
   if (excessOf(added, image, countOpen, OPEN_MAX) > 0)
     return 'Too many erasure requests are open: wait for one to complete, and put many keys in one request'
   return excessOf(added, image, lengthOf, TOTAL_LENGTH_MAX) > 0
@@ -83,21 +77,20 @@ export function erasuresToEvict(
     for (const id of candidates) {
       if (excess <= 0) return evicted
       const configs = image.clusterState.get(ERASURE_ENTRY_PREFIX + id)!
-      if (isOwn !== (payerOf(configs) === payerOf(added))) continue
+      if (isOwn !== (ownerOf(configs) === ownerOf(added))) continue
       evicted.push(id)
       excess -= lengthOf(configs) * (isOwn ? ownWeightOf(added) : 1)
     }
   return excess <= 0 ? evicted : []
 }
 
-function payerOf(configs: Configs): string | undefined {
-  const owner = configs.get(ERASURE_OWNER)
-  return isFollowUp(owner) ? owner!.slice(FOLLOW_UP_PREFIX.length) : owner
+function ownerOf(configs: Configs): string | undefined {
+  return configs.get(ERASURE_OWNER)
 }
 
 /** An owner may use half of what other owners leave free, or 80% with follow-ups, so a few users cannot block the rest. */
 function ownWeightOf(added: Configs): number {
-  return isFollowUp(added.get(ERASURE_OWNER)) ? 1.25 : 2
+  return added.has(ERASURE_FOLLOW_UP_OF) ? 1.25 : 2
 }
 
 function excessOf(
@@ -106,8 +99,9 @@ function excessOf(
   measure: (configs: Configs) => number,
   limit: number,
 ) {
-  const [payer, ownWeight] = [payerOf(added), ownWeightOf(added)]
-  const weigh = (configs: Configs) => measure(configs) * (payerOf(configs) === payer ? ownWeight : 1)
+  const owner = ownerOf(added)
+  const ownWeight = ownWeightOf(added)
+  const weigh = (configs: Configs) => measure(configs) * (ownerOf(configs) === owner ? ownWeight : 1)
   return weigh(added) + sumBy(erasureEntries(image), ([, configs]) => weigh(configs)) - limit
 }
 

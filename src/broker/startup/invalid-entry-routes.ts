@@ -3,9 +3,8 @@ import { failWith } from '../../endpoint/http-problem.ts'
 import { type HttpRoute, jsonResponse } from '../../endpoint/http-route.ts'
 import { object, string } from '../../endpoint/json-schemas.ts'
 import { gatewayProblemResponse, STILL_STARTING } from '../../gateway/http/problem.ts'
-import { CLUSTER_RESOURCE_NAME } from '../../model/security/access-control.ts'
-import { EntryWriteError, removeEntry } from '../metadata/cluster-entry.ts'
 import { invalidEntryNames } from '../metadata/cluster-entry-types.ts'
+import { EntryWriteError, removeEntry } from '../metadata/cluster-entry-writes.ts'
 import type { MetadataNode } from '../metadata/metadata-node.ts'
 import { WRITE_FENCE_ENTRY } from '../metadata/write-fence.ts'
 
@@ -24,7 +23,7 @@ const DOCS = {
 } as const
 
 const discardInvalidEntry = defineRoute('DELETE', '/v1/cluster/invalid-entries/:name', {
-  requires: { operation: 'alter', type: 'cluster', name: CLUSTER_RESOURCE_NAME },
+  requires: { operation: 'alter', type: 'cluster' },
   parameters: NAME,
   responseSchemas: {
     200: object('DiscardedEntry', { description: 'The entry that was removed.', properties: NAME }),

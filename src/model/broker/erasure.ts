@@ -1,4 +1,12 @@
-import { boundedString, integerInRange, listOf, nullOr, objectOf, optional } from '../../base/peer-schemas.ts'
+import {
+  boundedString,
+  either,
+  integerInRange,
+  listOf,
+  objectOf,
+  oneOf,
+  optional,
+} from '../../base/peer-schemas.ts'
 
 export const ERASURE_KEYS_MAX = 10_000
 /** The stored length of a key's hash. An unrelated key matches one of 10,000 hashes with probability 2^-82. */
@@ -27,22 +35,34 @@ export interface ErasureTopic {
   readonly origins?: readonly Omit<ErasureTopic, 'origins'>[] | undefined
 }
 
-/**
- * An erasure request: remove each record that is below its partition's end offset and has one of the keys. Offsets are
- * the same in replicas, the archive, mirrors and backups, so one request serves every copy (ADR 103).
- */
-export interface Erasure {
+interface ErasureScope {
   readonly id: string
   readonly createdMs: number
-  /** The secret of the key hashes: 16 bytes in base64. */
-  readonly salt: string
-  /**
-   * The concatenated hashes of the keys, in base64. Null in a request for the services' logs, which removes all records
-   * below the end offsets once a checkpoint has replaced them. A restore leaves that to the restored cluster.
-   */
-  readonly hashes: string | null
   readonly topics: readonly ErasureTopic[]
 }
+
+/** A request to remove each record that is below its partition's end offset and has one of the keys. */
+export interface KeyErasure extends ErasureScope {
+  readonly kind: 'keys'
+  /** The secret of the key hashes: 16 bytes in base64. */
+  readonly salt: string
+  /** The concatenated hashes of the keys, in base64. */
+  readonly hashes: string
+}
+
+/**
+ * A request for the services' logs. It removes all records below the end offsets once a checkpoint has replaced them.
+ * A restore leaves that to the restored cluster.
+ */
+interface ServicesErasure extends ErasureScope {
+  readonly kind: 'services'
+}
+
+/**
+ * An erasure request. Offsets are the same in replicas, the archive, mirrors and backups, so one request serves every
+ * copy (ADR 103).
+ */
+export type Erasure = KeyErasure | ServicesErasure
 
 const matching =
   (pattern: RegExp, lengthMax: number) =>
@@ -59,14 +79,33 @@ const TOPIC_FIELDS = {
   offsets: optional(listOf(isOffsets, ITEMS_MAX)),
 }
 
-/** The field schemas of an `Erasure` from another cluster or a backup. */
-export const ERASURE_FIELDS = {
+const SCOPE_FIELDS = {
   id: isErasureId,
   createdMs: integerInRange(0),
-  salt: matching(/^[A-Za-z0-9+/]{22}==$/, 24),
-  hashes: nullOr(matching(/^(?:[A-Za-z0-9+/]{16})+$/, (ERASURE_KEYS_MAX * KEY_HASH_BYTES * 4) / 3)),
   topics: listOf(
     objectOf<ErasureTopic>({ ...TOPIC_FIELDS, origins: optional(listOf(objectOf(TOPIC_FIELDS), ITEMS_MAX)) }),
     ITEMS_MAX,
   ),
 } as const
+
+/** The schema of a request with keys from another cluster. */
+export const isKeyErasure = objectOf<KeyErasure>({
+  ...SCOPE_FIELDS,
+  kind: oneOf('keys'),
+  salt: matching(/^[A-Za-z0-9+/]{22}==$/, 24),
+  hashes: matching(/^(?:[A-Za-z0-9+/]{16})+$/, (ERASURE_KEYS_MAX * KEY_HASH_BYTES * 4) / 3),
+})
+
+/** The schema of a request from the cluster metadata or a backup. */
+export const isErasure = either(
+  isKeyErasure,
+  objectOf<ServicesErasure>({ ...SCOPE_FIELDS, kind: oneOf('services') }),
+)
+
+/** Returns a request without the fields that one cluster stores with it, such as its owner and its completion. */
+export function bareErasure(erasure: Erasure): Erasure {
+  const { id, createdMs, topics } = erasure
+  return erasure.kind === 'keys'
+    ? { kind: 'keys', id, createdMs, salt: erasure.salt, hashes: erasure.hashes, topics }
+    : { kind: 'services', id, createdMs, topics }
+}

@@ -1,5 +1,10 @@
 import { getOrCreate, groupBy, sumBy } from '../../base/collections.ts'
-import { type Erasure, type ErasureTopic, KEY_HASH_BYTES } from '../../model/broker/erasure.ts'
+import {
+  type Erasure,
+  type ErasureTopic,
+  KEY_HASH_BYTES,
+  type KeyErasure,
+} from '../../model/broker/erasure.ts'
 import { originOf } from '../../model/formats/record-origin.ts'
 import type { RecordCursor } from '../../protocol/record-cursor.ts'
 import { readRecord } from '../../protocol/records.ts'
@@ -29,7 +34,9 @@ export class ErasureFilter {
 
   constructor(erasures: readonly Erasure[]) {
     this.#erasures = erasures
-    const keyed = [...erasures.entries()].filter(([, { hashes }]) => hashes !== null)
+    const keyed = erasures.flatMap((erasure, request) =>
+      erasure.kind === 'keys' ? [[request, erasure] as const] : [],
+    )
     this.#tables = Array.from(
       groupBy(keyed, ([, { salt }]) => salt),
       ([salt, group]) => new KeyTable(salt, group),
@@ -44,7 +51,8 @@ export class ErasureFilter {
    */
   recordsOf(topicId: string, partition: number, only?: readonly Erasure[]): ErasedRecords | null {
     const ends = new Float64Array(this.#erasures.length)
-    let [endOffset, keylessEnd] = [0, 0]
+    let endOffset = 0
+    let keylessEnd = 0
     const conditions: Conditions = []
     for (const [request, topic] of this.#topics.get(topicId) ?? []) {
       const erasure = this.#erasures[request]!
@@ -53,7 +61,7 @@ export class ErasureFilter {
       ends[request] = end
       conditions[request] = conditionOf(topic, partition)
       endOffset = Math.max(endOffset, end)
-      if (erasure.hashes === null) keylessEnd = Math.max(keylessEnd, end)
+      if (erasure.kind === 'services') keylessEnd = Math.max(keylessEnd, end)
     }
     if (endOffset === 0) return null
     const tables = this.#tables.filter(({ requests }) => requests.some((request) => ends[request]! > 0))
@@ -66,6 +74,14 @@ export class ErasureFilter {
     }
     return { endOffset, cost: Math.max(1, tables.length), isErased }
   }
+}
+
+/** Returns a function that tests whether a record has one of a request's keys, in any topic and at any offset. */
+export function keyMatcherOf(erasure: KeyErasure): (record: RecordCursor) => boolean {
+  const table = new KeyTable(erasure.salt, [[0, erasure]])
+  const ends = Float64Array.of(Number.POSITIVE_INFINITY)
+  const conditions: Conditions = []
+  return (record) => record.keyLength >= 0 && table.matches(record, ends, conditions)
 }
 
 /** By request, the further test for a record that has one of its keys. */
@@ -103,10 +119,10 @@ class KeyTable {
   readonly #multiplier: number
   readonly #shift: number
 
-  constructor(salt: string, erasures: readonly (readonly [request: number, Erasure])[]) {
+  constructor(salt: string, erasures: readonly (readonly [request: number, KeyErasure])[]) {
     this.requests = erasures.map(([request]) => request)
     this.#hash = new SipHash128(Buffer.from(salt, 'base64'))
-    const lists = erasures.map(([, { hashes }]) => Buffer.from(hashes!, 'base64'))
+    const lists = erasures.map(([, { hashes }]) => Buffer.from(hashes, 'base64'))
     const count = sumBy(lists, ({ length }) => length) / KEY_HASH_BYTES
     this.#heads = new Int32Array(2 ** Math.ceil(Math.log2(2 * count))).fill(-1)
     this.#shift = Math.clz32(this.#heads.length - 1)

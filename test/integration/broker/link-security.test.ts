@@ -276,7 +276,10 @@ it('reveals erasure requests only to readers, and lets a source erase only in it
   ])
 
   const own = await target!.prepare([target!.context.metadata.image.topics.get('own')!], [Buffer.from('k')])
-  const forged: Record<string, unknown> = { topic: own.topics[0], keys: { salt: own.salt, hashes: null } }
+  const forged: Record<string, unknown> = {
+    topic: own.topics[0],
+    keys: { kind: 'services', salt: Buffer.alloc(16).toString('base64'), hashes: null },
+  }
   const respond = source!.linkQueries('User:admin')
   vi.spyOn(source!, 'linkQueries').mockReturnValue(
     async (topic, query) => forged[query.split(/[. ]/)[2]!] ?? respond(topic, query),

@@ -1,12 +1,8 @@
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { archiveStateNames } from '../../../src/broker/archive/archive-state.ts'
 import { erasuresOf, requireValidErasures } from '../../../src/broker/erasure/stored-erasure.ts'
-import {
-  alterEntry,
-  ClusterEntryType,
-  InvalidEntryError,
-  removeEntry,
-} from '../../../src/broker/metadata/cluster-entry.ts'
+import { ClusterEntryType, InvalidEntryError } from '../../../src/broker/metadata/cluster-entry.ts'
+import { alterEntry, removeEntry } from '../../../src/broker/metadata/cluster-entry-writes.ts'
 import type { MetadataNode } from '../../../src/broker/metadata/metadata-node.ts'
 import { runCli } from '../../support/clients/run-cli.ts'
 import { AdminApi } from '../../support/fixtures/admin-api.ts'

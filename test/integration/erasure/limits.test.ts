@@ -2,7 +2,7 @@ import { expect, it, vi } from 'vitest'
 import { uuidToString } from '../../../src/base/uuid.ts'
 import { mirrorCopiesOf } from '../../../src/broker/erasure/link-queries.ts'
 import { erasureOf, erasuresOf, markErasure } from '../../../src/broker/erasure/stored-erasure.ts'
-import { ERASURE_COMPLETION, FOLLOW_UP_PREFIX } from '../../../src/broker/metadata/erasures.ts'
+import { ERASURE_COMPLETION } from '../../../src/broker/metadata/erasures.ts'
 import { ArchiveFixture } from '../../support/fixtures/archive-fixture.ts'
 import { requestErasure, untilErased } from '../../support/fixtures/erasure.ts'
 
@@ -17,22 +17,23 @@ it('stores the largest request through any broker, and evicts only old requests 
   const template = await cluster.done(erasures.prepare([], keys))
   const topic = { id: uuidToString(metadata.incarnation), name: 'x'.repeat(15), endOffsets: [1_000] }
   let count = 0
-  const submit = async (owner: string, ageDays: number, topicCount = 9_000) => {
+  const submit = async (owner: string, ageDays: number, topicCount = 9_000, provenance = {}) => {
     const id = String(++count).padStart(24, '0')
     const topics = Array.from({ length: topicCount }, () => topic)
-    await cluster.done(erasures.submit({ ...template, id, createdMs: count, topics }, owner))
+    await cluster.done(erasures.submit({ ...template, id, createdMs: count, topics }, owner, provenance))
     const completion = { completedMs: Math.floor(environment.wallMs()) - ageDays * DAY_MS, removedDisks: [] }
     await cluster.until(() => erasureOf(metadata.image, id) !== null)
     const stored = erasureOf(metadata.image, id)!
     await cluster.done(markErasure(metadata, stored, ERASURE_COMPLETION, JSON.stringify(completion)))
   }
+  const submitFollowUp = () => submit('a', 0, 9_000, { followUpOf: template.id })
   await expect(submit('a', 0, 11_000)).rejects.toThrow('split its topics')
   for (const ageDays of [6, 8, 0, 0]) await submit('a', ageDays)
   await submit('a', 0)
   expect(erasuresOf(metadata.image).map(({ createdMs }) => createdMs)).toEqual([2, 4, 5, 6])
   await expect(submit('a', 0)).rejects.toThrow('size limit')
-  for (let left = 3; left > 0; left--) await submit(`${FOLLOW_UP_PREFIX}a`, 0)
-  await expect(submit(`${FOLLOW_UP_PREFIX}a`, 0)).rejects.toThrow('size limit')
+  for (let left = 3; left > 0; left--) await submitFollowUp()
+  await expect(submitFollowUp()).rejects.toThrow('size limit')
   await submit('b', 0)
 }, 60_000)
 

@@ -125,7 +125,7 @@ it('builds one key table for partitions that have different requests', async () 
   onTestFinished(() => spy.mockRestore())
   await cluster.done(Promise.all(requests.map((request) => erasures.submit(request, 'User:test'))))
   for (const { id } of requests) await untilErased(fixture, id)
-  const filters = spy.mock.contexts.filter((_, call) => spy.mock.calls[call]![0] !== '')
+  const filters = spy.mock.contexts
   expect(filters.length).toBeGreaterThanOrEqual(names.length)
   expect(new Set(filters).size).toBeLessThan(names.length)
 })

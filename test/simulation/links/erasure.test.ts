@@ -128,7 +128,7 @@ scenario('evicts an old copy for a new request, and does not copy it again', asy
     { resource: 'cluster', name: ERASURE_ENTRY_PREFIX + copy!.id, replace: false, changes },
   ] as const
   await metadata.submit({ kind: 'alter-configs', alterations, validateOnly: false })
-  Object.assign(erasuresOf(imageOf(west))[0]!, { salt: ' '.repeat(4 * 1024 * 1024), hashes: null })
+  Object.assign(erasuresOf(imageOf(west))[0]!, { salt: ' '.repeat(4 * 1024 * 1024), kind: 'services' })
   const second = await scene.erase(east)
   await scene.until(() => [...mirrorCopiesOf(imageOf(east), second).values()].join() === 'done')
   await scene.sleep(11_000)

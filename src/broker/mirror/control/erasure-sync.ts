@@ -4,7 +4,14 @@ import { tryOrNull } from '../../../base/errors.ts'
 import { boundedString, listOf, nullOr, objectOf, tupleOf } from '../../../base/peer-schemas.ts'
 import { uuidFromString, uuidToString } from '../../../base/uuid.ts'
 import type { Cluster } from '../../../kafka-client/cluster.ts'
-import { ERASURE_FIELDS, ERASURE_QUERY, type Erasure, isErasureId } from '../../../model/broker/erasure.ts'
+import {
+  bareErasure,
+  ERASURE_QUERY,
+  type Erasure,
+  isErasureId,
+  isKeyErasure,
+  type KeyErasure,
+} from '../../../model/broker/erasure.ts'
 import type { Link, MirrorPartitionStatus } from '../../../model/broker/link.ts'
 import { CONFIG_RESOURCE } from '../../api/admin/describe-configs.ts'
 import {
@@ -55,7 +62,6 @@ const isListing = objectOf<{ digest: string; requests: readonly (readonly [strin
     REQUESTS_MAX,
   ),
 })
-const isErasure = objectOf<Erasure>(ERASURE_FIELDS)
 const lengthOf = (erasure: Erasure) => JSON.stringify(erasure).length
 const coverageKey = (id: string, topicId: string) => id.slice(0, ORIGIN_LENGTH) + topicId
 
@@ -172,7 +178,7 @@ export class ErasureCopier {
     const context = this.#context
     const { image } = context.metadata
     const [keys] = await this.#query(link, mirrors.slice(0, 1), 'keys', () => sourceId)
-    const { salt, hashes } = (keys ?? {}) as Partial<Erasure>
+    const { salt, hashes } = (keys ?? {}) as Partial<KeyErasure>
     const topics: object[] = []
     for (const chunk of chunksOf(mirrors, TOPICS_PER_QUERY)) {
       const found = await this.#query(link, chunk, 'topic', () => sourceId)
@@ -183,8 +189,15 @@ export class ErasureCopier {
     }
     const hash = createHash('sha256').update(String(mirrors.map(({ id }) => id)))
     const id = (sourceId.slice(0, ORIGIN_LENGTH) + hash.digest('hex')).slice(0, sourceId.length)
-    const erasure = { id, createdMs: Math.floor(context.environment.wallMs()), salt, hashes, topics }
-    if (!isErasure(erasure) || erasure.hashes === null) throw invalidResponse()
+    const erasure = {
+      kind: 'keys',
+      id,
+      createdMs: Math.floor(context.environment.wallMs()),
+      salt,
+      hashes,
+      topics,
+    }
+    if (!isKeyErasure(erasure)) throw invalidResponse()
     const names = mirrors.map(({ name }) => name)
     await this.#sync.change(link, async () => {
       const own = [
@@ -268,9 +281,9 @@ export async function startDeferredErasures(
   }
 }
 
-function configsOf(context: LinkContext, link: Link, { id, createdMs, salt, hashes, topics }: Erasure) {
+function configsOf(context: LinkContext, link: Link, erasure: Erasure) {
   const disks = disksOf(context.metadata.image)
-  return new Map(erasureConfigs({ id, createdMs, salt, hashes, topics, disks, link: link.name }, OWNER))
+  return new Map(erasureConfigs({ ...bareErasure(erasure), disks, link: link.name }, OWNER))
 }
 
 function store(context: LinkContext, link: Link, erasure: Erasure, isDeferred: boolean): Promise<void> {

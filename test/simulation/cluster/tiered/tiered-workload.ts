@@ -118,10 +118,11 @@ export class TieredWorkload {
     const live = [...tieredPartitionsOf(metadata.image)]
     for (const name of archiveStateNames(metadata.image)) {
       const { topic, startOffset, deletions } = archiveStateOf(metadata.image, name)!
-      const [removedOffset, atMs] = deletions.at(-1) ?? [0, 0]
-      if (this.#isHeldBack(atMs)) continue
+      const last = deletions.at(-1) ?? { kind: 'removed', offset: 0 }
+      if (last.kind === 'waiting' && this.#isHeldBack(last.sinceMs)) continue
       if (!live.some((partition) => partition.name === name)) return `a deleted topic ${topic} has objects`
-      if (removedOffset < startOffset || atMs > 0) return `${topic} has objects below ${startOffset}`
+      if (last.offset < startOffset || last.kind === 'waiting')
+        return `${topic} has objects below ${startOffset}`
     }
     for (const { topic, partition, history } of [...this.#simulation.targets, this.#expiring]) {
       const leader = leaderOf(replicas, topic, partition)
