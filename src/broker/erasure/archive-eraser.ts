@@ -18,6 +18,7 @@ import {
   writerOf,
 } from '../archive/archive-state.ts'
 import { FolderIndex, parseObjectKey, SEAL } from '../archive/folder-index.ts'
+import { ARCHIVE_STATES } from '../metadata/archive-entry.ts'
 import type { TopicImage } from '../metadata/metadata-image.ts'
 import { ARCHIVE_EPOCH_CONFIG, archiveEpochOf } from '../options/tiered-configs.ts'
 import type { Partition } from '../partition/partition.ts'
@@ -59,8 +60,8 @@ export class ArchiveEraser implements ErasureWorker {
     this.#log = new LogThrottle(context.logger, context.environment)
   }
 
-  appliesTo({ hashes }: StoredErasure, { configs }: TopicImage): boolean {
-    return hashes !== null && (archiveEpochOf(configs) !== null || configs.has(ARCHIVE_EPOCH_CONFIG))
+  appliesTo({ kind }: StoredErasure, { configs }: TopicImage): boolean {
+    return kind === 'keys' && (archiveEpochOf(configs) !== null || configs.has(ARCHIVE_EPOCH_CONFIG))
   }
 
   doneToken(erasure: StoredErasure, partition: Partition): number | null {
@@ -72,7 +73,9 @@ export class ArchiveEraser implements ErasureWorker {
       epoch >= 0;
       epoch--
     ) {
-      const state = archiveStateOf(image, archiveStateName(partition.topicId, epoch, partition.index))
+      const name = archiveStateName(partition.topicId, epoch, partition.index)
+      if (ARCHIVE_STATES.isInvalid(image, name)) return null
+      const state = archiveStateOf(image, name)
       if (lastKeyOf(state, erasure) !== null) return null
       folderCount += state?.folders.length ?? 0
     }
@@ -82,7 +85,7 @@ export class ArchiveEraser implements ErasureWorker {
   /** Returns the partitions of a request's deleted topics whose objects still exist. */
   deletedCopies(erasure: StoredErasure): { topic: string; partition: number; isDone: boolean }[] {
     const { topicsById } = this.#context.metadata.image
-    if (erasure.hashes === null || erasure.topics.every(({ id }) => topicsById.has(uuidFromString(id)!)))
+    if (erasure.kind === 'services' || erasure.topics.every(({ id }) => topicsById.has(uuidFromString(id)!)))
       return []
     return [...archiveStatesOf(this.#context.metadata.image)]
       .filter((found) => !topicsById.has(found.topicId) && endOffsetOf(erasure, found))

@@ -9,13 +9,15 @@ import { gatewayProblemResponse, httpProblemError } from '../../gateway/http/pro
 import { WRITE_FENCED_MESSAGE } from '../../model/broker/write-fence.ts'
 import { CLUSTER_RESOURCE_NAME } from '../../model/security/access-control.ts'
 import type { Permission } from '../../model/security/permissions.ts'
+import { InvalidEntryError } from '../metadata/cluster-entry.ts'
+import { EntryWriteError } from '../metadata/cluster-entry-writes.ts'
 import type { MetadataNode } from '../metadata/metadata-node.ts'
 import { isWriteFenced } from '../metadata/write-fence.ts'
 import { countMatches, decodeKeys, selectTopics } from './erasure-preview.ts'
 import { CREATE_REQUEST, DOCS, LIST, PREVIEW, PREVIEW_REQUEST, STATUS, SUMMARY } from './erasure-schemas.ts'
-import { mayView, ownerOf, statusOf, summaryOf } from './erasure-status.ts'
+import { isOperator, mayView, ownerOf, statusOf, summaryOf } from './erasure-status.ts'
 import type { LazyErasures } from './lazy-erasures.ts'
-import { ErasureError, erasureOf, erasuresOf, type StoredErasure } from './stored-erasure.ts'
+import { erasureOf, erasuresOf, type StoredErasure, validErasuresOf } from './stored-erasure.ts'
 
 interface Components {
   readonly erasures: LazyErasures
@@ -23,6 +25,8 @@ interface Components {
 }
 type Context = AdminContext & Components
 
+const INVALID_ENTRY_MESSAGE =
+  "the cluster metadata has an invalid entry: ask an operator to run 'millrace cluster health'"
 const IDEMPOTENCY_MS = 24 * 60 * 60 * 1000
 
 /** Returns the routes of `millrace erase`. `components` is called only while the broker has an admin backend. */
@@ -32,9 +36,18 @@ export function erasureRoutes(loadBackend: LoadBackend, components: () => Compon
     routes[id] = {
       ...route,
       ...DOCS[id as keyof typeof DOCS],
-      handle(request, context) {
+      async handle(request, context) {
         const { erasures, metadata } = components()
-        return route.handle(request, { ...context, erasures, metadata })
+        try {
+          return await route.handle(request, { ...context, erasures, metadata })
+        } catch (error) {
+          if (!(error instanceof InvalidEntryError)) throw error
+          // The error has the ID of a request that can belong to another user.
+          return gatewayProblemResponse(
+            'conflict',
+            isOperator(request) ? error.message : INVALID_ENTRY_MESSAGE,
+          )
+        }
       },
     }
   return bindAdminRoutes('Erasure', routes, loadBackend)
@@ -56,7 +69,7 @@ function findRetried(request: HttpRequest, { metadata, backend }: Context): Stor
   if (request.idempotency === undefined) return undefined
   const { key, requestHash } = request.idempotency
   const sinceMs = backend.environment.wallMs() - IDEMPOTENCY_MS
-  const earlier = erasuresOf(metadata.image).findLast(
+  const earlier = validErasuresOf(metadata.image).findLast(
     ({ idempotency, owner, createdMs }) =>
       idempotency?.key === key && owner === ownerOf(request) && createdMs > sinceMs,
   )
@@ -87,7 +100,8 @@ const createErasure = defineRoute('POST', '/v1/erasures', {
     if (earlier !== undefined) return jsonResponse(202, summaryOf(request, earlier))
     if (isWriteFenced(metadata.image)) throw httpProblemError('cluster-fenced', WRITE_FENCED_MESSAGE)
     const selection = keys && (await selectTopics(metadata, backend.environment, request.isVisible, topics))
-    const [erasures, owner] = [await context.erasures.load(), ownerOf(request)]
+    const erasures = await context.erasures.load()
+    const owner = ownerOf(request)
     try {
       const prepared = await (keys ? erasures.prepare(selection!.covered, keys) : erasures.prepareServices())
       const erasure = { ...prepared, topics: [...prepared.topics, ...(selection?.deleted ?? [])] }
@@ -96,7 +110,7 @@ const createErasure = defineRoute('POST', '/v1/erasures', {
           erasure.id,
           ...erasure.topics.map(({ name }) => name),
         ])
-      await erasures.submit(erasure, owner, undefined, request.idempotency).catch((error) => {
+      await erasures.submit(erasure, owner, { idempotency: request.idempotency }).catch((error) => {
         // Without a response from the controller, the request may still take effect.
         if (error.kind === 'unavailable') audit()
         throw error
@@ -104,7 +118,7 @@ const createErasure = defineRoute('POST', '/v1/erasures', {
       audit()
       return jsonResponse(202, summaryOf(request, { ...erasure, owner, completion: null }))
     } catch (error) {
-      if (!(error instanceof ErasureError)) throw error
+      if (!(error instanceof EntryWriteError)) throw error
       return gatewayProblemResponse(error.kind === 'rejected' ? 'conflict' : 'unavailable', error.message)
     }
   },
@@ -148,7 +162,8 @@ const listErasures = defineRoute('GET', '/v1/erasures', {
       .filter(({ position }) => cursor === '' || position < cursor)
       .sort((a, b) => (a.position < b.position ? 1 : -1))
     const erasures: ReturnType<typeof summaryOf>[] = []
-    let [last, next]: [string, string | null] = ['', null]
+    let last = ''
+    let next: string | null = null
     await scanInBackground(backend.environment, all, ({ erasure, position }) => {
       if (next !== null || !mayView(request, erasure)) return
       if (erasures.length === limit) next = last

@@ -8,7 +8,7 @@ import type { Log } from '../../storage/log/log.ts'
 import type { MetadataImage } from '../metadata/metadata-image.ts'
 import type { Partition } from '../partition/partition.ts'
 import type { ErasureContext, ErasureRun, ErasureWorker } from './erasure-worker.ts'
-import { endOffsetOf, erasuresOf, type StoredErasure } from './stored-erasure.ts'
+import { endOffsetOf, type StoredErasure, validErasuresOf } from './stored-erasure.ts'
 
 const RETRY_MS = 60_000
 /** The time after which a run starts no further round over the partitions, so that the next run sees new requests. */
@@ -132,7 +132,7 @@ function isReady(erasure: StoredErasure, partition: Partition): boolean {
   const endOffset = endOffsetOf(erasure, partition)
   if (endOffset === null || log.appendRejection() !== null || log.isBeingRepaired || log.batches.isTruncating)
     return false
-  if (erasure.hashes === null) return log.startOffset >= endOffset
+  if (erasure.kind === 'services') return log.startOffset >= endOffset
   return log.highWatermark >= endOffset && (erasure.areTombstonesWritten || !config.isCompacted)
 }
 
@@ -146,7 +146,7 @@ function unlinkDeleted(log: Log): Promise<void> {
  */
 function reserveOffsets(erasures: readonly StoredErasure[], partition: Partition): void {
   for (const erasure of erasures) {
-    const endOffset = erasure.hashes === null ? 0 : (endOffsetOf(erasure, partition) ?? 0)
+    const endOffset = erasure.kind === 'services' ? 0 : (endOffsetOf(erasure, partition) ?? 0)
     if (endOffset > partition.nextOffsetMin && endOffset - partition.log.endOffset <= SKIPPED_OFFSETS_MAX)
       partition.nextOffsetMin = endOffset
   }
@@ -159,7 +159,7 @@ function reserveOffsets(erasures: readonly StoredErasure[], partition: Partition
  */
 export function soleVoterReserver(image: MetadataImage): (partition: Partition) => void {
   const byTopic = new Map<string, StoredErasure[]>()
-  for (const erasure of erasuresOf(image))
+  for (const erasure of validErasuresOf(image))
     for (const { id } of erasure.topics) getOrCreate(byTopic, id, () => []).push(erasure)
   return (partition) => {
     if (partition.replica.isSoleVoter)

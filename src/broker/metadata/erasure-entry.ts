@@ -1,0 +1,83 @@
+import { tryOrNull } from '../../base/errors.ts'
+import { boundedString, integerInRange, listOf, objectOf, optional } from '../../base/peer-schemas.ts'
+import type { IdempotencyKey } from '../../endpoint/idempotency-key.ts'
+import { type Erasure, isErasure } from '../../model/broker/erasure.ts'
+import { ClusterEntryType } from './cluster-entry.ts'
+import { ERASURE_COMPLETION, ERASURE_ENTRY_PREFIX, ERASURE_FOLLOW_UP_OF, ERASURE_OWNER } from './erasures.ts'
+
+/** The config that an entry gets when the leaders of compacted partitions have written their tombstones. */
+export const TOMBSTONES_WRITTEN = 'tombstones'
+
+/** The config with the link of a copied request whose records the mirrors lack. Such an entry is not a request yet. */
+export const DEFERRED = 'deferred'
+
+/** A broker's data directory. */
+export interface BrokerDisk {
+  readonly brokerId: number
+  readonly directoryId: string
+}
+
+/** Where a request comes from. */
+interface ErasureProvenance {
+  /** The brokers at the time of the request. */
+  readonly disks: readonly BrokerDisk[]
+  /** The link that copied the request from its source cluster. */
+  readonly link?: string | undefined
+  /** Identifies a retry of the HTTP request that made this one. */
+  readonly idempotency?: IdempotencyKey | undefined
+}
+
+/** The part of a stored erasure request that is known when it is made. */
+export type ErasureDefinition = Erasure &
+  ErasureProvenance & {
+    /** In a follow-up, the ID of the request for which the controller has added it. */
+    readonly followUpOf?: string | undefined
+  }
+
+export interface ErasureCompletion {
+  readonly completedMs: number
+  /** The disks that left the cluster while the request was open. They can still have the records. */
+  readonly removedDisks: readonly BrokerDisk[]
+}
+
+/** An erasure request in the cluster metadata. */
+export type StoredErasure = ErasureDefinition & {
+  /** The principal who made the request, `links` or `restore`. A follow-up has the owner of its original. */
+  readonly owner: string
+  readonly areTombstonesWritten: boolean
+  /** Null while the request is open. */
+  readonly completion: ErasureCompletion | null
+}
+
+const isDisks = listOf(
+  objectOf<BrokerDisk>({ brokerId: integerInRange(0), directoryId: boundedString(22) }),
+  10_000,
+)
+const isProvenance = objectOf<ErasureProvenance>({
+  disks: isDisks,
+  link: optional(boundedString(255)),
+  idempotency: optional(
+    objectOf<IdempotencyKey>({ key: boundedString(255), requestHash: boundedString(64) }),
+  ),
+})
+const isCompletion = objectOf<ErasureCompletion>({ completedMs: integerInRange(0), removedDisks: isDisks })
+
+export const ERASURES = new ClusterEntryType<StoredErasure>({
+  name: ERASURE_ENTRY_PREFIX,
+  label: 'erasure request',
+  parse(definition, configs, name) {
+    const owner = configs.get(ERASURE_OWNER)
+    if (!isErasure(definition) || !isProvenance(definition)) return null
+    if (name !== ERASURE_ENTRY_PREFIX + definition.id || owner === undefined) return null
+    const open = {
+      ...definition,
+      owner,
+      followUpOf: configs.get(ERASURE_FOLLOW_UP_OF),
+      areTombstonesWritten: configs.has(TOMBSTONES_WRITTEN),
+      completion: null,
+    }
+    if (!configs.has(ERASURE_COMPLETION)) return open
+    const completion = tryOrNull((): unknown => JSON.parse(configs.get(ERASURE_COMPLETION)!))
+    return isCompletion(completion) ? { ...open, completion } : null
+  },
+})
