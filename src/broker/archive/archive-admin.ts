@@ -5,7 +5,7 @@ import { StoreError, sanitizeForTerminal } from '../../storage/objects/object-st
 import { lineageOf } from '../metadata/cluster-lineage.ts'
 import type { TopicImage } from '../metadata/metadata-image.ts'
 import type { ArchiveContext, ArchiveDependencies } from './archive-context.ts'
-import { archiveIdOf } from './archive-state.ts'
+import { identifyArchive } from './archive-identity.ts'
 import {
   type ArchiveDamage,
   checkArchive,
@@ -130,7 +130,7 @@ export class ArchiveAdmin {
 
   async #open() {
     const image = await this.#currentImage()
-    await this.#context.store.identify(archiveIdOf(image))
+    await identifyArchive(this.#context)
     return image
   }
 

@@ -10,6 +10,7 @@ import type { Partition } from '../partition/partition.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
 import type { ArchiveStore } from './archive-store.ts'
 import type { BlockCache } from './block-cache.ts'
+import type { KeptErasures } from './kept-erasures.ts'
 
 /** The parts of a broker that tiered storage uses. */
 export interface ArchiveDependencies
@@ -26,13 +27,12 @@ export interface ArchiveContext {
   readonly metadata: MetadataNode
   readonly store: ArchiveStore
   readonly cache: BlockCache
+  readonly erasures: KeptErasures
   readonly log: LogThrottle
   /** Limit how many partitions list and upload at once. Each takes one unit. */
   readonly listingSlots: ByteBudget
   readonly uploadSlots: ByteBudget
   readonly bufferPool: BufferPool
-  /** Why the broker has not been able to use the archive since it started, or null. */
-  openError: string | null
   /** Returns whether this replica has none of an open erasure request's records from `offset` on. Erasure sets it. */
   isErasedFrom: (id: string, partition: Partition, offset: number) => boolean
   /** The failures since the broker started. */

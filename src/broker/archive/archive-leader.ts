@@ -1,5 +1,6 @@
 import { rethrowAssertion } from '../../base/assert.ts'
 import { backoffMs } from '../../base/backoff.ts'
+import { isSameJson } from '../../base/collections.ts'
 import { messageOf } from '../../base/errors.ts'
 import type { SerialQueue } from '../../base/serial-queue.ts'
 import { uuidToString } from '../../base/uuid.ts'
@@ -9,17 +10,12 @@ import { erasureOf, isInvalidErasure } from '../erasure/stored-erasure.ts'
 import { ARCHIVE_STATES } from '../metadata/archive-entry.ts'
 import type { Partition } from '../partition/partition.ts'
 import type { ArchiveContext } from './archive-context.ts'
-import { decodeHeader, readHeader } from './archive-object.ts'
-import {
-  type ArchiveState,
-  archiveIdOf,
-  archiveStateOf,
-  closeFolders,
-  updateArchiveState,
-  writerOf,
-} from './archive-state.ts'
+import { identifyArchive } from './archive-identity.ts'
+import { decodeHeader, type ObjectHeader, readHeader } from './archive-object.ts'
+import { type ArchiveState, archiveStateOf, closeFolders, updateArchiveState } from './archive-state.ts'
 import { type Attempt, Download, untilLoaded } from './block-cache.ts'
 import { buildObject } from './build-object.ts'
+import { hasLocalRecords } from './compare-object.ts'
 import type { FolderIndex } from './folder-index.ts'
 import { PartitionIndex } from './partition-index.ts'
 
@@ -31,8 +27,8 @@ const FOLDER_ID_BYTES = 6
  * Lists and extends the archive of one tiered partition, during one leader epoch.
  *
  * Uploads continue the newest folder. If that is impossible, a new folder starts at the local log start offset. That
- * happens after a restore, if the last objects are lost or corrupt, if an unsafe recovery has reused offsets, and if
- * erasure has sealed the folder.
+ * happens after a restore, if the last objects are lost or corrupt, if an unsafe recovery or a rollback has reused
+ * offsets, and if erasure has sealed the folder.
  */
 export class ArchiveLeader {
   readonly leaderEpoch: number
@@ -45,6 +41,10 @@ export class ArchiveLeader {
   readonly #context: ArchiveContext
   readonly #startChanges: SerialQueue
   #listing: { readonly folder: string | undefined; readonly index: Download<PartitionIndex> } | null = null
+  /** The headers of the objects that are known to have this log's records, by key, while some of those are local. */
+  readonly #matching = new Map<string, ObjectHeader>()
+  /** The index whose newest folder does not match the log. Until a new folder is stored, other leaders would trust it. */
+  #invalidIndex: PartitionIndex | null = null
   #isUploading = false
   #failureCount = 0
   #retryAtMs = 0
@@ -114,14 +114,9 @@ export class ArchiveLeader {
   }
 
   async #load(state: ArchiveState | null): Promise<PartitionIndex> {
-    const { store, metadata } = this.#context
     const { log, index: partition } = this.#partition
     const { startOffset } = log
-    const isOwn = state?.folders.slice(-1).every((last) => writerOf(last) === metadata.image.clusterId)
-    // What the original cluster has added since the backup must not affect a restored one.
-    const listed =
-      state === null || isOwn ? state : { ...state, folders: closeFolders(state.folders, startOffset) }
-    const index = await PartitionIndex.load(store, listed, partition)
+    const index = await PartitionIndex.load(this.#context.store, state, partition)
     const folder = index.openFolder
     if (state === null || folder === null) return index
     const isUsable = !folder.isBroken && this.#matchesLog(folder)
@@ -132,15 +127,12 @@ export class ArchiveLeader {
     if (isIntact && !hasLostDeletion && !folder.sealedKeys.has(folder.next.key)) return index
     // Only a leader that has been deposed finds a valid archive beyond the end of its log.
     await this.#confirmLeadership()
-    index.closeAt(startOffset)
-    if (!isIntact)
-      this.#reportDamage(
-        `the last object in ${store.url}/${folder.path} is missing or does not match the log`,
-      )
+    if (isIntact) index.closeAt(startOffset)
+    else this.#invalidate(index, `the last object in ${folder.path} is missing or does not match the log`)
     return index
   }
 
-  /** Returns whether the last archived offset has the same leader epoch in the log, which implies equal records. */
+  /** A first test that needs no download: the last archived offset must have the same leader epoch in the log. */
   #matchesLog({ endOffset, lastEpoch }: FolderIndex): boolean {
     const { log } = this.#partition
     if (lastEpoch === null || endOffset <= log.startOffset) return true
@@ -153,9 +145,12 @@ export class ArchiveLeader {
       throw new Error('the leader changed')
   }
 
-  #reportDamage(reason: string): void {
-    const { topic, index } = this.#partition
-    const fields = { topic, partition: index, reason, action: "run 'millrace archive check'" }
+  /** Stops using the archive for the offsets that are still local. */
+  #invalidate(index: PartitionIndex, reason: string): void {
+    const { topic, index: partition, log } = this.#partition
+    index.closeAt(log.startOffset)
+    this.#invalidIndex = index
+    const fields = { topic, partition, reason, action: "run 'millrace archive check'" }
     this.#context.log.log('error', 'found damage in the archive; uploading the local records again', fields)
   }
 
@@ -170,7 +165,11 @@ export class ArchiveLeader {
   poll(): void {
     if (this.#isUploading || this.#context.environment.monotonicMs() < this.#retryAtMs) return
     const index = this.loadedIndex
-    if (index === null || this.error !== null || this.#hasPendingRecords(index)) void this.#uploadAll()
+    if (index === null || this.error !== null || this.#hasWork(index)) void this.#uploadAll()
+  }
+
+  #hasWork(index: PartitionIndex): boolean {
+    return (index === this.#invalidIndex && this.#isCurrent) || this.#hasPendingRecords(index)
   }
 
   #hasPendingRecords(index: PartitionIndex): boolean {
@@ -199,7 +198,7 @@ export class ArchiveLeader {
     try {
       for (;;) {
         const index = await untilLoaded(() => this.index())
-        if (!this.#hasPendingRecords(index)) break
+        if (!this.#hasWork(index)) break
         if (index.openFolder === null) await this.#startFolder(index)
         else await uploadSlots.run(1, () => this.#uploadNext(index))
         this.error = null
@@ -221,9 +220,9 @@ export class ArchiveLeader {
   }
 
   async #startFolder(index: PartitionIndex): Promise<void> {
-    const { store, metadata, environment } = this.#context
+    const { metadata, environment } = this.#context
     const { topic, topicId, index: partition, log } = this.#partition
-    const archiveId = await store.identify(this.#state?.archiveId ?? archiveIdOf(metadata.image))
+    const archiveId = await identifyArchive(this.#context)
     const id = environment.randomBytes(FOLDER_ID_BYTES).toString('hex')
     const path = `${metadata.image.clusterId}/${uuidToString(topicId)}/${partition}/${id}/`
     await this.#startChanges.run(async () => {
@@ -273,6 +272,7 @@ export class ArchiveLeader {
       // After any other result, the request may still be sending the buffers.
       if (isStored) for (const buffer of buffers) bufferPool.release(buffer)
       const header = isStored ? decodeHeader(store, location, parts[0]!) : await readHeader(store, location)
+      if (isStored) this.#matching.set(header.key, header)
       if (folder.next.key === location.key) folder.add(header)
     } catch (error) {
       if (isStoreError(error, 'corrupt')) this.#listing = null
@@ -282,8 +282,8 @@ export class ArchiveLeader {
   }
 
   /**
-   * Resolves to the offset, at most `endOffset`, below which the local records can be deleted. Reads the headers of
-   * their objects, which may have disappeared since the upload.
+   * Resolves to the offset, at most `endOffset`, below which the archive has the local records. Reads the headers of
+   * their objects, which may have disappeared since the upload. Downloads the objects that this leader has not uploaded.
    * @throws StoreError
    */
   async verifiedEndOffset(endOffset: number): Promise<number> {
@@ -291,15 +291,35 @@ export class ArchiveLeader {
     const index = this.loadedIndex
     const state = index && this.#state
     if (state === null || !index?.openFolder) return log.startOffset
-    let offset = Math.max(log.startOffset, state.startOffset)
+    const from = Math.max(log.startOffset, state.startOffset)
+    for (const [key, known] of this.#matching) if (known.endOffset <= from) this.#matching.delete(key)
+    let offset = from
+    let damage: string | null = null
     try {
-      for await (const [, , end] of index.headers(offset, Math.min(endOffset, index.endOffset))) offset = end
+      for await (const [header, start, end] of index.headers(from, Math.min(endOffset, index.endOffset))) {
+        if (!(await this.#hasLocalRecords(index, header, start))) {
+          damage = `${this.#context.store.url}/${header.key} has other records than the log`
+          break
+        }
+        offset = end
+      }
     } catch (error) {
       if (!isStoreError(error, 'missing', 'corrupt')) throw error
       await this.#context.store.identify(state.archiveId)
-      index.closeAt(log.startOffset)
-      this.#reportDamage(messageOf(error))
+      damage = messageOf(error)
     }
-    return this.loadedIndex === index && index.openFolder !== null ? offset : log.startOffset
+    if (damage !== null && this.#isCurrent) this.#invalidate(index, damage)
+    return damage === null && this.loadedIndex === index && index.openFolder !== null
+      ? offset
+      : log.startOffset
+  }
+
+  async #hasLocalRecords(index: PartitionIndex, header: ObjectHeader, from: number): Promise<boolean> {
+    if (isSameJson(this.#matching.get(header.key), header)) return true
+    const end = Math.min(header.endOffset, index.objectAt(from).endOffset)
+    const compare = () => hasLocalRecords(this.#context, this.#partition, header, from, end)
+    if (!(await this.#context.uploadSlots.run(1, compare))) return false
+    this.#matching.set(header.key, header)
+    return true
   }
 }

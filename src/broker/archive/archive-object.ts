@@ -231,6 +231,14 @@ export class Block {
     this.#aborted = aborted.sort((a, b) => a.firstOffset - b.firstOffset)
   }
 
+  /** Returns the block with other batches of the same offsets. */
+  withBatches(bytes: Buffer): Block {
+    const positions: number[] = []
+    for (let position = 0; position < bytes.length; position += batchBytes(bytes, position))
+      positions.push(position)
+    return new Block(bytes, positions, [...this.#aborted])
+  }
+
   /** Returns the index of the first batch with records that contains or follows `offset`, or the batch count. */
   indexOf(offset: number): number {
     const { bytes, positions } = this

@@ -6,7 +6,7 @@ import { LogThrottle } from '../../base/log-throttle.ts'
 import { PeriodicTask } from '../../base/timing.ts'
 import { readFileIfExists } from '../../storage/files/file-system.ts'
 import { parseEncryptionKey } from '../../storage/objects/encrypted-store.ts'
-import { type ObjectStore, StoreError } from '../../storage/objects/object-store.ts'
+import { isStoreError, type ObjectStore, StoreError } from '../../storage/objects/object-store.ts'
 import { openObjectStore } from '../../storage/objects/open-store.ts'
 import { dynamicOption } from '../metadata/dynamic-option.ts'
 import { isErasureChange } from '../metadata/erasures.ts'
@@ -15,10 +15,12 @@ import type { Partition } from '../partition/partition.ts'
 import { ArchiveAdmin } from './archive-admin.ts'
 import { cleanArchive } from './archive-cleaner.ts'
 import type { ArchiveContext, ArchiveDependencies } from './archive-context.ts'
-import { archiveIdOf } from './archive-state.ts'
+import { expectedArchiveId, identifyArchive } from './archive-identity.ts'
+import { tieredPartitionsOf } from './archive-state.ts'
 import { ArchiveStore } from './archive-store.ts'
 import { BlockCache } from './block-cache.ts'
 import { DownloadThrottle } from './download-throttle.ts'
+import { KeptErasures } from './kept-erasures.ts'
 import { TieredLog } from './tiered-log.ts'
 
 const POLL_INTERVAL_MS = 1_000
@@ -34,6 +36,10 @@ export class Archive {
   readonly context: ArchiveContext
   readonly admin: ArchiveAdmin
   readonly #tasks: readonly PeriodicTask[]
+  /** The ID of the archive that this broker has opened, or null. */
+  #openedId: string | null = null
+  #openError: Error | null = null
+  #isOpening = false
 
   private constructor(dependencies: ArchiveDependencies, store: ArchiveStore) {
     const { environment, metadata, logger, options, registry } = dependencies
@@ -41,14 +47,14 @@ export class Archive {
     const throttle = new DownloadThrottle(environment, () =>
       rateMax() < Number.MAX_SAFE_INTEGER ? rateMax() : null,
     )
-    const cache = new BlockCache(store, environment, throttle)
+    const erasures = new KeptErasures(metadata)
+    const cache = new BlockCache(store, environment, throttle, erasures)
     this.context = {
-      ...{ environment, metadata, store, cache },
+      ...{ environment, metadata, store, cache, erasures },
       log: new LogThrottle(logger, environment),
       listingSlots: new ByteBudget(CONCURRENT_LISTINGS),
       uploadSlots: new ByteBudget(CONCURRENT_UPLOADS),
       bufferPool: new BufferPool(IDLE_BUFFER_BYTES),
-      openError: null,
       isErasedFrom: () => false,
       failures: { upload: 0, read: 0, delete: 0 },
     }
@@ -70,11 +76,7 @@ export class Archive {
     this.#tasks = [
       new PeriodicTask(environment, POLL_INTERVAL_MS, poll).start(),
       new PeriodicTask(environment, options.get('log.retention.check.interval.ms'), clean).start(),
-      new PeriodicTask(
-        environment,
-        OPEN_RETRY_MS,
-        () => this.context.openError !== null && this.#check(),
-      ).start(),
+      new PeriodicTask(environment, OPEN_RETRY_MS, () => this.#open()).start(),
     ]
   }
 
@@ -90,29 +92,44 @@ export class Archive {
       dependencies,
       new ArchiveStore(store, await readKey(dependencies), environment),
     )
-    void archive.#check()
+    void archive.#open()
     return archive
   }
 
   /**
-   * Reports a wrong URL or wrong credentials at startup, since the first upload can be days away. It does not stop the
-   * broker, because the error can be temporary.
+   * Reports a wrong URL or wrong credentials at startup, since the first upload can be days away, and again when the
+   * cluster chooses another archive. It does not stop the broker, because the error can be temporary.
    */
-  async #check(): Promise<void> {
+  async #open(): Promise<void> {
     const { store, metadata, log } = this.context
+    if (this.#isOpening) return
+    this.#isOpening = true
     try {
-      // With stale metadata, an empty bucket would be taken for a new archive.
+      const isOpen = this.#openError === null && this.#openedId !== null
+      if (isOpen && this.#openedId === expectedArchiveId(metadata.image)) return
+      // A broker that starts before the controller has no problem with its archive.
       if (!(await metadata.barrier.pass())) return
-      await store.checkConditionalWrites(await store.identify(archiveIdOf(metadata.image)))
-      this.context.openError = null
-      log.log('info', 'opened the archive', { url: store.url })
+      const id = await identifyArchive(this.context)
+      await store.checkConditionalWrites(id)
+      this.#openedId = id
+      this.#openError = null
+      log.log('info', 'opened the archive', { url: store.url, id })
     } catch (error) {
       rethrowAssertion(error)
       const reason = messageOf(error)
-      if (!this.#tasks[0]!.isClosed && reason !== this.context.openError)
+      if (!this.#tasks[0]!.isClosed && reason !== this.#openError?.message)
         log.log('error', 'failed to open the archive', { reason })
-      this.context.openError = reason
+      this.#openError = error instanceof Error ? error : new Error(reason)
+    } finally {
+      this.#isOpening = false
     }
+  }
+
+  /** Why this broker cannot use the cluster's archive, or null. An outage counts only if a topic is tiered. */
+  get problem(): string | null {
+    const error = this.#openError
+    const isUsed = () => !tieredPartitionsOf(this.context.metadata.image).next().done
+    return error !== null && (isStoreError(error, 'rejected') || isUsed()) ? error.message : null
   }
 
   createTier(partition: Partition): TieredLog {

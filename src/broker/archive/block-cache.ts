@@ -2,6 +2,7 @@ import { rethrowAssertion } from '../../base/assert.ts'
 import { ByteBudget } from '../../base/byte-budget.ts'
 import { setNewest } from '../../base/collections.ts'
 import type { Environment } from '../../base/environment.ts'
+import { eraseBatches } from '../../storage/erasure/erase-records.ts'
 import {
   BLOCK_BYTES,
   type Block,
@@ -13,6 +14,7 @@ import {
 } from './archive-object.ts'
 import type { ArchiveStore } from './archive-store.ts'
 import type { DownloadThrottle } from './download-throttle.ts'
+import type { KeptErasures } from './kept-erasures.ts'
 
 /** The memory for all downloaded blocks of a broker. */
 export const READ_BUDGET_BYTES = 128 * 1024 * 1024
@@ -89,6 +91,8 @@ export class Download<Value> {
   }
 }
 
+type Erasures = Pick<KeptErasures, 'version' | 'recordsOf'>
+
 interface CachedBlock {
   readonly download: Download<Block>
   readonly reader: unknown
@@ -98,13 +102,14 @@ interface CachedBlock {
 }
 
 /**
- * Downloads the headers and blocks of archived objects, and keeps them while they are being read. Downloads start
- * in FIFO order as memory becomes available. A reader, such as a connection, holds at most a quarter of the memory.
+ * Downloads the headers and blocks of archived objects, and keeps them while they are being read. Its blocks never have
+ * an erased record. Downloads start in FIFO order as memory becomes available. A reader, such as a connection, holds at most a quarter of the memory.
  */
 export class BlockCache {
   readonly #store: ArchiveStore
   readonly #environment: Environment
   readonly #throttle: DownloadThrottle
+  readonly #erasures: Erasures
   readonly #budget = new ByteBudget(READ_BUDGET_BYTES)
   readonly #headers = new Map<string, Download<ObjectHeader>>()
   /** The running downloads of headers, by reader. */
@@ -114,7 +119,8 @@ export class BlockCache {
   readonly #spareBuffers: Buffer[] = []
   #change: { readonly promise: Promise<void>; readonly notify: () => void } | null = null
 
-  constructor(store: ArchiveStore, environment: Environment, throttle: DownloadThrottle) {
+  constructor(store: ArchiveStore, environment: Environment, throttle: DownloadThrottle, erasures: Erasures) {
+    this.#erasures = erasures
     this.#store = store
     this.#throttle = throttle
     this.#environment = environment
@@ -149,7 +155,7 @@ export class BlockCache {
 
   /** Returns a block, which the caller may use only until it yields. @throws StoreError */
   block(key: string, entry: BlockEntry, reader: unknown): Attempt<Block> {
-    const id = idOf(key, entry)
+    const id = this.#idOf(key, entry)
     if (this.#blocks.get(id)?.download.isExpired) this.#evict(id)
     let cached = this.#blocks.get(id)
     if (cached === undefined) {
@@ -167,7 +173,7 @@ export class BlockCache {
 
   /** Starts to download a block that `reader` will need soon, unless that delays others. Returns false then. */
   prefetch(key: string, entry: BlockEntry, reader: unknown): boolean {
-    if (this.#blocks.has(idOf(key, entry))) return true
+    if (this.#blocks.has(this.#idOf(key, entry))) return true
     // It would delay the blocks that other readers need now.
     if (this.#throttle.isWaiting) return false
     const unread = (block: CachedBlock) => !block.isFinished
@@ -179,7 +185,7 @@ export class BlockCache {
 
   /** Records that a block has been read to its end, so that it can be evicted. */
   finish(key: string, entry: BlockEntry): void {
-    const cached = this.#blocks.get(idOf(key, entry))
+    const cached = this.#blocks.get(this.#idOf(key, entry))
     if (cached === undefined || cached.isFinished) return
     cached.isFinished = true
     this.#onChange()
@@ -194,12 +200,24 @@ export class BlockCache {
     this.#onChange()
   }
 
+  /** A block that was downloaded before an erasure request must not be returned after it. */
+  #idOf(key: string, { position, firstOffset, byteLength, crc }: BlockEntry): string {
+    return `${key} ${position} ${firstOffset} ${byteLength} ${crc} ${this.#erasures.version}`
+  }
+
+  async #readWithoutErased(key: string, entry: BlockEntry): Promise<Block> {
+    const block = await readBlock(this.#store, key, entry, this.#spareFor(entry))
+    const erased = this.#erasures.recordsOf(key)
+    const retained = erased && (await eraseBatches(block.bytes, erased, this.#environment))
+    return retained ? block.withBatches(retained) : block
+  }
+
   #download(key: string, entry: BlockEntry, reader: unknown): CachedBlock {
     const bytes = chargeOf(entry)
     const work = this.#budget
       .reserve(bytes)
       .then(() => this.#throttle.acquire(entry.byteLength))
-      .then(() => readBlock(this.#store, key, entry, this.#spareFor(entry)))
+      .then(() => this.#readWithoutErased(key, entry))
     // The object may have been replaced by erasure, or by an intact copy.
     work.catch(() => this.#headers.delete(key))
     const usedAtMs = this.#environment.monotonicMs()
@@ -210,7 +228,7 @@ export class BlockCache {
       usedAtMs,
       isFinished: false,
     }
-    this.#blocks.set(idOf(key, entry), cached)
+    this.#blocks.set(this.#idOf(key, entry), cached)
     this.#evictUntil(() => this.#budget.waitingCount === 0)
     return cached
   }
@@ -267,10 +285,6 @@ export class BlockCache {
     this.#change?.notify()
     this.#change = null
   }
-}
-
-function idOf(key: string, { position, firstOffset, byteLength, crc }: BlockEntry): string {
-  return `${key} ${position} ${firstOffset} ${byteLength} ${crc}`
 }
 
 function chargeOf({ byteLength }: BlockEntry): number {

@@ -17,7 +17,12 @@ it.each([null, Buffer.alloc(32)])('downloads blocks into the memory of evicted o
   encoder.add({ batches: [batch], aborted: [], endOffset: 1, maxTimestamp: 1 })
   await store.putIfAbsent('c/1', encoder.finish('c/1', 0, 1))
   const [stored] = (await readHeader(store, { key: 'c/1', firstOffset: 0 })).blocks
-  const cache = new BlockCache(store, systemEnvironment, new DownloadThrottle(systemEnvironment, () => null))
+  const cache = new BlockCache(
+    store,
+    systemEnvironment,
+    new DownloadThrottle(systemEnvironment, () => null),
+    { version: 0, recordsOf: () => null },
+  )
   const memories = new Set<ArrayBufferLike>()
   for (let count = 1; count <= 9; count++) {
     // Another first offset makes the same bytes another block for the cache.

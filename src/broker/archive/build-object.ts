@@ -23,8 +23,8 @@ const OBJECT_BYTES = BLOCKS_MAX * BLOCK_BYTES
 type Allocate = (byteLength: number) => Buffer
 
 /**
- * Encodes the next archived object from a partition's local log. It ends at `endOffset` at the latest, which must be
- * a batch boundary at or below the last stable offset.
+ * Encodes the next archived object from a partition's local log. It ends with its segment, or at `endOffset`, which
+ * must be a batch boundary at or below the last stable offset.
  * @throws Error if the log cannot be read, or has corrupt batches
  */
 export async function buildObject(
@@ -38,8 +38,14 @@ export async function buildObject(
   const encoder = new ObjectEncoder()
   const timeSlice = new TimeSlice(environment)
   let [offset, timestampMs] = [firstOffset, -1]
-  while (offset < endOffset && encoder.byteLength < OBJECT_BYTES) {
-    const block = await readLocalBlock(partition, offset, endOffset, allocate)
+  // An object expires with its newest record, so one of several segments would keep the first beyond its retention.
+  const segments = log.batches.segments.list
+  const end = Math.min(
+    endOffset,
+    segments[segmentIndexOf(segments, firstOffset) + 1]?.baseOffset ?? endOffset,
+  )
+  while (offset < end && encoder.byteLength < OBJECT_BYTES) {
+    const block = await readLocalBlock(partition, offset, end, allocate)
     encoder.add(block)
     offset = block.endOffset
     timestampMs = Math.max(timestampMs, block.maxTimestamp)

@@ -30,6 +30,12 @@ export function parseObjectKey(path: string, key: string) {
   return isValid ? { firstOffset: firstOffset!, previousTimestampMs: timestampMs! } : null
 }
 
+/** Returns the cluster, the topic ID and the partition in the key of an object, or in the path of its folder. */
+export function partitionOfKey(key: string): { writer: string; topicId: string; partition: number } {
+  const [writer = '', topicId = '', partition] = key.split('/')
+  return { writer, topicId, partition: Number(partition) }
+}
+
 /** Resolves to the end of an object, or to -1 if it is corrupt or gone. After erasure, its size does not show that. */
 async function endOffsetOf(store: Source, location: ObjectLocation): Promise<number> {
   try {

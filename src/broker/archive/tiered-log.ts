@@ -17,6 +17,7 @@ import { ArchiveLeader } from './archive-leader.ts'
 import { ArchiveReader } from './archive-reader.ts'
 import { archiveStateName, archiveStateOf, updateArchiveState } from './archive-state.ts'
 import { untilLoaded } from './block-cache.ts'
+import { LocalStartGuard } from './local-start-guard.ts'
 import { pooledRegion } from './pooled-region.ts'
 
 /** The minimum time between listings of a partition whose readers find an object missing. */
@@ -33,6 +34,7 @@ export class TieredLog implements ArchiveTier {
   readonly #context: ArchiveContext
   /** A folder starts at the local log start offset, which must not move meanwhile. */
   readonly #startChanges = new SerialQueue()
+  readonly #guard: LocalStartGuard
   #stateName = { epoch: -1, name: '' }
   #confirmedEpoch = -1
   #confirming: Promise<boolean> | null = null
@@ -41,6 +43,7 @@ export class TieredLog implements ArchiveTier {
   constructor(partition: Partition, context: ArchiveContext) {
     this.#partition = partition
     this.#context = context
+    this.#guard = new LocalStartGuard(partition, context, () => this.#name)
   }
 
   /** The name of the partition's state, or null if the topic is not tiered. */
@@ -80,7 +83,7 @@ export class TieredLog implements ArchiveTier {
 
   get startOffset(): number | null {
     const { startOffset } = this.#partition.log
-    if (startOffset > 0 && this.#isUnconfirmed) return null
+    if (Math.max(startOffset, this.#guard.wantedOffset) > 0 && this.#isUnconfirmed) return null
     return Math.min(startOffset, this.#storedStartOffset ?? startOffset)
   }
 
@@ -93,6 +96,8 @@ export class TieredLog implements ArchiveTier {
       (isCurrent) => {
         if (isCurrent) this.#confirmedEpoch = leaderEpoch
         this.#confirming = null
+        // The current metadata can show that records which this replica has kept are deleted.
+        this.#partition.replica.consensus.adoptLogStart()
         return !this.#isUnconfirmed
       },
     )
@@ -101,7 +106,19 @@ export class TieredLog implements ArchiveTier {
 
   poll(): void {
     if (this.#isUnconfirmed) void this.confirmMetadata()
-    this.#currentLeader?.poll()
+    this.#guard.poll()
+    // A new folder would replace objects whose records other replicas no longer have.
+    if (!this.#guard.isUndecided) this.#currentLeader?.poll()
+  }
+
+  allowedLocalStart(offset: number): number {
+    // A new leader must know the start of an ordinary topic when it serves its first request.
+    if (this.#name === null && this.#partition.replica.consensus.isRaftLeader) return offset
+    return Math.max(this.#guard.allowedOffset(offset), Math.min(offset, this.#storedStartOffset ?? 0))
+  }
+
+  get error(): string | null {
+    return this.#guard.error ?? this.#currentLeader?.error ?? null
   }
 
   read(request: ReadRequest): PartitionRead | Promise<PartitionRead> {
@@ -252,7 +269,6 @@ export class TieredLog implements ArchiveTier {
       archivedBytes: index?.byteLengthFrom(startOffset) ?? null,
       pendingBytes: sumBy(pending, ({ byteLength }) => byteLength),
       pendingMs: closedMs === null ? 0 : Math.max(0, this.#context.environment.wallMs() - closedMs),
-      error: leader.error ?? this.#context.openError,
     }
   }
 
@@ -289,9 +305,11 @@ export class TieredLog implements ArchiveTier {
     if (config.archiveEpoch === null) return this.#applyLocalRetention(nowMs, firstNeededOffset, null)
     const leader = this.#currentLeader
     if (leader === null || !replica.isReadyLeader) return log.applyRetention(nowMs, log.startOffset)
-    const expiredEnd = Math.min(firstNeededOffset, this.startOffsetAfterRetention(nowMs, 1))
-    if (expiredEnd > this.startOffset! && !this.#partition.isWriteFenced())
-      await this.#deleteBefore(expiredEnd, leader.name)
+    const expiredEnd = () => Math.min(firstNeededOffset, this.startOffsetAfterRetention(nowMs, 1))
+    // After a rollback, the age of an object can be that of discarded records. A mismatch removes it from the index.
+    if (expiredEnd() > log.startOffset) await leader.verifiedEndOffset(expiredEnd())
+    if (expiredEnd() > this.startOffset! && !this.#partition.isWriteFenced())
+      await this.#deleteBefore(expiredEnd(), leader.name)
     const { active } = log.batches.segments
     const localEnd = log.startOffsetAfterRetention(nowMs)
     // Only closed segments are uploaded.

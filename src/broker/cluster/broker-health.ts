@@ -35,6 +35,7 @@ interface BrokerHealthDependencies extends Omit<ClusterContext, 'peers' | 'logge
   /** Returns the partitions that keep expired records for a built-in service. */
   readonly heldPartitions: () => readonly Partition[]
   readonly links: { healthProblems(): Promise<HealthProblem[]> }
+  readonly archive: { readonly loaded: { readonly problem: string | null } | null }
   readonly secretsKey: { readonly problem: string | null }
 }
 
@@ -115,14 +116,21 @@ export class BrokerHealth {
 
   async #archiveProblems(): Promise<HealthProblem[]> {
     const { registry, environment } = this.#dependencies
-    const errorOf = (partition?: Partition) => partition?.archive?.status?.error ?? null
+    const errorOf = (partition?: Partition) => partition?.archive?.error ?? null
     const failing = await filterInBackground(
       environment,
       registry.partitions(),
       (one) => errorOf(one) !== null,
     )
     const label = `partitions that cannot be archived (${errorOf(failing[0])})`
-    return problemListing('archive-failing', label, failing.map(nameOf))
+    const problem = this.#dependencies.archive.loaded?.problem ?? null
+    return [
+      ...problemIfAny(
+        'archive-failing',
+        problem && `cannot use the archive, and keeps its local records: ${problem}`,
+      ),
+      ...problemListing('archive-failing', label, failing.map(nameOf)),
+    ]
   }
 
   /** Reports what keeps retention from freeing a full disk. */

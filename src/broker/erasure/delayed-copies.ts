@@ -89,7 +89,14 @@ export class DelayedCopies {
     const startMs = environment.monotonicMs()
     const origins = [{ id: scan.topicId, name: '', endOffsets: scan.startOffsets }]
     const topics = [{ id: '', name: '', endOffsets: [Number.POSITIVE_INFINITY], origins }]
-    const erasure = { id: '', createdMs: 0, salt: scan.salt, hashes: scan.hashes, topics }
+    const erasure = {
+      kind: 'keys' as const,
+      id: '',
+      createdMs: 0,
+      salt: scan.salt,
+      hashes: scan.hashes,
+      topics,
+    }
     const erased = new ErasureFilter([erasure]).recordsOf('', 0)!
     const originals: string[] = []
     const visit = (record: RecordCursor): boolean => {

@@ -72,6 +72,17 @@ export const ARCHIVE_STATES = new ClusterEntryType({
   parse: (json, _configs, name) => (isState(json) && partitionOfState(name) !== null ? json : null),
 })
 
+export const ARCHIVE_IDENTITY_ENTRY = 'archive-identity'
+
+const isIdentity = objectOf({ id: boundedString(64) })
+
+/** The ID of the archive that the brokers have agreed on. See `identifyArchive`. */
+export const ARCHIVE_IDENTITY = new ClusterEntryType({
+  name: ARCHIVE_IDENTITY_ENTRY,
+  label: 'archive ID',
+  parse: (json) => (isIdentity(json) ? json : null),
+})
+
 /** Returns the partition that a state's name refers to, or null if the name is malformed. `id` is the topic ID as text. */
 export function partitionOfState(name: string): { id: string; topicId: Uuid; index: number } | null {
   const [, id = '', index] = /^([\w-]+)\.\d+\.(\d+)$/.exec(name.slice(ARCHIVE_ENTRY_PREFIX.length)) ?? []

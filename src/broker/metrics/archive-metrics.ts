@@ -14,18 +14,24 @@ interface ArchiveStatistics {
 
 /** Returns the metrics of tiered storage. They have no series while `archive` returns null. */
 export function archiveMetrics(
-  archive: () => ArchiveStatistics | null,
+  archive: () => { readonly context: ArchiveStatistics; readonly problem: string | null } | null,
   registry: PartitionRegistry,
   topicsMax: number,
 ): MetricSource {
   const byTopic = new Map<string, ArchiveStatus[]>()
+  const failingByTopic = new Map<string, number>()
   const prepare = (): void => {
     byTopic.clear()
-    if (archive() === null) return
+    failingByTopic.clear()
+    const problem = archive()?.problem
+    if (problem === undefined) return
     for (const partition of registry.partitions()) {
-      const status = partition.archive?.status
-      const label =
-        byTopic.has(partition.topic) || byTopic.size < topicsMax ? partition.topic : OVERFLOW_LABEL
+      if (partition.config.archiveEpoch === null) continue
+      const { topic, archive: tier } = partition
+      const label = failingByTopic.has(topic) || failingByTopic.size < topicsMax ? topic : OVERFLOW_LABEL
+      const isFailing = Boolean(tier?.error ?? problem)
+      failingByTopic.set(label, (failingByTopic.get(label) ?? 0) + Number(isFailing))
+      const status = tier?.status
       if (status) getOrCreate(byTopic, label, () => []).push(status)
     }
   }
@@ -52,10 +58,10 @@ export function archiveMetrics(
     gaugeBy(
       ['topic'],
       'millrace_archive_failing_partitions',
-      'Partitions that this broker leads whose last attempt to open or list the archive, or to upload, has failed.',
-      () => Array.from(byTopic, ([topic, all]) => [topic, all.filter(({ error }) => error !== null).length]),
+      'Replicas on this broker whose last attempt to open the archive, to find their records in it, or to upload has failed.',
+      () => [...failingByTopic],
     ),
-    ...brokerFamilies(archive),
+    ...brokerFamilies(() => archive()?.context ?? null),
   ]
   return { families, prepare }
 }

@@ -23,8 +23,6 @@ export interface ArchiveStatus {
   readonly pendingBytes: number
   /** The time since the oldest of those segments was closed, or 0 if there is none. */
   readonly pendingMs: number
-  /** Why the last attempt to list or upload failed, or null if it succeeded. */
-  readonly error: string | null
 }
 
 /**
@@ -36,6 +34,14 @@ export interface ArchiveTier {
   readonly startOffset: number | null
   /** Null unless the topic is tiered and this replica is its leader. */
   readonly status: ArchiveStatus | null
+  /** Why this replica cannot upload or delete its local records, or null. */
+  readonly error: string | null
+  /**
+   * Returns how far this replica may follow another one, whose local log starts at `offset`. It may delete only the
+   * records that are deleted for clients, or that it has seen in the archive. It calls `Consensus.adoptLogStart` when
+   * the result has grown.
+   */
+  allowedLocalStart(offset: number): number
   /** Resolves to whether this leader's metadata shows everything that earlier leaders have archived. */
   confirmMetadata(): Promise<boolean>
   /** Resolves to the offset after the last archived record, or to null if that is unknown now. */

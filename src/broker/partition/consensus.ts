@@ -93,6 +93,8 @@ export interface ConsensusOptions extends PurgeGuardOptions, DamageGuardOptions,
    * Called when a truncation is complete and the state derived from the remaining records has been rebuilt.
    */
   onTruncationFinished(): void
+  /** Limits how far this replica follows the log start offset of another one. Default: no limit. */
+  readonly allowedLocalStart?: (offset: number) => number
   /** Called when the log start offset has advanced. */
   onLogStartMoved(): void
   /** Called when the Raft role, term, leader, voters or commit position may have changed. */
@@ -134,7 +136,12 @@ export class Consensus implements LocalReplica {
       canCommit: () => this.logStart.canCommit() && options.network.canCommit(this),
       canLeaveJoint: () => this.logStart.canCompleteVoterChange(),
     })
-    this.logStart = new LogStartAgreement(log, this.group, () => options.onLogStartMoved())
+    this.logStart = new LogStartAgreement(
+      log,
+      this.group,
+      () => options.onLogStartMoved(),
+      options.allowedLocalStart ?? ((offset) => offset),
+    )
     this.#purgeGuard = new PurgeGuard(options, (mismatch) => options.network.send(this, mismatch))
     this.#damageGuard = new DamageGuard(options, (mismatch) => options.network.send(this, mismatch))
   }
@@ -236,6 +243,11 @@ export class Consensus implements LocalReplica {
     this.withGroup((group) => group.campaign())
   }
 
+  /** Follows the log start offset of the other replicas as far as `allowedLocalStart` permits now. */
+  adoptLogStart(): void {
+    this.logStart.adopt()
+  }
+
   /** Notifies the Raft group that a heartbeat interval has passed. */
   tick(): void {
     this.withGroup((group) => group.tickPreCandidate())
@@ -254,6 +266,7 @@ export class Consensus implements LocalReplica {
       return
     }
     if (message.type === 'append' && message.term >= this.term && !this.#purgeGuard.canAccept(message)) return
+    if (message.type === 'reset' && message.term >= this.term && !this.logStart.allowsReset(message)) return
     if (message.type === 'append-ack') this.logStart.recordAck(message)
     this.withGroup((group) => group.step(message, isLeaderAlive))
     if (release !== null) this.#releaseWhenWritten(release)

@@ -42,9 +42,9 @@ export class LeaderLogStart {
     return this.#reportedOffset
   }
 
-  /** Resolves to 0 when the current log start offset is replicated, or to a Kafka error code. */
-  async whenReplicated(scope: LogStartScope, deadlineMs: number): Promise<number> {
-    const { startOffset, replica } = this.#log
+  /** Resolves to 0 when the log start offset has reached `startOffset` on the replicas, or to a Kafka error code. */
+  async whenReplicated(scope: LogStartScope, startOffset: number, deadlineMs: number): Promise<number> {
+    const { replica } = this.#log
     if (!replica.hasOtherVoters) return 0
     if (!this.#replica.consensus.isRaftLeader) return ERROR_CODES.NOT_LEADER_OR_FOLLOWER
     if (this.#replicatedOffset(scope) >= startOffset) return 0

@@ -1,8 +1,9 @@
 import { rethrowAssertion } from '../../base/assert.ts'
-import type { AppendAck } from '../../raft/messages.ts'
+import type { AppendAck, ResetLog } from '../../raft/messages.ts'
 import type { ReplicaId } from '../../raft/model/replica-id.ts'
 import { quorumPosition } from '../../raft/quorum.ts'
 import type { RaftGroup } from '../../raft/raft-group.ts'
+import { containsPosition } from '../../raft/replicated-log.ts'
 import type { Log } from '../../storage/log/log.ts'
 
 /**
@@ -11,11 +12,15 @@ import type { Log } from '../../storage/log/log.ts'
  * and report it in every acknowledgement. A start that a majority has persisted is permanent: a new leader
  * needs acknowledgements from a majority to commit its term, and it adopts the highest reported start before
  * it serves anything.
+ *
+ * For a tiered topic, this is the start of the local log, and a replica adopts it only as far as `allowedOffset` permits.
+ * The start that clients see is in the cluster metadata.
  */
 export class LogStartAgreement {
   readonly #log: Log
   readonly #group: RaftGroup
   readonly #onMoved: () => void
+  readonly #allowedOffset: (offset: number) => number
   /** The persisted log start offset of each follower, as reported in `#reportedTerm`. */
   #reported: Map<ReplicaId, number> | null = null
   #reportedTerm = -1
@@ -28,8 +33,10 @@ export class LogStartAgreement {
   /**
    * Sets up replication of one partition's log start offset.
    * @param onMoved Called when the local log has adopted the log start offset of another replica.
+   * @param allowedOffset Returns how far the local log start may move towards that of another replica now.
    */
-  constructor(log: Log, group: RaftGroup, onMoved: () => void) {
+  constructor(log: Log, group: RaftGroup, onMoved: () => void, allowedOffset: (offset: number) => number) {
+    this.#allowedOffset = allowedOffset
     this.#log = log
     this.#group = group
     this.#onMoved = onMoved
@@ -97,6 +104,14 @@ export class LogStartAgreement {
     return this.agreedOffset >= Math.max(this.#log.startOffset, this.#reportedMax)
   }
 
+  /** Returns whether a follower may discard its log to continue at the leader's start. The leader repeats a refused reset. */
+  allowsReset({ mark: { term, minor }, startOffset: offset }: ResetLog): boolean {
+    const log = this.#log
+    const endOffset = Math.min(offset, log.endOffset)
+    if (endOffset <= log.startOffset || containsPosition(log.replica, { term, minor, offset })) return true
+    return this.#allowedOffset(offset) >= endOffset
+  }
+
   /**
    * Advances the local log start offset to the highest known value, as far as the local log is committed and
    * written.
@@ -105,7 +120,11 @@ export class LogStartAgreement {
     const log = this.#log
     const targetOffset = Math.max(this.#reportedMax, this.#group.leaderStartOffset)
     if (targetOffset <= log.startOffset) return
-    const offset = Math.min(targetOffset, this.#group.commit.offset, log.writtenEndOffset)
+    const offset = Math.min(
+      this.#allowedOffset(targetOffset),
+      this.#group.commit.offset,
+      log.writtenEndOffset,
+    )
     if (offset <= Math.max(log.startOffset, this.#movingTo) || log.replica.isTruncating) return
     if (log.damage !== null || log.appendRejection() === 'closed' || log.appendRejection() === 'failed')
       return

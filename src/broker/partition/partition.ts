@@ -38,6 +38,7 @@ import {
   validateRecordsInline,
 } from './batch-validation.ts'
 import { FencingTokenValidator } from './fencing-token-validator.ts'
+import type { LogStartScope } from './leader-log-start.ts'
 import type { PartitionRead } from './partition-read.ts'
 import { RecentRejections } from './recent-produce-rejections.ts'
 import { type Acknowledgement, type Isolation, NO_EPOCH, Replica, type ReplicaOptions } from './replica.ts'
@@ -189,6 +190,7 @@ export class Partition {
           intactToOffset: this.log.endOffset,
           missingToOffset: this.log.replica.claim?.offset,
         }),
+      allowedLocalStart: (offset) => this.#allowedLocalStart(offset),
       onReadError: (error) => this.reportReadError(error),
       onFollowerDiverged: (replica, endOffset) =>
         options.logger.error(
@@ -236,6 +238,16 @@ export class Partition {
   /** The start offset to report to clients, or -1 if it is unknown. See `LeaderLogStart.reportedOffset`. */
   get reportedStartOffset(): number {
     return Math.min(this.replica.reportedStartOffset, this.#knownStartOffset ?? -1)
+  }
+
+  #allowedLocalStart(offset: number): number {
+    // A broker without an archive creates its tier soon after it learns that a topic is tiered.
+    return this.archive?.allowedLocalStart(offset) ?? (this.config.archiveEpoch === null ? offset : 0)
+  }
+
+  /** Like `Replica.whenStartReplicated`, for `startOffset`. A replica that keeps archived records does not delay it. */
+  whenStartReplicated(scope: LogStartScope, timeoutMs: number): Promise<number> {
+    return this.replica.whenStartReplicated(scope, timeoutMs, this.#knownStartOffset ?? undefined)
   }
 
   /** Returns whether `offset` is at or above the start of the local log. */

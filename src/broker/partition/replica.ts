@@ -33,7 +33,7 @@ type RaftOptions = Pick<
   ConsensusOptions,
   'self' | 'log' | 'journal' | 'network' | 'environment' | 'rebuild'
 > &
-  Pick<ConsensusOptions, 'onReadError' | 'onFollowerDiverged' | 'onDamageTruncated'>
+  Pick<ConsensusOptions, 'onReadError' | 'onFollowerDiverged' | 'onDamageTruncated' | 'allowedLocalStart'>
 
 /** The dependencies and callbacks of a partition's local `Replica`. */
 export interface ReplicaOptions extends RaftOptions {
@@ -349,12 +349,16 @@ export class Replica {
   }
 
   /**
-   * Waits until the current log start offset is on the disks of a quorum, so that it survives any leader
+   * Waits until the log start offset `offset` is on the disks of a quorum, so that it survives any leader
    * change, or on the disks of all connected in-sync replicas. Resolves to an error code.
    */
-  whenStartReplicated(scope: LogStartScope, timeoutMs: number): Promise<number> {
+  whenStartReplicated(
+    scope: LogStartScope,
+    timeoutMs: number,
+    offset = this.#log.startOffset,
+  ): Promise<number> {
     this.#options.replicasWithWaiters.add(this)
-    return this.#logStart.whenReplicated(scope, this.#options.environment.monotonicMs() + timeoutMs)
+    return this.#logStart.whenReplicated(scope, offset, this.#options.environment.monotonicMs() + timeoutMs)
   }
 
   /**

@@ -222,7 +222,7 @@ export class BrokerHttpServer {
       shareMetrics(components.shareDelivery.counters, components.shareDelivery.memory),
       linkSyncMetrics(() => components.links.loaded?.controller.errorCounts() ?? []),
       mirrorMetrics(() => components.mirrors.loaded),
-      archiveMetrics(() => components.archive.loaded?.context ?? null, registry, limits.topicsMax),
+      archiveMetrics(() => components.archive.loaded, registry, limits.topicsMax),
       erasureMetrics(components.erasures),
       encryptionMetrics(components.encryption),
       clockMetrics(clock),

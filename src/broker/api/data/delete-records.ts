@@ -107,8 +107,8 @@ async function deleteBefore(
   // Sends the heartbeat that carries the new start now, instead of at the next interval.
   void replica.confirmLeadership()
   const [errorCode] = await Promise.all([
-    replica.whenStartReplicated('quorum', timeoutMs),
-    replica.whenStartReplicated('in-sync', FOLLOWER_WAIT_MS),
+    partition.whenStartReplicated('quorum', timeoutMs),
+    partition.whenStartReplicated('in-sync', FOLLOWER_WAIT_MS),
   ])
   return errorCode === 0
     ? { partitionIndex, lowWatermark, errorCode }

@@ -131,7 +131,7 @@ async function waitForStartOffsets(
   timeoutMs: number,
 ): Promise<ReadonlyMap<Partition, number>> {
   const codes = await Promise.all(
-    partitions.map(({ replica }) => replica.whenStartReplicated('quorum', timeoutMs)),
+    partitions.map((partition) => partition.whenStartReplicated('quorum', timeoutMs)),
   )
   return new Map(
     partitions.flatMap((partition, index) => (codes[index] === 0 ? [] : [[partition, codes[index]!]])),
