@@ -1,3 +1,4 @@
+import { RateThrottle } from '../../base/rate-throttle.ts'
 import { Wakeup } from '../../base/timing.ts'
 import {
   createTopic,
@@ -18,7 +19,6 @@ import { formatBytes } from '../common/io/format-quantities.ts'
 import { ProgressBar } from '../common/io/progress-bar.ts'
 import { listTopicPartitions } from '../common/names/resolve-partitions.ts'
 import { parseCount } from '../common/option-parsers.ts'
-import { RateThrottle } from '../common/rate-throttle.ts'
 import { LatencySamples } from './latency-samples.ts'
 
 /** The options of `bench`. */

@@ -2,7 +2,7 @@ import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 
 import { MemoryBroker } from '../../../test/support/brokers/memory-broker.ts'
 import { jsonOf, runCli } from '../../../test/support/clients/run-cli.ts'
 import { deferred } from '../../../test/support/runtime/wait.ts'
-import { RateThrottle } from '../common/rate-throttle.ts'
+import { RateThrottle } from '../../base/rate-throttle.ts'
 
 let broker: MemoryBroker
 beforeEach(async () => {

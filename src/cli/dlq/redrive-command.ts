@@ -1,11 +1,11 @@
 import { InvalidArgumentError } from 'commander'
+import { RateThrottle } from '../../base/rate-throttle.ts'
 import { Redrive, type RedriveRange } from '../../kafka-client/retries/redrive.ts'
 import { CliError } from '../common/cli-error.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'
 import { formatCount } from '../common/io/format-quantities.ts'
 import { collectStrings, parseCount } from '../common/option-parsers.ts'
-import { RateThrottle } from '../common/rate-throttle.ts'
 import { unlimitedScanner } from './unlimited-scanner.ts'
 
 /** The options of `dlq redrive`. */

@@ -1,4 +1,5 @@
 import { createReadStream } from 'node:fs'
+import { RateThrottle } from '../../base/rate-throttle.ts'
 import { findOrAutoCreateTopic, findTopic } from '../../kafka-client/admin/topic-admin.ts'
 import { isKafkaError } from '../../kafka-client/client-error.ts'
 import { Producer } from '../../kafka-client/produce/producer.ts'
@@ -15,7 +16,6 @@ import { fileReadError } from '../common/io/read-file.ts'
 import { LINE_BYTES_MAX, splitLines } from '../common/io/split-lines.ts'
 import { suggestNames } from '../common/names/name-suggestions.ts'
 import { collectPairs, collectStrings, parseCount, parseNonNegative } from '../common/option-parsers.ts'
-import { RateThrottle } from '../common/rate-throttle.ts'
 import { formatOptionParser } from './format-string.ts'
 import { compileInputFormat, type LineParser, parseJsonRecordLine } from './input-format.ts'
 
