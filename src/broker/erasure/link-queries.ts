@@ -33,7 +33,7 @@ export function mirrorCopiesOf({ clusterState }: MetadataImage, id: string): Map
 
 /**
  * Returns a function that responds to the queries in one DescribeConfigs request, or resolves to null. See
- * `ERASURE_QUERY`. The caller has checked that `principal` may read the topic.
+ * `ERASURE_QUERY`. The caller has checked that `principal` may read the topic and `ERASURE_ACL_TOPIC`.
  */
 export function linkQueryHandler(metadata: MetadataNode, principal: string) {
   const { image } = metadata

@@ -12,6 +12,11 @@ export const KEY_HASH_BYTES = 12
  * - `pending ID`, `done ID`: reports the state of the link's copy.
  */
 export const ERASURE_QUERY = 'millrace.erasure.'
+/**
+ * The name on which an `ERASURE_QUERY` needs the `read` permission. No topic has it. It is the name of a protected topic,
+ * so no wildcard or prefix grants it, and its ACL grants nothing else. `cluster-action` would make a link an administrator.
+ */
+export const ERASURE_ACL_TOPIC = '__millrace_erasures'
 const ITEMS_MAX = 100_000
 
 /** A topic that an erasure request covers. */

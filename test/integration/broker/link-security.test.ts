@@ -1,6 +1,7 @@
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, it, onTestFinished, vi } from 'vitest'
+import { mirrorCopiesOf } from '../../../src/broker/erasure/link-queries.ts'
 import { erasuresOf } from '../../../src/broker/erasure/stored-erasure.ts'
 import { alterConfigs } from '../../../src/kafka-client/admin/config-admin.ts'
 import { readFileIfExists } from '../../../src/storage/files/file-system.ts'
@@ -253,11 +254,64 @@ it("copies a service's config only with the permissions that a user needs to set
   expect(await b.configs('a.later')).toMatchObject({ 'delayed.target': 'a.payroll' })
 })
 
-it('reveals erasure requests only to readers, and lets a source erase only in its mirrors', async () => {
+it('denies every erasure query to a user who has all topic permissions and can describe the cluster', async () => {
+  const a = await LinkedCluster.start(SECURED)
+  await a.create('orders', 1)
+  const rules = ['all topic *', 'all topic __*', 'describe cluster', 'describe-configs cluster']
+  await grant(a, ...rules.map((rule) => `bob allow ${rule}`))
+  const source = await a.api.brokers[0]!.broker.erasures.load()
+  const { image } = source.context.metadata
+  const erasure = await source.prepare([image.topics.get('orders')!], [Buffer.from('k')])
+  await source.submit(erasure, 'User:admin')
+  const bob = await a.api.kafka('bob')
+  const query = async (operation: string) => {
+    const configurationKeys = [`millrace.erasure.${operation} c/l ${erasure.id}`]
+    const resources = [{ resourceType: 2, resourceName: 'orders', configurationKeys }]
+    const { errorCode, configs } = (await bob.sendToAny('DescribeConfigs', { resources })).results[0]!
+    return [errorCode, configs.length]
+  }
+  for (const operation of ['list', 'keys', 'topic', 'pending', 'done'])
+    expect(await query(operation)).toEqual([31, 0])
+  expect(mirrorCopiesOf(image, erasure.id).size).toBe(0)
+  await grant(a, 'bob allow cluster-action cluster')
+  expect(await query('keys')).toEqual([0, 1])
+})
+
+it("reports a link whose user may not read the source's erasure requests, and copies them once it may", async () => {
+  const [a, b] = await Promise.all([LinkedCluster.start(SECURED), LinkedCluster.start()])
+  await a.create('orders', 1)
+  await grant(a, 'bob allow describe-configs topic *', 'bob allow read topic *')
+  const login = { ...LOGIN, username: 'bob', password: passwordOf('bob') }
+  const put = (topics = ['orders']) =>
+    b.api.call('PUT', '/v1/links/l', { bootstrap: [a.address], topics, login })
+  const fix = /millrace acl add User:NAME --allow read --topic __millrace_erasures/
+  expect(await put()).toMatchObject(problem(409, fix))
+  expect(await put(['future-*'])).toMatchObject(problem(409, fix))
+  const acl = 'bob allow read topic __millrace_erasures'
+  await grant(a, acl)
+  expect(await put()).toMatchObject({ status: 200 })
+  await b.expectStatus({ state: 'mirroring', lag_records: 0 })
+  await revoke(a, acl)
+  await b.expectProblem('l', fix)
+  expect(JSON.stringify((await b.api.call('GET', '/v1/cluster/health')).body)).toContain('link show l')
+  const source = await a.api.brokers[0]!.broker.erasures.load()
+  const topics = [source.context.metadata.image.topics.get('orders')!]
+  await source.submit(await source.prepare(topics, [Buffer.from('k')]), 'User:admin')
+  await grant(a, acl)
+  const { image } = b.api.brokers[0]!.broker.mirrors.dependencies.metadata
+  await eventually(async () => expect(erasuresOf(image)).toMatchObject([{ link: 'l' }]))
+})
+
+it('reveals erasure requests only for topics that a link may read, and lets a source erase only in its mirrors', async () => {
   const [a, b] = await Promise.all([LinkedCluster.start(SECURED), LinkedCluster.start()])
   for (const name of ['orders', 'secret']) await a.create(name, 1)
   await b.create('own', 1)
-  await grant(a, 'bob allow describe-configs topic *', 'bob allow read topic orders')
+  await grant(
+    a,
+    'bob allow describe-configs topic *',
+    'bob allow read topic orders',
+    'bob allow read topic __millrace_erasures',
+  )
   const [source, target] = await Promise.all([a, b].map(({ api }) => api.brokers[0]!.broker.erasures.load()))
   const topics = ['orders', 'secret'].map((name) => source!.context.metadata.image.topics.get(name)!)
   const erasure = await source!.prepare(topics, [Buffer.from('k')])

@@ -93,7 +93,7 @@ export function describeConfigsHandler(ports: AdminPorts): Handler<'DescribeConf
   }
 }
 
-/** Returns the query of another cluster's link in a resource, or null. It needs the permission to read the topic. */
+/** Returns the query of another cluster's link in a resource, or null. It needs `read` on the topic and on `ERASURE_ACL_TOPIC`. */
 export function erasureQueryOf({
   resourceType,
   configurationKeys,

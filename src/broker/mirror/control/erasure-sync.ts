@@ -4,8 +4,15 @@ import { tryOrNull } from '../../../base/errors.ts'
 import { boundedString, listOf, nullOr, objectOf, tupleOf } from '../../../base/peer-schemas.ts'
 import { uuidFromString, uuidToString } from '../../../base/uuid.ts'
 import type { Cluster } from '../../../kafka-client/cluster.ts'
-import { ERASURE_FIELDS, ERASURE_QUERY, type Erasure, isErasureId } from '../../../model/broker/erasure.ts'
+import {
+  ERASURE_ACL_TOPIC,
+  ERASURE_FIELDS,
+  ERASURE_QUERY,
+  type Erasure,
+  isErasureId,
+} from '../../../model/broker/erasure.ts'
 import type { Link, MirrorPartitionStatus } from '../../../model/broker/link.ts'
+import { ERROR_CODES } from '../../../protocol/error-codes.ts'
 import { CONFIG_RESOURCE } from '../../api/admin/describe-configs.ts'
 import {
   completedErasureIds,
@@ -29,7 +36,7 @@ import {
   partitionStatusOf,
   submitEach,
 } from './link-context.ts'
-import { LinkError, type LinkProblem, warningProblem } from './link-problem.ts'
+import { errorProblem, LinkError, type LinkProblem, warningProblem } from './link-problem.ts'
 
 /** The access of a `LinkSync` to its source and to the local metadata. */
 interface LinkSync {
@@ -47,6 +54,11 @@ const REQUESTS_MAX = 50_000
 const STEPS_PER_ROUND_MAX = 50
 /** A copy's ID starts with this many digits of the original's, also after a chain of links. */
 const ORIGIN_LENGTH = 16
+
+const DENIED = `the source denied access to its erasure requests, so erased records would stay in the mirrors: run 'millrace acl add User:NAME --allow read --topic ${ERASURE_ACL_TOPIC}' there for the link's user`
+
+const UNREADABLE =
+  'cannot list its erasure requests at the source, which needs the read and describe-configs permissions'
 
 const isListing = objectOf<{ digest: string; requests: readonly (readonly [string, string | null])[] }>({
   digest: boundedString(64),
@@ -74,7 +86,7 @@ export class ErasureCopier {
   /** @param names the local topics whose source topic exists and is the mirrored one */
   async run(link: Link, names: ReadonlySet<string>, problems: LinkProblem[]): Promise<void> {
     const topics = mirrorTopicsOf(this.#context, link.name).filter(({ name }) => names.has(name))
-    const requests = await this.#list(link, topics)
+    const requests = await this.#list(link, topics, problems)
     let [steps, failure] = [0, null as LinkError | null]
     for (const [id, { missing, state, reported, topic }] of requests) {
       if (missing.length === 0 && (reported === 'done' || reported === state)) continue
@@ -95,7 +107,7 @@ export class ErasureCopier {
   }
 
   /** Returns the source's requests that may need work, with the topics for which they have no local copy. */
-  async #list(link: Link, topics: readonly MirrorTopic[]) {
+  async #list(link: Link, topics: readonly MirrorTopic[], problems: LinkProblem[]) {
     const requests = new Map<
       string,
       { missing: MirrorTopic[]; state: string; reported: string | null; topic: MirrorTopic }
@@ -109,7 +121,10 @@ export class ErasureCopier {
       isComplete ??= this.#coverage(link)
       for (const [position, topic] of chunk.entries()) {
         const [listing, topicId] = [listings[position], uuidToString(topic.id)]
-        if (listing === undefined) continue
+        if (listing === undefined) {
+          problems.push(errorProblem('topic', topic.name, UNREADABLE))
+          continue
+        }
         if (!isListing(listing) || requests.size > REQUESTS_MAX) throw invalidResponse()
         digests.set(topic.id, listing.digest)
         for (const [id, report] of listing.requests) {
@@ -138,22 +153,21 @@ export class ErasureCopier {
     return isComplete
   }
 
-  /** Resolves to the response for each topic: null if it is empty, and undefined if the source has denied the query. */
+  /**
+   * Resolves to the response for each topic: null if it is empty, and undefined if the source returned an error.
+   * @throws LinkError if the link's user may not query erasure requests at all
+   */
   async #query(
     link: Link,
     topics: readonly MirrorTopic[],
     operation: string,
     argumentOf: (topic: MirrorTopic) => string,
   ): Promise<unknown[]> {
-    const cluster = `${this.#context.metadata.image.clusterId}/${link.name}`.slice(0, 100)
-    const resources = topics.map((topic) => ({
-      resourceType: CONFIG_RESOURCE.topic,
-      resourceName: topic.mirror.topic,
-      configurationKeys: [`${ERASURE_QUERY}${operation} ${cluster} ${argumentOf(topic)}`],
-    }))
-    const { results } = await this.#sync.read(link, (source) =>
-      source.sendToAny('DescribeConfigs', { resources }),
+    const queries = topics.map((topic) => ({ topic: topic.mirror.topic, argument: argumentOf(topic) }))
+    const results = await this.#sync.read(link, (source) =>
+      send(this.#context, link, source, operation, queries),
     )
+    if (results.some(isDenied)) throw new LinkError('conflict', DENIED)
     const byName = new Map(results.map((result) => [result.resourceName, result]))
     return topics.map(({ mirror }) => {
       const result = byName.get(mirror.topic)
@@ -222,6 +236,40 @@ export class ErasureCopier {
       await startDeferredErasures(context, link)
     })
   }
+}
+
+/**
+ * Returns an error if the source denies the link's user all erasure queries. Apache Kafka ignores them.
+ * @param topic A topic of the source. The default serves if there is none, because the permission is checked first.
+ */
+export async function checkErasureAccess(
+  context: LinkContext,
+  link: Link,
+  source: Cluster,
+  topic: string = ERASURE_ACL_TOPIC,
+): Promise<LinkProblem[]> {
+  const results = await send(context, link, source, 'list', [{ topic, argument: '' }])
+  return results.some(isDenied) ? [errorProblem('link', link.name, DENIED)] : []
+}
+
+async function send(
+  { metadata }: LinkContext,
+  link: Link,
+  source: Cluster,
+  operation: string,
+  queries: readonly { topic: string; argument: string }[],
+) {
+  const cluster = `${metadata.image.clusterId}/${link.name}`.slice(0, 100)
+  const resources = queries.map(({ topic, argument }) => ({
+    resourceType: CONFIG_RESOURCE.topic,
+    resourceName: topic,
+    configurationKeys: [`${ERASURE_QUERY}${operation} ${cluster} ${argument}`],
+  }))
+  return (await source.sendToAny('DescribeConfigs', { resources })).results
+}
+
+function isDenied({ errorCode }: { readonly errorCode: number }): boolean {
+  return errorCode === ERROR_CODES.CLUSTER_AUTHORIZATION_FAILED
 }
 
 /**

@@ -26,6 +26,7 @@ import { mirrorOf } from '../../options/mirror-configs.ts'
 import { isSameBatch } from '../fetch/source-batches.ts'
 import { sourceErrorMessage } from '../source-cluster.ts'
 import { ALTER_CLUSTER, readSourceAcls } from './acl-sync.ts'
+import { checkErasureAccess } from './erasure-sync.ts'
 import { commitPermissions, listSourceGroups, readGroupOffsets } from './group-sync.ts'
 import { asOwner, type LinkContext, mapInChunks, onTopic, ownerDenial, submitEach } from './link-context.ts'
 import {
@@ -94,6 +95,9 @@ export async function checkLink(
       }
       if (mode === 'access' || link.topics.length === 0) return check
       await checkTopics(context, verified, source, check, mode === 'attach')
+      check.problems.push(
+        ...(await checkErasureAccess(context, verified, source, check.topics[0]?.sourceName)),
+      )
       await checkGroups(context, verified, source, check)
       await checkCapacity(context, verified, source, check)
       await checkSecurity(context, verified, source, check)
