@@ -33,7 +33,7 @@ export function erasureMetrics(lazy: LazyErasures): MetricFamily[] {
     counter(
       'millrace_erasure_failures_total',
       'Failed attempts of this broker to erase a copy or to complete a request. They are retried.',
-      ({ replicas, failureCount }) => replicas.counters.failures + failureCount,
+      ({ failureCount }) => failureCount,
     ),
   ]
 }

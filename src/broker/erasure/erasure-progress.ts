@@ -9,6 +9,7 @@ import {
 } from '../../base/peer-schemas.ts'
 import { uuidFromString, uuidToString } from '../../base/uuid.ts'
 import { nodeOfReplica } from '../../raft/model/replica-id.ts'
+import { deletedTopicTagOf, topicTagOf } from '../../storage/files/file-names.ts'
 import { retainedReplicas } from '../metadata/partition-image.ts'
 import { tryRequest } from '../peers/peer-network.ts'
 import { type ErasureContext, type ErasureWorker, REPORT_REQUEST } from './erasure-worker.ts'
@@ -19,7 +20,7 @@ const REQUEST_MS_MAX = 5_000
 const ITEMS_MAX = 1_000_000
 
 /** The state of one copy of the records of an erasure request. */
-interface CopyStatus {
+export interface CopyStatus {
   /** An `ErasureWorker.kind`, `disk` for a broker's files of deleted and moved partitions, or `services` for `FollowUps`. */
   readonly kind: string
   /** Null for `disk` and `services`. */
@@ -152,7 +153,9 @@ export class ErasureProgress {
     const { image } = metadata
     for (const id of this.#deletedDirectories.keys())
       if (erasureOf(image, id)?.completion !== null) this.#deletedDirectories.delete(id)
+    const covered = new Set(erasure.topics.map(({ id }) => uuidFromString(id)!))
     const hasLeftover = [...directory.logs.values()].some(({ topic, topicId, partition }) => {
+      if (this.#deletedDirectories.has(erasure.id) && !covered.has(topicId)) return false
       const assigned = image.topicsById.get(topicId)?.partitions[partition]
       if (assigned === undefined) return registry.privatePartition(topic) === undefined
       return !retainedReplicas(assigned).some((replica) => nodeOfReplica(replica) === image.nodeId)
@@ -160,10 +163,8 @@ export class ErasureProgress {
     if (hasLeftover) return false
     const names = (await fileSystem.list(directory.path)).filter((name) => name.endsWith('-delete'))
     const earlier = getOrCreate(this.#deletedDirectories, erasure.id, () => names)
-    // Later deletions of other topics must not keep the request open.
-    return !names.some(
-      (name) =>
-        earlier.includes(name) || erasure.topics.some((topic) => name.startsWith(topic.name.slice(0, 200))),
-    )
+    // Later deletions of other topics must not keep the request open, even if they have the name of a covered one.
+    const tags = new Set<string | null>(Array.from(covered, topicTagOf))
+    return !names.some((name) => earlier.includes(name) || tags.has(deletedTopicTagOf(name)))
   }
 }

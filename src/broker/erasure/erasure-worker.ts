@@ -31,6 +31,8 @@ export interface ErasureRun {
   /** Returns the filter of `open`. All workers and partitions share it, because it can need megabytes. */
   filter(): ErasureFilter
   bytesPerSecondMax(): number
+  /** Waits until the rate limit, which all workers and turns share, allows this much I/O, or until the broker stops. */
+  throttle(bytes: number): Promise<void>
   isStopped(): boolean
 }
 
@@ -49,6 +51,11 @@ export interface ErasureWorker {
   doneToken(erasure: StoredErasure, partition: Partition): number | null
   /** Returns the copies that remain of the request's deleted topics. It must depend only on the cluster metadata. */
   deletedCopies?(erasure: StoredErasure): { topic: string; partition: number; isDone: boolean }[]
-  /** Does the work that is possible now. Called every second while requests are open, and never concurrently. */
+  /**
+   * Does or starts the work that is possible now. Called every second while requests are open, once more after the last
+   * one, and never concurrently.
+   */
   run(run: ErasureRun): Promise<void>
+  /** The `ErasureTurns` whose work continues after `run` has resolved. */
+  readonly turns?: { readonly failureCount: number; settled(): Promise<void> }
 }

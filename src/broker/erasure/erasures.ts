@@ -1,6 +1,7 @@
 import { rethrowAssertion } from '../../base/assert.ts'
-import { chunksOf, isSameJson, isSameList } from '../../base/collections.ts'
+import { chunksOf, isSameJson, isSameList, sumBy } from '../../base/collections.ts'
 import { messageOf } from '../../base/errors.ts'
+import { RateThrottle } from '../../base/rate-throttle.ts'
 import { PeriodicTask, sleep } from '../../base/timing.ts'
 import { uuidFromString, uuidToString } from '../../base/uuid.ts'
 import type { IdempotencyKey } from '../../endpoint/idempotency-key.ts'
@@ -20,7 +21,8 @@ import { serviceTopic } from '../metadata/internal-topics.ts'
 import type { TopicImage } from '../metadata/metadata-image.ts'
 import { ArchiveEraser } from './archive-eraser.ts'
 import { CheckpointEraser } from './checkpoint-eraser.ts'
-import { ErasureProgress } from './erasure-progress.ts'
+import { type CopyStatus, ErasureProgress } from './erasure-progress.ts'
+import { ErasureTurns, type Obstacle } from './erasure-turns.ts'
 import type { ErasureContext, ErasureRun, ErasureWorker } from './erasure-worker.ts'
 import { FollowUps } from './follow-ups.ts'
 import { linkQueryHandler } from './link-queries.ts'
@@ -31,6 +33,7 @@ import {
   type ErasureCompletion,
   ErasureError,
   erasureConfigs,
+  erasureOf,
   erasuresOf,
   markErasure,
   removeErasure,
@@ -48,14 +51,20 @@ const WRITE_BEHIND_MS = 2_000
 const COMPLETED_RETENTION_MS = 90 * 24 * 60 * 60 * 1000
 const EXPIRY_INTERVAL_MS = 60 * 60 * 1000
 const REMOVALS_MAX = 50
+/** How often a broker other than the controller collects the progress of a request that waits for tombstones. */
+const TOMBSTONE_POLL_MS = 5_000
+const LOGGED_COPIES_MAX = 3
 
 /** Erasure on one broker: creates requests, runs the workers, and completes requests while it is the controller. */
 export class Erasures {
   readonly context: ErasureContext
   readonly progress: ErasureProgress
   readonly replicas: ReplicaEraser
-  /** The failures that `replicas` does not count. */
-  failureCount = 0
+  /** The failures outside of turns. */
+  #failureCount = 0
+  readonly #coordinator: ErasureTurns<string>
+  readonly #workerTurns: readonly NonNullable<ErasureWorker['turns']>[]
+  readonly #throttle: RateThrottle
   readonly #followUps: FollowUps
   readonly #tasks: readonly PeriodicTask[]
   readonly #running = new Set<Promise<void>>()
@@ -70,6 +79,7 @@ export class Erasures {
       context.options,
       context.metadata,
     )
+    this.#throttle = new RateThrottle(context.environment, this.#bytesPerSecondMax)
     this.replicas = new ReplicaEraser(context)
     const workers: readonly ErasureWorker[] = [
       this.replicas,
@@ -79,20 +89,21 @@ export class Erasures {
     ]
     this.#followUps = new FollowUps(this, context)
     this.progress = new ErasureProgress(context, workers)
-    const steps = [
-      ...workers.map((worker) => (open: StoredErasure[]) => {
+    this.#coordinator = new ErasureTurns<string>(context, {
+      failure: { level: 'warn', message: 'failed to advance an erasure request', retryMs: POLL_INTERVAL_MS },
+      itemsOf: ({ id }) => [id],
+      check: (id) => (this.#toAdvance(id) === null ? 'done' : 'due'),
+      take: (id) => this.#advance(this.#toAdvance(id)!),
+      fieldsOf: () => ({}),
+    })
+    this.#workerTurns = workers.flatMap(({ turns }) => turns ?? [])
+    const polls = [...workers, { run: (run: ErasureRun) => this.#coordinator.poll(run) }].map((worker) => {
+      const task: PeriodicTask = new PeriodicTask(context.environment, POLL_INTERVAL_MS, () => {
+        const open = this.open()
+        if (open.length === 0) task.stop()
         const run = worker.run(this.#runOf(open)).catch((error) => this.#logFailure(error))
         this.#running.add(run)
         return run.then(() => this.#running.delete(run))
-      }),
-      (open: StoredErasure[]) => this.#coordinate(open),
-    ]
-    const polls = steps.map((step) => {
-      const task: PeriodicTask = new PeriodicTask(context.environment, POLL_INTERVAL_MS, () => {
-        const open = this.open()
-        if (open.length > 0) return step(open)
-        this.#run = null
-        return task.stop()
       })
       return task.start()
     })
@@ -113,6 +124,13 @@ export class Erasures {
           reserve(partition)
         })
     })
+  }
+
+  /** The failed attempts to erase a copy or to advance a request. */
+  get failureCount(): number {
+    return (
+      this.#failureCount + sumBy([this.#coordinator, ...this.#workerTurns], (turns) => turns.failureCount)
+    )
   }
 
   /** Returns the open requests, oldest first. */
@@ -201,7 +219,7 @@ export class Erasures {
     this.#isClosed = true
     this.#followUps.close()
     for (const task of this.#tasks) task.close()
-    await Promise.all(this.#running)
+    await Promise.all([...this.#running, ...this.#workerTurns.map((turns) => turns.settled())])
   }
 
   #runOf(open: readonly StoredErasure[]): ErasureRun {
@@ -212,6 +230,7 @@ export class Erasures {
       open,
       filter: () => (filter ??= new ErasureFilter(open)),
       bytesPerSecondMax: this.#bytesPerSecondMax,
+      throttle: (bytes) => this.#throttle.acquireShared(bytes, () => this.#isClosed),
       isStopped: () => this.#isClosed,
     }
     return this.#run
@@ -234,10 +253,12 @@ export class Erasures {
       await replaceErasure(this.context.metadata, { ...erasure, topics })
   }
 
-  async #coordinate(open: readonly StoredErasure[]): Promise<void> {
-    for (const erasure of open)
-      if (!this.#isClosed && this.context.metadata.isActiveController)
-        await this.#advance(erasure).catch((error) => this.#logFailure(error, erasure.id))
+  /** Returns an open request if this broker is the controller, or needs to know which partitions have their tombstones. */
+  #toAdvance(id: string): StoredErasure | null {
+    const { image, isActiveController } = this.context.metadata
+    const erasure = erasureOf(image, id)
+    if (erasure === null || erasure.completion !== null) return null
+    return isActiveController || !erasure.areTombstonesWritten ? erasure : null
   }
 
   async #expire(): Promise<void> {
@@ -251,19 +272,24 @@ export class Erasures {
       await Promise.all(chunk.map((id) => removeErasure(this.context.metadata, id)))
   }
 
-  async #advance(erasure: StoredErasure): Promise<void> {
+  /** Completes a request if all its copies are done. Otherwise resolves to what it waits for. */
+  async #advance(erasure: StoredErasure): Promise<Obstacle | null> {
     const { metadata, environment, logger } = this.context
     const first = await this.progress.collect(erasure)
-    if (
-      !erasure.areTombstonesWritten &&
-      first.copies.every(({ kind, isDone }) => isDone || kind !== 'tombstones')
-    )
+    this.replicas.noteCopies(erasure, first.copies)
+    const tombstones = first.copies.filter(({ kind }) => kind === 'tombstones')
+    if (!metadata.isActiveController) return { ...waitingFor(tombstones), retryMs: TOMBSTONE_POLL_MS }
+    if (!erasure.areTombstonesWritten && tombstones.every(({ isDone }) => isDone))
       await markErasure(metadata, erasure, TOMBSTONES_WRITTEN, 'true')
-    if (!first.copies.every(({ kind, isDone }) => isDone || kind === 'services'))
-      return erasure.hashes === null ? this.#lowerEndOffsets(erasure) : undefined
-    if (!(await this.#followUps.advance(erasure))) return
+    if (!first.copies.every(({ kind, isDone }) => isDone || kind === 'services')) {
+      if (erasure.hashes === null) await this.#lowerEndOffsets(erasure)
+      return waitingFor(first.copies)
+    }
+    if (!(await this.#followUps.advance(erasure)))
+      return { reason: 'the copies that services have written are not erased yet' }
     const second = await this.progress.collect(erasure)
-    if (second.token !== first.token || !second.copies.every(({ isDone }) => isDone)) return
+    if (second.token !== first.token || !second.copies.every(({ isDone }) => isDone))
+      return { reason: 'a broker has restarted, does not respond, or must erase a copy again' }
     const current = new Set(disksOf(metadata.image).map(({ directoryId }) => directoryId))
     const completion: ErasureCompletion = {
       completedMs: Math.floor(environment.wallMs()),
@@ -274,12 +300,22 @@ export class Erasures {
     if (!isFollowUp(erasure.owner))
       this.context.security.audit?.recordChange(actor, 'completeErasure', [erasure.id])
     logger.info('completed an erasure request', { id: erasure.id })
+    return null
   }
 
-  #logFailure(error: unknown, id: string | null = null): void {
+  #logFailure(error: unknown): void {
     rethrowAssertion(error)
-    this.failureCount++
+    this.#failureCount++
     if (!this.#isClosed)
-      this.context.logger.warn('failed to advance an erasure request', { id, reason: messageOf(error) })
+      this.context.logger.warn('failed to advance an erasure request', { reason: messageOf(error) })
   }
+}
+
+function waitingFor(copies: readonly CopyStatus[]): Obstacle {
+  const pending = copies.filter(({ isDone }) => !isDone)
+  const names = pending.slice(0, LOGGED_COPIES_MAX).map(({ kind, topic, partition, brokerId }) => {
+    const of = topic === null ? '' : ` of ${topic} [${partition}]`
+    return `${kind}${of}${brokerId === null ? '' : ` on broker ${brokerId}`}`
+  })
+  return { reason: `${pending.length} pending copies: ${names.join(', ')}` }
 }

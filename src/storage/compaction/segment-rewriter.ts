@@ -32,6 +32,8 @@ export interface RewriteOptions {
   readonly endOffset: number
   /** I/O throttle for reads and writes combined. */
   readonly bytesPerSecondMax: number
+  /** A further limit that several runs share. It is called with the bytes read and written since the last call. */
+  sharedThrottle?(bytes: number): Promise<void>
   /** Polled between time slices. Return true to cancel the run. */
   isStopped(): boolean
 }
@@ -57,6 +59,8 @@ export class SegmentRewriter {
   readonly #context: LogContext
   readonly #segments: LogSegments
   #startedMs = 0
+  #throttledBytes = 0
+  #wasDelayedByOthers = false
   readonly #changeCount: number
 
   constructor(log: Log, options: RewriteOptions) {
@@ -178,7 +182,8 @@ export class SegmentRewriter {
       this.writtenBytes += bytes.length
       filter.clearOutput()
       // A throttled run has time for small fsyncs. One large fsync at the end would delay those of producers.
-      if (written - synced < THROTTLE_STEP_BYTES / 2 || this.#aheadMs() <= 0) return
+      if (written - synced < THROTTLE_STEP_BYTES / 2 || (this.#aheadMs() <= 0 && !this.#wasDelayedByOthers))
+        return
       synced = written
       await this.#log.guardWrite(() => file.sync(), segment.logPath)
     }
@@ -251,8 +256,13 @@ export class SegmentRewriter {
 
   async #throttle(): Promise<void> {
     const waitMs = this.#aheadMs()
-    if (waitMs <= 1) return
-    await sleep(this.#context.environment, Math.min(waitMs, 1000))
+    if (waitMs > 1) await sleep(this.#context.environment, Math.min(waitMs, 1000))
+    if (this.#options.sharedThrottle === undefined) return
+    const bytes = this.readBytes + this.writtenBytes - this.#throttledBytes
+    this.#throttledBytes += bytes
+    const startMs = this.#nowMs()
+    await this.#options.sharedThrottle(bytes)
+    this.#wasDelayedByOthers = this.#nowMs() - startMs >= 1
   }
 
   throwIfStopped(): void {

@@ -15,6 +15,7 @@ import {
   parentDirectory,
   parsePartitionName,
   partitionName,
+  topicTagOf,
 } from '../files/file-names.ts'
 import { type FileLock, syncDirectoryStrict } from '../files/file-system.ts'
 import { forEachConcurrently } from '../files/for-each-concurrently.ts'
@@ -337,7 +338,7 @@ export class DataDirectory {
     assert(log?.group === group, 'a log must be open in this data directory to be deleted')
     this.#operations.throwIfClosing(log.path)
     this.#logs.delete(name)
-    const uniqueId = environment.randomBytes(16).toString('hex')
+    const uniqueId = topicTagOf(log.topicId) + environment.randomBytes(16).toString('hex', 8)
     const target = `${this.path}/${deletedPartitionName(log.topic, log.partition, uniqueId)}`
     const lsn = await this.#operations.run(async () => {
       await log.discard()

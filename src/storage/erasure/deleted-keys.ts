@@ -5,38 +5,41 @@ import { batchCompression, batchIsControl, batchRecordCount } from '../../protoc
 import { RecordCursor } from '../../protocol/record-cursor.ts'
 import { decompressBatchAsync, needsAsyncDecompression } from '../../protocol/records-body.ts'
 import { type ErasedRecords, recordCost, SLICE_COST_MAX } from '../compaction/compaction-filter.ts'
-import { SIP_KEY_BYTES, SipHash128 } from '../compaction/sip-hash.ts'
+import type { SipHash128 } from '../compaction/sip-hash.ts'
 
 const KEY_BYTES_MAX = 4 * 1024 * 1024
 const ENTRY_BYTES = 100
+/** The end of the range of key hashes. */
+export const HASH_END = 2 ** 32
 
 /** The outcome of a batch's transaction. A batch without a transaction counts as committed. */
 export type BatchOutcome = 'committed' | 'aborted' | 'unknown'
 
-/** Finds the keys of a compacted log whose latest committed record is erased, and which thus need a tombstone. */
+/**
+ * Finds the keys of a compacted log whose latest committed record is erased, and which thus need a tombstone. It covers
+ * the keys with a hash from `hashStart` to `hashEnd`, and narrows that range when they exceed its memory limit. Every scan
+ * thus covers a range, and the next one continues at its end.
+ */
 export class DeletedKeys {
-  /** The keys in latin1. The value is false if a transaction with an unknown outcome has a later record. */
-  readonly keys = new Map<string, boolean>()
-  /** Whether the keys exceeded the memory limit. The scan must then be repeated with more shards. */
-  isFull = false
-  readonly #erased: ErasedRecords
-  readonly #shard: number
-  readonly #shardCount: number
+  /** By key in latin1. `isDue` is false if a transaction with an unknown outcome has a later record. */
+  readonly keys = new Map<string, { readonly hash: number; isDue: boolean }>()
+  hashEnd = HASH_END
+  /** The memory that `keys` uses. */
+  byteLength = 0
+  readonly #hashStart: number
+  readonly #hash: SipHash128
   readonly #timeSlice: TimeSlice
-  readonly #hash = new SipHash128(Buffer.alloc(SIP_KEY_BYTES))
-  #keyBytes = 0
   #cost = 0
 
-  /** Collects only the keys whose hash is `shard` modulo `shardCount`. */
-  constructor(erased: ErasedRecords, shard: number, shardCount: number, environment: Environment) {
-    this.#erased = erased
-    this.#shard = shard
-    this.#shardCount = shardCount
+  /** @param hash It must have a secret key, or a producer could choose keys that no range separates. */
+  constructor(hash: SipHash128, hashStart: number, environment: Environment) {
+    this.#hash = hash
+    this.#hashStart = hashStart
     this.#timeSlice = new TimeSlice(environment)
   }
 
   /** Adds the log's next batch, which must have a valid CRC. Resolves to false if its records cannot be read. */
-  async add(batch: Buffer, outcome: BatchOutcome): Promise<boolean> {
+  async add(batch: Buffer, outcome: BatchOutcome, erased: ErasedRecords): Promise<boolean> {
     if (outcome === 'aborted' || batchIsControl(batch, 0) || batchRecordCount(batch, 0) === 0) return true
     await loadCodecIfNeeded(batchCompression(batch, 0))
     const bytes = needsAsyncDecompression(batch)
@@ -45,8 +48,8 @@ export class DeletedKeys {
     if (!Buffer.isBuffer(bytes)) return false
     const record = new RecordCursor(bytes)
     while (record.next()) {
-      if (record.keyLength >= 0) this.#addRecord(record, outcome)
-      this.#cost += recordCost(record) * this.#erased.cost
+      if (record.keyLength >= 0) this.#addRecord(record, outcome, erased.isErased(record))
+      this.#cost += recordCost(record) * erased.cost
       if (this.#cost < SLICE_COST_MAX) continue
       this.#cost = 0
       await this.#timeSlice.next()
@@ -55,20 +58,39 @@ export class DeletedKeys {
     return record.error === null
   }
 
-  #addRecord(record: RecordCursor, outcome: BatchOutcome): void {
-    const isErased = this.#erased.isErased(record)
+  #addRecord(
+    { bytes, keyPosition, keyLength }: RecordCursor,
+    outcome: BatchOutcome,
+    isErased: boolean,
+  ): void {
     if (!isErased && this.keys.size === 0) return
-    const { bytes, keyPosition, keyLength } = record
     const key = bytes.toString('latin1', keyPosition, keyPosition + keyLength)
-    if (!this.keys.has(key)) {
-      if (!isErased) return
-      this.#hash.hash(bytes, keyPosition, keyLength)
-      if ((this.#hash.a >>> 0) % this.#shardCount !== this.#shard) return
-      this.#keyBytes += key.length + ENTRY_BYTES
-      this.isFull ||= this.#keyBytes > KEY_BYTES_MAX && this.keys.size > 0
-      if (this.isFull) return
+    const known = this.keys.get(key)
+    if (known !== undefined) {
+      if (!isErased && outcome === 'committed') this.#remove(key)
+      else known.isDue = isErased
+      return
     }
-    if (!isErased && outcome === 'committed') this.keys.delete(key)
-    else this.keys.set(key, isErased)
+    if (!isErased) return
+    this.#hash.hash(bytes, keyPosition, keyLength)
+    const hash = this.#hash.a >>> 0
+    if (hash < this.#hashStart || hash >= this.hashEnd) return
+    this.keys.set(key, { hash, isDue: true })
+    this.byteLength += key.length + ENTRY_BYTES
+    if (this.byteLength > KEY_BYTES_MAX) this.#narrow()
+  }
+
+  /** Drops the half of the keys with the higher hashes. It keeps the lowest hash, so the range never becomes empty. */
+  #narrow(): void {
+    const hashes = Uint32Array.from(this.keys.values(), ({ hash }) => hash).sort()
+    const median = hashes.find((hash, index) => index >= hashes.length >> 1 && hash > hashes[0]!)
+    if (median === undefined) return
+    this.hashEnd = median
+    for (const [key, { hash }] of this.keys) if (hash >= median) this.#remove(key)
+  }
+
+  #remove(key: string): void {
+    this.keys.delete(key)
+    this.byteLength -= key.length + ENTRY_BYTES
   }
 }

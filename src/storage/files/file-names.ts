@@ -1,3 +1,5 @@
+import type { Uuid } from '../../base/uuid.ts'
+
 /**
  * File names in a data directory. They follow Kafka's conventions so that Kafka's tools work on the
  * directory.
@@ -69,6 +71,16 @@ export function parsePartitionName(name: string): { topic: string; partition: nu
 export function deletedPartitionName(topic: string, partition: number, uniqueId: string): string {
   const suffix = `-${partition}.${uniqueId}-delete`
   return `${topic.slice(0, 255 - suffix.length)}${suffix}`
+}
+
+/** Returns the first half of a topic ID in hex. The `uniqueId` of the topic's deleted partitions starts with it. */
+export function topicTagOf(topicId: Uuid): string {
+  return Buffer.from(topicId, 'latin1').toString('hex', 0, 8)
+}
+
+/** Returns the `topicTagOf` in the name of a deleted partition's directory, or null for any other name. */
+export function deletedTopicTagOf(name: string): string | null {
+  return /\.([0-9a-f]{16})[0-9a-f]{16}-delete$/.exec(name)?.[1] ?? null
 }
 
 /** Returns whether `name` is this partition's directory after it was renamed for deletion. */
