@@ -26,7 +26,7 @@ export interface Obstacle {
 
 /** The work that `ErasureTurns` schedules. An item is what one turn uses exclusively, such as a partition. */
 interface TurnWork<Item> {
-  /** How an exception in `take` is logged, and how long its item then gets no turn. */
+  /** How an exception in `check` or `take` is logged, and how long its item then gets no turn. */
   readonly failure: { readonly level: LogLevel; readonly message: string; readonly retryMs: number }
   /** Returns the items that a request may have work for. Items are compared by identity. */
   itemsOf(erasure: StoredErasure): Iterable<Item>
@@ -129,10 +129,17 @@ export class ErasureTurns<Item> {
   }
 
   #isDue(request: RequestQueue<Item>, item: Item): boolean {
-    const state = this.#work.check(item, request.erasure)
+    if (this.#failedUntilMs.has(item)) return false
+    let state: 'done' | 'due' | Obstacle
+    try {
+      state = this.#work.check(item, request.erasure)
+    } catch (error) {
+      this.#fail(request.erasure, item, error)
+      return false
+    }
     if (state === 'done') request.waiting.delete(item)
     else if (state !== 'due') this.#wait(request, item, state)
-    if (state !== 'due' || this.#failedUntilMs.has(item)) return false
+    if (state !== 'due') return false
     return (request.waiting.get(item)?.retryAtMs ?? 0) <= this.#environment.monotonicMs()
   }
 
@@ -177,11 +184,10 @@ export class ErasureTurns<Item> {
   }
 
   async #take(request: RequestQueue<Item>, item: Item): Promise<void> {
-    const work = this.#work
     const { erasure, due, waiting } = request
     const run = this.#run!
     try {
-      const obstacle = await work.take(item, erasure, run)
+      const obstacle = await this.#work.take(item, erasure, run)
       // A poll during the turn can have queued the item.
       due.delete(item)
       if (obstacle !== null) this.#wait(request, item, obstacle)
@@ -190,16 +196,20 @@ export class ErasureTurns<Item> {
         due.add(item)
       }
     } catch (error) {
-      rethrowAssertion(error)
-      if (run.isStopped()) return
-      this.failureCount++
-      this.#failedUntilMs.set(item, this.#environment.monotonicMs() + work.failure.retryMs)
-      const path = error instanceof StorageError ? { path: error.path } : {}
-      const fields = { id: erasure.id, ...work.fieldsOf(item), ...path, reason: messageOf(error) }
-      this.#log.log(work.failure.level, work.failure.message, fields)
+      this.#fail(erasure, item, error)
     }
     // Turns without I/O would otherwise follow each other without yielding to the event loop.
     if (this.#timeSlice.isExpired && !run.isStopped()) await this.#timeSlice.next()
+  }
+
+  #fail({ id }: StoredErasure, item: Item, error: unknown): void {
+    rethrowAssertion(error)
+    if (this.#run!.isStopped()) return
+    const { level, message, retryMs } = this.#work.failure
+    this.failureCount++
+    this.#failedUntilMs.set(item, this.#environment.monotonicMs() + retryMs)
+    const path = error instanceof StorageError ? { path: error.path } : {}
+    this.#log.log(level, message, { id, ...this.#work.fieldsOf(item), ...path, reason: messageOf(error) })
   }
 }
 

@@ -7,7 +7,7 @@ import { ERASURE_QUERY } from '../../model/broker/erasure.ts'
 import { ERASURE_ENTRY_PREFIX, erasureEntries } from '../metadata/erasures.ts'
 import type { MetadataImage } from '../metadata/metadata-image.ts'
 import type { MetadataNode } from '../metadata/metadata-node.ts'
-import { endOffsetOf, erasureOf, erasuresOf, markErasure, type StoredErasure } from './stored-erasure.ts'
+import { endOffsetOf, erasureOf, markErasure, type StoredErasure, validErasuresOf } from './stored-erasure.ts'
 
 const QUERY = new RegExp(`^${ERASURE_QUERY}(list|topic|keys|pending|done) ([\\w./-]{1,100}) (\\w{0,64})$`)
 /** A link's report is the config `STATE MIRROR PRINCIPAL` of the request's metadata entry. */
@@ -37,7 +37,7 @@ export function mirrorCopiesOf({ clusterState }: MetadataImage, id: string): Map
  */
 export function linkQueryHandler(metadata: MetadataNode, principal: string) {
   const { image } = metadata
-  const all = erasuresOf(image)
+  const all = validErasuresOf(image)
   const user = principal.slice(0, 100).replace(/\p{C}/gu, '?')
   const isFull = sumBy(erasureEntries(image), ([, { size }]) => size) >= CONFIGS_MAX
   const hasSpace = (states: ReadonlyMap<string, unknown>) =>
@@ -51,7 +51,7 @@ export function linkQueryHandler(metadata: MetadataNode, principal: string) {
     if (operation === undefined || topicId === undefined) return null
     const name = `${mirror} ${user}`
     const covers = (erasure: StoredErasure) =>
-      erasure.hashes !== null && endOffsetOf(erasure, { topicId, index: 0 }) !== null
+      erasure.kind === 'keys' && endOffsetOf(erasure, { topicId, index: 0 }) !== null
     if (operation === 'list') {
       const ids = all.filter(covers).map(({ id }) => id)
       const digest = createHash('sha256').update(ids.join()).digest('hex')
@@ -63,7 +63,7 @@ export function linkQueryHandler(metadata: MetadataNode, principal: string) {
       return { digest, requests }
     }
     const erasure = erasureOf(image, argument!)
-    if (erasure === null || !covers(erasure)) return null
+    if (erasure?.kind !== 'keys' || !covers(erasure)) return null
     if (operation === 'keys') return { salt: erasure.salt, hashes: erasure.hashes }
     if (operation === 'topic') return erasure.topics.find(({ id }) => id === uuidToString(topicId))
     await getOrCreate(reportQueues, metadata, () => new SerialQueue()).run(async () => {

@@ -12,7 +12,7 @@ import type { Partition } from '../partition/partition.ts'
 import type { CopyStatus } from './erasure-progress.ts'
 import { ErasureTurns, type Obstacle, TURN_BYTES } from './erasure-turns.ts'
 import type { ErasureContext, ErasureRun, ErasureWorker } from './erasure-worker.ts'
-import { endOffsetOf, erasuresOf, type StoredErasure } from './stored-erasure.ts'
+import { endOffsetOf, type StoredErasure, validErasuresOf } from './stored-erasure.ts'
 
 const RETRY_MS = 60_000
 /** Limits the effect of a wrong end offset in a request from another cluster. */
@@ -96,7 +96,7 @@ export class ReplicaEraser implements ErasureWorker {
     if (endOffset === null || this.#progressOf(log).scanned.get(erasure.id) === 'done') return 'done'
     if (log.appendRejection() !== null || log.isBeingRepaired || log.batches.isTruncating)
       return { reason: 'the log is not writable, or is being repaired or truncated' }
-    if (erasure.hashes === null)
+    if (erasure.kind === 'services')
       return log.startOffset >= endOffset ? 'due' : { reason: 'no checkpoint has replaced the records yet' }
     if (log.highWatermark < endOffset)
       return { reason: "the replica has not reached the request's end offset" }
@@ -176,7 +176,7 @@ function unlinkDeleted(log: Log): Promise<void> {
  */
 function reserveOffsets(erasures: readonly StoredErasure[], partition: Partition): void {
   for (const erasure of erasures) {
-    const endOffset = erasure.hashes === null ? 0 : (endOffsetOf(erasure, partition) ?? 0)
+    const endOffset = erasure.kind === 'services' ? 0 : (endOffsetOf(erasure, partition) ?? 0)
     if (endOffset > partition.nextOffsetMin && endOffset - partition.log.endOffset <= SKIPPED_OFFSETS_MAX)
       partition.nextOffsetMin = endOffset
   }
@@ -189,7 +189,7 @@ function reserveOffsets(erasures: readonly StoredErasure[], partition: Partition
  */
 export function soleVoterReserver(image: MetadataImage): (partition: Partition) => void {
   const byTopic = new Map<string, StoredErasure[]>()
-  for (const erasure of erasuresOf(image))
+  for (const erasure of validErasuresOf(image))
     for (const { id } of erasure.topics) getOrCreate(byTopic, id, () => []).push(erasure)
   return (partition) => {
     if (partition.replica.isSoleVoter)

@@ -5,23 +5,25 @@ import { boundedString, listOf, nullOr, objectOf, tupleOf } from '../../../base/
 import { uuidFromString, uuidToString } from '../../../base/uuid.ts'
 import type { Cluster } from '../../../kafka-client/cluster.ts'
 import {
+  bareErasure,
   ERASURE_ACL_TOPIC,
-  ERASURE_FIELDS,
   ERASURE_QUERY,
   type Erasure,
   isErasureId,
+  isKeyErasure,
+  type KeyErasure,
 } from '../../../model/broker/erasure.ts'
 import type { Link, MirrorPartitionStatus } from '../../../model/broker/link.ts'
 import { ERROR_CODES } from '../../../protocol/error-codes.ts'
 import { CONFIG_RESOURCE } from '../../api/admin/describe-configs.ts'
 import {
   completedErasureIds,
-  DEFERRED,
   deferredErasuresOf,
   disksOf,
   erasureConfigs,
-  erasuresOf,
+  validErasuresOf,
 } from '../../erasure/stored-erasure.ts'
+import { DEFERRED } from '../../metadata/erasure-entry.ts'
 import { ERASURE_ENTRY_PREFIX, erasuresToEvict } from '../../metadata/erasures.ts'
 import { alterConfigsCommand } from '../../metadata/metadata-command.ts'
 import { mirrorOf } from '../../options/mirror-configs.ts'
@@ -67,7 +69,6 @@ const isListing = objectOf<{ digest: string; requests: readonly (readonly [strin
     REQUESTS_MAX,
   ),
 })
-const isErasure = objectOf<Erasure>(ERASURE_FIELDS)
 const lengthOf = (erasure: Erasure) => JSON.stringify(erasure).length
 const coverageKey = (id: string, topicId: string) => id.slice(0, ORIGIN_LENGTH) + topicId
 
@@ -143,11 +144,14 @@ export class ErasureCopier {
     return requests
   }
 
-  /** Returns by `coverageKey` whether the local request is complete. The empty topic ID marks that one exists. */
+  /** Returns by `coverageKey` whether the local request is complete. The empty topic ID marks that one exists. An invalid copy counts as missing, and thus as pending. */
   #coverage(link: Link): Map<string, boolean> {
     const { image } = this.#context.metadata
     const isComplete = new Map<string, boolean>()
-    for (const { id, topics, completion } of [...erasuresOf(image), ...deferredErasuresOf(image, link.name)])
+    for (const { id, topics, completion } of [
+      ...validErasuresOf(image),
+      ...deferredErasuresOf(image, link.name),
+    ])
       for (const topic of [...topics, { id: '' }])
         isComplete.set(coverageKey(id, topic.id), completion !== null)
     return isComplete
@@ -183,7 +187,7 @@ export class ErasureCopier {
     const context = this.#context
     const { image } = context.metadata
     const [keys] = await this.#query(link, mirrors.slice(0, 1), 'keys', () => sourceId)
-    const { salt, hashes } = (keys ?? {}) as Partial<Erasure>
+    const { salt, hashes } = (keys ?? {}) as Partial<KeyErasure>
     const topics: object[] = []
     for (const chunk of chunksOf(mirrors, TOPICS_PER_QUERY)) {
       const found = await this.#query(link, chunk, 'topic', () => sourceId)
@@ -194,12 +198,19 @@ export class ErasureCopier {
     }
     const hash = createHash('sha256').update(String(mirrors.map(({ id }) => id)))
     const id = (sourceId.slice(0, ORIGIN_LENGTH) + hash.digest('hex')).slice(0, sourceId.length)
-    const erasure = { id, createdMs: Math.floor(context.environment.wallMs()), salt, hashes, topics }
-    if (!isErasure(erasure) || erasure.hashes === null) throw invalidResponse()
+    const erasure = {
+      kind: 'keys',
+      id,
+      createdMs: Math.floor(context.environment.wallMs()),
+      salt,
+      hashes,
+      topics,
+    }
+    if (!isKeyErasure(erasure)) throw invalidResponse()
     const names = mirrors.map(({ name }) => name)
     await this.#sync.change(link, async () => {
       const own = [
-        ...erasuresOf(image).filter((other) => other.link === link.name),
+        ...validErasuresOf(image).filter((other) => other.link === link.name),
         ...deferredErasuresOf(image, link.name),
       ]
       const candidates = new Set(completedErasureIds(image, context.environment))
@@ -313,9 +324,9 @@ export async function startDeferredErasures(
   }
 }
 
-function configsOf(context: LinkContext, link: Link, { id, createdMs, salt, hashes, topics }: Erasure) {
+function configsOf(context: LinkContext, link: Link, erasure: Erasure) {
   const disks = disksOf(context.metadata.image)
-  return new Map(erasureConfigs({ id, createdMs, salt, hashes, topics, disks, link: link.name }, OWNER))
+  return new Map(erasureConfigs({ ...bareErasure(erasure), disks, link: link.name }, OWNER))
 }
 
 function store(context: LinkContext, link: Link, erasure: Erasure, isDeferred: boolean): Promise<void> {
