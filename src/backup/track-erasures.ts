@@ -1,7 +1,7 @@
 import { erasuresOf } from '../broker/erasure/stored-erasure.ts'
+import { ERASURES_PREFIX, encodeErasure, listErasures } from '../storage/erasure/erasure-objects.ts'
 import type { ObjectStore } from '../storage/objects/object-store.ts'
 import type { BackupManifest, ErasureEntry } from './repository/manifest.ts'
-import { listErasures, writeErasure } from './repository/stored-erasures.ts'
 import { readMetadata } from './restore/backup-reader.ts'
 
 /**
@@ -19,7 +19,8 @@ export async function trackErasures(
   for (const id of new Set([...stored.keys(), ...known.keys()])) {
     if ((entries.get(id) ?? null) !== null) continue
     const erasure = known.get(id)
-    if (erasure !== undefined && !stored.has(id)) await writeErasure(store, erasure)
+    if (erasure !== undefined && !stored.has(id))
+      await store.put(ERASURES_PREFIX + id, encodeErasure(erasure))
     // The backup equals the leaders' logs, except where it is behind. If the cluster no longer has a request, it has
     // completed it or was rolled back. After a rollback, the request must not erase the records that reuse its offsets.
     const isClean =

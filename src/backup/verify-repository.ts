@@ -1,6 +1,7 @@
 import { sumBy } from '../base/collections.ts'
 import { uuidToString } from '../base/uuid.ts'
 import { METADATA_TOPIC_ID } from '../broker/metadata/internal-topics.ts'
+import { ERASURES_PREFIX, listErasures, readErasures } from '../storage/erasure/erasure-objects.ts'
 import { addChecksums } from '../storage/log/range-checksum.ts'
 import { StoreError } from '../storage/objects/object-store.ts'
 import { areBatchesValid, type BatchRange, checksumOf, isGapless } from './repository/batch-ranges.ts'
@@ -9,7 +10,7 @@ import { LiveExtents, partitionRefKey } from './repository/pack-file-compaction.
 import { corruptPackError, type Extent, type PackRef, readExtents } from './repository/pack-file-writer.ts'
 import { PackReader } from './repository/pack-reader.ts'
 import { mapConcurrently, type Repository } from './repository/repository.ts'
-import { ERASURES_PREFIX, erasedIdsOf, listErasures, readErasure } from './repository/stored-erasures.ts'
+import { erasedIdsOf } from './repository/stored-erasures.ts'
 
 type PackError = readonly [packName: string, message: string]
 
@@ -99,7 +100,7 @@ async function checkErasures(
 ): Promise<string[]> {
   const errors: PackError[] = []
   for (const [id, byteLength] of stored)
-    await collectStoreError(errors, id, async () => void (await readErasure(store, id, byteLength)))
+    await collectStoreError(errors, id, async () => void (await readErasures(store, [[id, byteLength]])))
   const erasedInOldest = backups.length === 0 ? null : erasedIdsOf(backups[0]!)
   for (const [id] of backups.at(-1)?.erasures ?? [])
     if (!stored.has(id) && !erasedInOldest?.has(id))

@@ -1,3 +1,4 @@
+import { ERASURES_PREFIX, listErasures } from '../../storage/erasure/erasure-objects.ts'
 import { listWrappedKeys, unwrapDataKey, wrapDataKey } from '../../storage/objects/data-encryption-key.ts'
 import { BACKUP_KEY_BYTES, EncryptedStore } from '../../storage/objects/encrypted-store.ts'
 import {
@@ -21,7 +22,7 @@ import {
   manifestKey,
 } from './manifest.ts'
 import { isPackKey, PACKS_PREFIX, type PackRef } from './pack-file-writer.ts'
-import { ERASURES_PREFIX, erasedIdsOf, listErasures } from './stored-erasures.ts'
+import { erasedIdsOf } from './stored-erasures.ts'
 
 /** Maximum number of concurrent requests to the object store. */
 const CONCURRENT_REQUESTS_MAX = 16

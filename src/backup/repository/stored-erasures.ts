@@ -1,55 +1,12 @@
-import { sumBy } from '../../base/collections.ts'
-import { tryOrNull } from '../../base/errors.ts'
-import { bareErasure, type Erasure, isErasure, isErasureId } from '../../model/broker/erasure.ts'
-import {
-  listObjects,
-  nullIfObjectMissing,
-  type ObjectStore,
-  StoreError,
-} from '../../storage/objects/object-store.ts'
+import { getOrCreate } from '../../base/collections.ts'
+import type { Erasure } from '../../model/broker/erasure.ts'
+import { listErasures, readErasures } from '../../storage/erasure/erasure-objects.ts'
+import type { ObjectStore } from '../../storage/objects/object-store.ts'
 import type { BackupManifest } from './manifest.ts'
-import { sha256Hex } from './pack-file-writer.ts'
-
-/** Key prefix of one object per erasure request, which is named after the request's ID. */
-export const ERASURES_PREFIX = 'erasures/'
-const REQUEST_BYTES_MAX = 8 * 1024 * 1024
-/** The maximum size of the requests that apply to one backup. They are all in memory during a restore. */
-const TOTAL_BYTES_MAX = 256 * 1024 * 1024
-
-/** Returns the size of each stored request, by ID. */
-export async function listErasures(store: ObjectStore): Promise<Map<string, number>> {
-  const objects = await listObjects(store, ERASURES_PREFIX)
-  const sizes = objects.map(({ key, byteLength }) => [key.slice(ERASURES_PREFIX.length), byteLength] as const)
-  return new Map(sizes.filter(([id]) => isErasureId(id)))
-}
 
 /** Returns the IDs of the requests of which a backup has no record. */
 export function erasedIdsOf({ erasures = [] }: BackupManifest): Set<string> {
   return new Set(erasures.filter(([, cleanFrom]) => cleanFrom !== null).map(([id]) => id))
-}
-
-/** Stores a request as its SHA-256 in hex, a newline, and JSON. */
-export function writeErasure(store: ObjectStore, erasure: Erasure): Promise<void> {
-  const json = JSON.stringify(bareErasure(erasure))
-  return store.put(ERASURES_PREFIX + erasure.id, Buffer.from(`${sha256Hex(Buffer.from(json))}\n${json}`))
-}
-
-/** Returns a stored request, or null if a prune has deleted it. @throws StoreError `corrupt` */
-export async function readErasure(
-  store: ObjectStore,
-  id: string,
-  byteLength: number,
-): Promise<Erasure | null> {
-  const key = ERASURES_PREFIX + id
-  const bytes = await store.get(key, 0, Math.min(byteLength, REQUEST_BYTES_MAX)).catch(nullIfObjectMissing)
-  if (bytes === null) return null
-  const [digest, json = ''] = bytes.toString().split('\n', 2)
-  const erasure = digest === sha256Hex(Buffer.from(json)) && tryOrNull((): unknown => JSON.parse(json))
-  if (isErasure(erasure) && erasure.id === id) return erasure
-  throw new StoreError(
-    'corrupt',
-    `${store.url}/${key} is corrupt: it is not an erasure request. If you delete it, older backups are restored with the erased records`,
-  )
 }
 
 /**
@@ -60,15 +17,29 @@ export async function readErasure(
 export async function readErasuresFor(store: ObjectStore, backup: BackupManifest): Promise<Erasure[]> {
   const erased = erasedIdsOf(backup)
   const due = [...(await listErasures(store))].filter(([id]) => !erased.has(id))
-  if (sumBy(due, ([, byteLength]) => byteLength) > TOTAL_BYTES_MAX)
-    throw new StoreError(
-      'rejected',
-      `more than ${TOTAL_BYTES_MAX} bytes of erasure requests in ${store.url} apply to backup ${backup.sequence}; use a newer backup`,
-    )
-  const erasures: Erasure[] = []
-  for (const [id, byteLength] of due) {
-    const erasure = await readErasure(store, id, byteLength)
-    if (erasure !== null) erasures.push(erasure)
-  }
-  return erasures
+  return coverEarlierBackup(await readErasures(store, due), backup)
+}
+
+/**
+ * Extends the requests that were made after a backup to all its records. Their own end offsets are lower if a rollback
+ * or an unsafe recovery has discarded some of those records in between.
+ */
+export function coverEarlierBackup(erasures: readonly Erasure[], backup: BackupManifest): Erasure[] {
+  const knownIds = new Set(backup.erasures?.map(([id]) => id))
+  const ends = new Map<string, number[]>()
+  // A mirror can have later records of its source before its link has copied the request.
+  for (const { topicId, partition, endOffset, mirroredEnd = 0 } of backup.partitions)
+    getOrCreate(ends, topicId, () => [])[partition] = mirroredEnd > endOffset ? 0 : endOffset
+  return erasures.map((erasure) => {
+    if (erasure.kind === 'services' || knownIds.has(erasure.id)) return erasure
+    const topics = erasure.topics.map((topic) => {
+      const backedUp = ends.get(topic.id) ?? []
+      const length = Math.max(topic.endOffsets.length, backedUp.length)
+      const endOffsets = Array.from({ length }, (_, at) =>
+        Math.max(topic.endOffsets[at] ?? 0, backedUp[at] ?? 0),
+      )
+      return { ...topic, endOffsets }
+    })
+    return { ...erasure, topics }
+  })
 }

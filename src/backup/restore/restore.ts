@@ -44,6 +44,7 @@ import {
   readProgress,
 } from './restore-progress.ts'
 import { restoreErasures } from './restored-erasures.ts'
+import { closeRestoredFolders } from './restored-folders.ts'
 import { RestoredLog } from './restored-log.ts'
 import { encodeRestoredMetadata } from './restored-metadata.ts'
 import { claimRestoredTerm } from './restored-term.ts'
@@ -389,6 +390,7 @@ export class Restore {
     )
     state.apply({ kind: 'ids-checkpoint', ...lastIssued, restoredTerm: claimed.term })
     state.apply(lineageEvent(state))
+    closeRestoredFolders(state, backup)
     const skippedErasures = restoreErasures(state, backup, this.#erasures, environment.wallMs())
     const entry = metadataEntryOf(backup)
     const metadata = await this.#createLog({ ...entry, startOffset: entry.endOffset })

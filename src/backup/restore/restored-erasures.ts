@@ -1,10 +1,17 @@
 import { uuidFromString } from '../../base/uuid.ts'
-import { type ErasureDefinition, erasureConfigs, erasuresOf } from '../../broker/erasure/stored-erasure.ts'
-import { ERASURE_ENTRY_PREFIX } from '../../broker/metadata/erasures.ts'
+import { archiveStatesOf } from '../../broker/archive/archive-state.ts'
+import {
+  definitionOf,
+  type ErasureDefinition,
+  erasureConfigs,
+  erasuresOf,
+} from '../../broker/erasure/stored-erasure.ts'
+import { ERASURE_ENTRY_PREFIX, RESTORE_OWNER } from '../../broker/metadata/erasures.ts'
 import type { MetadataState } from '../../broker/metadata/metadata-image.ts'
 import { mirrorOf } from '../../broker/options/mirror-configs.ts'
 import { archiveEpochOf } from '../../broker/options/tiered-configs.ts'
 import {
+  coveredEndOffset,
   ERASURE_KEYS_MAX,
   type Erasure,
   type ErasureTopic,
@@ -15,8 +22,6 @@ import type { BackupManifest } from '../repository/manifest.ts'
 import { partitionRefKey } from '../repository/pack-file-compaction.ts'
 import { sha256Hex } from '../repository/pack-file-writer.ts'
 
-/** The owner of the requests that a restore adds. */
-const RESTORE_OWNER = 'restore'
 /** These two limits leave space in the metadata for follow-ups and for the requests of users. */
 const ADDED_MAX = 50
 const ADDED_LENGTH_MAX = 2 * 1024 * 1024
@@ -37,34 +42,45 @@ export function restoreErasures(
   nowMs: number,
 ): number {
   const ends = new Map(backup.partitions.map((entry) => [partitionRefKey(entry), entry.endOffset]))
-  const clamp = (topic: ErasureTopic): ErasureTopic => ({
-    ...topic,
-    endOffsets: topic.endOffsets.map((end, partition) =>
-      Math.min(end, ends.get(partitionRefKey({ topicId: topic.id, partition })) ?? 0),
-    ),
-  })
+  const imageOf = ({ id }: ErasureTopic) => state.topicsById.get(uuidFromString(id)!)
+  const clamp = (topic: ErasureTopic): ErasureTopic => {
+    // A topic that was deleted before the backup gets no new records.
+    const partitions = imageOf(topic)?.partitions
+    if (partitions === undefined) return topic
+    const { isDeleted, ...rest } = topic
+    const endOffsets = Array.from((isDeleted ? partitions : topic.endOffsets).keys(), (partition) =>
+      Math.min(
+        coveredEndOffset(topic, partition)!,
+        ends.get(partitionRefKey({ topicId: topic.id, partition })) ?? 0,
+      ),
+    )
+    return { ...rest, endOffsets }
+  }
   const put = (definition: ErasureDefinition, owner: string): void => {
     const name = ERASURE_ENTRY_PREFIX + definition.id
     const marks = [...(state.clusterState.get(name) ?? [])].filter(([config]) => !/^\d+$/.test(config))
     const configs = [...new Map([...marks, ...erasureConfigs(definition, owner)])]
     state.apply({ kind: 'configs-checkpoint', resource: 'cluster', name, configs })
   }
-  for (const { owner, areTombstonesWritten, completion, ...definition } of erasuresOf(state))
-    put({ ...definition, topics: definition.topics.map(clamp) }, owner)
+  for (const erasure of erasuresOf(state))
+    put({ ...definitionOf(erasure), topics: erasure.topics.map(clamp) }, erasure.owner)
 
-  const configsOf = ({ id }: ErasureTopic) => state.topicsById.get(uuidFromString(id)!)?.configs
+  const archivedIds = new Set(Array.from(archiveStatesOf(state), ({ id }) => id))
+  const isArchived = (topic: ErasureTopic) =>
+    archivedIds.has(topic.id) || archiveEpochOf(imageOf(topic)?.configs ?? new Map()) !== null
+  const exists = (topic: ErasureTopic) => imageOf(topic) !== undefined || isArchived(topic)
   const later = stored
     .filter(({ id }) => !state.clusterState.has(ERASURE_ENTRY_PREFIX + id))
     .map((erasure) => ({
       ...erasure,
-      topics: erasure.topics.map(clamp).filter((topic) => configsOf(topic) && isRepeated(erasure, topic)),
+      topics: erasure.topics.map(clamp).filter((topic) => exists(topic) && isRepeated(erasure, topic)),
     }))
   let [count, length, skipped] = [0, 0, 0]
   for (const erasure of merge(later.filter(({ topics }) => topics.length > 0))) {
-    const configs = erasure.topics.map((topic) => configsOf(topic)!)
+    const configs = erasure.topics.flatMap((topic) => imageOf(topic)?.configs ?? [])
     const newLength = length + JSON.stringify(erasure).length
     const isFull = count >= ADDED_MAX || newLength > ADDED_LENGTH_MAX
-    if (isFull && configs.every((each) => archiveEpochOf(each) === null)) {
+    if (isFull && !erasure.topics.some(isArchived)) {
       skipped++
       continue
     }

@@ -9,6 +9,7 @@ import { identifyArchive } from './archive-identity.ts'
 import {
   type ArchiveDamage,
   checkArchive,
+  findErasedRecords,
   findUnaccountedObjects,
   type UnaccountedObjects,
 } from './check-archive.ts'
@@ -31,6 +32,8 @@ export class CheckReport {
   polledAtMs = 0
   objects = 0
   bytes = 0
+  /** The objects that were replaced, because they had erased records. */
+  replacedCount = 0
   /** The counts include the findings that the lists have no space for. */
   readonly counts = { damaged: 0, unchecked: 0, unaccounted: 0 }
   readonly damaged: (ArchiveDamage & { readonly localStartOffset: number })[] = []
@@ -65,12 +68,12 @@ export class ArchiveAdmin {
     return status ? [status.localStartOffset, status.endOffset ?? 0] : null
   }
 
-  /** Starts a check in the background, and cancels this broker's previous one. */
-  startCheck(readsBlocks: boolean): CheckReport {
+  /** Starts a check in the background, and cancels this broker's previous one. With `erases`, it replaces objects that have erased records. */
+  startCheck(readsBlocks: boolean, erases = false): CheckReport {
     const report = new CheckReport(this.#context.environment.randomBytes(8).toString('hex'))
     this.#report = report
     this.poll(report.id)
-    void this.#check(report, readsBlocks)
+    void this.#check(report, readsBlocks, erases)
       .catch((error: unknown) => {
         rethrowAssertion(error)
         report.error = sanitizeForTerminal(messageOf(error))
@@ -88,7 +91,7 @@ export class ArchiveAdmin {
     return this.#report
   }
 
-  async #check(report: CheckReport, readsBlocks: boolean): Promise<void> {
+  async #check(report: CheckReport, readsBlocks: boolean, erases: boolean): Promise<void> {
     const { store, environment } = this.#context
     const proceed = (): void => {
       if (this.#report !== report || environment.monotonicMs() - report.polledAtMs > UNPOLLED_MS_MAX)
@@ -116,6 +119,9 @@ export class ArchiveAdmin {
     }
     for await (const damage of checkArchive(store, image, { endOffsetOf, readsBlocks, onObject }))
       report.add('damaged', { ...damage, localStartOffset })
+    for await (const damage of findErasedRecords(this.#context, erases, proceed))
+      if (erases) report.replacedCount++
+      else report.add('damaged', { ...damage, localStartOffset: damage.endOffset })
     for await (const group of findUnaccountedObjects(store, image.clusterId, () => this.#currentImage())) {
       proceed()
       report.add('unaccounted', { ...group, prefix: sanitizeForTerminal(group.prefix) })

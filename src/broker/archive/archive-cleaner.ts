@@ -8,6 +8,7 @@ import { ARCHIVE_STATES } from '../metadata/archive-entry.ts'
 import { isWriteFenced } from '../metadata/write-fence.ts'
 import type { ArchiveContext } from './archive-context.ts'
 import { EVERYTHING, planRemoval, type Removal, recordDeletion, recordRemoval } from './archive-deletions.ts'
+import { expectedArchiveId } from './archive-identity.ts'
 import { type ObjectLocation, readHeader } from './archive-object.ts'
 import {
   type ArchiveFolder,
@@ -19,6 +20,7 @@ import {
   writerOf,
 } from './archive-state.ts'
 import type { ArchiveStore } from './archive-store.ts'
+import { removeObsoleteErasures } from './archived-erasures.ts'
 import { parseObjectKey } from './folder-index.ts'
 
 const CONCURRENT_DELETIONS = 8
@@ -29,8 +31,14 @@ const CONCURRENT_DELETIONS = 8
  */
 export async function cleanArchive(context: ArchiveContext, delayMs: number): Promise<void> {
   const { metadata, environment, failures, log } = context
-  if (!metadata.isActiveController || archiveStateNames(metadata.image).length === 0) return
-  if (!(await metadata.barrier.pass())) return
+  if (!metadata.isActiveController || !(await metadata.barrier.pass())) return
+  await cleanErasures(context).catch((error: unknown) => {
+    rethrowAssertion(error)
+    failures.delete++
+    log.log('error', 'failed to remove expired erasure requests from the archive', {
+      reason: messageOf(error),
+    })
+  })
   const liveNames = new Set(Array.from(tieredPartitionsOf(metadata.image), ({ name }) => name))
   const timeSlice = new TimeSlice(environment)
   for (const name of archiveStateNames(metadata.image)) {
@@ -49,6 +57,20 @@ export async function cleanArchive(context: ArchiveContext, delayMs: number): Pr
     }
     if (timeSlice.isExpired) await timeSlice.next()
   }
+}
+
+/** The `KeptErasures.version` for which the obsolete copies of requests were last removed. */
+const cleanedVersions = new WeakMap<ArchiveContext, number>()
+
+/** Lists the archived erasure requests once after the start, which can be a rollback, and after each change. */
+async function cleanErasures(context: ArchiveContext): Promise<void> {
+  const { erasures, store, metadata } = context
+  const { version } = erasures
+  const archiveId = expectedArchiveId(metadata.image)
+  if (archiveId === null || cleanedVersions.get(context) === version) return
+  await store.identify(archiveId)
+  await removeObsoleteErasures(context)
+  cleanedVersions.set(context, version)
 }
 
 async function cleanPartition(

@@ -189,7 +189,7 @@ export class ArchiveLeader {
     const isBehind = (id: string) =>
       isInvalidErasure(metadata.image, id) ||
       (erasureOf(metadata.image, id)?.completion === null && !isErasedFrom(id, this.#partition, offset))
-    return this.#state?.erased?.some(([id]) => isBehind(id)) === true
+    return this.#state?.erased?.some(({ id }) => isBehind(id)) === true
   }
 
   async #uploadAll(): Promise<void> {
@@ -312,6 +312,15 @@ export class ArchiveLeader {
     return damage === null && this.loadedIndex === index && index.openFolder !== null
       ? offset
       : log.startOffset
+  }
+
+  /** See `ArchiveTier.confirmEndOffset`. */
+  async confirmEndOffset(): Promise<number> {
+    const index = await untilLoaded(() => this.index())
+    await this.verifiedEndOffset(Number.POSITIVE_INFINITY)
+    if (index === this.#invalidIndex || index !== this.loadedIndex)
+      throw new Error('the leader is starting a new folder in the archive')
+    return Math.max(index.endOffset, this.#partition.log.startOffset)
   }
 
   async #hasLocalRecords(index: PartitionIndex, header: ObjectHeader, from: number): Promise<boolean> {

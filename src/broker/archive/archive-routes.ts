@@ -22,9 +22,12 @@ type GetComponents = () => { readonly archive: LazyArchive; readonly security: B
 
 const PARTITION = { topic: string('The topic name.'), partition: integer('The partition index.') }
 const DAMAGE = object('ArchiveDamage', {
-  description: 'An offset range that cannot be read from the archive.',
+  description: 'An offset range that cannot be read from the archive, or whose object has erased records.',
   properties: {
-    kind: enumOf(['missing', 'corrupt'], 'Whether no object has the range, or its object is corrupt.'),
+    kind: enumOf(
+      ['missing', 'corrupt', 'erased'],
+      'Whether no object has the range, its object is corrupt, or its object has erased records.',
+    ),
     ...PARTITION,
     start_offset: integer('The first offset.'),
     end_offset: integer('The offset after the last one.'),
@@ -53,10 +56,11 @@ const CHECK = object('ArchiveCheck', {
     error: nullableString('Why the check ended early, or null.'),
     object_count: integer('The number of objects that were checked.'),
     size_bytes: integer('Their total size.'),
-    damaged_count: integer('The number of missing or corrupt ranges.'),
+    damaged_count: integer('The number of damaged ranges.'),
+    replaced_count: integer('The number of objects that `erase` has replaced.'),
     unchecked_count: integer('The number of partitions that could not be checked.'),
     unaccounted_count: integer('The number of prefixes with unaccounted objects.'),
-    damaged: arrayOf(DAMAGE, 'The missing or corrupt ranges.'),
+    damaged: arrayOf(DAMAGE, 'The damaged ranges.'),
     unchecked: arrayOf(UNCHECKED, 'The partitions that could not be checked.'),
     unaccounted: arrayOf(UNACCOUNTED, 'The unaccounted objects.'),
   },
@@ -70,13 +74,20 @@ const ADOPTION = object('ArchiveAdoption', {
 })
 
 const [ID, CLUSTER_ID] = ['5d1c0a7be2f94c36', 'kLrN6Yh0QyOhQ9kYlbHzUg']
-const COUNTS = { object_count: 0, size_bytes: 0, damaged_count: 0, unchecked_count: 0, unaccounted_count: 0 }
+const COUNTS = {
+  object_count: 0,
+  size_bytes: 0,
+  damaged_count: 0,
+  replaced_count: 0,
+  unchecked_count: 0,
+  unaccounted_count: 0,
+}
 const STARTED = { id: ID, done: false, error: null, ...COUNTS, damaged: [], unchecked: [], unaccounted: [] }
 const DOCS = {
   startArchiveCheck: {
     summary: 'Start a check of the archive',
     description:
-      "Looks for missing, corrupt and unaccounted objects in the background, and cancels this broker's previous check. The check changes nothing. Poll it on the same broker at least once per minute, or it is cancelled.",
+      "Looks for missing, corrupt and unaccounted objects, and for erased records, in the background. It cancels this broker's previous check. Without `erase`, it changes nothing. Poll it on the same broker at least once per minute, or it is cancelled.",
     example: { request: { full: false }, response: STARTED },
   },
   getArchiveCheck: {
@@ -116,12 +127,20 @@ function archiveOf(getComponents: GetComponents) {
 const startArchiveCheck = defineRoute('POST', '/v1/archive/checks', {
   requires: ALTER,
   body: exactObject('ArchiveCheckRequest', {
-    properties: { full: boolean('Download all records, instead of only the headers.', { default: false }) },
+    properties: {
+      full: boolean('Download all records, instead of only the headers.', { default: false }),
+      erase: boolean('Replace the objects that have erased records, instead of reporting them.', {
+        default: false,
+      }),
+    },
     required: [],
   }),
   responseSchemas: { 202: CHECK },
   handle({ body }, getComponents: GetComponents) {
-    return jsonResponse(202, checkJson(archiveOf(getComponents).admin.startCheck(body.full === true)))
+    return jsonResponse(
+      202,
+      checkJson(archiveOf(getComponents).admin.startCheck(body.full === true, body.erase === true)),
+    )
   },
 })
 
@@ -177,6 +196,7 @@ function checkJson(report: CheckReport) {
     object_count: report.objects,
     size_bytes: report.bytes,
     damaged_count: counts.damaged,
+    replaced_count: report.replacedCount,
     unchecked_count: counts.unchecked,
     unaccounted_count: counts.unaccounted,
     damaged: ifDone(report.damaged).map(({ startOffset, endOffset, localStartOffset, ...rest }) => ({

@@ -143,11 +143,15 @@ export class ArchiveStore {
 
   /** Resolves to the only cluster that may delete the objects which `clusterId` has written. */
   async ownerOf(clusterId: string): Promise<string> {
-    let owner = clusterId
-    for (let count = 0; count <= LINEAGE_MAX; count++) {
-      const adopter = await readText(this.#store, `${owner}/${ADOPTER_NAME}`)
-      if (adopter === null) return owner
-      owner = adopter
+    return (await this.adoptersOf(clusterId)).at(-1) ?? clusterId
+  }
+
+  /** Resolves to the clusters that have adopted the objects of `clusterId`, one after the other. */
+  async adoptersOf(clusterId: string): Promise<string[]> {
+    for (const adopters: string[] = []; adopters.length <= LINEAGE_MAX; ) {
+      const adopter = await readText(this.#store, `${adopters.at(-1) ?? clusterId}/${ADOPTER_NAME}`)
+      if (adopter === null) return adopters
+      adopters.push(adopter)
     }
     throw new StoreError('corrupt', `the objects named ${ADOPTER_NAME} in ${this.url} form a loop`)
   }

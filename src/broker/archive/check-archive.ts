@@ -1,5 +1,9 @@
+import { ErasureFilter } from '../../storage/erasure/erasure-filter.ts'
+import { ERASURES_PREFIX } from '../../storage/erasure/erasure-objects.ts'
 import { isStoreError } from '../../storage/objects/object-store.ts'
+import { erasuresOf } from '../erasure/stored-erasure.ts'
 import type { TopicImage } from '../metadata/metadata-image.ts'
+import type { ArchiveContext } from './archive-context.ts'
 import { readCheckedHeader, readLatestBlock } from './archive-object.ts'
 import {
   type ArchiveFolder,
@@ -10,15 +14,18 @@ import {
   writerOf,
 } from './archive-state.ts'
 import { ADOPTER_NAME, type ArchiveStore, IDENTITY_KEY } from './archive-store.ts'
+import { eraseObject, lineageObjects } from './erase-object.ts'
 import { type ArchivedObject, FolderIndex, parseObjectKey } from './folder-index.ts'
 
 /** Blocks are downloaded one at a time, so that a check holds one in memory. */
 const CONCURRENT_HEADERS = 8
-const OWN_OBJECT = new RegExp(`^(${IDENTITY_KEY}|keys/[0-9a-f-]+|[\\w-]+/${ADOPTER_NAME})$`)
+const OWN_OBJECT = new RegExp(
+  `^(${IDENTITY_KEY}|keys/[0-9a-f-]+|[\\w-]+/(${ADOPTER_NAME}|${ERASURES_PREFIX}[0-9a-f]+))$`,
+)
 
-/** The offsets `[startOffset, endOffset)` of a partition, which cannot be read from the archive. */
+/** The offsets `[startOffset, endOffset)` of a partition, which cannot be read from the archive or have erased records. */
 export interface ArchiveDamage {
-  readonly kind: 'missing' | 'corrupt'
+  readonly kind: 'missing' | 'corrupt' | 'erased'
   readonly topic: string
   readonly partition: number
   readonly startOffset: number
@@ -146,6 +153,53 @@ async function checkObject(
 
 function missing(startOffset: number, endOffset: number, url: string): Range {
   return { kind: 'missing', startOffset, endOffset, message: `${url} has no object with these offsets` }
+}
+
+/**
+ * Downloads the objects that completed erasure requests cover, and yields those that have erased records again. An operator
+ * has put them back, or the bucket has stored them late. With `erases`, it replaces them first.
+ * @param proceed Called before each download. The check ends with its error.
+ * @throws StoreError, or Error if another cluster owns an object that must be replaced
+ */
+export async function* findErasedRecords(
+  context: ArchiveContext,
+  erases: boolean,
+  proceed: () => void,
+): AsyncGenerator<ArchiveDamage> {
+  const completed = erasuresOf(context.metadata.image).filter(
+    ({ kind, completion }) => kind === 'keys' && completion !== null,
+  )
+  if (completed.length === 0) return
+  const names = new Map(completed.flatMap(({ topics }) => topics.map(({ id, name }) => [id, name] as const)))
+  const filter = new ErasureFilter(completed)
+  for await (const object of lineageObjects(context, new Set(names.keys()))) {
+    const { key, topicId, partition, firstOffset: startOffset, discardedFrom } = object
+    // A history that was discarded after a request can have later records with its keys.
+    const recordsOf = (timestampMs: number) =>
+      filter.recordsOf(topicId, partition, undefined, ({ createdMs }) =>
+        timestampMs <= createdMs ? discardedFrom : Number.POSITIVE_INFINITY,
+      )
+    if (startOffset >= (recordsOf(0)?.endOffset ?? 0)) continue
+    const result = await eraseObject(context, object, {
+      recordsOf: ({ timestampMs }) => recordsOf(timestampMs),
+      throttle: async () => proceed(),
+      isDryRun: !erases,
+    }).catch((error: unknown) => {
+      // `checkArchive` reports those that a reader needs.
+      if (isStoreError(error, 'missing', 'corrupt')) return null
+      throw error
+    })
+    if (!result?.hadErasedRecords) continue
+    const message = `${context.store.url}/${key} has records that a completed request has erased`
+    yield {
+      kind: 'erased',
+      topic: names.get(topicId)!,
+      partition,
+      startOffset,
+      endOffset: result.endOffset,
+      message,
+    }
+  }
 }
 
 /**

@@ -252,6 +252,13 @@ export class TieredLog implements ArchiveTier {
     return index?.endOffset ?? null
   }
 
+  async confirmEndOffset(): Promise<number> {
+    await this.confirmMetadata()
+    const leader = this.#currentLeader
+    if (leader === null) throw new Error('the leader is not established')
+    return leader.confirmEndOffset()
+  }
+
   get status(): ArchiveStatus | null {
     const leader = this.#currentLeader
     if (leader === null) return null

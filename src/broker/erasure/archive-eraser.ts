@@ -1,63 +1,64 @@
 import { rethrowAssertion } from '../../base/assert.ts'
 import { messageOf } from '../../base/errors.ts'
 import { LogThrottle } from '../../base/log-throttle.ts'
-import { TimeSlice } from '../../base/time-slice.ts'
-import { sleep } from '../../base/timing.ts'
 import { uuidFromString } from '../../base/uuid.ts'
-import type { ErasedRecords } from '../../storage/compaction/compaction-filter.ts'
-import { eraseBatches } from '../../storage/erasure/erase-records.ts'
-import { nullIfObjectMissing } from '../../storage/objects/object-store.ts'
-import { ObjectEncoder, type ObjectLocation, readBlock, readHeader } from '../archive/archive-object.ts'
 import {
-  type ArchiveFolder,
-  type ArchiveState,
   archiveStateName,
+  archiveStateNames,
   archiveStateOf,
   archiveStatesOf,
-  updateArchiveState,
-  writerOf,
 } from '../archive/archive-state.ts'
-import { FolderIndex, parseObjectKey, SEAL } from '../archive/folder-index.ts'
-import { ARCHIVE_STATES } from '../metadata/archive-entry.ts'
+import { ARCHIVE_STATES, partitionOfState } from '../metadata/archive-entry.ts'
 import type { TopicImage } from '../metadata/metadata-image.ts'
 import { ARCHIVE_EPOCH_CONFIG, archiveEpochOf } from '../options/tiered-configs.ts'
 import type { Partition } from '../partition/partition.ts'
-import type { ErasureContext, ErasureRun, ErasureWorker } from './erasure-worker.ts'
+import { markOf, type Pass, type PassContext, StatePass, unlistedPass } from './archive-passes.ts'
+import { ErasureTurns, type Obstacle } from './erasure-turns.ts'
+import type { ErasureContext, ErasureRun, ErasureWorker, UnledCopy } from './erasure-worker.ts'
 import { endOffsetOf, erasureOf, type StoredErasure } from './stored-erasure.ts'
 
 const RETRY_MS = 30_000
-/** A leader change repeats at most this much of a pass. */
-const SAVE_INTERVAL_MS = 60_000
+const FAILURE_MESSAGE = 'failed to erase archived records'
+/**
+ * With an owner's name, the item of `unlistedPass`, so that no owner waits for the pass of another. Every other item is
+ * the name of an `ArchiveState`.
+ */
+const UNLISTED_PREFIX = 'unlisted:'
+const isUnlisted = (item: string) => item.startsWith(UNLISTED_PREFIX)
 
-/** One pass over the objects of an `ArchiveState`. */
-interface Pass extends Pick<ErasureRun, 'bytesPerSecondMax' | 'isStopped'> {
-  readonly name: string
-  readonly state: ArchiveState
-  readonly due: readonly StoredErasure[]
-  readonly erased: ErasedRecords
-  /** The first local offset. A restored cluster does not use what the original has archived from there on. */
-  readonly localStartOffset: number
-  /** Whether the leader continues the newest folder. */
-  readonly isUploading: boolean
+/** A pass that has begun, and the requests that it serves. */
+interface RunningPass {
+  readonly steps: Pass
+  readonly ids: readonly string[]
 }
 
 /**
- * Replaces the archived objects that have erased records, one at a time. A partition's leader does that, or the
- * controller once the topic is deleted. The progress is stored in the `ArchiveState`.
+ * Schedules the passes that replace archived objects. A partition's leader erases the folders of its states. The controller
+ * erases those of deleted topics, and those that no state lists. Each turn handles one object.
  */
 export class ArchiveEraser implements ErasureWorker {
   readonly kind = 'archive'
   readonly scope = 'leader'
+  readonly turns: ErasureTurns<string>
   readonly #context: ErasureContext
   readonly #replicas: ErasureWorker
   readonly #log: LogThrottle
-  /** By the name of a state whose pass has failed. */
-  readonly #retryMs = new Map<string, number>()
+  /** By item. */
+  readonly #passes = new Map<string, RunningPass>()
+  /** The IDs of the requests that were in a failed pass. Each gets its own passes, so that it cannot hold up the others. */
+  readonly #separated = new Set<string>()
 
   constructor(context: ErasureContext, replicas: ErasureWorker) {
     this.#context = context
     this.#replicas = replicas
     this.#log = new LogThrottle(context.logger, context.environment)
+    this.turns = new ErasureTurns<string>(context, {
+      failure: { level: 'error', message: FAILURE_MESSAGE, retryMs: RETRY_MS },
+      itemsOf: (erasure) => this.#itemsOf(erasure),
+      check: (item, erasure) => this.#check(item, erasure),
+      take: (item, erasure, run) => this.#take(item, erasure, run),
+      fieldsOf: (item) => this.#fieldsOf(item),
+    })
   }
 
   appliesTo({ kind }: StoredErasure, { configs }: TopicImage): boolean {
@@ -65,48 +66,51 @@ export class ArchiveEraser implements ErasureWorker {
   }
 
   doneToken(erasure: StoredErasure, partition: Partition): number | null {
-    if (!this.#isUploaded(erasure, partition)) return null
+    if (!partition.replica.isReadyLeader || this.#uploadObstacle(erasure, partition) !== null) return null
     const { image } = this.#context.metadata
+    const lastEpoch = Number(image.topicsById.get(partition.topicId)?.configs.get(ARCHIVE_EPOCH_CONFIG)) || 0
     let folderCount = 0
-    for (
-      let epoch = Number(image.topicsById.get(partition.topicId)?.configs.get(ARCHIVE_EPOCH_CONFIG)) || 0;
-      epoch >= 0;
-      epoch--
-    ) {
+    for (let epoch = 0; epoch <= lastEpoch; epoch++) {
       const name = archiveStateName(partition.topicId, epoch, partition.index)
       if (ARCHIVE_STATES.isInvalid(image, name)) return null
       const state = archiveStateOf(image, name)
-      if (lastKeyOf(state, erasure) !== null) return null
+      if (markOf(state, erasure).kind !== 'done') return null
       folderCount += state?.folders.length ?? 0
     }
     return folderCount
   }
 
-  /** Returns the partitions of a request's deleted topics whose objects still exist. */
-  deletedCopies(erasure: StoredErasure): { topic: string; partition: number; isDone: boolean }[] {
-    const { topicsById } = this.#context.metadata.image
-    if (erasure.kind === 'services' || erasure.topics.every(({ id }) => topicsById.has(uuidFromString(id)!)))
-      return []
-    return [...archiveStatesOf(this.#context.metadata.image)]
-      .filter((found) => !topicsById.has(found.topicId) && endOffsetOf(erasure, found))
+  unledCopies(erasure: StoredErasure): UnledCopy[] {
+    const { image } = this.#context.metadata
+    if (erasure.kind === 'services') return []
+    const unlisted = this.#hasArchive
+      ? [{ topic: null, partition: null, isDone: erasure.areUnlistedErased }]
+      : []
+    if (erasure.topics.every(({ id }) => image.topicsById.has(uuidFromString(id)!))) return unlisted
+    const deleted = [...archiveStatesOf(image)]
+      .filter((found) => !image.topicsById.has(found.topicId) && endOffsetOf(erasure, found) !== null)
       .map(({ state, index }) => ({
         topic: state.topic,
         partition: index,
-        isDone: lastKeyOf(state, erasure) === null,
+        isDone: markOf(state, erasure).kind === 'done',
       }))
+    return [...unlisted, ...deleted]
   }
 
-  /**
-   * Returns whether this broker leads the partition, and no upload can add the request's records any more. The local
-   * pass has closed each segment that had one. Once these are archived, a former leader's upload finds its key in use.
-   */
-  #isUploaded(erasure: StoredErasure, partition: Partition): boolean {
-    const { archive, config, log, replica } = partition
-    if (!replica.isReadyLeader || this.#replicas.doneToken(erasure, partition) === null) return false
-    if (config.archiveEpoch === null || config.isArchiveReadOnly) return true
-    const status = archive?.status
-    const closedEnd = Math.min(endOffsetOf(erasure, partition)!, log.batches.segments.active.baseOffset)
-    return !!status && Math.max(status.endOffset ?? 0, status.localStartOffset) >= closedEnd
+  run(run: ErasureRun): Promise<void> {
+    const { archive } = this.#context
+    if (archive.loaded !== null) archive.loaded.context.isErasedFrom = this.#isErasedFrom
+    const openIds = new Set(run.open.map(({ id }) => id))
+    for (const id of this.#separated) if (!openIds.has(id)) this.#separated.delete(id)
+    for (const [item, { ids }] of this.#passes)
+      if (!this.#isResponsibleFor(item) || !ids.some((id) => openIds.has(id))) this.#passes.delete(item)
+    return this.turns.poll(run)
+  }
+
+  /** A topic that is not tiered can have been so in a discarded history, so any archive counts. */
+  get #hasArchive(): boolean {
+    const { archive, metadata } = this.#context
+    return archive.loaded !== null || archiveStateNames(metadata.image).length > 0
   }
 
   readonly #isErasedFrom = (id: string, partition: Partition, offset: number): boolean => {
@@ -115,162 +119,116 @@ export class ArchiveEraser implements ErasureWorker {
     return this.#replicas.doneToken(erasure, partition) !== null
   }
 
-  async run({ open, filter, bytesPerSecondMax, isStopped: isClosed }: ErasureRun): Promise<void> {
-    const { archive, environment, metadata, registry } = this.#context
-    if (archive.loaded !== null) archive.loaded.context.isErasedFrom = this.#isErasedFrom
-    const timeSlice = new TimeSlice(environment)
-    for (const [name, atMs] of this.#retryMs)
-      if (atMs <= environment.monotonicMs()) this.#retryMs.delete(name)
-    for (const found of archiveStatesOf(metadata.image)) {
-      const { name, state, topicId, index } = found
-      const partition = metadata.image.topicsById.has(topicId) ? registry.getById(topicId, index) : null
-      const isStopped = () =>
-        isClosed() || !(partition === null ? metadata.isActiveController : partition?.replica.isReadyLeader)
-      const isDue = (erasure: StoredErasure) =>
-        endOffsetOf(erasure, found) !== null &&
-        lastKeyOf(state, erasure) !== null &&
-        (!partition || this.#isUploaded(erasure, partition))
-      const due = isStopped() || this.#retryMs.has(name) ? [] : open.filter(isDue)
-      try {
-        if (due.length > 0) {
-          const erased = filter().recordsOf(found.id, index, due) ?? {
-            endOffset: 0,
-            cost: 1,
-            isErased: () => false,
-          }
-          const localStartOffset = partition?.archive?.status?.localStartOffset ?? Number.POSITIVE_INFINITY
-          const isUploading = !!partition && uploadsTo(partition, name)
-          await this.#erase({
-            name,
-            state,
-            due,
-            erased,
-            localStartOffset,
-            isUploading,
-            bytesPerSecondMax,
-            isStopped,
-          })
-        }
-      } catch (error) {
-        rethrowAssertion(error)
-        if (isStopped()) return
-        this.#retryMs.set(name, environment.monotonicMs() + RETRY_MS)
-        const fields = { topic: state.topic, partition: index, reason: messageOf(error) }
-        this.#log.log('error', 'failed to erase archived records', fields)
-      }
-      if (timeSlice.isExpired) await timeSlice.next()
+  #itemsOf(erasure: StoredErasure): string[] {
+    if (erasure.kind === 'services' || !this.#hasArchive) return []
+    const covered = [...archiveStatesOf(this.#context.metadata.image)].filter(
+      (found) => endOffsetOf(erasure, found) !== null,
+    )
+    return [UNLISTED_PREFIX + erasure.owner, ...covered.map(({ name }) => name)]
+  }
+
+  /** Returns the local replica of an item's partition. It is null if the item has no partition, or its topic is deleted. */
+  #partitionOf(item: string): Partition | undefined | null {
+    const { metadata, registry } = this.#context
+    const found = isUnlisted(item) ? null : partitionOfState(item)
+    return found && metadata.image.topicsById.has(found.topicId)
+      ? registry.getById(found.topicId, found.index)
+      : null
+  }
+
+  #isResponsibleFor(item: string): boolean {
+    const partition = this.#partitionOf(item)
+    return partition === null
+      ? this.#context.metadata.isActiveController
+      : partition?.replica.isReadyLeader === true
+  }
+
+  #fieldsOf(item: string) {
+    const { image } = this.#context.metadata
+    const state =
+      isUnlisted(item) || ARCHIVE_STATES.isInvalid(image, item) ? null : archiveStateOf(image, item)
+    return state === null ? {} : { topic: state.topic, partition: partitionOfState(item)!.index }
+  }
+
+  #check(item: string, erasure: StoredErasure): 'done' | 'due' | Obstacle {
+    if (erasure.kind === 'services' || !this.#isResponsibleFor(item)) return 'done'
+    if (isUnlisted(item))
+      return erasure.areUnlistedErased || item !== UNLISTED_PREFIX + erasure.owner ? 'done' : 'due'
+    if (endOffsetOf(erasure, partitionOfState(item)!) === null) return 'done'
+    if (markOf(archiveStateOf(this.#context.metadata.image, item), erasure).kind === 'done') return 'done'
+    const partition = this.#partitionOf(item)
+    return (partition && this.#uploadObstacle(erasure, partition)) ?? 'due'
+  }
+
+  /**
+   * Returns null if no upload can add the request's records any more. The local pass has closed each segment that had one.
+   * Once these are archived, a former leader's upload finds its key in use.
+   */
+  #uploadObstacle(erasure: StoredErasure, partition: Partition): Obstacle | null {
+    const { archive, config, log } = partition
+    if (this.#replicas.doneToken(erasure, partition) === null)
+      return { reason: 'the leader has not erased its own replica yet' }
+    if (config.archiveEpoch === null || config.isArchiveReadOnly) return null
+    const status = archive?.status
+    const closedEnd = Math.min(endOffsetOf(erasure, partition)!, log.batches.segments.active.baseOffset)
+    if (status && Math.max(status.endOffset ?? 0, status.localStartOffset) >= closedEnd) return null
+    return { reason: archive?.error ?? 'the leader has not uploaded its closed segments yet' }
+  }
+
+  async #take(item: string, erasure: StoredErasure, run: ErasureRun): Promise<Obstacle | null> {
+    // A request that comes during a pass helps to finish it, and then starts its own.
+    const pass = this.#passes.get(item) ?? this.#startPass(item, erasure, run)
+    try {
+      if ((await pass.steps.next()).done) this.#passes.delete(item)
+      return null
+    } catch (error) {
+      rethrowAssertion(error)
+      this.#passes.delete(item)
+      if (run.isStopped() || !this.#isResponsibleFor(item)) return { reason: 'the leader changed' }
+      for (const id of pass.ids) this.#separated.add(id)
+      // The cause may be another request, about which this one must learn nothing.
+      if (pass.ids.some((id) => id !== erasure.id)) return null
+      this.turns.failureCount++
+      const reason = messageOf(error)
+      this.#log.log('error', FAILURE_MESSAGE, { id: erasure.id, ...this.#fieldsOf(item), reason })
+      return { reason, retryMs: RETRY_MS }
     }
   }
 
-  /** Visits the objects in the order of their keys, also the expired and the overlapping ones. */
-  async #erase(pass: Pass): Promise<void> {
-    const { archive, environment } = this.#context
+  #startPass(item: string, erasure: StoredErasure, run: ErasureRun): RunningPass {
+    const canJoin = (other: StoredErasure) =>
+      !this.#separated.has(erasure.id) && !this.#separated.has(other.id) && this.#check(item, other) === 'due'
+    const due = run.open.filter((other) => other.id === erasure.id || canJoin(other))
+    const throttle = async (bytes: number): Promise<void> => {
+      await run.throttle(bytes)
+      if (run.isStopped() || !this.#isResponsibleFor(item)) throw new Error('the leader changed')
+    }
+    const pass = {
+      steps: this.#steps(item, { due, filter: run.filter(), throttle }),
+      ids: due.map(({ id }) => id),
+    }
+    this.#passes.set(item, pass)
+    return pass
+  }
+
+  async *#steps(item: string, work: Omit<PassContext, 'archive'>): Pass {
+    const { archive, metadata } = this.#context
     if (archive.loaded === null) throw new Error('this broker has no remote.storage.url')
-    const { store } = archive.loaded.context
-    const { state, due, erased } = pass
-    const fromKey = due.map((erasure) => lastKeyOf(state, erasure)!).sort()[0]!
-    let saveAtMs = environment.monotonicMs() + SAVE_INTERVAL_MS
-    await store.identify(state.archiveId)
-    for (const folder of state.folders) await this.#seal(pass, folder)
-    for (const folder of state.folders.toSorted((a, b) => (a.path < b.path ? -1 : 1)))
-      for await (const page of store.scan(folder.path))
-        for (const { key, byteLength } of page) {
-          const firstOffset = parseObjectKey(folder.path, key)?.firstOffset ?? erased.endOffset
-          if (key <= fromKey || firstOffset >= erased.endOffset || byteLength === SEAL.length) continue
-          await this.#eraseObject(pass, folder, { key, firstOffset }).catch(nullIfObjectMissing)
-          if (environment.monotonicMs() < saveAtMs) continue
-          await this.#save(pass, key)
-          saveAtMs = environment.monotonicMs() + SAVE_INTERVAL_MS
+    const context = { ...work, archive: archive.loaded.context }
+    if (isUnlisted(item)) return yield* unlistedPass(context)
+    const partition = this.#partitionOf(item)
+    const epoch = partition?.config.archiveEpoch ?? null
+    const isLive =
+      !!partition && epoch !== null && item === archiveStateName(partition.topicId, epoch, partition.index)
+    const live = isLive
+      ? {
+          endOffset: await partition.archive!.confirmEndOffset(),
+          isUploading: !partition.config.isArchiveReadOnly,
         }
-    await this.#save(pass, null)
+      : null
+    const state = archiveStateOf(metadata.image, item)
+    // The state can have changed meanwhile. The next turn then checks again which requests are due.
+    const isDue = (erasure: StoredErasure) => this.#check(item, erasure) === 'due'
+    if (state !== null && work.due.every(isDue)) yield* new StatePass(context, item, state, live).run()
   }
-
-  /** Occupies the names of a folder's abandoned uploads, which the bucket could otherwise store after the pass. */
-  async #seal({ state, erased, isUploading }: Pass, folder: ArchiveFolder): Promise<void> {
-    const { archive, metadata } = this.#context
-    const { store } = archive.loaded!.context
-    const { clusterId } = metadata.image
-    if (writerOf(folder) !== clusterId || (await store.ownerOf(clusterId)) !== clusterId) return
-    const index = await FolderIndex.load(store, { ...folder, endOffset: null })
-    const listed = index.next
-    // After a deletion beyond the last object, uploads continue at the start offset.
-    index.trimBelow(state.startOffset)
-    const skipped = new Set(index.sealedKeys)
-    if (isUploading && folder.endOffset === null) skipped.add(index.next.key)
-    for (const { key, firstOffset } of [listed, index.next]) {
-      if (skipped.has(key) || firstOffset >= erased.endOffset) continue
-      if (!(await store.putIfAbsent(key, [SEAL]))) throw new Error(`${store.url}/${key} is new or corrupt`)
-      skipped.add(key)
-    }
-  }
-
-  async #eraseObject(pass: Pass, folder: ArchiveFolder, location: ObjectLocation): Promise<void> {
-    const { archive, environment, metadata } = this.#context
-    const { store, cache } = archive.loaded!.context
-    const { key, firstOffset } = location
-    const isOwn = async () => (await store.ownerOf(writerOf(folder))) === metadata.image.clusterId
-    const isWriter = writerOf(folder) === metadata.image.clusterId
-    if (!isWriter && firstOffset >= (folder.endOffset ?? pass.localStartOffset) && !(await isOwn())) return
-    const version = await store.versionOf(key)
-    const { blocks, lastEpoch, timestampMs } = await readHeader(store, location)
-    const encoder = new ObjectEncoder()
-    let isChanged = false
-    for (const entry of blocks) {
-      await this.#throttle(entry.byteLength, pass)
-      const block = await readBlock(store, key, entry)
-      const retained = await eraseBatches(block.bytes, pass.erased, environment)
-      isChanged ||= retained !== null
-      encoder.add({
-        ...entry,
-        batches: [retained ?? block.bytes],
-        aborted: block.abortedBetween(0, Number.POSITIVE_INFINITY),
-      })
-    }
-    if (!isChanged) return
-    await this.#throttle(encoder.byteLength, pass)
-    if (!(await isOwn()))
-      throw new Error(
-        `another cluster owns ${store.url}/${key}: erase the key there, or run 'millrace archive adopt' if that cluster is gone`,
-      )
-    await store
-      .replace(key, encoder.finish(key, lastEpoch, timestampMs), version)
-      .finally(() => cache.forget(key))
-  }
-
-  async #throttle(bytes: number, { bytesPerSecondMax, isStopped }: Pass): Promise<void> {
-    for (let leftMs = (1000 * bytes) / bytesPerSecondMax(); leftMs >= 1 && !isStopped(); leftMs -= 1000)
-      await sleep(this.#context.environment, Math.min(1000, leftMs))
-    if (isStopped()) throw new Error('the leader changed')
-  }
-
-  async #save({ name, state, due }: Pass, lastKey: string | null): Promise<void> {
-    const { archive, metadata } = this.#context
-    // A directory that was unmounted meanwhile has listed nothing.
-    await archive.loaded!.context.store.identify(state.archiveId)
-    await updateArchiveState(metadata, name, (latest) => {
-      if (latest === null || latest.folders.at(-1)?.path !== state.folders.at(-1)?.path) return latest
-      const erased = new Map(
-        latest.erased?.filter(([id]) => erasureOf(metadata.image, id)?.completion === null),
-      )
-      for (const erasure of due) {
-        const previous = lastKeyOf(latest, erasure)
-        if (previous !== null && (lastKey === null || lastKey > previous)) erased.set(erasure.id, lastKey)
-      }
-      return { ...latest, erased: [...erased] }
-    })
-  }
-}
-
-function uploadsTo({ config, topicId, index }: Partition, name: string): boolean {
-  const { archiveEpoch, isArchiveReadOnly } = config
-  return (
-    archiveEpoch !== null && !isArchiveReadOnly && name === archiveStateName(topicId, archiveEpoch, index)
-  )
-}
-
-/** Returns the key up to which a request was applied to a state's objects, or null if it was applied to all. */
-function lastKeyOf(state: ArchiveState | null, { id }: StoredErasure): string | null {
-  if (!state?.folders.length) return null
-  const [, lastKey = ''] = state.erased?.find(([other]) => other === id) ?? []
-  return lastKey
 }

@@ -1,5 +1,4 @@
 import { scanInBackground } from '../../base/background-scan.ts'
-import { getOrCreate } from '../../base/collections.ts'
 import type { Environment } from '../../base/environment.ts'
 import { sleep } from '../../base/timing.ts'
 import { compileWildcardPattern } from '../../base/wildcard-pattern.ts'
@@ -17,8 +16,6 @@ import type { MetadataNode } from '../metadata/metadata-node.ts'
 import type { DelayedCopies } from './delayed-copies.ts'
 
 const PATTERNS_MAX = 100
-/** Limits the effect of an archive state from a forged backup. */
-const PARTITION_INDEX_MAX = 99_999
 const PAGE_MS = 1_000
 const STALLED_PAUSE_MS = 250
 
@@ -37,13 +34,10 @@ export function decodeKeys(texts: readonly string[], encoding: 'utf8' | 'base64'
 
 /** Returns the deleted topics whose objects wait for `remote.delete.delay.ms`, with all of their offsets. */
 function deletedTopicsOf(image: MetadataImage): ErasureTopic[] {
-  const topics = new Map<string, { id: string; name: string; endOffsets: number[] }>()
-  for (const { id, topicId, index, state } of archiveStatesOf(image)) {
-    if (image.topicsById.has(topicId) || state.folders.length === 0 || hasInternalTopicPrefix(state.topic))
-      continue
-    const { endOffsets } = getOrCreate(topics, id, () => ({ id, name: state.topic, endOffsets: [] }))
-    while (endOffsets.length <= Math.min(index, PARTITION_INDEX_MAX)) endOffsets.push(Number.MAX_SAFE_INTEGER)
-  }
+  const topics = new Map<string, ErasureTopic>()
+  for (const { id, topicId, state } of archiveStatesOf(image))
+    if (!image.topicsById.has(topicId) && state.folders.length > 0 && !hasInternalTopicPrefix(state.topic))
+      topics.set(id, { id, name: state.topic, endOffsets: [], isDeleted: true })
   return [...topics.values()]
 }
 

@@ -4,21 +4,32 @@ import {
   boundedString,
   integerInRange,
   listOf,
+  nullOr,
   objectOf,
   tupleOf,
 } from '../../base/peer-schemas.ts'
 import { uuidFromString, uuidToString } from '../../base/uuid.ts'
 import { nodeOfReplica } from '../../raft/model/replica-id.ts'
 import { deletedTopicTagOf, topicTagOf } from '../../storage/files/file-names.ts'
+import { sanitizeForTerminal } from '../../storage/objects/object-store.ts'
 import { ARCHIVE_STATES, partitionOfState } from '../metadata/archive-entry.ts'
 import { retainedReplicas } from '../metadata/partition-image.ts'
 import { tryRequest } from '../peers/peer-network.ts'
-import { type ErasureContext, type ErasureWorker, REPORT_REQUEST } from './erasure-worker.ts'
+import {
+  type CopyObstacle,
+  type ErasureContext,
+  type ErasureWorker,
+  REPORT_REQUEST,
+} from './erasure-worker.ts'
 import { areServicesDone } from './follow-ups.ts'
 import { endOffsetOf, erasureOf, type StoredErasure } from './stored-erasure.ts'
 
 const REQUEST_MS_MAX = 5_000
+const OBSTACLES_MAX = 200
+const REASON_LENGTH_MAX = 1_000
 const ITEMS_MAX = 1_000_000
+
+const INVALID_STATE = "an archive state in the cluster metadata is invalid: see 'millrace cluster health'"
 
 /** The state of one copy of the records of an erasure request. */
 export interface CopyStatus {
@@ -30,6 +41,8 @@ export interface CopyStatus {
   /** Null for a copy that any leader can erase. */
   readonly brokerId: number | null
   readonly isDone: boolean
+  /** Why a copy that is not done makes no progress, if a broker knows that. */
+  readonly reason?: string | undefined
 }
 
 /** The copies that one broker has erased for one request. */
@@ -39,6 +52,7 @@ interface BrokerReport {
   readonly isDiskDone: boolean
   /** `topic` is an index in the request's topics. */
   readonly done: readonly (readonly [kind: string, topic: number, partitions: readonly number[]])[]
+  readonly obstacles: readonly (CopyObstacle & { readonly kind: string })[]
 }
 
 const isReport = objectOf<BrokerReport>({
@@ -47,6 +61,15 @@ const isReport = objectOf<BrokerReport>({
   done: listOf(
     tupleOf(boundedString(100), integerInRange(0), listOf(integerInRange(0), ITEMS_MAX)),
     ITEMS_MAX,
+  ),
+  obstacles: listOf(
+    objectOf({
+      kind: boundedString(100),
+      topic: nullOr(boundedString(255)),
+      partition: nullOr(integerInRange(0)),
+      reason: boundedString(REASON_LENGTH_MAX),
+    }),
+    OBSTACLES_MAX,
   ),
 })
 
@@ -104,11 +127,19 @@ export class ErasureProgress {
     if (isDone !== null)
       copies.push({ kind: 'services', topic: null, partition: null, brokerId: null, isDone })
     for (const worker of this.#workers)
-      for (const copy of worker.deletedCopies?.(erasure) ?? [])
+      for (const copy of worker.unledCopies?.(erasure) ?? [])
         copies.push({ ...copy, kind: worker.kind, brokerId: null })
     if (this.#mayCoverInvalidArchive(erasure))
-      copies.push({ kind: 'archive', topic: null, partition: null, brokerId: null, isDone: false })
-    return { copies, token: JSON.stringify(Array.from(reports, ([id, report]) => [id, report?.token])) }
+      copies.push({
+        kind: 'archive',
+        topic: null,
+        partition: null,
+        brokerId: null,
+        isDone: false,
+        reason: INVALID_STATE,
+      })
+    const token = JSON.stringify(Array.from(reports, ([id, report]) => [id, report?.token]))
+    return { copies: withReasons(copies, reports), token }
   }
 
   /** A request selects a deleted topic by the name in its archive state. If that state is invalid, any request can be meant. */
@@ -142,7 +173,16 @@ export class ErasureProgress {
       }
       return [worker.kind, position, partitions] as const
     })
-    return { token: `${uuidToString(metadata.incarnation)} ${tokenSum}`, isDiskDone, done }
+    const obstacles = this.#workers
+      .flatMap(
+        ({ kind, turns }) => turns?.obstaclesOf(erasure).map((obstacle) => ({ ...obstacle, kind })) ?? [],
+      )
+      .slice(0, OBSTACLES_MAX)
+      .map((obstacle) => ({
+        ...obstacle,
+        reason: sanitizeForTerminal(obstacle.reason).slice(0, REASON_LENGTH_MAX),
+      }))
+    return { token: `${uuidToString(metadata.incarnation)} ${tokenSum}`, isDiskDone, done, obstacles }
   }
 
   async #request(brokerId: number, { id, completion }: StoredErasure): Promise<BrokerReport | null> {
@@ -184,4 +224,22 @@ export class ErasureProgress {
     const tags = new Set<string | null>(Array.from(covered, topicTagOf))
     return !names.some((name) => earlier.includes(name) || tags.has(deletedTopicTagOf(name)))
   }
+}
+
+/** Adds to each pending copy what its broker has reported about it. A copy without a broker takes any broker's report. */
+function withReasons(
+  copies: readonly CopyStatus[],
+  reports: ReadonlyMap<number, BrokerReport | null>,
+): CopyStatus[] {
+  const reasons = new Map<string, string>()
+  for (const [brokerId, report] of reports)
+    for (const { kind, topic, partition, reason } of report?.obstacles ?? [])
+      for (const id of [brokerId, null]) reasons.set(`${kind} ${topic} ${partition} ${id}`, reason)
+  return copies.map((copy) => {
+    const { kind, topic, partition, brokerId, isDone, reason } = copy
+    if (isDone || reason !== undefined) return copy
+    if (brokerId !== null && reports.get(brokerId) === null)
+      return { ...copy, reason: 'the broker does not respond' }
+    return { ...copy, reason: reasons.get(`${kind} ${topic} ${partition} ${brokerId}`) }
+  })
 }

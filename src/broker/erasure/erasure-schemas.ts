@@ -110,6 +110,7 @@ const PENDING = object('ErasurePendingCopy', {
     partition: nullableInteger(
       'The partition index. Null if the copy belongs to no known partition, as for `disk` and `services`.',
     ),
+    reason: nullableString('Why the copy makes no progress, or null if no obstacle is known.'),
   },
 })
 const OTHER_COPY = object('ErasureOtherCopy', {
@@ -182,7 +183,7 @@ export const DOCS = {
       response: {
         ...{ ...OPEN, topics: ['orders'], other_copies: [], removed_disks: [] },
         copies: [{ kind: 'replica', broker_id: 1, done: 2, pending: 1 }],
-        pending: [{ kind: 'replica', broker_id: 1, topic: 'orders', partition: 0 }],
+        pending: [{ kind: 'replica', broker_id: 1, topic: 'orders', partition: 0, reason: null }],
       },
     },
   },

@@ -52,7 +52,7 @@ export async function statusOf(viewer: Viewer, erasure: StoredErasure, erasures:
   const visible = new Set<string | null>([null, ...topics])
   const groups = new Map<string, { kind: string; broker_id: number | null; done: number; pending: number }>()
   const pending: Status['pending'][number][] = []
-  for (const { kind, topic, partition, brokerId: broker_id, isDone } of copies) {
+  for (const { kind, topic, partition, brokerId: broker_id, isDone, reason = null } of copies) {
     if (!visible.has(topic)) continue
     const group = getOrCreate(groups, `${kind} ${broker_id}`, () => ({
       kind,
@@ -63,7 +63,7 @@ export async function statusOf(viewer: Viewer, erasure: StoredErasure, erasures:
     if (isDone || erasure.completion !== null) group.done++
     else {
       group.pending++
-      if (pending.length < PENDING_LISTED_MAX) pending.push({ kind, broker_id, topic, partition })
+      if (pending.length < PENDING_LISTED_MAX) pending.push({ kind, broker_id, topic, partition, reason })
     }
   }
   return {

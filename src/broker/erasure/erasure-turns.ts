@@ -2,10 +2,10 @@ import { rethrowAssertion } from '../../base/assert.ts'
 import { getOrCreate } from '../../base/collections.ts'
 import { messageOf } from '../../base/errors.ts'
 import { LogThrottle } from '../../base/log-throttle.ts'
-import type { LogFields, LogLevel } from '../../base/logger.ts'
+import type { LogLevel } from '../../base/logger.ts'
 import { TimeSlice } from '../../base/time-slice.ts'
 import { StorageError } from '../../storage/files/storage-error.ts'
-import type { ErasureContext, ErasureRun } from './erasure-worker.ts'
+import type { CopyObstacle, ErasureContext, ErasureRun } from './erasure-worker.ts'
 import type { StoredErasure } from './stored-erasure.ts'
 
 /** The I/O after which a turn should end. */
@@ -18,7 +18,7 @@ const LOG_INTERVAL_MS = 10 * 60_000
 
 /** Why a request cannot continue with an item now. */
 export interface Obstacle {
-  /** For the log. It must not contain a key. */
+  /** For the log and the request's status. It must not contain a key. */
   readonly reason: string
   /** The pause before the request's next turn with the item. Default: until the next poll. */
   readonly retryMs?: number
@@ -40,8 +40,8 @@ interface TurnWork<Item> {
    * obstacle, it must have made progress, because the next turn can follow at once.
    */
   take(item: Item, erasure: StoredErasure, run: ErasureRun): Promise<Obstacle | null>
-  /** Returns the log fields that name an item. */
-  fieldsOf(item: Item): LogFields
+  /** Returns the partition of an item, if it has one. */
+  fieldsOf(item: Item): { readonly topic?: string; readonly partition?: number }
 }
 
 /** The items of one open request. */
@@ -49,7 +49,7 @@ interface RequestQueue<Item> {
   erasure: StoredErasure
   /** In the order of their turns. */
   readonly due: Set<Item>
-  readonly waiting: Map<Item, { retryAtMs: number; logAtMs: number }>
+  readonly waiting: Map<Item, { reason: string; retryAtMs: number; logAtMs: number }>
 }
 
 /** The open requests of one owner. */
@@ -73,7 +73,8 @@ export class ErasureTurns<Item> {
   /** In the order in which they get an item that several need. */
   readonly #owners = new Map<string, OwnerQueue<Item>>()
   readonly #turns = new Map<Item, Promise<void>>()
-  readonly #failedUntilMs = new Map<Item, number>()
+  /** The items whose last turn has ended with an exception. */
+  readonly #failures = new Map<Item, { readonly reason: string; readonly untilMs: number }>()
   readonly #timeSlice: TimeSlice
   #run: ErasureRun | null = null
 
@@ -87,8 +88,8 @@ export class ErasureTurns<Item> {
   /** Queues the work that is due, and forgets the requests that are no longer open. It does not wait for any turn. */
   async poll(run: ErasureRun): Promise<void> {
     this.#run = run
-    for (const [item, untilMs] of this.#failedUntilMs)
-      if (untilMs <= this.#environment.monotonicMs()) this.#failedUntilMs.delete(item)
+    for (const [item, { untilMs }] of this.#failures)
+      if (untilMs <= this.#environment.monotonicMs()) this.#failures.delete(item)
     const timeSlice = new TimeSlice(this.#environment)
     for (const request of this.#updateRequests(run.open)) {
       const items = new Set(this.#work.itemsOf(request.erasure))
@@ -104,6 +105,15 @@ export class ErasureTurns<Item> {
   /** Resolves when the turns in progress have ended. No further one starts once `ErasureRun.isStopped` returns true. */
   async settled(): Promise<void> {
     await Promise.all(this.#turns.values())
+  }
+
+  /** Returns why a request cannot continue with some items. The list can also have items that it does not cover. */
+  obstaclesOf({ owner, id }: StoredErasure): CopyObstacle[] {
+    const waiting = this.#owners.get(owner)?.requests.get(id)?.waiting ?? []
+    return [...this.#failures, ...waiting].map(([item, { reason }]) => {
+      const { topic = null, partition = null } = this.#work.fieldsOf(item)
+      return { topic, partition, reason }
+    })
   }
 
   #updateRequests(open: readonly StoredErasure[]): RequestQueue<Item>[] {
@@ -129,7 +139,7 @@ export class ErasureTurns<Item> {
   }
 
   #isDue(request: RequestQueue<Item>, item: Item): boolean {
-    if (this.#failedUntilMs.has(item)) return false
+    if (this.#failures.has(item)) return false
     let state: 'done' | 'due' | Obstacle
     try {
       state = this.#work.check(item, request.erasure)
@@ -145,7 +155,8 @@ export class ErasureTurns<Item> {
 
   #wait({ erasure, waiting }: RequestQueue<Item>, item: Item, { reason, retryMs = 0 }: Obstacle): void {
     const nowMs = this.#environment.monotonicMs()
-    const wait = getOrCreate(waiting, item, () => ({ retryAtMs: 0, logAtMs: nowMs + LOG_DELAY_MS }))
+    const wait = getOrCreate(waiting, item, () => ({ reason, retryAtMs: 0, logAtMs: nowMs + LOG_DELAY_MS }))
+    wait.reason = reason
     wait.retryAtMs = nowMs + retryMs
     if (nowMs < wait.logAtMs) return
     wait.logAtMs = nowMs + LOG_INTERVAL_MS
@@ -207,7 +218,7 @@ export class ErasureTurns<Item> {
     if (this.#run!.isStopped()) return
     const { level, message, retryMs } = this.#work.failure
     this.failureCount++
-    this.#failedUntilMs.set(item, this.#environment.monotonicMs() + retryMs)
+    this.#failures.set(item, { reason: messageOf(error), untilMs: this.#environment.monotonicMs() + retryMs })
     const path = error instanceof StorageError ? { path: error.path } : {}
     this.#log.log(level, message, { id, ...this.#work.fieldsOf(item), ...path, reason: messageOf(error) })
   }

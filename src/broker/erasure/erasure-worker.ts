@@ -36,6 +36,18 @@ export interface ErasureRun {
   isStopped(): boolean
 }
 
+/** What remains of a partition of a deleted topic, or with `topic` null, of any partition in a discarded history. */
+export interface UnledCopy {
+  readonly topic: string | null
+  readonly partition: number | null
+  readonly isDone: boolean
+}
+
+/** Why a broker cannot erase a copy now. */
+export interface CopyObstacle extends Omit<UnledCopy, 'isDone'> {
+  readonly reason: string
+}
+
 /** Applies the open erasure requests to one kind of copy on this broker. Its progress need not survive a restart. */
 export interface ErasureWorker {
   /** The name of the copy in a request's status. */
@@ -49,13 +61,17 @@ export interface ErasureWorker {
    * the copy had to be erased again.
    */
   doneToken(erasure: StoredErasure, partition: Partition): number | null
-  /** Returns the copies that remain of the request's deleted topics. It must depend only on the cluster metadata. */
-  deletedCopies?(erasure: StoredErasure): { topic: string; partition: number; isDone: boolean }[]
+  /** Returns the copies that belong to no existing partition, which the controller erases. */
+  unledCopies?(erasure: StoredErasure): UnledCopy[]
   /**
    * Does or starts the work that is possible now. Called every second while requests are open, once more after the last
    * one, and never concurrently.
    */
   run(run: ErasureRun): Promise<void>
   /** The `ErasureTurns` whose work continues after `run` has resolved. */
-  readonly turns?: { readonly failureCount: number; settled(): Promise<void> }
+  readonly turns?: {
+    readonly failureCount: number
+    settled(): Promise<void>
+    obstaclesOf(erasure: StoredErasure): CopyObstacle[]
+  }
 }

@@ -2,7 +2,7 @@ import { assert } from '../../base/assert.ts'
 import { getOrCreate } from '../../base/collections.ts'
 import { type Environment, expiryMs } from '../../base/environment.ts'
 import { type Uuid, uuidFromString, uuidToString } from '../../base/uuid.ts'
-import type { Erasure } from '../../model/broker/erasure.ts'
+import { coveredEndOffset, type Erasure, type ErasureTopic } from '../../model/broker/erasure.ts'
 import { type ClusterState, entryConfigs } from '../metadata/cluster-entry.ts'
 import { alterEntry, EntryWriteError, removeEntry } from '../metadata/cluster-entry-writes.ts'
 import {
@@ -25,7 +25,7 @@ export type { ErasureDefinition, StoredErasure }
 
 /** How long a completed request is kept if a new request needs its space. */
 const COMPLETED_RETENTION_MS_MIN = 7 * 24 * 60 * 60 * 1000
-const endOffsets = new WeakMap<Erasure, ReadonlyMap<Uuid | null, readonly number[]>>()
+const topicsById = new WeakMap<Erasure, ReadonlyMap<Uuid | null, ErasureTopic>>()
 
 type Metadata = Pick<MetadataNode, 'submit'>
 
@@ -105,12 +105,19 @@ export function endOffsetOf(
   erasure: Erasure,
   { topicId, index }: { topicId: Uuid; index: number },
 ): number | null {
-  const byTopic = getOrCreate(
-    endOffsets,
+  const byId = getOrCreate(
+    topicsById,
     erasure,
-    () => new Map(erasure.topics.map((topic) => [uuidFromString(topic.id), topic.endOffsets])),
+    () => new Map(erasure.topics.map((topic) => [uuidFromString(topic.id), topic])),
   )
-  return byTopic.get(topicId)?.[index] ?? null
+  const topic = byId.get(topicId)
+  return topic === undefined ? null : coveredEndOffset(topic, index)
+}
+
+/** Returns a request without its owner and the marks of its progress. */
+export function definitionOf(erasure: StoredErasure): ErasureDefinition {
+  const { owner, areTombstonesWritten, areUnlistedErased, completion, ...definition } = erasure
+  return definition
 }
 
 /** Returns the configs of the metadata entry of a new request. */
@@ -140,9 +147,11 @@ export function storeErasure(
 
 /** Replaces the definition of an open request, and removes its marks. @throws EntryWriteError */
 export function replaceErasure(metadata: Metadata, erasure: StoredErasure): Promise<void> {
-  const { owner, areTombstonesWritten, completion, ...definition } = erasure
-  assert(completion === null, 'a completed erasure request must not change')
-  const changes = erasureConfigs(definition, owner).map(([name, value]) => ({ name, value }))
+  assert(erasure.completion === null, 'a completed erasure request must not change')
+  const changes = erasureConfigs(definitionOf(erasure), erasure.owner).map(([name, value]) => ({
+    name,
+    value,
+  }))
   return alter(metadata, erasure.id, changes, true)
 }
 

@@ -7,7 +7,6 @@ import {
   objectOf,
   oneOf,
   optional,
-  tupleOf,
 } from '../../base/peer-schemas.ts'
 import { type Uuid, uuidFromString } from '../../base/uuid.ts'
 import { ARCHIVE_ENTRY_PREFIX } from '../options/tiered-configs.ts'
@@ -29,6 +28,12 @@ export type ArchiveDeletion =
   /** The objects are gone. The entry stays, so that the offset is not recorded again. */
   | { readonly kind: 'removed'; readonly offset: number }
 
+/** How far an erasure request was applied to the objects of a partition. */
+export type ErasureMark =
+  /** The objects up to `lastKey` are erased. Those in its folder cover the offsets below `endOffset`. */
+  | { readonly kind: 'partial'; readonly id: string; readonly lastKey: string; readonly endOffset: number }
+  | { readonly kind: 'done'; readonly id: string }
+
 /** The cluster metadata's entry for the archived records of one partition (ADR 101). */
 export interface ArchiveState {
   readonly topic: string
@@ -40,8 +45,8 @@ export interface ArchiveState {
   readonly folders: readonly ArchiveFolder[]
   /** Oldest first. */
   readonly deletions: readonly ArchiveDeletion[]
-  /** For open erasure requests, the key of the last erased object, or null once all are erased. A new folder resets it. */
-  readonly erased?: readonly (readonly [id: string, lastKey: string | null])[] | undefined
+  /** The progress of open erasure requests. A new folder resets it. */
+  readonly erased?: readonly ErasureMark[] | undefined
 }
 
 const FOLDER_PATH = /^[\w-]+\/[\w-]+\/\d+\/[0-9a-f]+\/$/
@@ -52,6 +57,15 @@ const isDeletion = either(
   objectOf({ kind: oneOf('waiting'), offset: isOffset, sinceMs: integerInRange(0) }),
   objectOf({ kind: oneOf('removed'), offset: isOffset }),
 )
+const isMark = either(
+  objectOf({
+    kind: oneOf('partial'),
+    id: boundedString(24),
+    lastKey: boundedString(300),
+    endOffset: isOffset,
+  }),
+  objectOf({ kind: oneOf('done'), id: boundedString(24) }),
+)
 const isState = objectOf<ArchiveState>({
   topic: boundedString(255),
   archiveId: nullOr(boundedString(64)),
@@ -61,9 +75,7 @@ const isState = objectOf<ArchiveState>({
     10_000,
   ),
   deletions: listOf(isDeletion, 100),
-  erased: optional(
-    listOf(tupleOf<readonly [string, string | null]>(boundedString(24), nullOr(boundedString(300))), 10_000),
-  ),
+  erased: optional(listOf(isMark, 10_000)),
 })
 
 export const ARCHIVE_STATES = new ClusterEntryType({

@@ -8,6 +8,9 @@ import { ERASURE_COMPLETION, ERASURE_ENTRY_PREFIX, ERASURE_FOLLOW_UP_OF, ERASURE
 /** The config that an entry gets when the leaders of compacted partitions have written their tombstones. */
 export const TOMBSTONES_WRITTEN = 'tombstones'
 
+/** The config that an entry gets when the archive's folders that no state lists have none of its records. */
+export const UNLISTED_ERASED = 'unlisted'
+
 /** The config with the link of a copied request whose records the mirrors lack. Such an entry is not a request yet. */
 export const DEFERRED = 'deferred'
 
@@ -45,6 +48,7 @@ export type StoredErasure = ErasureDefinition & {
   /** The principal who made the request, `links` or `restore`. A follow-up has the owner of its original. */
   readonly owner: string
   readonly areTombstonesWritten: boolean
+  readonly areUnlistedErased: boolean
   /** Null while the request is open. */
   readonly completion: ErasureCompletion | null
 }
@@ -74,6 +78,7 @@ export const ERASURES = new ClusterEntryType<StoredErasure>({
       owner,
       followUpOf: configs.get(ERASURE_FOLLOW_UP_OF),
       areTombstonesWritten: configs.has(TOMBSTONES_WRITTEN),
+      areUnlistedErased: configs.has(UNLISTED_ERASED),
       completion: null,
     }
     if (!configs.has(ERASURE_COMPLETION)) return open

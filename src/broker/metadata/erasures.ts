@@ -12,6 +12,9 @@ export const ERASURE_COMPLETION = 'completion'
 /** The config of a follow-up that has the ID of its original. The controller adds a follow-up to complete that request. */
 export const ERASURE_FOLLOW_UP_OF = 'follow-up-of'
 
+/** The owner of the requests that a restore adds. */
+export const RESTORE_OWNER = 'restore'
+
 const OPEN_MAX = 100
 const ENTRY_LENGTH_MAX = 900 * 1024
 const TOTAL_LENGTH_MAX = 8 * 1024 * 1024

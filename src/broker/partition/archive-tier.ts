@@ -47,6 +47,11 @@ export interface ArchiveTier {
   /** Resolves to the offset after the last archived record, or to null if that is unknown now. */
   endOffset(): Promise<number | null>
   /**
+   * Compares the archive with the local log, and resolves to the offset below which it must have all records.
+   * @throws Error unless this is a leader whose metadata lists exactly the folders that continue its log
+   */
+  confirmEndOffset(): Promise<number>
+  /**
    * Resolves to the last sequence of the archived batch that has the first record of an idempotent `batch`, or to null.
    * @throws StorageError also if a missing or corrupt object could have that batch, whose records may be erased
    */

@@ -10,9 +10,9 @@ const POLL_INTERVAL_MS = 250
 
 async function archiveCheck(
   { io, output, http }: HttpContext,
-  { full = false }: { readonly full?: boolean },
+  { full = false, erase = false }: { readonly full?: boolean; readonly erase?: boolean },
 ): Promise<number> {
-  let { data: check } = await http.POST('/v1/archive/checks', { body: { full } })
+  let { data: check } = await http.POST('/v1/archive/checks', { body: { full, erase } })
   try {
     while (!check.done) {
       io.setStatus(formatProgress(check))
@@ -47,8 +47,18 @@ function formatCheck(check: ArchiveCheck): string[] {
     ),
   ]
   const unlisted = check.damaged_count + check.unchecked_count + check.unaccounted_count - findings.length
-  const result = `${formatProgress(check)}: ${formatCount(check.damaged_count, 'missing or corrupt range')}${check.error === null ? '' : ' so far'}`
-  return [...findings, ...(unlisted > 0 ? [`and ${unlisted} more`] : []), result]
+  const result = `${formatProgress(check)}: ${formatCount(check.damaged_count, 'damaged range')}${check.error === null ? '' : ' so far'}`
+  return [
+    ...findings,
+    ...(unlisted > 0 ? [`and ${unlisted} more`] : []),
+    ...(check.damaged.some(({ kind }) => kind === 'erased')
+      ? ["to erase those records again, run 'millrace archive check --erase'"]
+      : []),
+    ...(check.replaced_count > 0
+      ? [`erased the records in ${formatCount(check.replaced_count, 'object')} again`]
+      : []),
+    result,
+  ]
 }
 
 async function archiveAdopt(
@@ -71,9 +81,10 @@ export function addArchiveCommands(program: CliCommand): void {
   withHttpOption(archive.command('check'))
     .description('find missing, corrupt and unaccounted objects; exit with code 1 if records are damaged')
     .option('--full', 'download and validate all records, instead of only the header and size of each object')
+    .option('--erase', 'replace the objects that have erased records, instead of reporting them')
     .httpAction(archiveCheck)
     .details(
-      'A broker runs the check, so you need no credentials for the bucket. It changes nothing. The exit code is also 1 if a partition could not be checked. Unaccounted objects do not affect it.',
+      'A broker runs the check, so you need no credentials for the bucket. Without --erase, it changes nothing. It always downloads the objects that a completed erasure request covers. The exit code is also 1 if a partition could not be checked. Unaccounted objects do not affect it.',
     )
     .examples('millrace archive check', 'millrace archive check --full')
   withHttpOption(archive.command('adopt'))

@@ -149,7 +149,8 @@ function formatStatus(status: ErasureStatus): string[] {
     `erases ${describeKeys(status.key_count)} in ${status.topics.join(', ') || 'topics that you may not describe'}`,
     ...copies.map((group) => `  ${nameOf(group)}: ${group.done} of ${group.done + group.pending} done`),
     ...pending.map(
-      (copy) => `pending: ${nameOf(copy)}${copy.topic === null ? '' : `, ${copy.topic} [${copy.partition}]`}`,
+      (copy) =>
+        `pending: ${nameOf(copy)}${copy.topic === null ? '' : `, ${copy.topic} [${copy.partition}]`}${copy.reason === null ? '' : `: ${copy.reason}`}`,
     ),
     ...(unlisted > 0 ? [`pending: ${unlisted} more`] : []),
     ...status.removed_disks.map(

@@ -1,4 +1,5 @@
 import {
+  booleanValue,
   boundedString,
   either,
   integerInRange,
@@ -34,6 +35,8 @@ export interface ErasureTopic {
   readonly name: string
   /** By partition index, the offset from which records are kept. */
   readonly endOffsets: readonly number[]
+  /** If set, the topic was deleted before the request. It then covers all partitions and offsets, whatever their number. */
+  readonly isDeleted?: boolean | undefined
   /** By partition index, the only offsets that the request covers. Default: all. */
   readonly offsets?: readonly (readonly number[])[] | undefined
   /** If set, the request covers only the copies of delayed records whose original is in one of these topics' ranges. */
@@ -81,6 +84,7 @@ const TOPIC_FIELDS = {
   id: matching(/^[\w-]{22}$/, 22),
   name: matching(/^[\w.-]+$/, 249),
   endOffsets: isOffsets,
+  isDeleted: optional(booleanValue),
   offsets: optional(listOf(isOffsets, ITEMS_MAX)),
 }
 
@@ -106,6 +110,11 @@ export const isErasure = either(
   isKeyErasure,
   objectOf<ServicesErasure>({ ...SCOPE_FIELDS, kind: oneOf('services') }),
 )
+
+/** Returns the offset from which a request keeps the records of a topic's partition, or null if it covers none. */
+export function coveredEndOffset({ endOffsets, isDeleted }: ErasureTopic, partition: number): number | null {
+  return isDeleted ? Number.MAX_SAFE_INTEGER : (endOffsets[partition] ?? null)
+}
 
 /** Returns a request without the fields that one cluster stores with it, such as its owner and its completion. */
 export function bareErasure(erasure: Erasure): Erasure {

@@ -1,5 +1,6 @@
 import { getOrCreate, groupBy, sumBy } from '../../base/collections.ts'
 import {
+  coveredEndOffset,
   type Erasure,
   type ErasureTopic,
   KEY_HASH_BYTES,
@@ -48,8 +49,15 @@ export class ErasureFilter {
   /**
    * Returns the erased records of a partition, or null if it has none. `topicId` is in Kafka's text form.
    * @param only The requests to apply, from those of the constructor. Default: all.
+   * @param discardedFrom Returns the offset from which the records belong to a history that was discarded before a
+   * request. The request covers those too, although they can lie beyond its end offset. Default: there are none.
    */
-  recordsOf(topicId: string, partition: number, only?: readonly Erasure[]): ErasedRecords | null {
+  recordsOf(
+    topicId: string,
+    partition: number,
+    only?: readonly Erasure[],
+    discardedFrom: (erasure: Erasure) => number = () => Number.POSITIVE_INFINITY,
+  ): ErasedRecords | null {
     const ends = new Float64Array(this.#erasures.length)
     let endOffset = 0
     let keylessEnd = 0
@@ -57,10 +65,15 @@ export class ErasureFilter {
     for (const [request, topic] of this.#topics.get(topicId) ?? []) {
       const erasure = this.#erasures[request]!
       if (only?.includes(erasure) === false) continue
-      const end = topic.endOffsets[partition] ?? 0
-      ends[request] = end
-      conditions[request] = conditionOf(topic, partition)
-      endOffset = Math.max(endOffset, end)
+      const end = coveredEndOffset(topic, partition) ?? 0
+      const condition = conditionOf(topic, partition)
+      // A follow-up names single records, which exist only in its own history.
+      const from =
+        condition === undefined && erasure.kind === 'keys' ? discardedFrom(erasure) : Number.POSITIVE_INFINITY
+      const hasDiscarded = Number.isFinite(from)
+      ends[request] = hasDiscarded ? Number.MAX_SAFE_INTEGER : end
+      conditions[request] = hasDiscarded ? ({ offset }) => offset < end || offset >= from : condition
+      endOffset = Math.max(endOffset, ends[request])
       if (erasure.kind === 'services') keylessEnd = Math.max(keylessEnd, end)
     }
     if (endOffset === 0) return null

@@ -135,7 +135,10 @@ it('skips the offsets of a completed request after a restart with a shortened lo
   await fixture.write('a')
   const id = await requestErasure(fixture, ['x'])
   await untilErased(fixture, id)
-  const { owner, areTombstonesWritten, completion, ...stored } = erasureOf(metadata.image, id)!
+  const { owner, areTombstonesWritten, areUnlistedErased, completion, ...stored } = erasureOf(
+    metadata.image,
+    id,
+  )!
   const longer = { ...stored, id: '0'.repeat(24), topics: [{ ...stored.topics[0]!, endOffsets: [10] }] }
   const configs = [...erasureConfigs(longer, owner), [ERASURE_COMPLETION, JSON.stringify(completion)]]
   const changes = configs.map(([name, value]) => ({ name: name!, value: value!, operation: 'set' as const }))

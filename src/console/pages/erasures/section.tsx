@@ -10,6 +10,8 @@ import { listParameters, PagedTable, Table } from '../../ui/table.tsx'
 import { Time } from '../../ui/values.tsx'
 import { EraseActions } from './erase-action.tsx'
 
+const REASONS_MAX = 5
+
 export const ERASURES_SECTION: Section = {
   path: 'erasures',
   label: 'Erasures',
@@ -72,6 +74,11 @@ function Status({
       .map(({ topic, partition }) => `${topic} [${partition}]`)
   return (
     <>
+      {[...new Set(pending.flatMap(({ reason }) => reason ?? []))].slice(0, REASONS_MAX).map((reason) => (
+        <Notice key={reason} tone="warning">
+          The request is waiting: {reason}
+        </Notice>
+      ))}
       {removed_disks.map(({ broker_id, directory_id }) => (
         <Notice key={directory_id} tone="warning">
           Disk {directory_id} of the removed broker {broker_id} can still have the records. Wipe it.

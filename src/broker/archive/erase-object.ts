@@ -1,0 +1,113 @@
+import type { ErasedRecords } from '../../storage/compaction/compaction-filter.ts'
+import { eraseBatches } from '../../storage/erasure/erase-records.ts'
+import { lineageOf } from '../metadata/cluster-lineage.ts'
+import type { ArchiveContext } from './archive-context.ts'
+import {
+  ObjectEncoder,
+  type ObjectHeader,
+  type ObjectLocation,
+  readBlock,
+  readHeader,
+} from './archive-object.ts'
+import { archiveStatesOf } from './archive-state.ts'
+import { parseObjectKey, partitionOfKey, SEAL } from './folder-index.ts'
+
+/** An object with records of this cluster, or of a cluster from which it was restored. */
+export interface LineageObject extends ObjectLocation {
+  readonly topicId: string
+  readonly partition: number
+  /** Whether a partition's state lists the object's folder. If not, a restore or a rollback has discarded the folder. */
+  readonly isListed: boolean
+  /**
+   * The offset from which the cluster does not use the records of the object's folder. They can belong to a history that
+   * a restore or a rollback has discarded, so their offsets cannot be compared with those of an erasure request.
+   */
+  readonly discardedFrom: number
+}
+
+/**
+ * Lists the objects of some topics that this cluster and its ancestors have written, whether the metadata knows them or not.
+ * @param topicIds In Kafka's text form.
+ * @throws StoreError
+ */
+export async function* lineageObjects(
+  { store, metadata }: ArchiveContext,
+  topicIds: ReadonlySet<string>,
+): AsyncGenerator<LineageObject> {
+  const { image, barrier } = metadata
+  const endOffsets = new Map<string, number | null>()
+  const readFolders = async (): Promise<void> => {
+    if (!(await barrier.pass())) throw new Error('the controller is unavailable')
+    for (const { state } of archiveStatesOf(image))
+      for (const { path, endOffset } of state.folders) endOffsets.set(path, endOffset)
+  }
+  await readFolders()
+  for (const writer of lineageOf(image))
+    for await (const page of store.scan(`${writer}/`)) {
+      const objects = page.flatMap(({ key, byteLength }) => {
+        const path = key.slice(0, key.lastIndexOf('/') + 1)
+        const firstOffset = parseObjectKey(path, key)?.firstOffset
+        const { topicId, partition } = partitionOfKey(key)
+        const hasRecords =
+          firstOffset !== undefined && Number.isInteger(partition) && byteLength !== SEAL.length
+        return hasRecords && topicIds.has(topicId) ? [{ key, path, firstOffset, topicId, partition }] : []
+      })
+      // A folder is in the metadata before its first upload.
+      if (objects.some(({ path }) => !endOffsets.has(path))) await readFolders()
+      for (const { path, ...object } of objects) {
+        const isListed = endOffsets.has(path)
+        yield {
+          ...object,
+          isListed,
+          discardedFrom: isListed ? (endOffsets.get(path) ?? Number.POSITIVE_INFINITY) : 0,
+        }
+      }
+    }
+}
+
+interface EraseOptions {
+  /** Returns the records to remove from the object, or null if it need not be downloaded. */
+  readonly recordsOf: (header: ObjectHeader) => ErasedRecords | null
+  /** Awaited before each transfer, with its size. */
+  readonly throttle: (bytes: number) => Promise<void>
+  readonly isDryRun?: boolean
+}
+
+/**
+ * Atomically replaces an object if it has erased records. The new one has the same blocks, offsets and timestamps.
+ * @throws StoreError, also `missing`
+ * @throws Error if the object has such records, and another cluster owns it
+ */
+export async function eraseObject(
+  { store, cache, environment, metadata }: ArchiveContext,
+  location: ObjectLocation,
+  { recordsOf, throttle, isDryRun = false }: EraseOptions,
+): Promise<{ readonly endOffset: number; readonly hadErasedRecords: boolean }> {
+  const { key } = location
+  const version = await store.versionOf(key)
+  const header = await readHeader(store, location)
+  const { blocks, endOffset, lastEpoch, timestampMs } = header
+  const erased = recordsOf(header)
+  if (erased === null || location.firstOffset >= erased.endOffset)
+    return { endOffset, hadErasedRecords: false }
+  const encoder = new ObjectEncoder()
+  let hadErasedRecords = false
+  for (const entry of blocks) {
+    await throttle(entry.byteLength)
+    const block = await readBlock(store, key, entry)
+    const retained = await eraseBatches(block.bytes, erased, environment)
+    hadErasedRecords ||= retained !== null
+    const aborted = block.abortedBetween(0, Number.POSITIVE_INFINITY)
+    encoder.add({ ...entry, batches: [retained ?? block.bytes], aborted })
+  }
+  if (!hadErasedRecords || isDryRun) return { endOffset, hadErasedRecords }
+  await throttle(encoder.byteLength)
+  if ((await store.ownerOf(partitionOfKey(key).writer)) !== metadata.image.clusterId)
+    throw new Error(
+      `another cluster owns ${store.url}/${key}: erase the key there, or run 'millrace archive adopt' if that cluster is gone`,
+    )
+  await store
+    .replace(key, encoder.finish(key, lastEpoch, timestampMs), version)
+    .finally(() => cache.forget(key))
+  return { endOffset, hadErasedRecords }
+}
