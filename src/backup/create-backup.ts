@@ -4,6 +4,7 @@ import type { Environment } from '../base/environment.ts'
 import { PeriodicTask, sleep } from '../base/timing.ts'
 import { ERASURE_ENTRY_PREFIX } from '../broker/metadata/erasures.ts'
 import { isReservedTopic, METADATA_TOPIC } from '../broker/metadata/internal-topics.ts'
+import { ARCHIVE_ENTRY_PREFIX } from '../broker/options/tiered-configs.ts'
 import type { ClusterSnapshot, SnapshotPartition } from '../model/broker/cluster-snapshot.ts'
 import { StoreError, type StoreLock } from '../storage/objects/object-store.ts'
 import { BackupDraft } from './backup-draft.ts'
@@ -17,6 +18,7 @@ import { comparePartitionRefs, type PackKind, type PackRef } from './repository/
 import { throwIfPromoted } from './repository/promotion.ts'
 import { mapConcurrently, type Repository } from './repository/repository.ts'
 import { wasRolledBack } from './rollback-check.ts'
+import { trackDeletedTopics } from './track-deleted-topics.ts'
 import { trackErasures } from './track-erasures.ts'
 
 /**
@@ -78,6 +80,8 @@ class BackupRun {
   #nextReadMs = 0
   /** Whether the cluster's erasure requests may have changed. If not, its metadata need not be replayed. */
   #checksErasures = false
+  /** The same for the state of the archive. */
+  #checksArchive = false
   readonly #progress = { doneOffsetCount: 0, totalOffsetCount: 0, newBytes: 0 }
 
   constructor(options: BackupOptions, previous: BackupManifest | null, excluded: ReadonlySet<string>) {
@@ -263,8 +267,10 @@ class BackupRun {
           `partition ${partition.topic} [${partition.partition}] was compacted while the backup was reading it`,
         )
       }
-      if (partition.topic === METADATA_TOPIC)
+      if (partition.topic === METADATA_TOPIC) {
         this.#checksErasures ||= range.bytes.includes(ERASURE_ENTRY_PREFIX)
+        this.#checksArchive ||= range.bytes.includes(ARCHIVE_ENTRY_PREFIX)
+      }
       await this.#draft.append(partition, range)
       this.#progress.doneOffsetCount += range.to - range.from
       this.#options.onProgress?.({ ...this.#progress })
@@ -306,6 +312,7 @@ class BackupRun {
   async #buildManifest({
     clusterId,
     takenAtMs,
+    archiveDeleteDelayMs,
     partitions: copied,
     skippedPartitions,
   }: ClusterSnapshot): Promise<BackupManifest> {
@@ -330,11 +337,24 @@ class BackupRun {
     if (this.#checksErasures || erasures?.some(([, cleanFrom]) => cleanFrom === null))
       erasures = await trackErasures(draft.store, { ...backup, packs: draft.packs, erasures })
     const erasesAll = erasures?.some(([, cleanFrom]) => cleanFrom === sequence)
+    const deletedTopics = await trackDeletedTopics(
+      draft.store,
+      this.#previous,
+      { ...backup, packs: draft.packs },
+      { deleteDelayMs: archiveDeleteDelayMs, mayHaveChanged: this.#checksArchive },
+    )
     const { packs, sweep } = await draft
       .rewriter(partitions)
       .maintain(draft.packs, this.#previous, nowMs, erasesAll)
     const byteLength = sumBy(packs, (pack) => pack.byteLength)
-    return { ...backup, byteLength, packs, sweep, ...(erasures && { erasures }) }
+    return {
+      ...backup,
+      byteLength,
+      packs,
+      sweep,
+      ...(erasures && { erasures }),
+      ...(deletedTopics.length > 0 && { deletedTopics }),
+    }
   }
 }
 

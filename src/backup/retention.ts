@@ -1,4 +1,4 @@
-import type { ManifestHeader } from './repository/manifest.ts'
+import type { BackupManifest, DeletedTopic, ManifestHeader } from './repository/manifest.ts'
 
 /** Rules for which backups to retain. A backup is retained if any rule matches it. */
 export interface BackupRetentionPolicy {
@@ -14,6 +14,8 @@ export interface BackupRetentionPolicy {
   readonly daily: number
   readonly weekly: number
   readonly monthly: number
+  /** If true, the last backup of a deleted tiered topic is not retained for `remote.delete.delay.ms`. */
+  readonly dropsDeletedTopics?: boolean
 }
 
 const DAY_MS = 86_400_000
@@ -28,8 +30,8 @@ const PERIODS = {
 } as const
 
 /**
- * Returns the backups that the policy does not retain. The latest backup is always retained, because the next
- * incremental backup builds on it.
+ * Returns the backups that no rule of the policy selects. The latest backup is always retained, because the next
+ * incremental backup builds on it. `planPrune` also retains backups for deleted topics.
  */
 export function selectBackupsToPrune(
   headers: readonly ManifestHeader[],
@@ -53,15 +55,34 @@ export function selectBackupsToPrune(
   return headers.filter((header) => !retained.has(header))
 }
 
+/** Returns the deleted topics whose last backup must be retained. `newest` is the repository's newest backup. */
+export function topicsWithinDelay(
+  { deletedTopics = [], takenAtMs }: BackupManifest,
+  policy: BackupRetentionPolicy,
+  nowMs: number,
+): readonly DeletedTopic[] {
+  // One clock that is ahead must not end the delay early.
+  const referenceMs = Math.min(nowMs, takenAtMs)
+  return policy.dropsDeletedTopics ? [] : deletedTopics.filter(({ expiryMs }) => referenceMs < expiryMs)
+}
+
 /**
- * Returns a time after which the policy retains neither a backup nor an older one, if each period gets a backup. Returns
+ * Returns a time after which pruning retains none of the backups in `older`, if each period gets a backup. Returns
  * null if that depends on the number of later backups.
  */
 export function estimateExpiryMs(
-  { takenAtMs }: ManifestHeader,
+  older: readonly ManifestHeader[],
+  newest: BackupManifest,
   policy: BackupRetentionPolicy,
 ): number | null {
   if (policy.last > 1) return null
   const { withinMs, hourly, daily, weekly, monthly } = policy
-  return takenAtMs + Math.max(withinMs, DAY_MS * Math.max(hourly / 24, daily, 7 * weekly, 31 * monthly))
+  const durationMs = Math.max(withinMs, DAY_MS * Math.max(hourly / 24, daily, 7 * weekly, 31 * monthly))
+  const sequences = new Set<number | null>(older.map(({ sequence }) => sequence))
+  return [
+    ...older.map(({ takenAtMs }) => takenAtMs + durationMs),
+    ...topicsWithinDelay(newest, policy, 0).flatMap(({ lastBackup, expiryMs }) =>
+      sequences.has(lastBackup) ? expiryMs : [],
+    ),
+  ].reduce((a, b) => Math.max(a, b), 0)
 }

@@ -91,6 +91,22 @@ export interface BackupManifest extends ManifestHeader {
   readonly sweep: SweepState
   /** The erasure requests that the cluster or the repository had. Absent if there were none. */
   readonly erasures?: readonly ErasureEntry[] | undefined
+  /** The deleted tiered topics that can still be recovered, oldest first. Absent if there are none. */
+  readonly deletedTopics?: readonly DeletedTopic[] | undefined
+}
+
+/** A deleted tiered topic. Each backup lists it until `expiryMs`, and after that while it has archived objects. */
+export interface DeletedTopic {
+  readonly topic: string
+  readonly topicId: string
+  /** The number of the last backup that has the topic, or null if it was created and deleted between two backups. */
+  readonly lastBackup: number | null
+  /** The time of the first backup after the deletion. */
+  readonly noticedMs: number
+  /** `noticedMs` plus the cluster's `remote.delete.delay.ms`. Pruning keeps `lastBackup` until then. */
+  readonly expiryMs: number
+  /** Whether this backup's metadata locates archived objects of the topic. */
+  readonly isArchived: boolean
 }
 
 /** An erasure request, and the first backup whose pack files have none of its records. Null if there is none yet. */
@@ -121,7 +137,7 @@ const MANIFEST_KEY = new RegExp(`^${MANIFESTS_PREFIX}\\d{${SEQUENCE_DIGITS}}$`)
 /** Text that is safe to print: no control characters. */
 const PRINTABLE = /^\P{C}{1,300}$/u
 /** The last time that a Date can hold. */
-const TIME_MS_MAX = 8.64e15
+export const TIME_MS_MAX = 8.64e15
 /**
  * The highest leader epoch that a backup may contain. Leaves space in an int32 for the epochs that a restore
  * skips.
@@ -179,10 +195,21 @@ const ERASURE_SCHEMA = tuple('erasure request', [
   matching('erasure request', /^[0-9a-f]{24}$/),
   { ...integer('backup number', 1), nullable: true },
 ])
+const DELETED_TOPIC_SCHEMA = exactObject('deleted topic', {
+  properties: {
+    topic: matching('topic name', PRINTABLE),
+    topicId: TOPIC_ID_SCHEMA,
+    lastBackup: { ...integer('backup number', 1), nullable: true },
+    noticedMs: integer('deletion time', 0, TIME_MS_MAX),
+    expiryMs: integer('expiry time', 0, TIME_MS_MAX),
+    isArchived: { title: 'archive state', type: 'boolean' },
+  },
+})
 const BODY_SCHEMA = exactObject('content', {
   required: ['topics', 'packs', 'sweep'],
   properties: {
     erasures: list('erasure list', ERASURE_SCHEMA),
+    deletedTopics: list('list of deleted topics', DELETED_TOPIC_SCHEMA),
     topics: list('topic list', TOPIC_SCHEMA),
     packs: list('pack list', PACK_SCHEMA),
     sweep: exactObject('sweep', {
@@ -210,7 +237,7 @@ type PartitionRow = [
   number | null,
 ]
 type TopicEntry = [topic: string, topicId: string, rows: PartitionRow[]]
-type ManifestBody = Pick<BackupManifest, 'packs' | 'sweep' | 'erasures'> & {
+type ManifestBody = Pick<BackupManifest, 'packs' | 'sweep' | 'erasures' | 'deletedTopics'> & {
   readonly topics: readonly TopicEntry[]
 }
 
@@ -245,7 +272,9 @@ export function summarizeBehindPartitions(
  * topic: `[topic, id, [[partition, leaderEpoch, startOffset, endOffset, packOrderMin, lastEpoch, isBehind,
  * checksum, lastChecksum, mirroredEnd], …]]`. `isBehind` is 0 or 1.
  */
-export function encodeManifest({ partitions, packs, sweep, erasures, ...header }: BackupManifest): Buffer {
+export function encodeManifest(backup: BackupManifest): Buffer {
+  const { partitions, packs, sweep, erasures, deletedTopics } = backup
+  const header = headerOf(backup)
   const topics = new Map<string, TopicEntry>()
   for (const { topic, topicId, partition, leaderEpoch, startOffset, endOffset, ...rest } of partitions) {
     const entry = getOrCreate(topics, topicId, (): TopicEntry => [topic, topicId, []])
@@ -263,7 +292,9 @@ export function encodeManifest({ partitions, packs, sweep, erasures, ...header }
       mirroredEnd,
     ])
   }
-  const body = gzipSync(JSON.stringify({ topics: [...topics.values()], packs, sweep, erasures }))
+  const body = gzipSync(
+    JSON.stringify({ topics: [...topics.values()], packs, sweep, erasures, deletedTopics }),
+  )
   const line = JSON.stringify({
     format: FORMAT_VERSION,
     ...header,
@@ -271,6 +302,18 @@ export function encodeManifest({ partitions, packs, sweep, erasures, ...header }
     headDigest: headerDigestOf(header),
   })
   return Buffer.concat([Buffer.from(`${line}\n`), body])
+}
+
+/** Returns a manifest without its body. */
+export function headerOf({
+  partitions,
+  packs,
+  sweep,
+  erasures,
+  deletedTopics,
+  ...header
+}: BackupManifest): ManifestHeader {
+  return header
 }
 
 function headerDigestOf(header: object): string {
@@ -325,13 +368,24 @@ export function decodeManifest(bytes: Buffer, url: string, key: string): BackupM
   const { header, end, bodyDigest } = decodeManifestHeader(bytes, url, key)
   const body = bytes.subarray(end)
   if (sha256Hex(body) !== bodyDigest) throw new StoreError('corrupt', `${name} is corrupt: checksum mismatch`)
-  const { topics, packs, sweep, erasures } = parseDocument<ManifestBody>(name, BODY_SCHEMA, body)
+  const { topics, packs, sweep, erasures, deletedTopics } = parseDocument<ManifestBody>(
+    name,
+    BODY_SCHEMA,
+    body,
+  )
   const partitions = topics.flatMap((topic) => partitionsOf(name, topic))
   if (new Set(partitions.map(({ topicId, partition }) => `${topicId}-${partition}`)).size < partitions.length)
     throw invalidFieldError(name, 'partition list')
   if (partitions.length !== header.partitionCount) throw invalidFieldError(name, 'partition count')
   if (new Set(packs.map((pack) => pack.name)).size < packs.length) throw invalidFieldError(name, 'pack list')
-  return { ...header, partitions, packs, sweep, ...(erasures && { erasures }) }
+  return {
+    ...header,
+    partitions,
+    packs,
+    sweep,
+    ...(erasures && { erasures }),
+    ...(deletedTopics && { deletedTopics }),
+  }
 }
 
 function partitionsOf(name: string, [topic, topicId, rows]: TopicEntry): ManifestPartition[] {

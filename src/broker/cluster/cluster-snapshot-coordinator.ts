@@ -252,7 +252,7 @@ export class ClusterSnapshotCoordinator {
     snapshotId: string,
     offline: readonly NamedPartition[],
   ): Promise<ClusterSnapshot | SnapshotRejection> {
-    const { environment, metadata } = this.#options
+    const { environment, metadata, options } = this.#options
     const fence = writeFenceOf(metadata.image)
     const paused = await this.#runStep(brokers, { snapshotId, step: 'pause' })
     const areAllPaused = brokers.every((broker) => paused.get(broker) === true)
@@ -276,6 +276,10 @@ export class ClusterSnapshotCoordinator {
       takenAtMs,
       pauseMs,
       isFenced,
+      archiveDeleteDelayMs:
+        options.get('remote.storage.url') === null
+          ? null
+          : Math.min(options.get('remote.delete.delay.ms'), Number.MAX_SAFE_INTEGER),
       partitions,
       skippedPartitions,
     }

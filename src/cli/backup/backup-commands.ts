@@ -1,7 +1,7 @@
 import { existsSync } from 'node:fs'
 import { createBackup } from '../../backup/create-backup.ts'
+import { planPrune } from '../../backup/prune.ts'
 import { PromotedError } from '../../backup/repository/promotion.ts'
-import { selectBackupsToPrune } from '../../backup/retention.ts'
 import { verifyRepository } from '../../backup/verify-repository.ts'
 import { CliError, EXIT_FAILED, EXIT_NOT_FOUND, EXIT_OK } from '../common/cli-error.ts'
 import type { CommandContext } from '../common/command-context.ts'
@@ -13,7 +13,13 @@ import { ProgressBar } from '../common/io/progress-bar.ts'
 import { parseDurationMs } from '../common/option-parsers.ts'
 import { formatTimestamp } from '../common/time-arguments.ts'
 import { type ArchiveOptions, reportArchiveReferences, withArchiveOptions } from './archive-access.ts'
-import { backupToJson, formatPartialWarning, formatStalePartitions, reportBackup } from './backup-format.ts'
+import {
+  backupToJson,
+  formatKeptBackups,
+  formatPartialWarning,
+  formatStalePartitions,
+  reportBackup,
+} from './backup-format.ts'
 import { addBackupErasuresCommand } from './erasures-command.ts'
 import { fenceReplacedCluster } from './fence-replaced-cluster.ts'
 import { addBackupRecoverCommand } from './recover-command.ts'
@@ -148,19 +154,19 @@ async function backupPrune(
   { dryRun = false, ...options }: RepositoryAccessOptions & RetentionOptions & { readonly dryRun?: boolean },
 ): Promise<void> {
   const policy = retentionPolicyFromOptions(options)
-  const { expired, byteLength } = await withRepository(io, location, options, async (repository) => {
+  const { expired, keptFor, byteLength } = await withRepository(io, location, options, async (repository) => {
     // After a wrong path or an incomplete copy, every pack would look unused.
     if ((await repository.listHeaders()).length === 0)
       throw new CliError(`no backup found in ${location}`, EXIT_NOT_FOUND)
     const lock = await lockStore(io, repository.store, 0)
     try {
-      const heads = await repository.listHeaders()
-      const expired = selectBackupsToPrune(heads, policy, io.environment.wallMs())
-      return { expired, byteLength: dryRun ? null : await repository.delete(expired, () => lock.isHeld) }
+      const plan = await planPrune(repository, policy, io.environment.wallMs())
+      return { ...plan, byteLength: dryRun ? null : await repository.delete(plan.expired, () => lock.isHeld) }
     } finally {
       await lock.release()
     }
   })
+  for (const line of formatKeptBackups(keptFor)) io.log(line)
   if (json) for (const head of expired) await output.json(backupToJson(head))
   else if (byteLength === null) io.log(`would delete ${formatCount(expired.length, 'backup')}`)
   else io.log(`deleted ${formatCount(expired.length, 'backup')} and freed ${formatBytes(byteLength)}`)
@@ -209,6 +215,9 @@ export function addBackupCommands(program: CliCommand): void {
     .description('delete the backups that no --keep option selects; the newest is always kept')
     .option('--dry-run', 'report which backups would be deleted without deleting them')
     .localAction(backupPrune)
+    .details(
+      "The last backup of a deleted tiered topic is also kept for the cluster's remote.delete.delay.ms, so that you can recover the topic.",
+    )
     .examples('millrace backup prune /mnt/backups/orders --keep-within 2d --keep-daily 30')
   addBackupErasuresCommand(backup)
   addBackupRotateKeyCommand(backup)

@@ -1,4 +1,4 @@
-import type { ManifestHeader } from '../../backup/repository/manifest.ts'
+import type { DeletedTopic, ManifestHeader } from '../../backup/repository/manifest.ts'
 import { formatBytes, formatCount } from '../common/io/format-quantities.ts'
 import type { Io } from '../common/io/io.ts'
 import type { Output } from '../common/io/output.ts'
@@ -46,6 +46,20 @@ export function formatStalePartitions({ behindCount, behind }: ManifestHeader): 
 export function formatPartialWarning(head: ManifestHeader): string | null {
   if (head.behindCount === 0) return null
   return `backup ${head.sequence} IS PARTIAL. These partitions were offline or unreadable, so it has only their previously copied records: ${formatStalePartitions(head)}`
+}
+
+/** Explains why pruning has kept backups that no `--keep` option selects. Lists the newest deletions. */
+export function formatKeptBackups(topics: readonly DeletedTopic[]): string[] {
+  const lines = topics
+    .slice(-LISTED_NAMES_MAX)
+    .map(
+      ({ topic, lastBackup, expiryMs }) =>
+        `kept backup ${lastBackup} until ${new Date(expiryMs).toISOString()}, because it is the last backup of the deleted tiered topic ${topic}`,
+    )
+  const otherCount = topics.length - lines.length
+  return otherCount === 0
+    ? lines
+    : [...lines, `also kept the last backups of ${formatCount(otherCount, 'earlier deleted topic')}`]
 }
 
 /**

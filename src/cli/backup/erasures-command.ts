@@ -44,7 +44,7 @@ async function backupErasures(
     const older = headers.filter(({ sequence }) => sequence < (cleanFrom ?? Number.POSITIVE_INFINITY))
     const expiryMs =
       cleanFrom !== null && older.length > 0 && hasRetentionOptions(options)
-        ? estimateExpiryMs(older.at(-1)!, retentionPolicyFromOptions(options))
+        ? estimateExpiryMs(older, newest, retentionPolicyFromOptions(options))
         : null
     const isStandbyDone = cleanFrom !== null && (standby?.sweptSequence ?? 0) >= cleanFrom
     return {

@@ -204,6 +204,7 @@ function snapshotFromResponse(snapshot: Snapshot): ClusterSnapshot {
     takenAtMs: snapshot.created_at_ms,
     pauseMs: snapshot.pause_ms,
     isFenced: snapshot.fenced,
+    archiveDeleteDelayMs: snapshot.archive_delete_delay_ms,
     partitions: snapshot.partitions.map((entry) => ({
       topic: entry.topic,
       topicId: entry.topic_id,

@@ -11,6 +11,7 @@ export interface RetentionOptions {
   readonly keepDaily?: number
   readonly keepWeekly?: number
   readonly keepMonthly?: number
+  readonly dropDeletedTopics?: boolean
 }
 
 /** Adds the `--keep-*` backup retention options to a command. */
@@ -22,6 +23,10 @@ export function withRetentionOptions(command: CliCommand): CliCommand {
     .option('--keep-daily <count>', 'keep the last backup of each day (UTC), for this many days', parseCount)
     .option('--keep-weekly <count>', 'keep the last backup of each week, for this many weeks', parseCount)
     .option('--keep-monthly <count>', 'keep the last backup of each month, for this many months', parseCount)
+    .option(
+      '--drop-deleted-topics',
+      'do not keep the last backup of a deleted tiered topic for remote.delete.delay.ms',
+    )
 }
 
 /** Returns whether any `--keep-*` option was passed. */
@@ -48,5 +53,6 @@ export function retentionPolicyFromOptions(options: RetentionOptions): BackupRet
     daily: options.keepDaily ?? 0,
     weekly: options.keepWeekly ?? 0,
     monthly: options.keepMonthly ?? 0,
+    dropsDeletedTopics: options.dropDeletedTopics === true,
   }
 }

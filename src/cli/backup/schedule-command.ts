@@ -1,8 +1,9 @@
 import { createBackup } from '../../backup/create-backup.ts'
+import { planPrune } from '../../backup/prune.ts'
 import type { BackupManifest } from '../../backup/repository/manifest.ts'
 import { PromotedError, throwIfPromoted } from '../../backup/repository/promotion.ts'
 import type { Repository } from '../../backup/repository/repository.ts'
-import { type BackupRetentionPolicy, selectBackupsToPrune } from '../../backup/retention.ts'
+import type { BackupRetentionPolicy } from '../../backup/retention.ts'
 import { backoffMs } from '../../base/backoff.ts'
 import { sleep } from '../../base/timing.ts'
 import { ClientError } from '../../kafka-client/client-error.ts'
@@ -20,7 +21,7 @@ import { withHttpOption } from '../common/http/http-options.ts'
 import type { Io } from '../common/io/io.ts'
 import type { Output } from '../common/io/output.ts'
 import { parseDurationMs } from '../common/option-parsers.ts'
-import { formatBackupAge, reportBackup } from './backup-format.ts'
+import { formatBackupAge, formatKeptBackups, reportBackup } from './backup-format.ts'
 import { fenceReplacedCluster } from './fence-replaced-cluster.ts'
 import { BACKUP_METRICS, writeMetricsFile } from './metrics-file.ts'
 import {
@@ -87,6 +88,8 @@ class BackupScheduler {
   #hasSucceeded = false
   #lastPruneMs = Number.NEGATIVE_INFINITY
   #unprunedCount = 0
+  /** The IDs of the deleted topics for which the last prune has kept a backup. Each is logged once. */
+  #keptFor: ReadonlySet<string> = new Set()
   #promoted: PromotedError | null = null
   readonly #ended = new AbortController()
 
@@ -101,7 +104,9 @@ class BackupScheduler {
     this.#stopped = AbortSignal.any([this.#interrupted, this.#ended.signal])
     this.#store = store
     this.#options = options
-    this.#policy = hasRetentionOptions(options) ? retentionPolicyFromOptions(options) : DEFAULT_RETENTION
+    this.#policy = hasRetentionOptions(options)
+      ? retentionPolicyFromOptions(options)
+      : { ...DEFAULT_RETENTION, dropsDeletedTopics: options.dropDeletedTopics === true }
   }
 
   async run(): Promise<void> {
@@ -224,11 +229,10 @@ class BackupScheduler {
 
   async #prune(repository: Repository): Promise<void> {
     try {
-      const expired = selectBackupsToPrune(
-        await repository.listHeaders(),
-        this.#policy,
-        this.#io.environment.wallMs(),
-      )
+      const { expired, keptFor } = await planPrune(repository, this.#policy, this.#io.environment.wallMs())
+      for (const line of formatKeptBackups(keptFor.filter(({ topicId }) => !this.#keptFor.has(topicId))))
+        this.#io.log(line)
+      this.#keptFor = new Set(keptFor.map(({ topicId }) => topicId))
       await repository.delete(expired, () => this.#lock!.isHeld)
     } catch (error) {
       // The new backup is valid even if pruning finds corruption, so the schedule continues as usual.
@@ -276,7 +280,7 @@ export function addBackupScheduleCommand(backup: CliCommand): void {
     .option('--metrics <file>', 'write backup metrics to this file for the Prometheus textfile collector')
     .localAction(backupSchedule)
     .details(
-      'Without a --keep option, backup schedule keeps all backups from the last hour, plus 48 hourly, 30 daily and 12 monthly backups. It retries while brokers or the repository are unavailable. If a standby of the repository is promoted, it fences the cluster and exits with code 1.',
+      'Without a --keep option, backup schedule keeps all backups from the last hour, plus 48 hourly, 30 daily and 12 monthly backups. With any policy, it keeps the last backup of a deleted tiered topic for remote.delete.delay.ms. It retries while brokers or the repository are unavailable. If a standby of the repository is promoted, it fences the cluster and exits with code 1.',
     )
     .examples(
       'millrace backup schedule /mnt/backups/orders',

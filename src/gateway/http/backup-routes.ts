@@ -48,6 +48,9 @@ const SNAPSHOT = object('Snapshot', {
     fenced: boolean(
       'Whether the cluster was fenced, so that the backup snapshot has every write that was ever acknowledged.',
     ),
+    archive_delete_delay_ms: nullableInteger(
+      "The cluster's `remote.delete.delay.ms`, or null if it has no archive. Pruning keeps the last backup of a deleted tiered topic for this long.",
+    ),
     partitions: {
       type: 'array',
       description: 'The partitions in the backup snapshot, including those of internal topics.',
@@ -151,6 +154,7 @@ const DOCS = {
         created_at_ms: 1_798_113_610_052,
         pause_ms: 14,
         fenced: false,
+        archive_delete_delay_ms: null,
         partitions: [
           {
             topic: 'orders',
@@ -255,6 +259,7 @@ function snapshotJson(snapshot: ClusterSnapshot) {
     created_at_ms: takenAtMs,
     pause_ms: pauseMs,
     fenced: isFenced,
+    archive_delete_delay_ms: snapshot.archiveDeleteDelayMs,
     partitions: partitions.map((partition) => ({
       ...partitionJson(partition),
       leader: partition.leader,

@@ -30,6 +30,8 @@ export interface ClusterSnapshot {
   readonly pauseMs: number
   /** Whether all brokers had confirmed a fence, so that the snapshot has every write that was ever acknowledged. */
   readonly isFenced: boolean
+  /** The controller's `remote.delete.delay.ms`, or null if it has no archive. */
+  readonly archiveDeleteDelayMs: number | null
   readonly partitions: readonly SnapshotPartition[]
   /**
    * Partitions omitted because they have no leader. Internal topics are never omitted, since the rest of the

@@ -69,6 +69,7 @@ export class DirectorySource implements ClusterSource {
       pauseMs: 0,
       isFenced: false,
       partitions,
+      archiveDeleteDelayMs: null,
       skippedPartitions: leftOut,
     }
   }

@@ -413,6 +413,8 @@ export type Snapshot = {
   "pause_ms": number
   /** Whether the cluster was fenced, so that the backup snapshot has every write that was ever acknowledged. */
   "fenced": boolean
+  /** The cluster's `remote.delete.delay.ms`, or null if it has no archive. Pruning keeps the last backup of a deleted tiered topic for this long. */
+  "archive_delete_delay_ms": number | null
   /** The partitions in the backup snapshot, including those of internal topics. */
   "partitions": (SnapshotPartition)[]
   /** The partitions that were left out of the backup snapshot because they had no leader. Empty unless the request set `partial` to true. */
