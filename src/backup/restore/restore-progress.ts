@@ -3,6 +3,7 @@ import type { FileSystem } from '../../storage/files/file-system.ts'
 import { StorageError } from '../../storage/files/storage-error.ts'
 import type { ManifestHeader, ManifestPartition } from '../repository/manifest.ts'
 import { sha256Hex } from '../repository/pack-file-writer.ts'
+import type { ErasedDefinition } from './erased-definitions.ts'
 
 /** The progress of a restore, which the data directory's restore marker stores. */
 export interface RestoreProgress {
@@ -34,6 +35,8 @@ export interface RestoreOutcome {
   readonly isFinal: boolean
   /** The number of erasure requests that did not fit into the restored metadata. */
   readonly skippedErasures: number
+  /** The restored schedules that write an erased key, or null if the scheduler's log could not be read. */
+  readonly erasedSchedules: readonly ErasedDefinition[] | null
   readonly topicCount: number
 }
 

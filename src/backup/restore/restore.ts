@@ -3,6 +3,7 @@ import type { Environment } from '../../base/environment.ts'
 import type { Logger } from '../../base/logger.ts'
 import { TimeSlice } from '../../base/time-slice.ts'
 import { uuidFromString, uuidToString } from '../../base/uuid.ts'
+import { erasuresOf } from '../../broker/erasure/stored-erasure.ts'
 import { lineageEvent } from '../../broker/metadata/cluster-lineage.ts'
 import { effectiveOverrides } from '../../broker/metadata/internal-topic-configs.ts'
 import { METADATA_TOPIC, TRANSACTION_TOPIC } from '../../broker/metadata/internal-topics.ts'
@@ -14,6 +15,7 @@ import { logConfigOf } from '../../broker/partition/topic-to-log-config.ts'
 import type { Erasure } from '../../model/broker/erasure.ts'
 import { batchBytes } from '../../protocol/record-batch.ts'
 import { FIRST_GENERATION, type ReplicaId, replicaIdOf } from '../../raft/model/replica-id.ts'
+import type { KeyedDefinitionReader } from '../../state-machine/service/keyed-definitions.ts'
 import { ClockFile } from '../../storage/directory/clock-file.ts'
 import { DataDirectory } from '../../storage/directory/data-directory.ts'
 import { writeMetaProperties } from '../../storage/directory/directory-identity.ts'
@@ -31,10 +33,16 @@ import type { LogConfig } from '../../storage/log/log-config.ts'
 import { TailCache } from '../../storage/log/tail-cache.ts'
 import { type ObjectStore, StoreError } from '../../storage/objects/object-store.ts'
 import type { ProducerStateManager } from '../../storage/producers/producer-state-manager.ts'
-import type { BackupManifest, ManifestHeader, ManifestPartition } from '../repository/manifest.ts'
+import {
+  type BackupManifest,
+  headerOf,
+  type ManifestHeader,
+  type ManifestPartition,
+} from '../repository/manifest.ts'
 import { partitionRefKey } from '../repository/pack-file-compaction.ts'
 import { readErasuresFor } from '../repository/stored-erasures.ts'
 import { BackupReader, isFinalBackup, metadataEntryOf, readMetadata } from './backup-reader.ts'
+import { findErasedDefinitions } from './erased-definitions.ts'
 import { failOnDiskFull, isCausedByDiskFull } from './fail-on-disk-full.ts'
 import { LogWriter } from './log-writer.ts'
 import {
@@ -62,6 +70,8 @@ export interface RestoreTarget {
   /** Written to the lock file, so that another process can report who uses the directory. */
   readonly processId?: number
   readonly onProgress?: (doneBytes: number) => void
+  /** Reads the schedules for `RestoreOutcome.erasedSchedules`. Without it, none are reported. */
+  readonly schedules?: KeyedDefinitionReader
 }
 
 /** The first backup of a restore, and the `node.id` of the broker that will use the data directory. */
@@ -137,10 +147,6 @@ function insufficientSpaceError(path: string, { byteLength }: ManifestHeader): S
   const requiredMb = Math.ceil((byteLength + DISK_HEADROOM_BYTES) / 1e6)
   const message = `not enough disk space: restoring this backup requires ${requiredMb} MB`
   return new StorageError('no-space', path, message)
-}
-
-function headerOf({ partitions, packs, sweep, erasures, ...header }: BackupManifest): ManifestHeader {
-  return header
 }
 
 /** @throws StoreError `rejected` unless `backup` is, or builds on, the backup that a directory has applied */
@@ -383,6 +389,7 @@ export class Restore {
   ): Promise<void> {
     const { environment } = this.#target
     const state = await this.apply(store, backup)
+    const erasedSchedules = await this.#findErasedSchedules(state)
     const { lastIssued } = state
     const claimed = await claimRestoredTerm(store, backup, lastIssued.restoredTerm, () =>
       environment.random(),
@@ -402,8 +409,23 @@ export class Restore {
     const isSecured = [...state.access.keys()].some((name) => /^(?:user|rules):/.test(name))
     const isFinal = isFinalBackup(backup, state)
     await this.#saveProgress({
-      outcome: { ...claimed, clusterId, isSecured, isFinal, skippedErasures, topicCount: state.topics.size },
+      outcome: {
+        ...claimed,
+        clusterId,
+        isSecured,
+        isFinal,
+        skippedErasures,
+        erasedSchedules,
+        topicCount: state.topics.size,
+      },
     })
+  }
+
+  async #findErasedSchedules(state: MetadataState): Promise<RestoreOutcome['erasedSchedules']> {
+    const { schedules } = this.#target
+    if (schedules === undefined) return []
+    const logs = Array.from(this.#logs.values(), ({ log }) => log)
+    return findErasedDefinitions(schedules, logs, [...erasuresOf(state), ...this.#erasures])
   }
 
   /** After `decide`, starts the new term in every log, aborts open transactions, and lets a broker start. */

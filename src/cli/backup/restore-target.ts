@@ -1,12 +1,15 @@
 import { resolve } from 'node:path'
 import type { RestoreResult, RestoreTarget } from '../../backup/restore/restore.ts'
 import { silentLogger } from '../../base/logger.ts'
+import { keyedSchedules } from '../../extensions/scheduler/keyed-schedules.ts'
 import { loadCompression } from '../../protocol/compression.ts'
 import { nodeFileSystem } from '../../storage/files/node-file-system.ts'
+import { sanitizeForTerminal } from '../../storage/objects/object-store.ts'
 import type { CommandContext } from '../common/command-context.ts'
 import { type DataKeyOptions, fileSystemForRestore } from '../common/data-key.ts'
 import { formatBytes, formatCount } from '../common/io/format-quantities.ts'
 import type { Io } from '../common/io/io.ts'
+import { shellQuote } from '../common/shell-quote.ts'
 import { formatPartialWarning } from './backup-format.ts'
 
 /** Prepares this process to restore into the `--data` directory. */
@@ -18,7 +21,25 @@ export async function restoreTarget(io: Io, data: string, options: DataKeyOption
     environment: io.environment,
     logger: silentLogger,
     processId: process.pid,
+    schedules: keyedSchedules,
   }
+}
+
+function describeErasedSchedules(schedules: RestoreResult['erasedSchedules']): string[] {
+  if (schedules === null)
+    return [
+      'could not read the restored schedules: check whether one of them writes a record with an erased key',
+    ]
+  if (schedules.length === 0) return []
+  const names = schedules.map(({ name }) => shellQuote(name))
+  const separator = names.some((name) => name.startsWith('-')) ? '-- ' : ''
+  return [
+    ...schedules.map(
+      ({ name, topic, erasure }) =>
+        `the restored schedule ${name} writes records to ${topic} with a key that the erasure request ${erasure} covered`,
+    ),
+    `to stop these records, start the broker and run: millrace schedule delete ${separator}${names.join(' ')}`,
+  ]
 }
 
 /** Prints the result of a restore or promotion that began at the monotonic time `startMs`. */
@@ -42,12 +63,22 @@ export async function reportRestore(
     io.log(
       "too many erasure requests to repeat: the topics are free of their records, but the services' logs may not be; submit the requests since this backup again",
     )
+  const { erasedSchedules } = restored
+  for (const line of describeErasedSchedules(erasedSchedules)) io.log(sanitizeForTerminal(line))
   const seconds = (io.environment.monotonicMs() - startMs) / 1_000
   if (json) {
     const counts = { topics: topicCount, partitions: partitionCount, bytes: byteLength, seconds }
     const { sequence, behindCount: behindPartitions, behind } = backup
     const source = { backup: sequence, createdAt, final: restored.isFinal }
-    return output.json({ ...source, clusterId, data: path, ...counts, behindPartitions, behind })
+    return output.json({
+      ...source,
+      clusterId,
+      data: path,
+      ...counts,
+      behindPartitions,
+      behind,
+      erasedSchedules,
+    })
   }
   io.log(
     `restored the backup from ${createdAt} as new cluster ${clusterId}: ${formatCount(topicCount, 'topic')}, ${formatBytes(byteLength)} in ${seconds.toFixed(1)} s`,

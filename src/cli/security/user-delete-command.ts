@@ -10,6 +10,7 @@ import { loadCommandConfig } from '../common/connection/command-config.ts'
 import { BrokerHttpClient } from '../common/http/broker-http-client.ts'
 import { fetchPages } from '../common/http/fetch-pages.ts'
 import { forEachName } from '../common/names/name-arguments.ts'
+import { shellQuote } from '../common/shell-quote.ts'
 
 /**
  * Implements `user delete`: deletes users, and continues if one does not exist.
@@ -86,11 +87,6 @@ async function* findLeftovers({ io, cluster }: CliSession, user: string): AsyncG
   for (const { name, members } of roles)
     if (members.includes(user))
       yield { description: `leftover role ${name}`, command: ['role', 'revoke', name, user] }
-}
-
-/** Quotes an argument for a POSIX shell if it contains special characters. */
-function shellQuote(text: string): string {
-  return /^[\w.:@%+=,/-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`
 }
 
 /** Registers the `user delete` command. */
