@@ -15,15 +15,26 @@ import { eraseBatches } from '../../storage/erasure/erase-records.ts'
 import { ErasureFilter } from '../../storage/erasure/erasure-filter.ts'
 import type { Repository } from '../repository/repository.ts'
 import { readErasuresFor } from '../repository/stored-erasures.ts'
-import { createTarget, fetchProgress, type Plan, RecoveryError, recoveryGroupId } from './recovery-target.ts'
-import { scanHistory, type UncommittedTransactions } from './scan-history.ts'
-import { type SelectedBackups, selectBackups } from './select-backups.ts'
-import { type Cursor, TopicHistory } from './topic-history.ts'
+import {
+  createTarget,
+  encodeProgress,
+  fetchProgress,
+  type MissingRange,
+  type PartitionProgress,
+  type Plan,
+  RecoveryError,
+  recoveryGroupId,
+} from './recovery-target.ts'
+import { type ScannedPartition, scanHistory } from './scan-history.ts'
+import { type OtherTopic, type SelectedBackups, selectBackups } from './select-backups.ts'
+import type { GapReason, OffsetRange } from './source-reader.ts'
+import { TopicHistory } from './topic-history.ts'
 
 /** One transaction is written while the next is read, so twice this much is in memory. */
 const TRANSACTION_BYTES_MAX = 8 * 1024 * 1024
 const TRANSACTION_RECORDS_MAX = 20_000
 const TRANSACTION_TIMEOUT_MS = 120_000
+const LOGGED_TOPICS_MAX = 5
 
 /** The arguments of `recoverTopic`. */
 export interface RecoveryOptions {
@@ -31,6 +42,8 @@ export interface RecoveryOptions {
   readonly repository: Repository
   readonly archive: ArchiveStore | null
   readonly topic: string
+  /** Selects one of several topics that have had the name. Default: the time selects it. */
+  readonly topicId?: string | undefined
   readonly target: Omit<TopicSpecification, 'partitions'>
   /** The time, and the text that specified it. A relative time has the same text in each run. */
   readonly until: { readonly ms: number; readonly text: string } | null
@@ -41,13 +54,29 @@ export interface RecoveryOptions {
   readonly onProgress: (phase: 'scan' | 'copy', doneOffsetCount: number, totalOffsetCount: number) => void
 }
 
+/** The offsets that all runs of a recovery have copied from one partition. Offsets are those of the original topic. */
+export interface RecoveredPartition extends Pick<PartitionProgress, 'ending' | 'openTransactionCount'> {
+  readonly partition: number
+  /** The committed records in `[from, to)` were copied, except for `missing` and for the erased ones. */
+  readonly from: number
+  readonly to: number
+  readonly missing: readonly MissingRange[]
+  /** Offsets that a rollback or an unsafe recovery has used twice. Only one of their two histories was recovered. */
+  readonly conflict: OffsetRange | null
+}
+
 /** The result of one run of a recovery. */
 interface RecoveryResult {
+  /** False if the run was interrupted. True does not imply that nothing is missing: see `partitions`. */
   readonly isComplete: boolean
+  readonly topicId: string
   /** The records that this run has written. */
   readonly recordCount: number
-  /** The config overrides of the original topic. */
-  readonly configs: ReadonlyMap<string, string>
+  /** The config overrides of the original topic, or null if no backup has the topic. */
+  readonly configs: ReadonlyMap<string, string> | null
+  readonly partitions: readonly RecoveredPartition[]
+  /** The other topics of the same name, newest first, with the times that recover them. */
+  readonly others: readonly OtherTopic[]
 }
 
 /**
@@ -85,58 +114,135 @@ class Recovery {
   }
 
   async run(): Promise<RecoveryResult> {
-    const { cluster, repository, topic, target, until, log } = this.#options
-    const request = until === null ? topic : `${topic} --until ${until.text}`
+    const { cluster, repository, topic, topicId, target, until, log } = this.#options
+    const request = [topic, topicId && `--topic-id ${topicId}`, until && `--until ${until.text}`]
+      .filter(Boolean)
+      .join(' ')
     const resumed = await fetchProgress(cluster, target.name)
     if (resumed !== null && resumed.plan.request !== request)
       throw new RecoveryError(
         `topic ${target.name} is the target of another recovery (--topic ${resumed.plan.request}): repeat those options to resume it, or choose another name with --to`,
       )
     const untilMs = resumed?.plan.atMs ?? until?.ms ?? Number.POSITIVE_INFINITY
-    const wanted = { topic, untilMs, topicId: resumed?.plan.topicId }
+    const wanted = { topic, untilMs, topicId: resumed?.plan.topicId ?? topicId }
     const backups = await selectBackups(repository, wanted, (error) =>
       log(`skipped a corrupt backup: ${error}`),
     )
-    const history = await TopicHistory.open({ ...this.#options, store: repository.store }, backups)
-    const filter = new ErasureFilter(
-      (await readErasuresFor(repository.store, backups.before ?? backups.after!)).filter(
-        ({ hashes }) => hashes !== null,
-      ),
-    )
+    const forks = resumed?.progress.map((partition) => partition.forks) ?? null
+    const history = await TopicHistory.open({ ...this.#options, store: repository.store }, backups, forks)
+    const filter = await this.#erasureFilterFor(history)
     if (resumed === null) for (const note of describeSources(topic, backups, history)) log(note)
     else log(`resuming the recovery into ${target.name}`)
-    const ranges = resumed?.cursors ?? history.partitions.map(({ start, end }) => ({ offset: start, end }))
     const plan = resumed?.plan ?? {
       ...{ request, topicId: backups.topicId },
-      atMs: Math.max(0, Math.floor(backups.after === null ? backups.before!.takenAtMs : untilMs)),
-      targetId: await createTarget(cluster, { ...target, partitions: ranges.length }),
+      // A later backup must not become the one before this time.
+      atMs: Math.max(
+        0,
+        Math.floor(Math.min(untilMs, Math.max(...history.backups.map(({ takenAtMs }) => takenAtMs)))),
+      ),
+      targetId: await createTarget(cluster, { ...target, partitions: history.partitions.length }),
     }
+    const { progress, scanned } =
+      resumed === null
+        ? await this.#start(history, plan, backups.timestampMax)
+        : await this.#resume(history, resumed.progress)
+    const isComplete = await this.#copy(history, plan, progress, scanned, filter)
+    const partitions = progress.map(
+      ({ start, offset, missing, ending, openTransactionCount, conflict }, partition) => ({
+        ...{ partition, from: start, to: offset, missing },
+        ...{ ending, openTransactionCount, conflict },
+      }),
+    )
+    const { configs } = history
+    return {
+      isComplete,
+      topicId: plan.topicId,
+      recordCount: this.#recordCount,
+      configs,
+      partitions,
+      others: backups.others,
+    }
+  }
+
+  /** Decides which erasure requests the recovery applies. */
+  async #erasureFilterFor({ backups }: TopicHistory): Promise<ErasureFilter> {
+    const erasures = await readErasuresFor(this.#options.repository.store, backups[0]!)
+    return new ErasureFilter(erasures.filter(({ hashes }) => hashes !== null))
+  }
+
+  /** Finds where each partition ends, and commits that. */
+  async #start(history: TopicHistory, plan: Plan, timestampMax: number) {
+    const ranges = history.partitions.map(({ start, end, isEndKnown }) => ({
+      offset: start,
+      end,
+      isEndKnown,
+    }))
+    const scanned = await this.#scan(history, ranges, timestampMax)
+    const digests = await history.lastDigests(scanned)
+    const progress = history.partitions.map(
+      ({ start, forks, conflict, isEndKnown, ...found }, partition): PartitionProgress => {
+        const { end, deletedCount, uncommitted } = scanned[partition]!
+        return {
+          ...{ start, offset: start, end, missing: [], deletedCount, forks, conflict },
+          ending: end < found.end ? 'timestamp' : isEndKnown ? 'backup' : 'unknown',
+          openTransactionCount: uncommitted.undecidedCount,
+          lastDigest: digests[partition] ?? null,
+        }
+      },
+    )
+    await this.#commit(plan, [], progress.entries())
+    return { progress, scanned }
+  }
+
+  /** Checks that the sources still have the records that the first run has selected. */
+  async #resume(history: TopicHistory, progress: PartitionProgress[]) {
+    const { topic, skipsMissing } = this.#options
+    const ranges = progress.map(({ offset, end, ending }) => ({
+      offset,
+      end,
+      isEndKnown: ending !== 'unknown',
+    }))
+    const scanned = await this.#scan(history, ranges, Number.POSITIVE_INFINITY)
+    const digests = await history.lastDigests(progress)
+    for (const [partition, state] of progress.entries()) {
+      const [{ deletedCount }, digest] = [scanned[partition]!, digests[partition]]
+      if (
+        state.offset < state.end &&
+        digest !== null &&
+        state.lastDigest !== null &&
+        digest !== state.lastDigest
+      )
+        throw new RecoveryError(
+          `cannot resume: the backups now have other records of ${topic} [${partition}], because the cluster was rolled back; recover into another topic`,
+        )
+      if (deletedCount > state.deletedCount && !skipsMissing)
+        throw new RecoveryError(
+          `cannot resume: no backup has ${deletedCount - state.deletedCount} of the remaining offsets of ${topic} [${partition}] any more; pass the original --archive, pass --skip-missing, or recover into another topic`,
+        )
+      state.deletedCount = deletedCount
+    }
+    return { progress, scanned }
+  }
+
+  #scan(history: TopicHistory, ranges: Parameters<typeof scanHistory>[2], untilMs: number) {
+    const { topic, signal, onProgress } = this.#options
     let doneCount = 0
-    const limit = { topic, untilMs: resumed === null ? untilMs : Number.POSITIVE_INFINITY }
-    const scanned = await scanHistory(history, limit, ranges, ({ from, to }, totalCount) => {
-      if (this.#options.signal.aborted)
-        throw new RecoveryError('interrupted: run the command again to resume')
+    return scanHistory(history, { topic, untilMs }, ranges, ({ from, to }, totalCount) => {
+      if (signal.aborted) throw new RecoveryError('interrupted: run the command again to resume')
       doneCount += to - from
-      this.#options.onProgress('scan', doneCount, totalCount)
+      onProgress('scan', doneCount, totalCount)
     })
-    const cursors = ranges.map(({ offset }, partition) => ({ offset, end: scanned[partition]!.end }))
-    if (resumed === null) await this.#commit(plan, [], cursors.entries())
-    else checkReached(topic, ranges, (partition) => cursors[partition]!.end)
-    const undecidedCount = sumBy(scanned, ({ uncommitted }) => uncommitted.undecidedCount)
-    if (undecidedCount > 0) log(`left out the transactions that were still open: ${undecidedCount}`)
-    const isComplete = await this.#copy(history, plan, cursors, scanned, filter)
-    return { isComplete, recordCount: this.#recordCount, configs: history.configs }
   }
 
   /** Resolves to false if the run was interrupted. */
   async #copy(
     history: TopicHistory,
     plan: Plan,
-    cursors: readonly Cursor[],
-    scanned: readonly { readonly uncommitted: UncommittedTransactions }[],
+    cursors: readonly PartitionProgress[],
+    scanned: readonly ScannedPartition[],
     filter: ErasureFilter,
   ): Promise<boolean> {
-    const { topic, signal, log, onProgress } = this.#options
+    const { topic, signal, onProgress } = this.#options
     const remainingCount = () => sumBy(cursors, ({ offset, end }) => end - offset)
     const totalCount = remainingCount()
     const erased = cursors.map((_, partition) => filter.recordsOf(plan.topicId, partition))
@@ -153,11 +259,11 @@ class Recovery {
       onProgress('copy', totalCount - remainingCount(), totalCount)
     }
     try {
-      for await (const { partition, batch, from, to, isHidden } of history.read(cursors)) {
-        if (batch === null)
-          log(`skipped offsets ${from} to ${to - 1} of ${topic} [${partition}], which the archive lacks`)
-        else if (!isHidden && !scanned[partition]!.uncommitted.has(batch, to)) {
-          const bytes = await this.#withoutErased(batch, erased[partition]!)
+      for await (const item of history.read(cursors)) {
+        const { partition, from, to } = item
+        if (item.batch === null) addGap(cursors[partition]!, item)
+        else if (item.isVisible !== false && !scanned[partition]!.uncommitted.has(item.batch, to)) {
+          const bytes = await this.#withoutErased(item.batch, erased[partition]!)
           const fetched = { topic, partition, bytes, aborted: null }
           // With a predicate the records are copied, so they keep no download in memory.
           for (const record of decodeFetched(fetched, from, ({ offset }) => offset < to).records) {
@@ -172,7 +278,6 @@ class Recovery {
     } finally {
       await committing
     }
-    if (!signal.aborted) checkReached(topic, cursors, (partition) => cursors[partition]!.offset)
     return remainingCount() === 0
   }
 
@@ -187,11 +292,15 @@ class Recovery {
   }
 
   /** Writes the records and the current offsets of the cursors in one transaction. */
-  async #commit(plan: Plan, records: readonly ConsumedRecord[], cursors: Iterable<[number, Cursor]>) {
+  async #commit(
+    plan: Plan,
+    records: readonly ConsumedRecord[],
+    cursors: Iterable<[number, PartitionProgress]>,
+  ) {
     const { name } = this.#options.target
-    const offsets = Array.from(cursors, ([partition, { offset, end }]) => ({
-      ...{ topic: name, partition, offset },
-      metadata: JSON.stringify({ ...plan, end }),
+    const offsets = Array.from(cursors, ([partition, progress]) => ({
+      ...{ topic: name, partition, offset: progress.offset },
+      metadata: encodeProgress(plan, progress),
     }))
     const results = await Promise.allSettled(records.map((record) => this.#producer.send(name, record)))
     for (const result of results) if (result.status === 'rejected') throw result.reason
@@ -200,32 +309,33 @@ class Recovery {
   }
 }
 
-function checkReached(topic: string, cursors: readonly Cursor[], reachedOf: (partition: number) => number) {
-  for (const [partition, { end }] of cursors.entries())
-    if (reachedOf(partition) < end)
-      throw new RecoveryError(
-        `cannot resume: no backup has offset ${reachedOf(partition)} of ${topic} [${partition}] any more; pass the original --archive, or recover into another topic`,
-      )
+function addGap(
+  progress: PartitionProgress,
+  { from, to, reason }: OffsetRange & { readonly reason: GapReason },
+): void {
+  const { missing } = progress
+  const isContinued = missing.at(-1)?.to === from && missing.at(-1)!.reason === reason
+  missing.push({ from: isContinued ? missing.pop()!.from : from, to, reason })
+  if (reason === 'deleted') progress.deletedCount = Math.max(0, progress.deletedCount - (to - from))
 }
 
-/** Yields messages about what is recovered, and what cannot be. */
-function* describeSources(topic: string, backups: SelectedBackups, { partitions }: TopicHistory) {
-  const { before, after, predecessor } = backups
-  const timeOf = ({ takenAtMs }: { takenAtMs: number }) => new Date(takenAtMs).toISOString()
-  const used = [before, after].filter((backup) => backup !== null)
-  yield `recovering ${topic} from ${used.map((one) => `backup ${one.sequence} (${timeOf(one)})`).join(' and ')}`
-  if (predecessor !== null)
-    yield `${topic} was deleted and created again: to recover the earlier topic, pass --until ${timeOf(predecessor)}`
-  if (after === null) {
-    const archivedCount = sumBy(partitions, ({ copiedEnd, end }) => end - copiedEnd)
-    const exception = archivedCount === 0 ? '' : `, except for ${archivedCount} offsets that the archive has`
-    yield `records written after ${timeOf(before!)} are in no backup and cannot be recovered${exception}`
-  }
-  for (const { topicId, partition, isBehind, endOffset } of used.at(-1)!.partitions) {
-    if (topicId !== backups.topicId) continue
-    const { end } = partitions[partition]!
-    if (isBehind) yield `${topic} [${partition}] was offline during the backup, and ends at offset ${end}`
-    else if (end < endOffset)
-      yield `${topic} [${partition}] ends at offset ${end}, because the next records were deleted before backup ${after!.sequence}`
+/** Yields messages about the sources, so that the operator can stop a recovery of the wrong topic early. */
+function* describeSources(topic: string, { others }: SelectedBackups, { backups }: TopicHistory) {
+  const format = (ms: number) => new Date(ms).toISOString()
+  yield `recovering ${topic} from ${backups.map((one) => `backup ${one.sequence} (${format(one.takenAtMs)})`).join(' and ')}`
+  const earlier = others.filter(({ isEarlier }) => isEarlier)
+  // The topics next to the recovered one come first.
+  const later = others.filter(({ isEarlier }) => !isEarlier).reverse()
+  for (const [list, order] of [
+    [earlier, 'earlier'],
+    [later, 'later'],
+  ] as const) {
+    for (const [index, { topicId, untilMs }] of list.slice(0, LOGGED_TOPICS_MAX).entries()) {
+      const option = untilMs === null ? `--topic-id ${topicId}` : `--until ${format(untilMs)}`
+      const which = index === 0 ? `the ${order} topic` : `a still ${order} topic`
+      yield `${topic} was deleted and created again: to recover ${which}, pass ${option}${untilMs === null ? ' without --until' : ''}`
+    }
+    if (list.length > LOGGED_TOPICS_MAX)
+      yield `--json lists all ${list.length} ${order} topics with this name`
   }
 }

@@ -1,12 +1,20 @@
 import { tryOrNull } from '../../base/errors.ts'
-import { boundedString, type Infer, integerInRange, objectOf } from '../../base/peer-schemas.ts'
+import {
+  boundedString,
+  type Infer,
+  integerInRange,
+  listOf,
+  nullOr,
+  objectOf,
+  oneOf,
+  tupleOf,
+} from '../../base/peer-schemas.ts'
 import { uuidToString } from '../../base/uuid.ts'
 import { describeTopic, ensureTopic, findTopic } from '../../kafka-client/admin/topic-admin.ts'
 import type { TopicSpecification } from '../../kafka-client/admin/topic-specification.ts'
 import { ClientError, isKafkaError } from '../../kafka-client/client-error.ts'
 import type { Cluster } from '../../kafka-client/cluster.ts'
 import { fetchCommittedOffsets } from '../../kafka-client/consume/committed-offsets.ts'
-import type { Cursor } from './topic-history.ts'
 
 const INT64_MAX = '9223372036854775807'
 
@@ -35,12 +43,71 @@ const isPlan = objectOf({
   targetId: boundedString(22),
   /** The time that selects the backups. */
   atMs: integerInRange(0),
-  /** The offset at which the partition ends. */
-  end: integerInRange(0),
 })
 
-/** The description of what a recovery copies. It is the metadata of each partition's committed offset. */
-export type Plan = Omit<Infer<typeof isPlan>, 'end'>
+/** The description of what a recovery copies. */
+export type Plan = Infer<typeof isPlan>
+
+/** The committed offset of a partition has at most 4 KiB of metadata by default. */
+const STORED_RANGES_MAX = 40
+const isOffset = integerInRange(0)
+const isReason = oneOf('deleted', 'archive', 'several')
+
+const isPartitionPlan = objectOf({
+  start: isOffset,
+  end: isOffset,
+  /**
+   * Why the partition ends at `end`.
+   * - `backup`: a backup shows that it had no further records at the requested time.
+   * - `timestamp`: the next record has a timestamp after that time.
+   * - `unknown`: no source has more, but the partition may have had more.
+   */
+  ending: oneOf('backup', 'timestamp', 'unknown'),
+  /** The transactions that are left out because they had no outcome by the end or by a gap. */
+  openTransactionCount: isOffset,
+  /** See `PartitionHistory`. */
+  conflict: nullOr(objectOf({ from: isOffset, to: isOffset })),
+  forks: listOf(isOffset, 100),
+  /** A checksum of the last record, by which a later run recognizes the same history. */
+  lastDigest: nullOr(isOffset),
+  /** How many of the offsets that are still to be copied are known to be deleted. */
+  deletedCount: isOffset,
+})
+
+/** The metadata of a partition's committed offset. */
+const isStored = objectOf({
+  plan: isPlan,
+  partition: isPartitionPlan,
+  missing: listOf(
+    tupleOf<readonly [number, number, MissingRange['reason']]>(isOffset, isOffset, isReason),
+    STORED_RANGES_MAX,
+  ),
+})
+
+/**
+ * The offsets `[from, to)`, which were not recovered. See `GapReason`. `several` stands for gaps of an earlier run that
+ * were too many to store, and includes the recovered records between them.
+ */
+export interface MissingRange {
+  readonly from: number
+  readonly to: number
+  readonly reason: Infer<typeof isReason>
+}
+
+/** The range that a recovery copies from one partition, and its progress. */
+export interface PartitionProgress extends Infer<typeof isPartitionPlan> {
+  offset: number
+  deletedCount: number
+  /** The gaps below `offset`, in order. */
+  readonly missing: MissingRange[]
+}
+
+/** Returns the metadata to commit with a partition's offset. */
+export function encodeProgress(plan: Plan, { offset, missing, ...partition }: PartitionProgress): string {
+  const ranges = missing.slice(0, STORED_RANGES_MAX).map(({ from, to, reason }) => [from, to, reason])
+  if (missing.length > ranges.length) ranges.push([ranges.pop()![0]!, missing.at(-1)!.to, 'several'])
+  return JSON.stringify({ plan, partition, missing: ranges })
+}
 
 /** Returns the group that stores the progress of a recovery. It is also the transactional ID. */
 export function recoveryGroupId(target: string): string {
@@ -55,16 +122,20 @@ export async function fetchProgress(cluster: Cluster, target: string) {
   if (topic === null) return null
   const partitions = topic.partitions.map(({ index }) => ({ topic: target, partition: index }))
   const committed = await fetchCommittedOffsets(cluster, recoveryGroupId(target), partitions)
-  const cursors: Cursor[] = []
+  const progress: PartitionProgress[] = []
   let plan: Plan | null = null
   for (const { partition, offset, metadata } of committed.sort((a, b) => a.partition - b.partition)) {
     const stored = tryOrNull((): unknown => JSON.parse(metadata))
-    if (!isPlan(stored) || stored.targetId !== uuidToString(topic.id) || partition !== cursors.length)
+    if (!isStored(stored) || stored.plan.targetId !== uuidToString(topic.id) || partition !== progress.length)
       return null
-    cursors.push({ offset, end: stored.end })
-    plan = stored
+    progress.push({
+      ...stored.partition,
+      offset,
+      missing: stored.missing.map(([from, to, reason]) => ({ from, to, reason })),
+    })
+    plan = stored.plan
   }
-  return plan && { plan, cursors }
+  return plan && { plan, progress }
 }
 
 /**

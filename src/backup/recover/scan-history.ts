@@ -8,35 +8,45 @@ import {
   batchProducerId,
   batchRecordCount,
 } from '../../protocol/record-batch.ts'
-import type { Cursor, HistoryItem, TopicHistory } from './topic-history.ts'
+import type { Cursor, HistoryItem } from './source-reader.ts'
+import type { TopicHistory } from './topic-history.ts'
 
 /** The transactions of one partition that have no commit marker in the scanned range. */
-export class UncommittedTransactions {
+class UncommittedTransactions {
   /** How many of them had no marker at all. */
   undecidedCount = 0
-  /** The first offset of each producer's open transaction. */
-  readonly #open = new Map<number, number>()
+  /** The first offset of each producer's open transaction, and its outcome if the archive shows that. */
+  readonly #open = new Map<number, { readonly firstOffset: number; isVisible: boolean | null }>()
   /** For each producer, the first offset and the end of each transaction, in one ascending list. */
   readonly #bounds = new Map<number, number[]>()
 
-  add({ batch, from }: HistoryItem): void {
-    if (batch === null) this.endAll(from)
-    if (batch === null || !batchIsTransactional(batch, 0) || batchRecordCount(batch, 0) === 0) return
+  add(item: HistoryItem): void {
+    if (item.batch === null) this.endAll(item.from, true)
+    if (item.batch === null || !batchIsTransactional(item.batch, 0) || batchRecordCount(item.batch, 0) === 0)
+      return
+    const { batch, from, isVisible } = item
     const producerId = batchProducerId(batch, 0)
-    if (!batchIsControl(batch, 0)) getOrCreate(this.#open, producerId, () => from)
+    if (!batchIsControl(batch, 0))
+      getOrCreate(this.#open, producerId, () => ({ firstOffset: from, isVisible })).isVisible ??= isVisible
     else if (readEndTransactionMarker(batch, 0)?.committed) this.#open.delete(producerId)
     else this.#exclude(producerId, from)
   }
 
-  /** Counts the open transactions as not committed, because the log is unknown from `offset` on. */
-  endAll(offset: number): void {
-    this.undecidedCount += this.#open.size
-    for (const producerId of this.#open.keys()) this.#exclude(producerId, offset)
+  /**
+   * Ends the open transactions at `offset`. They count as not committed, with one exception: if the log is unknown from
+   * there on (`isLost`), a transaction is committed if the archive shows that. Only decided records are archived.
+   */
+  endAll(offset: number, isLost: boolean): void {
+    for (const [producerId, { isVisible }] of this.#open) {
+      if (isLost && isVisible) this.#open.delete(producerId)
+      else if (isVisible !== false) this.undecidedCount++
+      this.#exclude(producerId, offset)
+    }
   }
 
   #exclude(producerId: number, end: number): void {
-    const firstOffset = this.#open.get(producerId)
-    if (firstOffset !== undefined) getOrCreate(this.#bounds, producerId, () => []).push(firstOffset, end)
+    const open = this.#open.get(producerId)
+    if (open !== undefined) getOrCreate(this.#bounds, producerId, () => []).push(open.firstOffset, end)
     this.#open.delete(producerId)
   }
 
@@ -47,41 +57,48 @@ export class UncommittedTransactions {
   }
 }
 
+/** The result of scanning one partition. */
+export interface ScannedPartition {
+  readonly end: number
+  readonly uncommitted: UncommittedTransactions
+  /** The number of offsets in gaps with the reason `deleted`. */
+  readonly deletedCount: number
+}
+
 /**
- * Finds the uncommitted transactions in the given ranges. A partition ends early where its history does, or at the
- * first timestamp after `untilMs` that the backup before that time does not have. Older archived records are not
- * read, because their blocks list their aborted transactions.
+ * Finds the uncommitted transactions in the given ranges. A partition ends early at the first timestamp after `untilMs`
+ * that the backup before that time does not have. Older archived records are not read, because their blocks list their
+ * aborted transactions.
  */
 export async function scanHistory(
   history: TopicHistory,
   { topic, untilMs }: { readonly topic: string; readonly untilMs: number },
-  ranges: readonly Readonly<Cursor>[],
+  ranges: readonly Readonly<Cursor & { isEndKnown: boolean }>[],
   onProgress: (item: HistoryItem, offsetCount: number) => void,
-): Promise<{ readonly end: number; readonly uncommitted: UncommittedTransactions }[]> {
+): Promise<ScannedPartition[]> {
   const cursors = ranges.map(({ offset, end }, partition) => ({
-    offset: Math.min(end, Math.max(offset, history.partitions[partition]?.copiedStart ?? 0)),
+    offset: Math.min(end, Math.max(offset, history.partitions[partition]!.scanStart)),
     end,
   }))
   const offsetCount = cursors.reduce((sum, { offset, end }) => sum + end - offset, 0)
-  const transactions = cursors.map(() => new UncommittedTransactions())
+  const results = cursors.map(() => ({ uncommitted: new UncommittedTransactions(), deletedCount: 0 }))
   for await (const item of history.read(cursors)) {
     const { partition, batch, from, to } = item
+    const { copiedEnd } = history.partitions[partition]!
     let end = to
-    if (
-      batch !== null &&
-      to > history.partitions[partition]!.copiedEnd &&
-      batchMaxTimestamp(batch, 0) > untilMs
-    ) {
+    if (item.batch === null && item.reason === 'deleted') results[partition]!.deletedCount += to - from
+    if (batch !== null && to > copiedEnd && batchMaxTimestamp(batch, 0) > untilMs) {
       const fetched = { topic, partition, bytes: batch, aborted: null }
       const { nextOffset } = decodeFetched(fetched, from, ({ timestamp }) => timestamp <= untilMs)
       end = batchIsControl(batch, 0) ? from : Math.min(to, nextOffset)
     }
     if (end < to) Object.assign(cursors[partition]!, { offset: end, end })
-    if (end > from) transactions[partition]!.add(item)
+    if (end > from) results[partition]!.uncommitted.add(item)
     onProgress(item, offsetCount)
   }
-  return cursors.map(({ offset: end }, partition) => {
-    transactions[partition]!.endAll(end)
-    return { end, uncommitted: transactions[partition]! }
+  return cursors.map(({ end }, partition) => {
+    const range = ranges[partition]!
+    results[partition]!.uncommitted.endAll(end, end === range.end && !range.isEndKnown)
+    return { ...results[partition]!, end }
   })
 }

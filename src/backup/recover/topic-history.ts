@@ -1,217 +1,280 @@
-import { uuidFromString } from '../../base/uuid.ts'
-import { readLatestBlock } from '../../broker/archive/archive-object.ts'
-import { archiveStateName, archiveStateOf, writerOf } from '../../broker/archive/archive-state.ts'
-import type { ArchiveStore } from '../../broker/archive/archive-store.ts'
-import { PartitionIndex } from '../../broker/archive/partition-index.ts'
-import { archiveEpochOf } from '../../broker/options/tiered-configs.ts'
-import { AbortedTransactionFilter } from '../../protocol/aborted-transaction-filter.ts'
-import { batchBaseOffset, batchLeaderEpoch, batchNextOffset } from '../../protocol/record-batch.ts'
-import { isStoreError, type ObjectStore, StoreError } from '../../storage/objects/object-store.ts'
+import type { ArchiveState } from '../../broker/archive/archive-state.ts'
+import { StoreError } from '../../storage/objects/object-store.ts'
 import type { BackupManifest, ManifestPartition } from '../repository/manifest.ts'
-import { partitionRefKey } from '../repository/pack-file-compaction.ts'
-import { mapConcurrently } from '../repository/repository.ts'
-import { BackupReader, corruptPartitionError, readMetadata } from '../restore/backup-reader.ts'
+import { hasSameMetadataLog } from '../track-deleted-topics.ts'
+import { type BackupView, openView, type PartitionView } from './backup-view.ts'
+import { findFork, readDigests } from './find-fork.ts'
 import type { SelectedBackups } from './select-backups.ts'
+import {
+  type Cursor,
+  findHoles,
+  type HistoryItem,
+  type OffsetRange,
+  type PartitionSources,
+  type ReadOptions,
+  readSources,
+  type Source,
+} from './source-reader.ts'
 
-/** The part of a partition that is still to be read. The reader advances `offset`. The caller may lower `end`. */
-export interface Cursor {
-  offset: number
-  end: number
+/** One partition of a `TopicHistory`. */
+interface PartitionHistory extends PartitionSources {
+  readonly start: number
+  /** The offset from which a source does not know the aborted transactions, or timestamps select the records. */
+  readonly scanStart: number
+  /** The end of the backup before the requested time. All records below it are recovered, whatever their timestamps. */
+  readonly copiedEnd: number
+  /** The highest offset that the partition is known to have reached. There can be gaps below it. */
+  readonly end: number
+  /** Whether a backup proves that the partition had no further records at the requested time. */
+  readonly isEndKnown: boolean
+  /** The offsets at which the history leaves older records for those that a rollback has put in their place. */
+  readonly forks: readonly number[]
+  /** Offsets for which a source has other records than this history, or null. */
+  readonly conflict: OffsetRange | null
 }
 
-/** The offsets `[from, to)` of a partition. */
-export interface HistoryItem {
-  readonly partition: number
-  readonly from: number
-  readonly to: number
-  /** The batch with these offsets, which can have more. Null if the archive lacks them and they are skipped. */
-  readonly batch: Buffer | null
-  /** True if the archive shows that consumers do not see the batch. False does not imply that they do. */
-  readonly isHidden: boolean
-}
-
-/** The repository and archive from which a history is read. */
-interface HistoryOptions {
-  readonly store: ObjectStore
-  readonly archive: ArchiveStore | null
-  /** Whether to skip the offsets that the archive lacks, instead of failing. */
-  readonly skipsMissing: boolean
-}
-
-/** A partition as one backup describes it. The archive has the offsets from `startOffset` to the entry's start. */
-interface BackedUpPartition {
-  readonly entry: ManifestPartition
-  readonly startOffset: number
-  readonly index: PartitionIndex | null
-  /** The end of the records that the backup's cluster has archived by now, or 0. */
-  readonly archivedEnd: number
-}
-
-interface BackedUpTopic {
-  readonly backup: BackupManifest
-  readonly configs: ReadonlyMap<string, string>
-  readonly partitions: readonly BackedUpPartition[]
-}
-
-/** The records of one topic in up to two backups and the archive, as one log per partition. */
+/** The records of one topic in its backups and the archive, as one log per partition. */
 export class TopicHistory {
-  /** The topic's config overrides. */
-  readonly configs: ReadonlyMap<string, string>
-  /**
-   * For each partition: its start offset, the range that the backup before the requested time has copied, and the
-   * end of the records that continue it without a gap.
-   */
-  readonly partitions: readonly { start: number; copiedStart: number; copiedEnd: number; end: number }[]
-  readonly #options: HistoryOptions
-  readonly #topics: readonly BackedUpTopic[]
+  /** The topic's config overrides, or null if no backup has the topic. */
+  readonly configs: ReadonlyMap<string, string> | null
+  readonly partitions: readonly PartitionHistory[]
+  /** The backups that provide records or locate them, oldest first. */
+  readonly backups: readonly BackupManifest[]
+  readonly #options: ReadOptions
 
-  private constructor(options: HistoryOptions, topics: readonly BackedUpTopic[], hasBefore: boolean) {
+  private constructor(
+    options: ReadOptions,
+    views: readonly BackupView[],
+    backups: readonly BackupManifest[],
+    partitions: readonly PartitionHistory[],
+  ) {
     this.#options = options
-    this.#topics = topics
-    this.configs = topics[0]!.configs
-    this.partitions = topics.at(-1)!.partitions.map((last, partition) => {
-      const first = topics[0]!.partitions[partition]
-      const { startOffset: start, entry, archivedEnd } = first ?? last
-      const copiedEnd = entry.endOffset
-      const isContinued = last.startOffset <= copiedEnd
-      const end = Math.max(copiedEnd, archivedEnd, isContinued ? last.entry.endOffset : 0)
-      return hasBefore && first !== undefined
-        ? { start, copiedStart: entry.startOffset, copiedEnd, end }
-        : { start, copiedStart: start, copiedEnd: start, end }
-    })
-  }
-
-  /** Reads the metadata of the backups, and lists the topic's archived objects. @throws StoreError */
-  static async open(options: HistoryOptions, { topicId, before, after }: SelectedBackups) {
-    const topics: BackedUpTopic[] = []
-    for (const backup of [before, after])
-      if (backup !== null) topics.push(await openTopic(options, backup, topicId, topics.length === 0))
-    return new TopicHistory(options, topics, before !== null)
+    this.configs = views[0]!.configs
+    this.backups = backups
+    this.partitions = partitions
   }
 
   /**
-   * Yields the batches of each partition in offset order, and advances its cursor before each one. A cursor stays
-   * below its end if nothing continues it.
+   * Joins the sources of each partition. A resumed recovery passes the `forks` of its first run.
    * @throws StoreError
    */
-  async *read(cursors: readonly Cursor[]): AsyncGenerator<HistoryItem> {
-    for (const topic of this.#topics) {
-      for (const source of topic.partitions)
-        yield* this.#readArchive(source, cursors[source.entry.partition], source.entry.startOffset, -1)
-      yield* this.#readBackup(topic, cursors)
+  static async open(
+    options: ReadOptions,
+    selected: SelectedBackups,
+    forks: readonly (readonly number[])[] | null,
+  ) {
+    const { topicId, before, later, timestampMax } = selected
+    const backups = before === null ? [...later] : [before, ...later]
+    const views: BackupView[] = []
+    for (const backup of backups) views.push(await openView(options, backup, topicId, backup !== before))
+    const count = Math.max(forks?.length ?? 0, ...views.map(({ partitions }) => partitions.length))
+    if (count === 0)
+      throw new StoreError('missing', `no records of the deleted topic ${options.topic} are left`)
+    const joins: PartitionJoin[] = []
+    for (let partition = 0; partition < count; partition++) {
+      const join = new PartitionJoin(options, partition, selected, forks && (forks[partition] ?? []))
+      for (const view of views.flatMap(({ partitions }) => partitions[partition] ?? []))
+        await (view.backup === before ? join.begin(view) : join.continueWith(view))
+      joins.push(join)
     }
-    // A lower leader epoch means that an unsafe recovery has given these offsets to other records.
-    for (const source of this.#topics[0]!.partitions) {
-      const { entry, archivedEnd } = source
-      yield* this.#readArchive(source, cursors[entry.partition], archivedEnd, entry.lastEpoch)
-    }
-  }
-
-  async *#readBackup({ backup, partitions }: BackedUpTopic, cursors: readonly Cursor[]) {
-    const entries = partitions.flatMap(({ entry }) => {
-      const { offset = 0, end = 0 } = cursors[entry.partition] ?? {}
-      return entry.startOffset <= offset && offset < Math.min(end, entry.endOffset) ? [entry] : []
-    })
-    const byKey = new Map(entries.map((entry) => [partitionRefKey(entry), entry]))
-    const fromOffsets = new Map(entries.map((entry) => [entry, cursors[entry.partition]!.offset]))
-    const reader = await BackupReader.open(this.#options.store, backup, fromOffsets)
-    const checkNoGap = (entry: ManifestPartition, nextOffset: number): void => {
-      const { offset, end } = cursors[entry.partition]!
-      if (entry.checksum === null && offset < Math.min(end, nextOffset))
-        throw corruptPartitionError(entry, `records are missing at offset ${offset}`)
-    }
-    for await (const [key, batch] of reader.batches()) {
-      const entry = byKey.get(key)!
-      checkNoGap(entry, batchBaseOffset(batch, 0))
-      const range = advance(cursors[entry.partition]!, Math.min(entry.endOffset, batchNextOffset(batch, 0)))
-      if (range !== null) yield { ...range, partition: entry.partition, batch, isHidden: false }
-    }
-    for (const entry of entries) {
-      checkNoGap(entry, entry.endOffset)
-      advance(cursors[entry.partition]!, entry.endOffset)
-    }
-  }
-
-  async *#readArchive(source: BackedUpPartition, cursor: Cursor | undefined, end: number, epochMin: number) {
-    const { index, startOffset, entry } = source
-    if (cursor === undefined || cursor.offset < startOffset) return
-    while (cursor.offset < Math.min(end, cursor.end)) {
-      let nextOffset = end
-      try {
-        if (index !== null) return yield* this.#readObjects(source, cursor, end, epochMin)
-      } catch (error) {
-        if (!isStoreError(error, 'missing', 'corrupt')) throw error
-        index!.every(cursor.offset, (_, firstOffset) => {
-          if (firstOffset > cursor.offset) nextOffset = Math.min(end, firstOffset)
-          return firstOffset <= cursor.offset
-        })
-        if (!this.#options.skipsMissing)
-          throw new StoreError(
-            error.kind,
-            `cannot read offsets ${cursor.offset} to ${nextOffset - 1} of ${entry.topic} [${entry.partition}]: ${error.message}; put the object back, or pass --skip-missing to continue without these records`,
-          )
+    if (joins.some(({ holes }) => holes.length > 0))
+      for await (const backup of selected.earlier()) {
+        // The offsets of a hole cannot be compared, and a rollback may have given them to other records.
+        if (!hasSameMetadataLog(backup, before!)) break
+        for (const entry of backup.partitions.filter((one) => one.topicId === topicId))
+          if ((await joins[entry.partition]?.fillHoles(backup, entry)) && backups[0] !== backup)
+            backups.unshift(backup)
+        if (joins.every(({ holes }) => holes.length === 0)) break
       }
-      yield { ...advance(cursor, nextOffset)!, partition: entry.partition, batch: null, isHidden: true }
-    }
+    const isAtBackup = timestampMax === before?.takenAtMs
+    return new TopicHistory(
+      options,
+      views,
+      backups,
+      joins.map((join) => join.finish(isAtBackup)),
+    )
   }
 
-  async *#readObjects({ index, entry }: BackedUpPartition, cursor: Cursor, end: number, epochMin: number) {
-    for await (const [header, , objectEnd] of index!.headers(cursor.offset, end))
-      for (const [blockIndex, blockEntry] of header.blocks.entries()) {
-        const blockEnd = Math.min(blockEntry.endOffset, objectEnd)
-        if (blockEnd <= cursor.offset) continue
-        const block = await readLatestBlock(this.#options.archive!, header, blockIndex)
-        const filter = new AbortedTransactionFilter(block.abortedBetween(blockEntry.firstOffset, blockEnd))
-        for (const position of block.positions.keys()) {
-          const batch = block.slice(position, position + 1)
-          const isHidden = !filter.accepts(batch, 0)
-          const to = Math.min(blockEnd, batchNextOffset(batch, 0))
-          if (to > cursor.offset && batchLeaderEpoch(batch, 0) < epochMin) return
-          const range = advance(cursor, to)
-          if (range !== null) yield { ...range, partition: entry.partition, batch, isHidden }
-        }
-        advance(cursor, blockEnd)
-        if (cursor.offset >= cursor.end) return
-      }
+  /** See `readSources`. `cursors` are indexed by partition. */
+  read(cursors: readonly Cursor[]): AsyncGenerator<HistoryItem> {
+    return readSources(
+      this.#options,
+      cursors.map((cursor, partition) => ({ ...this.partitions[partition]!, partition, cursor })),
+    )
+  }
+
+  /** Resolves to a checksum of each partition's last record before its end, or null if that offset has no record. */
+  async lastDigests(cursors: readonly { readonly end: number }[]): Promise<(number | null)[]> {
+    const digests: (number | null)[] = cursors.map(() => null)
+    const probes = cursors.map(({ end }, partition) => ({
+      ...this.partitions[partition]!,
+      partition,
+      from: Math.max(0, end - 1),
+      to: end,
+    }))
+    for await (const { partition, digest } of readDigests(this.#options, probes)) digests[partition] = digest
+    return digests
   }
 }
 
-/** Moves a cursor towards `offset`. Returns the range that it has passed, or null if it has not moved. */
-function advance(cursor: Cursor, offset: number): { from: number; to: number } | null {
-  const [from, to] = [cursor.offset, Math.min(offset, cursor.end)]
-  if (to <= from) return null
-  cursor.offset = to
-  return { from, to }
+/** Builds the history of one partition from its views, oldest first. It never mixes records from both sides of a rollback. */
+class PartitionJoin {
+  /** The offsets for which the backup before the requested time refers to objects that the archive lacks. */
+  holes: readonly OffsetRange[] = []
+  readonly #options: ReadOptions
+  readonly #partition: number
+  readonly #selected: SelectedBackups
+  readonly #resumedForks: readonly number[] | null
+  #sources: Source[] = []
+  /** The partition's entry in the backup before the requested time. */
+  #base: ManifestPartition | null = null
+  #start = 0
+  #copiedEnd = 0
+  #deletedEnd = 0
+  #knownEnd: number | null = null
+  readonly #forks: number[] = []
+  #conflict: OffsetRange | null = null
+
+  constructor(
+    options: ReadOptions,
+    partition: number,
+    selected: SelectedBackups,
+    resumedForks: readonly number[] | null,
+  ) {
+    this.#options = options
+    this.#partition = partition
+    this.#selected = selected
+    this.#resumedForks = resumedForks
+  }
+
+  /** Adds the backup before the requested time, and what its folder in the archive has received since. */
+  async begin({ backup, entry, archived }: PartitionView): Promise<void> {
+    const local = backupSource(backup, entry!)
+    this.#base = entry
+    this.#start = archived?.source.from ?? local.from
+    this.#copiedEnd = local.to
+    this.#sources = [local]
+    if (archived === null) return
+    const { source } = archived
+    const referenced = { ...source, to: local.from }
+    this.#sources.push(referenced)
+    if (this.#selected.hasEarlier) this.holes = await findHoles(source.index, referenced)
+    if (source.to > local.to) await this.#join([{ ...source, from: local.from }])
+  }
+
+  /** Adds a backup after the requested time. */
+  async continueWith({ backup, entry, archived, abandoned }: PartitionView): Promise<void> {
+    if (this.#knownEnd !== null) return
+    const { before, timestampMax } = this.#selected
+    const parts = archived === null ? abandoned : [...abandoned, archived]
+    if (before === null && this.#sources.length === 0)
+      for (const { state } of parts) this.#start = Math.max(this.#start, startOffsetAt(state, timestampMax))
+    for (const { state, source } of abandoned)
+      if (await this.#join([source])) this.#markDeleted(state.startOffset)
+    if (entry === null) return
+    const local = backupSource(backup, entry)
+    const to = entry.isBehind ? Number.POSITIVE_INFINITY : local.to
+    if (!(await this.#join(archived === null ? [local] : [local, ...clip([archived.source], to)]))) return
+    this.#markDeleted(Math.min(local.from, archived?.state.startOffset ?? local.from))
+    // After a rollback, the partition can have been longer at the requested time than in this backup.
+    const isRolledBack =
+      before !== null && !hasSameMetadataLog(before, backup) && local.to < endOf(this.#sources)
+    if (!entry.isBehind && local.to >= this.#copiedEnd && !isRolledBack) this.#knownEnd = local.to
+  }
+
+  /** Adds the records of an older backup that the archive lacks. Resolves to false if the backup has none. */
+  async fillHoles(backup: BackupManifest, entry: ManifestPartition): Promise<boolean> {
+    const local = backupSource(backup, entry)
+    const fills = this.holes
+      .map(({ from, to }) => ({ ...local, from: Math.max(from, local.from), to: Math.min(to, local.to) }))
+      .filter(isNotEmpty)
+    if (fills.length === 0 || (await this.#findFork([local])) !== null) return false
+    this.#sources.push(...fills)
+    this.holes = this.holes
+      .flatMap(({ from, to }) => [
+        { from, to: Math.min(to, local.from) },
+        { from: Math.max(from, local.to), to },
+      ])
+      .filter(isNotEmpty)
+    return true
+  }
+
+  /** `isAtBackup` is true if the requested time is exactly that of the backup before it. */
+  finish(isAtBackup: boolean): PartitionHistory {
+    const [sources, start] = [this.#sources, this.#start]
+    const copiedEnd = Math.max(start, this.#copiedEnd)
+    const isExact = isAtBackup && this.#base?.isBehind !== true
+    const knownEnd = isExact ? copiedEnd : this.#knownEnd
+    const backedUp = sources.filter(({ kind }) => kind === 'backup').map(({ from }) => from)
+    return {
+      ...{ sources, start, copiedEnd, forks: this.#forks, conflict: isExact ? null : this.#conflict },
+      deleted: { from: this.#base?.startOffset ?? 0, to: this.#deletedEnd },
+      scanStart: Math.min(copiedEnd, ...backedUp),
+      end: Math.max(start, knownEnd ?? endOf(sources)),
+      isEndKnown: knownEnd !== null,
+    }
+  }
+
+  #markDeleted(endOffset: number): void {
+    this.#deletedEnd = Math.max(this.#deletedEnd, endOffset)
+  }
+
+  /** Adds newer sources, unless they have other records for the same offsets. Resolves to whether it has added them. */
+  async #join(newer: readonly Source[]): Promise<boolean> {
+    const fork = await this.#findFork(newer)
+    if (fork !== null) {
+      const { before, timestampMax } = this.#selected
+      const { offset, timestamp } = fork
+      // Only the timestamps show whether the rollback came before the requested time. In doubt, the older records stay,
+      // because a later time selects the newer ones.
+      const isInTime = timestamp > (before?.takenAtMs ?? 0) && timestamp <= timestampMax
+      const isTaken =
+        this.#resumedForks?.includes(offset) ?? (isInTime && (fork.isExact || offset <= this.#start))
+      this.#conflict = { from: offset, to: endOf(isTaken ? this.#sources : newer) }
+      if (!isTaken) return false
+      this.#forks.push(offset)
+      this.#sources = clip(this.#sources, offset)
+      this.#copiedEnd = Math.min(this.#copiedEnd, offset)
+    }
+    this.#sources.push(...newer)
+    return true
+  }
+
+  async #findFork(other: readonly Source[]) {
+    const sources = this.#sources
+    // An incremental backup has checked that it continues the log.
+    const lineOf = (source: Source) => (source.kind === 'backup' ? source.entry.packOrderMin : Number.NaN)
+    if ([...sources, ...other].every((source) => lineOf(source) === lineOf(other[0]!))) return null
+    const startOf = (list: readonly Source[]) => Math.min(...list.map(({ from }) => from))
+    const range = {
+      from: Math.max(startOf(sources), startOf(other)),
+      to: Math.min(endOf(sources), endOf(other)),
+    }
+    return findFork(this.#options, this.#partition, [sources, other], range)
+  }
 }
 
-async function openTopic(
-  { store, archive, skipsMissing }: HistoryOptions,
-  backup: BackupManifest,
-  topicId: string,
-  isContinuedByArchive: boolean,
-): Promise<BackedUpTopic> {
-  const metadata = await readMetadata(store, backup)
-  const topic = metadata.topicsById.get(uuidFromString(topicId)!)
-  const entries = backup.partitions.filter((entry) => entry.topicId === topicId)
-  entries.sort((a, b) => a.partition - b.partition)
-  if (topic?.partitions.length !== entries.length || entries.at(-1)!.partition !== entries.length - 1)
-    throw corruptPartitionError(entries[0]!, 'the cluster metadata lists other partitions')
-  const epoch = archiveEpochOf(topic.configs)
-  const partitions = await mapConcurrently(entries, async (entry) => {
-    const name = epoch === null ? null : archiveStateName(topic.id, epoch, entry.partition)
-    const state = name === null ? null : archiveStateOf(metadata, name)
-    if (state?.archiveId && archive === null && !skipsMissing)
-      throw new StoreError(
-        'rejected',
-        `topic ${topic.name} is tiered, so backup ${backup.sequence} has only its local records: pass the cluster's remote.storage.url with --archive`,
-      )
-    const index = archive && (await PartitionIndex.load(archive, state, entry.partition))
-    // After a restore, the original cluster can continue its folder with records that this one never had.
-    const folder = state?.folders.at(-1)
-    const isContinued = isContinuedByArchive && folder !== undefined && writerOf(folder) === backup.clusterId
-    const archivedEnd = isContinued ? (index?.endOffset ?? 0) : 0
-    const startOffset = Math.min(state?.startOffset ?? entry.startOffset, entry.startOffset)
-    return { entry, startOffset, index, archivedEnd }
-  })
-  return { backup, configs: topic.configs, partitions }
+function backupSource(backup: BackupManifest, entry: ManifestPartition): Source {
+  return { kind: 'backup', backup, entry, from: entry.startOffset, to: entry.endOffset }
+}
+
+/** Returns the highest start offset that a partition is known to have had at a time. */
+function startOffsetAt({ startOffset, deletions }: ArchiveState, atMs: number): number {
+  if (atMs === Number.POSITIVE_INFINITY) return startOffset
+  // The time of a finished step is 0, and the step for a deleted topic is beyond every start offset.
+  return deletions.findLast(([offset, ms]) => ms > 0 && ms <= atMs && offset <= startOffset)?.[0] ?? 0
+}
+
+function clip(sources: readonly Source[], endOffset: number): Source[] {
+  return sources
+    .map((source) => ({ ...source, to: Math.min(source.to, endOffset) }))
+    .filter(({ from, to }) => from <= to)
+}
+
+function endOf(sources: readonly Source[]): number {
+  return Math.max(0, ...sources.map(({ to }) => to))
+}
+
+function isNotEmpty({ from, to }: OffsetRange): boolean {
+  return from < to
 }

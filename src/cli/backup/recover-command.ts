@@ -1,4 +1,4 @@
-import { recoverTopic } from '../../backup/recover/recover-topic.ts'
+import { type RecoveredPartition, recoverTopic } from '../../backup/recover/recover-topic.ts'
 import { CliError } from '../common/cli-error.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'
@@ -11,6 +11,7 @@ import { parseUntilMs } from './restore-command.ts'
 
 interface RecoverOptions extends ArchiveOptions {
   readonly topic: string
+  readonly topicId?: string
   readonly to: string
   readonly until?: string
   readonly skipMissing?: boolean
@@ -18,16 +19,44 @@ interface RecoverOptions extends ArchiveOptions {
   readonly config?: Readonly<Record<string, string>>
 }
 
+const GAP_CAUSES = {
+  deleted: 'which were deleted, and which no backup and no archived object has',
+  archive: 'which the archive lacks',
+  several: 'in part: an earlier run found too many gaps there to list them',
+} as const
+
+/** Yields a message for everything that a recovery has not copied from a partition, or may not have. */
+function* describeLosses(topic: string, recovered: RecoveredPartition) {
+  const { partition, to: end, missing, ending, conflict, openTransactionCount } = recovered
+  const name = `${topic} [${partition}]`
+  if (openTransactionCount > 0)
+    yield `left out the transactions of ${name} that were still open: ${openTransactionCount}`
+  for (const { from, to, reason } of missing)
+    yield `skipped offsets ${from} to ${to - 1} of ${name}, ${GAP_CAUSES[reason]}`
+  if (conflict !== null)
+    yield `a rollback has used offsets ${conflict.from} to ${conflict.to - 1} of ${name} for other records too; to get those, recover with the time of a backup on the other side of the rollback`
+  if (ending === 'unknown')
+    yield `${name} may have had records from offset ${end} on: they are in no backup and in no archived object that a backup locates, so they cannot be recovered`
+}
+
 /** Implements `backup recover`: copies one topic from the backups and the archive into a new topic. */
 async function backupRecover(session: CliSession, location: string, options: RecoverOptions): Promise<void> {
   const { io, output, cluster } = session
-  const { topic, to, until: text, replicationFactor, config: configs = {} } = options
+  const { topic, topicId, to, until: text, replicationFactor, config: configs = {} } = options
   const until = text === undefined ? null : { text, ms: parseUntilMs(text, io.environment.wallMs()) }
   const archive = await openArchive(io, options)
   const bars: Partial<Record<string, ProgressBar>> = {}
   const result = await withRepository(io, location, options, (repository) =>
     recoverTopic({
-      ...{ cluster, repository, archive, topic, until, target: { name: to, replicationFactor, configs } },
+      ...{
+        cluster,
+        repository,
+        archive,
+        topic,
+        topicId,
+        until,
+        target: { name: to, replicationFactor, configs },
+      },
       skipsMissing: options.skipMissing === true,
       signal: session.interruptSignal(),
       log: (message) => io.log(message),
@@ -40,12 +69,32 @@ async function backupRecover(session: CliSession, location: string, options: Rec
   const { isComplete, recordCount: records } = result
   const written = `wrote ${formatCount(records, 'record')} to ${to}`
   if (!isComplete) throw new CliError(`interrupted: ${written}; run the command again to resume`)
-  const originalConfigs = Object.fromEntries(result.configs)
+  const { partitions, configs: overrides } = result
+  const losses = partitions.flatMap((partition) => [...describeLosses(topic, partition)])
+  for (const { partition, to: end, ending } of partitions)
+    if (ending === 'timestamp')
+      output.info(`${topic} [${partition}] ends before offset ${end}, whose timestamp is after --until`)
+  for (const message of losses) io.log(message)
+  const otherTopics = result.others.map(({ topicId, isEarlier, untilMs }) => ({
+    ...{ topicId, earlier: isEarlier },
+    until: untilMs === null ? null : new Date(untilMs).toISOString(),
+  }))
+  const complete = losses.length === 0
   await output.status(
-    { topic, to, records, originalConfigs },
-    `the recovery of ${topic} is complete: ${written}`,
+    {
+      topic,
+      topicId: result.topicId,
+      to,
+      records,
+      complete,
+      partitions,
+      otherTopics,
+      originalConfigs: overrides && Object.fromEntries(overrides),
+    },
+    `the recovery of ${topic} ${complete ? 'is complete' : 'has ended, but can lack the records listed above'}: ${written}`,
   )
-  const original = Array.from(result.configs, (config) => config.join('=')).join(' ')
+  const original =
+    overrides === null ? 'unknown' : Array.from(overrides, (config) => config.join('=')).join(' ')
   output.info(
     `read ${to} with isolation.level=read_committed, which hides what an interrupted run has written`,
   )
@@ -63,6 +112,10 @@ export function addBackupRecoverCommand(backup: CliCommand): void {
     .option(
       '--until <time>',
       'recover the topic as it was at this time, such as 2026-12-24T14:02Z, or 2h for two hours ago (default: its newest records)',
+    )
+    .option(
+      '--topic-id <id>',
+      'ID of the topic, if several topics have had its name (default: --until selects the topic)',
     )
     .option('--skip-missing', 'continue without the records that the archive lacks')
     .option(

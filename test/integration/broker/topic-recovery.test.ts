@@ -2,8 +2,10 @@ import { existsSync, mkdirSync, writeFileSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 import type { ClusterSource } from '../../../src/backup/cluster-source.ts'
+import { planPrune } from '../../../src/backup/prune.ts'
 import { type RecoveryOptions, recoverTopic } from '../../../src/backup/recover/recover-topic.ts'
 import type { BackupManifest } from '../../../src/backup/repository/manifest.ts'
+import { estimateExpiryMs } from '../../../src/backup/retention.ts'
 import { decodeFetched } from '../../../src/kafka-client/consume/fetched-records.ts'
 import type { ConsumedRecord } from '../../../src/kafka-client/record.ts'
 import { encodeBatch, type RecordInput } from '../../../src/protocol/records.ts'
@@ -12,18 +14,21 @@ import { listObjects, type ObjectStore } from '../../../src/storage/objects/obje
 import { MemoryBroker } from '../../support/brokers/memory-broker.ts'
 import { openCluster } from '../../support/clients/connect-kafka-client.ts'
 import { batchOf, createTopics, fetchOne, produce } from '../../support/clients/kafka-request-helpers.ts'
-import { runCli } from '../../support/clients/run-cli.ts'
+import { jsonOf, runCli } from '../../support/clients/run-cli.ts'
 import { TransactionalClient } from '../../support/clients/transactional-client.ts'
-import { ArchiveFixture, TIERED } from '../../support/fixtures/archive-fixture.ts'
+import { ArchiveFixture, OFFSETS, TIERED } from '../../support/fixtures/archive-fixture.ts'
 import { requestErasure } from '../../support/fixtures/erasure.ts'
 import { MemoryBackups } from '../../support/fixtures/memory-backups.ts'
 import { MemoryStandby, restoredLogs } from '../../support/fixtures/memory-standby.ts'
 import { testDirectory } from '../../support/runtime/test-directory.ts'
 
+const DAY_MS = 86_400_000
+const NEWEST_ONLY = { last: 1, withinMs: 0, hourly: 0, daily: 0, weekly: 0, monthly: 0 }
 const KEEP_LOCAL = { 'local.retention.bytes': '-2' }
 
 /** The cluster into which topics are recovered. Its defaults would reject, change or expire the records. */
 let target: MemoryBroker
+let targetCount = 0
 beforeAll(async () => {
   target = await MemoryBroker.start({
     'offsets.topic.num.partitions': '1',
@@ -61,6 +66,14 @@ async function copyToDisk(store: ObjectStore): Promise<string> {
   return root
 }
 
+async function copyOfDisk(disk: MemoryFileSystem, path = '/data', copy = new MemoryFileSystem()) {
+  await copy.makeDirectory(path)
+  for (const child of (await disk.list(path)).map((name) => `${path}/${name}`))
+    if ((await disk.stat(child))!.isDirectory) await copyOfDisk(disk, child, copy)
+    else copy.poke(child, 0, disk.peek(child))
+  return copy
+}
+
 /** A cluster with the topic `t`, and its backups. */
 class Original {
   readonly backups = new MemoryBackups()
@@ -70,8 +83,8 @@ class Original {
     this.fixture = fixture
   }
 
-  static async start(configs = TIERED): Promise<Original> {
-    const fixture = await ArchiveFixture.start()
+  static async start(configs = TIERED, settings = {}): Promise<Original> {
+    const fixture = await ArchiveFixture.start(1, settings)
     await fixture.createTopic(configs)
     return new Original(fixture)
   }
@@ -90,6 +103,23 @@ class Original {
 
   recover(options: string): Promise<string> {
     return this.run('recover', `--topic t ${options}`)
+  }
+
+  /** Recovers `t` into a new topic, and resolves to the JSON output and the recovered values. */
+  async recoverAll(options = '') {
+    const [to, archive] = [`all${targetCount++}`, await copyToDisk(this.fixture.store.direct)]
+    const line = `backup recover ${await copyToDisk(this.backups.store)} --archive ${archive} --topic t --to ${to} --json`
+    const result = await runCli(target.port, `${line} ${options}`.trim())
+    expect(result.exitCode, result.notes.join()).toBe(0)
+    const [report] = jsonOf(result) as { otherTopics: { topicId: string; until: string | null }[] }[]
+    return { ...report!, values: await valuesOf(to) }
+  }
+
+  /** Prunes all backups but the newest, and resolves to the numbers of those that remain. */
+  async prune(nowMs = this.fixture.cluster.environment.wallMs()): Promise<number[]> {
+    const { repository } = this.backups
+    await repository.delete((await planPrune(repository, NEWEST_ONLY, nowMs)).expired, () => true)
+    return (await repository.listHeaders()).map(({ sequence }) => sequence)
   }
 
   /** Starts a transaction with one record. */
@@ -205,7 +235,9 @@ describe('backup recover', () => {
     const absent = `${testDirectory()}/absent`
     expect(await original.recover(`--to tiered --archive ${absent}`)).toMatch(/^2: .*is not the archive/)
     expect(existsSync(absent)).toBe(false)
-    expect(await original.recover('--to tiered --archive ARCHIVE')).toMatch(/^0: .*except for 3 offsets/s)
+    expect(await original.recover('--to tiered --archive ARCHIVE')).toMatch(
+      /^0: .*records from offset 11 on/s,
+    )
     expect(await valuesOf('tiered')).toEqual(['a', 'b', 'c', 'd'])
     expect(await original.recover('--to local --skip-missing')).toMatch(/^0: .*open: 2.*offsets 0 to 3/s)
     expect(await valuesOf('local')).toEqual([])
@@ -307,6 +339,182 @@ describe('backup recover', () => {
     const stalled = run((api) => (api === 'EndTxn' && ++commitCount === 3 ? takeOver() : undefined))
     await expect(stalled).rejects.toThrow('another one started')
     expect((await valuesOf('once')).join()).toBe(values.join())
+  })
+})
+
+const LONG_DELAY = { 'remote.delete.delay.ms': String(DAY_MS) }
+
+describe('a recovery from several sources', () => {
+  it('suggests a time that recovers all of an earlier topic, whatever its timestamps, also after a prune', async () => {
+    const original = await Original.start(TIERED, LONG_DELAY)
+    const { fixture } = original
+    await fixture.archive('a')
+    await original.backUp()
+    const records = [
+      { timestamp: fixture.cluster.environment.wallMs() + 30_000, key: null, value: Buffer.from('ahead') },
+    ]
+    await fixture.cluster.done(produce(fixture.running[0]!.client, 't', encodeBatch({ records })))
+    await fixture.write('b')
+    await fixture.eventually(async () => Number(await fixture.offset(OFFSETS.tiered)) >= 1, true)
+    const archivedEnd = Number(await fixture.offset(OFFSETS.tiered)) + 1
+    await fixture.deleteTopic()
+    await fixture.createTopic({})
+    await original.backUp()
+    const { otherTopics } = await original.recoverAll()
+    await original.mark()
+    await original.backUp()
+    expect(await original.prune()).toEqual([1, 3])
+    expect(await original.recoverAll(`--until ${otherTopics[0]!.until}`)).toMatchObject({
+      values: ['a', 'ahead', 'b'].slice(0, archivedEnd),
+      complete: false,
+      partitions: [{ from: 0, to: archivedEnd, missing: [], ending: 'unknown' }],
+    })
+  })
+
+  it('bridges two backups with the archive, even without the first one', async () => {
+    const original = await Original.start(TIERED, LONG_DELAY)
+    const { fixture } = original
+    await original.backUp()
+    await fixture.archive('a')
+    await fixture.archive('b')
+    await fixture.alter(KEEP_LOCAL)
+    await fixture.write('c')
+    const until = await original.mark()
+    await fixture.deleteRecords(2)
+    await original.backUp()
+    const all = { values: ['a', 'b', 'c'], complete: true, partitions: [{ to: 3, ending: 'backup' }] }
+    expect(await original.recoverAll(until)).toMatchObject(all)
+    expect(await original.prune()).toEqual([2])
+    expect(await original.recoverAll(until)).toMatchObject(all)
+    expect(await original.recoverAll()).toMatchObject({ values: ['c'] })
+    await fixture.alter({ 'remote.storage.enable': 'false', 'remote.log.delete.on.disable': 'true' })
+    await original.backUp()
+    await original.prune()
+    expect(await original.recoverAll(until)).toMatchObject(all)
+  })
+
+  it('continues after records that were deleted between two backups, and reports them in every run', async () => {
+    const original = await Original.start({})
+    const { fixture } = original
+    await fixture.write('a')
+    await original.backUp()
+    await fixture.write('lost', 'lost')
+    await fixture.write('b')
+    const until = await original.mark()
+    await fixture.write('too late')
+    await fixture.deleteRecords(3)
+    await original.backUp()
+    expect(await original.recoverAll(until)).toMatchObject({
+      values: ['a', 'b'],
+      partitions: [{ from: 0, to: 4, missing: [{ from: 1, to: 3, reason: 'deleted' }], ending: 'timestamp' }],
+    })
+    for (let run = 0; run < 2; run++) {
+      const output = await original.recover(`--to gap ${until}`)
+      expect(output).toMatch(/^0: .*skipped offsets 1 to 2 of t \[0\], which were deleted/s)
+      expect(output).not.toContain('complete')
+    }
+  })
+
+  it('finds topics that no backup had, or had only before their first upload', async () => {
+    const original = await Original.start(TIERED, LONG_DELAY)
+    const { fixture } = original
+    await original.backUp()
+    for (const value of ['first', 'second']) {
+      await fixture.archive(value)
+      await fixture.deleteTopic()
+      await fixture.createTopic()
+    }
+    await original.backUp()
+    await original.backUp()
+    await original.prune()
+    const [second, first] = (await original.recoverAll()).otherTopics
+    expect((await original.recoverAll(`--until ${first!.until}`)).values).toEqual(['first'])
+    expect(second!.until).toBeNull()
+    expect(await original.recoverAll(`--topic-id=${second!.topicId}`)).toMatchObject({
+      values: ['second'],
+      originalConfigs: null,
+    })
+    const other = `--to other --archive ${testDirectory()} --until ${first!.until}`
+    expect(await original.recover(other)).toMatch(/^2: .*is not the archive/)
+  })
+
+  it('takes the records of a missing object from an older backup, and reports a corrupt last object', async () => {
+    const original = await Original.start({ ...TIERED, ...KEEP_LOCAL })
+    const { fixture } = original
+    await fixture.write('a')
+    await original.backUp()
+    await fixture.alter(TIERED)
+    await fixture.untilArchived()
+    await fixture.archive('b')
+    await original.backUp()
+    await fixture.archive('c')
+    const keys = await fixture.store.recordKeys()
+    for (const key of [keys[0]!, keys.at(-1)!]) await fixture.store.take(key)
+    await fixture.store.direct.put(keys.at(-1)!, Buffer.alloc(600))
+    expect(await original.recover('--to last --archive ARCHIVE')).toMatch(/cannot read offsets 2 to 2/)
+    expect(await original.recoverAll('--skip-missing')).toMatchObject({
+      values: ['a', 'b'],
+      partitions: [{ missing: [{ from: 2, to: 3, reason: 'archive' }], ending: 'unknown' }],
+    })
+  })
+
+  it('never joins the records from both sides of a rollback', async () => {
+    const original = await Original.start({})
+    const { fixture } = original
+    await fixture.write('shared')
+    const member = fixture.running[0]!
+    await fixture.stop(member)
+    const copy = await copyOfDisk(member.broker.fileSystem)
+    await fixture.join({}, member.broker.fileSystem)
+    await fixture.write('old')
+    await original.backUp()
+    const beforeRollback = await original.mark()
+    await fixture.stop(fixture.running[0]!)
+    await fixture.join({}, copy)
+    await fixture.write('new 1')
+    await fixture.write('new 2')
+    const afterRollback = await original.mark()
+    await original.backUp()
+    expect(await original.recoverAll(beforeRollback)).toMatchObject({
+      values: ['shared', 'old'],
+      partitions: [{ conflict: { from: 1, to: 3 }, ending: 'unknown' }],
+    })
+    expect(await original.recoverAll(afterRollback)).toMatchObject({
+      values: ['shared', 'new 1', 'new 2'],
+      partitions: [{ conflict: { from: 1, to: 2 }, ending: 'backup' }],
+    })
+  })
+})
+
+describe('pruning', () => {
+  it('keeps the last backup of a deleted tiered topic for the delay, and no longer', async () => {
+    const original = await Original.start({ ...TIERED, ...KEEP_LOCAL, 'segment.ms': '1000000' })
+    const { fixture } = original
+    await original.backUp()
+    await fixture.write('never uploaded')
+    const last = await original.backUp()
+    await fixture.deleteTopic()
+    const noticed = await original.backUp()
+    expect(estimateExpiryMs([last], noticed, NEWEST_ONLY)).toBe(noticed.takenAtMs + 8_000)
+    expect(await original.run('prune', '--keep-last 1')).toMatch(
+      /^0: kept backup 2 until .* deleted tiered topic t\ndeleted 1 backup/,
+    )
+    expect(await original.run('prune', '--keep-last 1 --drop-deleted-topics')).toMatch(
+      /^0: deleted 2 backups/,
+    )
+    expect(await original.prune(noticed.takenAtMs + DAY_MS)).toEqual([2, 3])
+    expect((await original.recoverAll()).values).toEqual(['never uploaded'])
+    await fixture.cluster.pass(8_000)
+    expect((await original.backUp()).deletedTopics).toBeUndefined()
+    expect(await original.prune()).toEqual([4])
+  })
+
+  it('keeps nothing for a deleted topic that is not tiered', async () => {
+    const original = await Original.start({})
+    await original.backUp()
+    await original.fixture.deleteTopic()
+    await original.backUp()
+    expect(await original.prune()).toEqual([2])
   })
 })
 

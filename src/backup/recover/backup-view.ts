@@ -1,0 +1,121 @@
+import { groupBy } from '../../base/collections.ts'
+import { uuidFromString } from '../../base/uuid.ts'
+import {
+  type ArchiveState,
+  archiveStatesOf,
+  closeFolders,
+  tieredPartitionsOf,
+  writerOf,
+} from '../../broker/archive/archive-state.ts'
+import { PartitionIndex } from '../../broker/archive/partition-index.ts'
+import { StoreError } from '../../storage/objects/object-store.ts'
+import type { BackupManifest, ManifestPartition } from '../repository/manifest.ts'
+import { mapConcurrently } from '../repository/repository.ts'
+import { corruptPartitionError, readMetadata } from '../restore/backup-reader.ts'
+import type { ReadOptions, Source } from './source-reader.ts'
+
+/** Limits what forged metadata can make a recovery allocate. */
+const PARTITIONS_MAX = 100_000
+
+/** The archived records that one archive state locates. */
+interface ArchivedPart {
+  readonly state: ArchiveState
+  /** It reaches to the last offset that is known to have existed, even if the last objects are missing. */
+  readonly source: Extract<Source, { kind: 'archive' }>
+}
+
+/** The sources of a partition that one backup has or locates. */
+export interface PartitionView {
+  readonly backup: BackupManifest
+  /** Null if the topic was deleted before the backup. */
+  readonly entry: ManifestPartition | null
+  /** Null unless the partition was tiered at the time of the backup. */
+  readonly archived: ArchivedPart | null
+  /** The objects that wait for their removal, because tiering was turned off or the topic was deleted. Oldest first. */
+  readonly abandoned: readonly ArchivedPart[]
+}
+
+/** A topic as one backup describes it. */
+export interface BackupView {
+  /** The topic's config overrides, or null if the topic was deleted before the backup. */
+  readonly configs: ReadonlyMap<string, string> | null
+  readonly partitions: readonly PartitionView[]
+}
+
+/**
+ * Reads a backup's metadata, and lists the topic's archived objects. With `includesDeleted`, that includes the objects
+ * whose records were deleted before the backup.
+ * @throws StoreError, `rejected` if the archive is needed and absent, or is not that of the cluster
+ */
+export async function openView(
+  options: ReadOptions,
+  backup: BackupManifest,
+  topicId: string,
+  includesDeleted: boolean,
+): Promise<BackupView> {
+  const metadata = await readMetadata(options.store, backup)
+  const topic = metadata.topicsById.get(uuidFromString(topicId)!)
+  const entries = backup.partitions.filter((entry) => entry.topicId === topicId)
+  entries.sort((a, b) => a.partition - b.partition)
+  if (
+    entries.length > 0 &&
+    (topic?.partitions.length !== entries.length || entries.at(-1)!.partition !== entries.length - 1)
+  )
+    throw corruptPartitionError(entries[0]!, 'the cluster metadata lists other partitions')
+  const liveNames = new Set(Array.from(tieredPartitionsOf(metadata), ({ name }) => name))
+  const states = [...archiveStatesOf(metadata)]
+    .filter(({ id, index }) => id === topicId && Number.isInteger(index) && index < PARTITIONS_MAX)
+    .sort((a, b) => a.state.startOffset - b.state.startOffset)
+  const statesOf = groupBy(states, ({ index }) => index)
+  const count = entries.length || states.reduce((max, { index }) => Math.max(max, index + 1), 0)
+  const partitions = await mapConcurrently([...Array(count).keys()], async (partition) => {
+    const entry = entries[partition] ?? null
+    let archived: ArchivedPart | null = null
+    const abandoned: ArchivedPart[] = []
+    for (const { name, state } of statesOf.get(partition) ?? []) {
+      const open = (localStart: number) =>
+        openArchived(options, { backup, partition, state, localStart, includesDeleted })
+      if (entry !== null && liveNames.has(name)) archived = await open(entry.startOffset)
+      else if (includesDeleted) abandoned.push(await open(state.startOffset))
+    }
+    return { backup, entry, archived, abandoned }
+  })
+  return { configs: topic?.configs ?? null, partitions }
+}
+
+interface ArchivedRequest {
+  readonly backup: BackupManifest
+  readonly partition: number
+  readonly state: ArchiveState
+  /** An offset below which every record was archived or deleted. */
+  readonly localStart: number
+  readonly includesDeleted: boolean
+}
+
+async function openArchived(
+  { topic, archive, skipsMissing }: ReadOptions,
+  { backup, partition, state, localStart, includesDeleted }: ArchivedRequest,
+): Promise<ArchivedPart> {
+  const last = state.folders.at(-1)
+  if (last !== undefined && archive === null && !skipsMissing)
+    throw new StoreError(
+      'rejected',
+      `topic ${topic} is or was tiered, so backup ${backup.sequence} has only its local records: pass the cluster's remote.storage.url with --archive`,
+    )
+  // After a restore, the original cluster can continue its folder with records that this one never had.
+  const isForeign = last !== undefined && writerOf(last) !== backup.clusterId
+  const folders = isForeign
+    ? closeFolders(state.folders, Math.max(localStart, last.startOffset))
+    : state.folders
+  const listed = { ...state, folders, startOffset: includesDeleted ? 0 : state.startOffset }
+  const index = archive && (await PartitionIndex.load(archive, listed, partition))
+  // The end of an object with a corrupt header is unknown, but the object has at least one offset.
+  const listedEnd = (index?.endOffset ?? 0) + (index?.openFolder?.isBroken ? 1 : 0)
+  const from = Math.min(
+    localStart,
+    state.startOffset,
+    includesDeleted ? (folders[0]?.startOffset ?? localStart) : localStart,
+  )
+  const to = Math.max(localStart, listedEnd, last?.startOffset ?? 0)
+  return { state, source: { kind: 'archive', from, to, index } }
+}
