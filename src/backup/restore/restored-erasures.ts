@@ -47,8 +47,8 @@ export function restoreErasures(
     // A topic that was deleted before the backup gets no new records.
     const partitions = imageOf(topic)?.partitions
     if (partitions === undefined) return topic
-    const { isDeleted, ...rest } = topic
-    const endOffsets = Array.from((isDeleted ? partitions : topic.endOffsets).keys(), (partition) =>
+    const { coversAll, ...rest } = topic
+    const endOffsets = Array.from((coversAll ? partitions : topic.endOffsets).keys(), (partition) =>
       Math.min(
         coveredEndOffset(topic, partition)!,
         ends.get(partitionRefKey({ topicId: topic.id, partition })) ?? 0,

@@ -37,7 +37,7 @@ function deletedTopicsOf(image: MetadataImage): ErasureTopic[] {
   const topics = new Map<string, ErasureTopic>()
   for (const { id, topicId, state } of archiveStatesOf(image))
     if (!image.topicsById.has(topicId) && state.folders.length > 0 && !hasInternalTopicPrefix(state.topic))
-      topics.set(id, { id, name: state.topic, endOffsets: [], isDeleted: true })
+      topics.set(id, { id, name: state.topic, endOffsets: [], coversAll: true })
   return [...topics.values()]
 }
 

@@ -35,8 +35,8 @@ export interface ErasureTopic {
   readonly name: string
   /** By partition index, the offset from which records are kept. */
   readonly endOffsets: readonly number[]
-  /** If set, the topic was deleted before the request. It then covers all partitions and offsets, whatever their number. */
-  readonly isDeleted?: boolean | undefined
+  /** If set, the request covers all partitions and offsets, because the topic was deleted or lost before it. */
+  readonly coversAll?: boolean | undefined
   /** By partition index, the only offsets that the request covers. Default: all. */
   readonly offsets?: readonly (readonly number[])[] | undefined
   /** If set, the request covers only the copies of delayed records whose original is in one of these topics' ranges. */
@@ -84,7 +84,7 @@ const TOPIC_FIELDS = {
   id: matching(/^[\w-]{22}$/, 22),
   name: matching(/^[\w.-]+$/, 249),
   endOffsets: isOffsets,
-  isDeleted: optional(booleanValue),
+  coversAll: optional(booleanValue),
   offsets: optional(listOf(isOffsets, ITEMS_MAX)),
 }
 
@@ -112,8 +112,8 @@ export const isErasure = either(
 )
 
 /** Returns the offset from which a request keeps the records of a topic's partition, or null if it covers none. */
-export function coveredEndOffset({ endOffsets, isDeleted }: ErasureTopic, partition: number): number | null {
-  return isDeleted ? Number.MAX_SAFE_INTEGER : (endOffsets[partition] ?? null)
+export function coveredEndOffset({ endOffsets, coversAll }: ErasureTopic, partition: number): number | null {
+  return coversAll ? Number.MAX_SAFE_INTEGER : (endOffsets[partition] ?? null)
 }
 
 /** Returns a request without the fields that one cluster stores with it, such as its owner and its completion. */

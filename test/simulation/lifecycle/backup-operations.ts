@@ -1,7 +1,7 @@
 import { createBackup } from '../../../src/backup/create-backup.ts'
 import { KafkaClusterSource } from '../../../src/backup/kafka-cluster-source.ts'
+import { planPrune } from '../../../src/backup/prune.ts'
 import { restoreBackup } from '../../../src/backup/restore/restore.ts'
-import { selectBackupsToPrune } from '../../../src/backup/retention.ts'
 import { verifyRepository } from '../../../src/backup/verify-repository.ts'
 import type { Broker } from '../../../src/broker/startup/broker.ts'
 import { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.ts'
@@ -58,7 +58,7 @@ export async function prune(site: Site): Promise<void> {
     weekly: 0,
     monthly: 12,
   }
-  const pruned = selectBackupsToPrune(await repository.listHeaders(), policy, site.nowMs)
+  const { expired: pruned } = await planPrune(repository, policy, site.nowMs)
   site.log(`prune the backups [${pruned.map(({ sequence }) => sequence)}]`)
   await repository.delete(pruned, () => true)
   for (const backup of all) backup.isPruned ||= pruned.some(({ sequence }) => sequence === backup.sequence)

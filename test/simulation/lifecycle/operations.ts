@@ -1,5 +1,6 @@
 import { uuidFromString, uuidToString } from '../../../src/base/uuid.ts'
 import { archiveIdOf } from '../../../src/broker/archive/archive-state.ts'
+import { SEAL } from '../../../src/broker/archive/folder-index.ts'
 import { selectTopics } from '../../../src/broker/erasure/erasure-preview.ts'
 import { erasureOf } from '../../../src/broker/erasure/stored-erasure.ts'
 import { ERROR_CODES } from '../../../src/protocol/error-codes.ts'
@@ -274,7 +275,7 @@ export async function removeObject(site: Site): Promise<void> {
 /** Puts the removed objects back, unless their names are in use again. */
 export async function putObjectsBack(site: Site): Promise<void> {
   for (const [key, bytes] of site.removed) {
-    if (site.bucket.objects.has(key)) continue
+    if (site.bucket.objects.get(key)?.equals(SEAL) === false) continue
     site.log(`put back the object ${key}`)
     site.bucket.objects.set(key, bytes)
     site.putBack.add(bytes)

@@ -1,4 +1,4 @@
-import { recoverTopic } from '../../../src/backup/recover/recover-topic.ts'
+import { type RecoveredPartition, recoverTopic } from '../../../src/backup/recover/recover-topic.ts'
 import { uuidToString } from '../../../src/base/uuid.ts'
 import { ArchiveStore } from '../../../src/broker/archive/archive-store.ts'
 import { metadataOf } from '../cluster/cluster-state.ts'
@@ -63,7 +63,6 @@ async function recoverAndCheck(
   const erased = await completelyErased(site)
   const limitMs = isSuggested || untilMs === null ? Number.POSITIVE_INFINITY : untilMs
   const expected = base === undefined ? [] : expectedRecords(site, backups, base, limitMs)
-  let suggestedMs: number | null = null
   site.log(`recover ${name} until ${untilMs} into ${target}`)
   const result = await site
     .withCluster((cluster) =>
@@ -73,11 +72,7 @@ async function recoverAndCheck(
         until: untilMs === null ? null : { ms: untilMs, text: `${untilMs}` },
         signal: new AbortController().signal,
         onProgress: () => {},
-        log(message) {
-          site.log(message)
-          const [, time] = /pass --until (\S+)/.exec(message) ?? []
-          if (time !== undefined) suggestedMs = Date.parse(time)
-        },
+        log: (message) => site.log(message),
       }),
     )
     .catch(site.nullIfFailed)
@@ -100,7 +95,36 @@ async function recoverAndCheck(
     if (applied.includes(value) || (erased.has(value) && putBack.has(value)))
       throw new Violation(`the recovery of ${name} has the erased ${value}`)
   }
-  return suggestedMs
+  if (result !== null) checkReport(site, result.topicId, result.partitions, recovered)
+  return result?.others.find(({ isEarlier }) => isEarlier)?.untilMs ?? null
+}
+
+/** The recovered records must be those of the reported offsets. That is unambiguous only while the run has one history. */
+function checkReport(
+  site: Site,
+  topicId: string,
+  partitions: readonly RecoveredPartition[],
+  recovered: readonly string[],
+): void {
+  const { model } = site
+  site.log(`recovered ${JSON.stringify(partitions)}`)
+  const wasCompacted = [model.timeline, ...site.backups[0]!.all.map(({ timeline }) => timeline)].some(
+    ({ topics }) => [...topics.values()].some((topic) => topic.id === topicId && topic.wasCompacted),
+  )
+  for (const { value, offset, isTransactional, ...record } of model.branch > 0
+    ? []
+    : model.written.values()) {
+    const report = partitions[record.partition]
+    if (record.topicId !== topicId || offset === null || report === undefined) continue
+    const contains = ({ from, to }: { from: number; to: number }) => from <= offset && offset < to
+    const isReported = contains(report) && !report.missing.some(contains)
+    // A transaction is left out if its marker is not recovered.
+    const mayBeAbsent = isTransactional || wasCompacted || model.erasable.has(value)
+    if (recovered.includes(value) ? !isReported : isReported && !mayBeAbsent)
+      throw new Violation(
+        `a recovery reports wrongly that it has ${isReported ? '' : 'not '}recovered ${value}`,
+      )
+  }
 }
 
 /** Returns the records of the base, and those that continue it without a gap in the archive or in the next backup. */

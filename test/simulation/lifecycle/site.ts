@@ -134,7 +134,8 @@ export class Site {
       if (stopped?.state === 'down') stopped.start()
       if (stopped !== undefined) return `${stopped.name} does not start`
       // A replica that cannot reach the archive does not catch up if that would delete its records.
-      return simulation.otherBuckets.size > 0 ? null : unhealthyReason(this.client, names)
+      const isDamaged = this.removed.size > 0 || (this.model.branch > 0 && this.expired.size > 0)
+      return simulation.otherBuckets.size > 0 || isDamaged ? null : unhealthyReason(this.client, names)
     })
   }
 

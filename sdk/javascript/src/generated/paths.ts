@@ -413,6 +413,8 @@ export type Snapshot = {
   "pause_ms": number
   /** Whether the cluster was fenced, so that the backup snapshot has every write that was ever acknowledged. */
   "fenced": boolean
+  /** The cluster's `remote.delete.delay.ms`, or null if it has no archive. Pruning keeps the last backup of a deleted tiered topic for this long. */
+  "archive_delete_delay_ms": number | null
   /** The partitions in the backup snapshot, including those of internal topics. */
   "partitions": (SnapshotPartition)[]
   /** The partitions that were left out of the backup snapshot because they had no leader. Empty unless the request set `partial` to true. */
@@ -1883,12 +1885,14 @@ export type LinkFailoverRequest = {
 export type ArchiveCheckRequest = {
   /** Download all records, instead of only the headers. */
   "full"?: boolean
+  /** Replace the objects that have erased records, instead of reporting them. */
+  "erase"?: boolean
 }
 
-/** An offset range that cannot be read from the archive. */
+/** An offset range that cannot be read from the archive, or whose object has erased records. */
 export type ArchiveDamage = {
-  /** Whether no object has the range, or its object is corrupt. */
-  "kind": "missing" | "corrupt"
+  /** Whether no object has the range, its object is corrupt, or its object has erased records. */
+  "kind": "missing" | "corrupt" | "erased"
   /** The topic name. */
   "topic": string
   /** The partition index. */
@@ -1933,13 +1937,15 @@ export type ArchiveCheck = {
   "object_count": number
   /** Their total size. */
   "size_bytes": number
-  /** The number of missing or corrupt ranges. */
+  /** The number of damaged ranges. */
   "damaged_count": number
+  /** The number of objects that `erase` has replaced. */
+  "replaced_count": number
   /** The number of partitions that could not be checked. */
   "unchecked_count": number
   /** The number of prefixes with unaccounted objects. */
   "unaccounted_count": number
-  /** The missing or corrupt ranges. */
+  /** The damaged ranges. */
   "damaged": (ArchiveDamage)[]
   /** The partitions that could not be checked. */
   "unchecked": (UncheckedPartition)[]
@@ -2054,6 +2060,8 @@ export type ErasurePendingCopy = {
   "topic": string | null
   /** The partition index. Null if the copy belongs to no known partition, as for `disk` and `services`. */
   "partition": number | null
+  /** Why the copy makes no progress, or null if no obstacle is known. */
+  "reason": string | null
 }
 
 /** A copy for which the request does not wait. */

@@ -1,0 +1,56 @@
+import { archiveStatesOf } from '../../broker/archive/archive-state.ts'
+import { readArchivedErasures } from '../../broker/archive/archived-erasures.ts'
+import { erasuresOf } from '../../broker/erasure/stored-erasure.ts'
+import { coveredEndOffset, type Erasure, type ErasureTopic } from '../../model/broker/erasure.ts'
+import { ErasureFilter } from '../../storage/erasure/erasure-filter.ts'
+import { coverEarlierBackup, erasedIdsOf, readErasuresFor } from '../repository/stored-erasures.ts'
+import { readMetadata } from '../restore/backup-reader.ts'
+import type { ReadOptions } from './source-reader.ts'
+import type { TopicHistory } from './topic-history.ts'
+
+/**
+ * Returns the filter of all requests that apply to the recovery of a topic. They come from three places:
+ * - The repository has those whose records the oldest backup can have.
+ * - The newest backup's metadata has the completed ones too, which matter if an archived object was put back.
+ * - The archive has those that came after the last backup.
+ * @throws StoreError
+ */
+export async function readRecoveryErasures(
+  { store, archive }: Pick<ReadOptions, 'store' | 'archive'>,
+  { backups, partitions }: TopicHistory,
+  topicId: string,
+): Promise<ErasureFilter> {
+  const newest = backups.at(-1)!
+  const metadata = await readMetadata(store, newest)
+  const kept = erasuresOf(metadata)
+  const isKept = ({ id }: Erasure) => kept.some((other) => other.id === id)
+  const withTopic = (erasure: Erasure, change: (topic: ErasureTopic) => ErasureTopic): Erasure => ({
+    ...erasure,
+    topics: erasure.topics.filter(({ id }) => id === topicId).map(change),
+  })
+  // If a rollback has discarded a request, its later offsets now belong to new records.
+  const limitToOlderRecords = ({ coversAll, ...topic }: ErasureTopic): ErasureTopic => ({
+    ...topic,
+    endOffsets: partitions.map(({ copiedEnd }, index) =>
+      Math.min(copiedEnd, coveredEndOffset({ ...topic, coversAll }, index) ?? 0),
+    ),
+  })
+  const absentIds = erasedIdsOf(newest)
+  let erasures = (await readErasuresFor(store, backups[0]!)).map((erasure) =>
+    absentIds.has(erasure.id) && !isKept(erasure) ? withTopic(erasure, limitToOlderRecords) : erasure,
+  )
+  const archiveId = [...archiveStatesOf(metadata)].find(({ id, state }) => id === topicId && state.archiveId)
+    ?.state.archiveId
+  if (archive !== null && archiveId) {
+    await archive.identify(archiveId)
+    const { own, adopters } = await readArchivedErasures(archive, newest.clusterId)
+    // The newest backup lacks an earlier request only if that has expired or was rolled back.
+    erasures.push(...own.filter(({ createdMs }) => createdMs >= newest.takenAtMs))
+    // A successor has made its own requests after this cluster was lost, so they cover all its records.
+    const knownIds = new Set([...erasures, ...kept, ...own].map(({ id }) => id))
+    for (const erasure of adopters.filter(({ id }) => !knownIds.has(id)))
+      erasures.push(withTopic(erasure, (topic) => ({ ...topic, coversAll: topic.offsets === undefined })))
+  }
+  for (const backup of backups) erasures = coverEarlierBackup(erasures, backup)
+  return new ErasureFilter([...erasures, ...kept].filter(({ kind }) => kind === 'keys'))
+}
