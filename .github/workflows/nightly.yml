@@ -72,6 +72,7 @@ jobs:
       matrix:
         harness:
           - cluster
+          - lifecycle
           - raft --runs 12000
           - raft --model heartbeats
           - raft --model elections
@@ -103,6 +104,7 @@ jobs:
         harness:
           - cluster --runs 500
           - cluster --tiered --runs 300
+          - lifecycle --runs 1000
           - raft --runs 50000
           - raft --model fuzzed --runs 10000
           - raft --model heartbeats --runs 3000

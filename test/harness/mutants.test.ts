@@ -11,6 +11,7 @@ import { NEXT_RELEASE, UNGATED_MUTANTS } from '../process/crash/rolling/simulate
 import { STANDBY_MUTANTS } from '../process/crash/standby/mutants.ts'
 import { SIM_MUTANTS } from '../simulation/cluster/mutants.ts'
 import { MUTANTS as EFFECT_MUTANTS } from '../simulation/effects/mutants.ts'
+import { LIFECYCLE_MUTANTS } from '../simulation/lifecycle/mutants.ts'
 import { DISK_MUTANTS } from '../simulation/raft/disk-mutants.ts'
 import { MUTANTS as HEARTBEAT_MUTANTS } from '../simulation/raft/heartbeats/mutants.ts'
 import { MUTANT_HINTS as RAFT_HINTS } from '../simulation/raft/mutant-hints.ts'
@@ -26,6 +27,7 @@ const MUTANTS_BY_LIST: Readonly<Record<string, readonly Mutant[]>> = {
   cluster: SIM_MUTANTS,
   effects: EFFECT_MUTANTS,
   hosts: HOST_MUTANTS,
+  lifecycle: LIFECYCLE_MUTANTS,
   owners: OWNER_MUTANTS,
   raft: [...CORE_MUTANTS, ...ELECTION_MUTANTS, ...HEARTBEAT_MUTANTS, ...DISK_MUTANTS],
   redis: [...REDIS_MUTANTS, ...FAILOVER_MUTANTS],

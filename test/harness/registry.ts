@@ -41,7 +41,7 @@ export const HARNESSES: Readonly<Record<string, Entry>> = {
   lifecycle: {
     summary: 'simulate operators who tier, erase, back up, restore and roll back under faults',
     load: () => import('../simulation/lifecycle/harness.ts'),
-    long: ['--runs 1000'],
+    long: ['--runs 1000', '--mutants'],
   },
   links: {
     summary: 'simulate two clusters that mirror, promote and fail back under faults',

@@ -8,7 +8,7 @@ import { nullIfNoResponse } from '../cluster/cluster-client.ts'
 import { ensureTopic, metadataOf } from '../cluster/cluster-state.ts'
 import { SimulatedBucket } from '../cluster/tiered/simulated-bucket.ts'
 import { Violation } from '../cluster/violation.ts'
-import { applyRetention } from './checks.ts'
+import { applyRetention, checkTopics } from './checks.ts'
 import { endOf, recordsOf, type TopicModel, type Written } from './model.ts'
 import type { Site } from './site.ts'
 
@@ -263,6 +263,14 @@ export async function erase(site: Site): Promise<void> {
   model.timeline.erasures.push({ id: erasure.id, values })
   const endMs = site.nowMs + (site.chance(0.7) ? ERASURE_WAIT_MS : 0)
   while (site.nowMs < endMs && !(await stored())?.completion) await site.process.sleep(500)
+  if (site.removed.size === 0 || site.simulation.otherBuckets.size > 0 || !(await stored())?.completion)
+    return
+  // A missing object could return with the records, unless the leader has uploaded them again.
+  await site.endFaults()
+  await site.eventually(async () => {
+    const unreadable = await checkTopics(site)
+    return unreadable && `an erasure is complete, although an object of ${unreadable} is missing`
+  })
 }
 
 export async function removeObject(site: Site): Promise<void> {

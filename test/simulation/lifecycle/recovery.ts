@@ -38,7 +38,9 @@ export async function recover(site: Site, name: string): Promise<void> {
     const untilMs = Math.floor(takenAtMs + site.simulation.random() * (site.nowMs - takenAtMs))
     const base = candidates.findLast(({ backup }) => !backup.isPruned && backup.takenAtMs <= untilMs)
     const isLast = base === candidates.findLast(({ backup }) => backup.takenAtMs <= untilMs)
-    await recoverAndCheck(site, backups, name, untilMs, isLast ? base : undefined)
+    // If a rollback has followed the backup, the time selects one of two histories.
+    const isOneHistory = base?.backup.branch === backups.all.at(-1)!.branch
+    await recoverAndCheck(site, backups, name, untilMs, isLast && isOneHistory ? base : undefined)
     return
   }
   const isNewest = bases.at(-1) === candidates.at(-1)
@@ -55,14 +57,14 @@ async function recoverAndCheck(
   backups: Backups,
   name: string,
   untilMs: number | null,
-  base: Base | undefined,
+  expectedBase: Base | undefined,
   isSuggested = false,
 ): Promise<number | null> {
   const target = `recovered-${site.simulation.clock.firedCount}`
   const store = site.bucket.storeOf(site.simulation.hosts[0]!, site.process)
   const erased = await completelyErased(site)
   const limitMs = isSuggested || untilMs === null ? Number.POSITIVE_INFINITY : untilMs
-  const expected = base === undefined ? [] : expectedRecords(site, backups, base, limitMs)
+  const expected = expectedBase === undefined ? [] : expectedRecords(site, backups, expectedBase, limitMs)
   site.log(`recover ${name} until ${untilMs} into ${target}`)
   const result = await site
     .withCluster((cluster) =>
@@ -78,7 +80,11 @@ async function recoverAndCheck(
     .catch(site.nullIfFailed)
   const recovered = await readAndDelete(site, target)
   const lost = valuesIn(site.removed.values())
-  for (const { value } of expected)
+  // The command also recovers a tiered topic that was created and deleted between two backups, from the archive alone.
+  const isInNoBackup = (id: string) =>
+    backups.all.every(({ timeline }) => timeline.topics.get(name)?.id !== id)
+  const base = result !== null && isInNoBackup(result.topicId) ? undefined : expectedBase
+  for (const { value } of base === undefined ? [] : expected)
     if (!recovered.includes(value) && !site.expired.has(value) && !lost.has(value))
       throw new Violation(
         `the recovery of ${name}${isSuggested ? ' to the suggested time' : ''} ${result === null ? 'fails, and ' : ''}lacks ${value}`,

@@ -15,6 +15,7 @@ import { recover } from './recovery.ts'
 import { Site } from './site.ts'
 
 const RUN_MS_MAX = 3_600_000
+const LAG_MS_MAX = 23 * operations.DAY_MS
 const FAULT_MS_MAX = 8_000
 /** The faults of the cluster simulator that need none of its workloads. */
 const FAULT_NAMES = ['kill', 'power loss', 'stop', 'isolate', 'reset', 'archive outage', 'archive request']
@@ -153,6 +154,8 @@ export async function simulate(seed: number, run: LifecycleOptions) {
     'remote.delete.delay.ms': `${deleteDelayMs}`,
     'log.segment.delete.delay.ms': '500',
     'log.scrub.interval.ms': '600000',
+    // As in Kafka, a producer's state expires by the timestamps of its records.
+    'producer.id.expiration.ms': `${LAG_MS_MAX + operations.DAY_MS}`,
   }
   const only = FAULT_NAMES.filter((name) => name === 'kill' || random() < 0.6)
   const scenario = scenarioOf(seed, { brokers, hosts: null, disks: 'none', isTiered: true, only, options })
@@ -184,7 +187,7 @@ async function operate(site: Site, { steps, only }: LifecycleOptions): Promise<R
   const faultProbability = site.pick([0, 0.1, 0.3])
   const names = site.chance(0.7) ? ['orders'] : ['orders', 'events']
   const counts: Record<string, number> = {}
-  site.lagMs = site.chance(0.4) ? 30 * operations.DAY_MS : 0
+  site.lagMs = site.chance(0.4) ? LAG_MS_MAX : 0
   await site.endFaults()
   for (let step = 0; step < steps; step++) {
     const name = site.pick(names)

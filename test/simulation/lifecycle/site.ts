@@ -68,7 +68,7 @@ export class Site {
   readonly deletedMs = new Map<string, number>()
   /** Whether the cluster was restored, and has not adopted the archive. */
   needsAdoption = false
-  /** How far the producers' timestamps lag behind. It only falls, so that a run can have a month of records. */
+  /** How far the producers' timestamps lag behind. It only falls, so that a run can have weeks of records. */
   lagMs = 0
   writer!: IdempotentWriter
   transactions!: TransactionalProducer

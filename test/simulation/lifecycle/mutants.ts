@@ -1,0 +1,77 @@
+import { type Edit, edit, type Mutant } from '../../harness/mutant.ts'
+
+/** A mutant, the optional operations that expose it soonest, and the violation that it must cause. */
+export interface LifecycleMutant extends Mutant {
+  readonly only: string
+  readonly symptom: RegExp
+}
+
+const mutant = (name: string, only: string, symptom: RegExp, ...edits: Edit[]): LifecycleMutant => ({
+  name,
+  only,
+  symptom,
+  edits,
+})
+
+export const LIFECYCLE_MUTANTS: readonly LifecycleMutant[] = [
+  mutant(
+    'a follower deletes records without finding them in its archive',
+    'wrong-archive',
+    /has deleted .* which its archive does not have/,
+    edit(
+      'src/broker/archive/local-start-guard.js',
+      'return Math.min(offset, this.#provenOffset);',
+      'return offset;',
+    ),
+  ),
+  mutant(
+    'a leader matches the archive by offsets and epochs only',
+    'roll-back,restart,tiering-on',
+    /which its archive does not have|instead of/,
+    edit('src/broker/archive/compare-object.js', 'return local === archived;', 'return true;'),
+  ),
+  mutant(
+    'an erasure completes although an object is missing',
+    'erase,remove-object',
+    /an erasure is complete, although/,
+    edit('src/broker/erasure/archive-passes.js', 'if (start >= Math.min(end, this.#endOffset))', 'if (true)'),
+  ),
+  mutant(
+    'an erasure skips the folders that no state lists',
+    'erase,back-up,restore,adopt,roll-back',
+    /an erasure is complete, but the bucket has/,
+    edit('src/broker/erasure/archive-passes.js', 'if (object.isListed)', 'if (true)'),
+  ),
+  mutant(
+    "an erasure applies its end offsets to a lost cluster's objects",
+    'erase,back-up,restore,adopt',
+    /an erasure is complete, but the bucket has/,
+    edit(
+      'src/broker/erasure/archive-passes.js',
+      '() => folder.endOffset ?? Number.POSITIVE_INFINITY',
+      'undefined',
+    ),
+  ),
+  mutant(
+    'a reader trusts an object that was put back',
+    'erase,previous-version',
+    /a consumer of .* reads/,
+    edit('src/broker/archive/block-cache.js', 'retained ? block.withBatches(retained) : block', 'block'),
+  ),
+  mutant(
+    'an object has the records of several segments',
+    'retention,tiering-on',
+    /beyond their retention/,
+    edit(
+      'src/broker/archive/build-object.js',
+      'segments[segmentIndexOf(segments, firstOffset) + 1]?.baseOffset',
+      'null',
+    ),
+  ),
+  mutant(
+    'pruning deletes the last backup of a deleted topic',
+    'delete-topic,back-up,prune,recover',
+    /the recovery of .* lacks/,
+    edit('src/backup/prune.js', '!kept.has(sequence)', 'true'),
+  ),
+]
