@@ -125,6 +125,7 @@ export const LAYERS: readonly Layer[] = [
     mayImport: [
       ...LOG_AND_BELOW,
       'src/storage/compaction/',
+      'src/storage/objects/',
       'src/model/broker/erasure.ts',
       'src/model/formats/record-origin.ts',
     ],
@@ -521,7 +522,10 @@ export const EDGES: readonly Edge[] = [
     calls: ['process'],
   },
   { files: ['src/backup/repository/pack-file-writer.ts'], modules: ['node:crypto', 'node:zlib'] },
-  { files: ['src/backup/repository/pack-reader.ts'], modules: ['node:crypto'] },
+  {
+    files: ['src/backup/repository/pack-reader.ts', 'src/storage/erasure/erasure-objects.ts'],
+    modules: ['node:crypto'],
+  },
   {
     files: ['src/storage/objects/s3-store.ts', 'src/storage/objects/s3-responses.ts'],
     modules: ['node:stream', 'node:stream/promises'],

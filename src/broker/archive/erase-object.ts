@@ -13,7 +13,7 @@ import { archiveStatesOf } from './archive-state.ts'
 import { parseObjectKey, partitionOfKey, SEAL } from './folder-index.ts'
 
 /** An object with records of this cluster, or of a cluster from which it was restored. */
-export interface LineageObject extends ObjectLocation {
+interface LineageObject extends ObjectLocation {
   readonly topicId: string
   readonly partition: number
   /** Whether a partition's state lists the object's folder. If not, a restore or a rollback has discarded the folder. */

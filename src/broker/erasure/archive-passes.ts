@@ -24,7 +24,7 @@ const SAVE_INTERVAL_MS = 60_000
 /** The work of some requests on a set of objects. It yields after each object, so that other work can take a turn. */
 export type Pass = AsyncGenerator<void, void>
 
-/** What every pass needs. */
+/** The requests that a pass applies, and the means to do so. */
 export interface PassContext {
   readonly archive: ArchiveContext
   readonly due: readonly StoredErasure[]
@@ -34,8 +34,8 @@ export interface PassContext {
   readonly throttle: (bytes: number) => Promise<void>
 }
 
-/** What a partition's leader knows about the state that it continues. */
-export interface LiveArchive {
+/** The leader's view of the archive state that it continues. */
+interface LiveArchive {
   /** The offset below which the archive must have all records. */
   readonly endOffset: number
   /** Whether the leader adds objects to the newest folder. */

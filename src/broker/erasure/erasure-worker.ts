@@ -36,7 +36,7 @@ export interface ErasureRun {
   isStopped(): boolean
 }
 
-/** What remains of a partition of a deleted topic, or with `topic` null, of any partition in a discarded history. */
+/** The archived remains of a partition of a deleted topic, or with `topic` null, of any partition in a discarded history. */
 export interface UnledCopy {
   readonly topic: string | null
   readonly partition: number | null

@@ -15,7 +15,7 @@ export interface Written {
   outcome: Outcome
 }
 
-/** What the operator knows about one partition. */
+/** The operator's knowledge of one partition. */
 export interface PartitionModel {
   /** In offset order. */
   readonly records: Written[]

@@ -43,7 +43,7 @@ export interface Backups {
 }
 
 /** The files of a disk by path. A directory has no content. */
-export type DiskImage = ReadonlyMap<string, Buffer | null>
+type DiskImage = ReadonlyMap<string, Buffer | null>
 
 /** Everything that an operator works with: the brokers, their bucket, the backups and the disk snapshots. */
 export class Site {
