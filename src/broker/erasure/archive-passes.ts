@@ -55,7 +55,7 @@ export function markOf(state: ArchiveState | null, { id }: StoredErasure): Erasu
 /**
  * Erases the objects in the folders of one `ArchiveState`, in the order of their keys. That includes expired and overlapping
  * ones. A missing object can be put back with the records, so the pass fails unless the objects that it has read itself
- * cover all offsets that are not deleted.
+ * cover all offsets that are not deleted. Without a leader, the end of the newest folder is unknown and cannot be checked.
  */
 export class StatePass {
   readonly #context: PassContext

@@ -21,6 +21,7 @@ export class CheckpointEraser implements ErasureWorker {
     this.#context = context
   }
 
+  /** Reports no copy of its own: `ReplicaEraser` reports the services' logs, after the checkpoint that this worker forces. */
   appliesTo(): boolean {
     return false
   }

@@ -73,7 +73,7 @@ const isReport = objectOf<BrokerReport>({
   ),
 })
 
-/** Collects the progress of open erasure requests from all brokers. Progress is not stored. */
+/** Collects the progress of open erasure requests from all brokers. Replicas keep theirs only in memory. */
 export class ErasureProgress {
   readonly #context: ErasureContext
   readonly #workers: readonly ErasureWorker[]

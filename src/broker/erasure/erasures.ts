@@ -45,7 +45,7 @@ import { TombstoneWriter } from './tombstone-writer.ts'
 const POLL_INTERVAL_MS = 1_000
 /** The rate limiter writes the reset of a key, with the key, up to a second after its response. */
 const WRITE_BEHIND_MS = 2_000
-/** How long a completed request is kept, so that mirrors and backup clients receive it. */
+/** How long a completed request is kept, so that mirrors and backup clients receive it. `erasuresToEvict` can shorten that. */
 const COMPLETED_RETENTION_MS = 90 * 24 * 60 * 60 * 1000
 const EXPIRY_INTERVAL_MS = 60 * 60 * 1000
 const REMOVALS_MAX = 50
