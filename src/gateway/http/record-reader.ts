@@ -27,6 +27,11 @@ export interface PageLimits {
 const USER_BYTES_MAX = 4 * PAGE_BYTES_MAX
 /** Starting a read may open a connection, which costs about as much as decoding this many bytes. */
 const READ_START_COST_BYTES = 64 * 1024
+/**
+ * A client takes an empty page for the end of the topic, so a read continues after a fetch that has only aborted records or
+ * markers. Those can fill a fetch, because it ends with its segment or archived object.
+ */
+const SKIPPING_FETCHES_MAX = 16
 const RESPONSE_GRACE_MS = 10_000
 /**
  * The maximum fetch wait if a read spans several leaders. A record from one leader is delayed until the other
@@ -56,7 +61,7 @@ export class RecordReader {
     const { traffic } = limits
     await traffic.nextSlice(READ_START_COST_BYTES)
     let next = positions
-    for (;;) {
+    for (let fetchCount = 1; ; fetchCount++) {
       const remainingMs = Math.max(0, deadlineMs - environment.monotonicMs())
       const fetched = await this.#withChannel((channel) =>
         this.#cluster.withRetries({ topics: [topic] }, () =>
@@ -66,7 +71,8 @@ export class RecordReader {
       await traffic.nextSlice(fetched.reduce((sum, { bytes }) => sum + bytes.length, 0))
       const page = await buildRecordPage(fetched, next, limits.recordsMax)
       traffic.chargeBytes('consume', quotaBytesOf(page.records))
-      if (page.records.length > 0 || remainingMs === 0 || limits.aborted.aborted) return page
+      const mayContinue = remainingMs > 0 || (fetched.length > 0 && fetchCount < SKIPPING_FETCHES_MAX)
+      if (page.records.length > 0 || !mayContinue || limits.aborted.aborted) return page
       next = page.next
     }
   }
