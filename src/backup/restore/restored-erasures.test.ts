@@ -26,7 +26,7 @@ function restore(stored: readonly Erasure[]) {
   const clusterState = new Map<string, Map<string, string>>()
   const state = {
     clusterState,
-    topicsById: new Map([[uuidFromString(TOPIC.id), { configs: new Map() }]]),
+    topicsById: new Map([[uuidFromString(TOPIC.id), { configs: new Map(), partitions: [{}] }]]),
     apply: ({ name, configs }: { name: string; configs: [string, string][] }) =>
       clusterState.set(name, new Map(configs)),
   } as unknown as MetadataState

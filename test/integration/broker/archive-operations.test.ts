@@ -1,9 +1,10 @@
 import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { describe, expect, it, onTestFinished } from 'vitest'
+import { beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 import { systemEnvironment } from '../../../src/base/environment.ts'
 import { ArchiveAdmin } from '../../../src/broker/archive/archive-admin.ts'
 import type { ArchiveContext, ArchiveDependencies } from '../../../src/broker/archive/archive-context.ts'
 import { ArchiveStore } from '../../../src/broker/archive/archive-store.ts'
+import { ARCHIVE_IDENTITY_ENTRY } from '../../../src/broker/metadata/archive-entry.ts'
 import { entryConfigs } from '../../../src/broker/metadata/cluster-entry.ts'
 import { replaceFileAtomically } from '../../../src/storage/files/file-system.ts'
 import { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.ts'
@@ -120,12 +121,19 @@ describe('archive check', () => {
 })
 
 describe('archive adopt', () => {
+  const bucket = new FaultyStore()
+  let archiveId: string
+  beforeAll(async () => {
+    archiveId = await new ArchiveStore(bucket, null, systemEnvironment).identify(null)
+  })
+
   /** Returns the admin of a cluster with this lineage, whose last element is its own ID. */
-  function adminOf(bucket: FaultyStore, ...lineage: string[]): ArchiveAdmin {
+  function adminOf(...lineage: string[]): ArchiveAdmin {
     const clusterId = lineage.pop()
     const clusterState = new Map(
       lineage.length === 0 ? [] : [['lineage', new Map(entryConfigs({ ancestors: lineage }))]],
     )
+    clusterState.set(ARCHIVE_IDENTITY_ENTRY, new Map(entryConfigs({ id: archiveId })))
     const metadata = {
       image: { clusterId, clusterState, topicsById: new Map() },
       barrier: { pass: async () => true },
@@ -135,17 +143,16 @@ describe('archive adopt', () => {
   }
 
   it('has one winner, which owns the objects of all its ancestors', async () => {
-    const bucket = new FaultyStore()
-    const admins = ['c', 'd'].map((id) => adminOf(bucket, 'a', 'b', id))
+    const admins = ['c', 'd'].map((id) => adminOf('a', 'b', id))
     for (const admin of admins) expect(await admin.adopt(true)).toEqual(['a', 'b'])
     const results = await Promise.allSettled(admins.map((admin) => admin.adopt(false)))
     expect(results.map(({ status }) => status).sort()).toEqual(['fulfilled', 'rejected'])
     const index = results.findIndex(({ status }) => status === 'fulfilled')
     const winner = 'cd'[index]!
     expect(await admins[index]!.adopt(false)).toEqual([])
-    for (const loser of [admins[1 - index]!, adminOf(bucket, 'a', 'b'), adminOf(bucket, 'a')])
+    for (const loser of [admins[1 - index]!, adminOf('a', 'b'), adminOf('a')])
       await expect(loser.adopt(false)).rejects.toThrow(`the cluster ${winner} has already adopted`)
-    expect(await adminOf(bucket, 'a', 'b', winner, 'e').adopt(false)).toEqual([winner])
+    expect(await adminOf('a', 'b', winner, 'e').adopt(false)).toEqual([winner])
     expect(await new ArchiveStore(bucket, null, systemEnvironment).ownerOf('a')).toBe('e')
   })
 })
@@ -240,7 +247,7 @@ it('the commands of the guide work with an encrypted directory', async () => {
   expect(await run(/^topic list/)).toMatch(/events +1 +1 +0 B +[1-9]\d* B/)
   expect((await api.call('GET', '/v1/topics/events')).body['archived_bytes']).toBeGreaterThan(0)
   expect(await run(/^consume/)).toMatch(/^0: hello/)
-  expect(await run(/^archive check --full/)).toMatch(/^0: checked 1 object .*: 0 missing or corrupt ranges/)
+  expect(await run(/^archive check --full/)).toMatch(/^0: checked 1 object .*: 0 damaged ranges/)
   expect(await run(/^archive adopt$/)).toMatch(/^0: this cluster already owns/)
   expect(await run(/^archive adopt --confirm/)).toMatch(/^1: .*this is another cluster/)
   expect(await run(/^backup rotate-key/)).toMatch(/^0: rotated/)

@@ -9,6 +9,7 @@ import { writeFileAndSync } from '../../../src/storage/files/file-system.ts'
 import { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.ts'
 import { StoreError } from '../../../src/storage/objects/object-store.ts'
 import { startWithFollower } from '../../support/brokers/lagging-metadata.ts'
+import { committedValues } from '../../support/clients/committed-values.ts'
 import { batchOf, createTopics, fetchOne, produce } from '../../support/clients/kafka-request-helpers.ts'
 import { TransactionalClient } from '../../support/clients/transactional-client.ts'
 import { FaultyStore, isRecordObject, OUTAGE } from '../../support/fakes/faulty-store.ts'
@@ -79,9 +80,10 @@ describe('reads', () => {
     }
     const large = (value: string) => value.padEnd(900_000)
     await fixture.alter({
-      'local.retention.bytes': '2000000',
+      'local.retention.bytes': '1000000',
       'segment.ms': '600000',
-      'segment.bytes': '1048576',
+      // A segment has 21 batches, which are several blocks of one object.
+      'segment.bytes': '19000000',
     })
     for (let sequence = 0; sequence < 22; sequence++) {
       await cluster.done(aborter.write('t', sequence, { value: large('aborted') }))
@@ -90,7 +92,7 @@ describe('reads', () => {
     await cluster.pass(3_000)
     expect(await fixture.offset(OFFSETS.tiered)).toBe(0)
     await cluster.done(Promise.all([aborter.end(false), committer.end(true)]))
-    await fixture.eventually(() => fixture.offset(OFFSETS.local), 42)
+    await fixture.eventually(() => fixture.offset(OFFSETS.local), 43)
     expect(await fixture.store.recordKeys()).toHaveLength(3)
     const expected = ['a', ...Array.from({ length: 22 }, (_, index) => `${index}`)]
     expect((await fixture.read()).map((value) => value.trim())).toEqual(expected)
@@ -437,12 +439,24 @@ describe('a cluster', () => {
     follower.pause()
     fixture.store.fault = null
     await fixture.alter(TIERED)
-    await fixture.untilArchived()
-    const fetchFromStale = async () =>
-      (await fetchOne(stale.client, 't', { fetchOffset: 0 }, { rackId: 'r' })).errorCode
-    await fixture.eventually(fetchFromStale, 6)
-    await assign([stale])
-    await fixture.eventually(fetchFromStale, 78)
+    const { registry } = (await fixture.running[1]!.broker.broker.erasures.load()).context
+    const { log } = registry.get('t', 0)!
+    await fixture.eventually(async () => log.startOffset === log.endOffset, true)
+    const fetchFromStale = async () => {
+      const { errorCode, records } = await fetchOne(stale.client, 't', { fetchOffset: 0 }, { rackId: 'r' })
+      return errorCode === 0 ? committedValues(records!, [])[0] : errorCode
+    }
+    // As a follower, it cannot confirm that the records are archived, so it keeps them.
+    await cluster.pass(3_000)
+    expect(await cluster.done(fetchFromStale())).toBe('a')
+    await assign([stale, fixture.running[1]!])
+    const election = { electionType: 0, topicPartitions: [{ topic: 't', partitions: [0] }], timeoutMs: 5000 }
+    await cluster.done(fixture.running[0]!.client.call('ElectLeaders', 2, election))
+    await fixture.eventually(async () => (await fixture.leader()) === stale, true)
+    await cluster.pass(3_000)
+    // A leader keeps them only if it knows that the topic is tiered.
+    expect(await cluster.done(fetchFromStale())).toBe(lacked.includes('folder') ? 'a' : 78)
+    expect(await fixture.offset(OFFSETS.earliest)).toBe('OFFSET_NOT_AVAILABLE')
     follower.resume()
     await fixture.eventually(async () => (await fixture.read())[0], 'a')
   })

@@ -6,21 +6,20 @@ import { selectTopics } from '../../../src/broker/erasure/erasure-preview.ts'
 import { EffectWriter } from '../../../src/broker/service-host/outbox-record-writer.ts'
 import { MACHINE_PRODUCER_ID_MIN } from '../../../src/protocol/record-batch.ts'
 import { encodeBatch } from '../../../src/protocol/records.ts'
-import { listObjects, StoreError } from '../../../src/storage/objects/object-store.ts'
+import { StoreError } from '../../../src/storage/objects/object-store.ts'
 import { type FaultyStore, isRecordObject, OUTAGE } from '../../support/fakes/faulty-store.ts'
 import { ArchiveFixture, OFFSETS, TIERED } from '../../support/fixtures/archive-fixture.ts'
-import { pendingCopies, requestErasure, untilErased } from '../../support/fixtures/erasure.ts'
+import {
+  objectsWithMarker,
+  pendingCopies,
+  requestErasure,
+  untilErased,
+} from '../../support/fixtures/erasure.ts'
 import { MemoryBackups } from '../../support/fixtures/memory-backups.ts'
-import { containsMarker } from '../../support/runtime/find-marker.ts'
 
 const MARKER = 'x-personal-data'
-
-async function objectsWithMarker({ direct }: FaultyStore): Promise<number> {
-  let count = 0
-  for (const { key, byteLength } of await listObjects(direct, ''))
-    if (await containsMarker(await direct.get(key, 0, byteLength), MARKER)) count++
-  return count
-}
+/** The partition's folders, and those that no state lists. */
+const BOTH_ARCHIVE_COPIES = ['archive null', 'archive null']
 
 async function start(brokers = 1): Promise<ArchiveFixture> {
   const fixture = await ArchiveFixture.start(brokers, { 'remote.delete.delay.ms': '86400000' })
@@ -45,7 +44,7 @@ it('replaces only the matching objects, also expired ones, under readers with ca
   store.requests.length = 0
   await untilErased(fixture, await requestErasure(fixture, ['x']))
   expect(recordRequests(fixture, 'put')).toEqual(keys.toSpliced(1, 1))
-  expect(await objectsWithMarker(store)).toBe(0)
+  expect(await objectsWithMarker(store, MARKER)).toBe(0)
   expect(await fixture.offset(timestamp)).toBe(4)
   expect((await readLatestBlock(store.direct, staleHeader, 0)).positions).toHaveLength(1)
   expect(await fixture.read(2)).toEqual(['b', 'c'])
@@ -68,7 +67,7 @@ it('deletes local records whose object has changed its size since the listing', 
   await fixture.alter(TIERED)
   await fixture.untilArchived()
   expect(fixture.running[0]!.lines.join('\n')).not.toMatch(/damage/)
-  expect([await objectsWithMarker(fixture.store), await fixture.read()]).toEqual([0, ['a', 'b']])
+  expect([await objectsWithMarker(fixture.store, MARKER), await fixture.read()]).toEqual([0, ['a', 'b']])
 })
 
 it('waits for an unreachable bucket and an upload in progress, and survives late writes', async () => {
@@ -85,7 +84,7 @@ it('waits for an unreachable bucket and an upload in progress, and survives late
   await fixture.eventually(async () => late.length > 0, true)
   store.fault = OUTAGE
   const first = await requestErasure(fixture, ['a'])
-  await fixture.eventually(() => pendingCopies(fixture, first), ['archive null'])
+  await fixture.eventually(() => pendingCopies(fixture, first), BOTH_ARCHIVE_COPIES)
   await fixture.cluster.done(late[0]!())
   store.fault = loseWrites
   const count = late.length
@@ -99,7 +98,7 @@ it('waits for an unreachable bucket and an upload in progress, and survives late
   await untilErased(fixture, await requestErasure(fixture, ['x']))
   await untilErased(fixture, first)
   await expect(late[0]!()).rejects.toMatchObject({ kind: 'exists' })
-  expect([await objectsWithMarker(store), await fixture.read()]).toEqual([0, ['b', 'c']])
+  expect([await objectsWithMarker(store, MARKER), await fixture.read()]).toEqual([0, ['b', 'c']])
 })
 
 it.each(['read-only', 'deleted', 'trimmed'])(
@@ -123,7 +122,7 @@ it.each(['read-only', 'deleted', 'trimmed'])(
     store.fault = null
     await untilErased(fixture, id)
     await late!().catch(() => {})
-    expect(await objectsWithMarker(store)).toBe(0)
+    expect(await objectsWithMarker(store, MARKER)).toBe(0)
     if (change === 'deleted') return
     await fixture.alter({ ...TIERED, 'remote.log.copy.disable': 'false' })
     await fixture.archive('d')
@@ -215,10 +214,12 @@ it.each(['deleted', 'no longer tiered'])('erases the objects of a topic that is 
     expect(
       await fixture.alter({ 'remote.storage.enable': 'false', 'remote.log.delete.on.disable': 'true' }),
     ).toBe('NONE')
-  await fixture.eventually(() => pendingCopies(fixture, id), ['archive null'])
+  await fixture.eventually(() => pendingCopies(fixture, id), BOTH_ARCHIVE_COPIES)
   fixture.store.fault = null
   await untilErased(fixture, id)
-  expect([await objectsWithMarker(fixture.store), (await fixture.store.recordKeys()).length]).toEqual([0, 2])
+  expect([await objectsWithMarker(fixture.store, MARKER), (await fixture.store.recordKeys()).length]).toEqual(
+    [0, 2],
+  )
 })
 
 it('covers the objects of a deleted topic whose name is in use again, if the user may delete it', async () => {
@@ -247,7 +248,7 @@ it('covers the objects of a deleted topic whose name is in use again, if the use
     fetch(`${member!.broker.httpUrl}/v1/erasures`, init).then((response) => response.json()),
   )) as { id: string }
   await untilErased(fixture, id)
-  expect([await objectsWithMarker(store), (await store.recordKeys()).length]).toEqual([0, 2])
+  expect([await objectsWithMarker(store, MARKER), (await store.recordKeys()).length]).toEqual([0, 2])
 })
 
 it('uploads nothing from a replica that is behind the pass over the archive', async () => {
@@ -269,7 +270,7 @@ it('uploads nothing from a replica that is behind the pass over the archive', as
   await fixture.join({}, leader.broker.fileSystem)
   await untilErased(fixture, id)
   await fixture.eventually(async () => ((await fixture.offset(OFFSETS.tiered)) as number) >= 3, true)
-  expect(await objectsWithMarker(fixture.store)).toBe(0)
+  expect(await objectsWithMarker(fixture.store, MARKER)).toBe(0)
 })
 
 it('never changes an object that another cluster owns', async () => {
@@ -281,7 +282,7 @@ it('never changes an object that another cluster owns', async () => {
     async () => fixture.running[0]!.lines.join().includes('another cluster owns'),
     true,
   )
-  expect([await pendingCopies(fixture, id), await objectsWithMarker(fixture.store)]).toEqual([
+  expect([await pendingCopies(fixture, id), await objectsWithMarker(fixture.store, MARKER)]).toEqual([
     ['archive null'],
     1,
   ])
@@ -304,5 +305,5 @@ it('does not download the objects again after a leader change', async () => {
   await fixture.join({}, second.broker.fileSystem)
   await untilErased(fixture, id)
   expect(recordRequests(fixture, 'get')).not.toContain(firstKey)
-  expect([await objectsWithMarker(fixture.store), await fixture.read()]).toEqual([0, ['a', 'b']])
+  expect([await objectsWithMarker(fixture.store, MARKER), await fixture.read()]).toEqual([0, ['a', 'b']])
 })
