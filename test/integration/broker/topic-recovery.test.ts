@@ -17,9 +17,11 @@ import { batchOf, createTopics, fetchOne, produce } from '../../support/clients/
 import { jsonOf, runCli } from '../../support/clients/run-cli.ts'
 import { TransactionalClient } from '../../support/clients/transactional-client.ts'
 import { ArchiveFixture, OFFSETS, TIERED } from '../../support/fixtures/archive-fixture.ts'
-import { requestErasure } from '../../support/fixtures/erasure.ts'
+import { requestErasure, untilErased } from '../../support/fixtures/erasure.ts'
 import { MemoryBackups } from '../../support/fixtures/memory-backups.ts'
 import { MemoryStandby, restoredLogs } from '../../support/fixtures/memory-standby.ts'
+import { rollBack, takeDiskSnapshot } from '../../support/fixtures/rollback.ts'
+import { filesWithMarker } from '../../support/runtime/find-marker.ts'
 import { testDirectory } from '../../support/runtime/test-directory.ts'
 
 const DAY_MS = 86_400_000
@@ -64,14 +66,6 @@ async function copyToDisk(store: ObjectStore): Promise<string> {
     writeFileSync(`${root}/${key}`, await store.get(key, 0, byteLength))
   }
   return root
-}
-
-async function copyOfDisk(disk: MemoryFileSystem, path = '/data', copy = new MemoryFileSystem()) {
-  await copy.makeDirectory(path)
-  for (const child of (await disk.list(path)).map((name) => `${path}/${name}`))
-    if ((await disk.stat(child))!.isDirectory) await copyOfDisk(disk, child, copy)
-    else copy.poke(child, 0, disk.peek(child))
-  return copy
 }
 
 /** A cluster with the topic `t`, and its backups. */
@@ -462,15 +456,11 @@ describe('a recovery from several sources', () => {
     const original = await Original.start({})
     const { fixture } = original
     await fixture.write('shared')
-    const member = fixture.running[0]!
-    await fixture.stop(member)
-    const copy = await copyOfDisk(member.broker.fileSystem)
-    await fixture.join({}, member.broker.fileSystem)
+    const snapshot = await takeDiskSnapshot(fixture)
     await fixture.write('old')
     await original.backUp()
     const beforeRollback = await original.mark()
-    await fixture.stop(fixture.running[0]!)
-    await fixture.join({}, copy)
+    await rollBack(fixture, snapshot)
     await fixture.write('new 1')
     await fixture.write('new 2')
     const afterRollback = await original.mark()
@@ -483,6 +473,68 @@ describe('a recovery from several sources', () => {
       values: ['shared', 'new 1', 'new 2'],
       partitions: [{ conflict: { from: 1, to: 2 }, ending: 'backup' }],
     })
+  })
+})
+
+describe('a recovery after an erasure', () => {
+  it('leaves out the key in a partition of a deleted topic that had archived nothing', async () => {
+    const original = new Original(
+      await ArchiveFixture.start(1, { ...LONG_DELAY, 'http.listener': '127.0.0.1:0' }),
+    )
+    const { fixture } = original
+    const { client, broker } = fixture.running[0]!
+    await fixture.cluster.done(createTopics(client, ['t'], { ...TIERED, ...KEEP_LOCAL }, { partitions: 2 }))
+    const timestamp = fixture.cluster.environment.wallMs()
+    const records = ['x', 'y'].map((key) => ({ timestamp, key: Buffer.from(key), value: Buffer.from(key) }))
+    await fixture.cluster.done(produce(client, 't', encodeBatch({ records }), { index: 1 }))
+    for (const value of ['a', 'b']) await fixture.write(value)
+    await fixture.untilObjectCount(1)
+    await original.backUp()
+    await fixture.deleteTopic()
+    const body = JSON.stringify({ keys: ['x'], confirm: true })
+    const init = { method: 'POST', headers: { 'content-type': 'application/json' }, body }
+    const requesting = fetch(`${broker.httpUrl}/v1/erasures`, init).then((response) => response.json())
+    await untilErased(fixture, ((await fixture.cluster.done(requesting)) as { id: string }).id)
+    await original.backUp()
+    expect(await original.recover('--to quiet --archive ARCHIVE')).toMatch(/^0: /)
+    expect((await recordsOf('quiet', 1)).map(({ value }) => String(value))).toEqual(['y'])
+  })
+
+  it.each(['no backup', 'a backup', 'a backup and a prune'])(
+    'leaves out the key in a previous version of an object, if %s followed the request',
+    async (followed) => {
+      const original = await Original.start()
+      const { fixture } = original
+      const { store } = fixture
+      await fixture.archive('a', 'x-erased')
+      await original.backUp()
+      const [key] = await store.recordKeys()
+      const previous = await store.direct.get(key!, 0, 10_000)
+      await untilErased(fixture, await requestErasure(fixture, ['x']))
+      await fixture.archive('x-later')
+      if (followed !== 'no backup') await original.backUp()
+      if (followed.endsWith('prune')) expect(await original.prune()).toEqual([2])
+      await store.take(key!)
+      await store.direct.put(key!, previous)
+      expect((await original.recoverAll()).values).toEqual(['a', 'x-later'])
+    },
+  )
+
+  it('leaves out the key in all records of a backup from before a rollback, as a restore does', async () => {
+    const original = await Original.start({})
+    const { fixture, backups } = original
+    await fixture.write('a')
+    const snapshot = await takeDiskSnapshot(fixture)
+    await fixture.write('b', 'x-discarded')
+    const earlier = await original.backUp()
+    const beforeRollback = await original.mark()
+    await rollBack(fixture, snapshot)
+    await untilErased(fixture, await requestErasure(fixture, ['x']))
+    await fixture.write('x-later')
+    await original.backUp()
+    expect((await original.recoverAll(beforeRollback)).values).toEqual(['a', 'b'])
+    expect(await filesWithMarker(await backups.restore(earlier), '/data', 'x-discarded')).toEqual([])
+    expect((await original.recoverAll()).values).toEqual(['a', 'x-later'])
   })
 })
 

@@ -71,6 +71,20 @@ it('does not record an invalid request as done in a backup', async () => {
   await backUp()
 })
 
+it('reads nothing from the archive with an invalid request, and continues to serve local records', async () => {
+  const { fixture, cluster, context } = await startTiered()
+  await fixture.alter({ 'local.retention.bytes': '-2' })
+  expect(await fixture.read()).toEqual(['a', 'x'])
+  await cluster.done(forge(context, `erasure:${ID}`))
+  for (const value of ['b', 'c']) await fixture.write(value)
+  await cluster.pass(5_000)
+  expect([await fixture.read(), await fixture.read(2)]).toEqual([['KAFKA_STORAGE_ERROR'], ['b', 'c']])
+  expect(await fixture.offset(0)).toBe('KAFKA_STORAGE_ERROR')
+  expect(fixture.running[0]!.lines.join('\n')).toMatch(/failed to read from the archive.*is invalid/)
+  await cluster.done(removeEntry(context.metadata, `erasure:${ID}`))
+  await fixture.eventually(() => fixture.read(), ['a', 'x', 'b', 'c'])
+})
+
 it('neither reads, uploads, deletes nor counts as erased with an invalid archive state', async () => {
   const { fixture, cluster, context, name } = await startTiered()
   const keys = await fixture.store.recordKeys()

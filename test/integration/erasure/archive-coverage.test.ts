@@ -1,0 +1,170 @@
+// Preloaded, because a lazy import would take real time.
+import '../../../src/broker/startup/admin-backend.ts'
+import { describe, expect, it } from 'vitest'
+import { runCli } from '../../support/clients/run-cli.ts'
+import { OUTAGE } from '../../support/fakes/faulty-store.ts'
+import { ArchiveFixture, TIERED } from '../../support/fixtures/archive-fixture.ts'
+import {
+  objectsWithMarker,
+  pendingCopies,
+  requestErasure,
+  untilErased,
+} from '../../support/fixtures/erasure.ts'
+import { MemoryBackups } from '../../support/fixtures/memory-backups.ts'
+import { rollBack, takeDiskSnapshot } from '../../support/fixtures/rollback.ts'
+
+/* A request is complete only with proof that no object has its records. */
+
+const MARKER = 'x-personal-data'
+const SETTINGS = { 'remote.delete.delay.ms': '86400000', 'http.listener': '127.0.0.1:0' }
+
+/** Starts a broker whose archive has one object for each list of values. */
+async function startWith(...objects: readonly (readonly string[])[]): Promise<ArchiveFixture> {
+  const fixture = await ArchiveFixture.start(1, SETTINGS)
+  await fixture.createTopic()
+  for (const values of objects) await fixture.archive(...values)
+  return fixture
+}
+
+async function cli({ cluster, running }: ArchiveFixture, line: string): Promise<string> {
+  const { port, httpUrl } = running[0]!.broker
+  const { exitCode, out, notes } = await cluster.done(runCli(port, `${line} --http ${httpUrl}`))
+  return `${exitCode}: ${out}${notes.join('\n')}`
+}
+
+/** Waits until the status of a request gives a matching reason, and the archive is its only pending copy. */
+async function untilBlocked(fixture: ArchiveFixture, id: string, reason: RegExp): Promise<void> {
+  await fixture.eventually(async () => reason.test(await cli(fixture, `erase status ${id}`)), true)
+  await fixture.cluster.pass(5_000)
+  expect(await pendingCopies(fixture, id)).toEqual(['archive null'])
+}
+
+/** Deletes an object, and resolves to a function that puts it back. */
+async function lose({ store }: ArchiveFixture, index: number): Promise<() => Promise<void>> {
+  const key = (await store.recordKeys())[index]!
+  const object = await store.take(key)
+  return () => store.direct.put(key, object)
+}
+
+describe('a missing object', () => {
+  it.each([0, 1, 2])('at position %i keeps a request open until it is put back', async (index) => {
+    const fixture = await startWith(...['a', 'b', 'c'].map((value) => [value, MARKER]))
+    const putBack = await lose(fixture, index)
+    const id = await requestErasure(fixture, ['x'])
+    const offsets = `offsets ${2 * index} to ${2 * index + 1}`
+    await untilBlocked(fixture, id, new RegExp(`t \\[0\\]: no object in .* ${offsets}: put the object back`))
+    await putBack()
+    await untilErased(fixture, id)
+    expect([await objectsWithMarker(fixture.store, MARKER), await fixture.read()]).toEqual([
+      0,
+      ['a', 'b', 'c'],
+    ])
+  })
+
+  it.each([0, 1])(
+    'at position %i no longer counts after the deletion that the status suggests',
+    async (index) => {
+      const fixture = await startWith(['a', MARKER], ['b', MARKER])
+      await lose(fixture, index)
+      const id = await requestErasure(fixture, ['x'])
+      const before = 2 * index + 2
+      await untilBlocked(fixture, id, new RegExp(`records delete --before ${before}'`))
+      expect(await fixture.deleteRecords(before)).toBe(before)
+      await untilErased(fixture, id)
+      expect(await objectsWithMarker(fixture.store, MARKER)).toBe(0)
+    },
+  )
+})
+
+it('hides the records of a previous version that is put back, until archive check erases them', async () => {
+  const fixture = await startWith(['a', MARKER], ['b'])
+  const putBack = await lose(fixture, 0)
+  await putBack()
+  await untilErased(fixture, await requestErasure(fixture, ['x']))
+  await fixture.archive('x-later')
+  expect(await cli(fixture, 'archive check')).toMatch(/^0: /)
+  await lose(fixture, 0)
+  await putBack()
+  await fixture.eventually(() => fixture.read(), ['a', 'b', 'x-later'])
+  expect(await cli(fixture, 'archive check')).toMatch(/^1: .*erased: t \[0\] offsets 0 to 1: .*--erase/s)
+  expect(await objectsWithMarker(fixture.store, MARKER)).toBe(1)
+  expect(await cli(fixture, 'archive check --erase')).toMatch(/^0: erased the records in 1 object again/)
+  expect(await objectsWithMarker(fixture.store, MARKER)).toBe(0)
+  expect(await cli(fixture, 'archive check --full')).toMatch(/^0: /)
+  await fixture.eventually(() => fixture.read(), ['a', 'b', 'x-later'])
+})
+
+describe('a discarded history', () => {
+  it.each([
+    ['the same folder', ['a']],
+    ['a folder that the backup does not list', null],
+  ])('is erased after a restore and an adoption, if the lost cluster wrote to %s', async (_, backedUp) => {
+    const lost = await startWith(...(backedUp === null ? [] : [backedUp]))
+    const backups = new MemoryBackups()
+    await lost.cluster.done(backups.takeFrom(lost.running[0]!.broker))
+    await lost.archive('b', MARKER)
+    await lost.archive(MARKER)
+    await lost.stop(lost.running[0]!)
+
+    const restored = await ArchiveFixture.start(0, SETTINGS, lost.store)
+    restored.cluster.environment.advance(120_000)
+    const { broker } = await restored.join({}, await backups.restore())
+    const id = await requestErasure(restored, ['x'])
+    await untilBlocked(restored, id, /another cluster owns .*archive adopt/)
+    expect(await objectsWithMarker(lost.store, MARKER)).toBe(2)
+    expect(await cli(restored, `archive adopt --confirm=${broker.broker.clusterId}`)).toMatch(/^0: /)
+    await untilErased(restored, id)
+    expect([await objectsWithMarker(lost.store, MARKER), await restored.read()]).toEqual([0, backedUp ?? []])
+  })
+
+  it.each([
+    ['continued a folder', TIERED],
+    ['started a folder', {}],
+  ])('is erased after a rollback, if the broker had %s', async (_, configs) => {
+    const fixture = await ArchiveFixture.start(1, SETTINGS)
+    await fixture.createTopic(configs)
+    await (configs === TIERED ? fixture.archive('a') : fixture.write('a'))
+    const snapshot = await takeDiskSnapshot(fixture)
+    await fixture.alter(TIERED)
+    await fixture.archive('b', MARKER)
+    await fixture.archive(MARKER)
+    await rollBack(fixture, snapshot)
+    await untilErased(fixture, await requestErasure(fixture, ['x']))
+    expect([await objectsWithMarker(fixture.store, MARKER), await fixture.read()]).toEqual([0, ['a']])
+  })
+})
+
+describe('a blocked request does not hold up another one on its partition', () => {
+  it.each([
+    ['x', 'unused'],
+    ['unused', 'x'],
+  ])('if another cluster owns the objects, with the keys %s and %s', async (...keys) => {
+    const fixture = await startWith(['a'], [MARKER], ['b'])
+    const { store, running } = fixture
+    await store.direct.put(`${running[0]!.broker.broker.clusterId}/adopted-by`, Buffer.from('other'))
+    const ids = new Map<string, string>()
+    for (const key of keys) ids.set(key, await requestErasure(fixture, [key]))
+    await untilErased(fixture, ids.get('unused')!)
+    await untilBlocked(fixture, ids.get('x')!, /another cluster owns/)
+  })
+
+  it('if only the later one covers a missing object', async () => {
+    const fixture = await startWith(['a', MARKER])
+    const { store } = fixture
+    // Only a pass over the partition reads this object, so both requests wait for it.
+    const [first] = await store.recordKeys()
+    store.fault = (operation, key, send) => (key === first ? OUTAGE(operation, key, send) : send())
+    const earlier = await requestErasure(fixture, ['x'])
+    await fixture.archive('b')
+    await fixture.archive('c')
+    const putBack = await lose(fixture, 1)
+    const later = await requestErasure(fixture, ['b'])
+    store.fault = null
+    await fixture.eventually(() => pendingCopies(fixture, earlier), [])
+    await untilBlocked(fixture, later, /offsets 2 to 2/)
+    expect(await objectsWithMarker(store, MARKER)).toBe(0)
+    // The earlier request needs the object only to search it for copies that services have written.
+    await putBack()
+    for (const id of [earlier, later]) await untilErased(fixture, id)
+  })
+})
