@@ -107,6 +107,7 @@ export class TieredLog implements ArchiveTier {
   poll(): void {
     if (this.#isUnconfirmed) void this.confirmMetadata()
     this.#guard.poll()
+    this.#partition.replica.consensus.adoptLogStart()
     // A new folder would replace objects whose records other replicas no longer have.
     if (!this.#guard.isUndecided) this.#currentLeader?.poll()
   }

@@ -3,7 +3,7 @@ import type { Uuid } from '../../base/uuid.ts'
 import { batchBytes, batchLeaderEpoch, batchNextOffset } from '../../protocol/record-batch.ts'
 import type { LocalReplica } from '../../raft/heartbeats/coalesced-heartbeat.ts'
 import type { LeaderRejection } from '../../raft/leader-state.ts'
-import type { AppendAck, RaftEntry, RaftMessage } from '../../raft/messages.ts'
+import type { AppendAck, RaftEntry, RaftMessage, ResetLog } from '../../raft/messages.ts'
 import type { LogPosition } from '../../raft/model/log-position.ts'
 import type { ReplicaId } from '../../raft/model/replica-id.ts'
 import type { Mark } from '../../raft/model/term-marks.ts'
@@ -121,6 +121,8 @@ export class Consensus implements LocalReplica {
   readonly #replicator: FollowerReplicator
   readonly #purgeGuard: PurgeGuard
   readonly #damageGuard: DamageGuard
+  /** The leader sends a reset once and waits for the acknowledgement, so one that is not allowed yet must not be dropped. */
+  #deferredReset: ResetLog | null = null
   #isCalling = false
   #borrowed: BorrowedBuffer[] = []
 
@@ -245,6 +247,9 @@ export class Consensus implements LocalReplica {
 
   /** Follows the log start offset of the other replicas as far as `allowedLocalStart` permits now. */
   adoptLogStart(): void {
+    const reset = this.#deferredReset
+    this.#deferredReset = null
+    if (reset !== null) this.receive(reset, true)
     this.logStart.adopt()
   }
 
@@ -266,7 +271,10 @@ export class Consensus implements LocalReplica {
       return
     }
     if (message.type === 'append' && message.term >= this.term && !this.#purgeGuard.canAccept(message)) return
-    if (message.type === 'reset' && message.term >= this.term && !this.logStart.allowsReset(message)) return
+    if (message.type === 'reset' && message.term >= this.term && !this.logStart.allowsReset(message)) {
+      this.#deferredReset = message
+      return
+    }
     if (message.type === 'append-ack') this.logStart.recordAck(message)
     this.withGroup((group) => group.step(message, isLeaderAlive))
     if (release !== null) this.#releaseWhenWritten(release)

@@ -104,7 +104,7 @@ export class LogStartAgreement {
     return this.agreedOffset >= Math.max(this.#log.startOffset, this.#reportedMax)
   }
 
-  /** Returns whether a follower may discard its log to continue at the leader's start. The leader repeats a refused reset. */
+  /** Returns whether a follower may discard its log to continue at the leader's start. */
   allowsReset({ mark: { term, minor }, startOffset: offset }: ResetLog): boolean {
     const log = this.#log
     const endOffset = Math.min(offset, log.endOffset)

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest'
 import { expectedArchiveId } from '../../../src/broker/archive/archive-identity.ts'
 import type { Member } from '../../support/brokers/memory-cluster.ts'
 import { jsonOf, runCli } from '../../support/clients/run-cli.ts'
-import { FaultyStore } from '../../support/fakes/faulty-store.ts'
+import { FaultyStore, OUTAGE } from '../../support/fakes/faulty-store.ts'
 import { ArchiveFixture, OFFSETS, TIERED } from '../../support/fixtures/archive-fixture.ts'
 import { rollBack, takeDiskSnapshot } from '../../support/fixtures/rollback.ts'
 
@@ -125,6 +125,18 @@ describe('brokers with different archives', () => {
     const fixed = await restartWith(fixture, follower, fixture.store)
     await fixture.eventually(() => localRange(fixed), [3, 4])
     expect(await fixture.read()).toEqual(['a', 'b', 'c', 'd'])
+  })
+
+  it('a follower that has deferred a reset catches up when its archive responds, without a restart', async () => {
+    const { fixture, stopped } = await startWithStoppedFollower()
+    await fixture.alter(TIERED)
+    await fixture.archive('b', 'c')
+    fixture.store.fault = OUTAGE
+    const follower = await rejoin(fixture, stopped, fixture.store)
+    await fixture.cluster.pass(10_000)
+    expect(await localRange(follower)).toEqual([0, 1])
+    fixture.store.fault = null
+    await fixture.eventually(() => localRange(follower), [3, 3])
   })
 
   it('a follower keeps the records of an object that is missing, until that is put back', async () => {
