@@ -328,7 +328,7 @@ function* describeSources(topic: string, { others }: SelectedBackups, { backups 
     for (const [index, { topicId, untilMs }] of list.slice(0, LOGGED_TOPICS_MAX).entries()) {
       const option = untilMs === null ? `--topic-id ${topicId}` : `--until ${format(untilMs)}`
       const which = index === 0 ? `the ${order} topic` : `a still ${order} topic`
-      yield `${topic} was deleted and created again: to recover ${which}, pass ${option}${untilMs === null ? ' without --until' : ''}`
+      yield `${topic} was deleted and created again: to recover ${which}, pass ${option}${untilMs === null ? ' without --until' : ''} and another --to`
     }
     if (list.length > LOGGED_TOPICS_MAX)
       yield `--json lists all ${list.length} ${order} topics with this name`

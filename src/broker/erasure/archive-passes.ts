@@ -138,7 +138,7 @@ export class StatePass {
     const remedy =
       this.#live === null
         ? 'wait until remote.delete.delay.ms has passed'
-        : `give up the records with 'millrace records delete --before ${end}'`
+        : `give up all records below offset ${end} with 'millrace records delete TOPIC --partition ${partitionOfState(this.#name)!.index} --before ${end}'`
     throw new Error(
       `no object in ${store.url}/${folder.path} has the offsets ${start} to ${end - 1}: put the object back, or ${remedy}`,
     )

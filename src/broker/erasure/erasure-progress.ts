@@ -21,7 +21,7 @@ import {
   type ErasureWorker,
   REPORT_REQUEST,
 } from './erasure-worker.ts'
-import { areServicesDone } from './follow-ups.ts'
+import { areServicesDone, type FollowUps } from './follow-ups.ts'
 import { endOffsetOf, erasureOf, type StoredErasure } from './stored-erasure.ts'
 
 const REQUEST_MS_MAX = 5_000
@@ -35,7 +35,7 @@ const INVALID_STATE = "an archive state in the cluster metadata is invalid: see 
 export interface CopyStatus {
   /** An `ErasureWorker.kind`, `disk` for a broker's files of deleted and moved partitions, or `services` for `FollowUps`. */
   readonly kind: string
-  /** Null for `disk`, `services` and invalid archive states. */
+  /** Null for `disk`, the services' logs and invalid archive states. */
   readonly topic: string | null
   readonly partition: number | null
   /** Null for a copy that any leader can erase. */
@@ -77,10 +77,12 @@ const isReport = objectOf<BrokerReport>({
 export class ErasureProgress {
   readonly #context: ErasureContext
   readonly #workers: readonly ErasureWorker[]
+  readonly #followUps: FollowUps
   /** By request ID, the directories of deleted partitions when no other leftover log remained. */
   readonly #deletedDirectories = new Map<string, readonly string[]>()
 
-  constructor(context: ErasureContext, workers: readonly ErasureWorker[]) {
+  constructor(context: ErasureContext, workers: readonly ErasureWorker[], followUps: FollowUps) {
+    this.#followUps = followUps
     this.#context = context
     this.#workers = workers
   }
@@ -126,6 +128,9 @@ export class ErasureProgress {
     const isDone = areServicesDone(this.#context, erasure)
     if (isDone !== null)
       copies.push({ kind: 'services', topic: null, partition: null, brokerId: null, isDone })
+    for (const report of reports.values())
+      for (const obstacle of report?.obstacles.filter(({ kind }) => kind === 'services') ?? [])
+        copies.push({ ...obstacle, brokerId: null, isDone: false })
     for (const worker of this.#workers)
       for (const copy of worker.unledCopies?.(erasure) ?? [])
         copies.push({ ...copy, kind: worker.kind, brokerId: null })
@@ -173,10 +178,12 @@ export class ErasureProgress {
       }
       return [worker.kind, position, partitions] as const
     })
+    const searchObstacle = this.#followUps.obstacleOf(erasure)
     const obstacles = this.#workers
       .flatMap(
         ({ kind, turns }) => turns?.obstaclesOf(erasure).map((obstacle) => ({ ...obstacle, kind })) ?? [],
       )
+      .concat(searchObstacle === null ? [] : { ...searchObstacle, kind: 'services' })
       .slice(0, OBSTACLES_MAX)
       .map((obstacle) => ({
         ...obstacle,

@@ -86,7 +86,7 @@ export class Erasures {
       new ArchiveEraser(context, this.replicas),
     ]
     this.#followUps = new FollowUps(this, context)
-    this.progress = new ErasureProgress(context, workers)
+    this.progress = new ErasureProgress(context, workers, this.#followUps)
     this.#coordinator = new ErasureTurns<string>(context, {
       failure: { level: 'warn', message: 'failed to advance an erasure request', retryMs: POLL_INTERVAL_MS },
       itemsOf: ({ id }) => [id],

@@ -21,7 +21,7 @@ import { SourcePartition } from '../partition/service-input-partition.ts'
 import { registerLeaderQuery } from '../service-host/partition-leader-query.ts'
 import { COPIES_TOPIC } from './delayed-copies.ts'
 import { ErasedRecordMatcher } from './erased-records.ts'
-import type { ErasureContext } from './erasure-worker.ts'
+import type { CopyObstacle, ErasureContext } from './erasure-worker.ts'
 import { type FollowUpPlan, hasFollowUps, nextFollowUpStep, planFollowUp } from './follow-up-steps.ts'
 import { erasureOf, type StoredErasure, validErasuresOf } from './stored-erasure.ts'
 
@@ -57,6 +57,8 @@ export class FollowUps {
   readonly #context: ErasureContext
   readonly #steps = new Map<string, Promise<boolean>>()
   readonly #retryMs = new WeakMap<StoredErasure, number>()
+  /** By request ID, the partition at which the last search for late copies has stopped. */
+  readonly #obstacles = new Map<string, CopyObstacle>()
   readonly #matchers = new WeakMap<StoredErasure, ReturnType<typeof matchersOf> & { count: number }>()
   readonly #scan
   readonly #isDrained
@@ -90,6 +92,12 @@ export class FollowUps {
     return isDone === true
   }
 
+  /** Returns the partition that this controller cannot search for a request's late copies, or null. */
+  obstacleOf({ id }: StoredErasure): CopyObstacle | null {
+    if (!this.#context.metadata.isActiveController) this.#obstacles.clear()
+    return this.#obstacles.get(id) ?? null
+  }
+
   close(): void {
     this.#isClosed = true
   }
@@ -111,7 +119,10 @@ export class FollowUps {
     const { metadata, environment } = this.#context
     const earlier = followUpsOf(this.#context, erasure)
     const step = nextFollowUpStep(earlier, environment.wallMs())
-    if (step !== 'search') return step === 'done'
+    if (step !== 'search') {
+      this.#obstacles.delete(erasure.id)
+      return step === 'done'
+    }
     // A copy that is still in an outbox would arrive after the search.
     const logs = copyingLogs(this.#context)
     if (!(await this.#areOutboxesDrained(logs, erasure.id))) return false
@@ -167,7 +178,11 @@ export class FollowUps {
           scan.offset < endOffset && count < OFFSETS_MAX;
         ) {
           const page = this.#isClosed ? null : await this.#scan({ topicId: image.id, partition }, scan)
-          if (page === null || page.next.offset === scan.offset) return null
+          if (page === null || page.next.offset === scan.offset) {
+            const reason = `cannot read offset ${scan.offset} to search for later copies: see 'millrace cluster health' and 'millrace archive check'`
+            this.#obstacles.set(id, { topic: image.name, partition, reason })
+            return null
+          }
           offsets[partition] = offsets[partition]!.concat(page.offsets)
           count += page.offsets.length
           scan = page.next
@@ -175,6 +190,7 @@ export class FollowUps {
       const ends = offsets.map((list) => (list.at(-1) ?? -1) + 1)
       if (ends.some((end) => end > 0)) found.push({ ...topic, endOffsets: ends, offsets })
     }
+    this.#obstacles.delete(id)
     return found
   }
 

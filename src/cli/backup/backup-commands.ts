@@ -1,4 +1,3 @@
-import { existsSync } from 'node:fs'
 import { createBackup } from '../../backup/create-backup.ts'
 import { planPrune } from '../../backup/prune.ts'
 import { PromotedError } from '../../backup/repository/promotion.ts'
@@ -25,6 +24,7 @@ import { fenceReplacedCluster } from './fence-replaced-cluster.ts'
 import { addBackupRecoverCommand } from './recover-command.ts'
 import {
   type BackupOptions,
+  checkRepositoryExists,
   createBackupSource,
   lockStore,
   openRepository,
@@ -83,8 +83,7 @@ async function backupList(
   location: string,
   options: RepositoryAccessOptions,
 ): Promise<void> {
-  if (!location.startsWith('s3://') && !existsSync(location))
-    throw new CliError(`cannot list backups: directory ${location} does not exist`, EXIT_NOT_FOUND)
+  checkRepositoryExists(location, 'list backups')
   const heads = await withRepository(io, location, options, (repository) =>
     repository.listHeaders((errorMessage) => io.log(errorMessage)),
   )

@@ -6,7 +6,7 @@ import { formatCount } from '../common/io/format-quantities.ts'
 import { ProgressBar } from '../common/io/progress-bar.ts'
 import { collectKeyValues, parseCount } from '../common/option-parsers.ts'
 import { type ArchiveOptions, openArchive, withArchiveOptions } from './archive-access.ts'
-import { withRepository, withRepositoryArgument } from './repository-access.ts'
+import { checkRepositoryExists, withRepository, withRepositoryArgument } from './repository-access.ts'
 import { parseUntilMs } from './restore-command.ts'
 
 interface RecoverOptions extends ArchiveOptions {
@@ -36,7 +36,7 @@ function* describeLosses(topic: string, recovered: RecoveredPartition) {
   if (conflict !== null)
     yield `a rollback has used offsets ${conflict.from} to ${conflict.to - 1} of ${name} for other records too; to get those, recover with the time of a backup on the other side of the rollback`
   if (ending === 'unknown')
-    yield `${name} may have had records from offset ${end} on: they are in no backup and in no archived object that a backup locates, so they cannot be recovered`
+    yield `${name} ends at offset ${end}, as far as the backups and the archive show: if it had later records, they cannot be recovered`
 }
 
 /** Implements `backup recover`: copies one topic from the backups and the archive into a new topic. */
@@ -44,6 +44,7 @@ async function backupRecover(session: CliSession, location: string, options: Rec
   const { io, output, cluster } = session
   const { topic, topicId, to, until: text, replicationFactor, config: configs = {} } = options
   const until = text === undefined ? null : { text, ms: parseUntilMs(text, io.environment.wallMs()) }
+  checkRepositoryExists(location, 'recover a topic')
   const archive = await openArchive(io, options)
   const bars: Partial<Record<string, ProgressBar>> = {}
   const result = await withRepository(io, location, options, (repository) =>

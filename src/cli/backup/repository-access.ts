@@ -231,3 +231,9 @@ export function rateOption(): Option {
   const description = 'maximum bytes per second to read from the brokers, such as 50M'
   return new Option('--rate <bytes>', description).argParser(parseByteRate)
 }
+
+/** A mistyped directory would look like a repository without backups. @throws CliError */
+export function checkRepositoryExists(location: string, action: string): void {
+  if (!location.startsWith('s3://') && !existsSync(location))
+    throw new CliError(`cannot ${action}: directory ${location} does not exist`, EXIT_NOT_FOUND)
+}

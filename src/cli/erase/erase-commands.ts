@@ -128,30 +128,41 @@ async function showStatus(
   id: string,
   { wait = false }: { readonly wait?: boolean },
 ): Promise<void> {
+  const printed = new Set<string>()
   for (;;) {
     const { data } = await http
       .GET('/v1/erasures/{id}', { params: { path: { id } } })
       .finally(() => io.setStatus(''))
     if (!wait || data.completed_at_ms !== null) return output.data(data, formatStatus(data).join('\n'))
+    // A copy that needs the operator would otherwise look like a slow one.
+    for (const line of data.pending.filter(({ reason }) => reason !== null).map(formatPending))
+      if (!printed.has(line)) {
+        printed.add(line)
+        io.log(line)
+      }
     io.setStatus(`pending copies: ${sumBy(data.copies, ({ pending }) => pending)}`)
     await sleep(io.environment, POLL_INTERVAL_MS)
   }
 }
 
+function nameOf({ kind, broker_id }: { kind: string; broker_id: number | null }): string {
+  return broker_id === null ? kind : `${kind} on broker ${broker_id}`
+}
+
+function formatPending(copy: ErasureStatus['pending'][number]): string {
+  const { topic, partition, reason } = copy
+  return `pending: ${nameOf(copy)}${topic === null ? '' : `, ${topic} [${partition}]`}${reason === null ? '' : `: ${reason}`}`
+}
+
 function formatStatus(status: ErasureStatus): string[] {
   const { id, completed_at_ms, copies, pending } = status
-  const nameOf = ({ kind, broker_id }: { kind: string; broker_id: number | null }) =>
-    broker_id === null ? kind : `${kind} on broker ${broker_id}`
   const unlisted = sumBy(copies, (group) => group.pending) - pending.length
   return [
     `erasure ${id}: ${completed_at_ms === null ? 'open' : `completed at ${formatTimestamp(completed_at_ms)}`}`,
     `requested at ${formatTimestamp(status.created_at_ms)} by ${status.link === null ? status.owner : `link ${status.link}`}`,
     `erases ${describeKeys(status.key_count)} in ${status.topics.join(', ') || 'topics that you may not describe'}`,
     ...copies.map((group) => `  ${nameOf(group)}: ${group.done} of ${group.done + group.pending} done`),
-    ...pending.map(
-      (copy) =>
-        `pending: ${nameOf(copy)}${copy.topic === null ? '' : `, ${copy.topic} [${copy.partition}]`}${copy.reason === null ? '' : `: ${copy.reason}`}`,
-    ),
+    ...pending.map(formatPending),
     ...(unlisted > 0 ? [`pending: ${unlisted} more`] : []),
     ...status.removed_disks.map(
       (disk) => `not erased: disk ${disk.directory_id} of the removed broker ${disk.broker_id}; wipe it`,

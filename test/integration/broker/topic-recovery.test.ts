@@ -6,6 +6,7 @@ import { planPrune } from '../../../src/backup/prune.ts'
 import { type RecoveryOptions, recoverTopic } from '../../../src/backup/recover/recover-topic.ts'
 import type { BackupManifest } from '../../../src/backup/repository/manifest.ts'
 import { estimateExpiryMs } from '../../../src/backup/retention.ts'
+import { systemEnvironment } from '../../../src/base/environment.ts'
 import { decodeFetched } from '../../../src/kafka-client/consume/fetched-records.ts'
 import type { ConsumedRecord } from '../../../src/kafka-client/record.ts'
 import { encodeBatch, type RecordInput } from '../../../src/protocol/records.ts'
@@ -91,7 +92,10 @@ class Original {
   async run(command: string, options = ''): Promise<string> {
     const archive = options.includes('ARCHIVE') ? await copyToDisk(this.fixture.store.direct) : ''
     const line = `backup ${command} ${await copyToDisk(this.backups.store)} ${options.replace('ARCHIVE', archive)}`
-    const { exitCode, notes } = await runCli(target.port, line)
+    // Pruning compares its clock with the times of the backups, which are simulated.
+    const wallMs = () => this.fixture.cluster.environment.wallMs()
+    const environment = command === 'prune' ? { ...systemEnvironment, wallMs } : systemEnvironment
+    const { exitCode, notes } = await runCli(target.port, line, { environment })
     return `${exitCode}: ${notes.join('\n')}`
   }
 
@@ -230,7 +234,7 @@ describe('backup recover', () => {
     expect(await original.recover(`--to tiered --archive ${absent}`)).toMatch(/^2: .*is not the archive/)
     expect(existsSync(absent)).toBe(false)
     expect(await original.recover('--to tiered --archive ARCHIVE')).toMatch(
-      /^0: .*records from offset 11 on/s,
+      /^0: .*ends at offset 11.*cannot be recovered/s,
     )
     expect(await valuesOf('tiered')).toEqual(['a', 'b', 'c', 'd'])
     expect(await original.recover('--to local --skip-missing')).toMatch(/^0: .*open: 2.*offsets 0 to 3/s)

@@ -68,12 +68,27 @@ describe('a missing object', () => {
       await lose(fixture, index)
       const id = await requestErasure(fixture, ['x'])
       const before = 2 * index + 2
-      await untilBlocked(fixture, id, new RegExp(`records delete --before ${before}'`))
+      await untilBlocked(fixture, id, new RegExp(`records delete TOPIC --partition 0 --before ${before}'`))
       expect(await fixture.deleteRecords(before)).toBe(before)
       await untilErased(fixture, id)
       expect(await objectsWithMarker(fixture.store, MARKER)).toBe(0)
     },
   )
+
+  it('after the end offset of a request keeps it open with a reason, because it can have a later copy', async () => {
+    const fixture = await startWith(['a', MARKER])
+    const putBack = await lose(fixture, 0)
+    const id = await requestErasure(fixture, ['x'])
+    await fixture.archive('b')
+    await fixture.archive('c')
+    await putBack()
+    const putBackLater = await lose(fixture, 1)
+    const hasReason = async () =>
+      /services, t \[0\]: cannot read offset 2/.test(await cli(fixture, `erase status ${id}`))
+    await fixture.eventually(hasReason, true)
+    await putBackLater()
+    await untilErased(fixture, id)
+  })
 })
 
 it('hides the records of a previous version that is put back, until archive check erases them', async () => {

@@ -1,9 +1,11 @@
-import { systemEnvironment } from '../../../src/base/environment.ts'
+import { type Environment, systemEnvironment } from '../../../src/base/environment.ts'
 import { runCli as runProgram } from '../../../src/cli/program.ts'
 import { FakeIo } from '../fakes/fake-cli-io.ts'
 
 /** The stdin and terminal settings of a command. */
 interface RunCliOptions {
+  /** Default: the system's. */
+  readonly environment?: Environment
   readonly input?: Iterable<string | Buffer>
   readonly columns?: number | null
   readonly isTyped?: boolean
@@ -14,7 +16,7 @@ interface RunCliOptions {
  * within single quotes.
  */
 export async function runCli(port: number, line: string, options: RunCliOptions = {}) {
-  const io = new FakeIo(systemEnvironment)
+  const io = new FakeIo(options.environment ?? systemEnvironment)
   io.inputChunks = options.input ?? []
   io.columns = options.columns ?? null
   io.isInteractive = options.isTyped ?? false
