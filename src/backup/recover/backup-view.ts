@@ -1,7 +1,13 @@
 import { groupBy } from '../../base/collections.ts'
 import { uuidFromString } from '../../base/uuid.ts'
-import { type ArchiveState, archiveStatesOf, tieredPartitionsOf } from '../../broker/archive/archive-state.ts'
+import {
+  type ArchiveState,
+  archiveStateNames,
+  archiveStateOf,
+  tieredPartitionsOf,
+} from '../../broker/archive/archive-state.ts'
 import { PartitionIndex } from '../../broker/archive/partition-index.ts'
+import { ARCHIVE_STATES, partitionOfState } from '../../broker/metadata/archive-entry.ts'
 import { StoreError } from '../../storage/objects/object-store.ts'
 import type { BackupManifest, ManifestPartition } from '../repository/manifest.ts'
 import { mapConcurrently } from '../repository/repository.ts'
@@ -10,6 +16,9 @@ import type { ReadOptions, Source } from './source-reader.ts'
 
 /** Limits what forged metadata can make a recovery allocate. */
 const PARTITIONS_MAX = 100_000
+
+/** Stands for an invalid state. It locates no object, so every offset below the backup's own records is a gap. */
+const UNKNOWN_STATE: ArchiveState = { topic: '', archiveId: null, startOffset: 0, folders: [], deletions: [] }
 
 /** The archived records that one archive state locates. */
 interface ArchivedPart {
@@ -39,7 +48,8 @@ export interface BackupView {
 /**
  * Reads a backup's metadata, and lists the topic's archived objects. With `includesDeleted`, that includes the objects
  * whose records were deleted before the backup.
- * @throws StoreError, `rejected` if the archive is needed and absent, or is not that of the cluster
+ * @throws StoreError, `rejected` if the archive is needed and absent, or is not that of the cluster, and `corrupt` if
+ * a needed archive state is invalid
  */
 export async function openView(
   options: ReadOptions,
@@ -57,8 +67,13 @@ export async function openView(
   )
     throw corruptPartitionError(entries[0]!, 'the cluster metadata lists other partitions')
   const liveNames = new Set(Array.from(tieredPartitionsOf(metadata), ({ name }) => name))
-  const states = [...archiveStatesOf(metadata)]
-    .filter(({ id, index }) => id === topicId && Number.isInteger(index) && index < PARTITIONS_MAX)
+  const states = archiveStateNames(metadata)
+    .flatMap((name) => {
+      const partition = partitionOfState(name)
+      if (partition?.id !== topicId || partition.index >= PARTITIONS_MAX) return []
+      const state = ARCHIVE_STATES.isInvalid(metadata, name) ? UNKNOWN_STATE : archiveStateOf(metadata, name)!
+      return { name, state, index: partition.index }
+    })
     .sort((a, b) => a.state.startOffset - b.state.startOffset)
   const statesOf = groupBy(states, ({ index }) => index)
   const count = entries.length || states.reduce((max, { index }) => Math.max(max, index + 1), 0)
@@ -90,6 +105,11 @@ async function openArchived(
   { topic, archive, skipsMissing }: ReadOptions,
   { backup, partition, state, localStart, includesDeleted }: ArchivedRequest,
 ): Promise<ArchivedPart> {
+  if (state === UNKNOWN_STATE && !skipsMissing)
+    throw new StoreError(
+      'corrupt',
+      `the archive state of ${topic} [${partition}] in backup ${backup.sequence} is invalid: pass the time of an earlier backup with --until, or --skip-missing to continue without the archived records`,
+    )
   const last = state.folders.at(-1)
   if (last !== undefined && archive === null && !skipsMissing)
     throw new StoreError(
