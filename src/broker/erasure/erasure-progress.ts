@@ -22,7 +22,7 @@ import {
   REPORT_REQUEST,
 } from './erasure-worker.ts'
 import { areServicesDone } from './follow-ups.ts'
-import { endOffsetOf, erasureOf, type StoredErasure } from './stored-erasure.ts'
+import { endOffsetOf, erasureOf, isInvalidErasure, type StoredErasure } from './stored-erasure.ts'
 
 const REQUEST_MS_MAX = 5_000
 const OBSTACLES_MAX = 200
@@ -209,7 +209,8 @@ export class ErasureProgress {
     const { directory, fileSystem, metadata, registry } = this.#context
     const { image } = metadata
     for (const id of this.#deletedDirectories.keys())
-      if (erasureOf(image, id)?.completion !== null) this.#deletedDirectories.delete(id)
+      if (isInvalidErasure(image, id) || erasureOf(image, id)?.completion !== null)
+        this.#deletedDirectories.delete(id)
     const covered = new Set(erasure.topics.map(({ id }) => uuidFromString(id)!))
     const hasLeftover = [...directory.logs.values()].some(({ topic, topicId, partition }) => {
       if (this.#deletedDirectories.has(erasure.id) && !covered.has(topicId)) return false

@@ -123,7 +123,8 @@ export class ReplicaEraser implements ErasureWorker {
       erased === null || offsetOf(erasure) >= Math.min(erased.endOffset, endOffsetOf(erasure, partition)!)
     // The oldest request sets the position, so that new ones cannot keep it from finishing. Each step counts for all
     // requests, so none waits for more than one pass.
-    const oldest = due[0]!
+    const [oldest] = due
+    assert(oldest !== undefined, 'the request that has the turn must be open and due')
     for (let bytes = 0; !isScanned(oldest); ) {
       if (bytes >= TURN_BYTES) return null
       // A turn must not wait for a compaction.

@@ -1,3 +1,4 @@
+import { assert } from '../../base/assert.ts'
 import { readByteSource } from '../../base/byte-source.ts'
 import { getOrCreate } from '../../base/collections.ts'
 import { uuidToString } from '../../base/uuid.ts'
@@ -125,6 +126,7 @@ export class TombstoneWriter implements ErasureWorker {
     const scan = paused?.leaderEpoch === replica.leaderEpoch ? paused : this.#newScan(partition, erasure, run)
     const requests = run.open.filter(({ id }) => scan.ids.includes(id))
     const members = requests.map(({ id }) => this.#progressOf(id, partition))
+    assert(scan.ids.includes(erasure.id), 'a turn must continue a scan of its own request')
     // A scan that fails must not be continued, because it can have seen a part of a batch.
     for (const member of members) member.scan = null
     const erased = run.filter().recordsOf(uuidToString(topicId), index, requests)
@@ -155,6 +157,7 @@ export class TombstoneWriter implements ErasureWorker {
   #newScan(partition: Partition, erasure: StoredErasure, { open }: ErasureRun): Scan {
     const { log, replica } = partition
     const { hashStart, isAlone } = this.#progressOf(erasure.id, partition)
+    assert(isAlone || hashStart === 0, 'a scan that other requests can join must cover the lowest hashes')
     const canJoin = (other: StoredErasure) => {
       if (isAlone || this.#check(partition, other) !== 'due') return false
       const progress = this.#progressOf(other.id, partition)

@@ -1,10 +1,12 @@
 import { expect, it, onTestFinished, vi } from 'vitest'
+import { openView } from '../../../src/backup/recover/backup-view.ts'
 import { archiveStateNames } from '../../../src/broker/archive/archive-state.ts'
 import { erasuresOf, requireValidErasures } from '../../../src/broker/erasure/stored-erasure.ts'
 import { ClusterEntryType, InvalidEntryError } from '../../../src/broker/metadata/cluster-entry.ts'
 import { alterEntry, removeEntry } from '../../../src/broker/metadata/cluster-entry-writes.ts'
 import type { MetadataNode } from '../../../src/broker/metadata/metadata-node.ts'
 import { runCli } from '../../support/clients/run-cli.ts'
+import { OUTAGE } from '../../support/fakes/faulty-store.ts'
 import { AdminApi } from '../../support/fixtures/admin-api.ts'
 import { ArchiveFixture } from '../../support/fixtures/archive-fixture.ts'
 import { pendingCopies, requestErasure, untilErased } from '../../support/fixtures/erasure.ts'
@@ -54,6 +56,29 @@ it('reports an invalid request until an operator discards it, and continues with
   expect(await cli(`cluster discard-entry erasure:${ID} --yes`)).toMatch(/^0: /)
   expect(await cli('cluster health')).toMatch(/^0: /)
   expect(await cli('erase list')).toContain(valid)
+})
+
+it('completes other requests when an open one becomes invalid', async () => {
+  const { fixture, cluster, context } = await startTiered()
+  fixture.store.fault = OUTAGE
+  const [damaged, valid] = [await requestErasure(fixture, ['a']), await requestErasure(fixture, ['x'])]
+  await cluster.pass(3_000)
+  await cluster.done(forge(context, `erasure:${damaged}`))
+  fixture.store.fault = null
+  await untilErased(fixture, valid)
+})
+
+it('does not recover a partition without its archived records because its state is invalid', async () => {
+  const { fixture, cluster, context, name } = await startTiered()
+  await cluster.done(forge(context, name))
+  const backups = new MemoryBackups()
+  const backup = await cluster.done(backups.takeFrom(fixture.running[0]!.broker))
+  const { topicId } = backup.partitions.find(({ topic }) => topic === 't')!
+  const open = (skipsMissing: boolean) =>
+    openView({ topic: 't', store: backups.store, archive: null, skipsMissing }, backup, topicId, false)
+  await expect(open(false)).rejects.toThrow(/archive state of t \[0\] in backup 1 is invalid/)
+  const { partitions } = await open(true)
+  expect(partitions[0]!.archived?.source).toEqual({ kind: 'archive', from: 0, to: 2, index: null })
 })
 
 it('does not record an invalid request as done in a backup', async () => {
