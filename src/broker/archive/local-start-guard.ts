@@ -18,14 +18,13 @@ const RETRY_MS = 5_000
 export class LocalStartGuard {
   /** The highest local log start offset of another replica. */
   wantedOffset = 0
-  /** Why the replica keeps records that another one has deleted, or null. */
-  error: string | null = null
   readonly #partition: Partition
   readonly #context: ArchiveContext
   readonly #stateName: () => string | null
   /** The offset below which each local record is deleted for clients, or was seen in the archive. */
   #provenOffset = 0
-  #hasFoundDamage = false
+  /** The exception of the last check, while the replica keeps the records that it was for. */
+  #failure: unknown = null
   #isRunning = false
   #retryAtMs = 0
   /** The objects from the local log start offset on. Keeping them saves a listing for each deleted segment. */
@@ -38,9 +37,17 @@ export class LocalStartGuard {
     this.#stateName = stateName
   }
 
+  /** Why the replica keeps records that another one has deleted, or null. */
+  get error(): string | null {
+    return this.#failure === null ? null : messageOf(this.#failure)
+  }
+
   /** Whether another replica has deleted local records, and it is unknown whether the archive has them. */
   get isUndecided(): boolean {
-    return this.wantedOffset > this.#partition.log.startOffset && !this.#hasFoundDamage
+    return (
+      this.wantedOffset > this.#partition.log.startOffset &&
+      !isStoreError(this.#failure, 'missing', 'corrupt')
+    )
   }
 
   /** Returns how far the log start offset may move towards `offset` now, and starts to check the rest. */
@@ -57,7 +64,8 @@ export class LocalStartGuard {
 
   /** Starts a check if one is due. */
   poll(): void {
-    if (this.#neededOffset <= Math.max(this.#provenOffset, this.#partition.log.startOffset)) this.error = null
+    if (this.#neededOffset <= Math.max(this.#provenOffset, this.#partition.log.startOffset))
+      this.#failure = null
     else if (!this.#isRunning && this.#context.environment.monotonicMs() >= this.#retryAtMs)
       void this.#check()
   }
@@ -73,13 +81,11 @@ export class LocalStartGuard {
       const state = name === null ? null : archiveStateOf(metadata.image, name)
       if (state !== null) await listingSlots.run(1, () => this.#readHeaders(state, endOffset))
       this.#provenOffset = Math.max(this.#provenOffset, endOffset)
-      this.#hasFoundDamage = false
-      this.error = null
+      this.#failure = null
     } catch (error) {
       rethrowAssertion(error)
       this.#listing = null
-      this.#hasFoundDamage = isStoreError(error, 'missing', 'corrupt')
-      this.error = messageOf(error)
+      this.#failure = error
       this.#retryAtMs = environment.monotonicMs() + RETRY_MS
       const fields = { topic: this.#partition.topic, partition: this.#partition.index, reason: this.error }
       log.log('error', 'failed to find records in the archive; they stay on the local disk', fields)

@@ -26,6 +26,8 @@ export class LogStartAgreement {
   #reportedTerm = -1
   /** The highest log start offset that any follower has reported. */
   #reportedMax = 0
+  /** The highest start that `allowedOffset` has delayed. The replica that had it may be gone when it is allowed. */
+  #delayedMax = 0
   /** The offset to which the log start is currently being advanced, or 0. */
   #movingTo = 0
   #lastAck: AppendAck | null = null
@@ -109,7 +111,13 @@ export class LogStartAgreement {
     const log = this.#log
     const endOffset = Math.min(offset, log.endOffset)
     if (endOffset <= log.startOffset || containsPosition(log.replica, { term, minor, offset })) return true
-    return this.#allowedOffset(offset) >= endOffset
+    return this.#allow(offset) >= endOffset
+  }
+
+  #allow(offset: number): number {
+    const allowed = this.#allowedOffset(offset)
+    if (allowed < offset) this.#delayedMax = Math.max(this.#delayedMax, offset)
+    return allowed
   }
 
   /**
@@ -118,13 +126,9 @@ export class LogStartAgreement {
    */
   adopt(): void {
     const log = this.#log
-    const targetOffset = Math.max(this.#reportedMax, this.#group.leaderStartOffset)
+    const targetOffset = Math.max(this.#reportedMax, this.#group.leaderStartOffset, this.#delayedMax)
     if (targetOffset <= log.startOffset) return
-    const offset = Math.min(
-      this.#allowedOffset(targetOffset),
-      this.#group.commit.offset,
-      log.writtenEndOffset,
-    )
+    const offset = Math.min(this.#allow(targetOffset), this.#group.commit.offset, log.writtenEndOffset)
     if (offset <= Math.max(log.startOffset, this.#movingTo) || log.replica.isTruncating) return
     if (log.damage !== null || log.appendRejection() === 'closed' || log.appendRejection() === 'failed')
       return
