@@ -91,7 +91,7 @@ export class Download<Value> {
   }
 }
 
-type Erasures = Pick<KeptErasures, 'version' | 'recordsOf'>
+type Erasures = Pick<KeptErasures, 'versionOf' | 'recordsOf'>
 
 interface CachedBlock {
   readonly download: Download<Block>
@@ -103,7 +103,8 @@ interface CachedBlock {
 
 /**
  * Downloads the headers and blocks of archived objects, and keeps them while they are being read. Its blocks never have
- * an erased record. Downloads start in FIFO order as memory becomes available. A reader, such as a connection, holds at most a quarter of the memory.
+ * an erased record. Downloads start in FIFO order as memory becomes available. A reader, such as a connection, holds at
+ * most a quarter of the memory.
  */
 export class BlockCache {
   readonly #store: ArchiveStore
@@ -202,7 +203,7 @@ export class BlockCache {
 
   /** A block that was downloaded before an erasure request must not be returned after it. */
   #idOf(key: string, { position, firstOffset, byteLength, crc }: BlockEntry): string {
-    return `${key} ${position} ${firstOffset} ${byteLength} ${crc} ${this.#erasures.version}`
+    return `${key} ${position} ${firstOffset} ${byteLength} ${crc} ${this.#erasures.versionOf(key)}`
   }
 
   async #readWithoutErased(key: string, entry: BlockEntry): Promise<Block> {

@@ -21,7 +21,7 @@ it.each([null, Buffer.alloc(32)])('downloads blocks into the memory of evicted o
     store,
     systemEnvironment,
     new DownloadThrottle(systemEnvironment, () => null),
-    { version: 0, recordsOf: () => null },
+    { versionOf: () => 0, recordsOf: () => null },
   )
   const memories = new Set<ArrayBufferLike>()
   for (let count = 1; count <= 9; count++) {

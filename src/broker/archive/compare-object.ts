@@ -13,7 +13,7 @@ const READ_BYTES = 1024 * 1024
  * Downloads an object, and resolves to whether it has the same batches as the local log in the offsets `[from, end)`.
  * Offsets and leader epochs do not show that, because a cluster that is rolled back to a disk snapshot repeats both.
  * Erased records are ignored, because erasure reaches the two copies at different times.
- * @throws StoreError, or Error if the local records cannot be read
+ * @throws StoreError, or Error if the local records cannot be read or have changed
  */
 export async function hasLocalRecords(
   { store, erasures, environment }: ArchiveContext,
@@ -23,7 +23,7 @@ export async function hasLocalRecords(
   end: number,
 ): Promise<boolean> {
   if (end > partition.replica.highWatermark) return false
-  const erased = erasures.recordsOf(header.key)
+  const [version, erased] = [erasures.versionOf(header.key), erasures.recordsOf(header.key)]
   const addBatches = async (checksum: number, batches: Buffer): Promise<number> => {
     const bytes = (erased && (await eraseBatches(batches, erased, environment))) ?? batches
     let sum = checksum
@@ -48,5 +48,7 @@ export async function hasLocalRecords(
     local = await addBatches(local, bytes)
     offset = read.endOffset
   }
+  if (local !== archived && erasures.versionOf(header.key) !== version)
+    throw new Error(`an erasure request arrived during the comparison of ${header.key} with the log`)
   return local === archived
 }

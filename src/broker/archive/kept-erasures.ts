@@ -1,4 +1,3 @@
-import { isSameList } from '../../base/collections.ts'
 import type { ErasedRecords } from '../../storage/compaction/compaction-filter.ts'
 import { ErasureFilter } from '../../storage/erasure/erasure-filter.ts'
 import { erasuresOf } from '../erasure/stored-erasure.ts'
@@ -7,10 +6,9 @@ import type { MetadataNode } from '../metadata/metadata-node.ts'
 import { partitionOfKey } from './folder-index.ts'
 
 interface Requests {
-  /** Changes when a request is added or removed. */
-  readonly version: number
-  readonly ids: readonly string[]
-  readonly topicIds: ReadonlySet<string>
+  readonly ids: ReadonlySet<string>
+  /** The `versionOf` each topic that a request covers, by topic ID. */
+  readonly versions: ReadonlyMap<string, number>
   /** It can need megabytes, so it is built only when a covered topic is read. */
   readonly filter: () => ErasureFilter
 }
@@ -23,6 +21,7 @@ export class KeptErasures {
   readonly #metadata: MetadataNode
   #requests: Requests | null = null
   #isStale = true
+  #lastVersion = 0
 
   constructor(metadata: MetadataNode) {
     this.#metadata = metadata
@@ -31,16 +30,16 @@ export class KeptErasures {
     })
   }
 
-  /** A number that changes when `recordsOf` may return something else. */
-  get version(): number {
-    return this.#current().version
+  /** Returns a number that changes when `recordsOf` may return more records. Requests for other topics do not change it. */
+  versionOf(key: string): number {
+    return this.#current().versions.get(partitionOfKey(key).topicId) ?? 0
   }
 
   /** Returns the erased records of the partition to which an object belongs, or null if it has none. */
   recordsOf(key: string): ErasedRecords | null {
-    const { topicIds, filter } = this.#current()
+    const { versions, filter } = this.#current()
     const { topicId, partition } = partitionOfKey(key)
-    return topicIds.has(topicId) ? filter().recordsOf(topicId, partition) : null
+    return versions.has(topicId) ? filter().recordsOf(topicId, partition) : null
   }
 
   #current(): Requests {
@@ -48,15 +47,16 @@ export class KeptErasures {
     if (previous !== null && !this.#isStale) return previous
     const erasures = erasuresOf(this.#metadata.image).filter(({ kind }) => kind === 'keys')
     this.#isStale = false
-    const ids = erasures.map(({ id }) => id)
-    if (previous !== null && isSameList(ids, previous.ids)) return previous
+    const ids = new Set(erasures.map(({ id }) => id))
+    if (previous?.ids.size === ids.size && erasures.every(({ id }) => previous.ids.has(id))) return previous
+    const versions = new Map<string, number>()
+    const next = ++this.#lastVersion
+    for (const { id, topics } of erasures)
+      for (const topic of topics)
+        if (!previous?.ids.has(id)) versions.set(topic.id, next)
+        else if (!versions.has(topic.id)) versions.set(topic.id, previous.versions.get(topic.id) ?? next)
     let filter: ErasureFilter | undefined
-    this.#requests = {
-      version: (previous?.version ?? 0) + 1,
-      ids,
-      topicIds: new Set(erasures.flatMap(({ topics }) => topics.map(({ id }) => id))),
-      filter: () => (filter ??= new ErasureFilter(erasures)),
-    }
+    this.#requests = { ids, versions, filter: () => (filter ??= new ErasureFilter(erasures)) }
     return this.#requests
   }
 }

@@ -39,6 +39,8 @@ export class TieredLog implements ArchiveTier {
   #confirmedEpoch = -1
   #confirming: Promise<boolean> | null = null
   #leader: ArchiveLeader | null = null
+  /** Why a leader's last comparison of the archive with its log has failed. It keeps the local records until one succeeds. */
+  #verifyFailure: { readonly leader: ArchiveLeader; readonly reason: string } | null = null
 
   constructor(partition: Partition, context: ArchiveContext) {
     this.#partition = partition
@@ -118,7 +120,9 @@ export class TieredLog implements ArchiveTier {
   }
 
   get error(): string | null {
-    return this.#guard.error ?? this.#currentLeader?.error ?? null
+    const leader = this.#currentLeader
+    const verifyError = this.#verifyFailure?.leader === leader ? this.#verifyFailure.reason : null
+    return this.#guard.error ?? leader?.error ?? verifyError
   }
 
   read(request: ReadRequest): PartitionRead | Promise<PartitionRead> {
@@ -314,7 +318,7 @@ export class TieredLog implements ArchiveTier {
     if (leader === null || !replica.isReadyLeader) return log.applyRetention(nowMs, log.startOffset)
     const expiredEnd = () => Math.min(firstNeededOffset, this.startOffsetAfterRetention(nowMs, 1))
     // After a rollback, the age of an object can be that of discarded records. A mismatch removes it from the index.
-    if (expiredEnd() > log.startOffset) await leader.verifiedEndOffset(expiredEnd())
+    if (expiredEnd() > log.startOffset) await this.#verify(leader, expiredEnd())
     if (expiredEnd() > this.startOffset! && !this.#partition.isWriteFenced())
       await this.#deleteBefore(expiredEnd(), leader.name)
     const { active } = log.batches.segments
@@ -322,7 +326,18 @@ export class TieredLog implements ArchiveTier {
     // Only closed segments are uploaded.
     if (localEnd === log.endOffset && active.baseOffset < localEnd && active.byteLength > 0)
       if (replica.isReadyLeader && log.appendRejection() === null) await log.rollSegment()
-    return this.#applyLocalRetention(nowMs, await leader.verifiedEndOffset(localEnd), leader.name)
+    return this.#applyLocalRetention(nowMs, await this.#verify(leader, localEnd), leader.name)
+  }
+
+  async #verify(leader: ArchiveLeader, endOffset: number): Promise<number> {
+    try {
+      const verified = await leader.verifiedEndOffset(endOffset)
+      this.#verifyFailure = null
+      return verified
+    } catch (error) {
+      this.#verifyFailure = { leader, reason: messageOf(error) }
+      throw error
+    }
   }
 
   /** `limit` is valid only while the partition's state has the name `name`. */

@@ -137,7 +137,7 @@ describe('memory', () => {
       bucket as unknown as ArchiveStore,
       systemEnvironment,
       new DownloadThrottle(systemEnvironment, () => null),
-      { version: 0, recordsOf: () => null },
+      { versionOf: () => 0, recordsOf: () => null },
     )
     for (let firstOffset = 0; firstOffset < 5_000; firstOffset++)
       void cache.header({ key: `c/${firstOffset}`, firstOffset }, 'greedy')

@@ -1,0 +1,100 @@
+import { expect, it } from 'vitest'
+import type { Member } from '../../support/brokers/memory-cluster.ts'
+import { createTopics } from '../../support/clients/kafka-request-helpers.ts'
+import { isRecordObject, OUTAGE } from '../../support/fakes/faulty-store.ts'
+import { ArchiveFixture, TIERED } from '../../support/fixtures/archive-fixture.ts'
+import { requestErasure } from '../../support/fixtures/erasure.ts'
+
+async function partitionOf({ broker }: Member) {
+  return (await broker.broker.erasures.load()).context.registry.get('t', 0)!
+}
+
+it('continues to upload after a failover to a replica that had to keep what the old leader had deleted', async () => {
+  const fixture = await ArchiveFixture.start(3)
+  const { cluster, store } = fixture
+  await fixture.createTopic()
+  const leader = await fixture.leader()
+  const { log } = await partitionOf(leader)
+  store.fault = (operation, key, send) => (log.startOffset > 0 ? OUTAGE(operation, key, send) : send())
+  await fixture.write('a')
+  await cluster.until(() => log.startOffset > 0)
+  await cluster.pass(2_000)
+  await fixture.stop(leader)
+  await fixture.write('b')
+  expect((await partitionOf(await fixture.leader())).log.startOffset).toBe(0)
+  store.fault = null
+  await fixture.untilArchived()
+  expect(await fixture.read()).toEqual(['a', 'b'])
+}, 60_000)
+
+it('keeps the downloaded blocks of a topic when a request erases another topic', async () => {
+  const fixture = await ArchiveFixture.start()
+  const { cluster, store, running } = fixture
+  await fixture.createTopic()
+  await cluster.done(createTopics(running[0]!.client, ['other']))
+  await fixture.archive('a', 'x')
+  await fixture.read()
+  const erasures = await running[0]!.broker.broker.erasures.load()
+  const erase = async (name: string) => {
+    const topics = [erasures.context.metadata.image.topics.get(name)!]
+    await cluster.done(
+      erasures.submit(await cluster.done(erasures.prepare(topics, [Buffer.from('x')])), 'User:a'),
+    )
+  }
+  await erase('other')
+  store.requests.length = 0
+  expect(await fixture.read()).toEqual(['a', 'x'])
+  expect(
+    store.requests.filter(([, key]) => isRecordObject(key)),
+    'only the header',
+  ).toHaveLength(1)
+  await erase('t')
+  expect(await fixture.read()).toEqual(['a'])
+})
+
+it('does not take an object for damaged if the log is erased while they are compared', async () => {
+  const fixture = await ArchiveFixture.start(3)
+  const { cluster, store } = fixture
+  await fixture.createTopic({ ...TIERED, 'local.retention.bytes': '-2' })
+  await fixture.write('a', 'x')
+  await fixture.write('b')
+  await fixture.untilObjectCount(1)
+  const first = await fixture.leader()
+  await fixture.stop(first)
+  const leader = await fixture.leader()
+  await cluster.pass(5_000)
+  // The new leader has not uploaded the object, so it reads the header and then downloads the block.
+  const download = { count: 0, finish: () => {} }
+  store.fault = async (_, key, send) => {
+    const result = await send()
+    if (isRecordObject(key) && ++download.count === 2)
+      await new Promise<void>((resolve) => {
+        download.finish = resolve
+      })
+    return result
+  }
+  await fixture.alter({ 'local.retention.bytes': '0' })
+  await cluster.until(() => download.count >= 2)
+  const { replicas } = await leader.broker.broker.erasures.load()
+  await requestErasure(fixture, ['x'])
+  await cluster.until(() => replicas.counters.writtenBytes > 0)
+  download.finish()
+  await fixture.untilArchived()
+  expect(leader.lines.filter((line) => line.includes('found damage'))).toEqual([])
+  expect(await fixture.read()).toEqual(['a', 'b'])
+}, 60_000)
+
+it('reports that records stay on the local disk if the archive accepts objects but does not return them', async () => {
+  const fixture = await ArchiveFixture.start()
+  await fixture.createTopic()
+  fixture.store.fault = (operation, key, send) =>
+    operation === 'get' && isRecordObject(key) ? OUTAGE(operation, key, send) : send()
+  await fixture.write('a')
+  await fixture.untilObjectCount(1)
+  await fixture.cluster.pass(5_000)
+  const { archive } = await partitionOf(fixture.running[0]!)
+  expect(archive!.error).toContain('503')
+  fixture.store.fault = null
+  await fixture.untilArchived()
+  expect(archive!.error).toBeNull()
+})
