@@ -6,6 +6,7 @@ import type { MetadataNode } from '../metadata/metadata-node.ts'
 import { partitionOfKey } from './folder-index.ts'
 
 interface Requests {
+  readonly version: number
   readonly ids: ReadonlySet<string>
   /** The `versionOf` each topic that a request covers, by topic ID. */
   readonly versions: ReadonlyMap<string, number>
@@ -21,13 +22,17 @@ export class KeptErasures {
   readonly #metadata: MetadataNode
   #requests: Requests | null = null
   #isStale = true
-  #lastVersion = 0
 
   constructor(metadata: MetadataNode) {
     this.#metadata = metadata
     metadata.subscribe((change) => {
       this.#isStale ||= isErasureChange(change)
     })
+  }
+
+  /** A number that changes when a request is added or removed. */
+  get version(): number {
+    return this.#current().version
   }
 
   /** Returns a number that changes when `recordsOf` may return more records. Requests for other topics do not change it. */
@@ -50,13 +55,13 @@ export class KeptErasures {
     const ids = new Set(erasures.map(({ id }) => id))
     if (previous?.ids.size === ids.size && erasures.every(({ id }) => previous.ids.has(id))) return previous
     const versions = new Map<string, number>()
-    const next = ++this.#lastVersion
+    const version = (previous?.version ?? 0) + 1
     for (const { id, topics } of erasures)
       for (const topic of topics)
-        if (!previous?.ids.has(id)) versions.set(topic.id, next)
-        else if (!versions.has(topic.id)) versions.set(topic.id, previous.versions.get(topic.id) ?? next)
+        if (!previous?.ids.has(id)) versions.set(topic.id, version)
+        else if (!versions.has(topic.id)) versions.set(topic.id, previous.versions.get(topic.id) ?? version)
     let filter: ErasureFilter | undefined
-    this.#requests = { ids, versions, filter: () => (filter ??= new ErasureFilter(erasures)) }
+    this.#requests = { version, ids, versions, filter: () => (filter ??= new ErasureFilter(erasures)) }
     return this.#requests
   }
 }
