@@ -109,16 +109,22 @@ export class StatePass {
     const { lastKey } = this.#position
     if (lastKey > path && !lastKey.startsWith(path)) return
     const { id, index } = partitionOfState(this.#name)!
-    const erased = filter.recordsOf(id, index, due, () => folder.endOffset ?? Number.POSITIVE_INFINITY)
+    // Without a leader, nothing ends a folder after a rollback. Only its age then shows that an object precedes a request.
+    const recordsOf = ({ timestampMs }: { timestampMs: number }) =>
+      filter.recordsOf(id, index, due, ({ createdMs }) => {
+        if (folder.endOffset !== null) return folder.endOffset
+        return this.#live === null && timestampMs <= createdMs ? 0 : Number.POSITIVE_INFINITY
+      })
+    const coveredMax = recordsOf({ timestampMs: 0 })?.endOffset ?? 0
     let coveredEnd = lastKey.startsWith(path) ? this.#position.endOffset : folder.startOffset
     for await (const page of archive.store.scan(path))
       for (const { key, byteLength } of page) {
         const firstOffset = parseObjectKey(path, key)?.firstOffset
         if (firstOffset === undefined || key <= lastKey || byteLength === SEAL.length) continue
         this.#checkNoGap(folder, coveredEnd, firstOffset)
-        if (firstOffset >= (erased?.endOffset ?? 0)) return
+        if (firstOffset >= coveredMax) return
         // If the object has disappeared since the listing, it leaves a gap.
-        const erasing = eraseObject(archive, { key, firstOffset }, { recordsOf: () => erased, throttle })
+        const erasing = eraseObject(archive, { key, firstOffset }, { recordsOf, throttle })
         const result = await erasing.catch(nullIfObjectMissing)
         if (result === null) continue
         coveredEnd = Math.max(coveredEnd, result.endOffset)

@@ -48,8 +48,8 @@ export const LIFECYCLE_MUTANTS: readonly LifecycleMutant[] = [
     /an erasure is complete, but the bucket has/,
     edit(
       'src/broker/erasure/archive-passes.js',
-      '() => folder.endOffset ?? Number.POSITIVE_INFINITY',
-      'undefined',
+      'return folder.endOffset;',
+      'return Number.POSITIVE_INFINITY;',
     ),
   ),
   mutant(
