@@ -19,7 +19,7 @@ export interface ArchiveReferences {
 
 /**
  * Finds the archived records that the backups refer to, and checks the headers of their objects if `archive` is
- * given. `headers` are oldest first. An offset that several backups need is checked once.
+ * given. `headers` are oldest first. Damage that affects several backups is listed once.
  * @throws StoreError
  */
 export async function checkArchiveReferences(
@@ -29,7 +29,8 @@ export async function checkArchiveReferences(
 ): Promise<ArchiveReferences> {
   const topics = new Set<string>()
   const damage: (ArchiveDamage & { backup: number })[] = []
-  const checkedFrom = new Map<string, number>()
+  // By the path of the newest folder, because another folder can have other objects for the same offsets.
+  const checked = new Map<string | undefined, { from: number; to: number }>()
   for (const header of headers.toReversed()) {
     // A prune may have deleted the backup meanwhile.
     const [backup] = (await repository.read([header]).catch(nullIfObjectMissing)) ?? []
@@ -44,14 +45,24 @@ export async function checkArchiveReferences(
       if (!state?.archiveId) continue
       if (header === headers.at(-1)) topics.add(topic.name)
       const localStart = localStarts.get(keyOf(topic, partition)) ?? 0
-      endOffsets.set(keyOf(topic, partition), Math.min(localStart, checkedFrom.get(name) ?? localStart))
-      checkedFrom.set(name, state.startOffset)
+      const path = state.folders.at(-1)?.path
+      const newer = checked.get(path)
+      const isChecked = newer !== undefined && localStart <= newer.to
+      endOffsets.set(keyOf(topic, partition), isChecked ? Math.min(localStart, newer.from) : localStart)
+      if (path !== undefined) checked.set(path, { from: state.startOffset, to: localStart })
     }
     if (archive === null) break
     const endOffsetOf = (topic: TopicImage, partition: number) =>
       endOffsets.get(keyOf(topic, partition)) ?? null
     for await (const range of checkArchive(archive, metadata, { endOffsetOf }))
-      damage.push({ ...range, backup: header.sequence })
+      if (!damage.some((listed) => includes(listed, range)))
+        damage.push({ ...range, backup: header.sequence })
   }
   return { topics: [...topics], damage: archive && damage }
+}
+
+function includes(outer: ArchiveDamage, inner: ArchiveDamage): boolean {
+  const isSamePlace =
+    outer.message === inner.message && outer.topic === inner.topic && outer.partition === inner.partition
+  return isSamePlace && outer.startOffset <= inner.startOffset && inner.endOffset <= outer.endOffset
 }
