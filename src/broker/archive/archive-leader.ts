@@ -45,6 +45,8 @@ export class ArchiveLeader {
   readonly #matching = new Map<string, ObjectHeader>()
   /** The index whose newest folder does not match the log. Until a new folder is stored, other leaders would trust it. */
   #invalidIndex: PartitionIndex | null = null
+  /** The end of the archive at the last listing. */
+  #listedEnd = 0
   #isUploading = false
   #failureCount = 0
   #retryAtMs = 0
@@ -118,6 +120,7 @@ export class ArchiveLeader {
     const { startOffset } = log
     const index = await PartitionIndex.load(this.#context.store, state, partition)
     const folder = index.openFolder
+    this.#listedEnd = index.endOffset
     if (state === null || folder === null) return index
     const isUsable = !folder.isBroken && this.#matchesLog(folder)
     index.trimBelow(state.startOffset)
@@ -284,19 +287,20 @@ export class ArchiveLeader {
   /**
    * Resolves to the offset, at most `endOffset`, below which the archive has the local records. Reads the headers of
    * their objects, which may have disappeared since the upload. Downloads the objects that this leader has not uploaded.
+   * It does not check the offsets below `skippedEnd`.
    * @throws StoreError
    */
-  async verifiedEndOffset(endOffset: number): Promise<number> {
+  async verifiedEndOffset(endOffset: number, skippedEnd = 0): Promise<number> {
     const { log } = this.#partition
     const index = this.loadedIndex
     const state = index && this.#state
     if (state === null || !index?.openFolder) return log.startOffset
     const from = Math.max(log.startOffset, state.startOffset)
     for (const [key, known] of this.#matching) if (known.endOffset <= from) this.#matching.delete(key)
-    let offset = from
+    let offset = Math.max(from, skippedEnd)
     let damage: string | null = null
     try {
-      for await (const [header, start, end] of index.headers(from, Math.min(endOffset, index.endOffset))) {
+      for await (const [header, start, end] of index.headers(offset, Math.min(endOffset, index.endOffset))) {
         if (!(await this.#hasLocalRecords(index, header, start))) {
           damage = `${this.#context.store.url}/${header.key} has other records than the log`
           break
@@ -312,6 +316,12 @@ export class ArchiveLeader {
     return damage === null && this.loadedIndex === index && index.openFolder !== null
       ? offset
       : log.startOffset
+  }
+
+  /** Removes a discarded history from the index. That reaches to the last listed object, so one download suffices. */
+  async verifyListing(): Promise<void> {
+    const last = this.loadedIndex?.openFolder?.objectAt(this.#listedEnd - 1)
+    if (last) await this.verifiedEndOffset(last.endOffset, last.firstOffset)
   }
 
   /** See `ArchiveTier.confirmEndOffset`. */

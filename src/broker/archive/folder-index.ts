@@ -59,6 +59,8 @@ export class FolderIndex {
   readonly #firstOffsets: number[] = []
   readonly #previousTimestamps: number[] = []
   readonly #byteLengths: number[] = []
+  /** By first offset, the timestamps of the objects that are newer than the name of their successor shows. */
+  readonly correctedTimestamps = new Map<number, number>()
 
   private constructor(path: string) {
     this.path = path
@@ -159,7 +161,7 @@ export class FolderIndex {
       key: this.#keyAt(index),
       firstOffset: this.#firstOffsets[index]!,
       endOffset: this.#firstOffsets[index + 1]!,
-      timestampMs: this.#previousTimestamps[index + 1]!,
+      timestampMs: this.#timestampAt(index),
       byteLength: this.#byteLengths[index]!,
     }
   }
@@ -170,8 +172,12 @@ export class FolderIndex {
   ): boolean {
     const offsets = this.#firstOffsets
     return this.#byteLengths.every((byteLength, index) =>
-      visit(offsets[index]!, offsets[index + 1]!, this.#previousTimestamps[index + 1]!, byteLength),
+      visit(offsets[index]!, offsets[index + 1]!, this.#timestampAt(index), byteLength),
     )
+  }
+
+  #timestampAt(index: number): number {
+    return this.correctedTimestamps.get(this.#firstOffsets[index]!) ?? this.#previousTimestamps[index + 1]!
   }
 
   #indexAt(offset: number): number {

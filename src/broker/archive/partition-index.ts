@@ -1,9 +1,12 @@
 import type { SegmentRetentionInfo } from '../../storage/log/retention.ts'
-import { StoreError } from '../../storage/objects/object-store.ts'
-import { HEADER_BYTES, type ObjectHeader, readCheckedHeader } from './archive-object.ts'
+import { isStoreError, StoreError } from '../../storage/objects/object-store.ts'
+import { HEADER_BYTES, type ObjectHeader, readCheckedHeader, readHeader } from './archive-object.ts'
 import type { ArchiveState } from './archive-state.ts'
 import type { ArchiveStore } from './archive-store.ts'
 import { type ArchivedObject, FolderIndex } from './folder-index.ts'
+
+/** Limits the duration of one retention check. The next one continues. */
+const CONFIRMED_AGES_MAX = 1_000
 
 /** The objects of one folder, and the offsets `[startOffset, endOffset)` for which they are valid. */
 interface Part {
@@ -102,6 +105,35 @@ export class PartitionIndex {
       yield [header, offset, nextOffset]
       offset = nextOffset
     }
+  }
+
+  /**
+   * Corrects the ages of the objects in `[from, end)` by their headers, and resolves to the offset that it has reached. The
+   * listing takes an object's age from the next name, which is wrong if objects in between are missing or were discarded.
+   * @throws StoreError
+   */
+  async confirmAges(from: number, end: number, archiveId: string): Promise<number> {
+    let count = 0
+    for (const { objects, startOffset, endOffset } of this.#parts)
+      for (
+        let offset = Math.max(from, startOffset, objects.startOffset);
+        offset < Math.min(end, endOffset);
+      ) {
+        const object = objects.objectAt(offset)
+        if (object === null) break
+        if (count++ === CONFIRMED_AGES_MAX) return offset
+        try {
+          const { timestampMs } = await readHeader(this.#store, object)
+          if (timestampMs > object.timestampMs)
+            objects.correctedTimestamps.set(object.firstOffset, timestampMs)
+        } catch (error) {
+          // Damage must not stop retention, but an unmounted directory must.
+          if (!isStoreError(error, 'missing', 'corrupt')) throw error
+          await this.#store.identify(archiveId)
+        }
+        offset = object.endOffset
+      }
+    return end
   }
 
   /**

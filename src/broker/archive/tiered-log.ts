@@ -315,8 +315,17 @@ export class TieredLog implements ArchiveTier {
     const expiredEnd = () => Math.min(firstNeededOffset, this.startOffsetAfterRetention(nowMs, 1))
     // After a rollback, the age of an object can be that of discarded records. A mismatch removes it from the index.
     if (expiredEnd() > log.startOffset) await leader.verifiedEndOffset(expiredEnd())
-    if (expiredEnd() > this.startOffset! && !this.#partition.isWriteFenced())
-      await this.#deleteBefore(expiredEnd(), leader.name)
+    // The sizes of discarded objects would make older ones expire.
+    if (config.retentionBytes >= 0 && expiredEnd() > this.startOffset!) await leader.verifyListing()
+    const index = leader.loadedIndex
+    if (index !== null && expiredEnd() > this.startOffset! && !this.#partition.isWriteFenced()) {
+      const archiveId = archiveStateOf(this.#context.metadata.image, leader.name)?.archiveId
+      const from = this.startOffset!
+      const confirmedEnd = archiveId ? await index.confirmAges(from, expiredEnd(), archiveId) : expiredEnd()
+      const end = leader.loadedIndex === index ? Math.min(confirmedEnd, expiredEnd()) : 0
+      if (end > this.startOffset! && !this.#partition.isWriteFenced())
+        await this.#deleteBefore(end, leader.name)
+    }
     const { active } = log.batches.segments
     const localEnd = log.startOffsetAfterRetention(nowMs)
     // Only closed segments are uploaded.

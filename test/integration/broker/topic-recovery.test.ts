@@ -20,6 +20,7 @@ import { ArchiveFixture, OFFSETS, TIERED } from '../../support/fixtures/archive-
 import { requestErasure } from '../../support/fixtures/erasure.ts'
 import { MemoryBackups } from '../../support/fixtures/memory-backups.ts'
 import { MemoryStandby, restoredLogs } from '../../support/fixtures/memory-standby.ts'
+import { copyOfDisk } from '../../support/runtime/copy-of-disk.ts'
 import { testDirectory } from '../../support/runtime/test-directory.ts'
 
 const DAY_MS = 86_400_000
@@ -64,14 +65,6 @@ async function copyToDisk(store: ObjectStore): Promise<string> {
     writeFileSync(`${root}/${key}`, await store.get(key, 0, byteLength))
   }
   return root
-}
-
-async function copyOfDisk(disk: MemoryFileSystem, path = '/data', copy = new MemoryFileSystem()) {
-  await copy.makeDirectory(path)
-  for (const child of (await disk.list(path)).map((name) => `${path}/${name}`))
-    if ((await disk.stat(child))!.isDirectory) await copyOfDisk(disk, child, copy)
-    else copy.poke(child, 0, disk.peek(child))
-  return copy
 }
 
 /** A cluster with the topic `t`, and its backups. */
