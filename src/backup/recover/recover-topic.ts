@@ -9,7 +9,7 @@ import { estimateRecordBytes } from '../../kafka-client/produce/producer-batch.t
 import { TransactionalProducer } from '../../kafka-client/produce/transactional-producer.ts'
 import type { ConsumedRecord } from '../../kafka-client/record.ts'
 import { loadCompression } from '../../protocol/compression.ts'
-import { batchBaseOffset } from '../../protocol/record-batch.ts'
+import { batchBaseOffset, batchMaxTimestamp } from '../../protocol/record-batch.ts'
 import type { ErasedRecords } from '../../storage/compaction/compaction-filter.ts'
 import { eraseBatches } from '../../storage/erasure/erase-records.ts'
 import type { ErasureFilter } from '../../storage/erasure/erasure-filter.ts'
@@ -241,6 +241,13 @@ class Recovery {
     const remainingCount = () => sumBy(cursors, ({ offset, end }) => end - offset)
     const totalCount = remainingCount()
     const erased = cursors.map((_, partition) => filter.recordsOf(plan.topicId, partition))
+    // As in `findErasedRecords`: a history that was discarded after a request can have later records with its keys.
+    const erasedIn = (partition: number, batch: Buffer, discardedFrom = Number.POSITIVE_INFINITY) =>
+      discardedFrom === Number.POSITIVE_INFINITY
+        ? erased[partition]!
+        : filter.recordsOf(plan.topicId, partition, undefined, ({ createdMs }) =>
+            batchMaxTimestamp(batch, 0) <= createdMs ? discardedFrom : Number.POSITIVE_INFINITY,
+          )
     const committed = cursors.map(({ offset }) => offset)
     let [records, byteLength, committing] = [[] as ConsumedRecord[], 0, Promise.resolve()]
     const commit = async (): Promise<void> => {
@@ -258,7 +265,10 @@ class Recovery {
         const { partition, from, to } = item
         if (item.batch === null) addGap(cursors[partition]!, item)
         else if (item.isVisible !== false && !scanned[partition]!.uncommitted.has(item.batch, to)) {
-          const bytes = await this.#withoutErased(item.batch, erased[partition]!)
+          const bytes = await this.#withoutErased(
+            item.batch,
+            erasedIn(partition, item.batch, item.discardedFrom),
+          )
           const fetched = { topic, partition, bytes, aborted: null }
           // With a predicate the records are copied, so they keep no download in memory.
           for (const record of decodeFetched(fetched, from, ({ offset }) => offset < to).records) {

@@ -49,6 +49,8 @@ export type HistoryItem = OffsetRange & { readonly partition: number } & (
         readonly batch: Buffer
         /** Whether consumers see the batch. Only the archive knows that, so it is null for a backup. */
         readonly isVisible: boolean | null
+        /** The `FolderIndex.discardedFrom` of an archived batch. */
+        readonly discardedFrom?: number
       }
     | { readonly batch: null; readonly reason: GapReason }
   )
@@ -178,11 +180,12 @@ async function* readObjects(
       if (blockEnd <= cursor.offset) continue
       const block = await readLatestBlock(archive, header, blockIndex)
       const filter = new AbortedTransactionFilter(block.abortedBetween(blockEntry.firstOffset, blockEnd))
+      const discardedFrom = index.discardedFrom(header.key)
       for (const position of block.positions.keys()) {
         const batch = block.slice(position, position + 1)
         const isVisible = filter.accepts(batch, 0)
         const range = advance(cursor, Math.min(blockEnd, batchNextOffset(batch, 0)))
-        if (range !== null) yield { ...range, partition, batch, isVisible }
+        if (range !== null) yield { ...range, partition, batch, isVisible, discardedFrom }
       }
       advance(cursor, blockEnd)
       if (cursor.offset >= cursor.end) return

@@ -21,7 +21,7 @@ import {
 } from './archive-state.ts'
 import type { ArchiveStore } from './archive-store.ts'
 import { removeObsoleteErasures } from './archived-erasures.ts'
-import { parseObjectKey } from './folder-index.ts'
+import { parseDiscardedKey, parseObjectKey } from './folder-index.ts'
 
 const CONCURRENT_DELETIONS = 8
 
@@ -121,6 +121,8 @@ async function removeObjects(store: ArchiveStore, { path }: ArchiveFolder, offse
     let isPastOffset = false
     for (const { key } of page) {
       const firstOffset = parseObjectKey(path, key)?.firstOffset
+      if (offset === EVERYTHING && parseDiscardedKey(path, key) !== null)
+        expired.push({ key, firstOffset: 0 })
       if (firstOffset === undefined) continue
       isPastOffset = firstOffset > offset
       if (isPastOffset) break

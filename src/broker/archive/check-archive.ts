@@ -15,7 +15,7 @@ import {
 } from './archive-state.ts'
 import { ADOPTER_NAME, type ArchiveStore, IDENTITY_KEY } from './archive-store.ts'
 import { eraseObject, lineageObjects } from './erase-object.ts'
-import { type ArchivedObject, FolderIndex, parseObjectKey } from './folder-index.ts'
+import { type ArchivedObject, FolderIndex, parseDiscardedKey, parseObjectKey } from './folder-index.ts'
 
 /** Blocks are downloaded one at a time, so that a check holds one in memory. */
 const CONCURRENT_HEADERS = 8
@@ -224,7 +224,8 @@ export async function* findUnaccountedObjects(
     const [writer, path] = [key.split('/', 1)[0]!, key.slice(0, key.lastIndexOf('/') + 1)]
     if (OWN_OBJECT.test(key)) return null
     if (path !== '' && !writers.has(writer)) return `${writer}/`
-    if (parseObjectKey(path, key) === null || path.split('/').length !== 5) return key
+    if ((parseObjectKey(path, key) ?? parseDiscardedKey(path, key)) === null || path.split('/').length !== 5)
+      return key
     return paths.has(path) ? null : path
   }
   addFolders(await currentMetadata())

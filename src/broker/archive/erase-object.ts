@@ -10,10 +10,12 @@ import {
   readHeader,
 } from './archive-object.ts'
 import { archiveStatesOf } from './archive-state.ts'
-import { parseObjectKey, partitionOfKey, SEAL } from './folder-index.ts'
+import { DISCARDED_NAME, parseObjectKey, partitionOfKey, SEAL } from './folder-index.ts'
 
 /** An object with records of this cluster, or of a cluster from which it was restored. */
 interface LineageObject extends ObjectLocation {
+  /** The path of its folder. */
+  readonly path: string
   readonly topicId: string
   readonly partition: number
   /** Whether a partition's state lists the object's folder. If not, a restore or a rollback has discarded the folder. */
@@ -54,7 +56,8 @@ export async function* lineageObjects(
       })
       // A folder is in the metadata before its first upload.
       if (objects.some(({ path }) => !endOffsets.has(path))) await readFolders()
-      for (const { path, ...object } of objects) {
+      for (const object of objects) {
+        const { path } = object
         const isListed = endOffsets.has(path)
         yield {
           ...object,
@@ -63,6 +66,20 @@ export async function* lineageObjects(
         }
       }
     }
+}
+
+/**
+ * Stores in a folder that its records from `offset` on can belong to a discarded history. A topic recovery from a backup
+ * before the rollback cannot know that otherwise, and would take those in an object that was put back for new records.
+ * @throws StoreError
+ */
+export async function markDiscarded(
+  { store, metadata }: ArchiveContext,
+  path: string,
+  offset: number,
+): Promise<void> {
+  if ((await store.ownerOf(partitionOfKey(path).writer)) === metadata.image.clusterId)
+    await store.putIfAbsent(`${path}${DISCARDED_NAME}${offset}`, [SEAL])
 }
 
 interface EraseOptions {

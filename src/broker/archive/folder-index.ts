@@ -13,6 +13,15 @@ const OBJECT_NAME = /^(\d{20})\.(0|[1-9]\d{0,15})$/
 /** The content of an object that only occupies a name, so that a late upload fails. No object with records is that short. */
 export const SEAL = Buffer.from('sealed\n')
 
+/** The name of a `SEAL` which shows that a folder has a discarded history from an offset on. See `markDiscarded`. */
+export const DISCARDED_NAME = 'discarded-from.'
+
+/** Returns the offset in the name of a folder's `DISCARDED_NAME` object, or null for any other object. */
+export function parseDiscardedKey(path: string, key: string): number | null {
+  const digits = key.startsWith(path + DISCARDED_NAME) ? key.slice(path.length + DISCARDED_NAME.length) : ''
+  return /^\d{1,15}$/.test(digits) ? Number(digits) : null
+}
+
 /** An object as the listing of its folder describes it. */
 export interface ArchivedObject extends ObjectLocation {
   /** The first offset of the next object. The header has a lower end offset if objects are missing. */
@@ -53,6 +62,8 @@ export class FolderIndex {
   lastEpoch: number | null = null
   /** Whether the last object is corrupt, so that its end is unknown. The index then omits it. */
   isBroken = false
+  /** The offset from which an erasure has found a discarded history. Only the listing of an open folder reaches that mark. */
+  discardedFrom = Number.POSITIVE_INFINITY
   /** The keys that hold a `SEAL`. The index omits them. */
   readonly sealedKeys = new Set<string>()
   /** These two hold the name of each object, and then the name of the next one. */
@@ -89,7 +100,13 @@ export class FolderIndex {
     for await (const page of store.scan(this.path))
       for (const { key, byteLength } of page) {
         const name = parseObjectKey(this.path, key)
-        if (name === null) continue
+        if (name === null) {
+          this.discardedFrom = Math.min(
+            this.discardedFrom,
+            parseDiscardedKey(this.path, key) ?? this.discardedFrom,
+          )
+          continue
+        }
         if (name.firstOffset >= endOffset) return
         if (byteLength === SEAL.length) {
           this.sealedKeys.add(key)

@@ -84,6 +84,12 @@ export class PartitionIndex {
     return { ...object, endOffset: Math.min(object.endOffset, part!.endOffset) }
   }
 
+  /** Returns the `FolderIndex.discardedFrom` of the folder that has an object. */
+  discardedFrom(key: string): number {
+    const part = this.#parts.find(({ objects }) => key.startsWith(objects.path))
+    return part?.objects.discardedFrom ?? Number.POSITIVE_INFINITY
+  }
+
   missingError(offset: number): StoreError {
     return new StoreError(
       'missing',

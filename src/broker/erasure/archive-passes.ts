@@ -12,7 +12,7 @@ import {
   writerOf,
 } from '../archive/archive-state.ts'
 import { archiveErasure } from '../archive/archived-erasures.ts'
-import { eraseObject, lineageObjects } from '../archive/erase-object.ts'
+import { eraseObject, lineageObjects, markDiscarded } from '../archive/erase-object.ts'
 import { FolderIndex, parseObjectKey, SEAL } from '../archive/folder-index.ts'
 import { type ErasureMark, partitionOfState } from '../metadata/archive-entry.ts'
 import { UNLISTED_ERASED } from '../metadata/erasure-entry.ts'
@@ -108,13 +108,16 @@ export class StatePass {
     const { path } = folder
     const { lastKey } = this.#position
     if (lastKey > path && !lastKey.startsWith(path)) return
-    const { id, index } = partitionOfState(this.#name)!
+    const partition = partitionOfState(this.#name)!
+    const { id, index } = partition
     // Without a leader, nothing ends a folder after a rollback. Only its age then shows that an object precedes a request.
     const recordsOf = ({ timestampMs }: { timestampMs: number }) =>
       filter.recordsOf(id, index, due, ({ createdMs }) => {
         if (folder.endOffset !== null) return folder.endOffset
         return this.#live === null && timestampMs <= createdMs ? 0 : Number.POSITIVE_INFINITY
       })
+    let unmarkedFrom = folder.endOffset ?? (this.#live === null ? 0 : Number.POSITIVE_INFINITY)
+    const endMin = Math.min(...due.map((erasure) => endOffsetOf(erasure, partition) ?? 0))
     const coveredMax = recordsOf({ timestampMs: 0 })?.endOffset ?? 0
     let coveredEnd = lastKey.startsWith(path) ? this.#position.endOffset : folder.startOffset
     for await (const page of archive.store.scan(path))
@@ -127,6 +130,10 @@ export class StatePass {
         const erasing = eraseObject(archive, { key, firstOffset }, { recordsOf, throttle })
         const result = await erasing.catch(nullIfObjectMissing)
         if (result === null) continue
+        if (result.endOffset > Math.max(unmarkedFrom, endMin)) {
+          await markDiscarded(archive, path, unmarkedFrom)
+          unmarkedFrom = Number.POSITIVE_INFINITY
+        }
         coveredEnd = Math.max(coveredEnd, result.endOffset)
         this.#position = { lastKey: key, endOffset: coveredEnd }
         yield
@@ -199,12 +206,24 @@ export class StatePass {
 export async function* unlistedPass({ archive, due, filter, throttle }: PassContext): Pass {
   const { metadata } = archive
   await identifyArchive(archive)
-  const archived = new Set(Array.from(archiveStatesOf(metadata.image), ({ id }) => id))
-  for (const erasure of due)
-    if (erasure.topics.some(({ id }) => archived.has(id))) await archiveErasure(archive, erasure)
+  const unstored = new Set(due)
+  const storeRequestsOf = async (topicIds: ReadonlySet<string>): Promise<void> => {
+    for (const erasure of unstored)
+      if (erasure.topics.some(({ id }) => topicIds.has(id))) {
+        await archiveErasure(archive, erasure)
+        unstored.delete(erasure)
+      }
+  }
+  await storeRequestsOf(new Set(Array.from(archiveStatesOf(metadata.image), ({ id }) => id)))
   const topicIds = new Set(due.flatMap(({ topics }) => topics.map(({ id }) => id)))
+  let markedPath = ''
   for await (const object of lineageObjects(archive, topicIds)) {
     if (object.isListed) continue
+    if (object.path !== markedPath) {
+      await storeRequestsOf(new Set([object.topicId]))
+      await markDiscarded(archive, object.path, 0)
+      markedPath = object.path
+    }
     const recordsOf = () =>
       filter.recordsOf(object.topicId, object.partition, due, () => object.discardedFrom)
     await eraseObject(archive, object, { recordsOf, throttle }).catch(nullIfObjectMissing)

@@ -86,9 +86,9 @@ export const ARCHIVE_STATES = new ClusterEntryType({
 
 export const ARCHIVE_IDENTITY_ENTRY = 'archive-identity'
 
-const isIdentity = objectOf({ id: boundedString(64) })
+const isIdentity = objectOf({ id: boundedString(64), url: boundedString(32_000) })
 
-/** The ID of the archive that the brokers have agreed on. See `identifyArchive`. */
+/** The ID of the archive that the brokers have agreed on, and the URL at which it was chosen. See `identifyArchive`. */
 export const ARCHIVE_IDENTITY = new ClusterEntryType({
   name: ARCHIVE_IDENTITY_ENTRY,
   label: 'archive ID',

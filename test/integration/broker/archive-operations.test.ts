@@ -133,7 +133,7 @@ describe('archive adopt', () => {
     const clusterState = new Map(
       lineage.length === 0 ? [] : [['lineage', new Map(entryConfigs({ ancestors: lineage }))]],
     )
-    clusterState.set(ARCHIVE_IDENTITY_ENTRY, new Map(entryConfigs({ id: archiveId })))
+    clusterState.set(ARCHIVE_IDENTITY_ENTRY, new Map(entryConfigs({ id: archiveId, url: '/archive' })))
     const metadata = {
       image: { clusterId, clusterState, topicsById: new Map() },
       barrier: { pass: async () => true },

@@ -169,6 +169,25 @@ describe('brokers with different archives', () => {
     await fixture.eventually(async () => /not the archive of/.test(`${archiveOf(member).problem}`), true)
     expect(await chosenId()).toBe(correctedId)
   })
+
+  it('while a deleted topic has objects, the controller chooses another archive only at another URL', async () => {
+    const fixture = await ArchiveFixture.start(1, { 'remote.delete.delay.ms': '86400000' })
+    await fixture.createTopic()
+    await fixture.archive('a')
+    await fixture.deleteTopic()
+    const mountPoint = new FaultyStore()
+    const member = await restartWith(fixture, fixture.running[0]!, mountPoint)
+    await fixture.createTopic()
+    await fixture.write('b')
+    await fixture.cluster.pass(10_000)
+    expect([archiveOf(member).problem, await mountPoint.recordKeys()]).toEqual([
+      expect.stringMatching(/archive/),
+      [],
+    ])
+    const replacement = new FaultyStore('/replacement')
+    await restartWith(fixture, member, replacement)
+    await fixture.eventually(async () => (await replacement.recordKeys()).length, 1)
+  })
 })
 
 it.each([

@@ -524,6 +524,27 @@ describe('a recovery after an erasure', () => {
     },
   )
 
+  it.each(['a continued folder', 'an unlisted folder'])(
+    'leaves out the key in an object of %s that a rollback has discarded, and that is put back',
+    async (folder) => {
+      const original = await Original.start()
+      const { fixture } = original
+      const { store } = fixture
+      const early = await takeDiskSnapshot(fixture)
+      await fixture.archive('a')
+      await original.backUp()
+      const snapshot = folder === 'an unlisted folder' ? early : await takeDiskSnapshot(fixture)
+      await fixture.archive('b', 'x-discarded')
+      const key = (await store.recordKeys())[1]!
+      const previous = await store.direct.get(key, 0, 10_000)
+      await rollBack(fixture, snapshot)
+      await untilErased(fixture, await requestErasure(fixture, ['x']))
+      await store.take(key)
+      await store.direct.put(key, previous)
+      expect((await original.recoverAll()).values).toEqual(['a', 'b'])
+    },
+  )
+
   it('leaves out the key in all records of a backup from before a rollback, as a restore does', async () => {
     const original = await Original.start({})
     const { fixture, backups } = original

@@ -258,7 +258,7 @@ export const SIM_MUTANTS: readonly SimMutant[] = [
       symptom: /no longer in the log|out of range|reading data|unreadable/,
       options: { tiered: true, only: 'archive outage', minutes: 0.5 },
     },
-    edit('src/broker/archive/tiered-log.js', 'await leader.verifiedEndOffset(localEnd)', 'localEnd'),
+    edit('src/broker/archive/tiered-log.js', 'await this.#verify(leader, localEnd)', 'localEnd'),
   ),
   mutant(
     'archive: a missing object is reported as out of range',

@@ -21,12 +21,17 @@ export const isRecordObject = (key: string): boolean => /\/\d{20}\.\d+$/.test(ke
 
 /** An object store in memory, whose requests a test can delay or fail. */
 export class FaultyStore implements ObjectStore {
-  readonly url = '/archive'
+  readonly url: string
   /** Access without faults. */
-  readonly direct = new DirectoryStore(this.url, new MemoryFileSystem(), systemEnvironment)
+  readonly direct: DirectoryStore
   readonly lock: ObjectStore['lock'] = (...args) => this.direct.lock(...args)
   readonly requests: [operation: StoreOperation, key: string][] = []
   fault: StoreFault | null = null
+
+  constructor(url = '/archive') {
+    this.url = url
+    this.direct = new DirectoryStore(url, new MemoryFileSystem(), systemEnvironment)
+  }
 
   #send<Result>(operation: StoreOperation, key: string, send: () => Promise<Result>): Promise<Result> {
     this.requests.push([operation, key])
