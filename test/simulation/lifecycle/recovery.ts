@@ -154,7 +154,9 @@ function expectedRecords(site: Site, { all }: Backups, { backup, topic }: Base, 
     const continuation = [...available]
       .map((value) => model.written.get(value)!)
       .filter(({ value }) => !known.has(value))
-    for (let offset = endOf(partition); ; offset++) {
+    // The records after the next backup were written after the requested time, whatever their timestamps.
+    const end = later?.id === topic.id ? endOf(later.partitions[index]!) : Number.POSITIVE_INFINITY
+    for (let offset = endOf(partition); offset < end; offset++) {
       const record = continuation.find((one) => one.offset === offset)
       if (!record || record.isTransactional || record.timestampMs > untilMs || site.expired.has(record.value))
         break
