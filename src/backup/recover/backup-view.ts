@@ -9,6 +9,7 @@ import {
 import { PartitionIndex } from '../../broker/archive/partition-index.ts'
 import { ARCHIVE_STATES, partitionOfState } from '../../broker/metadata/archive-entry.ts'
 import { StoreError } from '../../storage/objects/object-store.ts'
+import { isArchiveRewritten, REWRITTEN } from '../archive-references.ts'
 import type { BackupManifest, ManifestPartition } from '../repository/manifest.ts'
 import { mapConcurrently } from '../repository/repository.ts'
 import { corruptPartitionError, readMetadata } from '../restore/backup-reader.ts'
@@ -87,9 +88,31 @@ export async function openView(
       if (entry !== null && liveNames.has(name)) archived = await open(entry.startOffset)
       else if (includesDeleted) abandoned.push(await open(state.startOffset))
     }
-    return { backup, entry, archived, abandoned }
+    return {
+      backup,
+      entry,
+      archived: archived && (await unlessRewritten(options, backup, entry!, archived)),
+      abandoned,
+    }
   })
   return { configs: topic?.configs ?? null, partitions }
+}
+
+/** Turns the archived offsets into a gap if the archive has other records for them. @throws StoreError */
+async function unlessRewritten(
+  { topic, skipsMissing }: ReadOptions,
+  { sequence }: BackupManifest,
+  entry: ManifestPartition,
+  { state, source }: ArchivedPart,
+): Promise<ArchivedPart> {
+  const isReferenced = source.from < entry.startOffset
+  if (!(isReferenced && source.index && (await isArchiveRewritten(source.index, entry))))
+    return { state, source }
+  if (skipsMissing) return { state, source: { ...source, to: entry.startOffset, index: null } }
+  throw new StoreError(
+    'missing',
+    `backup ${sequence} lacks offsets ${source.from} to ${entry.startOffset - 1} of ${topic} [${entry.partition}]: ${REWRITTEN}; pass the time of another backup with --until, or --skip-missing to continue without these records`,
+  )
 }
 
 interface ArchivedRequest {

@@ -41,10 +41,12 @@ export class ArchiveLeader {
   readonly #context: ArchiveContext
   readonly #startChanges: SerialQueue
   #listing: { readonly folder: string | undefined; readonly index: Download<PartitionIndex> } | null = null
-  /** The headers of the objects that are known to have this log's records, by key, while some of those are local. */
+  /** The headers of the objects that are known to have this log's records, by key, while they reach to the local log. */
   readonly #matching = new Map<string, ObjectHeader>()
   /** The index whose newest folder does not match the log. Until a new folder is stored, other leaders would trust it. */
   #invalidIndex: PartitionIndex | null = null
+  /** The header of the object before the local log at the last listing. Unlike those in `#matching`, it was not compared. */
+  #preceding: ObjectHeader | null = null
   /** The end of the archive at the last listing. */
   #listedEnd = 0
   #isUploading = false
@@ -121,6 +123,14 @@ export class ArchiveLeader {
     const index = await PartitionIndex.load(this.#context.store, state, partition)
     const folder = index.openFolder
     this.#listedEnd = index.endOffset
+    const preceding =
+      state !== null && state.startOffset < startOffset ? index.findObject(startOffset - 1) : null
+    this.#preceding =
+      preceding &&
+      (await readHeader(this.#context.store, preceding).catch((error: unknown) => {
+        if (isStoreError(error, 'missing', 'corrupt')) return null
+        throw error
+      }))
     if (state === null || folder === null) return index
     const isUsable = !folder.isBroken && this.#matchesLog(folder)
     index.trimBelow(state.startOffset)
@@ -296,7 +306,7 @@ export class ArchiveLeader {
     const state = index && this.#state
     if (state === null || !index?.openFolder) return log.startOffset
     const from = Math.max(log.startOffset, state.startOffset)
-    for (const [key, known] of this.#matching) if (known.endOffset <= from) this.#matching.delete(key)
+    for (const [key, known] of this.#matching) if (known.endOffset < from) this.#matching.delete(key)
     let offset = Math.max(from, skippedEnd)
     let damage: string | null = null
     try {
@@ -316,6 +326,13 @@ export class ArchiveLeader {
     return damage === null && this.loadedIndex === index && index.openFolder !== null
       ? offset
       : log.startOffset
+  }
+
+  /** See `ArchiveTier.archivedMs`. */
+  get archivedMs(): number | null {
+    const object = this.loadedIndex?.findObject(this.#partition.log.startOffset - 1)
+    const header = object && (this.#matching.get(object.key) ?? this.#preceding)
+    return header && header.key === object.key ? header.timestampMs : null
   }
 
   /** Removes a discarded history from the index. That reaches to the last listed object, so one download suffices. */

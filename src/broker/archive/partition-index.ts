@@ -78,10 +78,16 @@ export class PartitionIndex {
    * @throws StoreError `missing`
    */
   objectAt(offset: number): ArchivedObject {
+    const object = this.findObject(offset)
+    if (object === null) throw this.missingError(offset)
+    return object
+  }
+
+  /** Like `objectAt`, but returns null if the listing has no such object. */
+  findObject(offset: number): ArchivedObject | null {
     const part = this.#parts.find(({ startOffset, endOffset }) => startOffset <= offset && offset < endOffset)
     const object = part?.objects.objectAt(offset)
-    if (!object) throw this.missingError(offset)
-    return { ...object, endOffset: Math.min(object.endOffset, part!.endOffset) }
+    return object ? { ...object, endOffset: Math.min(object.endOffset, part!.endOffset) } : null
   }
 
   /** Returns the `FolderIndex.discardedFrom` of the folder that has an object. */

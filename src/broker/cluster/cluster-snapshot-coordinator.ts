@@ -339,7 +339,7 @@ export class ClusterSnapshotCoordinator {
         missing.push({ topic, topicId, partition })
         return
       }
-      const [leader, [, , leaderEpoch, startOffset, endOffset, isCompacted, mirroredEnd]] = report
+      const [leader, [, , leaderEpoch, startOffset, endOffset, isCompacted, mirroredEnd, archivedMs]] = report
       partitions.push({
         topic,
         topicId,
@@ -350,6 +350,7 @@ export class ClusterSnapshotCoordinator {
         endOffset,
         isCompacted,
         ...(typeof mirroredEnd === 'number' && { mirroredEnd }),
+        ...(typeof archivedMs === 'number' && { archivedMs }),
       })
     }
     add(METADATA_TOPIC, METADATA_TOPIC_ID, METADATA_PARTITION.topicId, 0)

@@ -563,6 +563,29 @@ describe('a recovery after an erasure', () => {
   })
 })
 
+it('reports that a backup lacks its archived records after a rollback of the disks and the archive', async () => {
+  const original = await Original.start()
+  const { fixture } = original
+  await fixture.archive('a')
+  const snapshot = await takeDiskSnapshot(fixture)
+  await fixture.archive('discarded')
+  await original.backUp()
+  // A new leader has not uploaded the object itself.
+  await takeDiskSnapshot(fixture)
+  await fixture.eventually(() => fixture.read(), ['a', 'discarded'])
+  await original.backUp()
+  const beforeRollback = await original.mark()
+  expect(await original.run('verify', '--archive ARCHIVE')).toMatch(/checked it: 0 gaps/)
+  await fixture.store.take((await fixture.store.recordKeys())[1]!)
+  await rollBack(fixture, snapshot)
+  await fixture.archive('new')
+  await original.backUp()
+  const lacks = /backup 2 lacks offsets 0 to 1 of t \[0\]: the archive has other records/
+  expect(await original.run('verify', '--archive ARCHIVE')).toMatch(lacks)
+  expect(await original.recover(`--to rewritten --archive ARCHIVE ${beforeRollback}`)).toMatch(lacks)
+  expect((await original.recoverAll()).values).toEqual(['a', 'new'])
+})
+
 describe('pruning', () => {
   it('keeps the last backup of a deleted tiered topic for the delay, and no longer', async () => {
     const original = await Original.start({ ...TIERED, ...KEEP_LOCAL, 'segment.ms': '1000000' })
