@@ -276,7 +276,8 @@ export async function erase(site: Site): Promise<void> {
 export async function removeObject(site: Site): Promise<void> {
   const [key, bytes] = site.pick(site.objectsOf())
   site.log(`remove the object ${key}`)
-  site.removed.set(key, bytes)
+  // Erasure can seal the name of a removed object, whose records are still missing afterwards.
+  if (!(site.removed.has(key) && bytes.equals(SEAL))) site.removed.set(key, bytes)
   site.bucket.objects.delete(key)
 }
 
