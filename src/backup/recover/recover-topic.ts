@@ -1,6 +1,7 @@
 import { sumBy } from '../../base/collections.ts'
 import { messageOf } from '../../base/errors.ts'
 import type { ArchiveStore } from '../../broker/archive/archive-store.ts'
+import type { DiscardedMark } from '../../broker/archive/folder-index.ts'
 import type { TopicSpecification } from '../../kafka-client/admin/topic-specification.ts'
 import { ignoreClientError, isKafkaError } from '../../kafka-client/client-error.ts'
 import type { Cluster } from '../../kafka-client/cluster.ts'
@@ -241,13 +242,15 @@ class Recovery {
     const remainingCount = () => sumBy(cursors, ({ offset, end }) => end - offset)
     const totalCount = remainingCount()
     const erased = cursors.map((_, partition) => filter.recordsOf(plan.topicId, partition))
-    // As in `findErasedRecords`: a history that was discarded after a request can have later records with its keys.
-    const erasedIn = (partition: number, batch: Buffer, discardedFrom = Number.POSITIVE_INFINITY) =>
-      discardedFrom === Number.POSITIVE_INFINITY
-        ? erased[partition]!
-        : filter.recordsOf(plan.topicId, partition, undefined, ({ createdMs }) =>
-            batchMaxTimestamp(batch, 0) <= createdMs ? discardedFrom : Number.POSITIVE_INFINITY,
+    // A request must keep the records with its keys that were written after it.
+    const erasedIn = (partition: number, batch: Buffer, discarded?: DiscardedMark | null) =>
+      discarded
+        ? filter.recordsOf(plan.topicId, partition, undefined, ({ createdMs }) =>
+            createdMs >= Math.max(discarded.sinceMs, batchMaxTimestamp(batch, 0))
+              ? discarded.offset
+              : Number.POSITIVE_INFINITY,
           )
+        : erased[partition]!
     const committed = cursors.map(({ offset }) => offset)
     let [records, byteLength, committing] = [[] as ConsumedRecord[], 0, Promise.resolve()]
     const commit = async (): Promise<void> => {
@@ -265,10 +268,7 @@ class Recovery {
         const { partition, from, to } = item
         if (item.batch === null) addGap(cursors[partition]!, item)
         else if (item.isVisible !== false && !scanned[partition]!.uncommitted.has(item.batch, to)) {
-          const bytes = await this.#withoutErased(
-            item.batch,
-            erasedIn(partition, item.batch, item.discardedFrom),
-          )
+          const bytes = await this.#withoutErased(item.batch, erasedIn(partition, item.batch, item.discarded))
           const fetched = { topic, partition, bytes, aborted: null }
           // With a predicate the records are copied, so they keep no download in memory.
           for (const record of decodeFetched(fetched, from, ({ offset }) => offset < to).records) {

@@ -1,6 +1,7 @@
 import { groupBy } from '../../base/collections.ts'
 import { readLatestBlock } from '../../broker/archive/archive-object.ts'
 import type { ArchiveStore } from '../../broker/archive/archive-store.ts'
+import type { DiscardedMark } from '../../broker/archive/folder-index.ts'
 import type { PartitionIndex } from '../../broker/archive/partition-index.ts'
 import { AbortedTransactionFilter } from '../../protocol/aborted-transaction-filter.ts'
 import { batchBaseOffset, batchNextOffset } from '../../protocol/record-batch.ts'
@@ -49,8 +50,8 @@ export type HistoryItem = OffsetRange & { readonly partition: number } & (
         readonly batch: Buffer
         /** Whether consumers see the batch. Only the archive knows that, so it is null for a backup. */
         readonly isVisible: boolean | null
-        /** The `FolderIndex.discardedFrom` of an archived batch. */
-        readonly discardedFrom?: number
+        /** The mark of an archived batch's folder, if it has one. */
+        readonly discarded?: DiscardedMark | null
       }
     | { readonly batch: null; readonly reason: GapReason }
   )
@@ -180,12 +181,12 @@ async function* readObjects(
       if (blockEnd <= cursor.offset) continue
       const block = await readLatestBlock(archive, header, blockIndex)
       const filter = new AbortedTransactionFilter(block.abortedBetween(blockEntry.firstOffset, blockEnd))
-      const discardedFrom = index.discardedFrom(header.key)
+      const discarded = index.discardedMarkOf(header.key)
       for (const position of block.positions.keys()) {
         const batch = block.slice(position, position + 1)
         const isVisible = filter.accepts(batch, 0)
         const range = advance(cursor, Math.min(blockEnd, batchNextOffset(batch, 0)))
-        if (range !== null) yield { ...range, partition, batch, isVisible, discardedFrom }
+        if (range !== null) yield { ...range, partition, batch, isVisible, discarded }
       }
       advance(cursor, blockEnd)
       if (cursor.offset >= cursor.end) return

@@ -10,7 +10,7 @@ import {
   readHeader,
 } from './archive-object.ts'
 import { archiveStatesOf } from './archive-state.ts'
-import { DISCARDED_NAME, parseObjectKey, partitionOfKey, SEAL } from './folder-index.ts'
+import { discardedKey, parseObjectKey, partitionOfKey, SEAL } from './folder-index.ts'
 
 /** An object with records of this cluster, or of a cluster from which it was restored. */
 interface LineageObject extends ObjectLocation {
@@ -69,7 +69,7 @@ export async function* lineageObjects(
 }
 
 /**
- * Stores in a folder that its records from `offset` on can belong to a discarded history. A topic recovery from a backup
+ * Stores in a folder that its records from `offset` on belong to a history that was discarded before `requests`. A topic recovery from a backup
  * before the rollback cannot know that otherwise, and would take those in an object that was put back for new records.
  * @throws StoreError
  */
@@ -77,9 +77,11 @@ export async function markDiscarded(
   { store, metadata }: ArchiveContext,
   path: string,
   offset: number,
+  requests: readonly { readonly createdMs: number }[],
 ): Promise<void> {
+  const sinceMs = Math.floor(Math.min(...requests.map(({ createdMs }) => createdMs)))
   if ((await store.ownerOf(partitionOfKey(path).writer)) === metadata.image.clusterId)
-    await store.putIfAbsent(`${path}${DISCARDED_NAME}${offset}`, [SEAL])
+    await store.putIfAbsent(discardedKey(path, { offset, sinceMs }), [SEAL])
 }
 
 interface EraseOptions {

@@ -13,13 +13,23 @@ const OBJECT_NAME = /^(\d{20})\.(0|[1-9]\d{0,15})$/
 /** The content of an object that only occupies a name, so that a late upload fails. No object with records is that short. */
 export const SEAL = Buffer.from('sealed\n')
 
-/** The name of a `SEAL` which shows that a folder has a discarded history from an offset on. See `markDiscarded`. */
-export const DISCARDED_NAME = 'discarded-from.'
+/** For the erasure requests from `sinceMs` on, a folder has a discarded history from `offset` on. See `markDiscarded`. */
+export interface DiscardedMark {
+  readonly offset: number
+  readonly sinceMs: number
+}
 
-/** Returns the offset in the name of a folder's `DISCARDED_NAME` object, or null for any other object. */
-export function parseDiscardedKey(path: string, key: string): number | null {
-  const digits = key.startsWith(path + DISCARDED_NAME) ? key.slice(path.length + DISCARDED_NAME.length) : ''
-  return /^\d{1,15}$/.test(digits) ? Number(digits) : null
+const DISCARDED_NAME = /^discarded-from\.(\d{1,15})\.(\d{1,15})$/
+
+/** Returns the key of the `SEAL` that stores a mark in a folder. */
+export function discardedKey(path: string, { offset, sinceMs }: DiscardedMark): string {
+  return `${path}discarded-from.${offset}.${sinceMs}`
+}
+
+/** Returns the mark in the name of a folder's object, or null for any other object. */
+export function parseDiscardedKey(path: string, key: string): DiscardedMark | null {
+  const [, offset, sinceMs] = DISCARDED_NAME.exec(key.slice(path.length))?.map(Number) ?? []
+  return offset === undefined ? null : { offset, sinceMs: sinceMs! }
 }
 
 /** An object as the listing of its folder describes it. */
@@ -62,8 +72,8 @@ export class FolderIndex {
   lastEpoch: number | null = null
   /** Whether the last object is corrupt, so that its end is unknown. The index then omits it. */
   isBroken = false
-  /** The offset from which an erasure has found a discarded history. Only the listing of an open folder reaches that mark. */
-  discardedFrom = Number.POSITIVE_INFINITY
+  /** The lowest offset and time of the folder's marks. Only the listing of an open folder reaches them. */
+  discarded: DiscardedMark | null = null
   /** The keys that hold a `SEAL`. The index omits them. */
   readonly sealedKeys = new Set<string>()
   /** These two hold the name of each object, and then the name of the next one. */
@@ -101,10 +111,7 @@ export class FolderIndex {
       for (const { key, byteLength } of page) {
         const name = parseObjectKey(this.path, key)
         if (name === null) {
-          this.discardedFrom = Math.min(
-            this.discardedFrom,
-            parseDiscardedKey(this.path, key) ?? this.discardedFrom,
-          )
+          this.#addMark(parseDiscardedKey(this.path, key))
           continue
         }
         if (name.firstOffset >= endOffset) return
@@ -130,6 +137,12 @@ export class FolderIndex {
         this.#addName(name.firstOffset, name.previousTimestampMs)
         this.#byteLengths.push(byteLength)
       }
+  }
+
+  #addMark(mark: DiscardedMark | null): void {
+    if (mark === null) return
+    const { offset, sinceMs } = this.discarded ?? mark
+    this.discarded = { offset: Math.min(offset, mark.offset), sinceMs: Math.min(sinceMs, mark.sinceMs) }
   }
 
   #addName(firstOffset: number, previousTimestampMs: number): void {

@@ -3,7 +3,7 @@ import { isStoreError, StoreError } from '../../storage/objects/object-store.ts'
 import { HEADER_BYTES, type ObjectHeader, readCheckedHeader, readHeader } from './archive-object.ts'
 import type { ArchiveState } from './archive-state.ts'
 import type { ArchiveStore } from './archive-store.ts'
-import { type ArchivedObject, FolderIndex } from './folder-index.ts'
+import { type ArchivedObject, type DiscardedMark, FolderIndex } from './folder-index.ts'
 
 /** Limits the duration of one retention check. The next one continues. */
 const CONFIRMED_AGES_MAX = 1_000
@@ -90,10 +90,9 @@ export class PartitionIndex {
     return object ? { ...object, endOffset: Math.min(object.endOffset, part!.endOffset) } : null
   }
 
-  /** Returns the `FolderIndex.discardedFrom` of the folder that has an object. */
-  discardedFrom(key: string): number {
-    const part = this.#parts.find(({ objects }) => key.startsWith(objects.path))
-    return part?.objects.discardedFrom ?? Number.POSITIVE_INFINITY
+  /** Returns the mark of the folder that has an object, or null. */
+  discardedMarkOf(key: string): DiscardedMark | null {
+    return this.#parts.find(({ objects }) => key.startsWith(objects.path))?.objects.discarded ?? null
   }
 
   missingError(offset: number): StoreError {

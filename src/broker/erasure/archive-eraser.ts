@@ -152,8 +152,11 @@ export class ArchiveEraser implements ErasureWorker {
 
   #check(item: string, erasure: StoredErasure): 'done' | 'due' | Obstacle {
     if (erasure.kind === 'services' || !this.#isResponsibleFor(item)) return 'done'
-    if (isUnlisted(item))
-      return erasure.areUnlistedErased || item !== UNLISTED_PREFIX + erasure.owner ? 'done' : 'due'
+    if (isUnlisted(item)) {
+      // `erasure` is from the last poll, so it lacks the mark of a pass that has just ended.
+      const isErased = erasureOf(this.#context.metadata.image, erasure.id)?.areUnlistedErased ?? true
+      return isErased || item !== UNLISTED_PREFIX + erasure.owner ? 'done' : 'due'
+    }
     if (endOffsetOf(erasure, partitionOfState(item)!) === null) return 'done'
     if (markOf(archiveStateOf(this.#context.metadata.image, item), erasure).kind === 'done') return 'done'
     const partition = this.#partitionOf(item)

@@ -131,7 +131,7 @@ export class StatePass {
         const result = await erasing.catch(nullIfObjectMissing)
         if (result === null) continue
         if (result.endOffset > Math.max(unmarkedFrom, endMin)) {
-          await markDiscarded(archive, path, unmarkedFrom)
+          await markDiscarded(archive, path, unmarkedFrom, due)
           unmarkedFrom = Number.POSITIVE_INFINITY
         }
         coveredEnd = Math.max(coveredEnd, result.endOffset)
@@ -221,7 +221,7 @@ export async function* unlistedPass({ archive, due, filter, throttle }: PassCont
     if (object.isListed) continue
     if (object.path !== markedPath) {
       await storeRequestsOf(new Set([object.topicId]))
-      await markDiscarded(archive, object.path, 0)
+      await markDiscarded(archive, object.path, 0, due)
       markedPath = object.path
     }
     const recordsOf = () =>

@@ -96,6 +96,7 @@ it('hides the records of a previous version that is put back, until archive chec
   const putBack = await lose(fixture, 0)
   await putBack()
   await untilErased(fixture, await requestErasure(fixture, ['x']))
+  expect(fixture.running[0]!.lines.filter((line) => line.includes('failed to erase'))).toEqual([])
   await fixture.archive('x-later')
   expect(await cli(fixture, 'archive check')).toMatch(/^0: /)
   await lose(fixture, 0)

@@ -75,7 +75,16 @@ export class Auditor {
         )
           throw new Violation(`${host.name} has deleted ${value}, which its archive does not have`)
       }
-      if (host.state === 'running') this.#localValues.set(host, local)
+      if (host.state !== 'running') continue
+      // A record that is first seen below the start offset was deleted earlier, perhaps with another archive.
+      const tracked = new Set<string>()
+      for (const { value } of required)
+        if (
+          local.has(value) &&
+          (this.#localValues.get(host)?.has(value) || (await this.#isAboveStart(host, value)))
+        )
+          tracked.add(value)
+      this.#localValues.set(host, tracked)
     }
     for (const [key, bytes] of site.objectsOf())
       for (const value of site.wasPutBack(bytes) ? [] : valuesIn([bytes]))
