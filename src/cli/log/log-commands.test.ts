@@ -15,6 +15,7 @@ import type { MetadataEvent } from '../../broker/metadata/metadata-event.ts'
 import { batchBytes } from '../../protocol/record-batch.ts'
 import { encodeBatch } from '../../protocol/records.ts'
 import { encodeFormatFile } from '../../storage/directory/directory-format.ts'
+import { writeFileAndSync } from '../../storage/files/file-system.ts'
 import type { MemoryFileSystem } from '../../storage/files/memory-file-system.ts'
 import { DEFAULT_LOG_CONFIG } from '../../storage/log/log-config.ts'
 import { logCheck, logRepair } from './log-commands.ts'
@@ -401,7 +402,7 @@ it.each(['/data', '/data/t-0', LOG])(
   'does not check or repair %s in another format version',
   async (path) => {
     const fileSystem = await createDataDirectory('killed')
-    fileSystem.poke('/data/format-version', 0, encodeFormatFile(1))
+    await writeFileAndSync(fileSystem, '/data/format-version', encodeFormatFile(1))
     await expect(check(fileSystem, path)).rejects.toThrow('has format version 1')
     for (const options of [{}, { acceptLoss: true }, { removeOtherReplicas: true }])
       await expect(
