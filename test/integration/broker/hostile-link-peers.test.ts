@@ -24,6 +24,7 @@ async function startSource(handlers: FakeHandlers = {}, brokers = (own: Address)
       clusterId: CLUSTER_ID,
       brokers: brokers(source.address).map((address, nodeId) => ({ ...address, nodeId, rack: null })),
     }),
+    DescribeConfigs: () => ({ throttleTimeMs: 0, results: [] }),
     ListGroups: () => listOf([]),
     ...handlers,
   })
