@@ -212,6 +212,11 @@ export class Broker {
     return this.#components.dispatcher.served.advertised
   }
 
+  /** The entry point to the operations on links. */
+  get links(): LazyLinkControl {
+    return this.#components.links
+  }
+
   /** The entry point to the links that copy topics from other clusters. */
   get mirrors(): LazyMirrors {
     return this.#components.mirrors

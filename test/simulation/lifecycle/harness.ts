@@ -2,6 +2,7 @@ import { defineHarness } from '../../harness/define-harness.ts'
 import { rerunMutated } from '../../harness/mutation-test-runner.ts'
 import { flag, integer, listOf } from '../../harness/options.ts'
 import { runSeeds, seedOptions } from '../../harness/seeds.ts'
+import { OPTIONAL_LINK_OPERATIONS, simulateLinks } from './links/simulate.ts'
 import { LIFECYCLE_MUTANTS, type LifecycleMutant } from './mutants.ts'
 import { OPTIONAL_OPERATIONS, simulate } from './simulate.ts'
 
@@ -13,13 +14,18 @@ export const harness = defineHarness({
   options: {
     ...seedOptions(20),
     steps: integer('the number of operations in a run', 50),
-    only: listOf(OPTIONAL_OPERATIONS)('the optional operations'),
+    links: flag('run two linked clusters, with switches between them'),
+    only: listOf([...new Set([...OPTIONAL_OPERATIONS, ...OPTIONAL_LINK_OPERATIONS])])(
+      'the optional operations',
+    ),
     first: flag('stop at the first violation'),
     log: flag('print the event log'),
   },
-  run: ({ steps, only, first, log, ...seeds }) =>
+  run: ({ steps, links, only, first, log, ...seeds }) =>
     runSeeds({ ...seeds, continuesOnFailure: !first }, async (seed) => {
-      return (await simulate(seed, { steps, only, print: log ? console.log : undefined })).counts
+      return (
+        await (links ? simulateLinks : simulate)(seed, { steps, only, print: log ? console.log : undefined })
+      ).counts
     }),
   mutants: () => ({ list: LIFECYCLE_MUTANTS, detect }),
 })

@@ -1,6 +1,8 @@
 // Preloaded, because a lazy import would take real time.
 import '../../../src/broker/startup/admin-backend.ts'
+import type { Network } from '../../../src/base/network.ts'
 import type { Partition } from '../../../src/broker/partition/partition.ts'
+import { Cluster } from '../../../src/kafka-client/cluster.ts'
 import type { Link } from '../../../src/model/broker/link.ts'
 import { seededRandom } from '../../support/data/seeded-random.ts'
 import { MemoryNetwork } from '../../support/fakes/memory-network.ts'
@@ -10,6 +12,7 @@ import { SimulatedClock, SimulatedProcess } from '../cluster/clock.ts'
 import { ClusterClient } from '../cluster/cluster-client.ts'
 import { unhealthyReason } from '../cluster/cluster-state.ts'
 import { EventLog } from '../cluster/event-log.ts'
+import { openSimulatedConnection } from '../cluster/simulated-connection.ts'
 import { Violation } from '../cluster/violation.ts'
 
 /** The one-way delay between the clusters. */
@@ -126,17 +129,30 @@ export class LinkSimulation {
     const name = `client${this.#clients.size}`
     const process = new SimulatedProcess(this.clock, Math.floor(this.random() * 2 ** 31))
     this.#clients.set(name, process)
-    const { listen, connect } = this.network.at(name)
-    const network = {
-      listen,
-      connect: (host: string, port: number, ms: number) => connect(this.#machineAt(host) ?? host, port, ms),
-    }
     return new ClusterClient(
       process,
-      network,
+      this.#networkOf(name),
       hosts.map((host) => host.name),
       () => {},
     )
+  }
+
+  #networkOf(client: string): Network {
+    const { listen, connect } = this.network.at(client)
+    return { listen, connect: (host, port, ms) => connect(this.#machineAt(host) ?? host, port, ms) }
+  }
+
+  /** Runs a command with the production Kafka client. */
+  async withCluster<Result>(
+    { hosts }: Region,
+    command: (cluster: Cluster) => Promise<Result>,
+  ): Promise<Result> {
+    const cluster = await Cluster.open({
+      bootstrap: hosts.map(({ hostName }) => ({ host: hostName, port: 9092 })),
+      environment: this.east.client.process,
+      open: (options) => openSimulatedConnection(this.#networkOf('client0'), options),
+    })
+    return command(cluster).finally(() => cluster.close())
   }
 
   sleep(ms: number): Promise<void> {
