@@ -85,7 +85,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "{{ $value }} partitions of link {{ $labels.link }} have stopped"
-          description: "The source has other records than the mirror, or has deleted records that were not copied. Run millrace link show."
+          description: "The source has other records than the mirror, or has deleted records that were not copied. millrace link show prints the command that repairs it."
       - alert: MillraceMirrorUnavailable
         expr: sum by (job, link) (millrace_mirror_partitions{state=~"starting|unavailable"}) > 0
         for: 5m
@@ -94,16 +94,13 @@ groups:
           summary: "{{ $value }} partitions of link {{ $labels.link }} are not being copied"
           description: "Run millrace link show to see the error."
       - alert: MillraceMirrorLagging
-        # The lag in seconds is unknown until a new leader has caught up.
-        expr: |
-          max by (job, instance, link) (millrace_mirror_lag_seconds) > 60
-            or (max by (job, instance, link) (millrace_mirror_lag_records) > 0
-              unless max by (job, instance, link) (millrace_mirror_lag_seconds))
+        # The value is +Inf while it is unknown. It moves with the controller, so last_over_time bridges the gap.
+        expr: max by (job, link) (last_over_time(millrace_mirror_lag_seconds[1m])) > 60
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: "Link {{ $labels.link }} is behind its source on {{ $labels.instance }}"
-          description: "A failover would lose the records that are not copied yet. Check whether the link is paused or throttled, and check the network."
+          summary: "A failover of link {{ $labels.link }} now loses up to {{ $value }} seconds of records"
+          description: "+Inf means unknown. Run millrace link show. Look for a pause, a throttle, a first copy, or an open transaction at the source."
       - alert: MillraceLinkSyncErrors
         expr: millrace_link_sync_errors > 0
         for: 5m

@@ -44,7 +44,6 @@ const isMirrorSource = objectOf<MirrorSource>({
   topicId: isKafkaString,
   phase: oneOf('mirroring', 'sealing'),
   upstream: optional(isKafkaString),
-  consistentMs: optional(isKafkaString),
 })
 const isFeatureName = boundedString(FEATURE_LENGTH_MAX)
 const isFeatureLevel = integerInRange(0, FEATURE_LEVEL_MAX)
@@ -85,6 +84,7 @@ const COMMAND_SCHEMAS: { readonly [Kind in MetadataCommand['kind']]: PeerSchema<
         configs: listOf(tupleOf(isKafkaString, nullOr(isKafkaString)), ITEMS_MAX),
         owner: isOwner,
         mirror: optional(isMirrorSource),
+        isAutomatic: optional(booleanValue),
       }),
       ITEMS_MAX,
     ),
@@ -187,6 +187,7 @@ const COMMAND_SCHEMAS: { readonly [Kind in MetadataCommand['kind']]: PeerSchema<
     replicas: isNodeList,
     isCancellation: optional(booleanValue),
   }),
+  'reset-mirror': objectOf<Fields<'reset-mirror'>>({ topicId: isUuid, partition: isInt32 }),
   'reconcile-replicas': objectOf<Fields<'reconcile-replicas'>>({}),
   'adopt-topics': objectOf<Fields<'adopt-topics'>>({
     brokerId: isNodeId,

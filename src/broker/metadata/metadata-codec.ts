@@ -15,6 +15,7 @@ import {
   type PeerSchema,
   tupleOf,
 } from '../../base/peer-schemas.ts'
+import type { Uuid } from '../../base/uuid.ts'
 import { isReplicaId, type ReplicaId } from '../../raft/model/replica-id.ts'
 import type { EventCodec } from '../../state-machine/state-machine.ts'
 import { SEED_OPTIONS } from '../options/peer-options.ts'
@@ -46,9 +47,14 @@ const SCHEMAS = {
   'topic-created': objectOf({ ...TOPIC, replicaIds: list(integers) }),
   'topic-deleted': objectOf({ id: isUuid, name: text }),
   'partitions-added': objectOf({ id: isUuid, from: integer, atMs: integer, replicaIds: list(integers) }),
-  'replicas-changed': objectOf({
+  'replicas-changed': objectOf<
+    Omit<Extract<MetadataEvent, { kind: 'replicas-changed' }>, 'kind' | 'topics'> & {
+      readonly topics: readonly (readonly [Uuid, readonly (readonly [number, readonly number[]])[]])[]
+    }
+  >({
     generation: integer,
     isFactorExplicit: booleanValue,
+    discardsRecords: optional(booleanValue),
     topics: list(tupleOf(isUuid, list(tupleOf(integer, integers)))),
   }),
   'partitions-reported': objectOf({ leader: integer, topics: list(tupleOf(isUuid, list(REPORT_ROW))) }),
@@ -209,7 +215,7 @@ function unpackEvent(event: StoredEvent, idsAt: IdsAt): MetadataEvent {
  */
 function packPartition(partition: PartitionImage, indexesOf: IndexesOf): PartitionRow {
   const { replicas, replicaIds, hasInitialReplicas, leader, leaderEpoch, minor, learners } = partition
-  if (hasInitialReplicas && minor === -1) return [indexesOf(replicaIds), null]
+  if (hasInitialReplicas && minor === -1 && leaderEpoch === 0) return [indexesOf(replicaIds), null]
   const isr = partition.isr === replicas ? null : partition.isr
   const voters = partition.voters === replicaIds ? null : indexesOf(partition.voters)
   return [

@@ -33,6 +33,8 @@ export interface TopicCreation {
   readonly owner?: string | undefined
   /** Creates a mirror topic. Only a link sets this. */
   readonly mirror?: MirrorSource | undefined
+  /** Whether no user has asked for the topic. It then cannot take a name that a link selects. */
+  readonly isAutomatic?: boolean | undefined
 }
 
 /** Returns the request to create a topic with the broker's default partitions, replication and configs. */
@@ -44,6 +46,11 @@ export function defaultTopicCreation(name: string): TopicCreation {
     assignment: null,
     configs: [],
   }
+}
+
+/** Returns the request to create a topic because a client or a service has used its name. */
+export function automaticTopicCreation(name: string): TopicCreation {
+  return { ...defaultTopicCreation(name), isAutomatic: true }
 }
 
 /** The manually assigned replicas of one partition, the preferred leader first. */
@@ -199,6 +206,8 @@ export type MetadataCommand =
        */
       readonly isCancellation?: boolean | undefined
     }
+  /** Discards the records of a mirror partition, so that its link copies them again. */
+  | { readonly kind: 'reset-mirror'; readonly topicId: Uuid; readonly partition: number }
   /**
    * Adds replicas to partitions below their default replication factor and replaces lost replicas, for
    * example after brokers have joined. If none need that, runs the next step of the automatic rebalance.
@@ -230,6 +239,7 @@ export type SingleItemCommandKind =
   | 'finalize-features'
   | 'report-partitions'
   | 'change-replicas'
+  | 'reset-mirror'
 
 /** The result of a rejected command item: an `ItemOutcome` whose error code is not NONE. */
 export type ItemRejection = ItemOutcome

@@ -77,6 +77,8 @@ export type MetadataEvent =
        * as brokers join.
        */
       readonly isFactorExplicit: boolean
+      /** Whether the new replicas start a new, empty log instead of copying the current one. */
+      readonly discardsRecords?: boolean | undefined
       readonly topics: readonly TopicChange<ReplicaChange>[]
     }
   /** A broker's reports on the partitions that it leads. */

@@ -17,6 +17,7 @@ import {
 import {
   applyPartitionReport,
   applyReassignment,
+  applyReset,
   createPartitionImage,
   type PartitionImage,
   type ReplicaAssignment,
@@ -219,7 +220,8 @@ export class MetadataState implements MetadataImage {
         return this.#updatePartitions(
           'replicas-changed',
           event.topics,
-          (partition, { replicaIds }) => applyReassignment(partition, this.#intern(replicaIds)),
+          (partition, { replicaIds }) =>
+            (event.discardsRecords ? applyReset : applyReassignment)(partition, this.#intern(replicaIds)),
           event.isFactorExplicit,
         )
       case 'partitions-reported':

@@ -54,6 +54,7 @@ import {
 } from './planning/config-validation.ts'
 import { arePreconditionsMet, planOrphanedCredentialRemovals } from './planning/credential-preconditions.ts'
 import {
+  planMirrorReset,
   planPartitionReports,
   planReassignment,
   planReplicaChanges,
@@ -74,6 +75,8 @@ const PRODUCER_ID_BLOCK_SIZE = 1000
  * exists.
  */
 export const CONFIGURED_GROUPS_MAX = 10_000
+
+import { planErasedMirrors } from './erased-mirrors.ts'
 
 /** The maximum number of client metrics subscriptions. */
 export const CLIENT_METRICS_MAX = 1_000
@@ -199,6 +202,8 @@ export class MetadataMachine implements StateMachine<MetadataCommand, MetadataEv
         return singleItemResult(command.kind, planPartitionReports(command, this.state))
       case 'change-replicas':
         return this.#reassign(command)
+      case 'reset-mirror':
+        return singleItemResult(command.kind, planMirrorReset(command, this.state))
       case 'reconcile-replicas':
         return this.#reconcileReplicas(command, context)
       case 'adopt-topics':
@@ -348,6 +353,7 @@ export class MetadataMachine implements StateMachine<MetadataCommand, MetadataEv
       return SUCCESS
     })
     for (const removal of planOrphanedCredentialRemovals(events, this.state.access)) events.push(removal)
+    for (const mark of planErasedMirrors(events, this.state)) events.push(mark)
     return { outcome: { kind: 'alter-configs', alterations }, events: command.validateOnly ? [] : events }
   }
 

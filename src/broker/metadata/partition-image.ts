@@ -1,5 +1,6 @@
 import { isSameList, isSameSet } from '../../base/collections.ts'
 import { nodeOfReplica, type ReplicaId } from '../../raft/model/replica-id.ts'
+import { TERMS_SKIPPED } from '../../raft/model/unsafe-recovery-term-gap.ts'
 
 /** A partition in the metadata image. Immutable. */
 export interface PartitionImage {
@@ -108,6 +109,17 @@ export function applyReassignment(
   const hasInitialReplicas = partition.hasInitialReplicas && isSameSet(replicaIds, partition.replicaIds)
   const voters = isSameSet(replicaIds, partition.voters) ? replicaIds : partition.voters
   return { ...partition, replicas: replicaIds.map(nodeOfReplica), replicaIds, voters, hasInitialReplicas }
+}
+
+/**
+ * Returns the partition with an empty log on new replicas. Its leader epoch jumps beyond any that the previous replicas can
+ * reach, so their reports are stale, and clients accept the new leader.
+ */
+export function applyReset(partition: PartitionImage, replicaIds: readonly ReplicaId[]): PartitionImage {
+  return {
+    ...createPartitionImage(partition.index, replicaIds),
+    leaderEpoch: partition.leaderEpoch + TERMS_SKIPPED,
+  }
 }
 
 /**

@@ -4,23 +4,18 @@ import { counterBy, gaugeBy, type MetricFamily, type Series } from './metric-fam
 
 interface MirrorStatistics {
   readonly fetchedBytes: ReadonlyMap<string, number>
+  readonly skippedCounts: ReadonlyMap<string, number>
   ledPartitions(): readonly (MirrorPartitionStatus & { readonly link: string })[]
+}
+
+interface LinkStatistics {
+  errorCounts(): Iterable<Series>
+  lagsInSeconds(): Iterable<Series>
 }
 
 /** Returns the metrics of the mirror partitions that this broker leads. `mirrors` is null without links. */
 export function mirrorMetrics(mirrors: () => MirrorStatistics | null): MetricFamily[] {
   const byLink = () => [...groupBy(mirrors()?.ledPartitions() ?? [], ({ link }) => link)]
-  /** Has no series for a link while the value of one of its partitions is unknown. */
-  const perLink = (
-    measure: (status: MirrorPartitionStatus) => number | null,
-    combine: (values: number[]) => number,
-  ): Series[] =>
-    byLink().flatMap(([link, partitions]) => {
-      const values = partitions.filter(({ state }) => state !== 'sealed').map(measure)
-      return values.length === 0 || values.includes(null)
-        ? []
-        : [[link, combine(values as number[])] as const]
-    })
   return [
     gaugeBy(
       ['link', 'state'],
@@ -34,23 +29,26 @@ export function mirrorMetrics(mirrors: () => MirrorStatistics | null): MetricFam
     gaugeBy(
       ['link'],
       'millrace_mirror_lag_records',
-      'Offsets that the source had at the latest contact and that the mirror has not committed. Absent while unknown.',
+      'Offsets that the source has and that the mirror has not committed. Absent while one of the partitions has no contact.',
       () =>
-        perLink(
-          ({ endOffset, sourceEndOffset }) =>
-            sourceEndOffset === null || endOffset === null ? null : Math.max(0, sourceEndOffset - endOffset),
-          (values) => sumBy(values, (value) => value),
+        byLink().flatMap(([link, partitions]) =>
+          partitions.some(({ sourceEndOffset }) => sourceEndOffset === null)
+            ? []
+            : [
+                [
+                  link,
+                  sumBy(partitions, ({ sourceEndOffset, endOffset }) =>
+                    Math.max(0, sourceEndOffset! - endOffset!),
+                  ),
+                ] as const,
+              ],
         ),
     ),
-    gaugeBy(
+    counterBy(
       ['link'],
-      'millrace_mirror_lag_seconds',
-      'The longest time since a partition last had all committed records of the source. Absent until each has caught up under this leader.',
-      () =>
-        perLink(
-          ({ lagMs }) => lagMs,
-          (values) => values.reduce((a, b) => Math.max(a, b)) / 1000,
-        ),
+      'millrace_mirror_skipped_records_total',
+      'Offsets that this broker has skipped, because they expired at the source before the mirror had caught up.',
+      () => mirrors()?.skippedCounts ?? [],
     ),
     counterBy(
       ['link'],
@@ -62,8 +60,19 @@ export function mirrorMetrics(mirrors: () => MirrorStatistics | null): MetricFam
 }
 
 /** Returns the metrics of the links' periodic sync, which only the controller has. */
-export function linkSyncMetrics(errorCounts: () => Iterable<Series>): MetricFamily[] {
-  const help =
-    "Topics, groups and other items that the link's latest sync could not copy. Only the controller reports it."
-  return [gaugeBy(['link'], 'millrace_link_sync_errors', help, errorCounts)]
+export function linkSyncMetrics(controller: () => LinkStatistics | undefined): MetricFamily[] {
+  return [
+    gaugeBy(
+      ['link'],
+      'millrace_mirror_lag_seconds',
+      'A failover now loses the records of up to this many seconds. +Inf while that is unknown. Only the controller reports it.',
+      () => controller()?.lagsInSeconds() ?? [],
+    ),
+    gaugeBy(
+      ['link'],
+      'millrace_link_sync_errors',
+      "Topics, groups and other items that the link's latest sync could not copy. Only the controller reports it.",
+      () => controller()?.errorCounts() ?? [],
+    ),
+  ]
 }

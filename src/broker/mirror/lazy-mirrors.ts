@@ -1,7 +1,12 @@
-import { isUuid, listOf } from '../../base/peer-schemas.ts'
+import { integerInRange, isUuid, listOf, tupleOf } from '../../base/peer-schemas.ts'
+import type { Uuid } from '../../base/uuid.ts'
 import type { Partition } from '../partition/partition.ts'
 import type { Mirrors } from './fetch/mirrors.ts'
-import { MIRROR_STATUS_REQUEST, type MirrorDependencies } from './mirror-dependencies.ts'
+import {
+  MIRROR_ACCEPT_REQUEST,
+  MIRROR_STATUS_REQUEST,
+  type MirrorDependencies,
+} from './mirror-dependencies.ts'
 
 const STATUS_TOPICS_MAX = 100_000
 
@@ -18,6 +23,10 @@ export class LazyMirrors {
     const { metadata, member } = dependencies
     member?.peers.serve(MIRROR_STATUS_REQUEST, listOf(isUuid, STATUS_TOPICS_MAX), async (topicIds) =>
       (await this.load()).localStatus(topicIds),
+    )
+    const isPartition = tupleOf<readonly [Uuid, number]>(isUuid, integerInRange(0))
+    member?.peers.serve(MIRROR_ACCEPT_REQUEST, listOf(isPartition, STATUS_TOPICS_MAX), async (partitions) =>
+      (await this.load()).acceptLocalGaps(partitions),
     )
     const loadIfLinked = (): void => {
       if (metadata.image.links.size > 0) void this.load()

@@ -10,6 +10,9 @@ import type { SourceNetwork } from './source-cluster.ts'
 /** The peer request for the status of the mirror partitions that a broker leads. Its body lists topic IDs. */
 export const MIRROR_STATUS_REQUEST = 'mirror-status'
 
+/** The peer request that accepts the gaps of the partitions that a broker leads. Its body lists topic IDs with partition numbers. */
+export const MIRROR_ACCEPT_REQUEST = 'mirror-accept-gaps'
+
 /** The broker components that links use. */
 export interface MirrorDependencies extends SourceNetwork {
   readonly logger: Logger

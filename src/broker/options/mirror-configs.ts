@@ -7,7 +7,6 @@ const CONFIG_NAMES = {
   topicId: 'mirror.source.topic.id',
   phase: 'mirror.phase',
   upstream: 'mirror.upstream',
-  consistentMs: 'mirror.consistent.ms',
 } as const satisfies Record<keyof MirrorSource, string>
 
 const FIELDS = Object.keys(CONFIG_NAMES) as (keyof MirrorSource)[]
@@ -24,7 +23,6 @@ export function mirrorOf(configs: ReadonlyMap<string, string>): MirrorSource | n
     topicId: configs.get(CONFIG_NAMES.topicId)!,
     phase: configs.get(CONFIG_NAMES.phase) as MirrorSource['phase'],
     upstream: configs.get(CONFIG_NAMES.upstream),
-    consistentMs: configs.get(CONFIG_NAMES.consistentMs),
   }
 }
 
@@ -36,12 +34,7 @@ export function mirrorConfigsOf(mirror: MirrorSource): (readonly [name: string, 
 }
 
 export function isSameMirror(a: MirrorSource | null, b: MirrorSource | null): boolean {
-  return FIELDS.every((field) => field === 'consistentMs' || a?.[field] === b?.[field])
-}
-
-/** Returns how long a compacted mirror may be behind. The minimum exists because no copy could keep up with 0. */
-export function tombstoneLagMsMax({ deleteRetentionMs }: { readonly deleteRetentionMs: number }): number {
-  return Math.max(deleteRetentionMs, 60_000)
+  return FIELDS.every((field) => a?.[field] === b?.[field])
 }
 
 /** Returns the message of the POLICY_VIOLATION error for a client that tries to change a mirror topic. */

@@ -233,9 +233,18 @@ export class LocalTopics {
     const isLocal = (id: ReplicaId): boolean =>
       nodeOfReplica(id) === nodeId && (broker === undefined || isInCurrentDirectory(broker, id))
     const self = retainedReplicas(partition).find(isLocal)
+    const termMin = partition.minor === -1 ? partition.leaderEpoch : 0
     return self === undefined
       ? []
-      : [{ index, self, voters: hasInitialReplicas ? replicaIds : null, isPreferred: replicaIds[0] === self }]
+      : [
+          {
+            index,
+            self,
+            termMin,
+            voters: hasInitialReplicas ? replicaIds : null,
+            isPreferred: replicaIds[0] === self,
+          },
+        ]
   }
 
   #topicToOpen(topic: TopicImage): TopicToOpen {

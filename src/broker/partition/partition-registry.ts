@@ -48,6 +48,8 @@ export interface ReplicaToOpen {
    * filled by a leader.
    */
   readonly voters: readonly ReplicaId[] | null
+  /** The lowest Raft term in which the replica may vote. It is above 0 if the partition was reset and has no leader yet. */
+  readonly termMin?: number
   /** Whether this replica should become the leader if the partition has none yet. */
   readonly isPreferred: boolean
 }
@@ -434,7 +436,7 @@ export class PartitionRegistry {
 
   async #openPartition(
     topic: OpenTopic,
-    { index, self, voters, isPreferred }: ReplicaToOpen,
+    { index, self, voters, termMin = 0, isPreferred }: ReplicaToOpen,
   ): Promise<OpenedPartition> {
     const directory = this.#directory!
     const logConfig = logConfigOf(topic.config)
@@ -449,6 +451,7 @@ export class PartitionRegistry {
         config: logConfig,
       }))
     log.config = logConfig
+    if (log.replica.hardState.term < termMin) log.replica.setHardState({ term: termMin, votedFor: null })
     assignSoleVoter(log, self)
     const partition = this.#createPartition(topic, self, log)
     this.#network.register(partition.replica.consensus, isPreferred)

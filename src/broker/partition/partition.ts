@@ -18,7 +18,7 @@ import {
   stampCreateTime,
   stampLogAppendTime,
 } from '../../protocol/record-batch.ts'
-import { DIVERGED_MIRROR } from '../../raft/model/term-marks.ts'
+import { MIRRORING_MIN } from '../../raft/model/term-marks.ts'
 import { isCorruptOrUnreadable, StorageError } from '../../storage/files/storage-error.ts'
 import type { Log, LogReadResult, TimestampLookupResult } from '../../storage/log/log.ts'
 import { isGapFillerBatch } from '../../storage/log/log-reader.ts'
@@ -408,7 +408,7 @@ export class Partition {
 
   /** Whether a link has attached this log and has not sealed it yet. Only `appendMirrored` can then write. */
   get isMirroring(): boolean {
-    return this.log.marks.mirroredEnd >= DIVERGED_MIRROR
+    return this.log.marks.mirroredEnd >= MIRRORING_MIN
   }
 
   /** Returns the reason why a link cannot write to this partition now, or null. */

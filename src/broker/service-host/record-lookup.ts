@@ -10,7 +10,7 @@ import { cloneRecord } from '../../state-machine/service/input/source-log.ts'
 import type { FoundRecords, RecordLookups } from '../../state-machine/service/input/source-topics.ts'
 import type { SourceRecord } from '../../state-machine/service/service-machine.ts'
 import { isInternalTopic, serviceTopicSpec } from '../metadata/internal-topics.ts'
-import { defaultTopicCreation } from '../metadata/metadata-command.ts'
+import { automaticTopicCreation } from '../metadata/metadata-command.ts'
 import type { MetadataNode } from '../metadata/metadata-node.ts'
 import { sourceConfigOf } from '../options/service-topic-configs.ts'
 import type { Partition } from '../partition/partition.ts'
@@ -104,7 +104,7 @@ export class RecordLookup {
    * failure, or to null if the controller is unavailable.
    */
   async #createTopic(name: string): Promise<number | null> {
-    const outcome = await this.#metadata.createTopics([defaultTopicCreation(name)], false)
+    const outcome = await this.#metadata.createTopics([automaticTopicCreation(name)], false)
     if ('rejected' in outcome) return null
     const { errorCode, message: reason } = outcome.topics[0]!
     if (reason === null) return 0

@@ -3,6 +3,7 @@ import type { Uuid } from '../../base/uuid.ts'
 import { ALLOW_ALL_AUTHORIZER } from '../../model/security/access-control.ts'
 import { createTopicVisibility } from '../../model/security/permissions.ts'
 import type { AdvertisedApi } from '../../protocol/api.ts'
+import type { CreateTopicsRequest } from '../../protocol/generated/index.ts'
 import { StorageError } from '../../storage/files/storage-error.ts'
 import type { AppendRejection } from '../../storage/log/log-context.ts'
 import type { AdminPorts, LogDirectory } from '../api/admin/handler-dependencies.ts'
@@ -21,6 +22,8 @@ import { transactionHandlers } from '../api/transactions/handlers.ts'
 import { validateListenerCertificates } from '../auth/listener-tls.ts'
 import { createRequestGuards } from '../auth/request-checks/create-request-guards.ts'
 import { METADATA_TOPIC, OFFSETS_TOPIC, TRANSACTION_TOPIC } from '../metadata/internal-topics.ts'
+import { reservingLinkOf } from '../metadata/link-selection.ts'
+import type { MetadataImage } from '../metadata/metadata-image.ts'
 import type { MetadataNode } from '../metadata/metadata-node.ts'
 import { resolveByDns } from '../net/host-connection-limits.ts'
 import type { RequestDispatcher } from '../net/request-dispatcher.ts'
@@ -68,7 +71,8 @@ export function createBrokerDispatcher(
     shareState: components.shareState,
     visibilityFor: (connection) =>
       authorizer === null ? undefined : createTopicVisibility(authorizer, connection),
-    createTopics: (request, context) => dispatcher.guardedHandler('CreateTopics')(request, context),
+    createTopics: (request, context) =>
+      dispatcher.guardedHandler('CreateTopics')(withoutReservedTopics(request, image), context),
     groupLocator: createCoordinatorLocator(coordinator.host, OFFSETS_TOPIC, options, components),
     transactionLocator: createCoordinatorLocator(transactions.host, TRANSACTION_TOPIC, options, components),
   })
@@ -239,4 +243,9 @@ const OFFLINE_REASONS = new Set<AppendRejection | null>(['failed', 'stalled'])
 
 function clampToSafeInteger(bytes: number): number {
   return Math.min(bytes, Number.MAX_SAFE_INTEGER)
+}
+
+/** The internal topics of a streams group are created automatically, so they must not take the names that a link selects. */
+function withoutReservedTopics(request: CreateTopicsRequest, image: MetadataImage): CreateTopicsRequest {
+  return { ...request, topics: request.topics.filter(({ name }) => reservingLinkOf(image, name) === null) }
 }

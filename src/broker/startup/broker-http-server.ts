@@ -220,7 +220,7 @@ export class BrokerHttpServer {
       coordinatorMetrics(coordinator, transactions, limits, services),
       logMaintenanceMetrics(components.compactor.counters, components.logMaintenance, components.scrubber),
       shareMetrics(components.shareDelivery.counters, components.shareDelivery.memory),
-      linkSyncMetrics(() => components.links.loaded?.controller.errorCounts() ?? []),
+      linkSyncMetrics(() => components.links.loaded?.controller),
       mirrorMetrics(() => components.mirrors.loaded),
       archiveMetrics(() => components.archive.loaded, registry, limits.topicsMax),
       erasureMetrics(components.erasures),

@@ -1,8 +1,14 @@
 import { Option } from 'commander'
-import type { Link, LinkProblem, MirrorTopic } from '../../../sdk/javascript/src/generated/paths.ts'
+import type {
+  Link,
+  LinkProblem,
+  LinkPromotion,
+  MirrorTopic,
+} from '../../../sdk/javascript/src/generated/paths.ts'
+import { sumBy } from '../../base/collections.ts'
 import { splitList } from '../../base/options.ts'
 import { sleep } from '../../base/timing.ts'
-import { CliError } from '../common/cli-error.ts'
+import { CliError, usageError } from '../common/cli-error.ts'
 import type { HttpContext } from '../common/command-context.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import { hasHttpStatus } from '../common/http/broker-http-error.ts'
@@ -10,7 +16,7 @@ import { withHttpOption } from '../common/http/http-options.ts'
 import { formatBytes, formatCount } from '../common/io/format-quantities.ts'
 import { type Column, formatFields } from '../common/io/output.ts'
 import { escapeControlChars } from '../common/io/table.ts'
-import { parseDurationMs } from '../common/option-parsers.ts'
+import { parseDurationMs, parseNonNegative } from '../common/option-parsers.ts'
 import { formatDuration } from '../common/time-arguments.ts'
 import { definitionOf, type LinkOptions, withLinkOptions } from './link-options.ts'
 
@@ -20,6 +26,15 @@ interface PromoteOptions {
   readonly topics?: readonly string[]
   readonly timeout: number
   readonly quietPeriod?: number
+  readonly dryRun?: boolean
+}
+
+interface RepairOptions {
+  readonly topics?: string[]
+  readonly partitions?: number[]
+  readonly acceptGap?: boolean
+  readonly copyAgain?: boolean
+  readonly erasedAtSource?: boolean
 }
 
 const pathOf = (name: string) => ({ params: { path: { name } } })
@@ -28,8 +43,17 @@ const LAG_COLUMNS: readonly Column<Pick<Link, 'lag_records' | 'lag_seconds'> & {
   [
     { title: 'STATE', value: ({ state }) => state },
     { title: 'LAG', numeric: true, value: (item) => item.lag_records ?? 'unknown' },
-    { title: 'LAG-SECONDS', numeric: true, value: (item) => item.lag_seconds?.toFixed(1) ?? 'unknown' },
+    {
+      title: 'LAG-SECONDS',
+      numeric: true,
+      value: (item) => (item.lag_seconds === null ? 'unknown' : Math.ceil(item.lag_seconds)),
+    },
   ]
+
+/** Rounds up, so that the figure is never too low. */
+function formatLoss(seconds: number | null): string {
+  return seconds === null ? 'an unknown amount of records' : `up to ${Math.ceil(seconds)} s of records`
+}
 
 function formatProblem({ severity, type, name, message }: LinkProblem): string {
   return escapeControlChars(`${severity}: ${type === 'link' ? '' : `${type} ${name}: `}${message}`)
@@ -40,6 +64,15 @@ function formatMirrorTopics({ output }: HttpContext, topics: readonly MirrorTopi
     { title: 'TOPIC', name: true, value: ({ name }) => name },
     { title: 'PARTITIONS', numeric: true, value: ({ partitions }) => partitions.length },
     ...LAG_COLUMNS,
+    {
+      title: 'VERIFIED',
+      value: ({ partitions }) => `${partitions.filter((one) => one.is_verified).length}/${partitions.length}`,
+    },
+    {
+      title: 'SKIPPED',
+      numeric: true,
+      value: ({ partitions }) => sumBy(partitions, (one) => one.skipped_records),
+    },
   ])
 }
 
@@ -108,6 +141,7 @@ async function linkShow(
     exclude: data.exclude_topics.join(','),
     prefix: data.prefix,
     groups: data.groups.join(','),
+    'exclude groups': data.exclude_groups.join(','),
     acls: data.copy_acls && 'copied',
     throttle: data.bytes_per_second_max && `${formatBytes(data.bytes_per_second_max)}/s`,
     owner: data.owner,
@@ -120,6 +154,8 @@ async function linkShow(
         { title: 'END', numeric: true, value: (row) => row.end_offset },
         { title: 'SOURCE-END', numeric: true, value: (row) => row.source_end_offset },
         ...LAG_COLUMNS,
+        { title: 'VERIFIED', value: (row) => (row.is_verified ? 'yes' : 'no') },
+        { title: 'SKIPPED', numeric: true, value: (row) => row.skipped_records },
       ])
     : formatMirrorTopics(context, topics)
   const lines = [
@@ -128,6 +164,9 @@ async function linkShow(
       Object.fromEntries(Object.entries(fields).filter(([, value]) => value)),
     ),
     ...(topics.length > 0 ? [table.trimEnd()] : []),
+    ...(data.topics.length > 0 && data.state !== 'promoted'
+      ? [`a failover now loses ${formatLoss(data.lag_seconds)}`]
+      : []),
     ...(data.services_status ?? []).map(({ service, name, sync_age_seconds: age, error }) => {
       const synced = age === null ? 'last sync unknown' : `synced ${age.toFixed(1)}s ago`
       return escapeControlChars(`${service} ${name}: ${synced}${error === null ? '' : `; error: ${error}`}`)
@@ -145,12 +184,17 @@ async function linkSwitch(
   context: HttpContext,
   action: 'promote' | 'failover',
   name: string,
-  { topics, timeout, quietPeriod }: PromoteOptions,
+  { topics, timeout, quietPeriod, dryRun }: PromoteOptions,
 ): Promise<void> {
   const { io, output, http } = context
   const deadlineMs = io.environment.monotonicMs() + timeout
-  const body = { ...(topics && { topics }), ...(quietPeriod !== undefined && { quiet_ms: quietPeriod }) }
-  let lastKnown: readonly MirrorTopic[] | undefined
+  const body = {
+    ...(topics && { topics }),
+    ...(quietPeriod !== undefined && { quiet_ms: quietPeriod }),
+    ...(dryRun && { dry_run: true }),
+  }
+  /** Only the first response of a failover has the state from before it. */
+  let first: LinkPromotion | undefined
   for (let shown = ''; ; await sleep(io.environment, RETRY_MS)) {
     const isLast = io.environment.monotonicMs() >= deadlineMs
     const response = await http
@@ -160,26 +204,63 @@ async function linkSwitch(
       })
     if (response === undefined) continue
     const { data } = response
-    lastKnown ??= data.topics
+    first ??= data
     if (data.is_complete) {
-      for (const problem of data.problems) output.info(formatProblem(problem))
+      const {
+        topics: lastKnown,
+        lag_seconds,
+        problems,
+      } = action === 'failover' ? first : { ...data, topics: first.topics }
+      const warnings = problems.filter(({ severity }) => severity === 'warning')
+      for (const problem of warnings) output.info(formatProblem(problem))
       if (action === 'failover' && lastKnown.length > 0)
-        output.info(`last known lag:\n${formatMirrorTopics(context, lastKnown).trimEnd()}`)
+        output.info(`${formatMirrorTopics(context, lastKnown)}the failover lost ${formatLoss(lag_seconds)}`)
       return output.status(
-        { ...data, topics: lastKnown },
-        `${action === 'promote' ? 'promoted' : 'failed over'} link ${name}: ${topics?.join(', ') ?? 'all its topics'} can be written`,
+        { ...data, topics: lastKnown, lag_seconds, problems: warnings },
+        dryRun
+          ? `link ${name} can be promoted when the clients of its source have stopped`
+          : `${action === 'promote' ? 'promoted' : 'failed over'} link ${name}: ${topics?.join(', ') ?? 'all its topics'} can be written`,
       )
     }
     const errors = data.problems.filter(({ severity }) => severity === 'error').map(formatProblem)
     if (isLast)
       throw new CliError(
-        `the ${action === 'promote' ? 'promotion' : action} of link ${name} did not complete within ${formatDuration(timeout)}:\n${errors.slice(0, 10).join('\n')}`,
+        `the ${dryRun ? 'dry run' : action === 'promote' ? 'promotion' : action} of link ${name} did not complete within ${formatDuration(timeout)}:\n${errors.slice(0, 10).join('\n')}`,
       )
     // Offsets change with every attempt.
     const reason = errors[0]!.replace(/\d+/g, '')
     if (reason !== shown) output.info(errors[0]!.replace('error', 'waiting'))
     shown = reason
   }
+}
+
+async function linkRepair(
+  { output, http }: HttpContext,
+  name: string,
+  options: RepairOptions,
+): Promise<void> {
+  const { topics, partitions, acceptGap = false, copyAgain = false, erasedAtSource = false } = options
+  if (acceptGap === copyAgain) throw usageError('specify either --copy-again or --accept-gap')
+  if (topics === undefined && (partitions || erasedAtSource))
+    throw usageError('--partitions and --erased-at-source need --topics')
+  const { data } = await http.POST('/v1/links/{name}/repair', {
+    ...pathOf(name),
+    body: {
+      action: copyAgain ? 'copy_again' : 'accept_gap',
+      ...(topics && { topics }),
+      ...(partitions && { partitions }),
+      is_erased_at_source: erasedAtSource,
+    },
+  })
+  const changed = data.partitions.map(({ topic, partition }) => `${topic} [${partition}]`).join(', ')
+  if (changed === '' && !erasedAtSource)
+    throw new CliError(
+      `nothing was changed: no selected partition ${copyAgain ? 'has stopped' : 'has a gap that can be accepted'}; see 'millrace link show ${name}'`,
+    )
+  await output.status(
+    data,
+    copyAgain ? `copying ${changed || topics} again` : `accepted the gap in ${changed}`,
+  )
 }
 
 function withSwitchOptions(command: CliCommand): CliCommand {
@@ -243,7 +324,8 @@ function addStateCommands(command: (usage: string) => CliCommand): void {
       )
       .examples(`millrace link ${action} kafka`)
   withSwitchOptions(command('promote <name>'))
-    .description('wait until the mirror topics are complete, then make them writable')
+    .description('switch as planned: wait until the mirror topics equal the source, then make them writable')
+    .option('--dry-run', "only check, while the source's clients keep running")
     .option(
       '--quiet-period <duration>',
       'how long no producer must have written, at most 15s (default: 2s)',
@@ -257,7 +339,7 @@ function addStateCommands(command: (usage: string) => CliCommand): void {
     )
     .examples('millrace link promote kafka')
   withSwitchOptions(command('failover <name>'))
-    .description('make the mirror topics writable now, without the source')
+    .description('switch in a disaster: make the mirror topics writable now, without the source')
     .httpAction((context, name: string, options: PromoteOptions) =>
       linkSwitch(context, 'failover', name, options),
     )
@@ -265,6 +347,27 @@ function addStateCommands(command: (usage: string) => CliCommand): void {
       'Records that were not mirrored are lost, and open transactions are aborted. You cannot undo this.',
     )
     .examples('millrace link failover kafka')
+  command('repair <name>')
+    .description('copy stopped partitions again, or accept their gaps')
+    .option(
+      '--topics <topic,...>',
+      'only these mirror topics, by local name (default: the whole link)',
+      splitList,
+    )
+    .option('--partitions <number,...>', 'these partitions, even if they have not stopped', (text) =>
+      splitList(text).map(parseNonNegative),
+    )
+    .option('--copy-again', 'discard the records of the partitions, and copy them from the source')
+    .option('--accept-gap', 'continue without the records that the source has deleted')
+    .option(
+      '--erased-at-source',
+      "confirm that the source has applied this cluster's expired erasure requests",
+    )
+    .httpAction(linkRepair)
+    .examples(
+      'millrace link repair kafka --topics orders --partitions 3 --copy-again',
+      'millrace link repair kafka --accept-gap',
+    )
   command('remove <name>')
     .description('remove a link that has no mirror topics left')
     .httpAction(async ({ output, http }, name: string) =>

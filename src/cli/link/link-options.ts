@@ -19,6 +19,7 @@ export interface LinkOptions {
   readonly exclude?: string[]
   readonly prefix?: string
   readonly groups?: string[]
+  readonly excludeGroups?: string[]
   readonly acls?: boolean
   readonly throttle?: number | 'none'
   readonly attach?: boolean
@@ -44,6 +45,7 @@ export function withLinkOptions(command: CliCommand): CliCommand {
     .option('--exclude <pattern,...>', 'source topics not to mirror', list)
     .option('--prefix <text>', 'prefix for the names of the mirror topics')
     .option('--groups <pattern,...>', "groups whose offsets are copied, or '' for none (default: *)", list)
+    .option('--exclude-groups <pattern,...>', 'groups whose offsets are not copied', list)
     .option('--acls', 'also copy the ACLs of these topics and groups')
     .option('--no-acls', 'do not copy ACLs (default)')
     .option('--throttle <rate>', 'maximum fetch rate of each broker, such as 20MB, or none', (text) =>
@@ -87,6 +89,7 @@ export function definitionOf(io: Io, options: LinkOptions, stored: Partial<Link>
     exclude_topics: options.exclude ?? stored.exclude_topics ?? [],
     prefix: options.prefix ?? stored.prefix ?? '',
     groups: options.groups ?? stored.groups ?? ['*'],
+    exclude_groups: options.excludeGroups ?? stored.exclude_groups ?? [],
     copy_acls: options.acls ?? stored.copy_acls ?? false,
     attach: options.attach ?? false,
     ...(tls && { tls }),

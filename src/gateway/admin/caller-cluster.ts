@@ -36,11 +36,12 @@ export async function openCallerCluster(
   backend: AdminBackend,
   request: Sender,
   purpose: keyof typeof RETRY_TIMEOUT_MS,
+  clientId = 'millrace-admin-api',
 ): Promise<Cluster> {
   const cluster = await Cluster.open({
     bootstrap: [{ host: `broker ${backend.nodeId}`, port: 0 }],
     environment: backend.environment,
-    clientId: 'millrace-admin-api',
+    clientId,
     retry: { ...DEFAULT_RETRY_POLICY, timeoutMs: RETRY_TIMEOUT_MS[purpose] },
     connect: (options, nodeId = backend.nodeId) => connect(backend, request, options, nodeId),
   })

@@ -1,4 +1,5 @@
 import { ZERO_UUID } from '../../base/uuid.ts'
+import { COPIED_OFFSET_EPOCH } from '../../model/broker/link.ts'
 import type { TxnOffsetCommitResponse } from '../../protocol/generated/index.ts'
 import { defaultOffsetFetchRequestGroup } from '../../protocol/generated/offsets.ts'
 import { throwOnError } from '../client-error.ts'
@@ -14,6 +15,8 @@ import {
 export interface CommittedOffset extends TopicPartition {
   readonly offset: number
   readonly metadata: string
+  /** Set if a link has committed the offset. Only a link's own client gets this field. */
+  readonly isCopied?: true
 }
 
 /**
@@ -68,7 +71,7 @@ export async function fetchCommittedOffsets(
     throwOnError(found?.errorCode ?? 0, `read the offsets of group ${groupId}`)
     const offsets: CommittedOffset[] = []
     for (const { name: topic, partitions: list } of found?.topics ?? [])
-      for (const { partitionIndex, committedOffset, metadata, errorCode } of list) {
+      for (const { partitionIndex, committedOffset, committedLeaderEpoch, metadata, errorCode } of list) {
         throwOnError(errorCode, `read the offset of group ${groupId} in ${topic} [${partitionIndex}]`)
         if (committedOffset >= 0)
           offsets.push({
@@ -76,6 +79,7 @@ export async function fetchCommittedOffsets(
             partition: partitionIndex,
             offset: committedOffset,
             metadata: metadata ?? '',
+            ...(committedLeaderEpoch === COPIED_OFFSET_EPOCH && { isCopied: true }),
           })
       }
     return offsets
@@ -91,7 +95,7 @@ export async function fetchCommittedOffsets(
 export async function commitOffsets(
   cluster: Cluster,
   groupId: string,
-  offsets: readonly (TopicPartition & { offset: number; metadata?: string })[],
+  offsets: readonly (PartitionOffset & Partial<CommittedOffset>)[],
   committer: Committer = NON_MEMBER_COMMITTER,
   retentionMs?: number,
 ): Promise<void> {
@@ -114,14 +118,14 @@ export async function commitOffsets(
 }
 
 /** Builds the topics of an OffsetCommit or TxnOffsetCommit request. */
-export function toCommitTopics(offsets: readonly (PartitionOffset & { metadata?: string })[]) {
+export function toCommitTopics(offsets: readonly (PartitionOffset & Partial<CommittedOffset>)[]) {
   return [...groupByTopic(offsets)].map(([name, list]) => ({
     name,
     topicId: ZERO_UUID,
-    partitions: list.map(({ partition, offset, metadata = '' }) => ({
+    partitions: list.map(({ partition, offset, metadata = '', isCopied }) => ({
       partitionIndex: partition,
       committedOffset: offset,
-      committedLeaderEpoch: -1,
+      committedLeaderEpoch: isCopied ? COPIED_OFFSET_EPOCH : -1,
       committedMetadata: metadata,
     })),
   }))

@@ -7,6 +7,13 @@ export const LINKS_MAX = 16
 /** The peer request that runs an operation on a link on the controller. */
 export const LINK_REQUEST = 'link-operation'
 
+/**
+ * The leader epoch with which a link commits the offsets of a source's group. It tells them from those of local consumers.
+ * OffsetFetch returns -1 instead, except to the client ID `LINK_CLIENT_ID`, because librdkafka would try to validate it.
+ */
+export const COPIED_OFFSET_EPOCH = -2
+export const LINK_CLIENT_ID = 'millrace-link'
+
 /** The TLS settings of a link, as PEM text. A link never names a file, which would be read on the broker. */
 interface LinkTls {
   /** Replaces the default trusted CAs. */
@@ -85,6 +92,8 @@ export interface Link {
   readonly prefix: string
   /** The groups whose offsets are copied. `*` matches any characters. */
   readonly groups: readonly string[]
+  /** Patterns for groups whose offsets and ACLs are not copied although `groups` matches them. */
+  readonly excludedGroups?: readonly string[]
   readonly copiesAcls: boolean
   /** The maximum fetch rate of each broker. Absent if the link is not throttled. */
   readonly bytesPerSecondMax?: number
@@ -114,8 +123,6 @@ export interface MirrorSource {
   readonly phase: 'mirroring' | 'sealing'
   /** The comma-separated IDs of the clusters that the records have passed, oldest first. It reveals a loop. */
   readonly upstream?: string | undefined
-  /** For a compacted topic, a Unix time at which no partition lacked a tombstone for one of its records. */
-  readonly consistentMs?: string | undefined
 }
 
 /** The progress of one partition of a mirror topic, as its leader reports it. Unknown values are null. */
@@ -124,18 +131,22 @@ export interface MirrorPartitionStatus {
   readonly partition: number
   /**
    * `diverged`: the source's records or topic ID differ from the mirror's. `overtaken`: the source has deleted
-   * records that were not copied. Both last until an operator acts. `unavailable`: an error that is retried.
+   * records that were not copied, or a comparison has found a difference. Both last until an operator acts. `unavailable`: an error that is retried.
    */
   readonly state: 'starting' | 'mirroring' | 'paused' | 'unavailable' | 'diverged' | 'overtaken' | 'sealed'
   readonly error: string | null
+  /** Tells the leader of a partition that is copied again from the leader of the previous copy. */
+  readonly leaderEpoch: number
   /** The local high watermark. */
   readonly endOffset: number | null
-  /** The source's high watermark at the latest fetch. */
+  /** The source's high watermark. Null unless the source has responded in the last seconds. */
   readonly sourceEndOffset: number | null
-  /** The source's last stable offset at the latest fetch. Below `sourceEndOffset` while a transaction is open. */
-  readonly sourceStableOffset: number | null
-  /** The time since the mirror last had everything that the source had committed, on a monotonic clock. */
+  /** How far back a failover now could lose acknowledged records, on a monotonic clock. It is never too low. */
   readonly lagMs: number | null
-  /** The time since the mirror last had no record that the source had deleted by a tombstone. */
-  readonly consistentAgeMs: number | null
+  /** Whether the log is empty or continues the source's, so that the source's configs and offsets apply to it. */
+  readonly isMatched: boolean
+  /** Why the records below `endOffset` are not known to equal the source's, or null if they are. */
+  readonly doubt: string | null
+  /** The offsets that this leader has skipped, because they expired at the source before the mirror had caught up. */
+  readonly skippedCount: number
 }

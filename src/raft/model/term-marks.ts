@@ -21,16 +21,14 @@ export interface Mark {
    */
   readonly oldVoters: readonly ReplicaId[] | null
   /**
-   * The offset below which batches come from another cluster (ADR 98), or one of the two values for a log that
+   * The offset below which batches come from another cluster (ADR 98), or at least `MIRRORING_MIN` in a log that
    * is not sealed. A log's later marks inherit the value. Absent if the log was never a mirror.
    */
   readonly mirroredEnd?: number | undefined
 }
 
-/** The `mirroredEnd` of a log that a link writes, and that has not been sealed yet. */
-export const STILL_MIRRORING = Number.MAX_SAFE_INTEGER
-/** Replaces `STILL_MIRRORING` when the source's records were found to differ. */
-export const DIVERGED_MIRROR = STILL_MIRRORING - 1
+/** The lowest `mirroredEnd` of a log that a link writes. The link keeps flags in the amount by which a value exceeds it. */
+export const MIRRORING_MIN = Number.MAX_SAFE_INTEGER - 255
 
 function inheritMirroredEnd(mark: Mark, previous: Mark | undefined): Mark {
   if (mark.mirroredEnd !== undefined || previous?.mirroredEnd === undefined) return mark

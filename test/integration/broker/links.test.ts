@@ -83,7 +83,6 @@ describe('the sync', () => {
     })
     await a.create('other')
     await b.mirror(a, '--topics o* --exclude other --prefix a.')
-    await eventually(async () => expect(await b.configs('a.orders')).toHaveProperty(['mirror.consistent.ms']))
     const configs = await b.configs('a.orders')
     expect(Object.keys(configs).filter((name) => !name.startsWith('mirror.'))).toEqual([
       'cleanup.policy',
@@ -345,7 +344,9 @@ describe('promotion', () => {
     await a.produce('tail')
     expect(await b.link('failover l')).toMatchObject({
       exitCode: 0,
-      text: expect.stringContaining('last known lag'),
+      text: expect.stringMatching(
+        /group offsets were not checked.*the failover lost up to \d+ s of records/s,
+      ),
     })
     await b.produce('orders', 2)
     await b.produce('tail', 3)

@@ -3,16 +3,22 @@ import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFailed, vi 
 import { counterService } from '../../../src/extensions/counters/service.ts'
 import { delayedService } from '../../../src/extensions/delayed/service.ts'
 import { linkSecretContext } from '../../../src/model/broker/link.ts'
-import { encodeEndTransactionMarker } from '../../../src/protocol/control-record.ts'
+import type { AbortedTransaction } from '../../../src/protocol/aborted-transaction-filter.ts'
+import { encodeEndTransactionMarker, readEndTransactionMarker } from '../../../src/protocol/control-record.ts'
 import { ERROR_CODES } from '../../../src/protocol/error-codes.ts'
 import { defaultFetchResponseResponsePartition } from '../../../src/protocol/generated/produce-fetch.ts'
 import {
+  batchBaseOffset,
+  batchBytes,
+  batchIsControl,
   batchMaxTimestamp,
   batchNextOffset,
+  batchProducerId,
   DELETE_HORIZON_BIT,
   emptyBatch,
   readBatchHeader,
   stampBatch,
+  validateBatchHeader,
   writeBatchHeader,
 } from '../../../src/protocol/record-batch.ts'
 import { KEYED_PRODUCER_ID_MIN } from '../../../src/protocol/record-batch-key.ts'
@@ -28,9 +34,31 @@ import { MemoryStandby } from '../../support/fixtures/memory-standby.ts'
 import { batchesOf, LINK_NAME, MirrorControl, withoutEpoch } from '../../support/fixtures/mirror-control.ts'
 
 /** The logs of the scripted source, which returns the same bytes for any fetch below `endOffset`. */
-const logs = new Map<string, { bytes: Buffer; endOffset: number; startOffset: number }>()
+const logs = new Map<
+  string,
+  { bytes: Buffer; endOffset: number; startOffset: number; aborted?: AbortedTransaction[] }
+>()
 let source: FakeCluster
 const brokers: MemoryBroker[] = []
+
+/** Lists the transactions that have an abort marker in some batches, as a broker does in a fetch response. */
+function abortedIn(bytes: Buffer): AbortedTransaction[] {
+  const aborted: AbortedTransaction[] = []
+  const firstOffsets = new Map<number, number>()
+  for (
+    let at = 0;
+    at < bytes.length && validateBatchHeader(bytes, at, bytes.length) === null;
+    at += batchBytes(bytes, at)
+  ) {
+    const producerId = batchProducerId(bytes, at)
+    const firstOffset = firstOffsets.get(producerId) ?? batchBaseOffset(bytes, at)
+    firstOffsets.set(producerId, firstOffset)
+    if (!batchIsControl(bytes, at)) continue
+    if (readEndTransactionMarker(bytes, at)?.committed === false) aborted.push({ producerId, firstOffset })
+    firstOffsets.delete(producerId)
+  }
+  return aborted
+}
 
 beforeAll(async () => {
   source = await FakeCluster.listen(
@@ -50,7 +78,7 @@ beforeAll(async () => {
       Fetch: ({ topics }) => ({
         ...{ throttleTimeMs: 0, errorCode: 0, sessionId: 0, nodeEndpoints: [] },
         responses: topics.map(({ topic, topicId, partitions }) => {
-          const { bytes, endOffset, startOffset } = logs.get(topic)!
+          const { bytes, endOffset, startOffset, aborted } = logs.get(topic)!
           const records = partitions[0]!.fetchOffset < endOffset ? bytes : Buffer.alloc(0)
           const offsets = {
             highWatermark: endOffset,
@@ -61,7 +89,7 @@ beforeAll(async () => {
           return {
             topic,
             topicId,
-            partitions: [{ ...result, records }],
+            partitions: [{ ...result, records, abortedTransactions: abortedIn(bytes).concat(aborted ?? []) }],
           }
         }),
       }),
@@ -85,9 +113,14 @@ async function started(starting: Promise<MemoryBroker>) {
 async function mirror(
   batches: readonly Buffer[],
   endOffset: number,
-  { configs = {}, startOffset = 0, starting = MemoryBroker.start() } = {},
+  {
+    configs = {},
+    startOffset = 0,
+    aborted = [] as AbortedTransaction[],
+    starting = MemoryBroker.start(),
+  } = {},
 ) {
-  logs.set('t', { bytes: Buffer.concat(batches), endOffset, startOffset })
+  logs.set('t', { bytes: Buffer.concat(batches), endOffset, startOffset, aborted })
   source.leaders['t'] = [1]
   const target = await started(starting)
   await target.control.putLink({
@@ -161,14 +194,14 @@ describe('a hostile source', () => {
   it.each<[string, () => Buffer, RegExp]>([
     ['a wrong CRC', () => withByte(17, at(1)[17]! ^ 1).fill(0, 18, 21), /CRC/],
     ['message format 1', () => withByte(16, 1), /format 2/],
-    ['a huge batch', () => withByte(8, 0x70), /max.message.bytes/],
+    ['a huge batch', () => withByte(8, 0x70), /the limit is 67108864/],
     ['a negative length', () => withByte(8, 0xf0), /bad-length/],
     ['an unknown codec', () => forged(record, { attributes: 7 }), /bad-compression/],
     ['a malformed record', () => forged(Buffer.alloc(20, 0xff)), /malformed/],
     ['a malformed compressed record', () => forged(gzipSync('garbage'), { attributes: 1 }), /malformed/],
     ['a record outside its batch', () => forged(Buffer.from(record).fill(8, 3, 4)), /bad-offset/],
     ['a negative timestamp', () => forged(record, { maxTimestamp: -(2 ** 62) }), /negative/],
-    ['a bomb', () => forged(gzipSync(Buffer.alloc(9 << 20)), { attributes: 1 }), /too large/],
+    ['a bomb', () => forged(gzipSync(Buffer.alloc(65 << 20)), { attributes: 1 }), /too large/],
     ['an offset that goes back', () => at(0), /out of order/],
     ['an offset above the high watermark', () => at(2 ** 51), /out of order/],
     ['an absurd gap', () => at(2 ** 45), /cannot span/],
@@ -179,8 +212,8 @@ describe('a hostile source', () => {
     ],
     ['a control batch without a producer', () => at(1, { isControl: true }), /control/],
     ['a transaction without a producer', () => at(1, { isTransactional: true }), /producer ID/],
-    ['a timestamp far ahead', () => forged(record, { maxTimestamp: 2 ** 60 }), /in the future/],
-    ['a record timestamp far ahead', () => forged(record, { baseTimestamp: 2 ** 50 }), /in the future/],
+    ['an inexact timestamp', () => forged(record, { maxTimestamp: 2 ** 60 }), /above 2\^53/],
+    ['an inexact record timestamp', () => forged(record, { baseTimestamp: 2 ** 60 }), /above 2\^53/],
   ])('stops the mirror before %s', async (_name, invalid, message) => {
     const { control, partitionOf } = await mirror([at(0), invalid()], 2 ** 50, {
       configs: { 'cleanup.policy': 'compact' },
@@ -209,6 +242,15 @@ describe('a hostile source', () => {
   it('is reported if it has lost the marker of a transaction', async () => {
     const { control } = await mirror([at(0, { ...PRODUCER, isTransactional: true }), at(2)], 3)
     await control.until('t', ({ state }) => state === 'overtaken')
+  })
+
+  it('cannot commit an aborted record with the marker of a later transaction', async () => {
+    const open = at(0, { ...PRODUCER, isTransactional: true })
+    const aborted = [{ producerId: 0, firstOffset: 0 }]
+    const { control, partitionOf } = await mirror([open, markerAt(5, 0)], 6, { aborted })
+    const [status] = await control.until('t', ({ state }) => state === 'overtaken')
+    expect(status!.error).toMatch(/purged the marker .* --copy-again'$/)
+    expect(partitionOf('t').replica.lastStableOffset).toBe(0)
   })
 
   it('cannot make a new mirror create an endless number of segments', async () => {
@@ -248,13 +290,20 @@ describe('a mirror topic', () => {
   it("copies a log that Kafka's cleaner has compacted", async () => {
     const batches = [...capturedBytes('compacted-log').values()]
     const endOffset = batchNextOffset(batches.at(-1)!, 0)
-    const configs = { 'cleanup.policy': 'compact', 'message.timestamp.after.max.ms': '9000000000000' }
-    const { caughtUp, partitionOf } = await mirror(batches, endOffset, { configs })
+    const { caughtUp, control, partitionOf } = await mirror(batches, endOffset, {
+      configs: { 'cleanup.policy': 'compact' },
+    })
     await caughtUp()
+    await control.until('t', ({ doubt }) => doubt === null)
     const { log, replica } = partitionOf('t')
     const stored = (await batchesOf(log)).filter((batch) => batchMaxTimestamp(batch, 0) >= 0)
     expect(stored.map(withoutEpoch)).toEqual(batches.map(withoutEpoch))
     expect(replica.lastStableOffset).toBe(endOffset)
+  })
+
+  it('copies a batch of any size that the source has accepted', async () => {
+    const { caughtUp } = await mirror([batchOf(['x'.repeat(9_000_000)])], 1)
+    await caughtUp()
   })
 
   it('rejects every other writer', async () => {

@@ -32,7 +32,15 @@ export const harness = defineHarness({
 
 /** Resolves to the first violation on a build with a deliberate bug, if it is the one that the bug should cause. */
 async function detect(mutant: LifecycleMutant): Promise<string | null> {
-  const command = ['lifecycle', '--first', '--runs', MUTANT_SEEDS, '--only', mutant.only]
+  const command = [
+    'lifecycle',
+    '--first',
+    '--runs',
+    MUTANT_SEEDS,
+    '--only',
+    mutant.only,
+    ...(mutant.links ? ['--links'] : []),
+  ]
   const finding = await rerunMutated(command, MUTANT_MS_MAX)(mutant)
   if (finding === null || mutant.symptom.test(finding)) return finding
   console.log(`the run failed, but not with the expected violation: ${finding}`)

@@ -4,6 +4,8 @@ import { type Edit, edit, type Mutant } from '../../harness/mutant.ts'
 export interface LifecycleMutant extends Mutant {
   readonly only: string
   readonly symptom: RegExp
+  /** Whether it needs a run with links. */
+  readonly links?: boolean
 }
 
 const mutant = (name: string, only: string, symptom: RegExp, ...edits: Edit[]): LifecycleMutant => ({
@@ -13,7 +15,51 @@ const mutant = (name: string, only: string, symptom: RegExp, ...edits: Edit[]): 
   edits,
 })
 
+const MIRROR = 'src/broker/mirror'
+
+const LINK_MUTANTS: readonly LifecycleMutant[] = [
+  mutant(
+    'a mirror trusts a gap',
+    'pause,configure',
+    /the promoted .* unlike its source/,
+    edit(`${MIRROR}/fetch/mirror-marks.js`, "!hasFlag(partition, 'unverified')", 'true'),
+  ),
+  mutant(
+    'a promotion accepts a local group that is ahead',
+    'commit,local-commit,promote',
+    /after the promotion, but/,
+    edit(
+      `${MIRROR}/control/group-sync.js`,
+      "kind === 'periodic' ? warningProblem : errorProblem",
+      'warningProblem',
+    ),
+  ),
+  mutant(
+    'a first copy stops at expired records',
+    'throttle,delete-records',
+    /the first copy of .* has stopped/,
+    edit(`${MIRROR}/fetch/mirror-partition.js`, " && !hasFlag(partition, 'catchingUp')", ''),
+  ),
+  mutant(
+    'a link does not reserve its names',
+    'auto-create',
+    /has created .* as an ordinary topic/,
+    edit('src/broker/metadata/link-selection.js', 'return linkName;', 'return null;'),
+  ),
+  mutant(
+    'the lag ignores the records behind an open transaction',
+    'figure,transaction',
+    /but a failover would lose/,
+    edit(
+      `${MIRROR}/fetch/mirror-partition.js`,
+      'lag.add(sentAtMs, highWatermark)',
+      'lag.add(sentAtMs, lastStableOffset)',
+    ),
+  ),
+]
+
 export const LIFECYCLE_MUTANTS: readonly LifecycleMutant[] = [
+  ...LINK_MUTANTS.map((one) => ({ ...one, name: `links: ${one.name}`, links: true })),
   mutant(
     'a follower deletes records without finding them in its archive',
     'wrong-archive',

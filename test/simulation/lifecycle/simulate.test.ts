@@ -11,3 +11,4 @@ it('is deterministic for a given seed', async () => {
 })
 
 harnessTests(`lifecycle --runs ${sized(10, 100)}`)
+harnessTests(`lifecycle --links --runs ${sized(5, 100)}`)

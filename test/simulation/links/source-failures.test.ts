@@ -7,7 +7,7 @@ import { ERROR_CODES } from '../../../src/protocol/error-codes.ts'
 import { batchBaseOffset, batchRecordCount } from '../../../src/protocol/record-batch.ts'
 import { encodeBatch } from '../../../src/protocol/records.ts'
 import { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.ts'
-import { batchesOf, withoutEpoch } from '../../support/fixtures/mirror-control.ts'
+import { batchesOf, LINK_NAME, withoutEpoch } from '../../support/fixtures/mirror-control.ts'
 import { nullIfNoResponse } from '../cluster/cluster-client.ts'
 import { ensureTopic } from '../cluster/cluster-state.ts'
 import { sendBatch } from '../cluster/producers.ts'
@@ -60,6 +60,57 @@ class Scene extends LinkSimulation {
     return (await region.control.until('t', isReached))[0]!
   }
 
+  async untilVerified(): Promise<void> {
+    const endOffset = this.east.leader('t')!.log.endOffset
+    await this.west.control.until('t', (status) => {
+      if (status.state === 'overtaken') throw new Error(status.error!)
+      return status.doubt === null && status.endOffset! >= endOffset
+    })
+  }
+
+  async repair(action: 'accept_gap' | 'copy_again'): Promise<void> {
+    const links = await this.west.hosts[0]!.broker!.links.load()
+    const repair = { name: LINK_NAME, action, topics: null, partitions: null, isErasedAtSource: false }
+    expect(await links.call('repair', repair)).toEqual([{ topic: 't', partition: 0 }])
+  }
+
+  /** Starts a transaction with one record. `written` resolves when the source has the record. */
+  transact(
+    name: string,
+    isCommit: boolean,
+    openMs: number,
+    producer = new TransactionalProducer(this.newClient(this.east.hosts), name, 2),
+  ) {
+    const records = [
+      {
+        timestamp: this.east.client.process.wallMs(),
+        key: Buffer.from(name),
+        value: Buffer.from(`${isCommit}`),
+      },
+    ]
+    let onAcknowledged = () => {}
+    const written = new Promise<void>((resolve) => {
+      onAcknowledged = resolve
+    })
+    return {
+      producer,
+      written,
+      ended: producer.run([{ address: ADDRESS, records, onAcknowledged }], isCommit, openMs),
+    }
+  }
+
+  /** Pauses the link while the mirror has the record of the transaction `first` at offset 0, but not its marker. */
+  async pauseInTransaction(isCommit: boolean) {
+    const first = this.transact('first', isCommit, 3_000)
+    await first.written
+    const second = this.transact('second', true, 8_000)
+    await first.ended
+    await this.until('mirroring', 1)
+    await this.setPaused(true)
+    await second.ended
+    return first.producer
+  }
+
   async setPaused(isPaused: boolean): Promise<void> {
     await this.west.linkTo(this.east, { isPaused })
     if (isPaused) await this.until('paused')
@@ -95,7 +146,7 @@ class Scene extends LinkSimulation {
 function scenario(
   name: string,
   script: (scene: Scene) => Promise<void>,
-  { configs = {}, mirrorConfigs = {}, brokers = 1, before = async (_scene: Scene) => {} } = {},
+  { configs = {}, mirrorConfigs = {}, brokers = 1, link = {}, before = async (_scene: Scene) => {} } = {},
 ): void {
   it(name, { timeout: 60_000 }, async () => {
     const scene = new Scene(1, brokers)
@@ -104,7 +155,7 @@ function scenario(
       await scene.startAll()
       await ensureTopic(east.client, 't', { partitions: 1, configs })
       await before(scene)
-      await west.linkTo(east)
+      await west.linkTo(east, link)
       const topicId = uuidToString(east.replicas('t')[0]!.topicId)
       await west.control.createMirror('t', { ...configs, ...mirrorConfigs }, 1, topicId)
       await script(scene)
@@ -212,58 +263,166 @@ describe('a source that changes', () => {
       await scene.until('overtaken', values.length)
     })
 
-  for (const [pauseMs, state] of [
-    [20_000, 'mirroring'],
-    [90_000, 'overtaken'],
-  ] as const)
-    scenario(
-      `is ${state} if the source compacts during a pause of ${pauseMs} ms, with a delete.retention.ms of 70,000`,
-      async (scene) => {
-        await scene.write(scene.east, ['a'])
-        await scene.until('mirroring', 1)
-        await scene.setPaused(true)
-        await scene.write(scene.east, [null])
-        for (const value of 'bcde')
-          await scene.sleep(pauseMs / 4).then(() => scene.write(scene.east, [value], 'other'))
-        await scene.sleep(3_000)
-        await scene.setPaused(false)
-        await scene.until(state, state === 'mirroring' ? 6 : undefined)
+  scenario(
+    'skips and counts the records that expire during the first copy, also after a restart',
+    async (scene) => {
+      await scene.west.control.until('t', ({ endOffset }) => endOffset! > 0)
+      await scene.setPaused(true)
+      scene.west.hosts[0]!.kill()
+      await scene.deleteRecords(95)
+      await scene.startAll()
+      const { endOffset } = await scene.until('paused')
+      await scene.setPaused(false)
+      expect((await scene.until('mirroring', 100)).skippedCount).toBe(95 - endOffset!)
+    },
+    {
+      before: async (scene) => {
+        for (let count = 0; count < 100; count++) await scene.write(scene.east, ['x'.repeat(1_000)])
       },
-      { configs: { ...COMPACTED, 'delete.retention.ms': '70000' } },
-    )
-})
+      link: { bytesPerSecondMax: 1_000 },
+    },
+  )
 
-describe('the time that a compacted mirror has been behind', () => {
-  const configs = { ...COMPACTED, 'delete.retention.ms': '60000' }
+  scenario('continues after an accepted gap that has the marker of an open transaction', async (scene) => {
+    await scene.pauseInTransaction(true)
+    await scene.write(scene.east, ['kept'])
+    await scene.deleteRecords(4)
+    await scene.setPaused(false)
+    await scene.until('overtaken', 1)
+    await scene.repair('accept_gap')
+    await scene.untilVerified()
+    expect(scene.west.leader('t')!.replica.lastStableOffset).toBe(5)
+  })
 
   scenario(
-    'does not include an idle time before a restart',
+    'copies a batch that was written under limits which the source has lowered since',
+    async (scene) => {
+      await scene.until('mirroring', 0)
+      const records = [
+        { timestamp: scene.east.client.process.wallMs() + 1e10, key: null, value: Buffer.alloc(9_000) },
+      ]
+      const batch = encodeBatch({ records })
+      while (scene.east.leader('t')!.log.endOffset === 0) await sendBatch(scene.east.client, ADDRESS, batch)
+      await scene.until('mirroring', 1)
+    },
+    {
+      configs: { 'message.timestamp.after.max.ms': '100000000000' },
+      mirrorConfigs: { 'max.message.bytes': '1000', 'message.timestamp.after.max.ms': '0' },
+    },
+  )
+})
+
+describe('a compacted mirror that meets a gap', () => {
+  const configs = { ...COMPACTED, 'delete.retention.ms': '1000' }
+  const mirrorConfigs = { 'delete.retention.ms': '86400000' }
+  /** Lets the source purge a tombstone for a key that the paused mirror has. */
+  async function missTombstone(scene: Scene): Promise<void> {
+    await scene.write(scene.east, ['personal'], 'ann')
+    await scene.until('mirroring', 1)
+    await scene.setPaused(true)
+    await scene.compactAway(scene.east, await scene.write(scene.east, [null], 'ann'))
+  }
+
+  scenario(
+    'continues if it has missed only replaced values',
     async (scene) => {
       await scene.write(scene.east, ['a'])
-      await scene.sleep(80_000)
-      scene.west.hosts[0]!.kill()
-      await scene.compactAway(scene.east, 1)
-      await scene.compactAway(scene.east, 1)
-      await scene.startAll()
-      await scene.until('mirroring', scene.east.leader('t')!.log.endOffset)
+      await scene.until('mirroring', 1)
+      await scene.setPaused(true)
+      await scene.compactAway(scene.east, 2)
+      await scene.sleep(90_000)
+      await scene.setPaused(false)
+      await scene.untilVerified()
     },
     { configs },
   )
 
+  for (const brokers of [1, 3])
+    scenario(
+      `stops if it has missed a tombstone, and is copied again on ${brokers} brokers`,
+      async (scene) => {
+        const { east, west } = scene
+        await missTombstone(scene)
+        await scene.setPaused(false)
+        const { error, leaderEpoch } = await scene.until('overtaken')
+        expect(error).toMatch(/the values of 1 key in records that were not copied/)
+        if (brokers > 1) west.hosts[2]!.kill()
+        await scene.sleep(15_000)
+        await scene.repair('copy_again')
+        await scene.untilVerified()
+        await scene.startAll()
+        for (const host of west.hosts) host.cutPower()
+        await scene.startAll()
+        await scene.write(east, ['later'])
+        await scene.untilVerified()
+        await scene.sleep(2_000)
+        expect(west.leader('t')!.replica.leaderEpoch).toBeGreaterThan(leaderEpoch)
+        for (const { log } of west.replicas('t')) {
+          const stored = Buffer.concat(await batchesOf(log))
+          expect([stored.includes('personal'), stored.includes('later')]).toEqual([false, true])
+        }
+      },
+      { configs, mirrorConfigs, brokers },
+    )
+
   scenario(
-    'survives a restart of a mirror that is still copying',
+    'keeps its doubt across a restart, reports no lag meanwhile, and continues if the gap is accepted',
     async (scene) => {
-      const { east, west } = scene
-      await scene.write(east, ['a'])
-      await scene.sleep(10_000)
-      await west.linkTo(east, { bytesPerSecondMax: 1_000 })
-      for (let key = 0; key < 80; key++) await scene.write(east, ['x'.repeat(1_000)], `${key}`)
-      await scene.write(east, [null])
-      await scene.compactAway(east, 81)
-      await scene.sleep(65_000)
+      const { west } = scene
+      await missTombstone(scene)
+      await scene.setPaused(false)
+      await scene.until('overtaken')
       west.hosts[0]!.kill()
       await scene.startAll()
+      expect(await scene.until('overtaken')).toMatchObject({ lagMs: null })
+      await scene.repair('accept_gap')
+      await scene.write(scene.east, ['later'])
+      await scene.untilVerified()
+    },
+    { configs, mirrorConfigs },
+  )
+
+  scenario(
+    'notices that the source has lost a record, and has compacted its replacement away',
+    async (scene) => {
+      const rollBack = await scene.saveSource()
+      await scene.write(scene.east, ['lost'], 'other')
+      await scene.until('mirroring', 1)
+      await scene.setPaused(true)
+      await rollBack()
+      await scene.compactAway(scene.east, 0)
+      await scene.setPaused(false)
       await scene.until('overtaken')
+    },
+    { configs },
+  )
+
+  for (const restarts of [false, true])
+    scenario(
+      `stops before a later transaction commits an aborted record${restarts ? ', after a restart' : ''}`,
+      async (scene) => {
+        const producer = await scene.pauseInTransaction(false)
+        if (restarts) scene.west.hosts[0]!.kill()
+        await scene.transact('first', true, 0, producer).ended
+        await scene.compactAway(scene.east, 2)
+        await scene.startAll()
+        await scene.setPaused(false)
+        expect((await scene.until('overtaken')).error).toMatch(/purged the marker/)
+        expect(scene.west.leader('t')!.replica.lastStableOffset).toBe(0)
+      },
+      { configs, mirrorConfigs },
+    )
+
+  scenario(
+    'learns the outcome of an open transaction again after a restart',
+    async (scene) => {
+      await scene.pauseInTransaction(true)
+      scene.west.hosts[0]!.kill()
+      await scene.write(scene.east, ['replaced'], 'second')
+      await scene.compactAway(scene.east, 1)
+      await scene.startAll()
+      await scene.setPaused(false)
+      await scene.untilVerified()
     },
     { configs },
   )
@@ -291,7 +450,27 @@ describe('a link', () => {
     expect(status.endOffset).toBeGreaterThan(35)
     expect(status.endOffset).toBeLessThan(65)
     expect(status.sourceEndOffset).toBe(100)
-    expect((await scene.until('mirroring', 100)).lagMs).toBeLessThan(1_000)
+    expect(status.lagMs ?? Number.POSITIVE_INFINITY).toBeGreaterThan(4_000)
+    await scene.until('mirroring', 100)
+    await scene.sleep(2_000)
+    expect((await scene.until('mirroring', 100)).lagMs).toBeLessThan(1_300)
+  })
+
+  scenario('counts the records behind an open transaction of the source as lag', async (scene) => {
+    await scene.until('mirroring', 0)
+    await scene.transact('stuck', true, 12_000).written
+    await scene.write(scene.east, ['acknowledged'])
+    await scene.sleep(10_000)
+    expect((await scene.until('mirroring', 0)).lagMs).toBeGreaterThanOrEqual(10_000)
+  })
+
+  scenario('does not report the end of a source that has fallen silent', async (scene) => {
+    expect(await scene.until('mirroring', 0)).toMatchObject({ sourceEndOffset: 0 })
+    scene.network.block('east1', 'west1')
+    await scene.sleep(6_000)
+    const [status] = await scene.west.control.until('t', () => true)
+    expect(status).toMatchObject({ sourceEndOffset: null })
+    expect(status!.lagMs).toBeGreaterThanOrEqual(6_000)
   })
 
   scenario('copies a record within two round trips', async (scene) => {
@@ -346,7 +525,7 @@ describe('a promotion', () => {
     await scene.sleep(2_000)
     const second = run('second', 8_000)
     await first
-    expect(await scene.until('mirroring', 1)).toMatchObject({ sourceEndOffset: 3, sourceStableOffset: 1 })
+    expect(await scene.until('mirroring', 1)).toMatchObject({ sourceEndOffset: 3 })
     await west.control.promote('t')
     const { log, replica } = west.leader('t')!
     expect(replica.lastStableOffset).toBe(2)

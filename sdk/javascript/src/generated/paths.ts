@@ -1716,12 +1716,16 @@ export type MirrorPartition = {
   "error": string | null
   /** The local high watermark. */
   "end_offset": number | null
-  /** The source's high watermark at the latest fetch. */
+  /** The source's high watermark. Null unless the source has responded in the last 5 s. */
   "source_end_offset": number | null
-  /** The offsets that the source had at the latest fetch and the mirror lacks. Null if unknown. */
+  /** The offsets that the source has and the mirror lacks. Null unless the source has responded in the last 5 s. */
   "lag_records": number | null
-  /** The time since the mirror last had everything that the source had committed. Null if unknown. */
+  /** A failover now loses the records of up to this many seconds. The value is never too low. Null if unknown. */
   "lag_seconds": number | null
+  /** Whether the records up to `end_offset` are known to equal the source's. */
+  "is_verified": boolean
+  /** The offsets that the current leader has skipped, because they expired at the source before the mirror had caught up. */
+  "skipped_records": number
 }
 
 export type MirrorTopic = {
@@ -1731,9 +1735,9 @@ export type MirrorTopic = {
   "source_topic": string
   /** The worst state of its partitions. */
   "state": "diverged" | "overtaken" | "unavailable" | "starting" | "paused" | "mirroring" | "sealed"
-  /** The offsets that the source had at the latest fetch and the mirror lacks. Null if unknown. */
+  /** The offsets that the source has and the mirror lacks. Null unless the source has responded in the last 5 s. */
   "lag_records": number | null
-  /** The time since the mirror last had everything that the source had committed. Null if unknown. */
+  /** A failover now loses the records of up to this many seconds. The value is never too low. Null if unknown. */
   "lag_seconds": number | null
   /** The partitions, in order. */
   "partitions": (MirrorPartition)[]
@@ -1755,15 +1759,17 @@ export type Link = {
   "prefix": string
   /** The groups whose offsets are copied. `*` matches any characters. Default: all. */
   "groups": (string)[]
+  /** The groups whose offsets are not copied. `*` matches any characters. */
+  "exclude_groups": (string)[]
   /** Whether the ACLs of these topics and groups are copied. */
   "copy_acls": boolean
   /** `degraded`: an error is being retried. `stopped`: a partition has diverged or was overtaken by retention. */
   "state": "starting" | "mirroring" | "degraded" | "stopped" | "paused" | "promoting" | "promoted"
   /** The number of mirror topics. */
   "topic_count": number
-  /** The offsets that the source had at the latest fetch and the mirror lacks. Null if unknown. */
+  /** The offsets that the source has and the mirror lacks. Null unless the source has responded in the last 5 s. */
   "lag_records": number | null
-  /** The time since the mirror last had everything that the source had committed. Null if unknown. */
+  /** A failover now loses the records of up to this many seconds. The value is never too low. Null if unknown. */
   "lag_seconds": number | null
   /** The time since the controller last copied topics, offsets and ACLs. Null if unknown. */
   "sync_age_seconds": number | null
@@ -1822,6 +1828,8 @@ export type LinkDefinition = {
   "prefix"?: string
   /** The groups whose offsets are copied. `*` matches any characters. Default: all. */
   "groups"?: (string)[]
+  /** The groups whose offsets are not copied. `*` matches any characters. */
+  "exclude_groups"?: (string)[]
   /** Whether the ACLs of these topics and groups are copied. */
   "copy_acls"?: boolean
   /** The maximum fetch rate of each broker. Default: no limit. */
@@ -1867,12 +1875,16 @@ export type LinkPromotionRequest = {
   "topics"?: (string)[]
   /** How long no producer must have written to the source. */
   "quiet_ms"?: number
+  /** Promotes nothing, and checks only what does not depend on the source's clients. */
+  "dry_run"?: boolean
 }
 
 /** The result of a promotion or failover. */
 export type LinkPromotion = {
-  /** Whether the topics are writable. If not, `problems` has the reasons: repeat the request. */
+  /** Whether the topics are writable, or have passed a dry run. If not, `problems` has the reasons: repeat the request. */
   "is_complete": boolean
+  /** The link's `lag_seconds` before the request. */
+  "lag_seconds": number | null
   /** The last known state of the topics that were mirrors before the request. */
   "topics": (MirrorTopic)[]
   /** What the link does not copy, errors first. The list is truncated after 100 entries, or 1,000 in a check. */
@@ -1882,6 +1894,30 @@ export type LinkPromotion = {
 export type LinkFailoverRequest = {
   /** The local names of the mirror topics. Default: the whole link. */
   "topics"?: (string)[]
+}
+
+export type LinkRepairRequest = {
+  /** `accept_gap` continues without the records that the source has deleted. `copy_again` discards all records of a partition. */
+  "action": "accept_gap" | "copy_again"
+  /** The local names of the mirror topics. Default: the whole link. */
+  "topics"?: (string)[]
+  /** The partitions of `topics`. Default: those that have stopped or, for `accept_gap`, have a gap. */
+  "partitions"?: (number)[]
+  /** Confirms for `copy_again` that the source has applied this cluster's expired erasure requests for `topics`. */
+  "is_erased_at_source"?: boolean
+}
+
+export type RepairedPartition = {
+  /** The local name. */
+  "topic": string
+  /** The partition number. */
+  "partition": number
+}
+
+/** The result of a repair. */
+export type LinkRepair = {
+  /** The partitions that were changed. */
+  "partitions": (RepairedPartition)[]
 }
 
 export type ArchiveCheckRequest = {
@@ -6011,6 +6047,25 @@ export interface Paths {
       requestBody: { content: { "application/json": LinkFailoverRequest } }
       responses: {
         200: { headers: { [name: string]: unknown }; content: { "application/json": LinkPromotion } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
+    delete?: never
+  }
+  "/v1/links/{name}/repair": {
+    get?: never
+    put?: never
+    /** Repair mirror partitions */
+    post: {
+      parameters: { query?: never; header?: never; path: {
+        /** The link name: up to 200 letters, digits, dots, hyphens and underscores. */
+        "name": string
+      }; cookie?: never }
+      requestBody: { content: { "application/json": LinkRepairRequest } }
+      responses: {
+        200: { headers: { [name: string]: unknown }; content: { "application/json": LinkRepair } }
         401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
         403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
         default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }

@@ -1,7 +1,8 @@
 import { withTimeout } from '../../../base/timing.ts'
 import { validateTopicName } from '../../../model/formats/topic-name.ts'
 import { isInternalTopic, isReservedTopic } from '../../metadata/internal-topics.ts'
-import { defaultTopicCreation } from '../../metadata/metadata-command.ts'
+import { reservingLinkOf } from '../../metadata/link-selection.ts'
+import { automaticTopicCreation } from '../../metadata/metadata-command.ts'
 import type { AdminPorts } from './handler-dependencies.ts'
 
 /**
@@ -32,6 +33,7 @@ export class TopicAutoCreator {
       this.#ports.options.get('auto.create.topics.enable') &&
       !this.#ports.metadata.image.topics.has(name) &&
       validateTopicName(name) === null &&
+      reservingLinkOf(this.#ports.metadata.image, name) === null &&
       (!isReservedTopic(name) || isInternalTopic(name))
     )
   }
@@ -58,7 +60,7 @@ export class TopicAutoCreator {
   }
 
   async #createOrdinary(names: readonly string[]): Promise<void> {
-    const creations = names.map(defaultTopicCreation)
+    const creations = names.map(automaticTopicCreation)
     const outcome = await this.#ports.metadata.createTopics(creations, false)
     if ('rejected' in outcome) return
     await Promise.all(

@@ -1,6 +1,7 @@
 import { groupBy } from '../../../base/collections.ts'
 import { TimeSlice } from '../../../base/time-slice.ts'
 import { ZERO_UUID } from '../../../base/uuid.ts'
+import { COPIED_OFFSET_EPOCH, LINK_CLIENT_ID } from '../../../model/broker/link.ts'
 import { ERROR_CODES } from '../../../protocol/error-codes.ts'
 import {
   defaultOffsetFetchResponse,
@@ -29,19 +30,20 @@ export const TOPIC_IDS_SINCE = 10
  * - 10: uses topic IDs instead of names.
  */
 export function offsetFetchHandler(ports: GroupApiPorts): Handler<'OffsetFetch'> {
-  return async (request, { apiVersion }) => {
+  return async (request, { apiVersion, clientId }) => {
+    const isLink = clientId === LINK_CLIENT_ID
     const response = defaultOffsetFetchResponse()
     if (apiVersion >= GROUP_LIST_SINCE) {
       const usesTopicIds = apiVersion >= TOPIC_IDS_SINCE
       const timeSlice = new TimeSlice(ports.environment)
       const fetched = await timeSlice.map(dedupeGroups(request.groups), (group) =>
-        fetchGroup(ports, group, request.requireStable, usesTopicIds),
+        fetchGroup(ports, group, request.requireStable, usesTopicIds, isLink),
       )
       return { ...response, groups: await Promise.all(fetched) }
     }
     const topics = request.topics?.map((topic) => ({ ...topic, topicId: ZERO_UUID })) ?? null
     const requested = { groupId: request.groupId, memberId: null, memberEpoch: -1, topics }
-    const group = await fetchGroup(ports, requested, request.requireStable, false)
+    const group = await fetchGroup(ports, requested, request.requireStable, false, isLink)
     if (group.errorCode === ERROR_CODES.NONE) return { ...response, topics: group.topics }
     if (apiVersion >= GROUP_ERROR_SINCE) return { ...response, errorCode: group.errorCode }
     return {
@@ -59,6 +61,7 @@ async function fetchGroup(
   requested: OffsetFetchRequestGroup,
   requireStable: boolean,
   usesTopicIds: boolean,
+  isLink: boolean,
 ): Promise<OffsetFetchResponseGroup> {
   const group = { groupId: requested.groupId, topics: [], errorCode: ERROR_CODES.NONE }
   const { known, unknown } = resolveTopics(requested.topics, usesTopicIds, topics)
@@ -76,7 +79,11 @@ async function fetchGroup(
   for (const { topic, partitions } of reply.topics) {
     const topicId = usesTopicIds ? topics.idOf(topic) : ZERO_UUID
     if (topicId === null) continue
-    fetched.push({ name: usesTopicIds ? '' : topic, topicId, partitions: partitions.map(offsetResult) })
+    fetched.push({
+      name: usesTopicIds ? '' : topic,
+      topicId,
+      partitions: partitions.map((offset) => offsetResult(offset, isLink)),
+    })
   }
   return { ...group, topics: [...fetched, ...unknown] }
 }
@@ -122,11 +129,11 @@ export function noOffsets(partitionIndexes: readonly number[], errorCode: number
   return partitionIndexes.map((partitionIndex) => ({ partitionIndex, ...result }))
 }
 
-function offsetResult({ partition, offset, leaderEpoch, metadata, error }: FetchedOffset) {
+function offsetResult({ partition, offset, leaderEpoch, metadata, error }: FetchedOffset, isLink: boolean) {
   return {
     partitionIndex: partition,
     committedOffset: offset,
-    committedLeaderEpoch: leaderEpoch,
+    committedLeaderEpoch: leaderEpoch === COPIED_OFFSET_EPOCH && !isLink ? -1 : leaderEpoch,
     metadata,
     errorCode: ERROR_CODES[error],
   }

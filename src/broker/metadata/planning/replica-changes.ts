@@ -9,6 +9,7 @@ import {
   replicaIdOf,
 } from '../../../raft/model/replica-id.ts'
 import type { BrokerOptions } from '../../options/broker-options.ts'
+import { mirrorOf } from '../../options/mirror-configs.ts'
 import { type BrokerImage, hostOfBroker, isInCurrentDirectory } from '../broker-image.ts'
 import { internalReplicationFactor } from '../internal-topics.ts'
 import {
@@ -26,6 +27,7 @@ import {
   type ReplicaAssignment,
   retainedReplicas,
 } from '../partition-image.ts'
+import { isWriteFenced, WRITE_FENCED } from '../write-fence.ts'
 import { validateBrokerEpoch } from './broker-registration.ts'
 import { brokerStatesOf, isBeingDrained, placeableBrokers, placeableHostCount } from './broker-states.ts'
 import { validateReplicas } from './replica-assignment.ts'
@@ -165,6 +167,28 @@ export function planReassignment(
     isFactorExplicit: isCancellation !== true && replicas.length !== partition.replicas.length,
     topics: [{ id: topicId, partitions: [{ index, replicaIds }] }],
   }
+}
+
+/**
+ * Returns the event that replaces all replicas of a mirror partition with empty ones on the same brokers, or a rejection.
+ * They form a new Raft group, so no replica ever truncates committed records.
+ */
+export function planMirrorReset(
+  { topicId, partition: index }: CommandOf<'reset-mirror'>,
+  state: MetadataState,
+): MetadataEvent | ItemRejection {
+  const topic = state.topicsById.get(topicId)
+  const partition = topic?.partitions[index]
+  if (partition === undefined) return reject('UNKNOWN_TOPIC_OR_PARTITION', 'The partition does not exist')
+  if (isWriteFenced(state)) return WRITE_FENCED
+  if (mirrorOf(topic!.configs)?.phase !== 'mirroring')
+    return reject('POLICY_VIOLATION', 'The topic is not a mirror')
+  const error = validateReplicas(partition.replicas, null, new Set(state.brokers.keys()))
+  if (error !== null) return error
+  const generation = state.lastIssued.generation + 1
+  const replicaIds = partition.replicas.map((node) => newReplicaId(node, generation, state))
+  const topics = [{ id: topicId, partitions: [{ index, replicaIds }] }]
+  return { kind: 'replicas-changed', generation, isFactorExplicit: false, discardsRecords: true, topics }
 }
 
 /**

@@ -8,6 +8,7 @@ import { mirrorConfigsOf, mirrorOf, mirrorReadOnlyMessage } from '../../options/
 import { isHiddenTopicConfig, ownerChanges } from '../../options/service-topic-configs.ts'
 import { unfencedBrokers } from '../broker-image.ts'
 import { isInternalTopic, isReservedTopic } from '../internal-topics.ts'
+import { reservingLinkOf } from '../link-selection.ts'
 import {
   BROKER_DEFAULT,
   type BrokerAssignment,
@@ -52,6 +53,12 @@ export function planTopicCreation(
   if (state.topics.has(name)) return reject('TOPIC_ALREADY_EXISTS', `Topic '${name}' already exists`)
   if (!internal && isReservedTopic(name))
     return reject('INVALID_REQUEST', `Topic ${name} is internal and can only be created by the broker`)
+  const link = creation.isAutomatic ? reservingLinkOf(state, name) : null
+  if (link !== null)
+    return reject(
+      'POLICY_VIOLATION',
+      `Topic ${name} is not created automatically, because link ${link} selects its name`,
+    )
   // Periods and underscores collide, so a topic such as `__millrace.locks` would block the creation of an
   // internal one.
   const normalized = collisionKey(name)

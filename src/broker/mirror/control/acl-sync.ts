@@ -23,7 +23,8 @@ import {
   ACL_PERMISSION_CODES,
   ACL_RESOURCE_CODES,
 } from '../../api/security/acl-codes.ts'
-import { auditAsOwner, type LinkContext, matchesAny, mirrorTopicsOf, ownerDenial } from './link-context.ts'
+import { matchesAny } from '../../metadata/link-selection.ts'
+import { auditAsOwner, type LinkContext, mirrorTopicsOf, ownerDenial } from './link-context.ts'
 import { LinkError } from './link-problem.ts'
 
 const ACLS_MAX = 50_000

@@ -1,4 +1,3 @@
-import { getOrCreate } from '../../../base/collections.ts'
 import { SerialQueue } from '../../../base/serial-queue.ts'
 import { TimeSlice } from '../../../base/time-slice.ts'
 import { listGroups } from '../../../kafka-client/admin/group-admin.ts'
@@ -8,13 +7,15 @@ import type { Cluster } from '../../../kafka-client/cluster.ts'
 import {
   type CommittedOffset,
   commitOffsets,
+  deleteOffsets,
   fetchCommittedOffsets,
 } from '../../../kafka-client/consume/committed-offsets.ts'
 import { partitionKey, topicsOf } from '../../../kafka-client/topic-partition.ts'
 import type { Link } from '../../../model/broker/link.ts'
 import type { Permission } from '../../../model/security/permissions.ts'
+import { selectsGroup } from '../../metadata/link-selection.ts'
 import { sourceErrorMessage } from '../source-cluster.ts'
-import { type LinkContext, matchesAny, onTopic, ownerDenial } from './link-context.ts'
+import { auditAsOwner, type LinkContext, mapInChunks, onTopic, ownerDenial } from './link-context.ts'
 import { errorProblem, LinkError, type LinkProblem, warningProblem } from './link-problem.ts'
 import { checkSize } from './source-session.ts'
 
@@ -29,27 +30,35 @@ interface SourceGroup {
 }
 
 /** The offsets that a source group has committed in a link's topics, under their local names. */
-interface GroupOffsets {
+export interface GroupOffsets {
   readonly groupId: string
   readonly offsets: readonly CommittedOffset[]
   readonly hasMembers: boolean
 }
 
-/** Lists the source's groups that a link selects, sorted by ID. */
-export async function listSourceGroups(link: Link, source: Cluster): Promise<SourceGroup[]> {
+/** Lists the source's groups that a link selects, sorted by ID. Adds those that it skips to `problems` instead. */
+export async function listSourceGroups(
+  link: Link,
+  source: Cluster,
+  problems: LinkProblem[],
+): Promise<SourceGroup[]> {
   if (link.groups.length === 0) return []
   const slice = new TimeSlice(source.environment)
   const turns = new SerialQueue()
   let count = 0
   const isSelected = ({ groupId }: { readonly groupId: string }): boolean => {
-    if (!matchesAny(link.groups, groupId)) return false
+    if (!selectsGroup(link, groupId)) return false
     if (++count > GROUPS_MAX)
       throw new LinkError('conflict', `the link selects more than ${GROUPS_MAX} groups`)
     if (groupId.length <= GROUP_ID_LENGTH_MAX) return true
-    throw new LinkError(
-      'conflict',
-      `the link selects a group whose ID has more than ${GROUP_ID_LENGTH_MAX} characters`,
+    problems.push(
+      warningProblem(
+        'group',
+        groupId,
+        `it is skipped, because its ID has more than ${GROUP_ID_LENGTH_MAX} characters`,
+      ),
     )
+    return false
   }
   const groups = await listGroups(checkSize(source), async (listed) => {
     const verdicts = await turns.run(() => slice.map(listed, isSelected))
@@ -81,9 +90,18 @@ export async function readGroupOffsets(
       .filter(({ topic }) => topics.has(topic))
     return { groupId, offsets, hasMembers }
   } catch (error) {
-    if (!isKafkaError(error)) throw error
+    if (!(error instanceof ClientError)) throw error
     return errorProblem('group', groupId, `at the source: ${sourceErrorMessage(error)}`)
   }
+}
+
+/** Returns the warning for a share group of the source. */
+export function shareGroupWarning(groupId: string): LinkProblem {
+  return warningProblem(
+    'group',
+    groupId,
+    "the state of a share group is not copied: set it with 'millrace group reset-offsets --share'",
+  )
 }
 
 /** Returns the permissions that a client needs to commit these offsets. */
@@ -94,72 +112,149 @@ export function commitPermissions({ groupId, offsets }: GroupOffsets): Permissio
   ]
 }
 
+/** The changes to the offsets of one local group. */
+interface OffsetPlan {
+  readonly commits: CommittedOffset[]
+  /** The offsets of local consumers that `commits` moves forward. */
+  readonly moved: CommittedOffset[]
+  /** The offsets of local consumers that are ahead of the source's. They stay. */
+  readonly ahead: CommittedOffset[]
+  /** The copies of offsets that the source no longer has. */
+  readonly stale: CommittedOffset[]
+}
+
+const keyOf = ({ topic, partition }: CommittedOffset) => partitionKey(topic, partition)
+
 /**
- * Commits the source's offsets to the local groups. An offset moves back only if the link itself committed it,
- * so that the link follows a reset at the source but never undoes the progress of a local consumer.
+ * Compares a group's offsets in both clusters. The link's own copies follow the source in both directions. The progress of
+ * a local consumer is never undone.
+ * @param endOffsets By `partitionKey`, the local end offset of each partition to copy.
  */
+export function planOffsets(
+  source: readonly CommittedOffset[],
+  local: readonly CommittedOffset[],
+  endOffsets: ReadonlyMap<string, number>,
+): OffsetPlan {
+  const plan: OffsetPlan = { commits: [], moved: [], ahead: [], stale: [] }
+  const unmatched = new Map(local.map((entry) => [keyOf(entry), entry]))
+  for (const entry of source) {
+    const current = unmatched.get(keyOf(entry))
+    const endOffset = endOffsets.get(keyOf(entry))
+    unmatched.delete(keyOf(entry))
+    if (endOffset === undefined) continue
+    const offset = Math.min(entry.offset, endOffset)
+    if (current?.offset === offset && current.metadata === entry.metadata) continue
+    const isLocal = current !== undefined && !current.isCopied
+    if (isLocal && current.offset > offset) plan.ahead.push(current)
+    else plan.commits.push({ ...entry, offset, isCopied: true })
+    if (isLocal && current.offset <= offset) plan.moved.push(current)
+  }
+  for (const [key, entry] of unmatched) if (entry.isCopied && endOffsets.has(key)) plan.stale.push(entry)
+  return plan
+}
+
+function formatOffsets(offsets: readonly CommittedOffset[]): string {
+  const listed = offsets
+    .slice(0, 3)
+    .map(({ topic, partition, offset }) => `${topic} [${partition}] at ${offset}`)
+  return (
+    listed.join(', ') + (offsets.length > listed.length ? `, and ${offsets.length - listed.length} more` : '')
+  )
+}
+
+/** How strictly a round works. `check` and `final` report what would differ after a promotion as errors. */
+export type RoundKind = 'periodic' | 'check' | 'final'
+
+/** Commits the source's offsets to the local groups. */
 export class OffsetCopier {
-  /** The offsets that the link has committed, by group and partition. A new controller learns them again. */
-  readonly #copied = new Map<string, Map<string, number>>()
+  /** By group, the report of the latest move of a local consumer's offsets. It lasts until the controller changes. */
+  readonly notices = new Map<string, LinkProblem>()
 
   retainOnly(groupIds: ReadonlySet<string>): void {
-    for (const groupId of this.#copied.keys()) if (!groupIds.has(groupId)) this.#copied.delete(groupId)
+    for (const groupId of this.notices.keys()) if (!groupIds.has(groupId)) this.notices.delete(groupId)
   }
 
-  /** `endOffsets` has the local end offset of each partition to copy, by `partitionKey`. */
+  /** See `planOffsets` for `endOffsets`. */
   async copy(
     context: LinkContext,
     link: Link,
     local: Cluster,
     group: GroupOffsets,
     endOffsets: ReadonlyMap<string, number>,
+    kind: RoundKind,
   ): Promise<LinkProblem | null> {
     const { groupId } = group
-    const keyOf = ({ topic, partition }: CommittedOffset) => partitionKey(topic, partition)
-    const targets = new Map<string, CommittedOffset>()
-    for (const entry of group.offsets) {
-      const endOffset = endOffsets.get(keyOf(entry))
-      if (endOffset !== undefined)
-        targets.set(keyOf(entry), { ...entry, offset: Math.min(entry.offset, endOffset) })
-    }
-    if (targets.size === 0) return null
-    const denial = ownerDenial(context, link, commitPermissions(group))
+    // Until a promotion, copies outlive their originals, which the source also deletes with an accidentally deleted topic.
+    if (kind !== 'final' && !group.offsets.some((entry) => endOffsets.has(keyOf(entry)))) return null
+    const denial = group.offsets.length === 0 ? null : ownerDenial(context, link, commitPermissions(group))
     if (denial !== null) return errorProblem('group', groupId, denial)
+    const conflict = kind === 'periodic' ? warningProblem : errorProblem
+    const exclusion = `run 'millrace link update ${link.name} --exclude-groups' to keep them`
     try {
-      const committed = await fetchCommittedOffsets(local, groupId, [...targets.values()], false)
-      const current = new Map(committed.map((entry) => [keyOf(entry), entry]))
-      const copied = getOrCreate(this.#copied, groupId, () => new Map<string, number>())
-      const targetCount = targets.size
-      for (const [key, { offset }] of current)
-        if (offset > targets.get(key)!.offset && offset !== copied.get(key)) targets.delete(key)
-      const changed = [...targets].filter(
-        ([key, { offset, metadata }]) =>
-          current.get(key)?.offset !== offset || current.get(key)?.metadata !== metadata,
-      )
+      const committed = await fetchCommittedOffsets(local, groupId, null, false)
+      const { commits, moved, ahead, stale } = planOffsets(group.offsets, committed, endOffsets)
       if (!context.metadata.isActiveController)
         return errorProblem('group', groupId, 'the controller has changed')
-      await commitOffsets(
-        local,
+      await commitOffsets(local, groupId, commits)
+      if (moved.length > 0) this.#reportMove(context, link, groupId, formatOffsets(moved))
+      if (kind === 'final' && stale.length > 0) await deleteOffsets(local, groupId, stale)
+      if (ahead.length === 0) return null
+      return conflict(
+        'group',
         groupId,
-        changed.map(([, entry]) => entry),
+        `its offsets in this cluster are ahead of the source's, and were kept (${formatOffsets(ahead)}): delete them here with 'millrace group delete', or ${exclusion}`,
       )
-      for (const [key, { offset }] of targets) copied.set(key, offset)
-      return targets.size === targetCount
-        ? null
-        : warningProblem(
-            'group',
-            groupId,
-            "its offsets in this cluster are ahead of the source's, and were kept",
-          )
     } catch (error) {
-      if (isKafkaError(error, 'UNKNOWN_MEMBER_ID', 'ILLEGAL_GENERATION', 'REBALANCE_IN_PROGRESS'))
-        return warningProblem(
+      if (
+        isKafkaError(
+          error,
+          'UNKNOWN_MEMBER_ID',
+          'ILLEGAL_GENERATION',
+          'REBALANCE_IN_PROGRESS',
+          'GROUP_SUBSCRIBED_TO_TOPIC',
+        )
+      )
+        return conflict(
           'group',
           groupId,
-          'it has members in this cluster, so its offsets were not copied',
+          `it has members in this cluster, so its offsets were not copied: stop the members, or ${exclusion}`,
         )
       if (!(error instanceof ClientError)) throw error
+      // The owner cannot have copied any offsets to a group that it may not describe.
+      if (
+        group.offsets.length === 0 &&
+        isKafkaError(error, 'GROUP_AUTHORIZATION_FAILED') &&
+        ownerDenial(context, link, commitPermissions(group)) !== null
+      )
+        return null
       return errorProblem('group', groupId, error.message)
     }
   }
+
+  #reportMove(context: LinkContext, link: Link, groupId: string, from: string): void {
+    const message = `the link moved offsets that were committed in this cluster to those of the source: ${from}`
+    this.notices.set(groupId, warningProblem('group', groupId, message))
+    context.logger.warn('link moved the offsets of a local group', { link: link.name, group: groupId, from })
+    auditAsOwner(context, link, 'MoveGroupOffsets', [groupId])
+  }
+}
+
+/** Lists the local groups that have copied offsets in these topics, and are not among the source's `groups`. */
+export async function listOrphanedGroups(
+  link: Link,
+  local: Cluster,
+  groups: readonly SourceGroup[],
+  topics: ReadonlySet<string>,
+): Promise<SourceGroup[]> {
+  const known = new Set(groups.map(({ groupId }) => groupId))
+  const candidates = (await listGroups(local)).filter(
+    ({ groupId, type }) => type !== 'share' && !known.has(groupId) && selectsGroup(link, groupId),
+  )
+  const found = await mapInChunks(candidates, async ({ groupId, type }) => {
+    const offsets = await fetchCommittedOffsets(local, groupId, null, false)
+    return offsets.some(({ topic, isCopied }) => isCopied && topics.has(topic))
+      ? [{ groupId, type, state: 'dead' }]
+      : []
+  })
+  return found.flat()
 }

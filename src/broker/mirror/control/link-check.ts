@@ -27,7 +27,7 @@ import { isSameBatch } from '../fetch/source-batches.ts'
 import { sourceErrorMessage } from '../source-cluster.ts'
 import { ALTER_CLUSTER, readSourceAcls } from './acl-sync.ts'
 import { checkErasureAccess } from './erasure-sync.ts'
-import { commitPermissions, listSourceGroups, readGroupOffsets } from './group-sync.ts'
+import { commitPermissions, listSourceGroups, readGroupOffsets, shareGroupWarning } from './group-sync.ts'
 import { asOwner, type LinkContext, mapInChunks, onTopic, ownerDenial, submitEach } from './link-context.ts'
 import {
   errorProblem,
@@ -257,7 +257,7 @@ async function checkGroups(
   source: Cluster,
   check: LinkCheck,
 ): Promise<void> {
-  const groups = await listSourceGroups(link, source)
+  const groups = await listSourceGroups(link, source, check.problems)
   const topics = new Set(check.topics.map(({ name }) => name))
   if (groups.length > PROBES_MAX)
     check.problems.push(
@@ -266,11 +266,7 @@ async function checkGroups(
   await mapInChunks(groups.slice(0, PROBES_MAX), async (group) => {
     const result =
       group.type === 'share'
-        ? warningProblem(
-            'group',
-            group.groupId,
-            "the state of a share group is not copied: set it with 'millrace group reset-offsets --share'",
-          )
+        ? shareGroupWarning(group.groupId)
         : await readGroupOffsets(link, source, group, topics, false)
     if ('severity' in result) return check.problems.push(result)
     if (result.offsets.length === 0) return null

@@ -1,10 +1,14 @@
 import { chunksOf } from '../../../base/collections.ts'
 import type { ErrorBoundary } from '../../../base/error-boundary.ts'
-import { compileWildcardPattern } from '../../../base/wildcard-pattern.ts'
 import type { AdminBackend } from '../../../gateway/admin/admin-backend.ts'
 import { openCallerCluster } from '../../../gateway/admin/caller-cluster.ts'
 import type { Cluster } from '../../../kafka-client/cluster.ts'
-import type { Link, MirrorPartitionStatus, MirrorSource } from '../../../model/broker/link.ts'
+import {
+  LINK_CLIENT_ID,
+  type Link,
+  type MirrorPartitionStatus,
+  type MirrorSource,
+} from '../../../model/broker/link.ts'
 import { ALLOW_ALL_AUTHORIZER, type Operation } from '../../../model/security/access-control.ts'
 import {
   createPermissionCheck,
@@ -45,11 +49,6 @@ export type MirrorTopic = TopicImage & { readonly mirror: MirrorSource }
 /** The events of a metadata command must fit in one batch. */
 const ITEMS_PER_COMMAND_MAX = 100
 
-/** Returns whether a name matches any of the patterns, in which `*` matches any characters. */
-export function matchesAny(patterns: readonly string[], name: string): boolean {
-  return patterns.some((pattern) => compileWildcardPattern(pattern)(name) !== null)
-}
-
 /** @throws LinkError if the link does not exist */
 export function storedLink({ metadata }: LinkContext, name: string): Link {
   const link = linkOf(metadata.image, name)
@@ -73,6 +72,20 @@ export async function partitionStatusOf(
   topics: readonly { readonly name: string }[],
 ): Promise<MirrorPartitionStatus[]> {
   return (await mirrors.load()).status(topics.map(({ name }) => name))
+}
+
+/**
+ * Returns how far back a failover now could lose acknowledged records, or null if that is unknown.
+ * @param coveredAgeMs The age of `LinkSync.coveredMs`. The source can have created a topic or partition since.
+ */
+export function linkLagMs(
+  parts: readonly Pick<MirrorPartitionStatus, 'lagMs'>[],
+  coveredAgeMs: number | null,
+): number | null {
+  return parts.reduce(
+    (max, { lagMs }) => (max === null || lagMs === null ? null : Math.max(max, lagMs)),
+    coveredAgeMs,
+  )
 }
 
 /** Whether a mirror stays stopped until an operator acts. */
@@ -112,7 +125,9 @@ export async function asOwner<Result>(
   const done = new AbortController()
   try {
     const sender = { ...callerOf(link.owner), aborted: done.signal }
-    return await work(await openCallerCluster(await context.loadAdminBackend(), sender, 'read'))
+    return await work(
+      await openCallerCluster(await context.loadAdminBackend(), sender, 'read', LINK_CLIENT_ID),
+    )
   } finally {
     done.abort()
   }

@@ -12,6 +12,7 @@ import {
   changeMirrors,
   isStoppedForGood,
   type LinkContext,
+  linkLagMs,
   mirrorTopicsOf,
   onTopic,
   ownerDenial,
@@ -27,8 +28,9 @@ import {
   type LinkProblem,
   worstOf,
 } from './link-problem.ts'
+import { type Repair, repairMirrors } from './link-repair.ts'
 import { LinkSync } from './link-sync.ts'
-import { advancePromotion, preparePromotion, promotingTopicsOf } from './promotion.ts'
+import { advancePromotion, failoverWarnings, preparePromotion, promotingTopicsOf } from './promotion.ts'
 import { unreadableSource } from './source-session.ts'
 
 const SYNC_INTERVAL_MS = 5_000
@@ -89,19 +91,48 @@ export class LinkController {
           `link ${name} still has ${count} mirror topics: promote it or fail it over, or pause it and delete them`,
         )
       }),
-    /** Makes one attempt. Resolves to its problems, and the topics are writable if none is an error. */
-    promote: (request: Selection & { quietMs: number }) => this.#promote(request, request.quietMs),
-    failover: async (selection: Selection) => {
-      await this.#update(selection.name, (link) => this.#withPromoted(link, selection.topics))
-      return this.#seal(selection.name)
+    /** Makes one attempt. Resolves to its problems, and the topics are writable if none is an error. A null `quietMs` only checks. */
+    promote: (request: Selection & { quietMs: number | null }) => this.#promote(request, request.quietMs),
+    failover: async ({ name, topics }: Selection) => {
+      const warnings = await failoverWarnings(
+        this.#context,
+        storedLink(this.#context, name),
+        this.#syncOf(name),
+        topics,
+      )
+      await this.#update(name, (link) => this.#withPromoted(link, topics))
+      return worstOf([...(await this.#seal(name)), ...warnings])
+    },
+    repair: ({ name, ...repair }: Repair & { name: string }) => {
+      const link = storedLink(this.#context, name)
+      const sync = this.#syncOf(name)
+      sync.completeMs = null
+      // A promotion must not be decided on the state from before the repair.
+      return sync.rounds.run(() => sync.change(link, () => repairMirrors(this.#context, link, repair)))
     },
     report: async ({ name }: { name: string }) => {
-      const { problems = [], syncedMs = null } = this.#syncs.get(name) ?? {}
+      const { problems = [], syncedMs = null, coveredMs = null } = this.#syncs.get(name) ?? {}
       return {
         problems: worstOf(problems),
-        syncAgeMs: syncedMs === null ? null : this.#context.environment.monotonicMs() - syncedMs,
+        syncAgeMs: this.#ageOf(syncedMs),
+        coveredAgeMs: this.#ageOf(coveredMs),
       }
     },
+  }
+
+  #ageOf(timeMs: number | null): number | null {
+    return timeMs === null ? null : this.#context.environment.monotonicMs() - timeMs
+  }
+
+  /** Returns how far back a failover could lose records, for each link that copies topics. Unknown is infinite. */
+  lagsInSeconds(): Iterable<[link: string, seconds: number]> {
+    return [...this.#syncs].flatMap(([name, { completeMs, coveredMs }]) => {
+      const link = linkOf(this.#context.metadata.image, name)
+      if (link === null || link.isPromoted || link.topics.length === 0) return []
+      return [
+        [name, (this.#ageOf(coveredMs === null ? null : completeMs) ?? Number.POSITIVE_INFINITY) / 1000],
+      ]
+    })
   }
 
   /** Returns the number of errors in the latest round of each link. Only the controller has them. */
@@ -171,6 +202,7 @@ export class LinkController {
     }
     try {
       await sync.changes.run(() => advancePromotion(this.#context, storedLink(this.#context, name)))
+      void this.#pollLag(name, sync)
       if (this.#busy.has(sync)) return
       this.#busy.add(sync)
       await sync.rounds.run(round).finally(() => this.#busy.delete(sync))
@@ -179,6 +211,16 @@ export class LinkController {
       errorBoundary.report(error, 'internal broker error in a link', { link: name })
       sync.problems = [errorProblem('link', name, "internal error: see the controller's log")]
     }
+  }
+
+  async #pollLag(name: string, sync: LinkSync): Promise<void> {
+    const startMs = this.#context.environment.monotonicMs()
+    const coveredAgeMs = this.#ageOf(sync.coveredMs)
+    const lagMs = linkLagMs(
+      await partitionStatusOf(this.#context, mirrorTopicsOf(this.#context, name)),
+      coveredAgeMs,
+    )
+    sync.completeMs = lagMs === null ? null : startMs - lagMs
   }
 
   /** Stores or deletes a link. Call it from a task of `LinkSync.changes`. */
@@ -206,7 +248,14 @@ export class LinkController {
     const { name } = link
     const keeps = (...fields: readonly (keyof Link)[]) =>
       previous !== null && !attaches && fields.every((field) => isSameJson(link[field], previous[field]))
-    const keepsSelection = keeps('topics', 'excludedTopics', 'prefix', 'groups', 'copiesAcls')
+    const keepsSelection = keeps(
+      'topics',
+      'excludedTopics',
+      'prefix',
+      'groups',
+      'excludedGroups',
+      'copiesAcls',
+    )
     // You can change the throttle while the source is down, and the credentials while a topic has a problem.
     const isThrottleChange =
       !hasSecret &&
@@ -232,6 +281,8 @@ export class LinkController {
         mirrors.flatMap((topic) => onTopic(topic.name, 'write')),
       )
       if (denial !== null) throw new LinkError('conflict', `cannot save link ${name}: ${denial}`)
+      // The source can have further topics that the new patterns select.
+      if (!keepsSelection) this.#syncOf(name).covered = null
       await this.#store(name, {
         ...link,
         sourceClusterId: check?.sourceClusterId ?? previous!.sourceClusterId,
@@ -264,7 +315,7 @@ export class LinkController {
     return { ...link, promotedTopics: [...promoted] }
   }
 
-  async #promote({ name, topics }: Selection, quietMs: number): Promise<readonly LinkProblem[]> {
+  async #promote({ name, topics }: Selection, quietMs: number | null): Promise<readonly LinkProblem[]> {
     const context = this.#context
     const isDecided = (link: Link) => isSameJson(this.#withPromoted(link, topics), link)
     if (isDecided(storedLink(this.#context, name))) return this.#seal(name)
@@ -276,7 +327,7 @@ export class LinkController {
         throw new LinkError('conflict', `link ${name} is paused: resume it first, or fail it over`)
       try {
         const found = await preparePromotion(context, link, sync, topics, quietMs)
-        if (!found.some(isError))
+        if (quietMs !== null && !found.some(isError))
           await sync.change(link, () => this.#store(name, this.#withPromoted(link, topics)))
         return found
       } catch (error) {
@@ -284,7 +335,9 @@ export class LinkController {
         return [errorProblem('link', name, unreadableSource(error))]
       }
     })
-    return worstOf(problems.some(isError) ? problems : [...problems, ...(await this.#seal(name))])
+    return worstOf(
+      quietMs === null || problems.some(isError) ? problems : [...problems, ...(await this.#seal(name))],
+    )
   }
 
   /** Waits until the promoted topics are writable. Resolves to an error for each one that is not yet. */

@@ -40,6 +40,7 @@ export function linkFromDefinition(
     excludedTopics: definition.exclude_topics ?? [],
     prefix: definition.prefix ?? '',
     groups: definition.groups ?? ['*'],
+    excludedGroups: definition.exclude_groups ?? [],
     copiesAcls: definition.copy_acls ?? false,
     isPaused: previous?.isPaused ?? false,
     ...(previous?.pausedByRestore && { pausedByRestore: true }),

@@ -20,8 +20,10 @@ import {
   LINK_PARAMETERS,
   LINK_SCHEMA,
   PROMOTION_SCHEMA,
+  REPAIR_REQUEST_SCHEMA,
+  REPAIR_SCHEMA,
 } from './link-schemas.ts'
-import { describeLink, describeMirrorTopics } from './link-status.ts'
+import { describeLink } from './link-status.ts'
 
 type Request = HttpRequest<{ readonly name: string }>
 
@@ -33,11 +35,12 @@ const STATUS = {
   exclude_topics: [],
   prefix: '',
   groups: ['*'],
+  exclude_groups: [],
   copy_acls: false,
   state: 'mirroring',
   topic_count: 12,
   lag_records: 40,
-  lag_seconds: 0.2,
+  lag_seconds: 3.2,
   sync_age_seconds: 3.1,
   problems: [],
 }
@@ -49,7 +52,11 @@ const PROMOTES = {
   ...CHANGES,
   isBodyOptional: true,
   responseSchemas: { 200: PROMOTION_SCHEMA },
-  example: { parameters, request: {}, response: { is_complete: true, topics: [], problems: [] } },
+  example: {
+    parameters,
+    request: {},
+    response: { is_complete: true, lag_seconds: 3.2, topics: [], problems: [] },
+  },
 }
 
 function audit(
@@ -101,7 +108,8 @@ async function promote(
   const mirrors = mirrorTopicsOf(client.context, name).filter((topic) => chosen?.includes(topic.name) ?? true)
   for (const topic of mirrors)
     requireAccess(request, { operation: 'alter-configs', type: 'topic', name: topic.name })
-  const topics = await describeMirrorTopics(client.context, mirrors)
+  const { lag_seconds, mirror_topics } = await describeLink(client, before, () => true)
+  const topics = mirror_topics.filter((topic) => chosen?.includes(topic.name) ?? true)
   const running = attempt()
   // An attempt that only finds the source busy changes nothing.
   const isUnchanged = await running.then(
@@ -113,6 +121,7 @@ async function promote(
     : audited(client, request, api, [name, ...mirrors.map((topic) => topic.name)], running))
   return jsonResponse(200, {
     is_complete: !problems.some(isError),
+    lag_seconds,
     topics,
     problems: visibleProblems(problems, request.isVisible),
   })
@@ -248,7 +257,7 @@ const ROUTES = {
   promoteLink: defineRoute('POST', '/v1/links/:name/promote', {
     summary: 'Promote mirror topics',
     description:
-      'Makes one attempt at a planned switch. If the source is idle and completely mirrored, copies the offsets and configs once more and makes the topics writable. The status is 409 if a partition is `diverged` or `overtaken`. Also needs `alter-configs` on the topics.',
+      'Makes one attempt at a planned switch. If the source is idle and the mirrors equal it, copies the offsets and configs once more and makes the topics writable. The status is 409 if a partition is `diverged` or `overtaken`. Also needs `alter-configs` on the topics.',
     ...PROMOTES,
     body: exactObject('LinkPromotionRequest', {
       properties: {
@@ -258,11 +267,15 @@ const ROUTES = {
           maximum: 15_000,
           default: 2_000,
         }),
+        dry_run: boolean("Promotes nothing, and checks only what does not depend on the source's clients.", {
+          default: false,
+        }),
       },
       required: [],
     }),
     handle(request, client: LinkClient) {
-      const { topics, quiet_ms: quietMs } = request.body
+      const { topics, dry_run: isDryRun } = request.body
+      const quietMs = isDryRun ? null : request.body.quiet_ms
       return promote(client, request, 'PromoteLink', topics, () =>
         client.call('promote', { name: request.parameters.name, topics: topics ?? null, quietMs }),
       )
@@ -271,7 +284,7 @@ const ROUTES = {
   failOverLink: defineRoute('POST', '/v1/links/:name/failover', {
     summary: 'Fail over mirror topics',
     description:
-      'Makes the topics writable without contacting the source. Records that were not mirrored are lost, and open transactions are aborted. Also needs `alter-configs` on the topics.',
+      'Makes the topics writable without contacting the source. Records that were not mirrored are lost, and open transactions are aborted. `problems` lists what was not checked. Also needs `alter-configs` on the topics.',
     ...PROMOTES,
     body: exactObject('LinkFailoverRequest', { properties: { topics: CHOSEN_TOPICS }, required: [] }),
     handle(request, client: LinkClient) {
@@ -279,6 +292,37 @@ const ROUTES = {
       return promote(client, request, 'FailOverLink', topics, () =>
         client.call('failover', { name: request.parameters.name, topics: topics ?? null }),
       )
+    },
+  }),
+  repairLink: defineRoute('POST', '/v1/links/:name/repair', {
+    summary: 'Repair mirror partitions',
+    description:
+      'Accepts the gaps of mirror partitions, or discards their records and copies them again. Also needs `delete` on the topics.',
+    ...CHANGES,
+    body: REPAIR_REQUEST_SCHEMA,
+    responseSchemas: { 200: REPAIR_SCHEMA },
+    example: {
+      parameters,
+      request: { action: 'copy_again' },
+      response: { partitions: [{ topic: 'orders', partition: 3 }] },
+    },
+    async handle(request, client: LinkClient) {
+      const { name } = request.parameters
+      const {
+        action,
+        topics = null,
+        partitions = null,
+        is_erased_at_source: isErasedAtSource = false,
+      } = request.body
+      if (topics === null && (partitions !== null || isErasedAtSource))
+        throw new LinkError('bad-request', 'partitions and is_erased_at_source need topics')
+      const names = topics ?? mirrorTopicsOf(client.context, name).map((topic) => topic.name)
+      for (const topic of names) requireAccess(request, { operation: 'delete', type: 'topic', name: topic })
+      const repairing = client.call('repair', { name, action, topics: names, partitions, isErasedAtSource })
+      const api = action === 'copy_again' ? 'CopyMirrorAgain' : 'AcceptMirrorGap'
+      return jsonResponse(200, {
+        partitions: await audited(client, request, api, [name, ...names], repairing),
+      })
     },
   }),
   deleteLink: defineRoute('DELETE', '/v1/links/:name', {

@@ -50,6 +50,7 @@ const SELECTION = {
   exclude_topics: names('The source topics not to mirror. `*` matches any characters.'),
   prefix: string('Prepended to the name of each mirror topic.', { pattern: '^[A-Za-z0-9._-]{0,100}$' }),
   groups: names('The groups whose offsets are copied. `*` matches any characters. Default: all.'),
+  exclude_groups: names('The groups whose offsets are not copied. `*` matches any characters.'),
   copy_acls: boolean('Whether the ACLs of these topics and groups are copied.'),
 }
 const OPTIONAL = {
@@ -102,10 +103,10 @@ const PROBLEMS = arrayOf(
 
 const LAG = {
   lag_records: nullableInteger(
-    'The offsets that the source had at the latest fetch and the mirror lacks. Null if unknown.',
+    'The offsets that the source has and the mirror lacks. Null unless the source has responded in the last 5 s.',
   ),
   lag_seconds: nullableNumber(
-    'The time since the mirror last had everything that the source had committed. Null if unknown.',
+    'A failover now loses the records of up to this many seconds. The value is never too low. Null if unknown.',
   ),
 }
 /** The states of a partition, worst first. */
@@ -135,8 +136,14 @@ const MIRROR_TOPIC = object('MirrorTopic', {
           ),
           error: nullableString('Why the partition is not being mirrored.'),
           end_offset: nullableInteger('The local high watermark.'),
-          source_end_offset: nullableInteger("The source's high watermark at the latest fetch."),
+          source_end_offset: nullableInteger(
+            "The source's high watermark. Null unless the source has responded in the last 5 s.",
+          ),
           ...LAG,
+          is_verified: boolean("Whether the records up to `end_offset` are known to equal the source's."),
+          skipped_records: nonNegativeInteger(
+            'The offsets that the current leader has skipped, because they expired at the source before the mirror had caught up.',
+          ),
         },
       }),
       'The partitions, in order.',
@@ -227,9 +234,44 @@ export const PROMOTION_SCHEMA = object('LinkPromotion', {
   description: 'The result of a promotion or failover.',
   properties: {
     is_complete: boolean(
-      'Whether the topics are writable. If not, `problems` has the reasons: repeat the request.',
+      'Whether the topics are writable, or have passed a dry run. If not, `problems` has the reasons: repeat the request.',
     ),
+    lag_seconds: nullableNumber("The link's `lag_seconds` before the request."),
     topics: arrayOf(MIRROR_TOPIC, 'The last known state of the topics that were mirrors before the request.'),
     problems: PROBLEMS,
+  },
+})
+
+export const REPAIR_REQUEST_SCHEMA = exactObject('LinkRepairRequest', {
+  properties: {
+    action: enumOf(
+      ['accept_gap', 'copy_again'],
+      '`accept_gap` continues without the records that the source has deleted. `copy_again` discards all records of a partition.',
+    ),
+    topics: CHOSEN_TOPICS,
+    partitions: arrayOf(
+      { type: 'integer', minimum: 0 },
+      'The partitions of `topics`. Default: those that have stopped or, for `accept_gap`, have a gap.',
+      { minItems: 1, maxItems: 10_000 },
+    ),
+    is_erased_at_source: boolean(
+      "Confirms for `copy_again` that the source has applied this cluster's expired erasure requests for `topics`.",
+    ),
+  },
+  required: ['action'],
+})
+
+export const REPAIR_SCHEMA = object('LinkRepair', {
+  description: 'The result of a repair.',
+  properties: {
+    partitions: arrayOf(
+      object('RepairedPartition', {
+        properties: {
+          topic: string('The local name.'),
+          partition: nonNegativeInteger('The partition number.'),
+        },
+      }),
+      'The partitions that were changed.',
+    ),
   },
 })

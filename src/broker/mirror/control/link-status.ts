@@ -7,6 +7,7 @@ import type { LinkClient } from './link-client.ts'
 import {
   isStoppedForGood,
   type LinkContext,
+  linkLagMs,
   type MirrorTopic,
   mirrorTopicsOf,
   partitionStatusOf,
@@ -32,12 +33,12 @@ function totalLag(parts: readonly Lag[]): Lag {
 }
 
 /** Returns the HTTP form of the status of mirror topics. */
-export async function describeMirrorTopics(context: LinkContext, topics: readonly MirrorTopic[]) {
+async function describeMirrorTopics(context: LinkContext, topics: readonly MirrorTopic[]) {
   const statuses = groupBy(await partitionStatusOf(context, topics), ({ topic }) => topic)
   return topics.flatMap(({ name, mirror }) => {
     const partitions = statuses
       .get(name)
-      ?.map(({ partition, state, error, endOffset, sourceEndOffset, lagMs }) => ({
+      ?.map(({ partition, state, error, endOffset, sourceEndOffset, lagMs, doubt, skippedCount }) => ({
         partition,
         state,
         error: error && sanitize(error),
@@ -45,7 +46,9 @@ export async function describeMirrorTopics(context: LinkContext, topics: readonl
         source_end_offset: sourceEndOffset,
         lag_records:
           endOffset === null || sourceEndOffset === null ? null : Math.max(0, sourceEndOffset - endOffset),
-        lag_seconds: lagMs === null ? null : Math.round(lagMs) / 1000,
+        lag_seconds: lagMs === null ? null : lagMs / 1000,
+        is_verified: doubt === null && !isStoppedForGood({ state }),
+        skipped_records: skippedCount,
       }))
     if (partitions === undefined) return []
     const state = PARTITION_STATES.find((candidate) => partitions.some(({ state }) => state === candidate))!
@@ -68,12 +71,13 @@ function describeService({ service, name, ageMs, error }: LinkServiceStatus, isV
 export async function describeLink(client: LinkClient, link: Link, isVisible: PermissionCheck) {
   const { context } = client
   const { name, tls, login } = link
-  const mirrors = mirrorTopicsOf(context, name)
-  const topics = await describeMirrorTopics(context, mirrors)
+  const startMs = context.environment.monotonicMs()
   const report = await client.call('report', { name }).catch((error: unknown) => {
     if (!(error instanceof LinkError)) throw error
-    return { problems: [errorProblem('link', name, error.message)], syncAgeMs: null }
+    return { problems: [errorProblem('link', name, error.message)], syncAgeMs: null, coveredAgeMs: null }
   })
+  const mirrors = mirrorTopicsOf(context, name)
+  const topics = await describeMirrorTopics(context, mirrors)
   const fenced = isWriteFenced(context.metadata.image) && !link.isPromoted
   const problems = [
     ...(fenced ? [errorProblem('link', name, 'this cluster is fenced')] : []),
@@ -83,6 +87,8 @@ export async function describeLink(client: LinkClient, link: Link, isVisible: Pe
   const has = (state: string) => topics.some((topic) => topic.state === state)
   const isStarting =
     (link.topics.length > 0 && report.syncAgeMs === null) || services.some(({ ageMs }) => ageMs === null)
+  const lags = topics.map(({ lag_seconds: seconds }) => ({ lagMs: seconds && seconds * 1000 }))
+  const lagMs = link.isPromoted ? null : linkLagMs(lags, report.coveredAgeMs)
   const states = [
     ['promoting', mirrors.some(({ mirror }) => link.isPromoted || mirror.phase === 'sealing')],
     ['promoted', link.isPromoted],
@@ -104,6 +110,7 @@ export async function describeLink(client: LinkClient, link: Link, isVisible: Pe
     exclude_topics: link.excludedTopics ?? [],
     prefix: link.prefix,
     groups: link.groups,
+    exclude_groups: link.excludedGroups ?? [],
     copy_acls: link.copiesAcls,
     bytes_per_second_max: link.bytesPerSecondMax,
     services: link.services,
@@ -111,7 +118,10 @@ export async function describeLink(client: LinkClient, link: Link, isVisible: Pe
     ...ownershipFields(link.owner),
     state: states.find(([, applies]) => applies)?.[0] ?? ('mirroring' as const),
     topic_count: topics.length,
-    ...(topics.length === 0 ? { lag_records: null, lag_seconds: null } : totalLag(topics)),
+    lag_records: topics.length === 0 ? null : totalLag(topics).lag_records,
+    // The parts have aged while they were collected.
+    lag_seconds:
+      lagMs === null ? null : Math.ceil(lagMs + context.environment.monotonicMs() - startMs) / 1000,
     sync_age_seconds: report.syncAgeMs === null ? null : Math.round(report.syncAgeMs) / 1000,
     problems: visibleProblems(link.isPromoted ? [] : problems, isVisible),
     mirror_topics: topics.filter((topic) => isVisible('describe', 'topic', topic.name)),

@@ -1,15 +1,24 @@
 import { chunksOf, isSameJson } from '../../../base/collections.ts'
 import { SerialQueue } from '../../../base/serial-queue.ts'
 import { TimeSlice } from '../../../base/time-slice.ts'
+import { withTimeout } from '../../../base/timing.ts'
 import { ClientError } from '../../../kafka-client/client-error.ts'
 import type { Cluster } from '../../../kafka-client/cluster.ts'
 import { partitionKey } from '../../../kafka-client/topic-partition.ts'
-import type { Link, MirrorPartitionStatus } from '../../../model/broker/link.ts'
+import type { Link } from '../../../model/broker/link.ts'
 import { linkOf } from '../../metadata/links.ts'
 import { isWriteFenced } from '../../metadata/write-fence.ts'
 import { readSourceAcls, syncAcls } from './acl-sync.ts'
 import { ErasureCopier } from './erasure-sync.ts'
-import { listSourceGroups, OffsetCopier, readGroupOffsets } from './group-sync.ts'
+import {
+  type GroupOffsets,
+  listOrphanedGroups,
+  listSourceGroups,
+  OffsetCopier,
+  type RoundKind,
+  readGroupOffsets,
+  shareGroupWarning,
+} from './group-sync.ts'
 import {
   asOwner,
   type LinkContext,
@@ -18,7 +27,7 @@ import {
   partitionStatusOf,
   windowOf,
 } from './link-context.ts'
-import { errorProblem, LinkError, type LinkProblem } from './link-problem.ts'
+import { errorProblem, isError, LinkError, type LinkProblem } from './link-problem.ts'
 import { SourceSession } from './source-session.ts'
 import {
   configWarningsOf,
@@ -26,18 +35,19 @@ import {
   listSourceTopics,
   type SourceTopic,
 } from './source-topics.ts'
-import { storeConsistentTimes, syncTopics, topicObstacle } from './topic-sync.ts'
+import { syncTopics, topicObstacle } from './topic-sync.ts'
 
 /** A round handles the configs of this many topics and the offsets of this many groups. Later rounds do the rest. */
 const ITEMS_PER_ROUND_MAX = 500
 const GROUPS_PER_STEP_MAX = 25
 const READ_TIMEOUT_MS = 20_000
+const GROUP_TIMEOUT_MS = 5_000
 
 /** The state of one round of copying. */
 interface Round {
   readonly link: Link
-  /** Set for the last round before a promotion, which skips nothing and accepts no group with members. */
-  readonly isFinal: boolean
+  /** Only a periodic round defers work. The final one before a promotion also accepts no group with members. */
+  readonly kind: RoundKind
   readonly problems: LinkProblem[]
   /** The groups that a later round handles. */
   readonly deferred: Set<string>
@@ -57,6 +67,10 @@ export class LinkSync {
   problems: readonly LinkProblem[] = []
   /** The monotonic time at which the latest complete round started, or null. */
   syncedMs: number | null = null
+  /** The latest monotonic time at which every selected topic and partition of the source had a mirror, and their names. */
+  covered: { readonly atMs: number; readonly names: readonly string[] } | null = null
+  /** The monotonic time before which a failover loses no record, as of the controller's latest poll, or null. */
+  completeMs: number | null = null
   readonly #context: LinkContext
   readonly #session: SourceSession
   readonly #offsets = new OffsetCopier()
@@ -68,6 +82,12 @@ export class LinkSync {
     this.#context = context
     this.#session = new SourceSession(context)
     this.#erasures = new ErasureCopier(context, this)
+  }
+
+  /** The time of `covered`, or null if there is none or a mirror has been deleted since. */
+  get coveredMs(): number | null {
+    const { topics } = this.#context.metadata.image
+    return this.covered?.names.every((name) => topics.has(name)) ? this.covered.atMs : null
   }
 
   async read<Result>(link: Link, read: (source: Cluster) => Promise<Result>): Promise<Result> {
@@ -91,13 +111,17 @@ export class LinkSync {
 
   /**
    * Runs one round, and resolves to its problems. Call it from a task of `rounds`.
-   * @param promoted the local topics of a planned promotion
+   * @param promoted the local topics of a planned promotion. Default: all.
    */
-  async run(link: Link, promoted: ReadonlySet<string> | null = null): Promise<readonly LinkProblem[]> {
+  async run(
+    link: Link,
+    kind: RoundKind = 'periodic',
+    promoted: ReadonlySet<string> | null = null,
+  ): Promise<readonly LinkProblem[]> {
     const startMs = this.#context.environment.monotonicMs()
     const round: Round = {
       link,
-      isFinal: promoted !== null,
+      kind,
       problems: [],
       deferred: new Set(),
       topics: [],
@@ -120,16 +144,12 @@ export class LinkSync {
       this.#erasures.run(link, names, round.problems),
     )
     const isComplete = (await attempt('ACLs', () => this.#copyAcls(round))) && hasOffsets && hasErasures
-    if (round.isFinal) return round.problems
-    await attempt('progress', async () => {
-      const context = this.#context
-      const statuses = await partitionStatusOf(context, mirrorTopicsOf(context, link.name))
-      round.problems.push(...(await this.change(link, () => storeConsistentTimes(context, link, statuses))))
-    })
+    round.problems.push(...this.#offsets.notices.values())
+    if (kind !== 'periodic') return round.problems
     this.#roundCount++
     if (isComplete) this.syncedMs = startMs
     const deferred = this.problems.filter(({ type, name }) => round.deferred.has(`${type} ${name}`))
-    this.problems = [...round.problems, ...deferred]
+    this.problems = [...new Set([...round.problems, ...deferred])]
     return this.problems
   }
 
@@ -145,7 +165,7 @@ export class LinkSync {
 
   /** Returns the topics or groups that this round handles. */
   #select<Item>(round: Round, items: readonly Item[], keyOf: (item: Item) => string): readonly Item[] {
-    if (round.isFinal) return items
+    if (round.kind !== 'periodic') return items
     const selected = windowOf(items, this.#roundCount, ITEMS_PER_ROUND_MAX)
     for (const item of items) round.deferred.add(keyOf(item))
     for (const item of selected) round.deferred.delete(keyOf(item))
@@ -160,8 +180,10 @@ export class LinkSync {
       if (obstacle !== null) problems.push(errorProblem('topic', topic.name, obstacle))
       return obstacle === null
     }
+    const startMs = context.environment.monotonicMs()
     const listed = await this.read(link, (source) => listSourceTopics(context, link, source, problems))
     const verdicts = await new TimeSlice(context.environment).map(listed, isCopied)
+    const isListComplete = !problems.some(isError)
     round.topics = listed.filter((_, index) => verdicts[index])
     const selected = this.#select(round, round.topics, ({ name }) => `topic ${name}`)
     for (const chunk of chunksOf(selected, ITEMS_PER_ROUND_MAX)) {
@@ -169,61 +191,75 @@ export class LinkSync {
         describeSourceTopics(context, link, source, chunk, problems),
       )
       const statuses = await partitionStatusOf(context, chunk)
-      const unverified = new Set(statuses.filter((status) => !isVerified(status)).map(({ topic }) => topic))
+      const unmatched = new Set(statuses.filter(({ isMatched }) => !isMatched).map(({ topic }) => topic))
       problems.push(
-        ...(await this.change(link, () => syncTopics(context, link, described.filter(isCopied), unverified))),
+        ...(await this.change(link, () => syncTopics(context, link, described.filter(isCopied), unmatched))),
       )
-      if (!round.isFinal) continue
-      for (const name of unverified)
+      if (round.kind === 'periodic') continue
+      for (const name of unmatched)
         problems.push(errorProblem('topic', name, 'it has a partition that is not being mirrored'))
       problems.push(...described.flatMap(configWarningsOf))
     }
+    const counts = new Map(
+      mirrorTopicsOf(context, link.name).map(({ name, partitions }) => [name, partitions.length]),
+    )
+    if (
+      isListComplete &&
+      listed.every(({ name, partitionCount }) => partitionCount <= (counts.get(name) ?? 0))
+    )
+      this.covered = { atMs: startMs, names: listed.map(({ name }) => name) }
   }
 
   async #copyOffsets(round: Round, promoted: ReadonlySet<string> | null): Promise<void> {
-    const { link, problems, isFinal } = round
+    const { link, problems, kind } = round
+    const isFinal = kind === 'final'
     const context = this.#context
-    const groups = await this.read(link, (source) => listSourceGroups(link, source))
+    const groups = await this.read(link, (source) => listSourceGroups(link, source, problems))
     round.groupIds = groups.map(({ groupId }) => groupId)
     this.#offsets.retainOnly(new Set(round.groupIds))
     const topics = new Set(round.topics.map(({ name }) => name).filter((name) => promoted?.has(name) ?? true))
-    const statuses = await partitionStatusOf(context, mirrorTopicsOf(context, link.name))
-    const verified = statuses.filter((status) => isVerified(status) && status.endOffset !== null)
-    const endOffsets = new Map(
-      verified.map(({ topic, partition, endOffset }) => [partitionKey(topic, partition), endOffset!]),
+    if (topics.size === 0) return
+    const statuses = await partitionStatusOf(
+      context,
+      Array.from(topics, (name) => ({ name })),
     )
+    const endOffsets = new Map(
+      statuses.flatMap(({ topic, partition, isMatched, endOffset }) =>
+        isMatched ? [[partitionKey(topic, partition), endOffset!]] : [],
+      ),
+    )
+    const orphans = isFinal
+      ? await asOwner(context, link, (local) => listOrphanedGroups(link, local, groups, topics))
+      : []
     const selected = this.#select(
       round,
-      groups.filter(({ type }) => type !== 'share'),
+      [...groups.filter(({ type }) => type !== 'share'), ...orphans],
       ({ groupId }) => `group ${groupId}`,
     )
-    for (const chunk of chunksOf(topics.size === 0 ? [] : selected, GROUPS_PER_STEP_MAX)) {
+    for (const chunk of chunksOf(selected, GROUPS_PER_STEP_MAX)) {
       const results = await this.read(link, (source) =>
-        mapInChunks(chunk, (group) => readGroupOffsets(link, source, group, topics, isFinal)),
+        mapInChunks(chunk, (group) =>
+          // A group whose coordinator is down must not use up the time of the others.
+          withTimeout(
+            context.environment,
+            GROUP_TIMEOUT_MS,
+            readGroupOffsets(link, source, group, topics, isFinal),
+            errorProblem('group', group.groupId, 'the source did not return its offsets in time'),
+          ),
+        ),
       )
       const copy = (local: Cluster) =>
         mapInChunks(results, async (group) => {
           if ('severity' in group) return group
-          if (isFinal && group.hasMembers && group.offsets.length > 0)
-            return errorProblem(
-              'group',
-              group.groupId,
-              'it still has members at the source: stop them, or wait for their session timeout',
-            )
-          if (
-            isFinal &&
-            group.offsets.some(({ topic, partition }) => !endOffsets.has(partitionKey(topic, partition)))
-          )
-            return errorProblem(
-              'group',
-              group.groupId,
-              'it has offsets in a partition that is not being mirrored',
-            )
-          return this.#offsets.copy(context, link, local, group, endOffsets)
+          const obstacle = isFinal ? promotionObstacle(group, endOffsets) : null
+          if (obstacle !== null) return errorProblem('group', group.groupId, obstacle)
+          return this.#offsets.copy(context, link, local, group, endOffsets, kind)
         })
       for (const problem of await this.change(link, () => asOwner(context, link, copy)))
         if (problem !== null) problems.push(problem)
     }
+    if (kind !== 'periodic')
+      for (const { groupId, type } of groups) if (type === 'share') problems.push(shareGroupWarning(groupId))
   }
 
   async #copyAcls({ link, groupIds }: Round): Promise<void> {
@@ -233,7 +269,13 @@ export class LinkSync {
   }
 }
 
-/** Whether the partition's leader has compared its log with the source's, and found them equal. */
-function isVerified({ state }: MirrorPartitionStatus): boolean {
-  return state === 'mirroring'
+/** Returns why the offsets of a group cannot be final, or null if they are. */
+function promotionObstacle(
+  { hasMembers, offsets }: GroupOffsets,
+  endOffsets: ReadonlyMap<string, number>,
+): string | null {
+  if (hasMembers && offsets.length > 0)
+    return 'it still has members at the source: stop them, or wait for their session timeout'
+  const isMirrored = offsets.every(({ topic, partition }) => endOffsets.has(partitionKey(topic, partition)))
+  return isMirrored ? null : 'it has offsets in a partition that is not being mirrored'
 }

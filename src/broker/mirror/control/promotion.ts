@@ -14,10 +14,14 @@ import {
 import { errorProblem, formatProblems, LinkError, type LinkProblem } from './link-problem.ts'
 import type { LinkSync } from './link-sync.ts'
 
+/** A dry run accepts this lag, which a promotion copies while it waits. */
+const DRY_RUN_LAG_MS_MAX = 10_000
+
 /**
- * Makes one attempt to prepare a planned promotion: verifies that the source has been idle for `quietMs` and is
- * completely mirrored, and copies the groups and configs once more. It succeeded if no problem is an error.
+ * Makes one attempt to prepare a planned promotion: verifies that the source has been idle for `quietMs` and that the
+ * mirrors equal it, and copies the groups and configs once more. It succeeded if no problem is an error.
  * @param names the local topics to promote, or null for all that the link selects
+ * @param quietMs null for a dry run, which ignores everything that ends when the source's clients stop
  * @throws LinkError if no later attempt can succeed either
  */
 export async function preparePromotion(
@@ -25,7 +29,7 @@ export async function preparePromotion(
   link: Link,
   sync: LinkSync,
   names: readonly string[] | null,
-  quietMs: number,
+  quietMs: number | null,
 ): Promise<readonly LinkProblem[]> {
   const currentTopics = () =>
     mirrorTopicsOf(context, link.name).filter(
@@ -37,39 +41,36 @@ export async function preparePromotion(
   )
   const readEnds = (isolation: 0 | 1) =>
     sync.read(link, (source) => offsetsAt(source, partitions, { kind: 'latest' }, isolation))
-  const stopped = (await partitionStatusOf(context, topics)).filter(({ state }) => state !== 'mirroring')
-  const permanent = stopped.filter(isStoppedForGood)
+  const first = await partitionStatusOf(context, topics)
+  const permanent = first.filter(isStoppedForGood)
   if (permanent.length > 0)
     throw new LinkError(
       'conflict',
-      `cannot promote link ${link.name}: ${formatProblems(permanent.map(stoppedProblem))}. Delete the mirror to copy it again, or run 'millrace link failover' to keep what it has`,
+      `cannot promote link ${link.name}: ${formatProblems(permanent.flatMap(uncheckedProblems))}`,
     )
-  if (stopped.length > 0) return stopped.map(stoppedProblem)
+  if (first.some(({ state }) => state !== 'mirroring')) return first.flatMap(uncheckedProblems)
   const ends = await readEnds(0)
-  await sleep(context.environment, quietMs)
+  await sleep(context.environment, quietMs ?? 0)
+  // The round limits the groups' offsets to the local ends, so those must be final before it.
   const statuses = await partitionStatusOf(context, topics)
-  const copied = await sync.run(link, new Set(topics.map(({ name }) => name)))
+  const copied = await sync.run(
+    link,
+    quietMs === null ? 'check' : 'final',
+    new Set(topics.map(({ name }) => name)),
+  )
   const stableEnds = await readEnds(READ_COMMITTED)
   const lastEnds = await readEnds(0)
-  const waiting = statuses.flatMap(({ topic, partition, endOffset }) => {
+  const waiting = statuses.flatMap(({ topic, partition, endOffset, lagMs }) => {
     const key = partitionKey(topic.slice(link.prefix.length), partition)
-    const end = lastEnds.get(key)!
-    if (end !== ends.get(key))
-      return errorProblem(
-        'topic',
-        topic,
-        `producers are still writing to partition ${partition} at the source: stop them`,
-      )
-    if (stableEnds.get(key) !== end)
-      return errorProblem('topic', topic, `partition ${partition} has an open transaction at the source`)
-    return endOffset === end
-      ? []
-      : errorProblem(
-          'topic',
-          topic,
-          `partition ${partition} ends at offset ${endOffset}, and at ${end} at the source`,
-        )
+    const reason =
+      quietMs === null
+        ? (lagMs ?? Number.POSITIVE_INFINITY) > DRY_RUN_LAG_MS_MAX &&
+          `partition ${partition} has not caught up with the source`
+        : tailObstacle(partition, endOffset, ends.get(key)!, stableEnds.get(key)!, lastEnds.get(key)!)
+    return reason ? errorProblem('topic', topic, reason) : []
   })
+  // The round can have changed a config, after which a partition must be compared again.
+  waiting.push(...(await partitionStatusOf(context, topics)).flatMap(uncheckedProblems))
   for (const { name, configs } of currentTopics())
     if (configs.get('delayed.target') && statuses.some(({ topic, endOffset }) => topic === name && endOffset))
       waiting.push(
@@ -89,12 +90,80 @@ export async function preparePromotion(
   ]
 }
 
-function stoppedProblem({ topic, partition, state, error }: MirrorPartitionStatus): LinkProblem {
-  return errorProblem(
-    'topic',
-    topic,
-    `partition ${partition} is ${state}${error === null ? '' : `: ${error}`}`,
+/** Returns why a partition may lack the source's last records, given the source's ends before and after the quiet period. */
+function tailObstacle(
+  partition: number,
+  localEnd: number | null,
+  firstEnd: number,
+  stableEnd: number,
+  lastEnd: number,
+): string | null {
+  if (lastEnd !== firstEnd)
+    return `producers are still writing to partition ${partition} at the source: stop them`
+  if (stableEnd !== lastEnd) return `partition ${partition} has an open transaction at the source`
+  return localEnd === lastEnd
+    ? null
+    : `partition ${partition} ends at offset ${localEnd}, and at ${lastEnd} at the source`
+}
+
+/** Returns an error unless a partition is being mirrored, and its records are known to equal the source's. */
+function uncheckedProblems({ topic, partition, state, error, doubt }: MirrorPartitionStatus): LinkProblem[] {
+  if (state !== 'mirroring')
+    return [
+      errorProblem('topic', topic, `partition ${partition} is ${state}${error === null ? '' : `: ${error}`}`),
+    ]
+  return doubt === null
+    ? []
+    : [errorProblem('topic', topic, `partition ${partition} may differ from the source: ${doubt}`)]
+}
+
+/** Returns warnings about everything that a failover of these topics makes writable without a check. */
+export async function failoverWarnings(
+  context: LinkContext,
+  link: Link,
+  sync: LinkSync,
+  names: readonly string[] | null,
+): Promise<LinkProblem[]> {
+  const isChosen = (name: string) => names?.includes(name) ?? true
+  const topics = mirrorTopicsOf(context, link.name).filter(
+    ({ name, mirror }) => mirror.phase === 'mirroring' && isChosen(name),
   )
+  if (topics.length === 0) return []
+  const partitions = (await partitionStatusOf(context, topics)).flatMap((status) => {
+    const { topic, partition, doubt } = status
+    // That the source is unreachable is the reason for a failover. The lag covers it.
+    if (isStoppedForGood(status))
+      return [
+        errorProblem(
+          'topic',
+          topic,
+          `partition ${partition} is ${status.state}: ${status.error?.split('; ')[0]}`,
+        ),
+      ]
+    return doubt === null
+      ? []
+      : [
+          errorProblem(
+            'topic',
+            topic,
+            `partition ${partition} may differ from the source: ${doubt.split('; ')[0]}`,
+          ),
+        ]
+  })
+  const { syncedMs } = sync
+  const age =
+    syncedMs === null
+      ? 'is unknown'
+      : `is ${Math.ceil((context.environment.monotonicMs() - syncedMs) / 1000)} s`
+  return [
+    errorProblem(
+      'link',
+      link.name,
+      `topics, configs and group offsets were not checked; the age of their last complete copy ${age}`,
+    ),
+    ...partitions,
+    ...sync.problems.filter(({ type, name }) => type === 'group' || (type === 'topic' && isChosen(name))),
+  ].map((problem) => ({ ...problem, severity: 'warning' }))
 }
 
 /**

@@ -9,14 +9,18 @@ import { errorName } from '../../../protocol/error-codes.ts'
 import type { DescribeConfigsResponseResultConfig } from '../../../protocol/generated/index.ts'
 import { CONFIG_RESOURCE } from '../../api/admin/describe-configs.ts'
 import { isReservedTopic } from '../../metadata/internal-topics.ts'
+import { matchesTopic, selectsTopic } from '../../metadata/link-selection.ts'
 import { MIRROR_CONFIG_NAMES, mirrorOf } from '../../options/mirror-configs.ts'
 import { resolveTopicOption, type TopicOptionName } from '../../options/resolved-option.ts'
 import { SOURCE_CONFIG_NAMES } from '../../options/service-topic-configs.ts'
 import { topicOptions } from '../../options/topic-options.ts'
-import { type LinkContext, matchesAny, mirrorTopicsOf } from './link-context.ts'
+import { type LinkContext, mirrorTopicsOf } from './link-context.ts'
 import { errorProblem, LinkError, type LinkProblem, sanitize, warningProblem } from './link-problem.ts'
 
 const TOPICS_MAX = 10_000
+const LEFT_OUT_MAX = 100
+const LEFT_OUT =
+  'it is not copied, because a name that starts with __ needs a pattern that does too: add it to --topics'
 const CONFIGS_PER_REQUEST_MAX = 100
 const VALUE_LENGTH_MAX = 249
 const UPSTREAM_CLUSTERS_MAX = 8
@@ -69,20 +73,9 @@ export interface DescribedTopic extends SourceTopic {
   readonly omittedConfigs: readonly string[]
 }
 
-/** Returns whether a link's patterns select a topic of the source. Internal topics are never selected. */
-function isSelected(link: Link, name: string): boolean {
-  const isInternal = (topic: string) => topic.startsWith('__') || isReservedTopic(topic)
-  return (
-    !isInternal(name) &&
-    !isInternal(link.prefix + name) &&
-    matchesAny(link.topics, name) &&
-    !matchesAny(link.excludedTopics ?? [], name)
-  )
-}
-
 /**
  * Lists the source topics that a link selects or already mirrors, without the promoted ones. Adds those that it
- * cannot mirror to `problems` instead.
+ * cannot mirror to `problems` as errors, and those that its patterns leave out as warnings.
  */
 export async function listSourceTopics(
   context: LinkContext,
@@ -95,12 +88,17 @@ export async function listSourceTopics(
   const topics: SourceTopic[] = []
   const slice = new TimeSlice(context.environment)
   let selectedCount = 0
+  let leftOutCount = 0
   for (const { name: sourceName, topicId, isInternal, errorCode, partitions } of await source.describeTopics(
     null,
   )) {
     if (slice.isExpired) await slice.next()
     if (sourceName === null || isInternal || seen.has(sourceName)) continue
-    if (!mirrored.has(sourceName) && !isSelected(link, sourceName)) continue
+    if (!mirrored.has(sourceName) && !selectsTopic(link, sourceName)) {
+      if (!isReservedTopic(sourceName) && matchesTopic(link, sourceName) && ++leftOutCount <= LEFT_OUT_MAX)
+        problems.push(warningProblem('topic', link.prefix + sourceName, LEFT_OUT))
+      continue
+    }
     seen.add(sourceName)
     if (++selectedCount > TOPICS_MAX)
       throw new LinkError('conflict', `the link selects more than ${TOPICS_MAX} topics`)
@@ -188,7 +186,7 @@ function translateConfigs(
     const isTopic = SOURCE_CONFIG_NAMES.includes(name) && topicOptions[name].type === 'string' && value !== ''
     const isValid =
       value.length <= VALUE_LENGTH_MAX && !('error' in parseOption(name, topicOptions[name], value))
-    if (!isValid || (isTopic && !isSelected(link, value))) own.add(name)
+    if (!isValid || (isTopic && !selectsTopic(link, value))) own.add(name)
     else {
       // The source's default also counts. Otherwise the local default retention could delete promoted records.
       const isDefault =

@@ -1,24 +1,17 @@
-import { getOrCreate, groupBy } from '../../../base/collections.ts'
-import type { Link, MirrorPartitionStatus } from '../../../model/broker/link.ts'
+import { getOrCreate } from '../../../base/collections.ts'
+import type { Link } from '../../../model/broker/link.ts'
 import type { Operation } from '../../../model/security/access-control.ts'
 import type { Permission } from '../../../model/security/permissions.ts'
 import { callerOf } from '../../auth/owner-authorizer.ts'
+import { erasedMirrorMessage, isErasedMirror } from '../../metadata/erased-mirrors.ts'
 import {
   type ConfigAlteration,
   defaultTopicCreation,
   type MetadataCommand,
 } from '../../metadata/metadata-command.ts'
-import { mirrorOf, tombstoneLagMsMax } from '../../options/mirror-configs.ts'
+import { mirrorOf } from '../../options/mirror-configs.ts'
 import { enabledSourceOptions } from '../../options/service-topic-configs.ts'
-import {
-  auditAsOwner,
-  changeMirrors,
-  type LinkContext,
-  mirrorTopicsOf,
-  onTopic,
-  ownerDenial,
-  submitEach,
-} from './link-context.ts'
+import { auditAsOwner, type LinkContext, onTopic, ownerDenial, submitEach } from './link-context.ts'
 import { errorProblem, LinkError, type LinkProblem, topicErrors } from './link-problem.ts'
 import type { DescribedTopic, SourceTopic } from './source-topics.ts'
 
@@ -39,6 +32,8 @@ export function topicObstacle(
     return `it is already a mirror of link ${mirror.link}`
   if (mirror !== undefined && mirror.topicId !== topicId)
     return 'the source has deleted the topic and created it again: delete the mirror, or fail it over'
+  if (local === undefined && isErasedMirror(context.metadata.image, name))
+    return erasedMirrorMessage(link.name, name)
   return ownerDenial(context, link, onTopic(name, 'create'))
 }
 
@@ -107,7 +102,7 @@ function planTopics(
   context: LinkContext,
   link: Link,
   topics: readonly DescribedTopic[],
-  unverified: ReadonlySet<string>,
+  unmatched: ReadonlySet<string>,
   problems: LinkProblem[],
 ): Map<Operation, DescribedTopic[]> {
   const plans = new Map<Operation, DescribedTopic[]>()
@@ -127,7 +122,7 @@ function planTopics(
   for (const topic of topics) {
     const local = context.metadata.image.topics.get(topic.name)
     if (local === undefined) plan('create', topic)
-    else if (!unverified.has(topic.name) && mirrorOf(local.configs)?.phase === 'mirroring') {
+    else if (!unmatched.has(topic.name) && mirrorOf(local.configs)?.phase === 'mirroring') {
       if (local.partitions.length < topic.partitionCount) plan('alter', topic)
       const isChanged = configChangesOf(context, topic).length > 0
       if (isChanged || mirrorOf(local.configs)!.upstream !== topic.mirror.upstream)
@@ -139,16 +134,16 @@ function planTopics(
 
 /**
  * Creates the missing mirror topics, and gives the others the source's partition count and configs. Topics in
- * `unverified` stay unchanged, because their records may differ from the source's.
+ * `unmatched` stay unchanged, because their records may differ from the source's.
  */
 export async function syncTopics(
   context: LinkContext,
   link: Link,
   topics: readonly DescribedTopic[],
-  unverified: ReadonlySet<string>,
+  unmatched: ReadonlySet<string>,
 ): Promise<LinkProblem[]> {
   const problems: LinkProblem[] = []
-  const plans = planTopics(context, link, topics, unverified, problems)
+  const plans = planTopics(context, link, topics, unmatched, problems)
   const run = async (
     operation: Operation,
     api: string,
@@ -186,29 +181,4 @@ export async function syncTopics(
     validateOnly,
   }))
   return problems
-}
-
-/**
- * Stores when each compacted mirror last had all tombstones, which a new leader or a restored cluster cannot read
- * from its log. The stored time is renewed after a quarter of the allowed lag.
- */
-export function storeConsistentTimes(
-  context: LinkContext,
-  link: Link,
-  statuses: readonly MirrorPartitionStatus[],
-): Promise<LinkProblem[]> {
-  const nowMs = context.environment.wallMs()
-  const byTopic = groupBy(statuses, ({ topic }) => topic)
-  const changes = mirrorTopicsOf(context, link.name).flatMap((topic) => {
-    const { name, mirror } = topic
-    const ages = byTopic.get(name)?.map(({ consistentAgeMs }) => consistentAgeMs) ?? []
-    if (ages.length < topic.partitions.length || ages.includes(null)) return []
-    const config = context.metadata.topicConfig(topic)
-    const atMs = Math.round(nowMs - ages.reduce<number>((max, age) => Math.max(max, age!), 0))
-    const isDue = Math.abs(atMs - Number(mirror.consistentMs ?? 0)) > tombstoneLagMsMax(config) / 4
-    return config.isCompacted && isDue
-      ? { name, from: mirror, to: { ...mirror, consistentMs: `${atMs}` } }
-      : []
-  })
-  return changeMirrors(context, changes)
 }

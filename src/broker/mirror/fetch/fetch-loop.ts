@@ -7,7 +7,12 @@ import { sleep } from '../../../base/timing.ts'
 import { missingEntryError, throwOnError } from '../../../kafka-client/client-error.ts'
 import type { Connection } from '../../../kafka-client/connection/connection.ts'
 import type { ResponseBufferPool } from '../../../kafka-client/connection/response-buffer-pool.ts'
-import { fetchOutcomes, fetchRequest, fetchVersionMax } from '../../../kafka-client/consume/fetch-request.ts'
+import {
+  type FetchOutcome,
+  fetchOutcomes,
+  fetchRequest,
+  fetchVersionMax,
+} from '../../../kafka-client/consume/fetch-request.ts'
 import { READ_COMMITTED } from '../../../kafka-client/consume/offset-lookup.ts'
 import { groupByTopic, partitionKey } from '../../../kafka-client/topic-partition.ts'
 import { whenEndReached } from './mirror-marks.ts'
@@ -121,6 +126,7 @@ export class FetchLoop {
       isolationLevel: READ_COMMITTED,
     } as const
     const options = { versionMax: fetchVersionMax(entries), bufferPool: buffers }
+    const sentAtMs = this.#context.environment.monotonicMs()
     const response = await connection.request('Fetch', fetchRequest(entries, limits), options)
     throwOnError(response.errorCode, 'fetch from the source')
     const outcomes = fetchOutcomes(entries, response, READ_COMMITTED)
@@ -134,7 +140,7 @@ export class FetchLoop {
       const { fetchOffset } = partition
       const outcome = resultOf(outcomes, partition)
       try {
-        await partition.receive(outcome, this.#turns)
+        await partition.receive(outcome, sentAtMs, this.#turns)
       } finally {
         if (outcome.bytes.length > 0) writes.push(whenEndReached(partition.partition, 'written'))
       }
@@ -176,6 +182,29 @@ export class FetchLoop {
     this.partitions.delete(partition)
     this.#context.onFailed(partition, error)
   }
+}
+
+/** Reads one partition without waiting, apart from its loop. @throws ClientError */
+export async function fetchOnce(
+  connection: Connection,
+  partition: MirrorPartition,
+  offset: number,
+  maxBytes: number,
+): Promise<FetchOutcome> {
+  if (partition.route === null) throw new Error("the source's leader is unknown")
+  const entries = [{ ...entryOf(partition), offset }]
+  const limits = {
+    maxWaitMs: 0,
+    minBytes: 0,
+    maxBytes,
+    partitionBytesMax: maxBytes,
+    isolationLevel: READ_COMMITTED,
+  } as const
+  const response = await connection.request('Fetch', fetchRequest(entries, limits), {
+    versionMax: fetchVersionMax(entries),
+  })
+  throwOnError(response.errorCode, 'fetch from the source')
+  return resultOf(fetchOutcomes(entries, response, READ_COMMITTED), partition)
 }
 
 function entryOf({ mirror, partition, route }: MirrorPartition) {

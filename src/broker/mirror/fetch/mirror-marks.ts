@@ -2,7 +2,7 @@ import type { Environment } from '../../../base/environment.ts'
 import { TimeSlice } from '../../../base/time-slice.ts'
 import { encodeEndTransactionMarker } from '../../../protocol/control-record.ts'
 import { stampBatch } from '../../../protocol/record-batch.ts'
-import { DIVERGED_MIRROR, STILL_MIRRORING } from '../../../raft/model/term-marks.ts'
+import { MIRRORING_MIN } from '../../../raft/model/term-marks.ts'
 import type { Partition } from '../../partition/partition.ts'
 import type { Acknowledgement } from '../../partition/replica.ts'
 
@@ -13,24 +13,73 @@ export async function whenEndReached({ replica, log }: Partition, kind: Acknowle
   return (await replica.waitUntil(kind, log.endOffset, WAIT_MS_MAX)) === 0
 }
 
-/** Returns whether the term mark that last attached or sealed the log, if any, is committed. */
+/** Returns whether the term mark that last attached, flagged or sealed the log, if any, is committed. */
 export function isMirrorMarkCommitted({ replica, log }: Partition): boolean {
   return replica.consensus.committedMark.mirroredEnd === log.marks.last().mirroredEnd
 }
 
-/** Tries to append the term mark after which batches come from the source. */
-export function attach(partition: Partition): void {
-  setMirroredEnd(partition, STILL_MIRRORING)
+/**
+ * The facts about a mirror that every later leader must know. The flags are part of a term mark, so they are
+ * replicated, truncated and backed up together with the batches that they describe.
+ */
+const FLAGS = {
+  /** The source had other records. It must prove that it has the log's last batch before the copy continues. */
+  diverged: 1,
+  /** The mirror has not caught up yet, so it skips the records that expire at the source. */
+  catchingUp: 2,
+  /** The source has removed records that were not copied. One of them could be the tombstone of a copied key. */
+  unverified: 4,
+  /** The local cleaner may have removed records, which the source keeps if it no longer compacts the topic. */
+  compacted: 8,
+  /** An operator has accepted that the mirror starts at a higher offset than the source. */
+  startAccepted: 16,
+} as const
+
+/** The flags to set or clear. */
+export type MirrorFlags = { readonly [Flag in keyof typeof FLAGS]?: boolean }
+
+export function hasFlag({ log, isMirroring }: Partition, flag: keyof typeof FLAGS): boolean {
+  return isMirroring && ((log.marks.mirroredEnd - MIRRORING_MIN) & FLAGS[flag]) !== 0
+}
+
+/**
+ * Tries to append a term mark with these flags, which also attaches the log: later batches come from the source. Returns
+ * whether the log has the flags now. The attempt fails while the previous mark is not committed.
+ */
+export function trySetFlags(partition: Partition, changes: MirrorFlags): boolean {
+  let mirroredEnd = MIRRORING_MIN
+  for (const flag of Object.keys(FLAGS) as (keyof typeof FLAGS)[])
+    if (changes[flag] ?? hasFlag(partition, flag)) mirroredEnd += FLAGS[flag]
+  if (partition.log.marks.mirroredEnd !== mirroredEnd) setMirroredEnd(partition, mirroredEnd)
+  return partition.log.marks.mirroredEnd === mirroredEnd
 }
 
 /** Returns whether the log was attached, and has not been found to diverge since. */
-export function isFollowingSource({ log }: Partition): boolean {
-  return log.marks.mirroredEnd === STILL_MIRRORING
+export function isFollowingSource(partition: Partition): boolean {
+  return partition.isMirroring && !hasFlag(partition, 'diverged')
 }
 
-/** Tries to append the term mark after which the source must prove that it has the log's last batch. */
-export function markDiverged(partition: Partition): void {
-  setMirroredEnd(partition, DIVERGED_MIRROR)
+/** Returns whether the log has got every offset from the source, or was compared with the source since its last gap. */
+export function isVerified(partition: Partition): boolean {
+  const isOvercompacted = hasFlag(partition, 'compacted') && !partition.config.isCompacted
+  return isFollowingSource(partition) && !hasFlag(partition, 'unverified') && !isOvercompacted
+}
+
+/** Aborts the oldest open transaction at the end of the log. Returns its producer ID, or null if none is open. */
+export function abortOldestTransaction(partition: Partition, timestamp: number): number | null {
+  const open = partition.producers.oldestOpenTransaction()
+  if (open === null) return null
+  const { producerId, producerEpoch } = open
+  const batch = encodeEndTransactionMarker({
+    producerId,
+    producerEpoch,
+    coordinatorEpoch: 0,
+    committed: false,
+    timestamp,
+  })
+  stampBatch(batch, 0, partition.log.endOffset, 0)
+  partition.appendMirrored(batch)
+  return producerId
 }
 
 /**
@@ -43,20 +92,14 @@ export async function seal(
   environment: Environment,
   isCurrent: () => boolean,
 ): Promise<boolean> {
-  const { log, producers, replica } = partition
+  const { log, replica } = partition
   const timeSlice = new TimeSlice(environment)
   while (partition.isMirroring) {
     if (!isCurrent() || partition.linkRejection() !== null) return false
-    const open = producers.oldestOpenTransaction()
-    if (open === null) {
+    if (abortOldestTransaction(partition, environment.wallMs()) === null) {
       setMirroredEnd(partition, log.endOffset)
       return false
     }
-    const { producerId, producerEpoch } = open
-    const marker = { producerId, producerEpoch, coordinatorEpoch: 0, committed: false }
-    const batch = encodeEndTransactionMarker({ ...marker, timestamp: environment.wallMs() })
-    stampBatch(batch, 0, log.endOffset, 0)
-    partition.appendMirrored(batch)
     if (timeSlice.isExpired) await timeSlice.next()
   }
   // The successor of a deposed leader may still be mirroring.

@@ -1,4 +1,4 @@
-import { rethrowAssertion } from '../../../base/assert.ts'
+import { assert, rethrowAssertion } from '../../../base/assert.ts'
 import { backoffMs } from '../../../base/backoff.ts'
 import type { SerialQueue } from '../../../base/serial-queue.ts'
 import { TimeSlice } from '../../../base/time-slice.ts'
@@ -7,6 +7,7 @@ import type { Uuid } from '../../../base/uuid.ts'
 import type { FetchOutcome } from '../../../kafka-client/consume/fetch-request.ts'
 import type { MirrorPartitionStatus, MirrorSource } from '../../../model/broker/link.ts'
 import type { Owner } from '../../../model/security/owner.ts'
+import { AbortedTransactionFilter } from '../../../protocol/aborted-transaction-filter.ts'
 import {
   batchBaseOffset,
   batchIsControl,
@@ -16,26 +17,35 @@ import {
   batchRecordCount,
   emptyBatch,
 } from '../../../protocol/record-batch.ts'
+import type { ErasedRecords } from '../../../storage/compaction/compaction-filter.ts'
+import { eraseBatches } from '../../../storage/erasure/erase-records.ts'
 import { erasureEntries } from '../../metadata/erasures.ts'
-import { tombstoneLagMsMax } from '../../options/mirror-configs.ts'
 import type { Partition } from '../../partition/partition.ts'
 import type { MirrorDependencies } from '../mirror-dependencies.ts'
 import { sourceErrorMessage } from '../source-cluster.ts'
+import { LagTracker } from './lag-tracker.ts'
+import type { MirrorErasures } from './mirror-erasures.ts'
 import {
-  attach,
+  abortOldestTransaction,
+  hasFlag,
   isFollowingSource,
   isMirrorMarkCommitted,
-  markDiverged,
+  isVerified,
+  type MirrorFlags,
   seal,
+  trySetFlags,
   whenEndReached,
 } from './mirror-marks.ts'
 import { batchAt, checkRecords, invalidBatchError, isSameBatch, readLastBatch } from './source-batches.ts'
+import { TransactionOutcomes } from './transaction-outcomes.ts'
 
 const RETRY_MS_MIN = 50
 const RETRY_MS_MAX = 5_000
 const MARK_POLL_MS = 10
 const MARK_POLLS_MAX = 200
 const ERROR_LENGTH_MAX = 500
+/** After this time without a response, the end of the source is unknown. An idle source responds twice per second. */
+const CONTACT_MS_MAX = 5_000
 const OPEN_TRANSACTIONS_MAX = 10_000
 /** The maximum offset range of a mirror. Every 2^31 offsets need a segment, even if they have no records. */
 const OFFSET_SPAN_MAX = 2 ** 41
@@ -45,29 +55,44 @@ const START_STEP = 2 ** 37
 /** The topics from which Kafka Streams deletes each record once it has processed it. Joins use the second form. */
 const REPARTITION_TOPIC = /-repartition$|-subscription-(registration|response)-(\d+-)?topic$/i
 
+const NO_FLAGS: MirrorFlags = {}
+
 /** A condition that retries cannot fix. */
 export class MirrorStopped extends Error {
   readonly state: 'diverged' | 'overtaken'
+  /** The repair: a new mirror topic, a new copy of the partition, or also the flags that accept the gap. */
+  readonly remedy: 'delete' | 'copy' | MirrorFlags
 
-  constructor(state: MirrorStopped['state'], reason: string) {
-    super(`${reason}; to mirror the topic again, export any records that you need and delete it`)
+  constructor(state: MirrorStopped['state'], reason: string, remedy: MirrorStopped['remedy'] = 'copy') {
+    super(reason)
     this.state = state
+    this.remedy = remedy
   }
 }
 
-/** A partition's leader epoch and topic ID in the source's metadata. */
+/** A partition's leader, leader epoch and topic ID in the source's metadata. */
 interface SourceRoute {
+  readonly nodeId: number
   readonly leaderEpoch: number
   readonly topicId: Uuid
 }
 
-/** A leader's knowledge of the source. Outlives a change of the link or the topic's config. Times are monotonic. */
-interface SourceProgress {
-  endOffset: number | null
-  stableOffset: number | null
-  caughtUpAtMs: number | null
-  /** The latest time at which the mirror had no record that the source had deleted by a tombstone. */
-  consistentAtMs: number | null
+/** A leader's knowledge of the source. Outlives a change of the link or the topic's config. */
+class SourceProgress {
+  startOffset: number | null = null
+  endOffset: number | null = null
+  /** The monotonic time of the latest response. */
+  contactMs = Number.NEGATIVE_INFINITY
+  skippedCount = 0
+  readonly lag = new LagTracker()
+  readonly outcomes = new TransactionOutcomes()
+}
+
+/** The services that a partition gets from the link that copies it. */
+export interface MirrorLink {
+  /** Compares the partition with its source, when it is its turn. See `verifyMirror`. */
+  verify(partition: MirrorPartition, onStart: () => void): Promise<string | null>
+  onSkipped(count: number): void
 }
 
 /**
@@ -88,12 +113,24 @@ export class MirrorPartition {
   retryAtMs = 0
   /** The owner of the link, who needs the permission to write the topic. */
   owner: Owner | undefined
+  /** Null while the link is paused. */
+  link: MirrorLink | null = null
+  /** Why the partition is `diverged` or `overtaken`. */
+  stopReason: MirrorStopped | null = null
   readonly #dependencies: MirrorDependencies
+  readonly #erasures: MirrorErasures
+  #erased: { readonly version: number; readonly records: ErasedRecords | null } | null = null
   readonly #stopped = new AbortController()
   #error: string | null = null
   #retryCount = 0
   /** The mirror's last batch, until it has been compared with the source's. */
   #uncompared: Buffer | null = null
+  /** The batches below this offset are fetched only for the outcomes of their transactions. */
+  #rereadEnd = 0
+  /** Counts the events after which a comparison that is in progress proves nothing. */
+  #gapCount = 0
+  #isVerifying = false
+  #verifyError: string | null = null
   /** The offset from which the source has erased the records of a topic that is being attached. */
   #comparableEnd = Number.POSITIVE_INFINITY
   /** The end of the last batch that `begin` has found. */
@@ -106,16 +143,28 @@ export class MirrorPartition {
   /** The version of the ACLs under which the owner could last write. */
   #allowedVersion = -1
 
-  constructor(partition: Partition, dependencies: MirrorDependencies, progress?: SourceProgress) {
+  constructor(
+    partition: Partition,
+    dependencies: MirrorDependencies,
+    erasures: MirrorErasures,
+    progress = new SourceProgress(),
+  ) {
     this.partition = partition
     this.mirror = partition.config.mirror
     this.#dependencies = dependencies
-    this.progress = progress ?? {
-      endOffset: null,
-      stableOffset: null,
-      caughtUpAtMs: null,
-      consistentAtMs: null,
-    }
+    this.#erasures = erasures
+    this.progress = progress
+  }
+
+  /** The records that erasure requests cover, or null if there are none. */
+  get erased(): ErasedRecords | null {
+    const { version } = this.#erasures
+    if (this.#erased?.version !== version)
+      this.#erased = {
+        version,
+        records: this.#erasures.recordsOf(this.partition.topic, this.partition.index),
+      }
+    return this.#erased.records
   }
 
   get isStopped(): boolean {
@@ -142,7 +191,10 @@ export class MirrorPartition {
       await sleep(environment, RETRY_MS_MAX / 10, this.#stopped.signal)
     }
     this.#report('starting', null)
-    if (this.mirror?.phase === 'mirroring') return !this.isStopped
+    if (this.mirror?.phase === 'mirroring') {
+      if (this.partition.config.isCompacted) await this.#storeFlags({ compacted: true })
+      return !this.isStopped
+    }
     for (let attempt = 1; !(await seal(this.partition, environment, () => !this.isStopped)); attempt++) {
       if (this.isStopped) return false
       this.#error = this.partition.linkRejection()?.message ?? null
@@ -153,20 +205,80 @@ export class MirrorPartition {
   }
 
   status(): MirrorPartitionStatus {
-    const { topic, index, replica } = this.partition
-    const { endOffset, stableOffset, caughtUpAtMs, consistentAtMs } = this.progress
-    const ageOf = (atMs: number | null) =>
-      atMs === null ? null : Math.round(this.#dependencies.environment.monotonicMs() - atMs)
+    const { partition, progress } = this
+    const { topic, index, replica } = partition
+    const nowMs = this.#dependencies.environment.monotonicMs()
+    this.#advanceLag()
+    const { completeAtMs } = progress.lag
+    const isInContact = this.state === 'mirroring' && nowMs - progress.contactMs <= CONTACT_MS_MAX
     return {
       topic,
       partition: index,
       state: this.state,
       error: this.#error,
+      leaderEpoch: replica.leaderEpoch,
       endOffset: replica.highWatermark,
-      sourceEndOffset: endOffset,
-      sourceStableOffset: stableOffset,
-      lagMs: ageOf(caughtUpAtMs),
-      consistentAgeMs: ageOf(consistentAtMs),
+      sourceEndOffset: isInContact ? progress.endOffset : null,
+      lagMs: completeAtMs === null ? null : Math.ceil(nowMs - completeAtMs),
+      isMatched: this.state !== 'diverged' && (isFollowingSource(partition) || partition.log.endOffset === 0),
+      doubt: this.#doubt(),
+      skippedCount: progress.skippedCount,
+    }
+  }
+
+  /** A tombstone that the mirror may have missed is a lost write too, so the lag grows until the comparison has ended. */
+  #advanceLag(): void {
+    if (!this.isFinished && isVerified(this.partition))
+      this.progress.lag.advance(this.partition.replica.lastStableOffset)
+  }
+
+  #doubt(): string | null {
+    const { partition } = this
+    const sourceStart = this.progress.startOffset
+    if (!isVerified(partition))
+      return `it has not been compared with the source yet${this.#verifyError === null ? '' : ` (${this.#verifyError})`}`
+    if (this.#hasStartGap)
+      return `it has deleted offsets ${sourceStart} to ${partition.startOffset - 1}, which the source still has${this.#advice({ startAccepted: true })}`
+    return (sourceStart ?? 0) > partition.startOffset
+      ? 'it still has records that the source has deleted'
+      : null
+  }
+
+  /** Whether this cluster has deleted more than the source, as before a failback or when tiering was turned off. */
+  get #hasStartGap(): boolean {
+    const { partition, progress } = this
+    return (
+      partition.startOffset > (progress.startOffset ?? Number.POSITIVE_INFINITY) &&
+      !hasFlag(partition, 'startAccepted')
+    )
+  }
+
+  #advice(remedy: MirrorStopped['remedy']): string {
+    const { topic, index } = this.partition
+    if (remedy === 'delete')
+      return '; to mirror the topic again, export any records that you need and delete it'
+    const command = `millrace link repair ${this.mirror?.link} --topics ${topic} --partitions ${index}`
+    return `; run '${command} --copy-again'${remedy === 'copy' ? '' : ', or --accept-gap instead'}`
+  }
+
+  /** Accepts the gap that has stopped the mirror, or that is at its start. Resolves to false if there is none. */
+  async acceptGap(): Promise<boolean> {
+    const remedy = this.stopReason?.remedy ?? (this.#hasStartGap ? { startAccepted: true } : 'copy')
+    if (typeof remedy === 'string' || this.mirror?.phase !== 'mirroring') return false
+    await this.#storeFlags(remedy)
+    return !this.isStopped
+  }
+
+  /** Resolves when an attached log has committed these flags, or this object has stopped. */
+  async #storeFlags(flags: MirrorFlags): Promise<void> {
+    const { partition } = this
+    for (let attempt = 1; !this.isStopped && partition.isMirroring; attempt++) {
+      if (trySetFlags(partition, flags) && isMirrorMarkCommitted(partition)) return
+      await sleep(
+        this.#dependencies.environment,
+        Math.min(attempt * MARK_POLL_MS, RETRY_MS_MAX / 10),
+        this.#stopped.signal,
+      )
     }
   }
 
@@ -177,20 +289,13 @@ export class MirrorPartition {
     this.fetchOffset = null
     const delayMs = backoffMs(this.#retryCount++, RETRY_MS_MIN, RETRY_MS_MAX)
     this.retryAtMs = this.#dependencies.environment.monotonicMs() + delayMs
-    const message = sourceErrorMessage(error)
-    this.#report(
-      error instanceof MirrorStopped ? error.state : 'unavailable',
-      message.slice(0, ERROR_LENGTH_MAX),
-    )
-    if (this.state === 'diverged') void this.#storeDivergence()
-  }
-
-  /** The source can compact away the evidence before the next comparison. */
-  async #storeDivergence(): Promise<void> {
-    while (!this.isStopped && isFollowingSource(this.partition)) {
-      markDiverged(this.partition)
-      await sleep(this.#dependencies.environment, RETRY_MS_MAX / 10, this.#stopped.signal)
-    }
+    const message = sourceErrorMessage(error).slice(0, ERROR_LENGTH_MAX)
+    if (error instanceof MirrorStopped && !this.isFinished) {
+      this.stopReason = error
+      this.#report(error.state, message + this.#advice(error.remedy))
+      // The source can compact away the evidence before the next comparison.
+      if (error.state === 'diverged') void this.#storeFlags({ diverged: true })
+    } else this.#report('unavailable', message)
   }
 
   #report(state: MirrorPartitionStatus['state'], error: string | null): void {
@@ -215,7 +320,7 @@ export class MirrorPartition {
 
   /** @throws Error if the partition cannot be written now */
   checkWritable(): void {
-    if (this.isStopped) throw new Error('the mirror was stopped')
+    if (this.isFinished) throw new Error('the mirror was stopped')
     const rejection = this.partition.linkRejection()
     if (rejection !== null) throw new Error(rejection.message)
     if (this.partition.log.isLowOnSpace) throw new Error('the broker is critically low on disk space')
@@ -230,10 +335,10 @@ export class MirrorPartition {
 
   /** Sets the first offset to fetch, given the source's log start offset and high watermark. */
   async begin(sourceStart: number, sourceEnd: number): Promise<void> {
-    const { log, isMirroring } = this.partition
+    const { log, isMirroring, producers } = this.partition
     if (!isAscending(0, sourceStart, sourceEnd))
       throw new Error(`the source reported the invalid offsets ${sourceStart} to ${sourceEnd}`)
-    this.progress.endOffset = sourceEnd
+    this.progress.startOffset = sourceStart
     if (sourceEnd < log.endOffset)
       throw new MirrorStopped(
         'diverged',
@@ -242,89 +347,129 @@ export class MirrorPartition {
     const last = await readLastBatch(this.partition, Math.min(log.endOffset, this.#comparableEnd))
     this.#recordsEnd = last === null ? 0 : batchNextOffset(last, 0)
     this.#isNew = last === null && !isMirroring
+    // Records that the mirror had before can be copied again only while it is catching up.
+    if (!isMirroring || hasFlag(this.partition, 'catchingUp')) this.#erasures.requireValid()
     this.#uncompared = last !== null && batchNextOffset(last, 0) > sourceStart ? last : null
-    this.progress.consistentAtMs ??= await this.#initialConsistentMs()
-    this.fetchOffset = Math.max(
+    this.#rereadEnd = Math.max(
       sourceStart,
       this.#uncompared ? batchBaseOffset(this.#uncompared, 0) : log.endOffset,
     )
-  }
-
-  /** Returns a new leader's `consistentAtMs`: the stored time, or else that of the last append. */
-  async #initialConsistentMs(): Promise<number> {
-    const { environment } = this.#dependencies
-    const { log, config } = this.partition
-    const path = log.segmentPathOf(log.endOffset - 1)
-    const wallMs = config.isCompacted
-      ? Number(this.mirror!.consistentMs ?? (await log.batches.context.fileSystem.stat(path))?.modifiedMs)
-      : null
-    return environment.monotonicMs() - (wallMs ? Math.max(0, environment.wallMs() - wallMs) : 0)
+    const { outcomes } = this.progress
+    outcomes.restart()
+    const unknown = isMirroring && !outcomes.isComplete(producers) ? producers.oldestOpenTransaction() : null
+    this.fetchOffset = Math.max(
+      sourceStart,
+      Math.min(this.#rereadEnd, unknown?.transactionFirstOffset ?? this.#rereadEnd),
+    )
   }
 
   /**
    * Compares or appends the batches of a fetch response, up to the first invalid one. The buffer is retained until
    * the log is written.
+   * @param sentAtMs The monotonic time at which the request was sent.
    * @param turns Lets only one partition of a response continue per event loop iteration.
    */
   async receive(
-    { bytes, highWatermark, lastStableOffset, logStartOffset }: FetchOutcome,
+    { bytes, aborted, highWatermark, lastStableOffset, logStartOffset }: FetchOutcome,
+    sentAtMs: number,
     turns: SerialQueue,
   ): Promise<void> {
     const { environment } = this.#dependencies
-    const { log, config } = this.partition
-    const receivedAtMs = environment.monotonicMs()
+    const { progress, partition } = this
+    const { log } = partition
     if (!isAscending(0, lastStableOffset, highWatermark) || logStartOffset > this.fetchOffset!)
       throw new Error(`the source reported the invalid offsets ${logStartOffset} to ${highWatermark}`)
-    this.progress.endOffset = highWatermark
-    this.progress.stableOffset = lastStableOffset
+    // Millrace reports -1 until a new leader knows its start.
+    if (logStartOffset >= 0) progress.startOffset = logStartOffset
+    progress.endOffset = highWatermark
+    progress.contactMs = environment.monotonicMs()
     this.#previousEndOffset = log.endOffset
     const timeSlice = new TimeSlice(environment)
-    let batch = batchAt(bytes, 0, this.fetchOffset!, config)
+    const filter = new AbortedTransactionFilter(aborted)
+    let batch = batchAt(bytes, 0, this.fetchOffset!)
     if (batch === null && this.fetchOffset! < lastStableOffset && this.fetchOffset! > log.endOffset) return
-    for (let position = 0; batch !== null; batch = batchAt(bytes, position, this.fetchOffset!, config)) {
-      const pending = this.#receiveBatch(batch, position === 0, highWatermark)
+    for (let position = 0; batch !== null; batch = batchAt(bytes, position, this.fetchOffset!)) {
+      const pending = this.#receiveBatch(batch, position === 0, filter.accepts(batch, 0), highWatermark)
       if (pending !== undefined) await pending
       position += batch.length
       if (timeSlice.isExpired) await turns.run(() => timeSlice.next())
     }
     if (this.#uncompared !== null) return
-    await this.#prepareAppend(this.fetchOffset!)
-    if (log.endOffset >= lastStableOffset) this.#onCaughtUp(receivedAtMs, logStartOffset)
-    if (logStartOffset > this.partition.startOffset) void this.#followStart(logStartOffset)
+    await this.#prepareAppend(this.fetchOffset!, NO_FLAGS)
+    this.#advanceLag()
+    progress.lag.add(sentAtMs, highWatermark)
+    if (log.endOffset >= lastStableOffset) await this.#onCaughtUp(log.endOffset === highWatermark)
+    if (logStartOffset > partition.startOffset) void this.#followStart(logStartOffset)
     this.#retryCount = 0
     this.#report('mirroring', null)
   }
 
-  #receiveBatch(batch: Buffer, isFirst: boolean, highWatermark: number): Promise<void> | void {
-    const { log, config } = this.partition
+  /** @param isVisible Whether a `read_committed` consumer of the source gets the records. */
+  #receiveBatch(
+    batch: Buffer,
+    isFirst: boolean,
+    isVisible: boolean,
+    highWatermark: number,
+  ): Promise<void> | void {
+    const { partition } = this
+    const { log, config, producers } = partition
     const baseOffset = batchBaseOffset(batch, 0)
     const nextOffset = batchNextOffset(batch, 0)
     const offset = this.fetchOffset!
     if (nextOffset <= offset || nextOffset > highWatermark || (baseOffset < offset && !isFirst))
       throw invalidBatchError(offset, `its offsets ${baseOffset} to ${nextOffset - 1} are out of order`)
-    if (this.#uncompared !== null || baseOffset < log.endOffset) this.#compare(batch)
+    const isCompared =
+      nextOffset > this.#rereadEnd && (this.#uncompared !== null || baseOffset < log.endOffset)
+    const isUnproven = isCompared && !this.#compare(batch)
+    if (isUnproven) this.#gapCount++
     if (nextOffset <= log.endOffset) {
+      this.progress.outcomes.reread(batch, isVisible, producers)
       this.fetchOffset = nextOffset
-      return
+      return isUnproven ? this.#prepareAppend(offset, { unverified: true }) : undefined
     }
     const { environment, batchThreads } = this.#dependencies
-    const checking = checkRecords(batch, config, environment.wallMs(), batchThreads)
-    if (checking === undefined && offset <= log.endOffset && this.#isAttached) return this.#append(batch)
+    const checking = checkRecords(batch, config, batchThreads)
+    const { erased } = this
+    const isPlain = !isUnproven && !this.#hasGap(batch) && baseOffset >= (erased?.endOffset ?? 0)
+    if (isPlain && checking === undefined && offset <= log.endOffset && this.#isAttached)
+      return this.#append(batch, isVisible)
     return (async () => {
       await checking
-      await this.#prepareAppend(Math.min(offset, baseOffset))
-      this.#append(batch)
+      const retained = erased && (await eraseBatches(batch, erased, environment))
+      await this.#prepareAppend(Math.min(offset, baseOffset), NO_FLAGS)
+      if (isUnproven || this.#hasGap(batch)) {
+        this.#gapCount++
+        // The mark precedes the batch in the log, so no successor has the gap without the flag.
+        await this.#prepareAppend(0, { unverified: true })
+        // No comparison that has started meanwhile has seen the gap.
+        this.#gapCount++
+      }
+      this.#append(retained ?? batch, isVisible)
     })()
   }
 
-  /** Checks the first batch after `begin`, and any batch at offsets that the mirror has. */
-  #compare(batch: Buffer): void {
+  /** Whether the source has removed records in or before a batch. That cannot affect a mirror without records. */
+  #hasGap(batch: Buffer): boolean {
+    const { partition } = this
+    const { endOffset } = partition.log
+    return (
+      batchNextOffset(batch, 0) - endOffset > batchRecordCount(batch, 0) && partition.startOffset < endOffset
+    )
+  }
+
+  /**
+   * Checks the first batch after `begin`, and any batch at offsets that the mirror has. Returns false if the source no
+   * longer has the mirror's last batch, and could thus have replaced it.
+   */
+  #compare(batch: Buffer): boolean {
     const { log, config } = this.partition
     const last = this.#uncompared
     const overlaps = batchRecordCount(batch, 0) > 0 && batchBaseOffset(batch, 0) < log.endOffset
-    if (overlaps && last === null && this.#isErasedHere(batch)) return
+    if (overlaps && last === null && this.#isErasedHere(batch)) return true
     if (!overlaps && last !== null && !config.isCompacted && !this.partition.isMirroring) {
       this.#comparableEnd = batchBaseOffset(last, 0)
+      // This is progress, so the next attempt need not wait longer.
+      this.#retryCount = 0
       throw new Error(`the source has erased offset ${this.#comparableEnd}; comparing the records before it`)
     }
     // Otherwise, compaction or erasure explains a missing batch only if the source is known to have had it.
@@ -337,6 +482,7 @@ export class MirrorPartition {
         `the source has ${overlaps ? 'other' : 'no'} records at offset ${this.fetchOffset}`,
       )
     this.#uncompared = null
+    return overlaps || last === null
   }
 
   /** Whether the source's batch is in a gap at the end of the mirror that erasure can have left. */
@@ -362,41 +508,83 @@ export class MirrorPartition {
     return config.retentionMs < 0 && config.retentionBytes < 0 && REPARTITION_TOPIC.test(topic)
   }
 
-  /** Makes the log ready for a source whose records start at `offset` or below. */
-  async #prepareAppend(offset: number): Promise<void> {
+  /** Makes the log ready for a source whose records start at `offset` or below, and commits a mark with `flags`. */
+  async #prepareAppend(offset: number, flags: MirrorFlags): Promise<void> {
     const { partition } = this
-    const { log, producers } = partition
-    if (offset > log.endOffset && !this.#isNew && !this.#isRepartition)
-      throw new MirrorStopped(
-        'overtaken',
-        `the source deleted offsets ${log.endOffset} to ${offset - 1} before they were copied`,
-      )
-    if (offset > log.endOffset && offset > START_OFFSET_MAX)
-      throw new Error(`the source starts at offset ${offset}, but the limit is ${START_OFFSET_MAX}`)
-    while (offset > log.endOffset) {
-      this.checkWritable()
-      log.fillGapTo(Math.min(offset, log.endOffset + START_STEP))
-      if (!(await whenEndReached(partition, 'committed'))) throw new Error('local replication failed')
-      this.checkWritable()
-      await partition.deleteBefore(log.endOffset)
+    const { log, producers, config } = partition
+    if (offset > log.endOffset) await this.#skipTo(offset)
+    if (flags === NO_FLAGS && this.#isAttached) return
+    // Only the last batch of an existing log was compared. Compaction on either side can hide a difference before it.
+    const isDoubtful =
+      hasFlag(partition, 'diverged') ||
+      Number.isFinite(this.#comparableEnd) ||
+      (config.isCompacted && partition.startOffset < log.endOffset)
+    const attaching = !isFollowingSource(partition) && {
+      ...{
+        diverged: false,
+        compacted: config.isCompacted || hasFlag(partition, 'compacted'),
+        unverified: isDoubtful,
+      },
+      catchingUp: !partition.isMirroring && this.progress.endOffset! > log.endOffset,
     }
-    for (let polls = 0; !this.#isAttached; polls++) {
+    for (let polls = 0; ; polls++) {
       this.checkWritable()
       if (polls === MARK_POLLS_MAX) throw new Error('local replication failed')
       if (!partition.isMirroring && producers.openTransactionCount > 0)
         throw new Error('a transaction of this cluster is still open in the topic')
-      if (!isFollowingSource(partition)) attach(partition)
+      if (trySetFlags(partition, { ...attaching, ...flags }) && isMirrorMarkCommitted(partition)) break
       await sleep(this.#dependencies.environment, MARK_POLL_MS)
     }
     this.#isNew = false
     this.#comparableEnd = Number.POSITIVE_INFINITY
   }
 
-  #append(batch: Buffer): void {
-    const { log, producers, config } = this.partition
+  /** Follows a source that has deleted all the mirror's records, and more. @throws MirrorStopped if the gap needs an operator */
+  async #skipTo(offset: number): Promise<void> {
+    const { partition, progress } = this
+    const { environment, logger } = this.#dependencies
+    const { log, topic, index } = partition
+    const from = log.endOffset
+    if (!this.#isNew && !this.#isRepartition && !hasFlag(partition, 'catchingUp'))
+      throw new MirrorStopped(
+        'overtaken',
+        `the source deleted offsets ${from} to ${offset - 1} before they were copied`,
+        partition.isMirroring ? { catchingUp: true } : 'copy',
+      )
+    if (offset > START_OFFSET_MAX)
+      throw new Error(`the source starts at offset ${offset}, but the limit is ${START_OFFSET_MAX}`)
+    // The markers of the open transactions can be in the gap. Their records are deleted below, so the outcome is irrelevant.
+    for (const timeSlice = new TimeSlice(environment); partition.isMirroring && log.endOffset < offset; ) {
+      this.checkWritable()
+      const producerId = abortOldestTransaction(partition, environment.wallMs())
+      if (producerId === null) break
+      progress.outcomes.delete(producerId)
+      if (timeSlice.isExpired) await timeSlice.next()
+    }
+    do {
+      this.checkWritable()
+      if (offset > log.endOffset) log.fillGapTo(Math.min(offset, log.endOffset + START_STEP))
+      if (!(await whenEndReached(partition, 'committed'))) throw new Error('local replication failed')
+      this.checkWritable()
+      await partition.deleteBefore(log.endOffset)
+    } while (offset > log.endOffset)
+    if (this.#isNew || this.#isRepartition) return
+    progress.skippedCount += offset - from
+    this.link?.onSkipped(offset - from)
+    logger.info('skipped records that expired at the source', {
+      topic,
+      partition: index,
+      from,
+      count: offset - from,
+    })
+  }
+
+  #append(batch: Buffer, isVisible: boolean): void {
+    const { log, producers } = this.partition
     const baseOffset = batchBaseOffset(batch, 0)
     const nextOffset = batchNextOffset(batch, 0)
     this.checkWritable()
+    assert(isFollowingSource(this.partition), 'only an attached log may get the batches of a source')
     // tidy: allow local-log: only local segments count
     if (nextOffset - log.startOffset > OFFSET_SPAN_MAX)
       throw invalidBatchError(baseOffset, `a mirror cannot span more than ${OFFSET_SPAN_MAX} offsets`)
@@ -407,9 +595,12 @@ export class MirrorPartition {
       !producers.hasOpenTransaction(batchProducerId(batch, 0))
     )
       throw invalidBatchError(baseOffset, `more than ${OPEN_TRANSACTIONS_MAX} transactions would be open`)
-    if (this.partition.startOffset === log.endOffset)
-      this.progress.consistentAtMs = this.#dependencies.environment.monotonicMs()
-    if (config.isCompacted && nextOffset - log.endOffset > batchRecordCount(batch, 0)) this.#checkTombstones()
+    const followsGap = baseOffset > log.endOffset || batchRecordCount(batch, 0) === 0
+    if (baseOffset >= log.endOffset && !this.progress.outcomes.admit(batch, isVisible, followsGap, producers))
+      throw new MirrorStopped(
+        'overtaken',
+        `the source may have purged the marker of a transaction before offset ${baseOffset}`,
+      )
     // Replicas of the source fill their gaps with empty batches of different sizes.
     this.partition.appendMirrored(
       baseOffset < log.endOffset ? emptyBatch(log.endOffset, nextOffset, 0) : batch,
@@ -417,32 +608,46 @@ export class MirrorPartition {
     this.fetchOffset = nextOffset
   }
 
-  /** Stops before a gap from which the source may have purged a tombstone for a record that the mirror has. */
-  #checkTombstones(): void {
-    const { log, config } = this.partition
-    const lagMs = this.#dependencies.environment.monotonicMs() - this.progress.consistentAtMs!
-    if (lagMs <= tombstoneLagMsMax(config)) return
-    throw new MirrorStopped(
-      'overtaken',
-      `the mirror was behind for longer than delete.retention.ms, and the source has compacted records after offset ${log.endOffset}`,
-    )
-  }
-
-  #onCaughtUp(atMs: number, sourceStart: number): void {
-    const { progress, partition } = this
-    const open =
-      progress.stableOffset === progress.endOffset ? partition.producers.oldestOpenTransaction() : null
-    if (
-      open !== null &&
-      open.transactionFirstOffset >= sourceStart &&
-      progress.endOffset === partition.log.endOffset
-    )
+  /** Runs when the mirror has all decided records. @param isAtEnd Whether the source has no undecided ones either. */
+  async #onCaughtUp(isAtEnd: boolean): Promise<void> {
+    const { partition, progress } = this
+    const open = isAtEnd ? partition.producers.oldestOpenTransaction() : null
+    if (open !== null)
       throw new MirrorStopped(
         'overtaken',
         `the source no longer has the marker of the transaction at offset ${open.transactionFirstOffset}`,
       )
-    progress.caughtUpAtMs = atMs
-    progress.consistentAtMs = atMs
+    if (hasFlag(partition, 'catchingUp')) await this.#prepareAppend(0, { catchingUp: false })
+    if (hasFlag(partition, 'startAccepted') && partition.startOffset <= progress.startOffset!)
+      await this.#prepareAppend(0, { startAccepted: false })
+    if (!this.#isVerifying && !isVerified(partition)) void this.#verify()
+  }
+
+  /** Compares the log with the source in the background. Without a verdict, the next response starts again. */
+  async #verify(): Promise<void> {
+    const { partition } = this
+    const { environment } = this.#dependencies
+    const verified = { unverified: false, compacted: partition.config.isCompacted }
+    let gapCount = -1
+    this.#isVerifying = true
+    try {
+      const difference = await this.link!.verify(this, () => {
+        gapCount = this.#gapCount
+      })
+      this.#verifyError = null
+      // A gap that the mirror has met meanwhile can hide a tombstone for a record that was already compared.
+      if (gapCount !== this.#gapCount) return
+      if (difference !== null) throw new MirrorStopped('overtaken', difference, verified)
+      while (!this.isFinished && gapCount === this.#gapCount && !trySetFlags(partition, verified))
+        await sleep(environment, MARK_POLL_MS, this.#stopped.signal)
+    } catch (error) {
+      rethrowAssertion(error)
+      if (error instanceof MirrorStopped) return this.fail(error)
+      this.#verifyError = sourceErrorMessage(error).slice(0, ERROR_LENGTH_MAX)
+      await sleep(environment, RETRY_MS_MAX, this.#stopped.signal)
+    } finally {
+      this.#isVerifying = false
+    }
   }
 
   /** Deletes the records that the source has deleted. After a failure, the next response tries again. */

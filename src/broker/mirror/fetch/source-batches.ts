@@ -1,6 +1,7 @@
 import { readByteSource } from '../../../base/byte-source.ts'
 import {
   type CompressionCodec,
+  DECOMPRESSION_LIMITS,
   DecompressionScratch,
   decompressedBytesBound,
   loadCodecIfNeeded,
@@ -38,12 +39,11 @@ import {
   validRecordsResult,
 } from '../../../protocol/records-validation.ts'
 import type { TopicConfig } from '../../options/topic-config.ts'
-import { decompressionLimitsOf } from '../../partition/batch-validation.ts'
 import type { BatchWorkerPool } from '../../partition/batch-worker-pool.ts'
 import type { Partition } from '../../partition/partition.ts'
 
-/** The batch size that every mirror accepts, because the source's `max.message.bytes` may have been higher once. */
-const BATCH_BYTES_ALLOWED = 8 * 1024 * 1024
+/** The size limit of a fetch response. No config limits a batch, because the source's may have been higher when it was written. */
+const BATCH_BYTES_MAX = 64 * 1024 * 1024
 const MARKER_BYTES_MAX = 256
 /** The maximum decompressed size of a batch that is validated on the event loop. */
 const INLINE_BYTES_MAX = 256 * 1024
@@ -59,13 +59,13 @@ export function invalidBatchError(offset: number, reason: string): Error {
  * Returns the batch at `position` of a fetch response, or null if the response ends before the batch does.
  * @throws Error if the batch's framing, CRC or kind is invalid. `offset` is only for the message.
  */
-export function batchAt(bytes: Buffer, position: number, offset: number, config: TopicConfig): Buffer | null {
+export function batchAt(bytes: Buffer, position: number, offset: number): Buffer | null {
   const error = validateBatchHeader(bytes, position, bytes.length)
   if (error === 'bad-magic')
     throw invalidBatchError(offset, 'only message format 2 (Kafka 0.11) is supported')
   const size = bytes.length - position < LOG_OVERHEAD_BYTES ? 0 : batchBytes(bytes, position)
-  if (size > Math.max(BATCH_BYTES_ALLOWED, config.messageBytesMax))
-    throw invalidBatchError(offset, `it has ${size} bytes; to copy it, raise max.message.bytes`)
+  if (size > BATCH_BYTES_MAX)
+    throw invalidBatchError(offset, `it has ${size} bytes, and the limit is ${BATCH_BYTES_MAX}`)
   if (error === 'truncated') return null
   if (error !== null) throw invalidBatchError(offset, `its header is invalid (${error})`)
   const batch = bytes.subarray(position, position + size)
@@ -90,12 +90,11 @@ function hasValidKind(batch: Buffer): boolean {
 /**
  * Validates the records of a batch. A malformed record would stop consumers, and a mirror never truncates. The
  * result is a promise only for a large compressed batch, which a worker thread decompresses.
- * @throws Error if a record is malformed, too large, or too far in the future
+ * @throws Error if a record is malformed or too large
  */
 export function checkRecords(
   batch: Buffer,
   config: TopicConfig,
-  nowMs: number,
   threads: BatchWorkerPool,
 ): Promise<void> | void {
   const check = ({ error, decompressionError, maxTimestamp }: RecordValidationResult): void => {
@@ -103,19 +102,15 @@ export function checkRecords(
     if (decompressionError?.kind === 'too-large')
       throw invalidBatchError(
         offset,
-        'it is too large when decompressed; to copy it, raise max.message.bytes',
+        `it is too large: over ${DECOMPRESSION_LIMITS.bytesMax} bytes when decompressed`,
       )
     if (error !== null) throw invalidBatchError(offset, `its records are malformed (${error})`)
-    // Retention would never delete such a record, and each could start a new segment.
     const timestamp = Math.max(
       batchMaxTimestamp(batch, 0),
       batchHasLogAppendTime(batch, 0) ? -1 : maxTimestamp,
     )
-    if (timestamp > nowMs + config.messageTimestampAfterMaxMs)
-      throw invalidBatchError(
-        offset,
-        `its timestamp ${timestamp} is in the future; check the clocks, or raise message.timestamp.after.max.ms`,
-      )
+    if (!Number.isSafeInteger(timestamp))
+      throw invalidBatchError(offset, `its timestamp ${timestamp} is above 2^53`)
   }
   const constraints = STORED_RECORD_CONSTRAINTS
   if (!batchIsCompressed(batch, 0)) return check(validateRecords(batch, constraints, INLINE_LIMITS, scratch))
@@ -132,7 +127,7 @@ export function checkRecords(
     // A batch can understate its decompressed size.
     if (result.decompressionError?.kind !== 'too-large') return check(result)
   }
-  const work = { codec: null, level: undefined, constraints, limits: decompressionLimitsOf(config) }
+  const work = { codec: null, level: undefined, constraints, limits: DECOMPRESSION_LIMITS }
   return threads.run(config, batch, work).then(({ validation }) => check(validation))
 }
 

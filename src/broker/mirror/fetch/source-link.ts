@@ -1,4 +1,5 @@
 import { ByteAccount } from '../../../base/byte-account.ts'
+import { ByteBudget } from '../../../base/byte-budget.ts'
 import { chunksOf, groupBy } from '../../../base/collections.ts'
 import { sleep, Wakeup } from '../../../base/timing.ts'
 import { uuidToString } from '../../../base/uuid.ts'
@@ -9,8 +10,9 @@ import { type TopicMetadata, toTopicMetadata } from '../../../kafka-client/topic
 import type { Link } from '../../../model/broker/link.ts'
 import type { MirrorDependencies } from '../mirror-dependencies.ts'
 import { openSourceCluster } from '../source-cluster.ts'
-import { type FetchContext, FetchLoop } from './fetch-loop.ts'
-import { type MirrorPartition, MirrorStopped } from './mirror-partition.ts'
+import { type FetchContext, FetchLoop, fetchOnce } from './fetch-loop.ts'
+import { type MirrorLink, type MirrorPartition, MirrorStopped } from './mirror-partition.ts'
+import { verifyMirror } from './verification.ts'
 
 /** The total size of the fetches that a broker has in flight, and the bounds of one. */
 const FETCH_BYTES_TOTAL = 96 * 1024 * 1024
@@ -20,6 +22,8 @@ const FETCH_BYTES_MIN = 256 * 1024
 const MEMORY_BYTES_MAX = 512 * 1024 * 1024
 /** A throttled link fetches the bytes of this many seconds at a time. */
 const THROTTLE_WINDOW_SECONDS = 0.5
+/** The partitions of one link that a broker compares with their source at a time. Each can need 64 MiB. */
+const COMPARISONS_MAX = 2
 const TOPICS_PER_REQUEST = 100
 /** The minimum time between two lookups of the source's leaders. */
 const LOOKUP_INTERVAL_MS = 20
@@ -30,13 +34,15 @@ export interface SharedFetchState {
   loopCount: number
   /** The bytes fetched since the broker started, by link. */
   readonly fetchedBytes: Map<string, number>
+  /** The offsets that were skipped since the broker started, by link. */
+  readonly skippedCounts: Map<string, number>
 }
 
 /**
  * One version of a link on one broker. Looks up the source's leader for each partition that has no route, and runs
  * a `FetchLoop` for each of those brokers.
  */
-export class SourceLink {
+export class SourceLink implements MirrorLink {
   readonly #link: Link
   readonly #dependencies: MirrorDependencies
   readonly #shared: SharedFetchState
@@ -45,6 +51,7 @@ export class SourceLink {
   readonly #closed = new AbortController()
   readonly #wakeup = new Wakeup()
   readonly #memory = new ByteAccount(MEMORY_BYTES_MAX)
+  readonly #comparisons = new ByteBudget(COMPARISONS_MAX)
   #cluster: Cluster | null = null
   /** The monotonic time at which the throttle has paid for the bytes fetched so far. */
   #throttledUntilMs = 0
@@ -58,8 +65,31 @@ export class SourceLink {
 
   /** Copies a partition until it is finished. */
   add(partition: MirrorPartition): void {
+    partition.link = this
     this.#unrouted.add(partition)
     this.#wakeup.wake()
+  }
+
+  verify(partition: MirrorPartition, onStart: () => void): Promise<string | null> {
+    const { admit, onFetched } = this.#fetchContext()
+    const read = async (offset: number, bytesMax: number) => {
+      const admittedBytes = await admit()
+      if (partition.route === null) throw new Error("the source's leader is unknown")
+      // The loop's connection is busy with a request that waits for records.
+      const connection = await this.#cluster!.connection(partition.route.nodeId, 'fetch:1')
+      const outcome = await fetchOnce(connection, partition, offset, Math.min(bytesMax, admittedBytes))
+      onFetched(outcome.bytes.length)
+      return outcome
+    }
+    return this.#comparisons.run(1, () => {
+      onStart()
+      return verifyMirror(partition, read, this.#dependencies.environment)
+    })
+  }
+
+  onSkipped(count: number): void {
+    const { skippedCounts } = this.#shared
+    skippedCounts.set(this.#link.name, (skippedCounts.get(this.#link.name) ?? 0) + count)
   }
 
   close(): void {
@@ -119,13 +149,17 @@ export class SourceLink {
   #assign(partition: MirrorPartition, { id, name, partitions }: TopicMetadata): void {
     const { topicId } = partition.mirror!
     if (topicId !== '' && topicId !== uuidToString(id))
-      throw new MirrorStopped('diverged', `the source's topic ${name} was deleted and created again`)
+      throw new MirrorStopped(
+        'diverged',
+        `the source's topic ${name} was deleted and created again`,
+        'delete',
+      )
     const { index } = partition.partition
     const found = partitions[index]
     if (found?.index !== index || found.leaderId < 0)
       throw new Error(`the source has no leader for ${name} [${index}]`)
     const nodeId = found.leaderId
-    partition.route = { leaderEpoch: found.leaderEpoch, topicId: id }
+    partition.route = { nodeId, leaderEpoch: found.leaderEpoch, topicId: id }
     this.#unrouted.delete(partition)
     const running = this.#loops.get(nodeId)
     const loop = running ?? new FetchLoop(nodeId, this.#fetchContext())
@@ -161,7 +195,7 @@ export class SourceLink {
         const waitMs = this.#throttledUntilMs - environment.monotonicMs()
         if (waitMs > 0) await sleep(environment, waitMs, signal)
         const share = Math.max(FETCH_BYTES_MIN, FETCH_BYTES_TOTAL / this.#shared.loopCount)
-        const allowed = (bytesPerSecondMax * THROTTLE_WINDOW_SECONDS) / this.#loops.size
+        const allowed = (bytesPerSecondMax * THROTTLE_WINDOW_SECONDS) / Math.max(1, this.#loops.size)
         return Math.ceil(Math.min(FETCH_BYTES_MAX, share, allowed))
       },
       onFetched: (byteLength) => {

@@ -1,5 +1,5 @@
 import { autoCreatedTopicPermissions } from '../../../model/security/owner.ts'
-import { defaultTopicCreation } from '../../metadata/metadata-command.ts'
+import { automaticTopicCreation } from '../../metadata/metadata-command.ts'
 import type { TopicImage } from '../../metadata/metadata-image.ts'
 import { acceptsDeadLetters, DEAD_LETTER_TOPIC_CONFIG } from '../../options/dead-letter-options.ts'
 import { type GroupSettingsLookup, groupSettingsLookup } from '../../options/group-settings.ts'
@@ -57,7 +57,7 @@ export class DeadLetterRouter {
       [DEAD_LETTER_TOPIC_CONFIG, 'true'],
       ['cleanup.policy', 'delete'],
     ] as const
-    await this.#dependencies.metadata.createTopics([{ ...defaultTopicCreation(name), configs }], false)
+    await this.#dependencies.metadata.createTopics([{ ...automaticTopicCreation(name), configs }], false)
   }
 
   #validateTopic(topic: TopicImage): string | null {

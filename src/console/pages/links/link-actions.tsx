@@ -1,7 +1,6 @@
 import type { Link, LinkPromotion } from '../../../../sdk/javascript/src/generated/paths.ts'
 import { api } from '../../lib/api.ts'
 import { cliCommand } from '../../lib/cli-command.ts'
-import { formatCount } from '../../lib/format.ts'
 import { navigate } from '../../lib/router.ts'
 import { Action } from '../../ui/action.tsx'
 
@@ -30,6 +29,7 @@ export function LinkActions({ link }: { readonly link: Link }) {
             submit={() => api.POST(`/v1/links/{name}/${action}`, { params })}
             success={`Link ${action}d`}
           />
+          {state === 'stopped' && <RepairActions name={name} />}
           <SwitchActions link={link} />
         </>
       )}
@@ -50,10 +50,49 @@ export function LinkActions({ link }: { readonly link: Link }) {
   )
 }
 
-function SwitchActions({ link: { name, lag_records: lag } }: { readonly link: Link }) {
+const REPAIRS = [
+  [
+    'copy_again',
+    'Copy again',
+    'Discards the records of the stopped partitions, and copies them from the source.',
+  ],
+  [
+    'accept_gap',
+    'Accept gap',
+    'Continues without the records that the source has deleted. The mirror then differs from its source.',
+  ],
+] as const
+
+function RepairActions({ name }: { readonly name: string }) {
+  return (
+    <>
+      {REPAIRS.map(([action, label, description]) => (
+        <Action
+          key={action}
+          label={label}
+          title={`Repair ${name}`}
+          variant="danger"
+          description={`${description} This cannot be undone.`}
+          permission={ALTER}
+          confirmText={name}
+          command={() => `${cliCommand('link repair', [name])} --${action.replace('_', '-')}`}
+          submit={async () => {
+            const { data } = await api.POST('/v1/links/{name}/repair', {
+              params: { path: { name } },
+              body: { action },
+            })
+            if (data.partitions.length === 0) throw new Error('No partition can be repaired in this way.')
+          }}
+          success="Repair started"
+        />
+      ))}
+    </>
+  )
+}
+
+function SwitchActions({ link: { name, lag_seconds: lag } }: { readonly link: Link }) {
   const request = { params: { path: { name } }, body: {} }
-  const lastLag =
-    lag === null ? 'The lag is unknown.' : `The last known lag is ${formatCount(lag, 'record')}.`
+  const lastLag = lag === null ? 'The loss is unknown.' : `A failover now loses up to ${Math.ceil(lag)} s.`
   return (
     <>
       <Action

@@ -49,12 +49,17 @@ const seconds = (value: number | null) => (value === null ? 'Unknown' : formatDu
 const stateOf = ({ state }: Progress) => <Badge tone={TONES[state]}>{state}</Badge>
 /** A promoted link copies nothing, so its lag is absent rather than unknown. */
 const recordLag = ({ state, lag_records }: Progress) => (state === 'promoted' ? null : count(lag_records))
-const timeLag = ({ state, lag_seconds }: Progress) => (state === 'promoted' ? null : seconds(lag_seconds))
+const timeLag = ({ state, lag_seconds }: Progress) =>
+  state === 'promoted'
+    ? null
+    : lag_seconds === null
+      ? 'Unknown'
+      : `Up to ${formatNumber(Math.ceil(lag_seconds))} s`
 
 const PROGRESS_COLUMNS: readonly Column<Progress>[] = [
   { header: 'State', cell: stateOf },
   { header: 'Lag in records', kind: 'number', cell: recordLag },
-  { header: 'Lag in time', kind: 'number', cell: timeLag },
+  { header: 'A failover loses', kind: 'number', cell: timeLag },
 ]
 
 function LinkList() {
@@ -97,7 +102,7 @@ function LinkPage({ name }: { readonly name: string }) {
             <Stats>
               <Stat label="Mirror topics" value={formatNumber(link.topic_count)} />
               <Stat label="Lag in records" value={recordLag(link)} />
-              <Stat label="Lag in time" value={timeLag(link)} />
+              <Stat label="A failover now loses" value={timeLag(link)} />
               <Stat
                 label="Age of offsets and configs"
                 value={link.state === 'promoted' ? null : seconds(link.sync_age_seconds)}
@@ -161,6 +166,8 @@ function MirrorTopics({ topics }: { readonly topics: readonly MirrorTopic[] }) {
               { header: 'End offset', kind: 'number', cell: ({ end_offset }) => count(end_offset) },
               { header: 'At the source', kind: 'number', cell: (row) => count(row.source_end_offset) },
               ...PROGRESS_COLUMNS,
+              { header: 'Verified', cell: ({ is_verified }) => (is_verified ? 'Yes' : 'No') },
+              { header: 'Skipped', kind: 'number', cell: (row) => count(row.skipped_records) },
               { header: 'Error', kind: 'wrap', cell: ({ error }) => error },
             ]}
           />
@@ -206,6 +213,7 @@ function Settings({ link }: { readonly link: Link }) {
           'Excluded topics': link.exclude_topics.join(', '),
           Prefix: link.prefix,
           Groups: link.groups.join(', '),
+          'Excluded groups': link.exclude_groups.join(', '),
           'Copies ACLs': link.copy_acls ? 'Yes' : 'No',
           'Throttle per broker': rate && `${formatBytes(rate)}/s`,
         }}

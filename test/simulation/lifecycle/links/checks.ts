@@ -11,10 +11,9 @@ export const GROUPS = ['billing', 'reports']
 /** A link that reports a lag of 0 records must have heard from its source within this time. */
 const CONTACT_MS_MAX = 10_000
 
-/** Returns the records of a replica that a consumer with this isolation level gets. */
-export async function recordsOf({ log }: Partition, isolation: 'committed' | 'uncommitted') {
-  const aborted = log.abortedTransactionsBetween(log.startOffset, log.endOffset)
-  const filter = new AbortedTransactionFilter(isolation === 'committed' ? aborted : null)
+/** Returns the records of a replica that a `read_committed` consumer gets. */
+async function recordsOf({ log }: Partition) {
+  const filter = new AbortedTransactionFilter(log.abortedTransactionsBetween(log.startOffset, log.endOffset))
   return (await batchesOf(log))
     .filter((batch) => filter.accepts(batch, 0))
     .flatMap((batch) => decodeRecords(batch))
@@ -38,7 +37,10 @@ export async function checkFigure(pair: Pair): Promise<void> {
     if (pair.mirror.hosts.some(({ broker }) => broker === null) || pair.undos.size > 0) continue
     const ageMs = startMs - atMs
     const where = `offset ${offset} of ${topic}-${partition}, which is ${Math.round(ageMs)} ms old`
-    if (offset >= (leader?.replica.lastStableOffset ?? 0) && ageMs > (status.lag_seconds ?? ageMs) * 1000 + 1)
+    if (
+      offset >= (leader?.replica.lastStableOffset ?? 0) &&
+      ageMs > (status.lag_seconds ?? Number.POSITIVE_INFINITY) * 1000 + 1
+    )
       throw new Violation(
         `the link reports a lag of ${status.lag_seconds} s, but a failover would lose ${where}`,
       )
@@ -70,7 +72,7 @@ export async function checkEqual(pair: Pair): Promise<void> {
     })
     const [source, mirror] = replicas as [Partition, Partition]
     const name = `${topic}-${partition}`
-    const [theirs, ours] = [await recordsOf(source, 'committed'), await recordsOf(mirror, 'committed')]
+    const [theirs, ours] = [await recordsOf(source), await recordsOf(mirror)]
     const { retentionMs, hasDeletePolicy, isCompacted } = mirror.config
     const expiredMs =
       hasDeletePolicy && retentionMs >= 0 ? pair.source.client.process.wallMs() - retentionMs : 0

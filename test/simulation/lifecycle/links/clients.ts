@@ -1,11 +1,11 @@
+import { readByteSource } from '../../../../src/base/byte-source.ts'
 import { alterConfigs } from '../../../../src/kafka-client/admin/config-admin.ts'
 import { ERROR_CODES } from '../../../../src/protocol/error-codes.ts'
-import { encodeBatch, type RecordInput } from '../../../../src/protocol/records.ts'
+import { decodeRecords, encodeBatch, type RecordInput } from '../../../../src/protocol/records.ts'
 import { nullIfNoResponse, type PartitionAddress } from '../../cluster/cluster-client.ts'
 import { isRetriable, sendBatch, sequenceKey } from '../../cluster/producers.ts'
 import { TransactionalProducer } from '../../cluster/transactional-producer.ts'
 import { Violation } from '../../cluster/violation.ts'
-import { recordsOf } from './checks.ts'
 import type { Pair } from './pair.ts'
 
 const KEYS = ['ann', 'bob', 'eve', 'joe', 'kim', 'lee']
@@ -119,7 +119,9 @@ export class Clients {
 
   async #checkStored({ topic, partition }: PartitionAddress, offset: number, { value }: RecordInput) {
     const leader = this.#pair.source.leader(topic, partition)
-    const stored = leader && (await recordsOf(leader, 'uncommitted')).find((one) => one.offset === offset)
+    const read = await leader?.read(offset, 1, 'uncommitted', true)
+    const bytes = read && (await readByteSource(read.source))
+    const stored = bytes?.length ? decodeRecords(bytes).find((one) => one.offset === offset) : undefined
     if (stored !== undefined && String(stored.value) !== String(value))
       throw new Violation(
         `${value} was acknowledged at offset ${offset} of ${topic}-${partition}, which has ${stored.value}`,
@@ -157,13 +159,9 @@ export class Clients {
   async useRaisedLimit(address: PartitionAddress): Promise<void> {
     const pair = this.#pair
     const record = this.newRecord()
-    const [name, value, unusual] = pair.chance(0.2)
-      ? ['max.message.bytes', '20000000', { ...record, value: Buffer.alloc(9_000_000) }]
-      : [
-          'message.timestamp.after.max.ms',
-          `${3 * HOUR_MS}`,
-          { ...record, timestamp: record.timestamp! + 2 * HOUR_MS },
-        ]
+    // A large batch would be validated by a worker thread, in real time.
+    const [name, value] = ['message.timestamp.after.max.ms', `${3 * HOUR_MS}`]
+    const unusual = { ...record, timestamp: record.timestamp! + 2 * HOUR_MS }
     const set = (to: string | null) =>
       pair.kafka(pair.source, `set ${name} of ${address.topic} to ${to}`, (cluster) =>
         alterConfigs(cluster, { kind: 'topic', name: address.topic }, new Map([[name, to]])),

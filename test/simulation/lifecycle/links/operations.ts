@@ -134,6 +134,24 @@ export function noteBacklog(pair: Pair, topic: TopicModel): void {
   )
 }
 
+export async function copyAgain(pair: Pair, topic: TopicModel, partition: number): Promise<void> {
+  pair.log(`copy ${topic.name}-${partition} again`)
+  const backlogEnds = [...topic.backlogEnds]
+  backlogEnds[partition] = endOf(pair.source, { topic: topic.name, partition })
+  const repair = {
+    name: LINK,
+    action: 'copy_again',
+    topics: [topic.name],
+    partitions: [partition],
+    isErasedAtSource: false,
+  } as const
+  const result = await pair.attempt(pair.onLinks((client) => client.call('repair', repair)))
+  if (result instanceof Error) return pair.log(`the command failed: ${result.message}`)
+  topic.backlogEnds = backlogEnds
+  // Every broker needs a moment to replace its replica.
+  await pair.sleep(200)
+}
+
 export async function deleteMirror(pair: Pair, topic: TopicModel): Promise<void> {
   const { name } = topic
   await pair.endFaults()

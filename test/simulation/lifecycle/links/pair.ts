@@ -14,7 +14,7 @@ const POLL_MS = 500
 const CALL_MS_MAX = 40_000
 const SETTLE_MS_MAX = 180_000
 
-/** What the operator knows about a topic of the source. The source's log is the model of its records. */
+/** The operator's knowledge of a topic of the source. The source's log is the model of its records. */
 export interface TopicModel {
   readonly name: string
   partitionCount: number
@@ -24,7 +24,7 @@ export interface TopicModel {
 }
 
 /** A record that the current source has acknowledged. */
-export interface Acknowledged extends PartitionAddress {
+interface Acknowledged extends PartitionAddress {
   readonly offset: number
   readonly atMs: number
 }

@@ -70,6 +70,9 @@ const OPERATIONS: Readonly<Record<string, Operation>> = {
   pause: operation(3, 0.6, ({ pair }) => operations.setPaused(pair, pair.chance(0.6))),
   throttle: operation(2, 0.4, ({ pair }) => operations.setThrottle(pair, pair.pick([20, 100, 1e6]))),
   'delete-mirror': operation(1, 0.3, ({ pair, topic }) => operations.deleteMirror(pair, topic)),
+  'copy-again': operation(1, 0.3, ({ pair, topic, address }) =>
+    operations.copyAgain(pair, topic, address.partition),
+  ),
   'auto-create': operation(0, 0.5, () => {}),
   figure: operation(0, 0.8, () => {}),
   promote: operation(1, 0.6, ({ pair, clients }) => promote(pair, clients)),

@@ -2,7 +2,7 @@ import { isError, type LinkProblem } from '../../../../src/broker/mirror/control
 import { Violation } from '../../cluster/violation.ts'
 import { checkEqual, checkNames, GROUPS, offsetsOf } from './checks.ts'
 import type { Clients } from './clients.ts'
-import { deleteMirror, removeGroup, setPaused, setThrottle, startFault } from './operations.ts'
+import { copyAgain, deleteMirror, removeGroup, setPaused, setThrottle, startFault } from './operations.ts'
 import { LINK, type Pair } from './pair.ts'
 
 const UNTHROTTLED = 1e9
@@ -14,11 +14,10 @@ async function repairStopped(pair: Pair) {
     for (const { partition, state, error, end_offset } of partitions) {
       if (state !== 'overtaken' && state !== 'diverged') continue
       const topic = pair.topics.get(name)!
-      if (end_offset! < (topic.backlogEnds[partition] ?? 0))
+      if (/deleted offsets/.test(error!) && end_offset! < (topic.backlogEnds[partition] ?? 0))
         throw new Violation(`the first copy of ${name}-${partition} has stopped: ${error}`)
       pair.log(`${name}-${partition} is ${state}: ${error}`)
-      await deleteMirror(pair, topic)
-      break
+      await copyAgain(pair, topic, partition)
     }
   return status
 }
@@ -63,8 +62,11 @@ export async function promote(pair: Pair, clients: Clients): Promise<void> {
     if (!/promot/.test((await pair.persist('show the link', () => pair.status())).state)) {
       checkNames(pair)
       await repairStopped(pair)
-      for (const { type, name, message } of errors)
+      for (const { type, name, message } of errors) {
         if (type === 'group' && message!.includes('ahead')) await removeGroup(pair, pair.mirror, name!)
+        const partition = /--partitions (\d+) --copy-again/.exec(message!)?.[1]
+        if (type === 'topic' && partition) await copyAgain(pair, pair.topics.get(name!)!, Number(partition))
+      }
     }
     return `the promotion does not complete: ${errors[0]!.message}`
   })

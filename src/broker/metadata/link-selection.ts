@@ -1,0 +1,40 @@
+import { compileWildcardPattern } from '../../base/wildcard-pattern.ts'
+import type { Link } from '../../model/broker/link.ts'
+import { isReservedTopic } from './internal-topics.ts'
+import { linkOf } from './links.ts'
+import type { MetadataImage } from './metadata-image.ts'
+
+const looksInternal = (name: string) => name.startsWith('__')
+
+/** Returns whether a name matches any of the patterns, in which `*` matches any characters. */
+export function matchesAny(patterns: readonly string[], name: string): boolean {
+  return patterns.some((pattern) => compileWildcardPattern(pattern)(name) !== null)
+}
+
+/** Returns whether a link's patterns match a topic of the source, even an internal one. */
+export function matchesTopic(link: Link, sourceName: string): boolean {
+  return matchesAny(link.topics, sourceName) && !matchesAny(link.excludedTopics ?? [], sourceName)
+}
+
+/** Returns whether a link selects a topic of the source. A name that starts with `__` needs a pattern that does too. */
+export function selectsTopic(link: Link, sourceName: string): boolean {
+  const names = [sourceName, link.prefix + sourceName]
+  if (names.some(isReservedTopic) || !matchesTopic(link, sourceName)) return false
+  return !names.some(looksInternal) || matchesAny(link.topics.filter(looksInternal), sourceName)
+}
+
+/** Returns whether a link copies the offsets of a group. */
+export function selectsGroup({ groups, excludedGroups = [] }: Link, groupId: string): boolean {
+  return matchesAny(groups, groupId) && !matchesAny(excludedGroups, groupId)
+}
+
+/** Returns the link that would create a mirror with this name if its source had the topic, or null if there is none. */
+export function reservingLinkOf(image: Pick<MetadataImage, 'links'>, name: string): string | null {
+  for (const linkName of image.links.keys()) {
+    const link = linkOf(image, linkName)!
+    const sourceName = name.slice(link.prefix.length)
+    const isPromoted = link.isPromoted || link.promotedTopics?.includes(sourceName)
+    if (!isPromoted && name.startsWith(link.prefix) && selectsTopic(link, sourceName)) return linkName
+  }
+  return null
+}

@@ -1,0 +1,98 @@
+import type { Link } from '../../../model/broker/link.ts'
+import { ERASED_MIRROR_PREFIX, erasedMirrorMessage, isErasedMirror } from '../../metadata/erased-mirrors.ts'
+import { reservingLinkOf } from '../../metadata/link-selection.ts'
+import { alterConfigsCommand } from '../../metadata/metadata-command.ts'
+import {
+  isStoppedForGood,
+  type LinkContext,
+  type MirrorTopic,
+  mirrorTopicsOf,
+  partitionStatusOf,
+  submitEach,
+} from './link-context.ts'
+import { LinkError } from './link-problem.ts'
+
+/** A request to repair mirror partitions. */
+export interface Repair {
+  readonly action: 'accept_gap' | 'copy_again'
+  /** The local names, or null for all mirrors of the link. */
+  readonly topics: readonly string[] | null
+  /** Null selects the partitions that have stopped. To accept gaps, it selects all that have one. */
+  readonly partitions: readonly number[] | null
+  /** Confirms that the source has erased the keys of the requests that this cluster no longer keeps. */
+  readonly isErasedAtSource: boolean
+}
+
+/** Repairs mirror partitions, and resolves to those that it has changed. Call it from a task of `LinkSync.changes`. @throws LinkError */
+export async function repairMirrors(
+  context: LinkContext,
+  link: Link,
+  repair: Repair,
+): Promise<{ topic: string; partition: number }[]> {
+  const { image } = context.metadata
+  const mirrors = mirrorTopicsOf(context, link.name).filter(
+    ({ name, mirror }) => mirror.phase === 'mirroring' && (repair.topics?.includes(name) ?? true),
+  )
+  for (const name of repair.topics ?? []) {
+    const topic = mirrors.find((mirror) => mirror.name === name)
+    // A deleted mirror needs only the confirmation.
+    const isDeleted =
+      repair.isErasedAtSource && !image.topics.has(name) && reservingLinkOf(image, name) === link.name
+    if (topic === undefined && !isDeleted)
+      throw new LinkError('not-found', `topic ${name} is not a mirror of link ${link.name}`)
+    const missing = repair.partitions?.find((index) => index >= (topic?.partitions.length ?? 0))
+    if (missing !== undefined) throw new LinkError('not-found', `topic ${name} has no partition ${missing}`)
+  }
+  const byName = new Map(mirrors.map((topic) => [topic.name, topic]))
+  const statuses = (await partitionStatusOf(context, mirrors)).filter(
+    (status) =>
+      repair.partitions?.includes(status.partition) ??
+      (repair.action === 'accept_gap' || isStoppedForGood(status)),
+  )
+  if (repair.action === 'accept_gap') {
+    const accepted = await (await context.mirrors.load()).acceptGaps(
+      statuses.map(({ topic, partition }) => [byName.get(topic)!.id, partition]),
+    )
+    const names = new Map(mirrors.map(({ id, name }) => [id, name]))
+    return accepted.map(([id, partition]) => ({ topic: names.get(id)!, partition }))
+  }
+  if (repair.isErasedAtSource) await forgetErasures(context, repair.topics!)
+  const erased = statuses.find(({ topic }) => isErasedMirror(image, topic))
+  if (erased !== undefined)
+    throw new LinkError(
+      'conflict',
+      `cannot copy topic ${erased.topic} again: ${erasedMirrorMessage(link.name, erased.topic)}`,
+    )
+  // The local records may be the only ones left.
+  const unreachable = statuses.find((status) => status.state !== 'mirroring' && !isStoppedForGood(status))
+  if (unreachable !== undefined)
+    throw new LinkError(
+      'conflict',
+      `cannot copy ${unreachable.topic} [${unreachable.partition}] again while it is ${unreachable.state}: nothing was changed; see 'millrace link show ${link.name}'`,
+    )
+  for (const { topic, partition } of statuses) await reset(context, byName.get(topic)!, partition)
+  await context.metadata.waitForPropagation()
+  return statuses.map(({ topic, partition }) => ({ topic, partition }))
+}
+
+async function forgetErasures(context: LinkContext, topics: readonly string[]): Promise<void> {
+  const entries = topics.map(
+    (topic) =>
+      ({ resource: 'cluster', name: ERASED_MIRROR_PREFIX + topic, replace: true, changes: [] }) as const,
+  )
+  const error = (await submitEach(context, entries, alterConfigsCommand)).find(Boolean)
+  if (error) throw new LinkError('conflict', error)
+}
+
+async function reset(
+  { metadata, logger }: LinkContext,
+  { id, name }: MirrorTopic,
+  partition: number,
+): Promise<void> {
+  const result = await metadata.submitLocal({ kind: 'reset-mirror', topicId: id, partition })
+  if (result === null || 'rejected' in result)
+    throw new LinkError('unavailable', 'the cluster metadata is temporarily read-only: try again')
+  const { errorCode, message } = result.outcome as { errorCode: number; message: string | null }
+  if (errorCode !== 0) throw new LinkError('conflict', `cannot copy ${name} [${partition}] again: ${message}`)
+  logger.warn('discarded the records of a mirror partition, to copy them again', { topic: name, partition })
+}

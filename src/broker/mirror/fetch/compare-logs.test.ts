@@ -1,0 +1,113 @@
+import { expect, it } from 'vitest'
+import { seededRandom } from '../../../../test/support/data/seeded-random.ts'
+import { systemEnvironment } from '../../../base/environment.ts'
+import { emptyBatch } from '../../../protocol/record-batch.ts'
+import { encodeBatch } from '../../../protocol/records.ts'
+import { type Comparison, compareLogs } from './compare-logs.ts'
+
+/** A record, or null if compaction has removed it. */
+type Entry = readonly [key: string | null, value: string | null] | null
+
+function logOf(entries: readonly Entry[]) {
+  const bytesOf = (text: string | null) => (text === null ? null : Buffer.from(text))
+  const batches = entries.map((entry, baseOffset) =>
+    entry === null
+      ? emptyBatch(baseOffset, baseOffset + 1, 0)
+      : encodeBatch({
+          baseOffset,
+          records: [{ timestamp: 1, key: bytesOf(entry[0]), value: bytesOf(entry[1]) }],
+        }),
+  )
+  return {
+    read: async (offset: number) => ({
+      bytes: Buffer.concat(batches.slice(offset, offset + 7)),
+      aborted: null,
+    }),
+  }
+}
+
+function compare(source: readonly Entry[], mirror: readonly Entry[], fields: Partial<Comparison> = {}) {
+  return compareLogs({
+    ...{ source: logOf(source), mirror: logOf(mirror), environment: systemEnvironment, isCompacted: true },
+    ...{ startOffset: () => 0, catchUp: async () => source.length, isExcepted: () => false },
+    ...fields,
+  })
+}
+
+const [OLD, NEW, TOMBSTONE]: Entry[] = [
+  ['k', 'old'],
+  ['k', 'new'],
+  ['k', null],
+]
+
+it.each<[string, (Entry | undefined)[], (Entry | undefined)[], Partial<Comparison>, RegExp | null]>([
+  ['a value that the source has replaced', [null, NEW], [OLD, NEW], {}, null],
+  ['a value that the mirror has replaced', [OLD, NEW], [null, NEW], {}, null],
+  [
+    'the same in a topic that is no longer compacted',
+    [OLD, NEW],
+    [null, NEW],
+    { isCompacted: false },
+    /lacks .* offset 0/,
+  ],
+  ['a tombstone that only the source has purged', [null, null], [OLD, TOMBSTONE], {}, null],
+  ['a missed tombstone', [null, null], [OLD, null], {}, /1 key /],
+  [
+    'the same in a topic that is no longer compacted',
+    [null, null],
+    [OLD, null],
+    { isCompacted: false },
+    /1 key /,
+  ],
+  ['a tombstone that the source never had', [OLD, null], [OLD, TOMBSTONE], {}, /1 key /],
+  ['another value', [OLD], [NEW], {}, /another record at offset 0/],
+  ['an extra record without a key', [null], [[null, 'v']], { isCompacted: false }, /no record at offset 0/],
+  ['an erased record', [OLD], [null], { isExcepted: () => true, isCompacted: false }, null],
+  ['a record below the start', [null, ['other', 'v']], [OLD, ['other', 'v']], { startOffset: () => 1 }, null],
+])('compares %s', async (_, source, mirror, fields, expected) => {
+  const difference = await compare(source as Entry[], mirror as Entry[], fields)
+  if (expected === null) expect(difference).toBeNull()
+  else expect(difference).toMatch(expected)
+})
+
+it('reads on if the replacing record was written during the comparison', async () => {
+  // Both cleaners remove each value before the comparison reaches it.
+  const later = [null, null, null, null, NEW!]
+  let end = 0
+  expect(
+    await compare([null, ...later], [OLD!, ...later], { catchUp: async () => Math.min(++end, 6) }),
+  ).toBeNull()
+})
+
+it('agrees with the latest values of random logs whose keys do not fit into its table', async () => {
+  const random = seededRandom(1)
+  const latestOf = (entries: readonly Entry[]) =>
+    [...new Map(entries.flatMap((entry) => (entry ? [entry] : [])))]
+      .filter(([, value]) => value !== null)
+      .sort()
+      .join()
+  const verdicts = new Set<boolean>()
+  for (let run = 0; run < 12; run++) {
+    const written = Array.from(
+      { length: 400 },
+      (_, offset): Entry => [`${Math.floor(150 * random())}`, random() < 0.2 ? null : `${offset}`],
+    )
+    const compacted = (end: number) =>
+      written.map((entry, offset) => {
+        const isReplaced = written.slice(offset + 1).some((later) => later![0] === entry![0])
+        return offset < end && (isReplaced || entry![1] === null) ? null : entry
+      })
+    const [source, mirror] = [compacted(400), compacted(100 * random())]
+    if (run % 2 === 1)
+      mirror[
+        mirror.findLastIndex(
+          (entry, at) =>
+            entry?.[1] === null && mirror.slice(0, at).some((one) => one?.[0] === entry[0] && one[1]),
+        )
+      ] = null
+    const isEqual = (await compare(source, mirror, { tableBytesMax: 0 })) === null
+    expect(isEqual).toBe(latestOf(source) === latestOf(mirror))
+    verdicts.add(isEqual)
+  }
+  expect(verdicts.size).toBe(2)
+})

@@ -1,0 +1,266 @@
+import { assert } from '../../../base/assert.ts'
+import type { Environment } from '../../../base/environment.ts'
+import { TimeSlice } from '../../../base/time-slice.ts'
+import {
+  type AbortedTransaction,
+  AbortedTransactionFilter,
+} from '../../../protocol/aborted-transaction-filter.ts'
+import { DECOMPRESSION_LIMITS, loadCodecIfNeeded } from '../../../protocol/compression.ts'
+import {
+  batchBaseOffset,
+  batchCompression,
+  batchNextOffset,
+  batchRecordCount,
+} from '../../../protocol/record-batch.ts'
+import { RecordCursor } from '../../../protocol/record-cursor.ts'
+import { decompressBatchAsync, needsAsyncDecompression } from '../../../protocol/records-body.ts'
+import { OffsetMap } from '../../../storage/compaction/offset-map.ts'
+import { SIP_KEY_BYTES, SipHash128 } from '../../../storage/compaction/sip-hash.ts'
+import { batchAt, invalidBatchError } from './source-batches.ts'
+
+/** Holds 2.5 million keys. */
+const TABLE_BYTES_MAX = 64 * 1024 * 1024
+/** The first pass finds the doubtful keys, and the second decides them. A cleaner that runs meanwhile can mislead one pass. */
+const PASSES_MAX = 3
+
+/** One side of a comparison. Both logs keep growing, and each is compacted by its own cluster. */
+export interface ComparedLog {
+  /** Reads committed batches from `offset` on, or from the log start if that is higher. The result has a whole batch. */
+  read(
+    offset: number,
+  ): Promise<{ readonly bytes: Buffer; readonly aborted: readonly AbortedTransaction[] | null }>
+}
+
+/** The input of `compareLogs`. */
+export interface Comparison {
+  readonly source: ComparedLog
+  readonly mirror: ComparedLog
+  readonly environment: Environment
+  /** If false, the mirror must have every record of the source, and not only the latest of each key. */
+  readonly isCompacted: boolean
+  /** Returns the higher of the two log start offsets. */
+  startOffset(): number
+  /** Resolves to a stable offset of the mirror, below which are all the records that either log has shown so far. */
+  catchUp(): Promise<number>
+  /** Returns whether the two logs may differ in a record, because it is erased in one of them. */
+  isExcepted(record: RecordCursor): boolean
+  /** Default: 64 MiB. */
+  readonly tableBytesMax?: number
+}
+
+/** The latest record of a key in one log: one that both logs have, a tombstone or nothing, or a value of its own. */
+const SHARED = 0
+const DELETED = 1
+const OWN = 2
+/** A key's state is `pass * 16 + mirror * 4 + source`. */
+const stateOf = (pass: number, mirror: number, source: number) => pass * 16 + mirror * 4 + source
+const isEqual = (state: number) =>
+  state % 16 === stateOf(0, SHARED, SHARED) || state % 16 === stateOf(0, DELETED, DELETED)
+const TABLE_FULL = Symbol('the table is full')
+
+/**
+ * Compares what a `read_committed` consumer gets from a mirror and from its source. Resolves to a description of the
+ * difference, or to null if every key has the same latest value in both.
+ *
+ * It merges both logs by offset, and remembers only the keys of the records that one of them lacks. Compaction explains such
+ * a record if a later one replaces it. If the keys do not fit into the table, it compares one share of them at a time.
+ * @throws Error if a log cannot be read
+ */
+export async function compareLogs(comparison: Comparison): Promise<string | null> {
+  const secret = comparison.environment.randomBytes(SIP_KEY_BYTES)
+  // Each share is the keys whose hash has this remainder. A share that is too large becomes two.
+  for (const shares = [{ divisor: 1, remainder: 0 }]; shares.length > 0; ) {
+    const { divisor, remainder } = shares.pop()!
+    const result = await new ShareComparison(comparison, secret, divisor, remainder).run()
+    if (result === TABLE_FULL)
+      shares.push(
+        { divisor: 2 * divisor, remainder },
+        { divisor: 2 * divisor, remainder: remainder + divisor },
+      )
+    else if (result !== null) return result
+  }
+  return null
+}
+
+class ShareComparison {
+  readonly #comparison: Comparison
+  readonly #secret: Buffer
+  readonly #hash: SipHash128
+  readonly #divisor: number
+  readonly #remainder: number
+  /** Maps the doubtful keys to their states. It is created for the first one. */
+  #states: OffsetMap | null = null
+  #endOffset = 0
+  #pass = 0
+  /** The keys whose latest records differ, as far as this pass has come. */
+  #unequalCount = 0
+
+  constructor(comparison: Comparison, secret: Buffer, divisor: number, remainder: number) {
+    this.#comparison = comparison
+    this.#secret = secret
+    this.#hash = new SipHash128(secret)
+    this.#divisor = divisor
+    this.#remainder = remainder
+  }
+
+  async run(): Promise<string | null | typeof TABLE_FULL> {
+    for (; this.#pass < PASSES_MAX; this.#pass++) {
+      const source = new RecordStream(this.#comparison.source, this.#comparison)
+      const mirror = new RecordStream(this.#comparison.mirror, this.#comparison)
+      this.#unequalCount = 0
+      do {
+        this.#endOffset = await this.#comparison.catchUp()
+        source.hasSeenGap = mirror.hasSeenGap = false
+        const result = await this.#merge(source, mirror)
+        if (result !== null) return result
+        // The record that has replaced a removed one can lie beyond the end.
+      } while (this.#unequalCount > 0 && (source.hasSeenGap || mirror.hasSeenGap))
+      if (this.#unequalCount === 0) return null
+    }
+    return `the source has deleted or replaced the values of ${this.#unequalCount} ${this.#unequalCount === 1 ? 'key' : 'keys'} in records that were not copied`
+  }
+
+  /** Visits the records below `#endOffset` in order. */
+  async #merge(source: RecordStream, mirror: RecordStream): Promise<string | null | typeof TABLE_FULL> {
+    const timeSlice = new TimeSlice(this.#comparison.environment)
+    const end = this.#endOffset
+    for (;;) {
+      while (!source.isReady(end)) await source.load(timeSlice)
+      while (!mirror.isReady(end)) await mirror.load(timeSlice)
+      const offset = Math.min(source.offset, mirror.offset)
+      if (offset >= end) return null
+      const theirs = source.offset === offset ? source.record : null
+      const ours = mirror.offset === offset ? mirror.record : null
+      const result =
+        offset < Math.max(source.startOffset, mirror.startOffset) ? null : this.#visit(theirs, ours)
+      if (result !== null) return result
+      if (theirs !== null) source.advance()
+      if (ours !== null) mirror.advance()
+      if (timeSlice.isExpired) await timeSlice.next()
+    }
+  }
+
+  #visit(theirs: RecordCursor | null, ours: RecordCursor | null): string | null | typeof TABLE_FULL {
+    const { isCompacted } = this.#comparison
+    const record = (theirs ?? ours)!
+    const isShared = theirs !== null && ours !== null
+    if (isShared && !isSameRecord(theirs, ours))
+      return `the source has another record at offset ${record.offset}`
+    if (isShared ? this.#states === null : this.#comparison.isExcepted(record)) return null
+    if (ours === null && !isCompacted) return `the mirror lacks the record at offset ${record.offset}`
+    if (record.keyLength < 0)
+      return isShared || isCompacted ? null : `the source has no record at offset ${record.offset}`
+    const { bytes, keyPosition, keyLength } = record
+    if (this.#divisor > 1) {
+      this.#hash.hash(bytes, keyPosition, keyLength)
+      // The table places a key by another word of the hash.
+      if ((this.#hash.b >>> 0) % this.#divisor !== this.#remainder) return null
+    }
+    this.#states ??= new OffsetMap({
+      baseOffset: 0,
+      // The logs can grow, but only by dense records.
+      recordsMax: this.#endOffset - record.offset,
+      bytesMax: this.#comparison.tableBytesMax ?? TABLE_BYTES_MAX,
+      secret: this.#secret,
+    })
+    const state = this.#stateBefore(this.#states.offsetOf(bytes, keyPosition, keyLength), isShared)
+    if (state === null) return null
+    const latest = record.valueLength < 0 ? DELETED : isShared ? SHARED : OWN
+    const next = stateOf(
+      this.#pass,
+      ours === null ? (state >> 2) % 4 : latest,
+      theirs === null ? state % 4 : latest,
+    )
+    this.#unequalCount += Number(isEqual(state)) - Number(isEqual(next))
+    assert(this.#unequalCount >= 0, 'a key must be unequal before it becomes equal')
+    return this.#states.put(bytes, keyPosition, keyLength, next) ? null : TABLE_FULL
+  }
+
+  /** Returns the state of a key before a record, or null if this pass ignores the key. `stored` is -1 for a new key. */
+  #stateBefore(stored: number, isShared: boolean): number | null {
+    if (stored >> 4 === this.#pass) return stored
+    // The first pass does not know whether the earlier records of a new key end with a value or a tombstone.
+    if (this.#pass === 0) return isShared ? null : stateOf(0, SHARED, SHARED)
+    return stored >> 4 === this.#pass - 1 && !isEqual(stored) ? stateOf(this.#pass, DELETED, DELETED) : null
+  }
+}
+
+/** Compares the timestamp, key, value and headers. */
+function isSameRecord(a: RecordCursor, b: RecordCursor): boolean {
+  return (
+    a.timestamp === b.timestamp &&
+    a.keyLength === b.keyLength &&
+    a.bytes.compare(b.bytes, b.keyPosition, b.recordEnd, a.keyPosition, a.recordEnd) === 0
+  )
+}
+
+/** The committed records of one log, in order. */
+class RecordStream {
+  /** The next record, or null if another batch must be loaded. */
+  record: RecordCursor | null = null
+  /** The start of the comparison at the latest read. Retention has deleted the records below it in one of the logs. */
+  startOffset = 0
+  /** Set when a batch shows that records were removed. */
+  hasSeenGap = false
+  readonly #log: ComparedLog
+  readonly #comparison: Comparison
+  #bytes: Buffer = Buffer.alloc(0)
+  #position = 0
+  #filter = new AbortedTransactionFilter(null)
+  /** The end of the batches that were loaded. */
+  #loadedEnd = 0
+
+  constructor(log: ComparedLog, comparison: Comparison) {
+    this.#log = log
+    this.#comparison = comparison
+  }
+
+  /** The lowest offset that the next record can have. */
+  get offset(): number {
+    return this.record?.offset ?? this.#loadedEnd
+  }
+
+  /** Returns whether the next record is known, or is not below `endOffset`. */
+  isReady(endOffset: number): boolean {
+    return this.record !== null || this.#loadedEnd >= endOffset
+  }
+
+  advance(): void {
+    const record = this.record!
+    if (record.next()) return
+    if (record.error !== null)
+      throw invalidBatchError(this.#loadedEnd - 1, `its records are malformed (${record.error})`)
+    this.record = null
+  }
+
+  /** Takes the next batch, or reads more. */
+  async load(timeSlice: TimeSlice): Promise<void> {
+    if (timeSlice.isExpired) await timeSlice.next()
+    const batch = batchAt(this.#bytes, this.#position, this.#loadedEnd)
+    if (batch === null) {
+      const { bytes, aborted } = await this.#log.read(
+        Math.max(this.#loadedEnd, this.#comparison.startOffset()),
+      )
+      this.startOffset = this.#comparison.startOffset()
+      this.#loadedEnd = Math.max(this.#loadedEnd, this.startOffset)
+      this.#bytes = bytes
+      this.#position = 0
+      this.#filter = new AbortedTransactionFilter(aborted)
+      return
+    }
+    this.#position += batch.length
+    const from = this.#loadedEnd
+    this.#loadedEnd = Math.max(from, batchNextOffset(batch, 0))
+    this.hasSeenGap ||=
+      this.#loadedEnd - Math.min(from, batchBaseOffset(batch, 0)) > batchRecordCount(batch, 0)
+    if (!this.#filter.accepts(batch, 0) || this.#loadedEnd === from) return
+    await loadCodecIfNeeded(batchCompression(batch, 0))
+    const plain = needsAsyncDecompression(batch)
+      ? await decompressBatchAsync(batch, 0, DECOMPRESSION_LIMITS)
+      : batch
+    if (!Buffer.isBuffer(plain)) throw plain
+    this.record = new RecordCursor(plain)
+    do this.advance()
+    while (this.record !== null && this.record.offset < from)
+  }
+}

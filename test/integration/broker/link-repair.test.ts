@@ -1,0 +1,250 @@
+import { describe, expect, it } from 'vitest'
+import { readByteSource } from '../../../src/base/byte-source.ts'
+import { ZERO_UUID } from '../../../src/base/uuid.ts'
+import { erasuresOf, removeErasure } from '../../../src/broker/erasure/stored-erasure.ts'
+import { alterConfigs } from '../../../src/kafka-client/admin/config-admin.ts'
+import { deleteGroup } from '../../../src/kafka-client/admin/group-admin.ts'
+import { deleteTopic } from '../../../src/kafka-client/admin/topic-admin.ts'
+import { decodeRecords } from '../../../src/protocol/records.ts'
+import { FaultyStore } from '../../support/fakes/faulty-store.ts'
+import { TIERED } from '../../support/fixtures/archive-fixture.ts'
+import { eventually, LinkedCluster } from '../../support/fixtures/linked-cluster.ts'
+import { MemoryBackups } from '../../support/fixtures/memory-backups.ts'
+import { batchesOf } from '../../support/fixtures/mirror-control.ts'
+
+const PROMOTE = 'promote l --quiet-period 0s'
+const failure = (message: RegExp) => ({ exitCode: 1, text: expect.stringMatching(message) })
+const success = (message: RegExp) => ({ exitCode: 0, text: expect.stringMatching(message) })
+const brokerOf = ({ api }: LinkedCluster) => api.brokers[0]!.broker
+const metricsOf = async ({ api }: LinkedCluster) => (await fetch(`${api.httpUrl}/metrics`)).text()
+
+/** Starts a source with five records in `orders`, and its mirror. */
+async function startPair(configs: Record<string, string> = {}) {
+  const [a, b] = await Promise.all([LinkedCluster.start(), LinkedCluster.start()])
+  await a.create('orders', 5, configs)
+  await b.mirror(a)
+  return [a, b] as const
+}
+
+async function deleteRecords({ kafka }: LinkedCluster, offset: number): Promise<void> {
+  const topics = [{ name: 'orders', partitions: [{ partitionIndex: 0, offset }] }]
+  await kafka.sendToAny('DeleteRecords', { timeoutMs: 5_000, topics })
+}
+
+describe('link repair', () => {
+  it('accepts a gap, counts it, and changes nothing in a healthy link', async () => {
+    const [a, b] = await startPair()
+    expect(await b.link('repair l --accept-gap')).toMatchObject(failure(/nothing was changed/))
+    expect(await b.link('repair l --copy-again')).toMatchObject(failure(/nothing was changed/))
+    expect(await b.link('repair l --topics orders --partitions 1 --copy-again')).toMatchObject({
+      exitCode: 3,
+    })
+    await b.link('pause l')
+    expect(await b.link('repair l --topics orders --partitions 0 --copy-again')).toMatchObject(
+      failure(/while it is paused/),
+    )
+    for (const count of [3, 1]) await a.produce('orders', count)
+    await deleteRecords(a, 8)
+    await b.link('resume l')
+    await b.expectStatus({ state: 'stopped' })
+    expect(await b.link('show l')).toMatchObject(
+      success(/millrace link repair l --topics orders --partitions 0 --copy-again/),
+    )
+    expect(await b.link('repair l --accept-gap')).toMatchObject(success(/accepted the gap in orders \[0\]/))
+    await b.expectStatus({
+      mirror_topics: [{ partitions: [{ end_offset: 9, skipped_records: 3, is_verified: true }] }],
+    })
+    expect(await metricsOf(b)).toContain('millrace_mirror_skipped_records_total{link="l"} 3')
+    expect(await b.link(PROMOTE)).toMatchObject({ exitCode: 0 })
+  })
+
+  it('copies a tiered partition again, which its archive and its backups follow', async () => {
+    const settings = { 'remote.storage.url': '/archive', 'log.retention.check.interval.ms': '50' }
+    const dependencies = { archiveStore: new FaultyStore() }
+    const [a, b] = await Promise.all([LinkedCluster.start(), LinkedCluster.start({ settings, dependencies })])
+    await a.create('orders', 1, { 'segment.ms': '1' })
+    await b.mirror(a)
+    await alterConfigs(b.kafka, { kind: 'topic', name: 'orders' }, new Map(Object.entries(TIERED)))
+    const partitionOf = () => brokerOf(b).mirrors.dependencies.registry.get('orders', 0)!
+    const expectArchived = (count: number) =>
+      eventually(async () => {
+        expect([partitionOf().startOffset, partitionOf().log.startOffset]).toEqual([0, count])
+        const offsets: number[] = []
+        while (offsets.length < count) {
+          const read = await partitionOf().readWithTimeout(offsets.length, 1, 'committed')
+          offsets.push(decodeRecords(await readByteSource(read.source))[0]!.offset)
+        }
+        expect(offsets).toEqual([...offsets.keys()])
+      })
+    for (let count = 0; count < 3; count++) await a.produce('orders')
+    await expectArchived(4)
+    const backups = new MemoryBackups()
+    await backups.takeFrom(b.api.brokers[0]!)
+    const previous = partitionOf()
+    expect(await b.link('repair l --topics orders --partitions 0 --copy-again')).toMatchObject({
+      exitCode: 0,
+    })
+    await a.produce('orders')
+    await expectArchived(5)
+    expect(partitionOf()).not.toBe(previous)
+    expect((await backups.takeFrom(b.api.brokers[0]!)).partitions).toContainEqual(
+      expect.objectContaining({ topic: 'orders', endOffset: 5 }),
+    )
+    await backups.restore()
+    expect(await b.link(PROMOTE)).toMatchObject({ exitCode: 0 })
+  })
+
+  it('never brings back a record that was erased only in the mirror', async () => {
+    const [a, b] = await startPair()
+    const erasures = await brokerOf(b).erasures.load()
+    const { metadata, registry } = erasures.context
+    const erasure = await erasures.prepare([metadata.image.topics.get('orders')!], [Buffer.from('k')])
+    await erasures.submit(erasure, 'User:test')
+    await eventually(async () => expect(erasuresOf(metadata.image, true)).toEqual([]))
+    const expectCopied = async (isErased: boolean) => {
+      await b.expectStatus({ mirror_topics: [{ partitions: [{ end_offset: 5, is_verified: true }] }] })
+      expect(Buffer.concat(await batchesOf(registry.get('orders', 0)!.log)).includes(a.address)).toBe(
+        !isErased,
+      )
+    }
+    const copyAgain = 'repair l --topics orders --partitions 0 --copy-again'
+    expect(await b.link(copyAgain)).toMatchObject(success(/copying orders \[0\] again/))
+    await expectCopied(true)
+    await deleteTopic(b.kafka, 'orders')
+    await expectCopied(true)
+    await removeErasure(metadata, erasure.id)
+    expect(await b.link(copyAgain)).toMatchObject(failure(/could undo an erasure/))
+    await deleteTopic(b.kafka, 'orders')
+    await b.expectProblem('orders', /could undo an erasure/)
+    expect(await b.link('repair l --topics orders --copy-again --erased-at-source')).toMatchObject({
+      exitCode: 0,
+    })
+    await expectCopied(false)
+  })
+})
+
+describe('a planned promotion', () => {
+  it('can be checked while the source is in use, and changes nothing then', async () => {
+    const [a, b] = await startPair()
+    await a.commit('g', 'orders', 1)
+    await b.expectOffsets('g', { orders: 1 })
+    await a.produce('orders')
+    expect(await b.link('promote l --dry-run')).toMatchObject(success(/can be promoted/))
+    await b.commit('g', 'orders', 4)
+    expect(await b.link('promote l --dry-run --timeout 0s')).toMatchObject(failure(/group g: .* ahead/))
+    await b.expectStatus({ state: 'mirroring' })
+  })
+
+  it('is refused while a local group is ahead, and deletes the copies of deleted offsets', async () => {
+    const [a, b] = await startPair()
+    for (const group of ['billing', 'deleted']) await a.commit(group, 'orders', 1)
+    await b.expectOffsets('deleted', { orders: 1 })
+    await b.commit('billing', 'orders', 4)
+    await b.commit('local', 'orders', 2)
+    await deleteGroup(a.kafka, 'deleted')
+    expect(await b.link(`${PROMOTE} --timeout 0s`)).toMatchObject(
+      failure(/group billing: .* ahead .*orders \[0\] at 4/),
+    )
+    await b.link('update l --exclude-groups billing')
+    expect(await b.link(PROMOTE)).toMatchObject({ exitCode: 0 })
+    const offsets = await Promise.all(['billing', 'deleted', 'local'].map((group) => b.offsets(group)))
+    expect(offsets).toEqual([{ orders: 4 }, {}, { orders: 2 }])
+  })
+
+  it('is refused if this cluster has deleted records that the source still has', async () => {
+    const [a, b] = await startPair()
+    await b.link(PROMOTE)
+    await deleteRecords(a, 2)
+    await a.mirror(b, '--topics orders --attach')
+    expect(await a.link(`${PROMOTE} --timeout 0s`)).toMatchObject(
+      failure(/deleted offsets 0 to 1, which the source still has/),
+    )
+    expect(await a.link('repair l --accept-gap')).toMatchObject({ exitCode: 0 })
+    expect(await a.link(PROMOTE)).toMatchObject({ exitCode: 0 })
+  })
+})
+
+describe('a link', () => {
+  it('reports that it has moved a local group, and hides its mark from clients', async () => {
+    const [a, b] = await startPair()
+    await b.commit('g', 'orders', 1)
+    await a.commit('g', 'orders', 3)
+    await b.expectProblem('g', /moved offsets that were committed in this cluster .* orders \[0\] at 1/)
+    const topics = [{ name: 'orders', topicId: ZERO_UUID, partitionIndexes: [0] }]
+    const response = await b.kafka.sendToCoordinator(
+      { groupId: 'g' },
+      'OffsetFetch',
+      { groupId: 'g', topics },
+      { versionMax: 7 },
+    )
+    expect(response.topics[0]!.partitions).toMatchObject([{ committedOffset: 3, committedLeaderEpoch: -1 }])
+  })
+
+  it('skips a group with a long ID, and copies the others', async () => {
+    const [a, b] = await startPair()
+    await a.commit('x'.repeat(1_001), 'orders', 1)
+    await a.commit('g', 'orders', 2)
+    await b.expectOffsets('g', { orders: 2 })
+    await b.expectProblem('x'.repeat(600), /skipped/)
+    expect(await b.link(PROMOTE)).toMatchObject(success(/skipped/))
+  })
+
+  it('copies a config to a topic that has stopped', async () => {
+    const [a, b] = await startPair()
+    await b.link('pause l')
+    await a.produce('orders', 2)
+    await deleteRecords(a, 7)
+    await b.link('resume l')
+    await b.expectStatus({ state: 'stopped' })
+    await alterConfigs(
+      a.kafka,
+      { kind: 'topic', name: 'orders' },
+      new Map([['max.message.bytes', '2000000']]),
+    )
+    await eventually(async () => expect(await b.configs('orders')).toHaveProperty(['max.message.bytes']))
+  })
+
+  it('reserves the names that it selects until it is promoted', async () => {
+    const [a, b] = await Promise.all([LinkedCluster.start(), LinkedCluster.start()])
+    await a.create('orders', 1)
+    await b.mirror(a, '--topics o* --exclude other')
+    const request = (...names: string[]) =>
+      b.kafka.sendToAny('Metadata', {
+        topics: names.map((name) => ({ name, topicId: ZERO_UUID })),
+        allowAutoTopicCreation: true,
+      })
+    await request('origins', 'other', 'local')
+    expect(await b.topics()).toEqual(['local', 'orders', 'other'])
+    await b.link(PROMOTE)
+    await request('origins')
+    expect(await b.topics()).toContain('origins')
+  })
+
+  it('names the topics that a pattern leaves out, and copies them if a pattern starts with __', async () => {
+    const [a, b] = await Promise.all([LinkedCluster.start(), LinkedCluster.start()])
+    await a.create('__debezium-heartbeat.db', 1)
+    await a.commit('g', '__debezium-heartbeat.db', 1)
+    const { text } = await b.link(`check --from ${a.address} --topics *`)
+    expect(text).toMatch(/warning: topic __debezium-heartbeat.db: it is not copied/)
+    expect(text).not.toContain('__consumer_offsets')
+    await b.mirror(a, '--topics *,__*')
+    await b.expectStatus({ mirror_topics: [{ name: '__debezium-heartbeat.db' }] })
+  })
+
+  it('reports what a failover would lose, and never 0 for unknown', async () => {
+    const [a, b] = await startPair()
+    await eventually(async () =>
+      expect(await metricsOf(b)).toMatch(/millrace_mirror_lag_seconds{link="l"} \d/),
+    )
+    await b.link('pause l')
+    await a.produce('orders')
+    const producedMs = performance.now()
+    await b.expectStatus({ state: 'paused', lag_records: null })
+    const elapsedMs = performance.now() - producedMs
+    expect((await b.status()).lag_seconds! * 1_000).toBeGreaterThan(elapsedMs)
+    expect(await b.link('show l')).toMatchObject(success(/a failover now loses up to \d+ s of records/))
+    await deleteTopic(b.kafka, 'orders')
+    expect(await b.link('show l')).toMatchObject(success(/loses an unknown amount/))
+    expect(await metricsOf(b)).toContain('millrace_mirror_lag_seconds{link="l"} +Inf')
+  })
+})
