@@ -70,6 +70,14 @@ it.each<[string, (Entry | undefined)[], (Entry | undefined)[], Partial<Compariso
   else expect(difference).toMatch(expected)
 })
 
+it('reads nothing at the end of a log whose records have all expired', async () => {
+  const source = {
+    read: async (offset: number) =>
+      offset < 2 ? { bytes: Buffer.alloc(0), aborted: null } : expect.unreachable(),
+  }
+  expect(await compare([OLD!, NEW!], [OLD!, NEW!], { source, startOffset: () => 2 })).toBeNull()
+})
+
 it('reads on if the replacing record was written during the comparison', async () => {
   // Both cleaners remove each value before the comparison reaches it.
   const later = [null, null, null, null, NEW!]

@@ -25,7 +25,7 @@ const PASSES_MAX = 3
 
 /** One side of a comparison. Both logs keep growing, and each is compacted by its own cluster. */
 export interface ComparedLog {
-  /** Reads committed batches from `offset` on, or from the log start if that is higher. The result has a whole batch. */
+  /** Reads at least one committed batch from `offset` on. Returns nothing if that is below `Comparison.startOffset`. */
   read(
     offset: number,
   ): Promise<{ readonly bytes: Buffer; readonly aborted: readonly AbortedTransaction[] | null }>
@@ -238,9 +238,7 @@ class RecordStream {
     if (timeSlice.isExpired) await timeSlice.next()
     const batch = batchAt(this.#bytes, this.#position, this.#loadedEnd)
     if (batch === null) {
-      const { bytes, aborted } = await this.#log.read(
-        Math.max(this.#loadedEnd, this.#comparison.startOffset()),
-      )
+      const { bytes, aborted } = await this.#log.read(this.#loadedEnd)
       this.startOffset = this.#comparison.startOffset()
       this.#loadedEnd = Math.max(this.#loadedEnd, this.startOffset)
       this.#bytes = bytes
