@@ -58,6 +58,23 @@ describe('link repair', () => {
     expect(await b.link(PROMOTE)).toMatchObject({ exitCode: 0 })
   })
 
+  it.each([
+    ['has deleted the topic', 'delete', /does not have/],
+    ['has created the topic again', 'create', /does not have/],
+    ['is down', 'stop', /source/],
+  ])('keeps the records of a stopped partition if the source %s', async (_, event, message) => {
+    const [a, b] = await startPair()
+    await b.link('pause l')
+    await a.produce('orders', 2)
+    await deleteRecords(a, 7)
+    await b.link('resume l')
+    await b.expectStatus({ state: 'stopped' })
+    await (event === 'stop' ? a.api.stop() : deleteTopic(a.kafka, 'orders'))
+    if (event === 'create') await a.create('orders')
+    expect(await b.link('repair l --copy-again')).toMatchObject(failure(message))
+    expect(brokerOf(b).mirrors.dependencies.registry.get('orders', 0)!.log.endOffset).toBe(5)
+  })
+
   it('copies a tiered partition again, which its archive and its backups follow', async () => {
     const settings = { 'remote.storage.url': '/archive', 'log.retention.check.interval.ms': '50' }
     const dependencies = { archiveStore: new FaultyStore() }

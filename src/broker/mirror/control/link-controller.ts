@@ -108,7 +108,7 @@ export class LinkController {
       const sync = this.#syncOf(name)
       sync.completeMs = null
       // A promotion must not be decided on the state from before the repair.
-      return sync.rounds.run(() => sync.change(link, () => repairMirrors(this.#context, link, repair)))
+      return sync.rounds.run(() => repairMirrors(this.#context, link, sync, repair))
     },
     report: async ({ name }: { name: string }) => {
       const { problems = [], syncedMs = null, coveredMs = null } = this.#syncs.get(name) ?? {}

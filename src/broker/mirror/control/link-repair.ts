@@ -1,3 +1,4 @@
+import { ClientError } from '../../../kafka-client/client-error.ts'
 import type { Link } from '../../../model/broker/link.ts'
 import { ERASED_MIRROR_PREFIX, erasedMirrorMessage, isErasedMirror } from '../../metadata/erased-mirrors.ts'
 import { reservingLinkOf } from '../../metadata/link-selection.ts'
@@ -11,6 +12,9 @@ import {
   submitEach,
 } from './link-context.ts'
 import { LinkError } from './link-problem.ts'
+import type { LinkSync } from './link-sync.ts'
+import { unreadableSource } from './source-session.ts'
+import { listSourceTopics, type SourceTopic } from './source-topics.ts'
 
 /** A request to repair mirror partitions. */
 export interface Repair {
@@ -23,11 +27,29 @@ export interface Repair {
   readonly isErasedAtSource: boolean
 }
 
-/** Repairs mirror partitions, and resolves to those that it has changed. Call it from a task of `LinkSync.changes`. @throws LinkError */
-export async function repairMirrors(
+/** Repairs mirror partitions, and resolves to those that it has changed. Call it from a task of `LinkSync.rounds`. @throws LinkError */
+export async function repairMirrors(context: LinkContext, link: Link, sync: LinkSync, repair: Repair) {
+  let sourceTopics: readonly SourceTopic[] = []
+  try {
+    // The status of a stopped partition does not show what has happened to its source since.
+    if (repair.action === 'copy_again')
+      sourceTopics = await sync.read(link, (source) => listSourceTopics(context, link, source, []))
+  } catch (error) {
+    if (!(error instanceof ClientError)) throw error
+    throw new LinkError('conflict', `nothing was changed: ${unreadableSource(error)}`)
+  }
+  return sync
+    .change(link, () => applyRepair(context, link, repair, sourceTopics))
+    .finally(() => {
+      sync.completeMs = null
+    })
+}
+
+async function applyRepair(
   context: LinkContext,
   link: Link,
   repair: Repair,
+  sourceTopics: readonly SourceTopic[],
 ): Promise<{ topic: string; partition: number }[]> {
   const { image } = context.metadata
   const mirrors = mirrorTopicsOf(context, link.name).filter(
@@ -70,6 +92,15 @@ export async function repairMirrors(
       'conflict',
       `cannot copy ${unreachable.topic} [${unreachable.partition}] again while it is ${unreachable.state}: nothing was changed; see 'millrace link show ${link.name}'`,
     )
+  const sourceByName = new Map(sourceTopics.map((topic) => [topic.name, topic]))
+  for (const { topic, partition } of statuses) {
+    const source = sourceByName.get(topic)
+    if (source?.topicId !== byName.get(topic)!.mirror.topicId || partition >= source.partitionCount)
+      throw new LinkError(
+        'conflict',
+        `cannot copy ${topic} [${partition}] again, because the source does not have the mirrored topic any more: nothing was changed; choose other topics with --topics`,
+      )
+  }
   for (const { topic, partition } of statuses) await reset(context, byName.get(topic)!, partition)
   await context.metadata.waitForPropagation()
   return statuses.map(({ topic, partition }) => ({ topic, partition }))
