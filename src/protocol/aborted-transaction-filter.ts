@@ -14,6 +14,7 @@ const ABORT_MARKER = 0
 
 /** Filters control batches and the batches of aborted transactions out of fetched data. */
 export class AbortedTransactionFilter {
+  /** In descending order, because `shift` takes linear time in a large array. */
   readonly #upcoming: AbortedTransaction[] | null
   readonly #abortedProducerIds = new Set<number>()
 
@@ -22,7 +23,7 @@ export class AbortedTransactionFilter {
    * null (`read_uncommitted`), it hides only control batches.
    */
   constructor(aborted: readonly AbortedTransaction[] | null) {
-    this.#upcoming = aborted === null ? null : [...aborted].sort((a, b) => a.firstOffset - b.firstOffset)
+    this.#upcoming = aborted === null ? null : [...aborted].sort((a, b) => b.firstOffset - a.firstOffset)
   }
 
   /**
@@ -42,8 +43,8 @@ export class AbortedTransactionFilter {
   }
 
   #activateUpTo(lastOffset: number): void {
-    while (this.#upcoming?.[0] !== undefined && this.#upcoming[0].firstOffset <= lastOffset)
-      this.#abortedProducerIds.add(this.#upcoming.shift()!.producerId)
+    while ((this.#upcoming?.at(-1)?.firstOffset ?? Number.POSITIVE_INFINITY) <= lastOffset)
+      this.#abortedProducerIds.add(this.#upcoming!.pop()!.producerId)
   }
 }
 
