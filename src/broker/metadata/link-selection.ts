@@ -1,14 +1,28 @@
+import { getOrCreate } from '../../base/collections.ts'
 import { compileWildcardPattern } from '../../base/wildcard-pattern.ts'
 import type { Link } from '../../model/broker/link.ts'
 import { isReservedTopic } from './internal-topics.ts'
-import { linkOf } from './links.ts'
+import { LINK_DEFINITION, linkOf } from './links.ts'
 import type { MetadataImage } from './metadata-image.ts'
 
 const looksInternal = (name: string) => name.startsWith('__')
 
+/** One request of any client can have thousands of names, so a link is parsed and its patterns are compiled only once. */
+const parsedLinks = new WeakMap<object, { readonly definition: string | undefined; readonly link: Link }>()
+const compiledPatterns = new WeakMap<readonly string[], ReturnType<typeof compileWildcardPattern>[]>()
+
+function parsedLinkOf(image: Pick<MetadataImage, 'links'>, name: string): Link {
+  const configs = image.links.get(name)!
+  const definition = configs.get(LINK_DEFINITION)
+  if (parsedLinks.get(configs)?.definition !== definition)
+    parsedLinks.set(configs, { definition, link: linkOf(image, name)! })
+  return parsedLinks.get(configs)!.link
+}
+
 /** Returns whether a name matches any of the patterns, in which `*` matches any characters. */
 export function matchesAny(patterns: readonly string[], name: string): boolean {
-  return patterns.some((pattern) => compileWildcardPattern(pattern)(name) !== null)
+  const compiled = getOrCreate(compiledPatterns, patterns, () => patterns.map(compileWildcardPattern))
+  return compiled.some((match) => match(name) !== null)
 }
 
 /** Returns whether a link's patterns match a topic of the source, even an internal one. */
@@ -31,7 +45,7 @@ export function selectsGroup({ groups, excludedGroups = [] }: Link, groupId: str
 /** Returns the link that would create a mirror with this name if its source had the topic, or null if there is none. */
 export function reservingLinkOf(image: Pick<MetadataImage, 'links'>, name: string): string | null {
   for (const linkName of image.links.keys()) {
-    const link = linkOf(image, linkName)!
+    const link = parsedLinkOf(image, linkName)
     const sourceName = name.slice(link.prefix.length)
     const isPromoted = link.isPromoted || link.promotedTopics?.includes(sourceName)
     if (!isPromoted && name.startsWith(link.prefix) && selectsTopic(link, sourceName)) return linkName
