@@ -1,5 +1,6 @@
 import { gzipSync } from 'node:zlib'
 import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFailed, vi } from 'vitest'
+import { BatchWorkerPool } from '../../../src/broker/partition/batch-worker-pool.ts'
 import { counterService } from '../../../src/extensions/counters/service.ts'
 import { delayedService } from '../../../src/extensions/delayed/service.ts'
 import { linkSecretContext } from '../../../src/model/broker/link.ts'
@@ -134,6 +135,7 @@ async function mirror(
 }
 
 const at = (baseOffset: number, fields = {}) => batchOf(['v'], { baseOffset, ...fields })
+const OTHER_KEY = { timestamp: 3, key: Buffer.from('other'), value: Buffer.from('v') }
 const PRODUCER = { producerId: 0, producerEpoch: 0, baseSequence: 0 }
 
 /** Returns a batch at offset 1 with a valid CRC and any body. */
@@ -165,11 +167,39 @@ describe('the comparison of the last batch', () => {
     await control.putLink(link)
     const [status] = await control.until(
       't',
-      ({ state, error, endOffset }) =>
-        error !== null || (state === 'mirroring' && endOffset === endOf(changed)),
+      ({ error, endOffset, doubt }) => error !== null || (doubt === null && endOffset === endOf(changed)),
     )
     return status!.state
   }
+
+  /** Returns a batch at offsets 0 and 1. Kafka's cleaner moves the base timestamp if it removes the first record. */
+  function pair(value: string, isCleaned: boolean): Buffer {
+    const records = [1, 2].map((timestamp) => ({
+      timestamp,
+      key: Buffer.from('k'),
+      value: Buffer.from(value),
+    }))
+    if (!isCleaned) return encodeBatch({ records })
+    const batch = encodeBatch({ records: records.slice(1) })
+    // The offset delta of the record.
+    batch[64] = 2
+    writeBatchHeader(batch, 0, batch.length, { ...readBatchHeader(batch, 0), lastOffsetDelta: 1 })
+    return batch
+  }
+
+  it('accepts a batch that the source has compacted before its new policy was copied', async () => {
+    expect(await stateAfter([pair('v', false)], [pair('v', true), at(2)])).toBe('mirroring')
+  })
+
+  it('finds other records in a compacted batch of the same length, and does not accept them as a gap', async () => {
+    const changed = [pair('other', true), batchOf([], { baseOffset: 2, records: [OTHER_KEY] })]
+    expect(await stateAfter([pair('lost', false)], changed, { 'cleanup.policy': 'compact' })).toBe(
+      'overtaken',
+    )
+    const mirrors = await brokers[0]!.broker.mirrors.load()
+    const { id } = brokers[0]!.broker.mirrors.dependencies.metadata.image.topics.get('t')!
+    expect(await mirrors.acceptGaps([[id, 0]])).toEqual([])
+  })
 
   it('tells two markers of one producer apart', async () => {
     const data = at(0, { ...PRODUCER, isTransactional: true })
@@ -177,8 +207,14 @@ describe('the comparison of the last batch', () => {
   })
 
   it('accepts a batch to which each cluster has given its own delete horizon', async () => {
+    // The record keeps its timestamp 1, by a negative delta.
     const cleaned = (baseTimestamp: number) =>
-      forged(at(1).subarray(61), { attributes: DELETE_HORIZON_BIT, baseTimestamp, maxTimestamp: 1 })
+      forged(
+        at(1)
+          .subarray(61)
+          .fill(2 * baseTimestamp - 3, 2, 3),
+        { attributes: DELETE_HORIZON_BIT, baseTimestamp, maxTimestamp: 1 },
+      )
     const configs = { 'cleanup.policy': 'compact' }
     expect(await stateAfter([cleaned(5)], [cleaned(6), at(2)], configs)).toBe('mirroring')
   })
@@ -186,6 +222,18 @@ describe('the comparison of the last batch', () => {
   it('ignores the empty batches at the end of a mirror', async () => {
     const first = at(0)
     expect(await stateAfter([first, emptyBatch(1, 5, 0)], [first, at(5)])).toBe('mirroring')
+  })
+})
+
+describe('the comparison of all records', () => {
+  it('passes an emptied batch that has kept its codec', async () => {
+    const emptied = forged(Buffer.alloc(0), { attributes: 1, recordCount: 0 })
+    const { control } = await mirror([at(0), emptied, at(2)], 3, { configs: { 'cleanup.policy': 'compact' } })
+    const [status] = await control.until(
+      't',
+      ({ doubt, endOffset }) => endOffset === 3 && (doubt?.includes('(') ?? true),
+    )
+    expect(status!.doubt).toBeNull()
   })
 })
 
@@ -224,6 +272,14 @@ describe('a hostile source', () => {
     )
     expect(status!.error).toMatch(message)
     expect(partitionOf('t').log.endOffset).toBe(1)
+  })
+
+  it('cannot block the event loop with a large uncompressed batch', async () => {
+    const run = vi.spyOn(BatchWorkerPool.prototype, 'run')
+    const records = Array.from({ length: 300_000 }, () => ({ timestamp: 1, key: null, value: null }))
+    await (await mirror([encodeBatch({ records })], records.length)).caughtUp()
+    expect(run).toHaveBeenCalled()
+    run.mockRestore()
   })
 
   it('cannot fill the memory with producers, idempotency keys or transactions', async () => {

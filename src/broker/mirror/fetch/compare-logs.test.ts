@@ -61,13 +61,20 @@ it.each<[string, (Entry | undefined)[], (Entry | undefined)[], Partial<Compariso
   ],
   ['a tombstone that the source never had', [OLD, null], [OLD, TOMBSTONE], {}, /1 key /],
   ['another value', [OLD], [NEW], {}, /another record at offset 0/],
+  [
+    'another value after a gap',
+    [OLD, OLD],
+    [null, NEW],
+    { isCompacted: false },
+    /another record at offset 1/,
+  ],
   ['an extra record without a key', [null], [[null, 'v']], { isCompacted: false }, /no record at offset 0/],
   ['an erased record', [OLD], [null], { isExcepted: () => true, isCompacted: false }, null],
   ['a record below the start', [null, ['other', 'v']], [OLD, ['other', 'v']], { startOffset: () => 1 }, null],
 ])('compares %s', async (_, source, mirror, fields, expected) => {
   const difference = await compare(source as Entry[], mirror as Entry[], fields)
   if (expected === null) expect(difference).toBeNull()
-  else expect(difference).toMatch(expected)
+  else expect(difference?.reason).toMatch(expected)
 })
 
 it('reads on if the replacing record was written during the comparison', async () => {

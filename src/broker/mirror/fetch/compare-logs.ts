@@ -48,6 +48,15 @@ export interface Comparison {
   readonly tableBytesMax?: number
 }
 
+/** How a mirror differs from its source. */
+export interface Difference {
+  readonly reason: string
+  /** True if one log only lacks records, and false if both have a record at one offset and those differ. */
+  readonly isGap: boolean
+}
+
+type ShareResult = Difference | null | typeof TABLE_FULL
+
 /** The latest record of a key in one log: one that both logs have, a tombstone or nothing, or a value of its own. */
 const SHARED = 0
 const DELETED = 1
@@ -59,14 +68,14 @@ const isEqual = (state: number) =>
 const TABLE_FULL = Symbol('the table is full')
 
 /**
- * Compares what a `read_committed` consumer gets from a mirror and from its source. Resolves to a description of the
+ * Compares what a `read_committed` consumer gets from a mirror and from its source. Resolves to the
  * difference, or to null if every key has the same latest value in both.
  *
  * It merges both logs by offset, and remembers only the keys of the records that one of them lacks. Compaction explains such
  * a record if a later one replaces it. If the keys do not fit into the table, it compares one share of them at a time.
  * @throws Error if a log cannot be read
  */
-export async function compareLogs(comparison: Comparison): Promise<string | null> {
+export async function compareLogs(comparison: Comparison): Promise<Difference | null> {
   const secret = comparison.environment.randomBytes(SIP_KEY_BYTES)
   // Each share is the keys whose hash has this remainder. A share that is too large becomes two.
   for (const shares = [{ divisor: 1, remainder: 0 }]; shares.length > 0; ) {
@@ -94,6 +103,8 @@ class ShareComparison {
   #pass = 0
   /** The keys whose latest records differ, as far as this pass has come. */
   #unequalCount = 0
+  /** The first record that compaction cannot explain. The pass continues, because an accepted gap must hide no other record. */
+  #gap: Difference | null = null
 
   constructor(comparison: Comparison, secret: Buffer, divisor: number, remainder: number) {
     this.#comparison = comparison
@@ -103,7 +114,7 @@ class ShareComparison {
     this.#remainder = remainder
   }
 
-  async run(): Promise<string | null | typeof TABLE_FULL> {
+  async run(): Promise<ShareResult> {
     for (; this.#pass < PASSES_MAX; this.#pass++) {
       const source = new RecordStream(this.#comparison.source, this.#comparison)
       const mirror = new RecordStream(this.#comparison.mirror, this.#comparison)
@@ -115,13 +126,19 @@ class ShareComparison {
         if (result !== null) return result
         // The record that has replaced a removed one can lie beyond the end.
       } while (this.#unequalCount > 0 && (source.hasSeenGap || mirror.hasSeenGap))
-      if (this.#unequalCount === 0) return null
+      if (this.#unequalCount === 0 || this.#gap !== null) return this.#gap
     }
-    return `the source has deleted or replaced the values of ${this.#unequalCount} ${this.#unequalCount === 1 ? 'key' : 'keys'} in records that were not copied`
+    const reason = `the source has deleted or replaced the values of ${this.#unequalCount} ${this.#unequalCount === 1 ? 'key' : 'keys'} in records that were not copied`
+    return { reason, isGap: true }
+  }
+
+  #recordGap(reason: string, offset: number): null {
+    this.#gap ??= { reason: `${reason} at offset ${offset}`, isGap: true }
+    return null
   }
 
   /** Visits the records below `#endOffset` in order. */
-  async #merge(source: RecordStream, mirror: RecordStream): Promise<string | null | typeof TABLE_FULL> {
+  async #merge(source: RecordStream, mirror: RecordStream): Promise<ShareResult> {
     const timeSlice = new TimeSlice(this.#comparison.environment)
     const end = this.#endOffset
     for (;;) {
@@ -140,16 +157,16 @@ class ShareComparison {
     }
   }
 
-  #visit(theirs: RecordCursor | null, ours: RecordCursor | null): string | null | typeof TABLE_FULL {
+  #visit(theirs: RecordCursor | null, ours: RecordCursor | null): ShareResult {
     const { isCompacted } = this.#comparison
     const record = (theirs ?? ours)!
     const isShared = theirs !== null && ours !== null
     if (isShared && !isSameRecord(theirs, ours))
-      return `the source has another record at offset ${record.offset}`
+      return { reason: `the source has another record at offset ${record.offset}`, isGap: false }
     if (isShared ? this.#states === null : this.#comparison.isExcepted(record)) return null
-    if (ours === null && !isCompacted) return `the mirror lacks the record at offset ${record.offset}`
+    if (ours === null && !isCompacted) return this.#recordGap('the mirror lacks the record', record.offset)
     if (record.keyLength < 0)
-      return isShared || isCompacted ? null : `the source has no record at offset ${record.offset}`
+      return isShared || isCompacted ? null : this.#recordGap('the source has no record', record.offset)
     const { bytes, keyPosition, keyLength } = record
     if (this.#divisor > 1) {
       this.#hash.hash(bytes, keyPosition, keyLength)
@@ -254,6 +271,8 @@ class RecordStream {
     this.hasSeenGap ||=
       this.#loadedEnd - Math.min(from, batchBaseOffset(batch, 0)) > batchRecordCount(batch, 0)
     if (!this.#filter.accepts(batch, 0) || this.#loadedEnd === from) return
+    // An emptied batch can keep its codec, and has nothing to decompress.
+    if (batchRecordCount(batch, 0) === 0) return
     await loadCodecIfNeeded(batchCompression(batch, 0))
     const plain = needsAsyncDecompression(batch)
       ? await decompressBatchAsync(batch, 0, DECOMPRESSION_LIMITS)

@@ -23,6 +23,7 @@ import { erasureEntries } from '../../metadata/erasures.ts'
 import type { Partition } from '../../partition/partition.ts'
 import type { MirrorDependencies } from '../mirror-dependencies.ts'
 import { sourceErrorMessage } from '../source-cluster.ts'
+import type { Difference } from './compare-logs.ts'
 import { LagTracker } from './lag-tracker.ts'
 import type { MirrorErasures } from './mirror-erasures.ts'
 import {
@@ -91,7 +92,7 @@ class SourceProgress {
 /** The services that a partition gets from the link that copies it. */
 export interface MirrorLink {
   /** Compares the partition with its source, when it is its turn. See `verifyMirror`. */
-  verify(partition: MirrorPartition, onStart: () => void): Promise<string | null>
+  verify(partition: MirrorPartition, onStart: () => void): Promise<Difference | null>
   onSkipped(count: number): void
 }
 
@@ -459,7 +460,7 @@ export class MirrorPartition {
 
   /**
    * Checks the first batch after `begin`, and any batch at offsets that the mirror has. Returns false if the source no
-   * longer has the mirror's last batch, and could thus have replaced it.
+   * longer has the mirror's last batch as it was copied, and could thus have replaced it.
    */
   #compare(batch: Buffer): boolean {
     const { log, config } = this.partition
@@ -473,16 +474,18 @@ export class MirrorPartition {
       throw new Error(`the source has erased offset ${this.#comparableEnd}; comparing the records before it`)
     }
     // Otherwise, compaction or erasure explains a missing batch only if the source is known to have had it.
+    const isFollowing = isFollowingSource(this.partition)
+    // The source can compact a topic before the link has copied the new policy.
     const isConsistent = overlaps
-      ? last !== null && isSameBatch(last, batch, config.isCompacted)
-      : last === null || isFollowingSource(this.partition)
+      ? last !== null && isSameBatch(last, batch, config.isCompacted || isFollowing)
+      : last === null || isFollowing
     if (!isConsistent)
       throw new MirrorStopped(
         'diverged',
         `the source has ${overlaps ? 'other' : 'no'} records at offset ${this.fetchOffset}`,
       )
     this.#uncompared = null
-    return overlaps || last === null
+    return last === null || (overlaps && isSameBatch(last, batch, false))
   }
 
   /** Whether the source's batch is in a gap at the end of the mirror that erasure can have left. */
@@ -637,7 +640,8 @@ export class MirrorPartition {
       this.#verifyError = null
       // A gap that the mirror has met meanwhile can hide a tombstone for a record that was already compared.
       if (gapCount !== this.#gapCount) return
-      if (difference !== null) throw new MirrorStopped('overtaken', difference, verified)
+      if (difference !== null)
+        throw new MirrorStopped('overtaken', difference.reason, difference.isGap ? verified : 'copy')
       while (!this.isFinished && gapCount === this.#gapCount && !trySetFlags(partition, verified))
         await sleep(environment, MARK_POLL_MS, this.#stopped.signal)
     } catch (error) {

@@ -47,6 +47,8 @@ const BATCH_BYTES_MAX = 64 * 1024 * 1024
 const MARKER_BYTES_MAX = 256
 /** The maximum decompressed size of a batch that is validated on the event loop. */
 const INLINE_BYTES_MAX = 256 * 1024
+/** The same for an uncompressed batch, which would have to be copied for a worker thread. */
+const INLINE_PLAIN_BYTES_MAX = 2 * 1024 * 1024
 const INLINE_LIMITS = { bytesMax: INLINE_BYTES_MAX, ratioMax: 1, ratioExemptBytes: INLINE_BYTES_MAX }
 const scratch = new DecompressionScratch(INLINE_BYTES_MAX)
 
@@ -89,7 +91,7 @@ function hasValidKind(batch: Buffer): boolean {
 
 /**
  * Validates the records of a batch. A malformed record would stop consumers, and a mirror never truncates. The
- * result is a promise only for a large compressed batch, which a worker thread decompresses.
+ * result is a promise only for a large batch, which a worker thread validates.
  * @throws Error if a record is malformed or too large
  */
 export function checkRecords(
@@ -113,6 +115,11 @@ export function checkRecords(
       throw invalidBatchError(offset, `its timestamp ${timestamp} is above 2^53`)
   }
   const constraints = STORED_RECORD_CONSTRAINTS
+  const checkInThread = () =>
+    threads
+      .run(config, batch, { codec: null, level: undefined, constraints, limits: DECOMPRESSION_LIMITS })
+      .then(({ validation }) => check(validation))
+  if (batch.length > INLINE_PLAIN_BYTES_MAX) return checkInThread()
   if (!batchIsCompressed(batch, 0)) return check(validateRecords(batch, constraints, INLINE_LIMITS, scratch))
   const codec = batchCompression(batch, 0) as CompressionCodec
   // Kafka's log cleaner can keep the codec of a batch whose records it has all removed.
@@ -127,8 +134,7 @@ export function checkRecords(
     // A batch can understate its decompressed size.
     if (result.decompressionError?.kind !== 'too-large') return check(result)
   }
-  const work = { codec: null, level: undefined, constraints, limits: DECOMPRESSION_LIMITS }
-  return threads.run(config, batch, work).then(({ validation }) => check(validation))
+  return checkInThread()
 }
 
 /**

@@ -10,6 +10,7 @@ import { type TopicMetadata, toTopicMetadata } from '../../../kafka-client/topic
 import type { Link } from '../../../model/broker/link.ts'
 import type { MirrorDependencies } from '../mirror-dependencies.ts'
 import { openSourceCluster } from '../source-cluster.ts'
+import type { Difference } from './compare-logs.ts'
 import { type FetchContext, FetchLoop, fetchOnce } from './fetch-loop.ts'
 import { type MirrorLink, type MirrorPartition, MirrorStopped } from './mirror-partition.ts'
 import { verifyMirror } from './verification.ts'
@@ -70,7 +71,7 @@ export class SourceLink implements MirrorLink {
     this.#wakeup.wake()
   }
 
-  verify(partition: MirrorPartition, onStart: () => void): Promise<string | null> {
+  verify(partition: MirrorPartition, onStart: () => void): Promise<Difference | null> {
     const { admit, onFetched } = this.#fetchContext()
     const read = async (offset: number, bytesMax: number) => {
       const admittedBytes = await admit()

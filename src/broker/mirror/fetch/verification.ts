@@ -7,7 +7,7 @@ import type { FetchOutcome } from '../../../kafka-client/consume/fetch-request.t
 import { errorName } from '../../../protocol/error-codes.ts'
 import { batchNextOffset } from '../../../protocol/record-batch.ts'
 import { sourceErrorMessage } from '../source-cluster.ts'
-import { type ComparedLog, compareLogs } from './compare-logs.ts'
+import { type ComparedLog, compareLogs, type Difference } from './compare-logs.ts'
 import type { MirrorPartition } from './mirror-partition.ts'
 import { batchAt } from './source-batches.ts'
 
@@ -29,7 +29,7 @@ export function verifyMirror(
   mirror: MirrorPartition,
   readSource: SourceRead,
   environment: Environment,
-): Promise<string | null> {
+): Promise<Difference | null> {
   const { partition, progress } = mirror
   const startOffset = () => Math.max(partition.startOffset, progress.startOffset ?? 0)
   const pause = (delayMs: number) => {
