@@ -259,6 +259,8 @@ function handleEndRetry(
 ): ReplyOnly | Write | NeedsProducerIdReply {
   if (record.state !== (isCommit ? 'CompleteCommit' : 'CompleteAbort')) return replyOnly('INVALID_TXN_STATE')
   if (record.producerEpoch <= PRODUCER_EPOCH_MAX) return replyOnly('NONE')
+  // Only a restore leaves a commit without epochs. The request may be for a later transaction of the old cluster.
+  if (isCommit) return replyOnly('PRODUCER_FENCED')
   if (freshProducerId === null) return NEEDS_PRODUCER_ID
   return write({ ...updated(record, context), producerId: freshProducerId, producerEpoch: 0 })
 }
