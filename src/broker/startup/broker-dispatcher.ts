@@ -21,7 +21,6 @@ import { transactionHandlers } from '../api/transactions/handlers.ts'
 import { validateListenerCertificates } from '../auth/listener-tls.ts'
 import { createRequestGuards } from '../auth/request-checks/create-request-guards.ts'
 import { METADATA_TOPIC, OFFSETS_TOPIC, TRANSACTION_TOPIC } from '../metadata/internal-topics.ts'
-import type { MetadataNode } from '../metadata/metadata-node.ts'
 import { resolveByDns } from '../net/host-connection-limits.ts'
 import type { RequestDispatcher } from '../net/request-dispatcher.ts'
 import { createDispatcher } from '../net/request-dispatcher.ts'
@@ -48,7 +47,7 @@ export function createBrokerDispatcher(
   const { metadata, registry, coordinator, transactions, markerWriter } = components
   const { accounts, acls, delegationTokens: tokens, audit } = components.security
   const { image } = metadata
-  const topics = createTopicLookup(metadata)
+  const topics = createTopicLookup(components)
   const isAutoCreateEnabled = () => options.get('auto.create.topics.enable')
   const guards =
     authorizer === null ? null : createRequestGuards({ authorizer, environment, topics, isAutoCreateEnabled })
@@ -132,12 +131,18 @@ function createDataHandlers(
   }
 }
 
-function createTopicLookup({ image }: MetadataNode) {
+function createTopicLookup({ metadata: { image }, registry }: BrokerComponents) {
   return {
     idOf: (name: string) => image.topics.get(name)?.id ?? null,
     nameOf: (id: Uuid) => image.topicsById.get(id)?.name ?? null,
     isMirror: (name: string) => mirrorOf(image.topics.get(name)?.configs ?? new Map()) !== null,
     partitionCountOf: (name: string) => image.topics.get(name)?.partitions.length ?? 0,
+    isForeignEpoch(name: string, index: number, leaderEpoch: number): boolean {
+      if (leaderEpoch <= (image.topics.get(name)?.partitions[index]?.leaderEpoch ?? -1)) return false
+      // Kafka stores any epoch, and so do we without a mirror. Only a replica has the marks that show a former one.
+      const marks = registry.get(name, index)?.log.marks
+      return marks === undefined ? image.links.size > 0 : marks.last().mirroredEnd !== undefined
+    },
     names: () => image.topics.keys(),
   }
 }

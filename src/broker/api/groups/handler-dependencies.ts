@@ -12,6 +12,8 @@ export interface TopicResolver {
   nameOf(id: Uuid): string | null
   /** Returns the topic's partition count, or 0 if the topic does not exist. */
   partitionCountOf(name: string): number
+  /** Returns whether a client must have got this leader epoch from another cluster. Default: never. */
+  isForeignEpoch?(name: string, partition: number, leaderEpoch: number): boolean
 }
 
 /** A coordinator's broker ID, and its address on the client's listener. */

@@ -69,7 +69,7 @@ export async function commitExistingPartitions(
     const topicId = usesTopicIds ? topic.topicId : name === null ? null : topics.idOf(name)
     const notFoundCode = name === null ? ERROR_CODES.UNKNOWN_TOPIC_ID : ERROR_CODES.UNKNOWN_TOPIC_OR_PARTITION
     const partitions = topic.partitions.map((partition) => {
-      const { partitionIndex } = partition
+      const { partitionIndex, committedLeaderEpoch: epoch } = partition
       const exists = partitionIndex >= 0 && partitionIndex < partitionCount
       const result: PartitionResult = { partitionIndex, errorCode: notFoundCode }
       if (name !== null && exists) {
@@ -79,7 +79,8 @@ export async function commitExistingPartitions(
           topicId: topicId ?? ZERO_UUID,
           partition: partitionIndex,
           offset: partition.committedOffset,
-          leaderEpoch: partition.committedLeaderEpoch,
+          // A Java consumer that fetches too high an epoch ignores all leader changes below it.
+          leaderEpoch: topics.isForeignEpoch?.(name, partitionIndex, epoch) ? -1 : epoch,
           metadata: partition.committedMetadata ?? '',
         })
       }
