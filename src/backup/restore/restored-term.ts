@@ -5,7 +5,7 @@ import { BACKUP_EPOCH_MAX, type BackupManifest } from '../repository/manifest.ts
 /** Key prefix of one object per restore, which is named after the restore's term. */
 const RESTORES_PREFIX = 'restores/'
 const RESTORE_KEY = /^restores\/(\d{1,10})$/
-/** Raises producer IDs and fencing tokens by 10^12. */
+/** Raises fencing tokens by 10^12. */
 const TERMS_SKIPPED_MIN = 250_000
 /** Separates restores that cannot see each other, such as those from two copies of a repository. */
 const RANDOM_TERMS_MAX = 100_000

@@ -226,7 +226,7 @@ export class TieredLog implements ArchiveTier {
 
   async lastSequenceOfDuplicate(batch: Buffer): Promise<number | null> {
     const { log } = this.#partition
-    // A producer of another cluster can have the same ID.
+    // A state machine of another cluster can have the same ID.
     const [from, end] = [log.marks.mirroredEnd, log.startOffset]
     const found = await this.#search(from, end, (reader, start) => reader.findDuplicate(batch, start, end))
     return found?.lastSequence ?? null

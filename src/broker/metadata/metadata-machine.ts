@@ -120,10 +120,16 @@ export class MetadataMachine implements StateMachine<MetadataCommand, MetadataEv
   readonly checkpointSizes = { intervalBytesMin: 16 * 1024, sliceBytesMin: 4096 }
   readonly #options: BrokerOptions
   readonly #producerIdMin: number
+  #producerIdGap: number
   readonly #deletions = new TopicDeletions()
 
-  /** Creates the controller's metadata state machine. `term` is the controller's Raft term. */
-  constructor(clusterId: string, options: BrokerOptions, term = 0) {
+  /**
+   * Creates the controller's metadata state machine.
+   * @param term The controller's Raft term.
+   * @param producerIdGap The number of producer IDs to skip before the first block.
+   */
+  constructor(clusterId: string, options: BrokerOptions, term = 0, producerIdGap = 0) {
+    this.#producerIdGap = producerIdGap
     this.#producerIdMin = idFloorForTerm(term)
     this.state = new MetadataState(clusterId, options.nodeId)
     this.#options = options
@@ -401,7 +407,8 @@ export class MetadataMachine implements StateMachine<MetadataCommand, MetadataEv
   }
 
   #allocateProducerIds(command: CommandOf<'allocate-producer-ids'>): CommandResult {
-    const first = Math.max(this.state.nextProducerId, this.#producerIdMin)
+    const first = Math.max(this.state.nextProducerId, this.#producerIdMin) + this.#producerIdGap
+    this.#producerIdGap = 0
     const end = first + PRODUCER_ID_BLOCK_SIZE
     assert(Number.isSafeInteger(end), 'producer ids are exhausted')
     return {

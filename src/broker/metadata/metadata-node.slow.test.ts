@@ -125,10 +125,11 @@ describe('producer ids', () => {
   it('are allocated in blocks of 1000 that are never reused, even after a restart', async () => {
     const log = new MemoryMachineLog()
     const node = await startMetadataNode(log)
-    expect(await node.allocateProducerIds()).toEqual({ first: 0, count: 1000 })
-    expect(await node.allocateProducerIds()).toEqual({ first: 1000, count: 1000 })
+    const { first } = (await node.allocateProducerIds()) as { first: number }
+    expect(await node.allocateProducerIds()).toEqual({ first: first + 1000, count: 1000 })
     const restarted = await startMetadataNode(new MemoryMachineLog({ batches: log.batches }))
-    expect(await restarted.allocateProducerIds()).toEqual({ first: 2000, count: 1000 })
+    const next = (await restarted.allocateProducerIds()) as { first: number }
+    expect(next.first).toBeGreaterThanOrEqual(first + 2000)
   })
 
   it('are allocated in distinct blocks for concurrent requests', async () => {

@@ -6,6 +6,7 @@ import { type Uuid, uuidFromRandom, uuidToString } from '../../base/uuid.ts'
 import { countHosts } from '../../model/broker/host.ts'
 import { ERROR_CODES } from '../../protocol/error-codes.ts'
 import type { ReplicaId } from '../../raft/model/replica-id.ts'
+import { IDS_PER_TERM } from '../../raft/model/unsafe-recovery-term-gap.ts'
 import type { MachineLog } from '../../state-machine/machine-log.ts'
 import { MachineSupervisor } from '../../state-machine/machine-supervisor.ts'
 import type { Rejection } from '../../state-machine/state-machine.ts'
@@ -200,7 +201,9 @@ export class MetadataNode {
       logger,
       batchBytesMax: METADATA_BATCH_BYTES_MAX,
       createMachine: () => {
-        const machine = new MetadataMachine(clusterId, options, log.leaderEpoch)
+        // After a rollback of all disks, only this gap keeps new producer IDs apart from the lost ones (ADR 109).
+        const producerIdGap = Buffer.from(this.incarnation, 'latin1').readUInt32BE(0) % IDS_PER_TERM
+        const machine = new MetadataMachine(clusterId, options, log.leaderEpoch, producerIdGap)
         const onReady = (): void => {
           this.#leaderLog = log
           if (!this.#needsSnapshot) return

@@ -1,11 +1,14 @@
 import { ERROR_CODES } from '../../protocol/error-codes.ts'
-import { NO_TAG, taggedProducerId } from '../../protocol/producer-id-tag.ts'
+import { firstSerialOf, NO_TAG, taggedProducerId } from '../../protocol/producer-id-tag.ts'
 import { STATE_TOPIC_PREFIX } from '../../security/protected-topics.ts'
 import type { MetadataNode } from './metadata-node.ts'
 
 /**
  * Issues producer ids from blocks that the controller allocates to this broker. Ids left in a block at
  * shutdown are never used.
+ *
+ * Each cluster counts from its own start, so that a producer that outlives a failover does not share its ID with a
+ * producer of the next cluster (ADR 109).
  */
 export class ProducerIdAllocator {
   readonly #metadata: MetadataNode
@@ -51,8 +54,8 @@ export class ProducerIdAllocator {
   async #allocate(): Promise<number> {
     const block = await this.#metadata.allocateProducerIds()
     if ('rejected' in block) return ERROR_CODES.COORDINATOR_LOAD_IN_PROGRESS
-    this.#next = block.first
-    this.#end = block.first + block.count
+    this.#next = firstSerialOf(this.#metadata.image.clusterId) + block.first
+    this.#end = this.#next + block.count
     return 0
   }
 }

@@ -43,6 +43,7 @@ import type { PartitionRead } from './partition-read.ts'
 import { RecentRejections } from './recent-produce-rejections.ts'
 import { type Acknowledgement, type Isolation, NO_EPOCH, Replica, type ReplicaOptions } from './replica.ts'
 import { STORAGE_ERROR_MESSAGES } from './storage-error-messages.ts'
+import { followsLostBatches, isDoubtfulRetry } from './surviving-producers.ts'
 import { fillTailGap } from './tail-gap.ts'
 import { logConfigOf } from './topic-to-log-config.ts'
 import {
@@ -101,6 +102,12 @@ const PRODUCER_ERRORS = {
 const LOW_DISK_SPACE = createRejection(
   ERROR_CODES.KAFKA_STORAGE_ERROR,
   'the broker is critically low on disk space',
+)
+
+/** Clients report this error. After OUT_OF_ORDER_SEQUENCE_NUMBER, they would write the batch again unnoticed. */
+const DOUBTFUL_RETRY = createRejection(
+  ERROR_CODES.INVALID_PRODUCER_ID_MAPPING,
+  'another batch has the same producer id and sequence numbers, probably from another cluster; create a new producer',
 )
 
 const WRITE_FENCED = createRejection(ERROR_CODES.POLICY_VIOLATION, WRITE_FENCED_MESSAGE)
@@ -580,6 +587,9 @@ export class Partition {
 
   #checkProducer(batch: Buffer, admission: TransactionAdmission | null): AppendResult | null {
     const result = this.producers.check(batch, 0, admission?.startsAtZero ?? false)
+    if (result.kind === 'out-of-order' && followsLostBatches(batch, this.producers, this.log.marks))
+      return null
+    if (result.kind === 'duplicate' && isDoubtfulRetry(batch, result, this.log.marks)) return DOUBTFUL_RETRY
     if (result.kind === 'duplicate')
       return {
         errorCode: 0,

@@ -5,7 +5,7 @@
 export const TERMS_SKIPPED = 25_000
 
 /** Keeps the IDs of every 32-bit term within the safe integer range. */
-const IDS_PER_TERM = 4_000_000
+export const IDS_PER_TERM = 4_000_000
 
 /**
  * Returns the lowest unique ID (producer ID or fencing token) that a leader of `term` may issue. It is 0

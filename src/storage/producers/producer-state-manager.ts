@@ -58,6 +58,8 @@ const FENCED: ProducerCheckResult = { kind: 'fenced' }
 const IN_TRANSACTION: ProducerCheckResult = { kind: 'in-transaction' }
 
 const NONE = -1
+/** Sequence numbers wrap around after this value. */
+const SEQUENCE_MASK = 0x7fff_ffff
 const PRODUCERS_MAX = 100_000
 /**
  * Below this part of the limit, a client may use any producer ID, as in Kafka. So few forged IDs cannot make
@@ -137,6 +139,21 @@ export class ProducerStateManager {
     if (!isNextSequence(slab, row, epoch, baseSequence)) return OUT_OF_ORDER
     const isOpen = slab.transactionFirstOffset(row) !== NONE
     return isOpen && !batchIsTransactional(batch, position) ? IN_TRANSACTION : OK
+  }
+
+  /**
+   * For a batch that is out of order, returns the offset of its producer's last record if the batch is ahead of
+   * that record. Returns null if it is behind, or if the producer has no record or an open transaction.
+   */
+  lastOffsetBeforeGap(batch: Buffer, position: number): number | null {
+    const slot = this.#table.find(batchProducerId(batch, position))
+    const slab = this.#table.slab(slot)
+    const row = slabRowOf(slot)
+    if (slab.batchCount(row) === 0 || slab.transactionFirstOffset(row) !== NONE) return null
+    const distance = (batchBaseSequence(batch, position) - slab.lastSequence(row)) & SEQUENCE_MASK
+    const isAhead =
+      batchProducerEpoch(batch, position) > slab.epoch(row) || (distance > 0 && distance < SEQUENCE_MASK / 2)
+    return isAhead ? slab.lastOffset(row) : null
   }
 
   /** Returns the producer's last sequence number, or null if the producer is unknown or has another epoch. */
@@ -227,12 +244,17 @@ export class ProducerStateManager {
   }
 
   /**
-   * Tracks a producer of another cluster only while it has an open transaction. A local producer can have the
-   * same ID, and its batches must not be taken for duplicates after a promotion (ADR 98).
+   * Tracks an idempotent producer of another cluster like a local one, because it can outlive a failover and retry
+   * (ADR 109). A transactional producer cannot continue here, so it is tracked only during a transaction. State
+   * machines are not tracked: they never expire, and a restored cluster has the same IDs as its original.
    */
   #appendMirrored(producerId: number, batch: Buffer, position: number): CompletedTransaction | null {
-    const isTracked = batchIsTransactional(batch, position) && !isKeyedProducerId(producerId)
-    const completed = isTracked ? this.append(batch, position) : null
+    const isClient = producerId < MACHINE_PRODUCER_ID_MIN
+    const isTransactional = batchIsTransactional(batch, position)
+    const hasSequence = batchProducerEpoch(batch, position) >= 0 && batchBaseSequence(batch, position) >= 0
+    if (isClient && !isTransactional && hasSequence)
+      return this.hasOpenTransaction(producerId) ? null : this.append(batch, position)
+    const completed = isClient && isTransactional ? this.append(batch, position) : null
     const slot = this.#table.find(producerId)
     if (slot !== NONE && !this.hasOpenTransaction(producerId)) this.#table.remove(slot)
     return completed

@@ -194,7 +194,7 @@ describe('a hostile source', () => {
   })
 
   it('cannot fill the memory with producers, idempotency keys or transactions', async () => {
-    const batches = [0, 2 ** 52, KEYED_PRODUCER_ID_MIN].map((producerId, offset) =>
+    const batches = [2 ** 52, 2 ** 52 + 1, KEYED_PRODUCER_ID_MIN].map((producerId, offset) =>
       at(offset, { ...PRODUCER, producerId }),
     )
     while (batches.length < 10_010)
@@ -335,7 +335,7 @@ describe('a mirror topic', () => {
     )
   })
 
-  it('keeps the producers of both clusters apart after a promotion and a restore', async () => {
+  it('keeps only the idempotent producers of the source after a promotion and a restore', async () => {
     const abort = encodeEndTransactionMarker({
       producerId: 2,
       producerEpoch: 9,
@@ -353,8 +353,10 @@ describe('a mirror topic', () => {
     const { broker, client, control, caughtUp } = await mirror(batches, 4)
     await caughtUp()
     await control.promote('t')
-    const local = (producerId: number) => batchOf([`local ${producerId}`], { ...PRODUCER, producerId })
-    expect((await produce(client, 't', local(0))).baseOffset).toBe(4)
+    const local = [0, 1, 2].map((id) =>
+      batchOf([`local ${id}`], { ...PRODUCER, producerId: id, baseSequence: id === 2 ? 0 : 1 }),
+    )
+    expect((await produce(client, 't', local[0]!)).baseOffset).toBe(4)
     const backups = new MemoryBackups()
     await backups.takeFrom(broker)
     const restored = await started(MemoryBroker.start({}, { fileSystem: await backups.restore() }))
@@ -363,7 +365,9 @@ describe('a mirror topic', () => {
       [1, 5],
       [2, 6],
     ] as const)
-      expect((await produce(restored.client, 't', local(id))).baseOffset).toBe(offset)
+      expect((await produce(restored.client, 't', local[id]!)).baseOffset).toBe(offset)
+    stampBatch(batches[1]!, 0, 0, 0)
+    expect((await produce(restored.client, 't', batches[1]!)).baseOffset).toBe(1)
     const { records, abortedTransactions } = await fetchOne(
       restored.client,
       't',
@@ -396,12 +400,14 @@ describe('a mirror topic', () => {
     expect([early.partitionOf('t').isMirroring, early.partitionOf('t').log.endOffset]).toEqual([true, 9])
     await early.control.promote('t')
     await control.promote('t')
-    await produce(client, 't', batchOf(['local'], { ...PRODUCER, producerId: 1 }))
+    const local = [{ baseSequence: 1 }, { producerId: 1 }].map((id) =>
+      batchOf(['local'], { ...PRODUCER, ...id }),
+    )
+    await produce(client, 't', local[1]!)
     await backups.takeFrom(broker)
     await standby.catchUp()
     for (const restored of [early, await startCopy()]) {
-      const send = (producerId: number) =>
-        produce(restored.client, 't', batchOf(['local'], { ...PRODUCER, producerId }))
+      const send = (producerId: number) => produce(restored.client, 't', local[producerId]!)
       expect([(await send(1)).baseOffset, (await send(0)).baseOffset]).toEqual([10, 11])
       const read = await fetchOne(restored.client, 't', { fetchOffset: 7 }, { isolationLevel: 1 })
       expect(committedValues(read.records as Buffer, read.abortedTransactions)).toEqual([

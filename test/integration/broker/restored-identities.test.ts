@@ -77,7 +77,7 @@ const IDENTITIES: Readonly<Record<string, Readonly<Record<string, Issue>>>> = {
     },
     'Producer ID': async ({ wire }) => {
       const request = { ...defaultInitProducerIdRequest(), transactionalId: null }
-      return (await wire.call('InitProducerId', 4, request)).producerId
+      return String((await wire.call('InitProducerId', 4, request)).producerId)
     },
     'Producer epoch': async ({ wire }) => {
       const client = new TransactionalClient(wire, 'writer')

@@ -218,22 +218,38 @@ export function sequenceKey({ topic, topicId, partition }: PartitionAddress): st
 export class IdempotentWriter {
   readonly #client: ClusterClient
   readonly #sequences = new Map<string, number>()
+  readonly #epochs = new Map<string, number>()
+  /** The partitions that may have lost acknowledged batches since the last write. */
+  #mayHaveGap = new Set<string>()
   #producerId: number | null = null
 
   constructor(client: ClusterClient) {
     this.#client = client
   }
 
+  /** Lets the next batch of each partition be out of order. The writer then starts a new epoch, as Java's does. */
+  expectLostBatches(): void {
+    this.#mayHaveGap = new Set(this.#sequences.keys())
+  }
+
   /** Returns the base offset of the batch. @throws Violation if the broker rejects it permanently */
   async write(address: PartitionAddress, records: readonly RecordInput[]): Promise<number> {
     const client = this.#client
+    const key = sequenceKey(address)
     this.#producerId ??= await initProducerId(client)
-    const baseSequence = this.#sequences.get(sequenceKey(address)) ?? 0
-    this.#sequences.set(sequenceKey(address), baseSequence + records.length)
-    const batch = encodeBatch({ records, producerId: this.#producerId, producerEpoch: 0, baseSequence })
+    const baseSequence = this.#sequences.get(key) ?? 0
+    const producerEpoch = this.#epochs.get(key) ?? 0
+    const mayHaveGap = this.#mayHaveGap.delete(key)
+    this.#sequences.set(key, baseSequence + records.length)
+    const batch = encodeBatch({ records, producerId: this.#producerId, producerEpoch, baseSequence })
     for (;;) {
       const response = await sendBatch(client, address, batch)
       if (response?.errorCode === 0) return response.baseOffset
+      if (mayHaveGap && response?.errorCode === ERROR_CODES.OUT_OF_ORDER_SEQUENCE_NUMBER) {
+        this.#epochs.set(key, producerEpoch + 1)
+        this.#sequences.set(key, 0)
+        return this.write(address, records)
+      }
       if (response !== null && !isRetriable(response.errorCode))
         throw new Violation(
           `${address.topic}-${address.partition} rejected a batch with ${errorName(response.errorCode)}`,

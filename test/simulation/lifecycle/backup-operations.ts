@@ -143,7 +143,7 @@ async function resume(site: Site, timeline: Timeline): Promise<void> {
   applyRetention(site)
   site.model.revert(timeline, site.nowMs)
   site.folders.clear()
-  site.restartProducers()
+  site.writer.expectLostBatches()
   for (const name of timeline.topics.keys()) site.client.invalidateMetadata(name)
   await site.endFaults()
   if (site.expired.size > 0) await giveUpExpiredRecords(site)

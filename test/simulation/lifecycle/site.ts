@@ -70,8 +70,9 @@ export class Site {
   needsAdoption = false
   /** How far the producers' timestamps lag behind. It only falls, so that a run can have weeks of records. */
   lagMs = 0
-  writer!: IdempotentWriter
-  transactions!: TransactionalProducer
+  /** Both producers outlive restores and rollbacks. */
+  readonly writer: IdempotentWriter
+  readonly transactions: TransactionalProducer
   /** Ends the faults that are in progress. */
   readonly undos = new Set<() => void>()
 
@@ -82,7 +83,8 @@ export class Site {
     this.process = simulation.admin.process as SimulatedProcess
     this.deleteDelayMs = deleteDelayMs
     this.addRepository()
-    this.restartProducers()
+    this.writer = new IdempotentWriter(this.client)
+    this.transactions = new TransactionalProducer(this.client, 'lifecycle', this.chance(0.5) ? 1 : 2)
   }
 
   get nowMs(): number {
@@ -105,12 +107,6 @@ export class Site {
   addRepository(): void {
     const store = new DirectoryStore('/backups', new MemoryFileSystem(), this.process)
     this.backups.push({ repository: new Repository(store), all: [] })
-  }
-
-  /** Producers must not outlive a restore or a rollback, after which their IDs are issued again. */
-  restartProducers(): void {
-    this.writer = new IdempotentWriter(this.client)
-    this.transactions = new TransactionalProducer(this.client, 'lifecycle', this.chance(0.5) ? 1 : 2)
   }
 
   /** Polls until `pendingReason` resolves to null. @throws Violation with its last result if that takes too long */
