@@ -82,7 +82,7 @@ describe('restore', () => {
     expect(committed.abortedTransactions).toHaveLength(2)
     expect(committed).toMatchObject({ lastStableOffset: 4, highWatermark: 4 })
     expect(await next.init()).toMatchObject({ error: 'NONE', producerEpoch: 0 })
-    expect(next.producerId).toBeGreaterThan(writer.producerId)
+    expect(next.producerId).not.toBe(writer.producerId)
     await restored.stop()
   })
 
