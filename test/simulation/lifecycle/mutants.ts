@@ -47,6 +47,18 @@ const LINK_MUTANTS: readonly LifecycleMutant[] = [
     edit('src/broker/metadata/link-selection.js', 'return linkName;', 'return null;'),
   ),
   mutant(
+    'both clusters issue the same producer IDs',
+    'failover,add-partition,create',
+    /was acknowledged at offset/,
+    edit(
+      'src/broker/metadata/producer-id-allocator.js',
+      'firstSerialOf(this.#metadata.image.clusterId) + block.first',
+      'block.first',
+    ),
+    edit('src/broker/metadata/metadata-node.js', 'log.leaderEpoch, producerIdGap)', 'log.leaderEpoch, 0)'),
+    edit('src/broker/partition/surviving-producers.js', 'return isAmbiguous && ', 'return false && '),
+  ),
+  mutant(
     'the lag ignores the records behind an open transaction',
     'figure,transaction',
     /but a failover would lose/,
