@@ -1,9 +1,11 @@
+import { sumBy } from '../../../base/collections.ts'
 import { tryOrNull } from '../../../base/errors.ts'
 import {
   anyValue,
   booleanValue,
   boundedString,
   either,
+  type Infer,
   integerInRange,
   listOf,
   nullOr,
@@ -22,8 +24,11 @@ import { LEVELS_MAX, type LimitCheck } from './limit-check.ts'
  * the other. JSON has no Infinity, so a message has null instead.
  */
 
-/** The maximum number of checks, or of usage reports, in one message. */
+/** The maximum number of checks in one message. */
 export const LINK_ITEMS_MAX = 1_000
+/** The limits of one sync request. The home applies it in one step, which they keep to a few milliseconds. */
+export const SYNC_REPORTS_MAX = 200
+export const SYNC_GRANTS_MAX = 2_000
 
 const numberUpTo =
   (max: number): PeerSchema<number> =>
@@ -49,7 +54,7 @@ const REPORT = {
   }),
 }
 
-export const isSyncRequest = objectOf({
+const isSyncBody = objectOf({
   sessionId: boundedString(64),
   sequence: isCount,
   version: nullOr(boundedString(100)),
@@ -64,9 +69,21 @@ export const isSyncRequest = objectOf({
       }),
       objectOf({ ...REPORT, mode: oneOf('eventual'), used: isCount, windowEndMs: nullOr(isNumber) }),
     ),
-    LINK_ITEMS_MAX,
+    SYNC_REPORTS_MAX,
   ),
 })
+
+/** Returns the number of grants that a usage report settles. It accepts a report that has not been validated. */
+export function grantCountOf(report: unknown): number {
+  const grants = (report as { finishedGrants?: unknown } | null)?.finishedGrants
+  return Array.isArray(grants) ? grants.length : 0
+}
+
+const hasReports = objectOf({ keys: listOf(anyValue, SYNC_REPORTS_MAX) })
+
+/** Counts the grants first, because validating too many of them would already block the event loop. */
+export const isSyncRequest: typeof isSyncBody = (value): value is Infer<typeof isSyncBody> =>
+  hasReports(value) && sumBy(value.keys, grantCountOf) <= SYNC_GRANTS_MAX && isSyncBody(value)
 
 const STATUS = {
   allowed: booleanValue,
@@ -102,7 +119,7 @@ export const isSyncResponse = objectOf({
         objectOf({ mode: oneOf('eventual'), rows: listOf(isRow, 2) }),
       ),
     ),
-    LINK_ITEMS_MAX,
+    SYNC_REPORTS_MAX,
   ),
 })
 

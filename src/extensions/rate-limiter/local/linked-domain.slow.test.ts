@@ -1,10 +1,11 @@
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { worstExcess } from '../../../../test/support/checkers/rate-limit-overshoot.ts'
 import { limitEndpoints } from '../../../../test/support/clients/rate-limit-endpoints.ts'
 import { seededRandom } from '../../../../test/support/data/seeded-random.ts'
 import { httpRequest } from '../../../../test/support/fakes/http-request.ts'
 import { LimiterFixture } from '../../../../test/support/fixtures/limiter-fixture.ts'
 import { promisesSettled } from '../../../../test/support/runtime/wait.ts'
+import { SlidingLogMeter } from '../../../base/rate/sliding-log-meter.ts'
 import { sleep } from '../../../base/timing.ts'
 import type { LinkedResource } from '../../../state-machine/service/linked-resource.ts'
 import { emptyCheckStats } from '../checks/check-stats.ts'
@@ -13,6 +14,7 @@ import { homeRoutes } from '../http/home-routes.ts'
 import { type LimitRule, parseLimitRule } from '../rules/limit-rule.ts'
 import type { CheckBatchResult } from './check-sender.ts'
 import { LimitChecker } from './limit-checker.ts'
+import { splitReports } from './linked-domain.ts'
 
 const ROUND_TRIP_MS = 100
 const STEP_MS = 5
@@ -246,3 +248,34 @@ it.each(DEFINITIONS)('survives a home that corrupts its responses: %j', async (d
     expect(checkCount).toBeGreaterThan(950)
   }
 })
+
+it('charges a key once for a report, however many grants the report lists', async () => {
+  const regions = new Regions({ limit: 256, window: '1h', algorithm: 'sliding_log' })
+  const charge = vi.spyOn(SlidingLogMeter.prototype, 'charge')
+  onTestFinished(() => charge.mockRestore())
+  const finishedGrants = Array.from({ length: 200 }, (_, id) => ({ id, used: 1 }))
+  const report = { mode: 'leased', limit: 'api', key: 'ann', stats: emptyCheckStats(), finishedGrants }
+  const keys = [{ ...report, heldUnits: 0, requestedUnits: 0 }]
+  await regions.call('sync', { sessionId: 's', sequence: 1, version: null, keys })
+  expect(charge).toHaveBeenCalledTimes(1)
+  expect(await regions.home.check('default', [CHECK], null)).toMatchObject({ results: [{ remaining: 55 }] })
+})
+
+it.each([
+  [1_000, 0],
+  [48, 1_000],
+])(
+  'rejects %i reports with %i grants each in one request, and accepts them as a link splits them',
+  async (length, grantCount) => {
+    const regions = new Regions({ limit: 256, window: '1h', mode: 'leased' })
+    const finishedGrants = Array(grantCount).fill({ id: 1, used: 1 })
+    const report = { limit: 'api', key: 'ann', stats: emptyCheckStats(), heldUnits: 0, requestedUnits: 0 }
+    const reports = Array(length).fill({ ...report, mode: 'leased', finishedGrants })
+    const statusOf = async (keys: readonly object[]) =>
+      (await regions.call('sync', { sessionId: 's', sequence: 1, version: null, keys })).status
+    expect(await statusOf(reports)).toBe(400)
+    const parts = splitReports(reports)
+    expect(parts.flat()).toHaveLength(length)
+    for (const keys of parts) expect(await statusOf(keys)).toBe(200)
+  },
+)

@@ -4,7 +4,14 @@ import type { Rejected } from '../../../state-machine/pending-requests.ts'
 import type { LinkedResource } from '../../../state-machine/service/linked-resource.ts'
 import { CHECK_WORK_PER_ITERATION_MAX, type CheckResult } from '../checks/evaluate-check.ts'
 import type { LimitCheck } from '../checks/limit-check.ts'
-import { isChecksResponse, isSyncResponse, LINK_ITEMS_MAX } from '../checks/link-messages.ts'
+import {
+  grantCountOf,
+  isChecksResponse,
+  isSyncResponse,
+  LINK_ITEMS_MAX,
+  SYNC_GRANTS_MAX,
+  SYNC_REPORTS_MAX,
+} from '../checks/link-messages.ts'
 import { THROTTLE_DOMAIN } from '../rules/key-partitioning.ts'
 import { isLimitName, LIMIT_NAME_REQUIREMENT, stableHashHex } from '../rules/limit-rule.ts'
 import type {
@@ -154,16 +161,8 @@ export class LinkedDomain {
 
   /** Sends a sync in as many requests as its size needs. A retry is split in the same way, so it counts once. */
   async #sync(request: UsageSyncRequest): Promise<UsageSyncResponse | Rejected> {
-    const parts: KeyUsageReport[][] = [[]]
-    let bytes = 0
-    for (const report of request.keys) {
-      const reportBytes = bytesOf(report)
-      if (bytes + reportBytes > REQUEST_BYTES && parts.push([])) bytes = 0
-      bytes += reportBytes
-      parts.at(-1)!.push(report)
-    }
     const replies = await Promise.all(
-      parts.map((keys, index) =>
+      splitReports(request.keys).map((keys, index) =>
         syncWith(this.#home, { ...request, sessionId: `${request.sessionId}-${index}`, keys }),
       ),
     )
@@ -173,6 +172,25 @@ export class LinkedDomain {
     const responses = replies as UsageSyncResponse[]
     return { ...responses[0]!, keyResults: responses.flatMap(({ keyResults }) => keyResults) }
   }
+}
+
+/** Divides usage reports into the fewest consecutive parts that the home accepts. There is always one. */
+export function splitReports(reports: readonly KeyUsageReport[]): KeyUsageReport[][] {
+  const parts: KeyUsageReport[][] = [[]]
+  let bytes = 0
+  let grantCount = 0
+  for (const report of reports) {
+    const reportBytes = bytesOf(report)
+    bytes += reportBytes
+    grantCount += grantCountOf(report)
+    if (bytes > REQUEST_BYTES || grantCount > SYNC_GRANTS_MAX || parts.at(-1)!.length === SYNC_REPORTS_MAX) {
+      parts.push([])
+      bytes = reportBytes
+      grantCount = grantCountOf(report)
+    }
+    parts.at(-1)!.push(report)
+  }
+  return parts
 }
 
 const REUSED_KEY_ERROR = {

@@ -56,8 +56,7 @@ describe('quota slices of a leased limit', () => {
                 allowedTimes.push(nowMs)
               }
           } else {
-            if (action === 'tell')
-              for (const { id, used } of slices) limit.settleGrant(id, 'ann', used, nowMs)
+            if (action === 'tell') limit.settleGrants('ann', slices, nowMs)
             slices = []
           }
           nowMs += afterMs
@@ -77,7 +76,7 @@ describe('quota slices of a leased limit', () => {
     expect(slice).toEqual({ id: 1, amount: 2, ttlMs: 100 })
     expect(limit.grantQuota(2, 'ann', 50, 2, START_MS)).toBeNull()
     expect(remaining()).toBe(98)
-    limit.settleGrant(1, 'ann', 1, START_MS)
+    limit.settleGrants('ann', [{ id: 1, used: 1 }], START_MS)
     expect(remaining()).toBe(99)
   })
 
@@ -91,7 +90,7 @@ describe('quota slices of a leased limit', () => {
     expect(remaining(1_000)).toBe(98)
     expect(remaining(2_000)).toBe(98)
     // The broker was only slow. Its late report counts twice, so the limit is never exceeded.
-    limit.settleGrant(1, 'ann', 2, START_MS + 2_000)
+    limit.settleGrants('ann', [{ id: 1, used: 2 }], START_MS + 2_000)
     expect(remaining(2_000)).toBe(96)
   })
 
@@ -110,7 +109,7 @@ describe('quota slices of a leased limit', () => {
   it('expire at the end of their window', () => {
     const limit = leased({ limit: 100, window: '1s', algorithm: 'fixed_window' })
     expect(limit.grantQuota(1, 'ann', 2, 0, START_MS + 960)).toMatchObject({ ttlMs: 40 })
-    limit.settleGrant(1, 'ann', 2, START_MS + 1_001)
+    limit.settleGrants('ann', [{ id: 1, used: 2 }], START_MS + 1_001)
     expect(limit.status('ann', 0, null, START_MS + 1_001).remaining).toBe(100)
   })
 

@@ -256,12 +256,20 @@ export class LeaderLimit<Memory extends ByteAccount = ByteAccount> implements Ch
   }
 
   /**
-   * Releases a grant's reservation and charges the `used` units. An unknown grant, such as one from an
-   * earlier leader, is charged too.
+   * Releases the reservations of a key's grants and charges their `used` units. An unknown grant, such as one from
+   * an earlier leader, is charged too. It charges once, because a charge can write every cell of the key.
    */
-  settleGrant(id: number, key: string, used: number, nowMs: number): void {
-    const windowEndMs = this.#grants?.remove(id)?.windowEndMs ?? Number.POSITIVE_INFINITY
-    if (nowMs < windowEndMs) this.addUsage(key, used, nowMs)
+  settleGrants(
+    key: string,
+    grants: readonly { readonly id: number; readonly used: number }[],
+    nowMs: number,
+  ): void {
+    let cost = 0
+    for (const { id, used } of grants) {
+      const windowEndMs = this.#grants?.remove(id)?.windowEndMs ?? Number.POSITIVE_INFINITY
+      if (nowMs < windowEndMs) cost += used
+    }
+    this.addUsage(key, cost, nowMs)
   }
 
   /**

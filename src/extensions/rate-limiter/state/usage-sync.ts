@@ -142,7 +142,6 @@ export class UsageSyncHandler {
 function applyReport(limit: LeaderLimit, report: KeyUsageReport, nowMs: number): void {
   const { key } = report
   limit.mergeStats(key, report.stats, nowMs)
-  if (report.mode === 'leased')
-    for (const { id, used } of report.finishedGrants) limit.settleGrant(id, key, used, nowMs)
+  if (report.mode === 'leased') limit.settleGrants(key, report.finishedGrants, nowMs)
   else if (nowMs < report.windowEndMs) limit.addUsage(key, report.used, nowMs)
 }
