@@ -6,6 +6,13 @@ interface Entry {
   newer: Entry | null
 }
 
+/** The sequence numbers per block. Finding a cursor visits at most the entries of one block. */
+const BLOCK_SIZE = 1_024
+/** One read skips at most this many counters that the feed has already. It lists the rest again, which is harmless. */
+const SKIPS_MAX = 10_000
+
+const blockOf = (sequence: number) => Math.floor(sequence / BLOCK_SIZE)
+
 /**
  * Lists the counters of one namespace and partition in the order of their latest change. It exists only in the
  * leader's memory, from the first read by another cluster. A cursor of another feed starts a full pass.
@@ -17,8 +24,11 @@ export class ChangeFeed {
   readonly #existing: Iterator<readonly [string, unknown]>
   /** A sentinel that precedes the oldest entry. */
   readonly #head: Entry = { name: '', sequence: 0, older: null, newer: null }
+  /** The newest entry of each block that has entries, in ascending order. */
+  readonly #blockEnds = new Map<number, Entry>()
   #newest = this.#head
   #sequence = 0
+  #skipsLeft = 0
 
   constructor(id: string, existing: Iterator<readonly [string, unknown]>) {
     this.#id = id
@@ -35,6 +45,7 @@ export class ChangeFeed {
     entry.newer = null
     this.#newest.newer = entry
     this.#newest = entry
+    this.#blockEnds.set(blockOf(entry.sequence), entry)
   }
 
   remove(name: string): void {
@@ -42,7 +53,12 @@ export class ChangeFeed {
     if (this.#entries.delete(name)) this.#unlink(entry!)
   }
 
-  #unlink({ older, newer }: Entry): void {
+  #unlink({ older, newer, sequence }: Entry): void {
+    const block = blockOf(sequence)
+    if (newer === null || blockOf(newer.sequence) !== block) {
+      if (older !== this.#head && blockOf(older!.sequence) === block) this.#blockEnds.set(block, older!)
+      else this.#blockEnds.delete(block)
+    }
     older!.newer = newer
     if (newer === null) this.#newest = older!
     else newer.older = older
@@ -50,6 +66,7 @@ export class ChangeFeed {
 
   /** Yields the counters that changed after `cursor`, each with its own cursor. Consume it synchronously. */
   *after(cursor: string): Generator<readonly [name: string, cursor: string], void, undefined> {
+    this.#skipsLeft = SKIPS_MAX
     for (let entry = this.#find(cursor); entry.newer !== null || this.#addExisting(); ) {
       entry = entry.newer!
       yield [entry.name, `${this.#id} ${entry.sequence} ${entry.name}`]
@@ -59,7 +76,9 @@ export class ChangeFeed {
   /** Appends the next counter that has not changed since the feed started. Returns false if none is left. */
   #addExisting(): boolean {
     for (let next = this.#existing.next(); next.done !== true; next = this.#existing.next()) {
-      if (this.#entries.has(next.value[0])) continue
+      const entry = this.#entries.get(next.value[0])
+      // The reader is at the newest entry, so that one must not move.
+      if (entry !== undefined && (this.#skipsLeft-- > 0 || entry === this.#newest)) continue
       this.touch(next.value[0])
       return true
     }
@@ -73,7 +92,13 @@ export class ChangeFeed {
     if (id !== this.#id || sequence > this.#sequence) return this.#head
     let entry = this.#entries.get(name)
     if (entry?.sequence === sequence) return entry
-    for (entry = this.#newest; entry.sequence > sequence; ) entry = entry.older!
+    entry = this.#newest
+    for (const [block, end] of this.#blockEnds) {
+      if (block < blockOf(sequence)) continue
+      entry = end
+      break
+    }
+    while (entry.sequence > sequence) entry = entry.older!
     return entry
   }
 }
