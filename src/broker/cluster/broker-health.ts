@@ -7,6 +7,7 @@ import { nodeOfReplica, type ReplicaId } from '../../raft/model/replica-id.ts'
 import { hostOfBroker } from '../metadata/broker-image.ts'
 import { invalidEntryNames } from '../metadata/cluster-entry-types.ts'
 import { METADATA_TOPIC } from '../metadata/internal-topics.ts'
+import { invalidLinkNames } from '../metadata/links.ts'
 import { brokerStatesOf, isBeingDrained, placeableHostCount } from '../metadata/planning/broker-states.ts'
 import { targetReplicationFactor } from '../metadata/planning/replica-changes.ts'
 import { writeFenceOf } from '../metadata/write-fence.ts'
@@ -92,6 +93,11 @@ export class BrokerHealth {
         'metadata-invalid',
         "invalid entries in the cluster metadata (see 'millrace cluster discard-entry --help')",
         invalidEntryNames(metadata.image).map(printablePeerMessage),
+      ),
+      ...problemListing(
+        'metadata-invalid',
+        'invalid links, which copy nothing until you replace them with all settings, fail them over or remove them',
+        invalidLinkNames(metadata.image).map(printablePeerMessage),
       ),
       ...problemListing('disconnected', 'no direct connection to brokers', this.#disconnectedBrokers()),
       ...problemListing('replica-missing', 'replicas that are not open', missing),

@@ -7,6 +7,16 @@ export const LINKS_MAX = 16
 /** The peer request that runs an operation on a link on the controller. */
 export const LINK_REQUEST = 'link-operation'
 
+/** A link's client ID is this prefix and its name. A Millrace source advertises its private APIs only to such clients. */
+export const LINK_CLIENT_ID_PREFIX = 'millrace-link-'
+
+/**
+ * The link permission is `read` on this topic name. Every private request of another cluster needs it, over Kafka's
+ * protocol and over HTTP. No topic has the name. It is that of a protected topic, so no wildcard or prefix grants it,
+ * and its ACL grants nothing else. `cluster-action` would make a link an administrator.
+ */
+export const LINK_ACL_TOPIC = '__millrace_links'
+
 /** The TLS settings of a link, as PEM text. A link never names a file, which would be read on the broker. */
 interface LinkTls {
   /** Replaces the default trusted CAs. */
@@ -85,6 +95,8 @@ export interface Link {
   readonly prefix: string
   /** The groups whose offsets are copied. `*` matches any characters. */
   readonly groups: readonly string[]
+  /** Patterns for groups whose offsets and ACLs are not copied although `groups` matches them. */
+  readonly excludedGroups?: readonly string[]
   readonly copiesAcls: boolean
   /** The maximum fetch rate of each broker. Absent if the link is not throttled. */
   readonly bytesPerSecondMax?: number

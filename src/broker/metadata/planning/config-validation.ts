@@ -41,6 +41,7 @@ import { validateTopicDefaults } from '../../options/topic-config.ts'
 import { topicOptions } from '../../options/topic-options.ts'
 import { validateClusterEntry } from '../cluster-entry-types.ts'
 import { ERASURE_ENTRY_PREFIX, validateErasureLimits } from '../erasures.ts'
+import { validateStoredLink } from '../links.ts'
 import { type ConfigAlteration, type ItemOutcome, reject } from '../metadata-command.ts'
 import type { ConfigChange, ConfigResource } from '../metadata-event.ts'
 import { configsLengthOf, type MetadataImage } from '../metadata-image.ts'
@@ -351,8 +352,9 @@ function validateCombination(
     case 'client-metrics':
     case 'client-quota':
     case 'access':
-    case 'link':
       return null
+    case 'link':
+      return validateStoredLink(name, configs)
     case 'cluster':
       return validateClusterEntry(name, configs) ?? validateErasureLimits(name, configs, image)
     case 'broker': {
