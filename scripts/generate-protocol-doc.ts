@@ -5,7 +5,7 @@ import { systemEnvironment } from '../src/base/environment.ts'
 import { silentLogger } from '../src/base/logger.ts'
 import { BrokerOptions } from '../src/broker/options/broker-options.ts'
 import { Broker } from '../src/broker/startup/broker.ts'
-import { type AdvertisedApi, API_NAMES, API_TABLE, type ApiName } from '../src/protocol/api.ts'
+import { type AdvertisedApi, API_NAMES, API_TABLE, type ApiName, isPrivateApi } from '../src/protocol/api.ts'
 import { MemoryFileSystem } from '../src/storage/files/memory-file-system.ts'
 
 /**
@@ -216,7 +216,9 @@ function table(columns: readonly string[], rows: readonly (readonly string[])[])
 
 function generate(apis: readonly AdvertisedApi[]): string {
   const served = new Map(apis.map((api) => [api.apiKey, api]))
-  const names = [...API_NAMES].sort((a, b) => API_TABLE[a].key - API_TABLE[b].key)
+  const names = API_NAMES.filter((name) => !isPrivateApi(name)).sort(
+    (a, b) => API_TABLE[a].key - API_TABLE[b].key,
+  )
   const servedRows = names.map((name) => {
     const api = served.get(API_TABLE[name].key)
     assert(api !== undefined, `${name} has a schema but no handler`)
@@ -229,7 +231,8 @@ function generate(apis: readonly AdvertisedApi[]): string {
     '',
     `Millrace advertises ${servedRows.length} of the 77 APIs of a Kafka 4.3 broker, each at all of Kafka's versions. The notes list`,
     'the differences from Kafka. Error codes match Kafka 4.3, but error messages may differ. A request for an API',
-    'that is not advertised closes the connection, as it does in Kafka.',
+    'that is not advertised closes the connection, as it does in Kafka. The keys from 1000 are private to',
+    '[links](../internals/adr/0110-links-have-private-apis-and-own-their-roles.md), and only links see them.',
     '',
     '## Advertised APIs',
     '',

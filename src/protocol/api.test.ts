@@ -6,6 +6,7 @@ import {
   decodeResponse,
   encodeRequest,
   encodeResponse,
+  isPrivateApi,
   readRequestHeader,
   requestHeaderVersion,
   responseHeaderVersion,
@@ -33,7 +34,7 @@ function frameBody(frame: EncodedFrame): Buffer {
 
 describe('API_TABLE', () => {
   test('lists every client API of a default Kafka 4.3 under a unique key', () => {
-    expect(API_NAMES).toHaveLength(70)
+    expect(API_NAMES.filter((name) => !isPrivateApi(name))).toHaveLength(70)
     for (const name of API_NAMES) expect(apiOfKey(API_TABLE[name].key)).toBe(API_TABLE[name])
     expect(apiOfKey(4)).toBeUndefined()
     expect(apiOfKey(-1)).toBeUndefined()

@@ -3,7 +3,7 @@ import { APIS } from './generated/apis.ts'
 import { MalformedError, Reader } from './reader.ts'
 import { type EncodedFrame, Writer } from './writer.ts'
 
-/** The name of any API that Kafka 4.3 serves on its broker listener. */
+/** The name of any API that Kafka 4.3 serves on its broker listener, or of a private API. */
 export type ApiName = keyof typeof APIS
 
 /** A request as decoded by the broker. Bytes and records fields are slices of the frame. */
@@ -67,9 +67,24 @@ export interface AdvertisedApi {
  */
 const PRODUCE_ADVERTISED_MIN = 0
 
+/** Millrace's own APIs start at this key, far above Kafka's. A much higher one would make the tables by key sparse. */
+const PRIVATE_KEY_MIN = 1_000
+
+/** Returns whether only Millrace has an API. Ordinary clients never see such an API (ADR 110). */
+export function isPrivateApi(name: ApiName): boolean {
+  return APIS[name].key >= PRIVATE_KEY_MIN
+}
+
+/** The entries that a link gets in its ApiVersions response, in addition to `ServedApis.advertised`. */
+export const PRIVATE_APIS: readonly AdvertisedApi[] = API_NAMES.filter(isPrivateApi).map((name) => ({
+  apiKey: APIS[name].key,
+  minVersion: APIS[name].versionMin,
+  maxVersion: APIS[name].versionMax,
+}))
+
 /** The subset of Kafka APIs that a broker serves and advertises. */
 export class ServedApis {
-  /** The entries of the ApiVersions response, sorted by API key. */
+  /** The entries of the ApiVersions response, sorted by API key. They omit the private APIs. */
   readonly advertised: readonly AdvertisedApi[]
   readonly #byKey: (Api | undefined)[] = []
 
@@ -77,6 +92,7 @@ export class ServedApis {
     for (const name of names) this.#byKey[APIS[name].key] = APIS[name] as Api
     this.advertised = this.#byKey
       .filter((api) => api !== undefined)
+      .filter((api) => !isPrivateApi(api.name))
       .map((api) => ({
         apiKey: api.key,
         minVersion: api.name === 'Produce' ? PRODUCE_ADVERTISED_MIN : api.versionMin,

@@ -6,7 +6,7 @@ import { CLUSTER_RESOURCE_NAME } from '../../model/security/access-control.ts'
 import { PENDING_LISTED_MAX, type STATUS } from './erasure-schemas.ts'
 import type { Erasures } from './erasures.ts'
 import { historyExpiry } from './history-expiry.ts'
-import { mirrorCopiesOf } from './link-queries.ts'
+import { mirrorReportsOf } from './link-queries.ts'
 import type { StoredErasure } from './stored-erasure.ts'
 
 type Viewer = Pick<HttpRequest, 'principal' | 'isVisible'>
@@ -100,10 +100,10 @@ function reportedMirrors(
   { id }: StoredErasure,
   { context }: Erasures,
 ): Status['other_copies'] {
-  const reports = isOperator(viewer) ? mirrorCopiesOf(context.metadata.image, id) : []
-  return Array.from(reports, ([name, state]) => ({
+  const reports = isOperator(viewer) ? mirrorReportsOf(context.metadata.image, id) : []
+  return reports.map(({ clusterId, link, user, state }) => ({
     kind: 'mirror',
-    name,
+    name: `${clusterId}/${link} ${user}`,
     state,
     expires_at_ms: null,
     hint: null,

@@ -24,7 +24,6 @@ import { type CopyStatus, ErasureProgress } from './erasure-progress.ts'
 import { ErasureTurns, type Obstacle } from './erasure-turns.ts'
 import type { ErasureContext, ErasureRun, ErasureWorker } from './erasure-worker.ts'
 import { FollowUps } from './follow-ups.ts'
-import { linkQueryHandler } from './link-queries.ts'
 import { ReplicaEraser, soleVoterReserver } from './replica-eraser.ts'
 import {
   completedErasureIds,
@@ -204,11 +203,6 @@ export class Erasures {
       validateFollowUpLimits(configs, metadata.image)
     if (limitError) throw new ErasureError('rejected', limitError)
     await storeErasure(metadata, definition, owner)
-  }
-
-  /** Returns a function that responds to the queries of another cluster's link. */
-  linkQueries(principal: string) {
-    return linkQueryHandler(this.context.metadata, principal)
   }
 
   /** Resolves when the rewrites in progress have been completed or rolled back. */

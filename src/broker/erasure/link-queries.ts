@@ -1,76 +1,229 @@
 import { createHash } from 'node:crypto'
-import { rethrowAssertion } from '../../base/assert.ts'
-import { getOrCreate, sumBy } from '../../base/collections.ts'
+import { findDuplicates, sumBy } from '../../base/collections.ts'
+import type { Environment } from '../../base/environment.ts'
 import { SerialQueue } from '../../base/serial-queue.ts'
-import { uuidToString } from '../../base/uuid.ts'
-import { ERASURE_QUERY } from '../../model/broker/erasure.ts'
-import { ERASURE_ENTRY_PREFIX, erasureEntries } from '../metadata/erasures.ts'
-import type { MetadataImage } from '../metadata/metadata-image.ts'
+import { TimeSlice } from '../../base/time-slice.ts'
+import { type Uuid, uuidFromString } from '../../base/uuid.ts'
+import {
+  type ErasureTopic,
+  LISTED_TOPICS_MAX,
+  REPORT_STATES,
+  type ReportState,
+} from '../../model/broker/erasure.ts'
+import type { Authorizer, Caller } from '../../model/security/access-control.ts'
+import type { RequestOf, ResponseOf } from '../../protocol/api.ts'
+import { apiError, ERROR_CODES, invalidRequest } from '../../protocol/error-codes.ts'
+import { defaultDescribeLinkErasureResponse } from '../../protocol/generated/links.ts'
+import type { ClusterState } from '../metadata/cluster-entry.ts'
+import { alterEntry, EntryWriteError } from '../metadata/cluster-entry-writes.ts'
+import {
+  ERASURES,
+  isMirrorReport,
+  MIRROR_REPORTS_MAX,
+  type MirrorReport,
+  parseMirrorReports,
+} from '../metadata/erasure-entry.ts'
+import { ERASURE_ENTRY_PREFIX, ERASURE_OWNER, ERASURE_REPORTS, erasureEntries } from '../metadata/erasures.ts'
 import type { MetadataNode } from '../metadata/metadata-node.ts'
-import { endOffsetOf, erasureOf, markErasure, type StoredErasure, validErasuresOf } from './stored-erasure.ts'
+import type { HandlersFor } from '../net/handler.ts'
+import {
+  endOffsetOf,
+  erasureOf,
+  isInvalidErasure,
+  type StoredErasure,
+  validErasuresOf,
+} from './stored-erasure.ts'
 
-const QUERY = new RegExp(`^${ERASURE_QUERY}(list|topic|keys|pending|done) ([\\w./-]{1,100}) (\\w{0,64})$`)
-/** A link's report is the config `STATE MIRROR PRINCIPAL` of the request's metadata entry. */
-const REPORT = /^(pending|done) (.+)$/
-/** The mirrors that can report on one request, and those of them that can have the same principal. */
-const MIRRORS_MAX = 16
-const MIRRORS_PER_PRINCIPAL_MAX = 4
-/** The configs of all requests, above which no further mirror can report. The limits of requests do not count reports. */
-const CONFIGS_MAX = 20_000
+/** One user can have this many of the reports on a request, so that it cannot displace those of other links. */
+const REPORTS_PER_USER_MAX = 4
+/** The length of the reports on all requests, above which no further link can report. */
+const REPORTS_LENGTH_MAX = 2 * 1024 * 1024
+/** A listing takes no further topic once it has this many entries. One topic adds at most about 30,000. */
+const LISTED_REQUESTS_MAX = 20_000
 
-/** A broker stores one report at a time, so that concurrent ones cannot pass the limits together. */
-const reportQueues = new WeakMap<MetadataNode, SerialQueue>()
+const SUCCESS = apiError('NONE')
+const STALE = apiError('REQUEST_TIMED_OUT', 'the controller is unavailable')
+
+type Reporter = Omit<MirrorReport, 'state'>
 
 /** Returns what the links of other clusters have reported about their copies. A link that is down reports nothing. */
-export function mirrorCopiesOf({ clusterState }: MetadataImage, id: string): Map<string, 'pending' | 'done'> {
-  const states = new Map<string, 'pending' | 'done'>()
-  for (const config of clusterState.get(ERASURE_ENTRY_PREFIX + id)?.keys() ?? []) {
-    const [, state, name] = REPORT.exec(config) ?? []
-    if (name !== undefined && states.get(name) !== 'done') states.set(name, state as 'pending' | 'done')
-  }
-  return states
+export function mirrorReportsOf({ clusterState }: ClusterState, id: string): readonly MirrorReport[] {
+  return parseMirrorReports(clusterState.get(ERASURE_ENTRY_PREFIX + id)?.get(ERASURE_REPORTS)) ?? []
+}
+
+/** Returns the state of a link's report on a request. `isFull` is set if all reports have reached their size limit. */
+function reportStateOf(
+  reports: readonly MirrorReport[],
+  reporter: Reporter,
+  { isCompleted, isFull }: { readonly isCompleted: boolean; readonly isFull: boolean },
+): ReportState {
+  const own = reports.find((report) => isFrom(report, reporter))
+  if (own !== undefined) return own.state === 'done' && isCompleted ? 'closed' : own.state
+  const hasSpace =
+    !isFull &&
+    reports.length < MIRROR_REPORTS_MAX &&
+    reports.filter(({ user }) => user === reporter.user).length < REPORTS_PER_USER_MAX
+  return hasSpace ? 'missing' : 'unwanted'
+}
+
+function isFrom(report: MirrorReport, { clusterId, link, user }: Reporter): boolean {
+  return report.clusterId === clusterId && report.link === link && report.user === user
 }
 
 /**
- * Returns a function that responds to the queries in one DescribeConfigs request, or resolves to null. See
- * `ERASURE_QUERY`. The caller has checked that `principal` may read the topic and `ERASURE_ACL_TOPIC`.
+ * Serves a cluster's erasure requests to the links of other clusters, and stores their reports. The guards of the APIs
+ * check the link permission. A link learns only about the topics that its user may also read.
  */
-export function linkQueryHandler(metadata: MetadataNode, principal: string) {
-  const { image } = metadata
-  const all = validErasuresOf(image)
-  const user = principal.slice(0, 100).replace(/\p{C}/gu, '?')
-  const isFull = sumBy(erasureEntries(image), ([, { size }]) => size) >= CONFIGS_MAX
-  const hasSpace = (states: ReadonlyMap<string, unknown>) =>
-    !isFull &&
-    states.size < MIRRORS_MAX &&
-    [...states.keys()].filter((name) => name.slice(name.indexOf(' ') + 1) === user).length <
-      MIRRORS_PER_PRINCIPAL_MAX
-  return async (topicName: string, query: string): Promise<unknown> => {
-    const [, operation, mirror, argument] = QUERY.exec(query) ?? []
-    const topicId = image.topics.get(topicName)?.id
-    if (operation === undefined || topicId === undefined) return null
-    const name = `${mirror} ${user}`
-    const covers = (erasure: StoredErasure) =>
-      erasure.kind === 'keys' && endOffsetOf(erasure, { topicId, index: 0 }) !== null
-    if (operation === 'list') {
-      const ids = all.filter(covers).map(({ id }) => id)
-      const digest = createHash('sha256').update(ids.join()).digest('hex')
-      const requests = (digest === argument ? [] : ids).map((id) => {
-        const states = mirrorCopiesOf(image, id)
-        const isClosed = states.get(name) === 'done' && erasureOf(image, id)?.completion !== null
-        return [id, isClosed ? 'closed' : (states.get(name) ?? (hasSpace(states) ? null : 'done'))]
-      })
-      return { digest, requests }
-    }
-    const erasure = erasureOf(image, argument!)
-    if (erasure?.kind !== 'keys' || !covers(erasure)) return null
-    if (operation === 'keys') return { salt: erasure.salt, hashes: erasure.hashes }
-    if (operation === 'topic') return erasure.topics.find(({ id }) => id === uuidToString(topicId))
-    await getOrCreate(reportQueues, metadata, () => new SerialQueue()).run(async () => {
-      const states = mirrorCopiesOf(image, erasure.id)
-      if (states.has(name) ? states.get(name) === 'pending' && operation === 'done' : hasSpace(states))
-        await markErasure(metadata, erasure, `${operation} ${name}`, 'true').catch(rethrowAssertion)
-    })
-    return null
+export class LinkQueries {
+  readonly #metadata: MetadataNode
+  readonly #authorizer: Authorizer
+  readonly #environment: Environment
+  /** Reports that arrive together are stored in turn, because all but one would fail their compare-and-swap. */
+  readonly #reports = new SerialQueue()
+
+  constructor(metadata: MetadataNode, authorizer: Authorizer, environment: Environment) {
+    this.#metadata = metadata
+    this.#authorizer = authorizer
+    this.#environment = environment
   }
+
+  readonly handlers: HandlersFor<'ListLinkErasures' | 'DescribeLinkErasure' | 'ReportLinkErasure'> = {
+    ListLinkErasures: (request, { connection }) => this.list(request, connection),
+    DescribeLinkErasure: (request, { connection }) => this.describe(request, connection),
+    ReportLinkErasure: (request, { connection }) => this.report(request, connection),
+  }
+
+  async list(
+    request: RequestOf<'ListLinkErasures'>,
+    caller: Caller,
+  ): Promise<ResponseOf<'ListLinkErasures'>> {
+    const response: ResponseOf<'ListLinkErasures'> = { ...SUCCESS, hasInvalidRequests: false, topics: [] }
+    if (request.topics.length > LISTED_TOPICS_MAX)
+      return { ...response, ...invalidRequest(`A request can have at most ${LISTED_TOPICS_MAX} topics`) }
+    // A link concludes from an empty list that nothing must be erased, so a stale broker must not respond.
+    if (!(await this.#metadata.barrier.pass())) return { ...response, ...STALE }
+    const { image } = this.#metadata
+    const slice = new TimeSlice(this.#environment)
+    const all = validErasuresOf(image)
+    const stateOf = this.#reportStates(reporterOf(request, caller))
+    const hasInvalidRequests = ERASURES.invalidNames(image).length > 0
+    let listedCount = 0
+    for (const { name, digest: knownDigest } of request.topics) {
+      if (listedCount >= LISTED_REQUESTS_MAX) break
+      const topicId = this.#readableTopicId(caller, name)
+      if (typeof topicId === 'number') {
+        response.topics.push({ errorCode: topicId, digest: '', requests: [] })
+        continue
+      }
+      const covering = all.filter((erasure) => covers(erasure, topicId))
+      const digest = createHash('sha256')
+        .update(covering.map(({ id }) => id).join())
+        .digest('hex')
+      const requests = await slice.map(digest === knownDigest ? [] : covering, (erasure) => ({
+        id: erasure.id,
+        reportState: REPORT_STATES.indexOf(stateOf(erasure)),
+      }))
+      response.topics.push({ errorCode: ERROR_CODES.NONE, digest, requests })
+      listedCount += requests.length
+      if (slice.isExpired) await slice.next()
+    }
+    return { ...response, hasInvalidRequests }
+  }
+
+  describe(
+    { id, topics }: RequestOf<'DescribeLinkErasure'>,
+    caller: Caller,
+  ): ResponseOf<'DescribeLinkErasure'> {
+    const empty = defaultDescribeLinkErasureResponse()
+    // Without duplicates, the size limit of an erasure request also limits the response.
+    if (findDuplicates(topics).size > 0) return { ...empty, ...invalidRequest('A topic is listed twice') }
+    const found = this.#find(caller, id, topics)
+    if ('errorCode' in found) return { ...empty, ...found }
+    const byId = new Map(found.erasure.topics.map((topic) => [uuidFromString(topic.id), topic]))
+    return {
+      ...SUCCESS,
+      salt: Buffer.from(found.erasure.salt, 'base64'),
+      hashes: Buffer.from(found.erasure.hashes, 'base64'),
+      topics: found.topicIds.map((topicId) => {
+        const topic = byId.get(topicId)!
+        const origins = topic.origins?.map((one) => ({ id: one.id, name: one.name, ...rangeOf(one) }))
+        return { ...rangeOf(topic), origins: origins ?? null }
+      }),
+    }
+  }
+
+  report(request: RequestOf<'ReportLinkErasure'>, caller: Caller): Promise<ResponseOf<'ReportLinkErasure'>> {
+    const report = { ...reporterOf(request, caller), state: request.isDone ? 'done' : 'pending' } as const
+    return this.#reports.run(async () => {
+      if (!isMirrorReport(report)) return invalidRequest('The cluster ID or the name of the link is invalid')
+      const found = this.#find(caller, request.id, [request.topic])
+      if ('errorCode' in found) return found
+      const { id, owner } = found.erasure
+      const state = this.#reportStates(report)(found.erasure)
+      // A report only advances, so a link causes at most two writes for each request.
+      if (state !== 'missing' && !(state === 'pending' && request.isDone)) return SUCCESS
+      const { image } = this.#metadata
+      const name = ERASURE_ENTRY_PREFIX + id
+      const others = mirrorReportsOf(image, id).filter((other) => !isFrom(other, report))
+      const expected = image.clusterState.get(name)!.get(ERASURE_REPORTS) ?? null
+      const changes = [
+        // The request may have been evicted in the meantime.
+        { name: ERASURE_OWNER, operation: 'set', value: owner, expected: owner },
+        { name: ERASURE_REPORTS, operation: 'set', value: JSON.stringify([...others, report]), expected },
+      ] as const
+      try {
+        await alterEntry(this.#metadata, name, changes, false)
+        return SUCCESS
+      } catch (error) {
+        if (!(error instanceof EntryWriteError)) throw error
+        return apiError('REQUEST_TIMED_OUT', error.message)
+      }
+    })
+  }
+
+  #reportStates(reporter: Reporter): (erasure: StoredErasure) => ReportState {
+    const { image } = this.#metadata
+    const length = sumBy(erasureEntries(image), ([, configs]) => configs.get(ERASURE_REPORTS)?.length ?? 0)
+    const isFull = length >= REPORTS_LENGTH_MAX
+    return ({ id, completion }) =>
+      reportStateOf(mirrorReportsOf(image, id), reporter, { isCompleted: completion !== null, isFull })
+  }
+
+  /** Returns the ID of a topic, or an error code. */
+  #readableTopicId(caller: Caller, name: string): Uuid | number {
+    if (!this.#authorizer.allows(caller, 'read', 'topic', name)) return ERROR_CODES.TOPIC_AUTHORIZATION_FAILED
+    return this.#metadata.image.topics.get(name)?.id ?? ERROR_CODES.UNKNOWN_TOPIC_OR_PARTITION
+  }
+
+  /** Returns a request if it covers all of these topics and the caller may read them. The error hides which it lacks. */
+  #find(caller: Caller, id: string, topics: readonly string[]) {
+    const { image } = this.#metadata
+    const notFound = apiError(
+      'RESOURCE_NOT_FOUND',
+      'No such request covers these topics, or you may not read them',
+    )
+    const erasure = isInvalidErasure(image, id) ? null : erasureOf(image, id)
+    if (erasure?.kind !== 'keys' || topics.length === 0) return notFound
+    const topicIds: Uuid[] = []
+    for (const name of topics) {
+      const topicId = this.#readableTopicId(caller, name)
+      if (typeof topicId === 'number' || !covers(erasure, topicId)) return notFound
+      topicIds.push(topicId)
+    }
+    return { erasure, topicIds }
+  }
+}
+
+function reporterOf({ clusterId, link }: Omit<Reporter, 'user'>, { principal }: Caller): Reporter {
+  return { clusterId, link, user: principal.name.slice(0, 100).replace(/\p{C}/gu, '?') }
+}
+
+/** A request for the services' logs covers no topic that a link mirrors. */
+function covers(erasure: StoredErasure, topicId: Uuid): boolean {
+  return erasure.kind === 'keys' && endOffsetOf(erasure, { topicId, index: 0 }) !== null
+}
+
+function rangeOf({ endOffsets, coversAll = false, offsets }: Omit<ErasureTopic, 'origins'>) {
+  const partitions = offsets?.map((list) => ({ offsets: [...list] })) ?? null
+  return { endOffsets: [...endOffsets], coversAll, partitions }
 }

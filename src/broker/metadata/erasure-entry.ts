@@ -1,9 +1,15 @@
 import { tryOrNull } from '../../base/errors.ts'
-import { boundedString, integerInRange, listOf, objectOf, optional } from '../../base/peer-schemas.ts'
+import { boundedString, integerInRange, listOf, objectOf, oneOf, optional } from '../../base/peer-schemas.ts'
 import type { IdempotencyKey } from '../../endpoint/idempotency-key.ts'
 import { type Erasure, isErasure } from '../../model/broker/erasure.ts'
 import { ClusterEntryType } from './cluster-entry.ts'
-import { ERASURE_COMPLETION, ERASURE_ENTRY_PREFIX, ERASURE_FOLLOW_UP_OF, ERASURE_OWNER } from './erasures.ts'
+import {
+  ERASURE_COMPLETION,
+  ERASURE_ENTRY_PREFIX,
+  ERASURE_FOLLOW_UP_OF,
+  ERASURE_OWNER,
+  ERASURE_REPORTS,
+} from './erasures.ts'
 
 /** The config that an entry gets when the leaders of compacted partitions have written their tombstones. */
 export const TOMBSTONES_WRITTEN = 'tombstones'
@@ -53,6 +59,34 @@ export type StoredErasure = ErasureDefinition & {
   readonly completion: ErasureCompletion | null
 }
 
+/** The report of another cluster's link on its copy of a request. Only `user` is authenticated. */
+export interface MirrorReport {
+  readonly clusterId: string
+  readonly link: string
+  readonly user: string
+  readonly state: 'pending' | 'done'
+}
+
+/** The maximum number of reports on one request. */
+export const MIRROR_REPORTS_MAX = 16
+
+const isName = (value: unknown): value is string =>
+  typeof value === 'string' && /^[\w.=+/-]{1,200}$/.test(value)
+
+export const isMirrorReport = objectOf<MirrorReport>({
+  clusterId: isName,
+  link: isName,
+  user: boundedString(100),
+  state: oneOf('pending', 'done'),
+})
+const isMirrorReports = listOf(isMirrorReport, MIRROR_REPORTS_MAX)
+
+/** Parses the config `ERASURE_REPORTS`, which may be absent. Returns null if it is invalid. */
+export function parseMirrorReports(text = '[]'): readonly MirrorReport[] | null {
+  const reports = tryOrNull((): unknown => JSON.parse(text))
+  return isMirrorReports(reports) ? reports : null
+}
+
 const isDisks = listOf(
   objectOf<BrokerDisk>({ brokerId: integerInRange(0), directoryId: boundedString(22) }),
   10_000,
@@ -73,6 +107,7 @@ export const ERASURES = new ClusterEntryType<StoredErasure>({
     const owner = configs.get(ERASURE_OWNER)
     if (!isErasure(definition) || !isProvenance(definition)) return null
     if (name !== ERASURE_ENTRY_PREFIX + definition.id || owner === undefined) return null
+    if (parseMirrorReports(configs.get(ERASURE_REPORTS)) === null) return null
     const open = {
       ...definition,
       owner,

@@ -11,6 +11,8 @@ export const ERASURE_OWNER = 'owner'
 export const ERASURE_COMPLETION = 'completion'
 /** The config of a follow-up that has the ID of its original. The controller adds a follow-up to complete that request. */
 export const ERASURE_FOLLOW_UP_OF = 'follow-up-of'
+/** The config with the `MirrorReport`s of other clusters' links, as JSON. */
+export const ERASURE_REPORTS = 'reports'
 
 /** The owner of the requests that a restore adds. */
 export const RESTORE_OWNER = 'restore'
@@ -108,6 +110,7 @@ function excessOf(
   return weigh(added) + sumBy(erasureEntries(image), ([, configs]) => weigh(configs)) - limit
 }
 
+/** Links write the reports, so they do not count for the request's owner. They have a limit of their own. */
 function lengthOf(configs: Configs): number {
-  return sumBy([...configs.values()], ({ length }) => length)
+  return sumBy([...configs], ([name, { length }]) => (name === ERASURE_REPORTS ? 0 : length))
 }

@@ -6,7 +6,7 @@ import { formatAddress, parseAddress } from '../../kafka-client/connection/addre
 import type { ClientSecurity } from '../../kafka-client/connection/client-security.ts'
 import type { ResponseLimits } from '../../kafka-client/connection/connection.ts'
 import { openNegotiated } from '../../kafka-client/connection/version-negotiation.ts'
-import { type Link, linkSecretContext } from '../../model/broker/link.ts'
+import { LINK_CLIENT_ID_PREFIX, type Link, linkSecretContext } from '../../model/broker/link.ts'
 import type { Keyring } from '../../model/security/keyring.ts'
 
 /** The limits on a response that has an entry for each partition. Decoding the maximum takes about 30 ms. */
@@ -16,7 +16,8 @@ const LOGIN_RESPONSE = { bytesMax: 256 * 1024, elementsMax: 1_000 }
 const OTHER_RESPONSE = { bytesMax: 16 * 1024 * 1024, elementsMax: 110_000 }
 
 function limitsOf(api: string): typeof LARGE_RESPONSE {
-  if (['Fetch', 'Metadata', 'ListOffsets', 'DescribeLogDirs'].includes(api)) return LARGE_RESPONSE
+  if (['Fetch', 'Metadata', 'ListOffsets', 'DescribeLogDirs', 'DescribeLinkErasure'].includes(api))
+    return LARGE_RESPONSE
   return api === 'ApiVersions' || api.startsWith('Sasl') ? LOGIN_RESPONSE : OTHER_RESPONSE
 }
 
@@ -59,7 +60,7 @@ export async function openSourceCluster(
   }
   const bootstrap = link.bootstrap.flatMap((text) => parseAddress(text) ?? [])
   if (bootstrap.length === 0) throw new InvalidOperationError(`link ${link.name} has no valid source address`)
-  const clientId = `millrace-link-${link.name}`
+  const clientId = LINK_CLIENT_ID_PREFIX + link.name
   return await Cluster.open({ bootstrap, environment, clientId, open, ...securityOf(link, keyring) })
 }
 

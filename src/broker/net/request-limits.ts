@@ -24,7 +24,15 @@ export const UNCHARGED_ELEMENTS_MAX = 256
 const DEFAULT_BYTES_MAX = 16 * MIB
 
 /** The APIs whose requests are always small. Their size limit still allows a 32 KiB string in every field. */
-const SMALL_REQUEST_APIS: readonly ApiName[] = ['Heartbeat', 'EndTxn', 'InitProducerId', 'ListGroups']
+const SMALL_REQUEST_APIS: readonly ApiName[] = [
+  'Heartbeat',
+  'EndTxn',
+  'InitProducerId',
+  'ListGroups',
+  'ListLinkErasures',
+  'ReportLinkErasure',
+  'DescribeLinkRoles',
+]
 const SMALL_BYTES_MAX = 256 * KIB
 
 const EXPENSIVE_APIS: readonly ApiName[] = [
@@ -62,6 +70,8 @@ const EXPENSIVE_APIS: readonly ApiName[] = [
   'DeleteAcls',
   'AlterUserScramCredentials',
   'DescribeUserScramCredentials',
+  'ListLinkErasures',
+  'DescribeLinkErasure',
 ]
 const expensiveApiKeys = new Set(EXPENSIVE_APIS.map((name) => API_TABLE[name].key))
 

@@ -16,10 +16,12 @@ import type { CoordinatorLocator } from '../api/groups/handler-dependencies.ts'
 import { groupHandlers } from '../api/groups/handlers.ts'
 import { withChangeAuditing } from '../api/security/change-auditing.ts'
 import { securityHandlers } from '../api/security/handlers.ts'
+import { describeLinkRolesHandler } from '../api/security/link-roles.ts'
 import { StrandedClients } from '../api/stranded-clients.ts'
 import { transactionHandlers } from '../api/transactions/handlers.ts'
 import { validateListenerCertificates } from '../auth/listener-tls.ts'
 import { createRequestGuards } from '../auth/request-checks/create-request-guards.ts'
+import { LinkQueries } from '../erasure/link-queries.ts'
 import { METADATA_TOPIC, OFFSETS_TOPIC, TRANSACTION_TOPIC } from '../metadata/internal-topics.ts'
 import type { MetadataNode } from '../metadata/metadata-node.ts'
 import { resolveByDns } from '../net/host-connection-limits.ts'
@@ -88,6 +90,7 @@ export function createBrokerDispatcher(
         authorizer: authorizer ?? ALLOW_ALL_AUTHORIZER,
         environment,
       }),
+      ...createLinkHandlers(settings, components, authorizer),
       ...admin,
       ...groups,
       Metadata: stranded.wrap(admin.Metadata),
@@ -129,6 +132,19 @@ function createDataHandlers(
   return {
     ...dataHandlers({ ...fetchOptions, producerIds, transactions, batchThreads }),
     ...components.shareDelivery.handlers(fetchOptions),
+  }
+}
+
+/** Creates the handlers of the private APIs, which the links of other clusters use. */
+function createLinkHandlers(
+  { options, environment }: ResolvedSettings,
+  { metadata, security }: BrokerComponents,
+  authorizer: FetchOptions['authorizer'],
+) {
+  const isAllowedIfNoAcl = options.get('allow.everyone.if.no.acl.found')
+  return {
+    ...new LinkQueries(metadata, authorizer ?? ALLOW_ALL_AUTHORIZER, environment).handlers,
+    DescribeLinkRoles: describeLinkRolesHandler(security.tables, isAllowedIfNoAcl, environment),
   }
 }
 
@@ -183,7 +199,6 @@ function createAdminPorts(
     logDirectory: createLogDirectory(settings, registry),
     describeQuorum: () => quorum.describe(),
     checkHealth: () => components.health.report(),
-    erasureQueries: (principal) => components.erasures?.loaded?.linkQueries(principal),
     advertisedApis,
     logLevels: () => new Map([['root', 'INFO']]),
     validateCertificates: (configs, changedNames) =>

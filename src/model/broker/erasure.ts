@@ -12,20 +12,15 @@ import {
 export const ERASURE_KEYS_MAX = 10_000
 /** The stored length of a key's hash. An unrelated key matches one of 10,000 hashes with probability 2^-82. */
 export const KEY_HASH_BYTES = 12
+/** The maximum number of topics in a ListLinkErasures request. */
+export const LISTED_TOPICS_MAX = 100
 /**
- * Starts a link's query, which is the first config name that DescribeConfigs requests for a topic:
- * `millrace.erasure.OPERATION CLUSTER_ID/LINK ARGUMENT`. The response is JSON, split over configs with this name.
- * - `list DIGEST`: the topic's requests and the link's last report for each, unless the digest is current. `closed`
- *   means `done` for a request that the source has completed.
- * - `keys ID`, `topic ID`: a request's salt and hashes, and its `ErasureTopic`.
- * - `pending ID`, `done ID`: reports the state of the link's copy.
+ * The states of a link's report on a request of its source, by protocol code.
+ * - `missing`: the link has not reported yet. `unwanted`: the same, but the source has no space for a report.
+ * - `pending`, `done`: the link's latest report. `closed`: `done`, and the source has completed the request too.
  */
-export const ERASURE_QUERY = 'millrace.erasure.'
-/**
- * The name on which an `ERASURE_QUERY` needs the `read` permission. No topic has it. It is the name of a protected topic,
- * so no wildcard or prefix grants it, and its ACL grants nothing else. `cluster-action` would make a link an administrator.
- */
-export const ERASURE_ACL_TOPIC = '__millrace_erasures'
+export const REPORT_STATES = ['missing', 'unwanted', 'pending', 'done', 'closed'] as const
+export type ReportState = (typeof REPORT_STATES)[number]
 const ITEMS_MAX = 100_000
 
 /** A topic that an erasure request covers. */

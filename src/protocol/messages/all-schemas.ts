@@ -8,6 +8,7 @@ import * as consumerProtocol from './consumer-protocol.ts'
 import * as credentials from './credentials.ts'
 import * as groupRecords from './group-records.ts'
 import * as groups from './groups.ts'
+import * as links from './links.ts'
 import * as logDirs from './log-dirs.ts'
 import * as metadata from './metadata.ts'
 import * as offsets from './offsets.ts'
@@ -33,6 +34,7 @@ export const FAMILIES = {
   credentials,
   'group-records': groupRecords,
   groups,
+  links,
   'log-dirs': logDirs,
   metadata,
   offsets,

@@ -63,6 +63,8 @@ it('a link merges counters over TLS, within the permissions of its login and of 
   await source.allow(onWeb('bob', 'read'))
   expect((await save()).detail).toMatch(/returned HTTP 403.*'write'/)
   await source.allow(onWeb('bob', 'write'))
+  expect((await save()).detail).toMatch(/returned HTTP 403.*__millrace_links/)
+  await source.allow({ principal: 'User:bob', operation: 'read', type: 'topic', name: '__millrace_links' })
   expect((await save()).detail).toBeUndefined()
   await add()
   await eventually(value).toBe('1')

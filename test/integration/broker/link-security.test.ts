@@ -1,9 +1,13 @@
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, it, onTestFinished, vi } from 'vitest'
-import { mirrorCopiesOf } from '../../../src/broker/erasure/link-queries.ts'
+import { LinkQueries, mirrorReportsOf } from '../../../src/broker/erasure/link-queries.ts'
 import { erasuresOf } from '../../../src/broker/erasure/stored-erasure.ts'
+import { LINK_DEFINITION } from '../../../src/broker/metadata/links.ts'
+import { alterConfigsCommand } from '../../../src/broker/metadata/metadata-command.ts'
 import { alterConfigs } from '../../../src/kafka-client/admin/config-admin.ts'
+import { openNegotiated } from '../../../src/kafka-client/connection/version-negotiation.ts'
+import { PRIVATE_APIS } from '../../../src/protocol/api.ts'
 import { readFileIfExists } from '../../../src/storage/files/file-system.ts'
 import { MemoryBroker } from '../../support/brokers/memory-broker.ts'
 import { passwordOf } from '../../support/brokers/multi-auth-broker.ts'
@@ -39,6 +43,14 @@ async function grant({ api }: LinkedCluster, ...acls: string[]): Promise<void> {
 async function revoke({ api }: LinkedCluster, acl: string): Promise<void> {
   const query = new URLSearchParams(aclOf(acl))
   expect((await api.call('DELETE', `/v1/access/rules?${query}`)).body['rules']).toHaveLength(1)
+}
+
+/** Connects as bob, and uses the private APIs although the broker does not advertise them to this client. */
+async function connectAsBob({ api }: LinkedCluster) {
+  const connection = await (await api.kafka('bob')).anyConnection()
+  expect(connection.supports('ListLinkErasures')).toBe(false)
+  connection.setVersions(new Map(PRIVATE_APIS.map(({ apiKey }) => [apiKey, { min: 0, max: 0 }])))
+  return connection
 }
 
 async function listAcls({ api }: LinkedCluster): Promise<string[]> {
@@ -263,18 +275,33 @@ it('denies every erasure query to a user who has all topic permissions and can d
   const { image } = source.context.metadata
   const erasure = await source.prepare([image.topics.get('orders')!], [Buffer.from('k')])
   await source.submit(erasure, 'User:admin')
-  const bob = await a.api.kafka('bob')
-  const query = async (operation: string) => {
-    const configurationKeys = [`millrace.erasure.${operation} c/l ${erasure.id}`]
-    const resources = [{ resourceType: 2, resourceName: 'orders', configurationKeys }]
-    const { errorCode, configs } = (await bob.sendToAny('DescribeConfigs', { resources })).results[0]!
-    return [errorCode, configs.length]
-  }
-  for (const operation of ['list', 'keys', 'topic', 'pending', 'done'])
-    expect(await query(operation)).toEqual([31, 0])
-  expect(mirrorCopiesOf(image, erasure.id).size).toBe(0)
-  await grant(a, 'bob allow cluster-action cluster')
-  expect(await query('keys')).toEqual([0, 1])
+  const bob = await connectAsBob(a)
+  const reporter = { clusterId: 'c', link: 'l' }
+  const errorCodes = async () =>
+    [
+      await bob.request('ListLinkErasures', { ...reporter, topics: [{ name: 'orders', digest: '' }] }),
+      await bob.request('DescribeLinkErasure', { id: erasure.id, topics: ['orders'] }),
+      await bob.request('ReportLinkErasure', { ...reporter, id: erasure.id, topic: 'orders' }),
+      await bob.request('DescribeLinkRoles', {}),
+    ].map(({ errorCode }) => errorCode)
+  expect(await errorCodes()).toEqual([29, 29, 29, 29])
+  expect(mirrorReportsOf(image, erasure.id)).toEqual([])
+  await grant(a, 'bob allow read topic __millrace_links')
+  expect(await errorCodes()).toEqual([0, 0, 0, 0])
+  await revoke(a, 'bob allow describe cluster')
+  expect(await errorCodes()).toEqual([0, 0, 0, 31])
+})
+
+it('does not take a Millrace source whose private APIs a proxy hides for one without erasure requests', async () => {
+  const openSourceConnection: typeof openNegotiated = (options, login) =>
+    openNegotiated({ ...options, clientId: 'proxy' }, login)
+  const [a, b] = await Promise.all([
+    LinkedCluster.start(),
+    LinkedCluster.start({ dependencies: { openSourceConnection } }),
+  ])
+  expect(await b.api.call('PUT', '/v1/links/l', { bootstrap: [a.address], topics: ['*'] })).toMatchObject(
+    problem(409, /is a Millrace cluster, but does not offer ListLinkErasures/),
+  )
 })
 
 it("reports a link whose user may not read the source's erasure requests, and copies them once it may", async () => {
@@ -284,10 +311,10 @@ it("reports a link whose user may not read the source's erasure requests, and co
   const login = { ...LOGIN, username: 'bob', password: passwordOf('bob') }
   const put = (topics = ['orders']) =>
     b.api.call('PUT', '/v1/links/l', { bootstrap: [a.address], topics, login })
-  const fix = /millrace acl add User:NAME --allow read --topic __millrace_erasures/
+  const fix = /millrace acl add User:NAME --allow read --topic __millrace_links/
   expect(await put()).toMatchObject(problem(409, fix))
   expect(await put(['future-*'])).toMatchObject(problem(409, fix))
-  const acl = 'bob allow read topic __millrace_erasures'
+  const acl = 'bob allow read topic __millrace_links'
   await grant(a, acl)
   expect(await put()).toMatchObject({ status: 200 })
   await b.expectStatus({ state: 'mirroring', lag_records: 0 })
@@ -310,40 +337,64 @@ it('reveals erasure requests only for topics that a link may read, and lets a so
     a,
     'bob allow describe-configs topic *',
     'bob allow read topic orders',
-    'bob allow read topic __millrace_erasures',
+    'bob allow read topic __millrace_links',
   )
   const [source, target] = await Promise.all([a, b].map(({ api }) => api.brokers[0]!.broker.erasures.load()))
   const topics = ['orders', 'secret'].map((name) => source!.context.metadata.image.topics.get(name)!)
   const erasure = await source!.prepare(topics, [Buffer.from('k')])
   await source!.submit(erasure, 'User:admin')
-  const resources = topics.map(({ name }) => ({
-    resourceType: 2,
-    resourceName: name,
-    configurationKeys: [`millrace.erasure.topic l ${erasure.id}`],
-  }))
-  const { results } = await (await a.api.kafka('bob')).sendToAny('DescribeConfigs', { resources })
-  expect(
-    results.map(({ errorCode, configs }) => [errorCode, configs.map(({ value }) => JSON.parse(value!))]),
-  ).toEqual([
-    [0, [erasure.topics[0]]],
-    [29, []],
+  const bob = await connectAsBob(a)
+  const listed = await bob.request('ListLinkErasures', {
+    topics: topics.map(({ name }) => ({ name, digest: '' })),
+  })
+  expect(listed.topics).toMatchObject([
+    { errorCode: 0, requests: [{ id: erasure.id }] },
+    { errorCode: 29, requests: [] },
   ])
+  const describeAsBob = (...names: string[]) =>
+    bob.request('DescribeLinkErasure', { id: erasure.id, topics: names })
+  expect(await describeAsBob('orders')).toMatchObject({ errorCode: 0, topics: [{ endOffsets: [1] }] })
+  for (const names of [[], ['secret'], ['orders', 'secret'], ['orders', 'orders']])
+    expect(await describeAsBob(...names)).toMatchObject({ hashes: Buffer.alloc(0), topics: [] })
 
   const own = await target!.prepare([target!.context.metadata.image.topics.get('own')!], [Buffer.from('k')])
-  const forged: Record<string, unknown> = {
-    topic: own.topics[0],
-    keys: { kind: 'services', salt: Buffer.alloc(16).toString('base64'), hashes: null },
-  }
-  const respond = source!.linkQueries('User:admin')
-  vi.spyOn(source!, 'linkQueries').mockReturnValue(
-    async (topic, query) => forged[query.split(/[. ]/)[2]!] ?? respond(topic, query),
-  )
+  const { describe } = LinkQueries.prototype
+  // The response has a range for a topic that the link did not name.
+  const spy = vi.spyOn(LinkQueries.prototype, 'describe').mockImplementation(function (
+    this: LinkQueries,
+    ...args
+  ) {
+    const response = describe.apply(this, args)
+    return { ...response, topics: [...response.topics, ...response.topics] }
+  })
+  onTestFinished(() => spy.mockRestore())
   await b.api.call('PUT', '/v1/links/l', { bootstrap: [a.address], topics: ['orders'], login: LOGIN })
   await b.expectProblem('l', /invalid or too large request/)
-  forged['keys'] = null
+  spy.mockRestore()
   const { image } = target!.context.metadata
   await eventually(async () =>
     expect(erasuresOf(image)).toMatchObject([{ link: 'l', topics: [{ name: 'orders' }] }]),
   )
   expect(erasuresOf(image)[0]!.topics[0]!.id).not.toBe(own.topics[0]!.id)
+})
+
+it('stores no invalid link, and reports one until it is replaced', async () => {
+  const [a, b] = await Promise.all([LinkedCluster.start(), LinkedCluster.start()])
+  await a.create('orders', 1)
+  await b.mirror(a)
+  const { metadata } = b.api.brokers[0]!.broker.mirrors.dependencies
+  const changes = [{ name: LINK_DEFINITION, operation: 'set', value: '{}' }] as const
+  expect(
+    await metadata.submit(alterConfigsCommand([{ resource: 'link', name: 'l', replace: true, changes }])),
+  ).toMatchObject({
+    alterations: [{ message: expect.stringContaining('schema') }],
+  })
+  ;(metadata.image.links as Map<string, unknown>).set('l', new Map([[LINK_DEFINITION, '{']]))
+  const health = async () => JSON.stringify((await b.api.call('GET', '/v1/cluster/health')).body)
+  expect(await health()).toContain('invalid links')
+  expect(await b.link('resume l')).toMatchObject({ exitCode: 1, text: expect.stringContaining('schema') })
+  expect(await b.link(`update l --from ${a.address} --topics *`)).toMatchObject({ exitCode: 0 })
+  expect(await b.link('resume l')).toMatchObject({ exitCode: 0 })
+  await b.expectStatus({ state: 'mirroring', lag_records: 0 })
+  expect(await health()).not.toContain('invalid links')
 })

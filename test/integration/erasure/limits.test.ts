@@ -1,8 +1,9 @@
 import { expect, it, vi } from 'vitest'
 import { uuidToString } from '../../../src/base/uuid.ts'
-import { mirrorCopiesOf } from '../../../src/broker/erasure/link-queries.ts'
+import { LinkQueries, mirrorReportsOf } from '../../../src/broker/erasure/link-queries.ts'
 import { erasureOf, erasuresOf, markErasure } from '../../../src/broker/erasure/stored-erasure.ts'
 import { ERASURE_COMPLETION } from '../../../src/broker/metadata/erasures.ts'
+import { ALLOW_ALL_AUTHORIZER } from '../../../src/model/security/access-control.ts'
 import { ArchiveFixture } from '../../support/fixtures/archive-fixture.ts'
 import { requestErasure, untilErased } from '../../support/fixtures/erasure.ts'
 
@@ -55,14 +56,19 @@ it("limits a reader's reports, also concurrent ones, and leaves space for other 
   await fixture.createTopic({})
   const id = await requestErasure(fixture, ['x'])
   const erasures = await fixture.running[0]!.broker.broker.erasures.load()
-  const report = (user: string, link: string) =>
-    erasures.linkQueries(user)('t', `millrace.erasure.pending ${link} ${id}`)
+  const { metadata, environment } = erasures.context
+  const queries = new LinkQueries(metadata, ALLOW_ALL_AUTHORIZER, environment)
+  const report = (name: string, link: string) =>
+    queries.report(
+      { clusterId: 'c', link, id, topic: 't', isDone: false },
+      { principal: { name, scope: null }, clientHost: '' },
+    )
   await fixture.cluster.done(
-    Promise.all(Array.from({ length: 50 }, (_, index) => report('not link', `c/${index}`))),
+    Promise.all(Array.from({ length: 50 }, (_, index) => report('not link', `${index}`))),
   )
-  await fixture.cluster.done(report('link', 'c/real'))
-  expect([...mirrorCopiesOf(erasures.context.metadata.image, id).keys()].slice(3)).toEqual([
-    'c/3 not link',
-    'c/real link',
+  await fixture.cluster.done(report('link', 'real'))
+  expect(mirrorReportsOf(metadata.image, id).slice(3)).toEqual([
+    { clusterId: 'c', link: '3', user: 'not link', state: 'pending' },
+    { clusterId: 'c', link: 'real', user: 'link', state: 'pending' },
   ])
 })

@@ -1,4 +1,5 @@
 import { describe, expect, test } from 'vitest'
+import { FAMILIES } from '../../../src/protocol/messages/all-schemas.ts'
 import { Reader } from '../../../src/protocol/reader.ts'
 import type { AnyField, Fields } from '../../../src/protocol/schema.ts'
 import { capturedLines } from '../../support/data/captured-file-reader.ts'
@@ -94,14 +95,17 @@ function readable(golden: Golden, bytes: Buffer): boolean {
   return decodes(() => golden.codec.read(new Reader(bytes), golden.version))
 }
 
+/** Kafka has no classes for the private APIs. */
+const KAFKA_CODECS = CODECS.filter(({ name }) => !(name in FAMILIES.links))
+
 describe("messages encoded by Kafka's Java classes", () => {
   test('has a sample of every message version', () => {
     const present = new Set(GOLDEN.map((golden) => `${golden.codec.name} ${golden.version}`))
-    for (const codec of CODECS)
+    for (const codec of KAFKA_CODECS)
       for (const version of codec.versions) expect(present).toContain(`${codec.name} ${version}`)
   })
 
-  test.each(CODECS)('$name: decodes the expected values and round-trips byte for byte', (codec) => {
+  test.each(KAFKA_CODECS)('$name: decodes the expected values and round-trips byte for byte', (codec) => {
     for (const golden of GOLDEN) {
       if (golden.codec !== codec) continue
       const reader = new Reader(golden.bytes)

@@ -1,8 +1,8 @@
 // Preloaded, because a lazy import would take real time.
 import '../../../src/broker/erasure/erasures.ts'
-import { expect, it, vi } from 'vitest'
+import { expect, it, onTestFinished, vi } from 'vitest'
 import { uuidToString } from '../../../src/base/uuid.ts'
-import { mirrorCopiesOf } from '../../../src/broker/erasure/link-queries.ts'
+import { LinkQueries, mirrorReportsOf } from '../../../src/broker/erasure/link-queries.ts'
 import { deferredErasuresOf, erasuresOf } from '../../../src/broker/erasure/stored-erasure.ts'
 import { ERASURE_COMPLETION, ERASURE_ENTRY_PREFIX } from '../../../src/broker/metadata/erasures.ts'
 import type { Link } from '../../../src/model/broker/link.ts'
@@ -17,6 +17,10 @@ import { LinkSimulation, type Region } from './link-simulation.ts'
 const MARKER = 'x-personal-data'
 
 const imageOf = ({ hosts }: Region) => hosts[0]!.broker!.mirrors.dependencies.metadata.image
+const reportsOn = (region: Region, id: string) =>
+  mirrorReportsOf(imageOf(region), id)
+    .map(({ state }) => state)
+    .join()
 const markedFiles = ({ hosts }: Region) =>
   filesWithMarker(
     hosts[0]!.broker!.erasures.loaded!.context.fileSystem,
@@ -99,8 +103,8 @@ scenario('copies a request once, also for a later topic, and reports to the sour
   await scene.write(east, [MARKER, 'b'], 'u')
   const id = await scene.erase(east, ['t', 'u'])
   await scene.write(east, ['x-later'])
-  await scene.until(() => [...mirrorCopiesOf(imageOf(east), id).values()].join() === 'pending')
-  await scene.until(() => [...mirrorCopiesOf(imageOf(east), id).values()].join() === 'done')
+  await scene.until(() => reportsOn(east, id) === 'pending')
+  await scene.until(() => reportsOn(east, id) === 'done')
   expect([await markedFiles(west), await scene.has(west, 'x-later')]).toEqual([[], true])
   await scene.link({ topics: ['*'] })
   await scene.untilErased(west, 2)
@@ -118,7 +122,7 @@ scenario('copies a request once, also for a later topic, and reports to the sour
 scenario('evicts an old copy for a new request, and does not copy it again', async (scene) => {
   const { east, west } = scene
   const first = await scene.erase(east)
-  await scene.until(() => [...mirrorCopiesOf(imageOf(east), first).values()].join() === 'done')
+  await scene.until(() => reportsOn(east, first) === 'done')
   const { metadata } = west.hosts[0]!.broker!.erasures.loaded!.context
   // The copy becomes old, and fills the link's share.
   const [copy] = erasuresOf(imageOf(west))
@@ -130,20 +134,24 @@ scenario('evicts an old copy for a new request, and does not copy it again', asy
   await metadata.submit({ kind: 'alter-configs', alterations, validateOnly: false })
   Object.assign(erasuresOf(imageOf(west))[0]!, { salt: ' '.repeat(4 * 1024 * 1024), kind: 'services' })
   const second = await scene.erase(east)
-  await scene.until(() => [...mirrorCopiesOf(imageOf(east), second).values()].join() === 'done')
+  await scene.until(() => reportsOn(east, second) === 'done')
   await scene.sleep(11_000)
   expect(erasuresOf(imageOf(west)).map(({ id }) => id.slice(0, 16))).toEqual([second.slice(0, 16)])
 })
 
 scenario('defers a request while the mirror lags, and limits it at a promotion', async (scene) => {
   const { east, west } = scene
-  const erasures = await east.hosts[0]!.broker!.erasures.load()
   await scene.erase(east)
-  const respond = erasures.linkQueries('link')
+  const { describe } = LinkQueries.prototype
   // The source claims more records and partitions than the mirror ever gets.
-  vi.spyOn(erasures, 'linkQueries').mockReturnValue(async (topic, query) =>
-    query.includes('.topic ') ? { endOffsets: [1_000, 1_000] } : respond(topic, query),
-  )
+  const spy = vi.spyOn(LinkQueries.prototype, 'describe').mockImplementation(function (
+    this: LinkQueries,
+    ...args
+  ) {
+    const response = describe.apply(this, args)
+    return { ...response, topics: [{ ...response.topics[0]!, endOffsets: [1_000, 1_000] }] }
+  })
+  onTestFinished(() => spy.mockRestore())
   await scene.until(() => deferredErasuresOf(imageOf(west), LINK_NAME).length === 1)
   await scene.sleep(6_000)
   expect(erasuresOf(imageOf(west))).toEqual([])

@@ -1,3 +1,5 @@
+import { LINK_CLIENT_ID_PREFIX } from '../../../model/broker/link.ts'
+import { PRIVATE_APIS } from '../../../protocol/api.ts'
 import { ERROR_CODES } from '../../../protocol/error-codes.ts'
 import { defaultApiVersionsResponse } from '../../../protocol/generated/index.ts'
 import type { Handler } from '../../net/handler.ts'
@@ -11,7 +13,7 @@ const SOFTWARE_CHECKED_SINCE = 3
 
 /**
  * Handles ApiVersions: advertises exactly the APIs that the broker serves (A13), and the features that they
- * support. Requests with an unknown version never reach this handler (A2).
+ * support. Requests with an unknown version never reach this handler (A2). Only links get the private APIs.
  *
  * Versions:
  * - 3: the client sends its software name and version, and is rejected if either is malformed (A11).
@@ -30,7 +32,9 @@ export function apiVersionsHandler({
       context.connection.clientSoftwareName = name
       context.connection.clientSoftwareVersion = version
     }
-    const apis = advertisedApis()
+    // Every version has the client ID, also version 0, to which a link falls back after a lost connection.
+    const isLink = context.clientId?.startsWith(LINK_CLIENT_ID_PREFIX) === true
+    const apis = isLink ? [...advertisedApis(), ...PRIVATE_APIS] : advertisedApis()
     return {
       ...response,
       ...advertisedFeaturesOf(apis, context.apiVersion, metadata.image),

@@ -1,5 +1,4 @@
 import { canonicalText, type OptionDefinition, type OptionType } from '../../../base/options.ts'
-import { ERASURE_QUERY } from '../../../model/broker/erasure.ts'
 import { HEALTH_CONFIG, type HealthReport } from '../../../model/broker/health-report.ts'
 import {
   type DescribeConfigsResponseResultConfig,
@@ -216,12 +215,6 @@ function createEntry(
 /** Returns a broker's health report as a read-only config entry with a JSON value. */
 export function healthEntry(report: HealthReport): ConfigEntry {
   return readOnlyEntry(HEALTH_CONFIG, JSON.stringify(report), CONFIG_SOURCE.default, CONFIG_TYPE.string)
-}
-
-/** Returns the entries that hold the response to an `ERASURE_QUERY`. A Kafka string has at most 32,767 bytes. */
-export function erasureQueryEntries(response: unknown): ConfigEntry[] {
-  const parts = response ? JSON.stringify(response).match(/.{1,10000}/gsu)! : []
-  return parts.map((part) => readOnlyEntry(ERASURE_QUERY, part, CONFIG_SOURCE.default, CONFIG_TYPE.string))
 }
 
 function readOnlyEntry(name: string, value: string, configSource: number, configType: number): ConfigEntry {

@@ -1,5 +1,4 @@
 import { TimeSlice } from '../../../base/time-slice.ts'
-import { ERASURE_QUERY } from '../../../model/broker/erasure.ts'
 import { HEALTH_CONFIG } from '../../../model/broker/health-report.ts'
 import { validateTopicName } from '../../../model/formats/topic-name.ts'
 import { type ApiError, apiError, ERROR_CODES, invalidRequest } from '../../../protocol/error-codes.ts'
@@ -16,7 +15,6 @@ import {
   type ConfigEntry,
   clientMetricsConfigEntries,
   clusterConfigEntries,
-  erasureQueryEntries,
   groupConfigEntries,
   healthEntry,
   loggerEntries,
@@ -41,9 +39,6 @@ interface RequestedResource {
  */
 export const CONFIG_ENTRIES_MAX = 400_000
 
-/** One part of the response to an erasure query is about as large as this many configs. */
-const ENTRIES_PER_QUERY_PART = 200
-
 const RESPONSE_TOO_LARGE: ResourceDescription = apiError(
   'POLICY_VIOLATION',
   `A response is limited to about ${CONFIG_ENTRIES_MAX} configs: request fewer resources at a time`,
@@ -55,7 +50,7 @@ const RESPONSE_TOO_LARGE: ResourceDescription = apiError(
  * repeats the result.
  */
 export function describeConfigsHandler(ports: AdminPorts): Handler<'DescribeConfigs'> {
-  return async (request, context) => {
+  return async (request) => {
     const timeSlice = new TimeSlice(ports.environment)
     const topicEntries = new TopicConfigEntries(ports.options, ports.metadata.image.dynamicConfigs)
     let remainingEntries = CONFIG_ENTRIES_MAX
@@ -73,33 +68,16 @@ export function describeConfigsHandler(ports: AdminPorts): Handler<'DescribeConf
       }))
       return { ...apiError('NONE', ''), resourceType, resourceName, configs }
     }
-    let respond: ReturnType<NonNullable<AdminPorts['erasureQueries']>>
     const results: DescribeConfigsResponseResult[] = []
     for (const requested of await dedupeResources(request.resources, timeSlice)) {
       const result = resultOf(requested)
       if (result.errorCode === ERROR_CODES.NONE && isHealthRequested(requested))
         result.configs.push({ ...healthEntry(await ports.checkHealth()), documentation: null })
-      const query = erasureQueryOf(requested.resource)
-      if (result.errorCode === ERROR_CODES.NONE && query !== null) {
-        respond ??= ports.erasureQueries?.(context.connection.principal.name)
-        const entries = erasureQueryEntries(await respond?.(result.resourceName, query))
-        remainingEntries -= entries.length * ENTRIES_PER_QUERY_PART
-        result.configs.push(...entries.map((entry) => ({ ...entry, documentation: null })))
-      }
       results.push(result)
       if (timeSlice.isExpired) await timeSlice.next()
     }
     return { ...defaultDescribeConfigsResponse(), results }
   }
-}
-
-/** Returns the query of another cluster's link in a resource, or null. It needs `read` on the topic and on `ERASURE_ACL_TOPIC`. */
-export function erasureQueryOf({
-  resourceType,
-  configurationKeys,
-}: DescribeConfigsRequestResource): string | null {
-  const query = configurationKeys?.[0]
-  return resourceType === CONFIG_RESOURCE.topic && query?.startsWith(ERASURE_QUERY) ? query : null
 }
 
 function isHealthRequested({ resource, configNames }: RequestedResource): boolean {

@@ -73,10 +73,6 @@ export interface AdminPorts {
   /** Resolves to the state of the metadata quorum, or null if its leader is unknown or does not respond. */
   readonly describeQuorum: () => Promise<QuorumState | null>
   readonly checkHealth: () => Promise<HealthReport>
-  /** Returns a function that responds to an `ERASURE_QUERY`, or undefined if the cluster has no erasure requests. */
-  readonly erasureQueries?: (
-    principal: string,
-  ) => ((topic: string, query: string) => Promise<unknown>) | undefined
   /** Returns all Kafka APIs that this broker serves, including the admin APIs. */
   readonly advertisedApis: () => readonly AdvertisedApi[]
   /** Returns the level of each logger by logger name, using Kafka's level names. */

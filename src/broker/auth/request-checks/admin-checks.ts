@@ -1,16 +1,12 @@
-import { ERASURE_ACL_TOPIC } from '../../../model/broker/erasure.ts'
 import { CLUSTER_RESOURCE_NAME } from '../../../model/security/access-control.ts'
 import { ERROR_CODES, standardError } from '../../../protocol/error-codes.ts'
 import { isProtectedTopic } from '../../../security/protected-topics.ts'
-import { CONFIG_RESOURCE, erasureQueryOf } from '../../api/admin/describe-configs.ts'
+import { CONFIG_RESOURCE } from '../../api/admin/describe-configs.ts'
 import { THROTTLE_CONFIG_NAMES } from '../../options/topic-config.ts'
 import {
-  authorizationErrorCode,
   CLUSTER,
   chainChecks,
-  checkEach,
   GROUP,
-  hasPermission,
   passThrough,
   type RequestChecks,
   type RequiredPermission,
@@ -75,28 +71,11 @@ function deniedConfigs(resource: ConfigResource, errorCode: number) {
 /** The authorization checks for the cluster administration APIs. */
 export const ADMIN_CHECKS = {
   ApiVersions: passThrough(),
-  DescribeConfigs: chainChecks<'DescribeConfigs'>(
-    // A request's hashes let a client test guessed keys. With `cluster-action`, it can fetch them from the metadata log.
-    checkEach(['resources', 'results'], (resource, dependencies, context) => {
-      const isAllowed =
-        erasureQueryOf(resource) === null ||
-        hasPermission(dependencies, context, CLUSTER['cluster-action'], CLUSTER_RESOURCE_NAME) ||
-        authorizationErrorCode(dependencies, context, TOPIC.read, ERASURE_ACL_TOPIC) === ERROR_CODES.NONE
-      // The error code tells a link that it lacks this permission, and not one on the topic.
-      return isAllowed ? null : deniedConfigs(resource, ERROR_CODES.CLUSTER_AUTHORIZATION_FAILED)
-    }),
-    requireForEach(
-      ['resources', 'results'],
-      configPermission('describe-configs'),
-      aclResourceName,
-      deniedConfigs,
-    ),
-    requireForEach(
-      ['resources', 'results'],
-      TOPIC.read,
-      (resource) => erasureQueryOf(resource) && resource.resourceName,
-      deniedConfigs,
-    ),
+  DescribeConfigs: requireForEach(
+    ['resources', 'results'],
+    configPermission('describe-configs'),
+    aclResourceName,
+    deniedConfigs,
   ),
   AlterConfigs: chainChecks(
     requireForEach(['resources', 'responses'], alterPermission, aclResourceName, deniedResource),

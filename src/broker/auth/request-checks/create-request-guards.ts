@@ -3,6 +3,7 @@ import type { GuardsFor } from '../../net/handler.ts'
 import { ADMIN_CHECKS } from './admin-checks.ts'
 import { GROUP_CHECKS } from './group-checks.ts'
 import { GROUP_PROTOCOL_CHECKS } from './group-protocol-checks.ts'
+import { LINK_CHECKS } from './link-checks.ts'
 import { DATA_CHECKS } from './produce-fetch-checks.ts'
 import type { RequestCheck, RequestCheckDependencies } from './request-check.ts'
 import { SECURITY_CHECKS } from './security-checks.ts'
@@ -21,6 +22,7 @@ const CHECKS = {
   ...TRANSACTION_CHECKS,
   ...ADMIN_CHECKS,
   ...SECURITY_CHECKS,
+  ...LINK_CHECKS,
 }
 
 /**

@@ -1,32 +1,40 @@
 import { createHash } from 'node:crypto'
-import { chunksOf, getOrCreate, isSameJson, sumBy } from '../../../base/collections.ts'
-import { tryOrNull } from '../../../base/errors.ts'
-import { boundedString, listOf, nullOr, objectOf, tupleOf } from '../../../base/peer-schemas.ts'
+import { assert } from '../../../base/assert.ts'
+import { isSameJson } from '../../../base/collections.ts'
+import { TimeSlice } from '../../../base/time-slice.ts'
 import { uuidFromString, uuidToString } from '../../../base/uuid.ts'
+import { isKafkaError } from '../../../kafka-client/client-error.ts'
 import type { Cluster } from '../../../kafka-client/cluster.ts'
 import {
   bareErasure,
-  ERASURE_ACL_TOPIC,
-  ERASURE_QUERY,
   type Erasure,
   isErasureId,
   isKeyErasure,
   type KeyErasure,
+  LISTED_TOPICS_MAX,
+  REPORT_STATES,
 } from '../../../model/broker/erasure.ts'
 import type { Link, MirrorPartitionStatus } from '../../../model/broker/link.ts'
-import { ERROR_CODES } from '../../../protocol/error-codes.ts'
-import { CONFIG_RESOURCE } from '../../api/admin/describe-configs.ts'
+import { ERROR_CODES, errorName } from '../../../protocol/error-codes.ts'
+import type {
+  DescribeLinkErasureResponse,
+  DescribeLinkErasureResponseTopic,
+  ListLinkErasuresResponse,
+} from '../../../protocol/generated/links.ts'
 import {
   completedErasureIds,
   deferredErasuresOf,
   disksOf,
   erasureConfigs,
+  isInvalidErasure,
   validErasuresOf,
 } from '../../erasure/stored-erasure.ts'
 import { DEFERRED } from '../../metadata/erasure-entry.ts'
 import { ERASURE_ENTRY_PREFIX, erasuresToEvict } from '../../metadata/erasures.ts'
 import { alterConfigsCommand } from '../../metadata/metadata-command.ts'
 import { mirrorOf } from '../../options/mirror-configs.ts'
+import { admitCopy, ErasurePlan, type ErasureStep, type Listing, ORIGIN_LENGTH } from './erasure-steps.ts'
+import { requestFromMillrace } from './link-api.ts'
 import {
   auditAsOwner,
   isStoppedForGood,
@@ -48,36 +56,19 @@ interface LinkSync {
 
 /** All links count as one user, so that they leave half of the cluster's limits to local requests. */
 const OWNER = 'links'
-const OPEN_MAX = 48
-const LENGTH_MAX = 4 * 1024 * 1024
-const TOPICS_PER_QUERY = 100
 const REQUESTS_MAX = 50_000
 /** The requests that one round copies or reports. Later rounds do the rest. */
 const STEPS_PER_ROUND_MAX = 50
-/** A copy's ID starts with this many digits of the original's, also after a chain of links. */
-const ORIGIN_LENGTH = 16
 
-const DENIED = `the source denied access to its erasure requests, so erased records would stay in the mirrors: run 'millrace acl add User:NAME --allow read --topic ${ERASURE_ACL_TOPIC}' there for the link's user`
-
-const UNREADABLE =
-  'cannot list its erasure requests at the source, which needs the read and describe-configs permissions'
-
-const isListing = objectOf<{ digest: string; requests: readonly (readonly [string, string | null])[] }>({
-  digest: boundedString(64),
-  requests: listOf(
-    tupleOf<readonly [string, string | null]>(isErasureId, nullOr(boundedString(7))),
-    REQUESTS_MAX,
-  ),
-})
-const lengthOf = (erasure: Erasure) => JSON.stringify(erasure).length
-const coverageKey = (id: string, topicId: string) => id.slice(0, ORIGIN_LENGTH) + topicId
+const INVALID_AT_SOURCE =
+  "the source has an invalid erasure request, which can cover any topic: see 'millrace cluster health' there"
 
 /** Copies the erasure requests of a Millrace source for the topics that one link mirrors, and reports their state. */
 export class ErasureCopier {
   readonly #context: LinkContext
   readonly #sync: LinkSync
-  /** By local topic ID, the digest of the source's requests when all were complete here. */
-  #digests = new Map<string, string>()
+  /** `ErasurePlan.settled` of the previous round. */
+  #settled: ReadonlyMap<string, string> = new Map()
 
   constructor(context: LinkContext, sync: LinkSync) {
     this.#context = context
@@ -87,200 +78,192 @@ export class ErasureCopier {
   /** @param names the local topics whose source topic exists and is the mirrored one */
   async run(link: Link, names: ReadonlySet<string>, problems: LinkProblem[]): Promise<void> {
     const topics = mirrorTopicsOf(this.#context, link.name).filter(({ name }) => names.has(name))
-    const requests = await this.#list(link, topics, problems)
-    let [steps, failure] = [0, null as LinkError | null]
-    for (const [id, { missing, state, reported, topic }] of requests) {
-      if (missing.length === 0 && (reported === 'done' || reported === state)) continue
-      if (++steps > STEPS_PER_ROUND_MAX)
-        throw new LinkError('unavailable', 'more requests remain for the next round')
-      if (reported !== 'done' && reported !== state) await this.#query(link, [topic], state, () => id)
-      if (missing.length > 0)
-        await this.#copy(link, id, missing).catch((error: unknown) => {
-          if (!(error instanceof LinkError)) throw error
-          failure ??= error
-        })
+    const steps = await this.#list(link, topics, problems)
+    let failure: Error | null = null
+    for (const step of steps.slice(0, STEPS_PER_ROUND_MAX)) {
+      await this.#report(link, step)
+      try {
+        if (step.missing.length > 0) await this.#copy(link, step.id, step.missing)
+      } catch (error) {
+        // A request that is invalid or does not fit must not hold back the later ones.
+        if (!(error instanceof LinkError || isKafkaError(error))) throw error
+        failure ??= error
+      }
     }
     for (const { id } of deferredErasuresOf(this.#context.metadata.image, link.name))
       problems.push(
         warningProblem('link', link.name, `erasure request ${id} waits until the mirrors have its records`),
       )
     if (failure !== null) throw failure
+    if (steps.length > STEPS_PER_ROUND_MAX)
+      throw new LinkError('unavailable', 'more requests remain for the next round')
   }
 
-  /** Returns the source's requests that may need work, with the topics for which they have no local copy. */
+  /** Returns the work that the source's requests need. */
   async #list(link: Link, topics: readonly MirrorTopic[], problems: LinkProblem[]) {
-    const requests = new Map<
-      string,
-      { missing: MirrorTopic[]; state: string; reported: string | null; topic: MirrorTopic }
-    >()
-    const digests = new Map<string, string>()
-    let isComplete: Map<string, boolean> | undefined
-    for (const chunk of chunksOf(topics, TOPICS_PER_QUERY)) {
-      const listings = await this.#query(link, chunk, 'list', ({ id }) => this.#digests.get(id) ?? '')
-      // Apache Kafka, or a cluster without requests.
-      if (listings.every((listing) => listing === null)) break
-      isComplete ??= this.#coverage(link)
-      for (const [position, topic] of chunk.entries()) {
-        const [listing, topicId] = [listings[position], uuidToString(topic.id)]
-        if (listing === undefined) {
-          problems.push(errorProblem('topic', topic.name, UNREADABLE))
-          continue
-        }
-        if (!isListing(listing) || requests.size > REQUESTS_MAX) throw invalidResponse()
-        digests.set(topic.id, listing.digest)
-        for (const [id, report] of listing.requests) {
-          // The copy was evicted, and the source has none of the records any more.
-          if (report === 'closed' && !isComplete.has(coverageKey(id, ''))) continue
-          const reported = report === 'closed' ? 'done' : report
-          const request = getOrCreate(requests, id, () => ({ missing: [], state: 'done', reported, topic }))
-          const isDone = isComplete.get(coverageKey(id, topicId))
-          if (isDone === undefined && request.missing.at(-1) !== topic) request.missing.push(topic)
-          if (!isDone) request.state = 'pending'
-          if (!isDone || reported !== 'done') digests.delete(topic.id)
-        }
+    const { metadata, environment } = this.#context
+    const { image } = metadata
+    const slice = new TimeSlice(environment)
+    let plan: ErasurePlan<MirrorTopic> | undefined
+    for (let start = 0; start < topics.length; ) {
+      const chunk = topics.slice(start, start + LISTED_TOPICS_MAX)
+      const request = {
+        ...reporterOf(this.#context, link),
+        topics: chunk.map(({ id, mirror }) => ({
+          name: mirror.topic,
+          digest: this.#settled.get(uuidToString(id)) ?? '',
+        })),
       }
+      const response = await this.#sync.read(link, (source) =>
+        requestFromMillrace(source, 'ListLinkErasures', request),
+      )
+      // Apache Kafka has no erasure requests.
+      if (response === null) return []
+      if (response.topics.length === 0 || response.topics.length > chunk.length) throw invalidResponse()
+      if (response.hasInvalidRequests && start === 0)
+        problems.push(errorProblem('link', link.name, INVALID_AT_SOURCE))
+      plan ??= new ErasurePlan([...validErasuresOf(image), ...deferredErasuresOf(image, link.name)])
+      for (const [index, result] of response.topics.entries()) {
+        const topic = chunk[index]!
+        if (result.errorCode === ERROR_CODES.NONE) plan.add(listingOf(topic, result))
+        else {
+          const message = `cannot list its erasure requests at the source: ${errorName(result.errorCode)}`
+          problems.push(errorProblem('topic', topic.name, message))
+          plan.addUnlisted()
+        }
+        if (plan.requestCount > REQUESTS_MAX) throw invalidResponse()
+        if (slice.isExpired) await slice.next()
+      }
+      start += response.topics.length
     }
-    this.#digests = digests
-    return requests
+    this.#settled = plan?.settled ?? new Map()
+    return plan?.steps() ?? []
   }
 
-  /** Returns by `coverageKey` whether the local request is complete. The empty topic ID marks that one exists. An invalid copy counts as missing, and thus as pending. */
-  #coverage(link: Link): Map<string, boolean> {
-    const { image } = this.#context.metadata
-    const isComplete = new Map<string, boolean>()
-    for (const { id, topics, completion } of [
-      ...validErasuresOf(image),
-      ...deferredErasuresOf(image, link.name),
-    ])
-      for (const topic of [...topics, { id: '' }])
-        isComplete.set(coverageKey(id, topic.id), completion !== null)
-    return isComplete
-  }
-
-  /**
-   * Resolves to the response for each topic: null if it is empty, and undefined if the source returned an error.
-   * @throws LinkError if the link's user may not query erasure requests at all
-   */
-  async #query(
-    link: Link,
-    topics: readonly MirrorTopic[],
-    operation: string,
-    argumentOf: (topic: MirrorTopic) => string,
-  ): Promise<unknown[]> {
-    const queries = topics.map((topic) => ({ topic: topic.mirror.topic, argument: argumentOf(topic) }))
-    const results = await this.#sync.read(link, (source) =>
-      send(this.#context, link, source, operation, queries),
+  /** The report only informs the source's operator, so a rejected one delays no copy. The next round repeats it. */
+  async #report(link: Link, { id, topic, report }: ErasureStep<MirrorTopic>): Promise<void> {
+    if (report === null) return
+    const request = {
+      ...reporterOf(this.#context, link),
+      id,
+      topic: topic.mirror.topic,
+      isDone: report === 'done',
+    }
+    await this.#sync.read(link, (source) =>
+      requestFromMillrace(source, 'ReportLinkErasure', request).catch((error: unknown) => {
+        if (!isKafkaError(error)) throw error
+      }),
     )
-    if (results.some(isDenied)) throw new LinkError('conflict', DENIED)
-    const byName = new Map(results.map((result) => [result.resourceName, result]))
-    return topics.map(({ mirror }) => {
-      const result = byName.get(mirror.topic)
-      if (result?.errorCode !== 0) return undefined
-      const parts = result.configs.filter(({ name }) => name === ERASURE_QUERY)
-      if (sumBy(parts, ({ value }) => value?.length ?? 0) > LENGTH_MAX) throw invalidResponse()
-      return tryOrNull((): unknown => JSON.parse(parts.map(({ value }) => value).join('')))
-    })
   }
 
-  /** Stores a deferred copy of a request. The source determines no topic, but only the keys and the offsets. */
+  /** Stores a deferred copy of a request for these topics. */
   async #copy(link: Link, sourceId: string, mirrors: readonly MirrorTopic[]): Promise<void> {
     const context = this.#context
     const { image } = context.metadata
-    const [keys] = await this.#query(link, mirrors.slice(0, 1), 'keys', () => sourceId)
-    const { salt, hashes } = (keys ?? {}) as Partial<KeyErasure>
-    const topics: object[] = []
-    for (const chunk of chunksOf(mirrors, TOPICS_PER_QUERY)) {
-      const found = await this.#query(link, chunk, 'topic', () => sourceId)
-      topics.push(
-        ...chunk.map(({ id, name }, at) => ({ ...(found[at] as object), id: uuidToString(id), name })),
-      )
-      if (JSON.stringify(topics).length > LENGTH_MAX) throw invalidResponse()
-    }
-    const hash = createHash('sha256').update(String(mirrors.map(({ id }) => id)))
-    const id = (sourceId.slice(0, ORIGIN_LENGTH) + hash.digest('hex')).slice(0, sourceId.length)
-    const erasure = {
-      kind: 'keys',
-      id,
-      createdMs: Math.floor(context.environment.wallMs()),
-      salt,
-      hashes,
-      topics,
-    }
-    if (!isKeyErasure(erasure)) throw invalidResponse()
+    const request = { id: sourceId, topics: mirrors.map(({ mirror }) => mirror.topic) }
+    const response = await this.#sync.read(link, (source) =>
+      requestFromMillrace(source, 'DescribeLinkErasure', request),
+    )
+    const erasure = response && copyOf(sourceId, response, mirrors, context.environment.wallMs())
+    if (erasure === null) throw invalidResponse()
     const names = mirrors.map(({ name }) => name)
     await this.#sync.change(link, async () => {
+      // The ID follows from the topics, so a repeated copy finds the first one.
+      if (isInvalidErasure(image, erasure.id))
+        throw new LinkError('conflict', `the copy ${erasure.id} is invalid: see 'millrace cluster health'`)
+      if (image.clusterState.has(ERASURE_ENTRY_PREFIX + erasure.id)) return
+      // The source can already replace the records of a mirror, so erasing them needs no other permission.
+      const denial = ownerDenial(
+        context,
+        link,
+        names.flatMap((name) => onTopic(name, 'write')),
+      )
+      if (denial !== null) throw new LinkError('conflict', denial)
+      const evictable = () => completedErasureIds(image, context.environment)
       const own = [
         ...validErasuresOf(image).filter((other) => other.link === link.name),
         ...deferredErasuresOf(image, link.name),
       ]
-      const candidates = new Set(completedErasureIds(image, context.environment))
-      const evicted: string[] = []
-      let excess = sumBy([erasure, ...own], lengthOf) - LENGTH_MAX / image.links.size
-      for (const other of own) {
-        if (excess <= 0 || !candidates.delete(other.id)) continue
-        evicted.push(other.id)
-        excess -= lengthOf(other)
-      }
-      const isFull =
-        excess > 0 ||
-        own.filter(({ completion }) => completion === null).length >= OPEN_MAX / image.links.size
-      const denial = isFull
-        ? 'the link has used its share of the erasure limits'
-        : ownerDenial(
-            context,
-            link,
-            names.flatMap((name) => onTopic(name, 'write')),
-          )
-      if (denial !== null) throw new LinkError('conflict', denial)
-      if (image.clusterState.has(ERASURE_ENTRY_PREFIX + id)) return
-      await replaceEntries(context, evicted)
-      await replaceEntries(
-        context,
-        erasuresToEvict(
-          configsOf(context, link, erasure),
-          image,
-          completedErasureIds(image, context.environment),
-        ),
-      )
-      await store(context, link, erasure, true)
+      const admission = admitCopy(erasure, own, new Set(evictable()), image.links.size)
+      if (admission.kind === 'full')
+        throw new LinkError('conflict', 'the link has used its share of the erasure limits')
+      await replaceEntries(context, admission.evicted)
+      await replaceEntries(context, erasuresToEvict(configsOf(context, link, erasure), image, evictable()))
+      // A request that started now could complete before the mirrors have fetched the records that it covers.
+      await store(context, link, erasure, 'deferred')
       auditAsOwner(context, link, 'CopyErasure', names)
       await startDeferredErasures(context, link)
     })
   }
 }
 
+function reporterOf({ metadata }: LinkContext, link: Link) {
+  return { clusterId: metadata.image.clusterId, link: link.name }
+}
+
+/** @throws LinkError if the listing is invalid */
+function listingOf(
+  topic: MirrorTopic,
+  { digest, requests }: ListLinkErasuresResponse['topics'][number],
+): Listing<MirrorTopic> {
+  if (digest.length > 64) throw invalidResponse()
+  const parsed = requests.map(({ id, reportState: code }) => {
+    const reportState = REPORT_STATES[code]
+    if (!isErasureId(id) || reportState === undefined) throw invalidResponse()
+    return { id, reportState }
+  })
+  return { topic, topicId: uuidToString(topic.id), digest, requests: parsed }
+}
+
 /**
- * Returns an error if the source denies the link's user all erasure queries. Apache Kafka ignores them.
- * @param topic A topic of the source. The default serves if there is none, because the permission is checked first.
+ * Returns the local copy of a request, or null if the response is invalid. The source determines only the keys and the
+ * offsets, so it cannot erase in other topics than `mirrors`.
  */
+export function copyOf(
+  sourceId: string,
+  { salt, hashes, topics }: Pick<DescribeLinkErasureResponse, 'salt' | 'hashes' | 'topics'>,
+  mirrors: readonly Pick<MirrorTopic, 'id' | 'name'>[],
+  nowMs: number,
+): KeyErasure | null {
+  if (topics.length !== mirrors.length) return null
+  const hash = createHash('sha256').update(String(mirrors.map(({ id }) => id)))
+  const erasure = {
+    kind: 'keys',
+    id: (sourceId.slice(0, ORIGIN_LENGTH) + hash.digest('hex')).slice(0, sourceId.length),
+    createdMs: Math.floor(nowMs),
+    salt: salt.toString('base64'),
+    hashes: hashes.toString('base64'),
+    topics: topics.map(({ origins, ...range }, index) => ({
+      id: uuidToString(mirrors[index]!.id),
+      name: mirrors[index]!.name,
+      ...rangeOf(range),
+      ...(origins && { origins: origins.map((one) => ({ id: one.id, name: one.name, ...rangeOf(one) })) }),
+    })),
+  }
+  return isKeyErasure(erasure) ? erasure : null
+}
+
+function rangeOf({ endOffsets, coversAll, partitions }: Omit<DescribeLinkErasureResponseTopic, 'origins'>) {
+  return {
+    endOffsets,
+    ...(coversAll && { coversAll }),
+    ...(partitions && { offsets: partitions.map(({ offsets }) => offsets) }),
+  }
+}
+
+/** Returns an error if the link cannot read the erasure requests of a Millrace source. */
 export async function checkErasureAccess(
   context: LinkContext,
   link: Link,
   source: Cluster,
-  topic: string = ERASURE_ACL_TOPIC,
 ): Promise<LinkProblem[]> {
-  const results = await send(context, link, source, 'list', [{ topic, argument: '' }])
-  return results.some(isDenied) ? [errorProblem('link', link.name, DENIED)] : []
-}
-
-async function send(
-  { metadata }: LinkContext,
-  link: Link,
-  source: Cluster,
-  operation: string,
-  queries: readonly { topic: string; argument: string }[],
-) {
-  const cluster = `${metadata.image.clusterId}/${link.name}`.slice(0, 100)
-  const resources = queries.map(({ topic, argument }) => ({
-    resourceType: CONFIG_RESOURCE.topic,
-    resourceName: topic,
-    configurationKeys: [`${ERASURE_QUERY}${operation} ${cluster} ${argument}`],
-  }))
-  return (await source.sendToAny('DescribeConfigs', { resources })).results
-}
-
-function isDenied({ errorCode }: { readonly errorCode: number }): boolean {
-  return errorCode === ERROR_CODES.CLUSTER_AUTHORIZATION_FAILED
+  try {
+    await requestFromMillrace(source, 'ListLinkErasures', { ...reporterOf(context, link), topics: [] })
+    return []
+  } catch (error) {
+    if (!(error instanceof LinkError)) throw error
+    return [errorProblem('link', link.name, error.message)]
+  }
 }
 
 /**
@@ -320,7 +303,7 @@ export async function startDeferredErasures(
       return { ...entry, endOffsets }
     })
     if (!isWaiting || !isSameJson(topics, erasure.topics))
-      await store(context, link, { ...erasure, topics }, isWaiting)
+      await store(context, link, { ...erasure, topics }, isWaiting ? 'deferred' : 'started')
   }
 }
 
@@ -329,9 +312,15 @@ function configsOf(context: LinkContext, link: Link, erasure: Erasure) {
   return new Map(erasureConfigs({ ...bareErasure(erasure), disks, link: link.name }, OWNER))
 }
 
-function store(context: LinkContext, link: Link, erasure: Erasure, isDeferred: boolean): Promise<void> {
+function store(
+  context: LinkContext,
+  link: Link,
+  erasure: Erasure,
+  state: 'deferred' | 'started',
+): Promise<void> {
+  assert(erasure.kind === 'keys', "a link must not copy a request for the services' logs")
   const configs = configsOf(context, link, erasure)
-  if (isDeferred) configs.set(DEFERRED, link.name)
+  if (state === 'deferred') configs.set(DEFERRED, link.name)
   return replaceEntries(context, [erasure.id], configs)
 }
 

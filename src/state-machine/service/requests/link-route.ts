@@ -1,6 +1,7 @@
 import { boundedString, objectOf, type PeerSchema } from '../../../base/peer-schemas.ts'
 import { defineProblems, ProblemError } from '../../../endpoint/http-problem.ts'
 import { type HttpRequest, type HttpRoute, jsonResponse } from '../../../endpoint/http-route.ts'
+import { LINK_ACL_TOPIC } from '../../../model/broker/link.ts'
 import type { ServiceLinks } from '../linked-resource.ts'
 
 const problem = defineProblems({ 'wrong-cluster': { status: 421, title: 'Request for another cluster' } })
@@ -9,7 +10,7 @@ const isAddressed = objectOf({ cluster: boundedString(100) })
 /**
  * Returns the route that serves `LinkedResource.post` (ADR 100). The request body names the cluster that the
  * link expects. `handle` runs only in that cluster or in one that was restored from it. The route is not part
- * of the public API.
+ * of the public API, and needs the link permission in addition to its own.
  */
 export function defineLinkRoute<Body>(
   port: { readonly links: ServiceLinks },
@@ -24,6 +25,10 @@ export function defineLinkRoute<Body>(
     method: 'POST',
     isUnlisted: true,
     rejectsFencing: true,
+    extraPermissions: (request) => [
+      ...(route.extraPermissions?.(request) ?? []),
+      { operation: 'read', type: 'topic', name: LINK_ACL_TOPIC },
+    ],
     async handle(request) {
       const { body } = request
       if (!isAddressed(body) || !schema(body))

@@ -12,7 +12,7 @@ import {
 
 export const ADMIN = 'admin'
 const HOST = '127.0.0.1'
-const READ_AUDIT = 'read topic __audit'
+const PROTECTED_READS = ['read topic __audit', 'read topic __millrace_links']
 
 /**
  * An operation on a resource, such as `read topic orders` or `alter cluster`. In a rule, `orders*` is a
@@ -110,12 +110,14 @@ export class AccessModel {
     }
     const checks = layers.map(checkOf)
     const allows = (permission: Permission): boolean => checks.every((check) => check(permission))
-    // A wildcard or a prefix allows reading the audit log only with `cluster-action`, and never in a scope.
-    const reachesAuditTopic = layers.every(
-      (acls) =>
-        checkOf(acls.filter(({ permission }) => permission.endsWith(' __audit')))(READ_AUDIT) ||
-        (acls === userAcls && allows('cluster-action cluster')),
-    )
-    return (permission) => allows(permission) && (permission !== READ_AUDIT || reachesAuditTopic)
+    // A wildcard or a prefix allows reading a protected topic only with `cluster-action`, and never in a scope.
+    const reaches = (read: Permission) =>
+      layers.every(
+        (acls) =>
+          checkOf(acls.filter(({ permission }) => permission.endsWith(` ${fieldsOf(read).name}`)))(read) ||
+          (acls === userAcls && allows('cluster-action cluster')),
+      )
+    return (permission) =>
+      allows(permission) && (!PROTECTED_READS.includes(permission) || reaches(permission))
   }
 }
