@@ -6,6 +6,9 @@ const ROLE_ENTRY_PREFIX = 'role|'
 const MEMBER_ENTRY_PREFIX = 'user|'
 const ROLE_PRINCIPAL_PREFIX = 'Role:'
 
+/** The field of a role's entry, needed because an entry without fields is deleted. In a link's role, it names the link. */
+export const ROLE_EXISTS_FIELD = 'exists'
+
 export function roleEntryName(role: string): string {
   return `${ROLE_ENTRY_PREFIX}${role}`
 }

@@ -9,6 +9,7 @@ import {
   parseMemberEntryName,
   parseRoleEntryName,
   principalOfRole,
+  ROLE_EXISTS_FIELD,
   roleEntryName,
 } from './role-entries.ts'
 
@@ -17,9 +18,6 @@ interface Role {
   readonly name: string
   readonly members: readonly string[]
 }
-
-/** The placeholder field of a role's entry, needed because an entry without fields is deleted. */
-const EXISTS_FIELD = 'exists'
 
 /**
  * Manages roles and their members in the cluster metadata. A role's permissions are the ACLs for the
@@ -64,7 +62,7 @@ export class RoleStore {
     // An earlier role of this name may have been granted to a user while it was being deleted.
     const revokeError = await this.#revokeFromAll(role)
     if (revokeError !== null) return revokeError
-    return this.#setField(roleEntryName(role), EXISTS_FIELD, '')
+    return this.#setField(roleEntryName(role), ROLE_EXISTS_FIELD, '')
   }
 
   /** Grants a role to a user or revokes it. Resolves to null on success, or to an error message. */
@@ -82,7 +80,7 @@ export class RoleStore {
     const aclErrors = await this.#acls.change(acls ?? [], false)
     const error = [revokeError, ...aclErrors].find((result) => result !== null)
     if (error !== undefined) return error
-    return this.#setField(roleEntryName(role), EXISTS_FIELD, null)
+    return this.#setField(roleEntryName(role), ROLE_EXISTS_FIELD, null)
   }
 
   #setField(name: string, field: string, value: string | null): Promise<string | null> {

@@ -1,166 +1,429 @@
-import { getOrCreate, groupBy } from '../../../base/collections.ts'
+import { getOrCreate, groupBy, sumBy } from '../../../base/collections.ts'
 import { TimeSlice } from '../../../base/time-slice.ts'
-import { throwOnError } from '../../../kafka-client/client-error.ts'
+import { ClientError } from '../../../kafka-client/client-error.ts'
 import type { Cluster } from '../../../kafka-client/cluster.ts'
 import type { Link } from '../../../model/broker/link.ts'
 import { CLUSTER_RESOURCE_NAME } from '../../../model/security/access-control.ts'
 import type { Permission } from '../../../model/security/permissions.ts'
-import { ERROR_CODES } from '../../../protocol/error-codes.ts'
 import {
   ACL_WILDCARD,
   type AclBinding,
   aclEntryName,
   aclFieldName,
   aclIdOf,
-  parseAclEntryName,
-  parseAclFieldName,
-  validateAcl,
 } from '../../../security/acl/acl-binding.ts'
+import { memberEntryName, ROLE_EXISTS_FIELD, roleEntryName } from '../../../security/acl/role-entries.ts'
+import type { SecurityTable } from '../../../security/security-store.ts'
 import {
-  ACL_CODE_ANY,
-  ACL_OPERATION_CODES,
-  ACL_PATTERN_CODES,
-  ACL_PERMISSION_CODES,
-  ACL_RESOURCE_CODES,
-} from '../../api/security/acl-codes.ts'
-import { auditAsOwner, type LinkContext, matchesAny, mirrorTopicsOf, ownerDenial } from './link-context.ts'
-import { LinkError } from './link-problem.ts'
+  AclPlanner,
+  type LocalAccess,
+  markerOf,
+  readLocalAccess,
+  type Target,
+  type TargetPlan,
+} from './acl-plan.ts'
+import { formatRule, isAllow, isDeny, type Rule, ruleKey, withoutLimitedAllows } from './acl-rules.ts'
+import {
+  auditAsOwner,
+  type LinkContext,
+  matchesAny,
+  mirrorTopicsOf,
+  ownerDenial,
+  partitionStatusOf,
+} from './link-context.ts'
+import { errorProblem, LinkError, type LinkProblem, warningProblem } from './link-problem.ts'
+import { readSourceAccess, type SourceAccess, TEXT_LENGTH_MAX } from './source-acls.ts'
 
-const ACLS_MAX = 50_000
-const TEXT_LENGTH_MAX = 1_000
 export const ALTER_CLUSTER: Permission = { operation: 'alter', type: 'cluster', name: CLUSTER_RESOURCE_NAME }
 
-/** Reads the source's ACLs for topics and groups. An ACL that cannot be copied fails all, because it may deny. */
-export async function readSourceAcls(source: Cluster): Promise<AclBinding[]> {
-  const acls: AclBinding[] = []
-  for (const type of ['topic', 'group'] as const) {
-    const { errorCode, errorMessage, resources } = await source.sendToAny('DescribeAcls', {
-      resourceTypeFilter: ACL_RESOURCE_CODES.codeOf(type),
-      resourceNameFilter: null,
-      patternTypeFilter: ACL_CODE_ANY,
-      principalFilter: null,
-      hostFilter: null,
-      operation: ACL_CODE_ANY,
-      permissionType: ACL_CODE_ANY,
-    })
-    // For a denial, Kafka's message is a dump of its request object.
-    const isDenied = errorCode === ERROR_CODES.CLUSTER_AUTHORIZATION_FAILED
-    throwOnError(errorCode, 'list ACLs', isDenied ? 'the user may not describe the cluster' : errorMessage)
-    for (const { resourceType, resourceName: name, patternType, acls: entries } of resources)
-      for (const { principal, host, ...codes } of ACL_RESOURCE_CODES.valueOf(resourceType) === type
-        ? entries
-        : []) {
-        const pattern = ACL_PATTERN_CODES.valueOf(patternType)
-        const operation = ACL_OPERATION_CODES.valueOf(codes.operation)
-        const permission = ACL_PERMISSION_CODES.valueOf(codes.permissionType)
-        const acl = pattern &&
-          operation &&
-          permission && { type, name, pattern, principal, host, operation, permission }
-        if (
-          acl === null ||
-          validateAcl(acl) !== null ||
-          Math.max(name.length, principal.length, host.length) > TEXT_LENGTH_MAX
-        )
-          throw new LinkError('conflict', `the source has an invalid ACL for ${type} ${name.slice(0, 100)}`)
-        if (acls.push(acl) > ACLS_MAX) throw tooManyAcls()
-      }
-  }
-  return acls
+/** How long an operator has for revoking `write` from all producers of a topic, while some of them still write. */
+export const WRITE_HOLD_MS = 15 * 60_000
+
+/** The access of a `LinkSync` to its source and to the local metadata. */
+interface LinkSync {
+  read<Result>(link: Link, read: (source: Cluster) => Promise<Result>): Promise<Result>
+  change<Result>(link: Link, change: () => Promise<Result>): Promise<Result>
 }
 
-function tooManyAcls(): LinkError {
-  return new LinkError('conflict', `a link can copy at most ${ACLS_MAX} ACLs`)
+/** A topic that a link selects, by its local name and its name at the source. */
+type SelectedTopic = { readonly name: string; readonly sourceName: string }
+
+/** The topics and groups that a round has found at the source. */
+interface Selection {
+  readonly topics: readonly SelectedTopic[]
+  readonly groupIds: readonly string[]
+  /** Set for the last round before a promotion. */
+  readonly isFinal: boolean
+}
+
+/** The revocations of `write` that a topic holds back. `endOffset` is the source's when `WRITE_HOLD_MS` had passed. */
+interface Hold {
+  readonly key: string
+  readonly sinceMs: number
+  endOffset: number | null
 }
 
 /**
- * Gives each mirror topic and selected group the ACLs that apply to it at the source, as literal ACLs. A copy is
- * stored with the link's name as its value, so that the link deletes only its own copies.
- * @throws LinkError if the ACLs were not or only partly copied
+ * Gives each mirror topic and selected group the ACLs that apply to it at the source, as literal ACLs, and copies the
+ * roles that they name (ADR 110).
  */
-export async function syncAcls(
-  context: LinkContext,
-  link: Link,
-  acls: readonly AclBinding[],
-  groupIds: readonly string[],
-): Promise<void> {
-  const { tables } = context.security
-  const denial = ownerDenial(context, link, [ALTER_CLUSTER])
-  if (denial !== null) throw new LinkError('conflict', denial)
-  const slice = new TimeSlice(context.environment)
-  const marker = `link ${link.name} ${link.sourceClusterId}`
-  const topics = new Map(mirrorTopicsOf(context, link.name).map(({ name, mirror }) => [name, mirror.topic]))
-  const groups = new Set([
-    ...groupIds,
-    ...acls.filter(({ type, pattern }) => type === 'group' && pattern === 'literal').map(({ name }) => name),
-  ])
-  const stale = new Map<string, AclBinding>()
-  for (const [entryName, fields] of tables.entries('rules')) {
-    if (slice.isExpired) await slice.next()
-    for (const [field, value] of fields) {
-      if (value !== marker) continue
-      const acl = { ...parseAclEntryName(entryName)!, ...parseAclFieldName(field)! }
-      // The ACLs of a promoted topic stay.
-      if (acl.type === 'group' ? groups.add(acl.name) : topics.has(acl.name)) stale.set(aclIdOf(acl), acl)
-    }
+export class AclCopier {
+  readonly #context: LinkContext
+  readonly #sync: LinkSync
+  /** By topic name. A new controller starts the durations again, so it holds a revocation longer, but never shorter. */
+  #holds = new Map<string, Hold>()
+
+  constructor(context: LinkContext, sync: LinkSync) {
+    this.#context = context
+    this.#sync = sync
   }
-  const matching = indexAcls(acls)
-  const added = new Map<string, AclBinding>()
-  let copyCount = 0
-  const copy = async (type: 'topic' | 'group', name: string, sourceName: string) => {
-    for (const original of matching(type, sourceName)) {
-      if (++copyCount > ACLS_MAX) throw tooManyAcls()
-      const acl: AclBinding = { ...original, pattern: 'literal', name }
-      stale.delete(aclIdOf(acl))
-      if (!tables.entries('rules').get(aclEntryName(acl))?.has(aclFieldName(acl)))
-        added.set(aclIdOf(acl), acl)
-      if (slice.isExpired) await slice.next()
+
+  /**
+   * Stores the deny rules of the topics that do not exist yet, and resolves to `topics` without those for which that
+   * failed. Call it before topics are created: a local wildcard ACL would expose their records to denied users.
+   */
+  async protect<Topic extends SelectedTopic>(
+    link: Link,
+    topics: readonly Topic[],
+    problems: LinkProblem[],
+  ): Promise<readonly Topic[]> {
+    const exists = ({ name }: Topic) => this.#context.metadata.image.topics.has(name)
+    if (!link.copiesAcls || topics.every(exists)) return topics
+    let ready = new Set<string>()
+    try {
+      // `run` follows in the same round, and reports the reasons.
+      ready = await this.#copy(link, { topics, groupIds: [], isFinal: false }, [])
+    } catch (error) {
+      if (!(error instanceof ClientError || error instanceof LinkError)) throw error
     }
-    if (slice.isExpired) await slice.next()
+    return topics.filter((topic) => {
+      if (exists(topic) || ready.has(topic.name)) return true
+      problems.push(errorProblem('topic', topic.name, 'it is created when its deny rules have been copied'))
+      return false
+    })
   }
-  for (const [name, sourceName] of topics) await copy('topic', name, sourceName)
-  // A literal ACL for the name * would apply to all groups.
-  for (const name of groups)
-    if (name !== ACL_WILDCARD && name !== '' && matchesAny(link.groups, name)) await copy('group', name, name)
-  // In this order, a failure in between never allows more than the source does.
-  await changeAcls(context, link, added.values(), 'deny', marker)
-  await changeAcls(context, link, stale.values(), 'allow', null)
-  await changeAcls(context, link, added.values(), 'allow', marker)
-  await changeAcls(context, link, stale.values(), 'deny', null)
+
+  /** @throws ClientError or LinkError if the ACLs were not or only partly copied */
+  async run(link: Link, selection: Selection, problems: LinkProblem[]): Promise<void> {
+    if (link.copiesAcls) await this.#copy(link, selection, problems)
+    else this.#holds.clear()
+  }
+
+  /** Resolves to the names of the missing topics that may now be created. */
+  async #copy(link: Link, selection: Selection, problems: LinkProblem[]): Promise<Set<string>> {
+    const context = this.#context
+    const released = await this.#releasedTopics()
+    const source = await this.#sync.read(link, readSourceAccess)
+    return this.#sync.change(link, async () => {
+      const denial = ownerDenial(context, link, [ALTER_CLUSTER])
+      if (denial !== null) throw new LinkError('conflict', denial)
+      const slice = new TimeSlice(context.environment)
+      const local = await slice.run(readLocalAccess(context.security.tables, link))
+      const planner = new AclPlanner(link, source, local, isAllowedIfNoAcl(context))
+      const holds = new Map<string, Hold>()
+      const targets = await targetsOf(context, link, source, local, selection)
+      const plans = await slice.map(targets, (target) => {
+        const previous = target.type === 'topic' ? this.#holds.get(target.name) : undefined
+        const plan = planner.plan(target, released.has(target.name) ? previous?.key : undefined)
+        if (selection.isFinal) planner.checkProducers(plan)
+        if (plan.heldKey === null) return plan
+        const started = { key: plan.heldKey, sinceMs: context.environment.monotonicMs(), endOffset: null }
+        holds.set(target.name, previous?.key === plan.heldKey ? previous : started)
+        return plan
+      })
+      for (const problem of planner.problems) problems.push(problem)
+      const failed = await new AclWriter(context, link, problems).apply(plans, planner, local)
+      this.#holds = holds
+      const ready = plans.filter((plan) => plan.state === 'planned' && !plan.isTooLarge && !failed.has(plan))
+      return new Set(ready.map(({ name }) => name))
+    })
+  }
+
+  /**
+   * Returns the topics that have received a record more than `WRITE_HOLD_MS` after a revocation. Such a topic is still in
+   * use at the source, so the revocation did not prepare a switch. An idle topic holds it for as long as it is idle.
+   */
+  async #releasedTopics(): Promise<Set<string>> {
+    const nowMs = this.#context.environment.monotonicMs()
+    const due = [...this.#holds].flatMap(([name, { sinceMs }]) =>
+      nowMs - sinceMs > WRITE_HOLD_MS ? { name } : [],
+    )
+    const statuses = due.length === 0 ? [] : await partitionStatusOf(this.#context, due)
+    const released = new Set<string>()
+    for (const [name, partitions] of groupBy(statuses, ({ topic }) => topic)) {
+      if (partitions.some(({ sourceEndOffset }) => sourceEndOffset === null)) continue
+      const endOffset = sumBy(partitions, ({ sourceEndOffset }) => sourceEndOffset!)
+      const hold = this.#holds.get(name)!
+      hold.endOffset ??= endOffset
+      if (endOffset > hold.endOffset) released.add(name)
+    }
+    return released
+  }
 }
 
-/** Returns a function that finds the ACLs that apply to a resource. */
-function indexAcls(acls: readonly AclBinding[]) {
-  const index = groupBy(acls, ({ type, pattern, name }) => `${type} ${pattern} ${name}`)
-  const prefixLengths = [
-    ...new Set(acls.filter(({ pattern }) => pattern === 'prefixed').map(({ name }) => name.length)),
-  ]
-  return (type: string, name: string): AclBinding[] => {
-    const prefixes = prefixLengths
-      .filter((length) => length <= name.length)
-      .map((length) => `prefixed ${name.slice(0, length)}`)
-    return [`literal ${name}`, `literal ${ACL_WILDCARD}`, ...prefixes].flatMap(
-      (key) => index.get(`${type} ${key}`) ?? [],
+function isAllowedIfNoAcl({ options }: LinkContext): boolean {
+  return options.get('allow.everyone.if.no.acl.found')
+}
+
+/** Returns the topics and groups whose copies a link manages now. */
+async function targetsOf(
+  context: LinkContext,
+  link: Link,
+  source: SourceAccess,
+  { copies }: LocalAccess,
+  selection: Selection,
+): Promise<Target[]> {
+  const exists = (name: string) => context.metadata.image.topics.has(name)
+  const promoted = new Set(link.promotedTopics?.map((name) => link.prefix + name))
+  const topics = new Map<string, Target>()
+  const add = (name: string, sourceName: string, state: Target['state']) => {
+    // The ACLs of a topic are the operator's from the decision to promote it, also while it is being sealed.
+    if (!promoted.has(name) && !topics.has(name)) topics.set(name, { type: 'topic', name, sourceName, state })
+  }
+  for (const { name, mirror } of mirrorTopicsOf(context, link.name))
+    if (mirror.phase === 'mirroring') add(name, mirror.topic, 'holding')
+  for (const { name, sourceName } of selection.topics) if (!exists(name)) add(name, sourceName, 'planned')
+  // Otherwise, a local topic that takes the name of a deleted mirror would be open to the source's users.
+  for (const name of copies.topic.keys()) if (!exists(name)) add(name, name, 'dropped')
+  const named = source.acls.flatMap(({ type, pattern, name }) =>
+    type === 'group' && pattern === 'literal' ? name : [],
+  )
+  const groups = await new TimeSlice(context.environment).map(
+    // The groups that have copies come first, so that new ones cannot take their share of the limit.
+    new Set([...copies.group.keys(), ...selection.groupIds, ...named]),
+    (name): Target => ({
+      type: 'group',
+      name,
+      sourceName: name,
+      state: selectsGroup(link, name) ? 'following' : 'dropped',
+    }),
+  )
+  return [...topics.values(), ...groups]
+}
+
+function selectsGroup({ groups, excludedGroups = [] }: Link, name: string): boolean {
+  // A literal ACL for the name * would apply to all groups.
+  if (name === ACL_WILDCARD || name === '' || name.length > TEXT_LENGTH_MAX) return false
+  return matchesAny(groups, name) && !matchesAny(excludedGroups, name)
+}
+
+/** One field of a security table to set or delete. `label` is its name in the audit log. */
+interface FieldChange {
+  readonly entry: string
+  readonly field: string
+  readonly value: string | null
+  readonly label: string
+}
+
+/** Stores the plans of one round. */
+class AclWriter {
+  readonly #context: LinkContext
+  readonly #link: Link
+  readonly #problems: LinkProblem[]
+  readonly #slice: TimeSlice
+  /** The deny rules that are not in force, because the metadata has rejected them or their role's members. */
+  readonly #missingDenies = new Map<TargetPlan, Rule[]>()
+  #error: string | null = null
+
+  constructor(context: LinkContext, link: Link, problems: LinkProblem[]) {
+    this.#context = context
+    this.#link = link
+    this.#problems = problems
+    this.#slice = new TimeSlice(context.environment)
+  }
+
+  /**
+   * Resolves to the plans that lack a deny rule. The steps first restrict, then change the roles, and then grant. If
+   * they end anywhere, each user has at most the old or the new permissions.
+   * @throws LinkError if a permission could not be revoked
+   */
+  async apply(
+    plans: readonly TargetPlan[],
+    { roles }: AclPlanner,
+    local: LocalAccess,
+  ): Promise<Set<TargetPlan>> {
+    await this.#add(plans, ({ wanted }) => wanted.filter(isDeny))
+    await this.#add(plans, (plan) => plan.kept.filter(isAmong(this.#allowsOf(plan))))
+    await this.#removeStaleAllows(plans)
+    // The ACLs of a promoted topic and those that a user has added keep their roles too.
+    const named = new Set(local.otherPrincipals)
+    const managed = new Set(plans.map(({ current }) => current))
+    for (const rules of [...local.copies.topic.values(), ...plans.map(({ wanted }) => wanted)])
+      if (!managed.has(rules)) for (const { principal } of rules) named.add(principal)
+    const failedRoles = await this.#changeRoles(roles, named, local)
+    if (failedRoles.size > 0) {
+      for (const plan of plans)
+        for (const rule of plan.wanted)
+          if (isDeny(rule) && failedRoles.has(rule.principal)) this.#recordMissing(plan, rule)
+      await this.#removeStaleAllows(plans)
+    }
+    await this.#add(plans, (plan) =>
+      this.#allowsOf(plan).filter(({ principal }) => !failedRoles.has(principal)),
+    )
+    // An old deny rule stays while the one that replaces it is missing.
+    const complete = plans.filter((plan) => !this.#missingDenies.has(plan))
+    await this.#remove(complete, ({ current, wanted }) => without(current.filter(isDeny), wanted))
+    if (this.#error !== null)
+      this.#problems.push(
+        errorProblem('link', this.#link.name, `failed to store ACLs or roles: ${this.#error}`),
+      )
+    return new Set(this.#missingDenies.keys())
+  }
+
+  #allowsOf(plan: TargetPlan): Rule[] {
+    return withoutLimitedAllows(plan.wanted.filter(isAllow), this.#missingDenies.get(plan) ?? [])
+  }
+
+  #removeStaleAllows(plans: readonly TargetPlan[]): Promise<void> {
+    return this.#remove(plans, (plan) =>
+      without([...plan.current, ...plan.kept].filter(isAllow), this.#allowsOf(plan)),
     )
   }
+
+  #recordMissing(plan: TargetPlan, deny: Rule): void {
+    if (getOrCreate(this.#missingDenies, plan, () => []).push(deny) > 1) return
+    const message = `the ACL '${formatRule(deny)}' was not stored, so neither are the allow rules that it limits`
+    this.#problems.push(errorProblem(plan.type, plan.name, message))
+  }
+
+  async #add(plans: readonly TargetPlan[], rulesOf: (plan: TargetPlan) => readonly Rule[]): Promise<void> {
+    const changes = await this.#aclChanges(plans, rulesOf, undefined, markerOf(this.#link))
+    for (const { plan, acl } of await this.#write('rules', 'CreateAcls', changes))
+      if (isDeny(acl)) this.#recordMissing(plan, acl)
+  }
+
+  async #remove(plans: readonly TargetPlan[], rulesOf: (plan: TargetPlan) => readonly Rule[]): Promise<void> {
+    const changes = await this.#aclChanges(plans, rulesOf, markerOf(this.#link), null)
+    if ((await this.#write('rules', 'DeleteAcls', changes)).length > 0)
+      throw new LinkError('conflict', this.#error!)
+  }
+
+  /** Returns the changes of the ACLs that have the value `from`, so that the link never takes or deletes a user's. */
+  async #aclChanges(
+    plans: readonly TargetPlan[],
+    rulesOf: (plan: TargetPlan) => readonly Rule[],
+    from: string | undefined,
+    value: string | null,
+  ) {
+    const stored = this.#context.security.tables.entries('rules')
+    const changes = await this.#slice.map(plans, (plan) =>
+      rulesOf(plan).flatMap((rule) => {
+        const acl: AclBinding = { ...rule, type: plan.type, pattern: 'literal', name: plan.name }
+        const entry = aclEntryName(acl)
+        const field = aclFieldName(acl)
+        return stored.get(entry)?.get(field) === from
+          ? { plan, acl, entry, field, value, label: aclIdOf(acl) }
+          : []
+      }),
+    )
+    return changes.flat()
+  }
+
+  /** Gives the `named` roles their members, and deletes the others. Resolves to the principals of the incomplete ones. */
+  async #changeRoles(
+    roles: AclPlanner['roles'],
+    named: ReadonlySet<string>,
+    local: LocalAccess,
+  ): Promise<Set<string>> {
+    const entryChange = (principal: string, name: string, value: string | null) => ({
+      principal,
+      entry: roleEntryName(name),
+      field: ROLE_EXISTS_FIELD,
+      value,
+      label: name,
+    })
+    const created = [...roles].flatMap(([principal, { name }]) =>
+      named.has(principal) && !local.roles.has(name)
+        ? entryChange(principal, name, markerOf(this.#link))
+        : [],
+    )
+    const failed = new Set(
+      (await this.#write('role', 'createRole', created)).map(({ principal }) => principal),
+    )
+    const memberships = await this.#slice.map(roles, ([principal, { name, before, after, left }]) => {
+      const change = (value: string | null) => (user: string) => ({
+        principal,
+        entry: memberEntryName(user),
+        field: name,
+        value,
+        label: `${value === null ? 'revoke' : 'grant'} ${name} ${user}`,
+      })
+      if (!named.has(principal) || failed.has(principal)) return before.map(change(null))
+      const members = new Set(before)
+      return [...left.map(change(null)), ...[...after].filter((user) => !members.has(user)).map(change(''))]
+    })
+    // The roles of a user are one entry, so the user never has a new allowing role without a new denying one.
+    const rejected = await this.#write('role', 'changeRoleMembers', memberships.flat())
+    if (rejected.some(({ value }) => value === null)) throw new LinkError('conflict', this.#error!)
+    for (const { principal } of rejected) failed.add(principal)
+    const unused = [...roles].flatMap(([principal, { name }]) =>
+      !named.has(principal) && local.roles.has(name) ? entryChange(principal, name, null) : [],
+    )
+    await this.#write('role', 'deleteRole', unused)
+    return failed
+  }
+
+  /** Resolves to the changes that were rejected. */
+  async #write<Change extends FieldChange>(
+    table: SecurityTable,
+    api: string,
+    changes: readonly Change[],
+  ): Promise<Change[]> {
+    if (changes.length === 0) return []
+    const context = this.#context
+    // The store forwards changes to the controller, whose own rounds may already have newer data.
+    if (!context.metadata.isActiveController) throw new LinkError('unavailable', 'the controller has changed')
+    const entries = [...groupBy(changes, ({ entry }) => entry)]
+    const errors = await context.security.tables.change(
+      entries.map(([name, list]) => ({
+        table,
+        name,
+        fields: [...new Map(list.map(({ field, value }) => [field, value]))],
+      })),
+    )
+    this.#error = errors.find((message) => message !== null) ?? this.#error
+    const select = (isStored: boolean) =>
+      entries.flatMap(([, list], index) => ((errors[index] === null) === isStored ? list : []))
+    auditAsOwner(
+      context,
+      this.#link,
+      api,
+      select(true).map(({ label }) => label),
+    )
+    return select(false)
+  }
 }
 
-async function changeAcls(
+function isAmong(rules: readonly Rule[]): (rule: Rule) => boolean {
+  const keys = new Set(rules.map(ruleKey))
+  return (rule) => keys.has(ruleKey(rule))
+}
+
+function without(rules: readonly Rule[], others: readonly Rule[]): Rule[] {
+  const isOther = isAmong(others)
+  return rules.filter((rule) => !isOther(rule))
+}
+
+/**
+ * Returns what a link would not copy, or would grant in addition. Each is a warning, because it affects only one name.
+ * @throws ClientError or LinkError if the source's ACLs cannot be read
+ */
+export async function checkAcls(
   context: LinkContext,
   link: Link,
-  candidates: Iterable<AclBinding>,
-  permission: AclBinding['permission'],
-  value: string | null,
-): Promise<void> {
-  const acls = [...candidates].filter((acl) => acl.permission === permission)
-  if (acls.length === 0) return
-  if (!context.metadata.isActiveController) throw new LinkError('unavailable', 'the controller has changed')
-  const entries = new Map<string, [string, string | null][]>()
-  for (const acl of acls) getOrCreate(entries, aclEntryName(acl), () => []).push([aclFieldName(acl), value])
-  const errors = await context.security.tables.change(
-    Array.from(entries, ([name, fields]) => ({ table: 'rules', name, fields })),
+  cluster: Cluster,
+  selection: Omit<Selection, 'isFinal'>,
+): Promise<LinkProblem[]> {
+  const source = await readSourceAccess(cluster)
+  const slice = new TimeSlice(context.environment)
+  const local = await slice.run(readLocalAccess(context.security.tables, link))
+  const planner = new AclPlanner(link, source, local, isAllowedIfNoAcl(context))
+  const targets = [
+    ...selection.topics.map(({ name, sourceName }) => ({ type: 'topic', name, sourceName }) as const),
+    ...selection.groupIds.map((name) => ({ type: 'group', name, sourceName: name }) as const),
+  ]
+  await slice.map(targets, (target) =>
+    planner.checkProducers(planner.plan({ ...target, state: 'following' })),
   )
-  const error = errors.find((message) => message !== null)
-  if (errors.includes(null))
-    auditAsOwner(context, link, value === null ? 'DeleteAcls' : 'CreateAcls', acls.map(aclIdOf))
-  if (error !== undefined) throw new LinkError('conflict', error)
+  return planner.problems.map(({ type, name, message }) => warningProblem(type, name, message))
 }

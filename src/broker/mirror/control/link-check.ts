@@ -25,7 +25,7 @@ import {
 import { mirrorOf } from '../../options/mirror-configs.ts'
 import { isSameBatch } from '../fetch/source-batches.ts'
 import { sourceErrorMessage } from '../source-cluster.ts'
-import { ALTER_CLUSTER, readSourceAcls } from './acl-sync.ts'
+import { ALTER_CLUSTER, checkAcls } from './acl-sync.ts'
 import { checkErasureAccess } from './erasure-sync.ts'
 import { commitPermissions, listSourceGroups, readGroupOffsets } from './group-sync.ts'
 import { asOwner, type LinkContext, mapInChunks, onTopic, ownerDenial, submitEach } from './link-context.ts'
@@ -37,6 +37,7 @@ import {
   topicErrors,
   warningProblem,
 } from './link-problem.ts'
+import { describeSourceAcls } from './source-acls.ts'
 import { SourceSession, unreadableSource } from './source-session.ts'
 import {
   CLUSTER_ID_PATTERN,
@@ -95,9 +96,7 @@ export async function checkLink(
       }
       if (mode === 'access' || link.topics.length === 0) return check
       await checkTopics(context, verified, source, check, mode === 'attach')
-      check.problems.push(
-        ...(await checkErasureAccess(context, verified, source, check.topics[0]?.sourceName)),
-      )
+      check.problems.push(...(await checkErasureAccess(context, verified, source)))
       await checkGroups(context, verified, source, check)
       await checkCapacity(context, verified, source, check)
       await checkSecurity(context, verified, source, check)
@@ -325,7 +324,7 @@ async function checkSecurity(
   context: LinkContext,
   link: Link,
   source: Cluster,
-  { problems }: LinkCheck,
+  { topics, groups, problems }: LinkCheck,
 ): Promise<void> {
   const warn = (message: string) => problems.push(warningProblem('link', link.name, message))
   // An empty list also selects all users. Kafka 4.3 never responds to null if it denies the request.
@@ -338,10 +337,10 @@ async function checkSecurity(
       `client quotas are not copied, and the source ${quotas ? 'has some' : 'did not list them'}: see 'millrace quota set'`,
     )
   if (link.copiesAcls) {
-    await readSourceAcls(source)
+    problems.push(...(await checkAcls(context, link, source, { topics, groupIds: groups })))
     warn(
-      "ACLs for the cluster, transactional IDs and future topics are not copied: add them with 'millrace acl add'",
+      "super users, and ACLs for the cluster, transactional IDs and future topics, are not copied: add them with 'millrace acl add'",
     )
-  } else if (context.owners.isEnforced && (await readSourceAcls(source).catch(ignoreClientError))?.length)
+  } else if (context.owners.isEnforced && (await describeSourceAcls(source).catch(ignoreClientError))?.length)
     warn('the source has ACLs, which are copied only on request')
 }

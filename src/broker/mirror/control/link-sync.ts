@@ -7,7 +7,7 @@ import { partitionKey } from '../../../kafka-client/topic-partition.ts'
 import type { Link, MirrorPartitionStatus } from '../../../model/broker/link.ts'
 import { linkOf } from '../../metadata/links.ts'
 import { isWriteFenced } from '../../metadata/write-fence.ts'
-import { readSourceAcls, syncAcls } from './acl-sync.ts'
+import { AclCopier } from './acl-sync.ts'
 import { ErasureCopier } from './erasure-sync.ts'
 import { listSourceGroups, OffsetCopier, readGroupOffsets } from './group-sync.ts'
 import {
@@ -61,6 +61,7 @@ export class LinkSync {
   readonly #session: SourceSession
   readonly #offsets = new OffsetCopier()
   readonly #erasures: ErasureCopier
+  readonly #acls: AclCopier
   #roundCount = 0
   #isClosed = false
 
@@ -68,6 +69,7 @@ export class LinkSync {
     this.#context = context
     this.#session = new SourceSession(context)
     this.#erasures = new ErasureCopier(context, this)
+    this.#acls = new AclCopier(context, this)
   }
 
   async read<Result>(link: Link, read: (source: Cluster) => Promise<Result>): Promise<Result> {
@@ -163,6 +165,7 @@ export class LinkSync {
     const listed = await this.read(link, (source) => listSourceTopics(context, link, source, problems))
     const verdicts = await new TimeSlice(context.environment).map(listed, isCopied)
     round.topics = listed.filter((_, index) => verdicts[index])
+    round.topics = await this.#acls.protect(link, round.topics, problems)
     const selected = this.#select(round, round.topics, ({ name }) => `topic ${name}`)
     for (const chunk of chunksOf(selected, ITEMS_PER_ROUND_MAX)) {
       const described = await this.read(link, (source) =>
@@ -226,10 +229,8 @@ export class LinkSync {
     }
   }
 
-  async #copyAcls({ link, groupIds }: Round): Promise<void> {
-    if (!link.copiesAcls) return
-    const acls = await this.read(link, readSourceAcls)
-    await this.change(link, () => syncAcls(this.#context, link, acls, groupIds))
+  #copyAcls(round: Round): Promise<void> {
+    return this.#acls.run(round.link, round, round.problems)
   }
 }
 

@@ -1,0 +1,291 @@
+import { addTo, getOrCreate, sumBy } from '../../../base/collections.ts'
+import type { Steps } from '../../../base/time-slice.ts'
+import type { Link } from '../../../model/broker/link.ts'
+import {
+  ACL_WILDCARD,
+  type AclBinding,
+  parseAclEntryName,
+  parseAclFieldName,
+} from '../../../security/acl/acl-binding.ts'
+import { principalOfUser } from '../../../security/acl/pattern-acls.ts'
+import {
+  parseMemberEntryName,
+  parseRoleEntryName,
+  principalOfRole,
+} from '../../../security/acl/role-entries.ts'
+import type { SecurityStore } from '../../../security/security-store.ts'
+import {
+  coversWrite,
+  formatRule,
+  holdWrites,
+  indexAcls,
+  isAllow,
+  isDeny,
+  overlapsAnyOf,
+  type RoleChanges,
+  RULES_MAX,
+  type Rule,
+  ruleKey,
+  withoutLimitedAllows,
+} from './acl-rules.ts'
+import { errorProblem, type LinkProblem, warningProblem } from './link-problem.ts'
+import { ACLS_MAX, type SourceAccess, type SourceAcl, TEXT_LENGTH_MAX } from './source-acls.ts'
+
+/** A status lists this many warnings of each kind, so that they do not displace the others. */
+const WARNINGS_MAX = 20
+
+/** The ACLs and roles of this cluster, from the view of one link. */
+export interface LocalAccess {
+  /** The link's copies, by resource type and name. */
+  readonly copies: Readonly<Record<Target['type'], ReadonlyMap<string, readonly Rule[]>>>
+  /** The ACLs that users or other links have added. */
+  readonly others: readonly AclBinding[]
+  /** The members of the link's roles, by local name. */
+  readonly roles: ReadonlyMap<string, readonly string[]>
+  /** The principals of the other roles, and those that the other ACLs name. */
+  readonly otherPrincipals: ReadonlySet<string>
+}
+
+/** A local topic or group that gets the ACLs of one at the source. */
+export interface Target {
+  readonly type: 'topic' | 'group'
+  readonly name: string
+  readonly sourceName: string
+  /**
+   * - `planned`: a topic that the link is about to create. It gets only deny rules, since a user can still take its name.
+   * - `holding`: a mirror topic, for which `holdWrites` applies. `following`: it has the rules of the source.
+   * - `dropped`: the link no longer selects it, and removes its copies.
+   */
+  readonly state: 'planned' | 'holding' | 'following' | 'dropped'
+}
+
+/** The copies that a topic or group must have. */
+export interface TargetPlan extends Target {
+  readonly current: readonly Rule[]
+  readonly wanted: readonly Rule[]
+  /** The allow rules in `wanted` that replace a permission which this round removes. */
+  readonly kept: readonly Rule[]
+  /** Identifies the changes that are held back, or is null if there are none. */
+  readonly heldKey: string | null
+  /** Set if the source's deny rules do not fit, so that a `planned` topic must not be created. */
+  readonly isTooLarge: boolean
+}
+
+/** The value of a link's copies and roles. A user who adds the same ACL replaces it, and the ACL is then the user's. */
+export function markerOf({ name, sourceClusterId }: Link): string {
+  return `link ${name} ${sourceClusterId}`
+}
+
+/** Scans the security tables. Run it in a task of `LinkSync.changes`, so that the link's own entries do not change. */
+export function* readLocalAccess(tables: Pick<SecurityStore, 'entries'>, link: Link): Steps<LocalAccess> {
+  const marker = markerOf(link)
+  const copies = { topic: new Map<string, Rule[]>(), group: new Map<string, Rule[]>() }
+  const others: AclBinding[] = []
+  const otherPrincipals = new Set<string>()
+  for (const [entryName, fields] of tables.entries('rules')) {
+    const subject = parseAclEntryName(entryName)
+    for (const [field, value] of fields) {
+      const action = parseAclFieldName(field)
+      if (subject === null || action === null) continue
+      const { type, name, principal, host } = subject
+      if (value !== marker) otherPrincipals.add(principal)
+      if (type !== 'topic' && type !== 'group') continue
+      if (value === marker) getOrCreate(copies[type], name, () => []).push({ principal, host, ...action })
+      else others.push({ ...subject, ...action })
+    }
+    yield
+  }
+  const roles = new Map<string, string[]>()
+  for (const [entryName, fields] of tables.entries('role')) {
+    const role = parseRoleEntryName(entryName)
+    if (role !== null && [...fields.values()].includes(marker)) roles.set(role, [])
+    else if (role !== null) otherPrincipals.add(principalOfRole(role))
+    yield
+  }
+  for (const [entryName, fields] of tables.entries('role')) {
+    const user = parseMemberEntryName(entryName)
+    if (user !== null) for (const role of fields.keys()) roles.get(role)?.push(user)
+    yield
+  }
+  return { copies, others, roles, otherPrincipals }
+}
+
+/**
+ * Decides the copies of a link's topics and groups, and finds what grants more or less than the source. It has no I/O.
+ *
+ * The role `R` of the source becomes `R@LINK`. Under its own name, the source could add members to a local role, or a
+ * local administrator could give the source's members unrelated permissions by accident.
+ */
+export class AclPlanner {
+  readonly problems: LinkProblem[] = []
+  /** The roles whose members are known, by local principal: the link's own, and those that a plan names. */
+  readonly roles = new Map<string, NonNullable<ReturnType<RoleChanges['get']>> & { readonly name: string }>()
+  readonly #link: Link
+  readonly #source: SourceAccess
+  readonly #local: LocalAccess
+  readonly #isAllowedIfNoAcl: boolean
+  readonly #sourceAclsOf
+  readonly #otherAclsOf
+  readonly #roleFlaws = new Map<string, string | null>()
+  readonly #reported = new Set<object>()
+  readonly #warningCounts = new Map<string, number>()
+  #rulesLeft = ACLS_MAX
+
+  /** @param isAllowedIfNoAcl the setting of this cluster */
+  constructor(link: Link, source: SourceAccess, local: LocalAccess, isAllowedIfNoAcl: boolean) {
+    this.#link = link
+    this.#source = source
+    this.#local = local
+    this.#isAllowedIfNoAcl = isAllowedIfNoAcl
+    this.#sourceAclsOf = indexAcls(source.acls)
+    this.#otherAclsOf = indexAcls(local.others)
+    for (const name of local.roles.keys()) this.#addRole(name.slice(0, -`@${link.name}`.length))
+  }
+
+  /** @param releasedKey the `heldKey` of changes that now apply. With any further change, all are held again. */
+  plan(target: Target, releasedKey?: string): TargetPlan {
+    const { type, name, sourceName, state } = target
+    const current = this.#local.copies[type].get(name) ?? []
+    const empty = { ...target, current, wanted: [], kept: [], heldKey: null, isTooLarge: false }
+    if (state === 'dropped') return empty
+    const lists = this.#sourceAclsOf(type, sourceName)
+    // An ACL for a principal that no client has turns off `allow.everyone.if.no.acl.found` for the resource.
+    const closing: Rule = {
+      permission: 'deny',
+      operation: 'all',
+      principal: `Link:${this.#link.name}`,
+      host: '*',
+    }
+    const isOpenAtSource = lists.length === 0 && this.#source.isAllowedIfNoAcl === true
+    const closed = this.#isAllowedIfNoAcl && !isOpenAtSource ? [closing] : []
+    if (sumBy(lists, ({ length }) => length) > Math.min(RULES_MAX, this.#rulesLeft)) {
+      const message = `its ACLs are not copied: a link copies at most ${RULES_MAX} for one name, and ${ACLS_MAX} in total`
+      this.problems.push(errorProblem(type, name, message))
+      return { ...empty, wanted: [...current.filter(isDeny), ...closed], isTooLarge: true }
+    }
+    const { rules, missingDenies } = this.#translate(target, lists.flat())
+    const previous = current.filter(({ principal }) => principal !== closing.principal)
+    // Without earlier copies, the source's rules are no change.
+    const held =
+      state === 'holding' && previous.length > 0 ? this.#hold(target, previous, rules, releasedKey) : null
+    const safe = withoutLimitedAllows(held?.rules ?? rules, missingDenies)
+    const wanted = [...(state === 'planned' ? safe.filter(isDeny) : safe), ...closed]
+    this.#rulesLeft -= wanted.length
+    if (!isOpenAtSource) this.#reportLocalAllows(target, safe)
+    return { ...empty, wanted, kept: held?.kept ?? [], heldKey: held?.key ?? null }
+  }
+
+  /** Warns if the producers of a topic will be denied after its promotion. */
+  checkProducers({ type, name, wanted, state }: TargetPlan): void {
+    if (type !== 'topic' || state === 'planned' || state === 'dropped') return
+    const others = this.#otherAclsOf(type, name).flatMap((list) => list.slice(0, RULES_MAX))
+    if (this.#isAllowedIfNoAcl && wanted.length + others.length === 0) return
+    const owner = principalOfUser(this.#link.owner?.name ?? '')
+    const writes = [...wanted, ...others.filter(({ principal }) => principal !== owner)].filter(coversWrite)
+    const hitsProducer = overlapsAnyOf(writes.filter(isAllow))
+    // The rules that a cluster got when it stopped being the source are still there at a failback.
+    const deny = writes.find(
+      (rule) =>
+        isDeny(rule) && ('type' in rule ? hitsProducer(rule) : rule.principal === principalOfUser('*')),
+    )
+    if (!writes.some(isAllow))
+      this.#warn('producers', type, name, "no ACL allows producers to write to it: see 'millrace acl add'")
+    else if (deny !== undefined)
+      this.#warn('producers', type, name, `the ACL '${formatRule(deny)}' can lock out its producers`)
+  }
+
+  /** Returns the rules that mean the same here as `acls` at the source, and the deny rules that have no equivalent. */
+  #translate({ type, name }: Target, acls: readonly SourceAcl[]) {
+    const rules: Rule[] = []
+    const missingDenies: Rule[] = []
+    for (const acl of acls) {
+      const { principal, host, operation, permission } = acl
+      const role = principal.startsWith('Role:') ? principal.slice('Role:'.length) : null
+      const flaw = acl.flaw ?? (role === null ? null : this.#addRole(role))
+      const rule = { principal, host, operation, permission }
+      if (flaw === null && role !== null)
+        rules.push({ ...rule, principal: `${principal}@${this.#link.name}` })
+      // A principal of another type matches no client of a Millrace source.
+      else if (flaw === null) rules.push(...(principal.startsWith('User:') ? [rule] : []))
+      else if (isAllow(rule)) {
+        const message = `the source's ACL '${formatRule(rule)}' is not copied, because ${flaw}`
+        if (!this.#reported.has(acl)) this.#warn('allow', type, name, message)
+        this.#reported.add(acl)
+      } else if (missingDenies.push(rule) === 1) {
+        const message = `the source's ACL '${formatRule(rule)}' cannot be copied, so neither are the allow rules that it limits: ${flaw}`
+        this.problems.push(errorProblem(type, name, message))
+      }
+    }
+    return { rules, missingDenies }
+  }
+
+  /** Adds a role of the source to `roles`, or returns why it cannot be copied. */
+  #addRole(role: string): string | null {
+    if (this.#roleFlaws.has(role)) return this.#roleFlaws.get(role)!
+    const name = `${role}@${this.#link.name}`
+    const before = this.#local.roles.get(name)
+    const members = this.#source.membersOf(role)
+    let flaw: string | null = null
+    if (before === undefined && this.#local.otherPrincipals.has(principalOfRole(name)))
+      flaw = `this cluster has another role ${name.slice(0, 100)}, or ACLs for it: delete them, or rename the link`
+    else if (members === null) flaw = "the source's roles have too many members"
+    else if ([principalOfRole(name), ...members].some(({ length }) => length > TEXT_LENGTH_MAX))
+      flaw = `the role or one of its members has a name of more than ${TEXT_LENGTH_MAX} characters`
+    else {
+      const after = new Set(members)
+      const left = before?.filter((user) => !after.has(user)) ?? []
+      const hasNewMembers = after.size > (before?.length ?? 0) - left.length
+      this.roles.set(principalOfRole(name), { name, before: before ?? [], after, left, hasNewMembers })
+    }
+    this.#roleFlaws.set(role, flaw)
+    return flaw
+  }
+
+  #hold({ type, name }: Target, current: readonly Rule[], wanted: readonly Rule[], releasedKey?: string) {
+    const held = holdWrites(current, wanted, this.roles)
+    if (held === null) return null
+    if (held === 'too-large') {
+      this.#warn(
+        'held',
+        type,
+        name,
+        'the source has revoked write from too many users to keep it for a promotion',
+      )
+      return null
+    }
+    const changes = [...held.kept, ...held.omitted]
+    const key = changes.map(ruleKey).sort().join()
+    if (key === releasedKey) return null
+    const listed = changes.slice(0, 3).map(({ principal }) => principal.slice(0, 100))
+    const principals = listed.join(', ') + (changes.length > 3 ? ` and ${changes.length - 3} more` : '')
+    const message = `the source has revoked write from ${principals}. The mirror keeps it, so that these producers can continue after a promotion. To revoke it here too, use 'millrace acl'`
+    this.#warn('held', type, name, message)
+    return { ...held, key }
+  }
+
+  /** Reports each allow rule of this cluster that the source lacks, once. The link never changes a user's ACLs. */
+  #reportLocalAllows({ type, name }: Target, copied: readonly Rule[]): void {
+    const lists = this.#otherAclsOf(type, name)
+    if (lists.length === 0) return
+    // A local role has other members than the source's role, so `copied` never has its rules.
+    const keys = new Set(copied.map(ruleKey))
+    const owner = principalOfUser(this.#link.owner?.name ?? '')
+    for (const list of lists)
+      for (const acl of list.slice(0, RULES_MAX)) {
+        if (isDeny(acl) || acl.principal === owner || this.#reported.has(acl) || keys.has(ruleKey(acl)))
+          continue
+        this.#reported.add(acl)
+        const pattern = acl.pattern === 'prefixed' ? acl.name + ACL_WILDCARD : acl.name
+        const message = `the local ACL '${formatRule(acl)}' on ${type} '${pattern}' can grant more than the source does`
+        this.#warn('local', type, name, message)
+      }
+  }
+
+  #warn(kind: string, type: Target['type'], name: string, message: string): void {
+    addTo(this.#warningCounts, kind, 1)
+    const count = this.#warningCounts.get(kind)!
+    if (count <= WARNINGS_MAX) this.problems.push(warningProblem(type, name, message))
+    else if (count === WARNINGS_MAX + 1)
+      this.problems.push(warningProblem(type, name, `${message} (further warnings of this kind are omitted)`))
+  }
+}

@@ -1,0 +1,227 @@
+import { expect, it, onTestFinished, vi } from 'vitest'
+import { MetadataSecurityStore } from '../../../src/broker/auth/metadata-security-store.ts'
+import { LINK_DEFINITION, linkOf } from '../../../src/broker/metadata/links.ts'
+import { alterConfigsCommand } from '../../../src/broker/metadata/metadata-command.ts'
+import { WRITE_HOLD_MS } from '../../../src/broker/mirror/control/acl-sync.ts'
+import type { Operation } from '../../../src/model/security/access-control.ts'
+import { AclAuthorizer } from '../../../src/security/acl/acl-authorizer.ts'
+import { passwordOf } from '../../support/brokers/multi-auth-broker.ts'
+import { eventually, FAST_SYNC, LinkedCluster } from '../../support/fixtures/linked-cluster.ts'
+
+const LOGIN = { mechanism: 'scram-sha-256', username: 'admin', password: passwordOf('admin') }
+const OPEN = { 'allow.everyone.if.no.acl.found': 'true' }
+
+type Options = Parameters<typeof LinkedCluster.start>[0]
+
+const metadataOf = ({ api }: LinkedCluster) => api.brokers[0]!.broker.mirrors.dependencies.metadata
+
+const authorizers = new WeakMap<LinkedCluster, AclAuthorizer>()
+
+async function start(source: Options = {}, mirror: Options = {}) {
+  const [a, b] = await Promise.all([
+    LinkedCluster.start({ isSecured: true, ...source }),
+    LinkedCluster.start({ isSecured: true, ...mirror }),
+  ])
+  const options = { superUsers: new Set<string>(), isAllowedIfNoAcl: mirror.settings === OPEN }
+  authorizers.set(b, new AclAuthorizer(new MetadataSecurityStore(metadataOf(b)), options))
+  return [a, b] as const
+}
+
+/** Parses `PRINCIPAL PERMISSION OPERATION TOPIC`. */
+function aclOf(text: string) {
+  const [principal = '', permission = '', operation = '', name = ''] = text.split(' ')
+  return { principal, permission, operation, name, type: 'topic', pattern: 'literal' }
+}
+
+async function call({ api }: LinkedCluster, method: string, path: string, body?: object) {
+  const response = await api.call(method, `/v1/${path}`, body)
+  expect(response.status, JSON.stringify(response.body)).toBeLessThan(300)
+  return response.body
+}
+
+const grant = (cluster: LinkedCluster, ...acls: string[]) =>
+  call(cluster, 'POST', 'access/rules', { rules: acls.map(aclOf) })
+const revoke = (cluster: LinkedCluster, acl: string) =>
+  call(cluster, 'DELETE', `access/rules?${new URLSearchParams(aclOf(acl))}`)
+
+async function addRole(cluster: LinkedCluster, role: string, ...users: string[]): Promise<void> {
+  await call(cluster, 'PUT', `access/roles/${role}`)
+  for (const user of users) await call(cluster, 'PUT', `access/roles/${role}/members/${user}`)
+}
+
+async function link(source: LinkedCluster, mirror: LinkedCluster): Promise<void> {
+  await call(mirror, 'PUT', 'links/l', {
+    bootstrap: [source.address],
+    topics: ['*'],
+    copy_acls: true,
+    login: LOGIN,
+  })
+  await eventually(async () => expect((await mirror.status()).sync_age_seconds).not.toBeNull())
+}
+
+function promote(cluster: LinkedCluster) {
+  return eventually(async () => {
+    const result = await call(cluster, 'POST', 'links/l/promote', { quiet_ms: 0 })
+    expect(result).toMatchObject({ is_complete: true })
+    return result
+  })
+}
+
+/** Returns the users who have a permission on a topic. */
+function usersWith(cluster: LinkedCluster, operation: Operation, topic: string): string[] {
+  return ['ann', 'bob', 'eve'].filter((name) =>
+    authorizers
+      .get(cluster)!
+      .allows({ principal: { name, scope: null }, clientHost: '10.0.0.1' }, operation, 'topic', topic),
+  )
+}
+
+it("copies roles apart from this cluster's, and follows their members", async () => {
+  const [a, b] = await start()
+  await Promise.all([a.create('payroll'), a.create('orders')])
+  await addRole(a, 'staff', 'ann', 'eve')
+  await addRole(a, 'contractors', 'eve')
+  await grant(a, 'Role:staff allow read *', 'Role:contractors deny read payroll')
+  await addRole(b, 'staff', 'bob')
+  await grant(b, 'Role:staff allow read own')
+  await link(a, b)
+  const readers = () => ['payroll', 'orders', 'own'].map((topic) => usersWith(b, 'read', topic))
+  expect(readers()).toEqual([['ann'], ['ann', 'eve'], ['bob']])
+  await call(a, 'DELETE', 'access/roles/staff/members/ann')
+  await call(a, 'DELETE', 'access/roles/contractors')
+  await b.nextRound()
+  expect(readers()).toEqual([['eve'], ['eve'], ['bob']])
+  expect((await call(b, 'GET', 'access/roles'))['roles']).toEqual([
+    { name: 'staff', members: ['bob'] },
+    { name: 'staff@l', members: ['eve'] },
+  ])
+})
+
+it('withholds the allow rules that a missing deny rule limits, and copies the other topics', async () => {
+  const [a, b] = await start()
+  await Promise.all([a.create('payroll'), a.create('orders')])
+  await addRole(a, 'contractors', 'eve')
+  await addRole(b, 'contractors@l')
+  await grant(a, 'User:* allow read *', 'Role:contractors deny read payroll')
+  await link(a, b)
+  await b.expectProblem('payroll', /deny read for Role:contractors' cannot be copied/)
+  expect([usersWith(b, 'read', 'payroll'), usersWith(b, 'read', 'orders')]).toEqual([
+    [],
+    ['ann', 'bob', 'eve'],
+  ])
+  await call(b, 'DELETE', 'access/roles/contractors@l')
+  await b.nextRound()
+  expect(usersWith(b, 'read', 'payroll')).toEqual(['ann', 'bob'])
+})
+
+it('revokes allow rules, and creates no topic, while the metadata rejects deny rules', async () => {
+  const [a, b] = await start()
+  await a.create('payroll')
+  await grant(a, 'User:* allow read payroll')
+  await link(a, b)
+  const { change } = MetadataSecurityStore.prototype
+  const spy = vi.spyOn(MetadataSecurityStore.prototype, 'change').mockImplementation(async function (
+    this: MetadataSecurityStore,
+    changes,
+  ) {
+    return JSON.stringify(changes).includes('"deny|read","link')
+      ? changes.map(() => 'full')
+      : change.call(this, changes)
+  })
+  onTestFinished(() => spy.mockRestore())
+  await grant(a, 'User:eve deny read *')
+  await a.create('new')
+  await b.expectProblem('payroll', /was not stored/)
+  await b.expectProblem('new', /created when its deny rules/)
+  expect([usersWith(b, 'read', 'payroll'), await b.topics()]).toEqual([[], ['payroll']])
+})
+
+it('has the deny rules before it creates a topic, and reports a local wildcard rule', async () => {
+  const [a, b] = await start()
+  await grant(a, 'User:eve deny read payroll')
+  await grant(b, 'User:* allow read *')
+  await link(a, b)
+  const metadata = metadataOf(b)
+  const readers = new Set<string>()
+  metadata.subscribe(() => {
+    if (metadata.image.topics.has('payroll')) readers.add(usersWith(b, 'read', 'payroll').join())
+  })
+  await a.create('payroll', 1)
+  await b.expectProblem('payroll', /local ACL 'allow read for User:\*' on topic '\*' can grant more/)
+  expect([...readers]).toEqual(['ann,bob'])
+})
+
+it.each([
+  [{}, OPEN, []],
+  [OPEN, OPEN, ['ann', 'bob', 'eve']],
+  [OPEN, {}, []],
+])('opens a topic without ACLs only if both clusters do: %j, %j', async (source, mirror, readers) => {
+  const [a, b] = await start({ settings: source }, { settings: mirror })
+  await a.create('orders')
+  await link(a, b)
+  expect(usersWith(b, 'read', 'orders')).toEqual(readers)
+  const result = JSON.stringify(await promote(b))
+  expect(result.includes('no ACL allows producers')).toBe(readers.length === 0)
+})
+
+it('removes the copies of a deleted mirror, which a local topic of that name would inherit', async () => {
+  const [a, b] = await start()
+  await a.create('orders')
+  await grant(a, 'User:eve allow all orders')
+  await link(a, b)
+  for (const cluster of [a, b]) await call(cluster, 'DELETE', 'topics/orders')
+  await eventually(async () => expect(usersWith(b, 'read', 'orders')).toEqual([]))
+})
+
+it('removes the copies of a group that the link excludes', async () => {
+  const [a, b] = await start()
+  const rules = ['shop', 'local'].map((name) => ({ ...aclOf(`User:ann allow read ${name}`), type: 'group' }))
+  await call(a, 'POST', 'access/rules', { rules })
+  await link(a, b)
+  const value = JSON.stringify({ ...linkOf(metadataOf(b).image, 'l'), excludedGroups: ['loc*'] })
+  const changes = [{ name: LINK_DEFINITION, operation: 'set', value }] as const
+  await metadataOf(b).submit(alterConfigsCommand([{ resource: 'link', name: 'l', replace: true, changes }]))
+  await eventually(async () =>
+    expect((await call(b, 'GET', 'access/rules'))['rules']).toMatchObject([{ name: 'shop' }]),
+  )
+})
+
+it.each([
+  ['deletes the allow rule', (a: LinkedCluster) => revoke(a, 'User:ann allow write orders')],
+  ['adds a deny rule', (a: LinkedCluster) => grant(a, 'User:* deny write *')],
+  ['revokes the role', (a: LinkedCluster) => call(a, 'DELETE', 'access/roles/writers/members/bob')],
+])('keeps the producers of a promoted topic if the operator %s at the source', async (_, stopWrites) => {
+  const [a, b] = await start()
+  await a.create('orders', 1)
+  await addRole(a, 'writers', 'bob')
+  await grant(
+    a,
+    'User:ann allow write orders',
+    'Role:writers allow write orders',
+    'User:eve allow read orders',
+  )
+  await link(a, b)
+  await stopWrites(a)
+  await revoke(a, 'User:eve allow read orders')
+  await b.expectProblem('orders', /has revoked write/)
+  expect(JSON.stringify(await promote(b))).toContain('has revoked write')
+  expect([usersWith(b, 'write', 'orders'), usersWith(b, 'read', 'orders')]).toEqual([['ann', 'bob'], []])
+})
+
+it('revokes write once the source shows that the topic is still in use', async () => {
+  let aheadMs = 0
+  const environment = { ...FAST_SYNC, monotonicMs: () => FAST_SYNC.monotonicMs() + aheadMs }
+  const [a, b] = await start({}, { dependencies: { environment } })
+  await a.create('orders', 1)
+  await grant(a, 'User:ann allow write orders', 'User:eve allow write orders')
+  await link(a, b)
+  await revoke(a, 'User:eve allow write orders')
+  await b.expectProblem('orders', /revoked write from User:eve/)
+  await a.produce('orders')
+  await b.expectStatus({ mirror_topics: [{ partitions: [{ end_offset: 2 }] }] })
+  aheadMs = WRITE_HOLD_MS + 1
+  for (let round = 0; round < 3; round++) await b.nextRound()
+  expect(usersWith(b, 'write', 'orders')).toEqual(['ann', 'eve'])
+  await a.produce('orders')
+  await eventually(async () => expect(usersWith(b, 'write', 'orders')).toEqual(['ann']))
+})
