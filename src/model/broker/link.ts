@@ -7,6 +7,16 @@ export const LINKS_MAX = 16
 /** The peer request that runs an operation on a link on the controller. */
 export const LINK_REQUEST = 'link-operation'
 
+/** A link's client ID is this prefix and its name. A Millrace source advertises its private APIs only to such clients. */
+export const LINK_CLIENT_ID_PREFIX = 'millrace-link-'
+
+/**
+ * The link permission is `read` on this topic name. Every private request of another cluster needs it, over Kafka's
+ * protocol and over HTTP. No topic has the name. It is that of a protected topic, so no wildcard or prefix grants it,
+ * and its ACL grants nothing else. `cluster-action` would make a link an administrator.
+ */
+export const LINK_ACL_TOPIC = '__millrace_links'
+
 /**
  * The leader epoch with which a link commits the offsets of a source's group. It tells them from those of local consumers.
  * OffsetFetch returns -1 instead, except to the client ID `LINK_CLIENT_ID`, because librdkafka would try to validate it.

@@ -1,6 +1,7 @@
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { readByteSource } from '../../../src/base/byte-source.ts'
 import { ZERO_UUID } from '../../../src/base/uuid.ts'
+import { ReplicaEraser } from '../../../src/broker/erasure/replica-eraser.ts'
 import { erasuresOf, removeErasure } from '../../../src/broker/erasure/stored-erasure.ts'
 import { alterConfigs } from '../../../src/kafka-client/admin/config-admin.ts'
 import { deleteGroup } from '../../../src/kafka-client/admin/group-admin.ts'
@@ -109,6 +110,28 @@ describe('link repair', () => {
     )
     await backups.restore()
     expect(await b.link(PROMOTE)).toMatchObject({ exitCode: 0 })
+  })
+
+  it('erases the records that it copies while the source is still erasing them', async () => {
+    const [a, b] = await startPair()
+    await b.link('pause l')
+    for (const count of [3, 1]) await a.produce('orders', count)
+    await deleteRecords(a, 8)
+    await b.link('resume l')
+    await b.expectStatus({ state: 'stopped' })
+    const stalled = vi.spyOn(ReplicaEraser.prototype, 'run').mockResolvedValue()
+    onTestFinished(() => stalled.mockRestore())
+    const erasures = await brokerOf(a).erasures.load()
+    const topic = erasures.context.metadata.image.topics.get('orders')!
+    await erasures.submit(await erasures.prepare([topic], [Buffer.from('k')]), 'User:test')
+    const { metadata, registry } = brokerOf(b).mirrors.dependencies
+    await eventually(async () => expect(erasuresOf(metadata.image)).toHaveLength(1))
+    await b.expectStatus({ state: 'stopped' })
+    expect(await b.link('repair l --topics orders --partitions 0 --copy-again')).toMatchObject({
+      exitCode: 0,
+    })
+    await b.expectStatus({ mirror_topics: [{ partitions: [{ end_offset: 9, is_verified: true }] }] })
+    expect(Buffer.concat(await batchesOf(registry.get('orders', 0)!.log)).includes(a.address)).toBe(false)
   })
 
   it('never brings back a record that was erased only in the mirror', async () => {

@@ -8,7 +8,7 @@ import { partitionKey } from '../../../kafka-client/topic-partition.ts'
 import type { Link } from '../../../model/broker/link.ts'
 import { linkOf } from '../../metadata/links.ts'
 import { isWriteFenced } from '../../metadata/write-fence.ts'
-import { readSourceAcls, syncAcls } from './acl-sync.ts'
+import { AclCopier } from './acl-sync.ts'
 import { ErasureCopier } from './erasure-sync.ts'
 import {
   type GroupOffsets,
@@ -75,6 +75,7 @@ export class LinkSync {
   readonly #session: SourceSession
   readonly #offsets = new OffsetCopier()
   readonly #erasures: ErasureCopier
+  readonly #acls: AclCopier
   #roundCount = 0
   #isClosed = false
 
@@ -82,6 +83,7 @@ export class LinkSync {
     this.#context = context
     this.#session = new SourceSession(context)
     this.#erasures = new ErasureCopier(context, this)
+    this.#acls = new AclCopier(context, this)
   }
 
   /** The time of `covered`, or null if there is none or a mirror has been deleted since. */
@@ -185,6 +187,7 @@ export class LinkSync {
     const verdicts = await new TimeSlice(context.environment).map(listed, isCopied)
     const isListComplete = !problems.some(isError)
     round.topics = listed.filter((_, index) => verdicts[index])
+    round.topics = await this.#acls.protect(link, round.topics, problems)
     const selected = this.#select(round, round.topics, ({ name }) => `topic ${name}`)
     for (const chunk of chunksOf(selected, ITEMS_PER_ROUND_MAX)) {
       const described = await this.read(link, (source) =>
@@ -262,10 +265,8 @@ export class LinkSync {
       for (const { groupId, type } of groups) if (type === 'share') problems.push(shareGroupWarning(groupId))
   }
 
-  async #copyAcls({ link, groupIds }: Round): Promise<void> {
-    if (!link.copiesAcls) return
-    const acls = await this.read(link, readSourceAcls)
-    await this.change(link, () => syncAcls(this.#context, link, acls, groupIds))
+  #copyAcls(round: Round): Promise<void> {
+    return this.#acls.run(round.link, { ...round, isFinal: round.kind !== 'periodic' }, round.problems)
   }
 }
 

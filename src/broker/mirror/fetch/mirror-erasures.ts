@@ -39,7 +39,11 @@ export class MirrorErasures {
         .map((erasure) => ({
           ...erasure,
           // An entry for all offsets of a deleted topic would cover the future records of its successor.
-          topics: erasure.topics.flatMap((entry) => (entry.coversAll ? [] : { ...entry, id: entry.name })),
+          topics: erasure.topics.flatMap((entry) =>
+            entry.coversAll
+              ? []
+              : { ...entry, id: entry.name, endOffsets: entry.sourceEndOffsets ?? entry.endOffsets },
+          ),
         })),
     )
     return this.#filter.recordsOf(topic, partition)
