@@ -61,7 +61,7 @@ async function runStandby(plan: Plan): Promise<SuiteOutput> {
   const notes = [
     `${PARTITIONS} partitions, 10 MB/s of new records, a backup every 5 s, and a repository ${repository}. The age is ` +
       'measured just before the standby has applied the next backup. The primary is then killed. The promotion is ' +
-      `timed from the start of backup promote until the new broker has acknowledged a write to each partition. ${runs} runs.`,
+      `timed from the start of backup failover until the new broker has acknowledged a write to each partition. ${runs} runs.`,
   ]
   return { sections: [{ title: 'Age and failover time', reference: null, rows, notes }] }
 }
@@ -112,7 +112,7 @@ async function measureFailover({ directory, scale }: Plan, byteLength: number, m
     await load.kill()
     await primary.killBroker()
     const startMs = performance.now()
-    await resultOf(primary.promote(standby, '--accept-loss'))
+    await resultOf(primary.failOver(standby))
     sites.push(await PrimarySite.start(standby))
     await runWireLoad({ ...WRITE, port: sites[1]!.port, batches: PARTITIONS })
     return { ageMs, failoverMs: performance.now() - startMs }

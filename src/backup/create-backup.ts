@@ -54,6 +54,8 @@ interface BackupOptions {
    */
   readonly isPartial: boolean
   readonly onProgress?: (progress: BackupProgress) => void
+  /** Called after the commit, with the snapshot's ID, or with null if the backup is partial. */
+  readonly onCommitted?: (snapshotId: string | null) => Promise<void>
 }
 
 /**
@@ -65,6 +67,7 @@ interface BackupOptions {
  */
 export async function createBackup(options: BackupOptions): Promise<BackupManifest> {
   await throwIfPromoted(options.repository.store)
+  // `StandbyLag` relies on this order: the snapshot is younger than the commit of the previous backup.
   return new BackupRun(options, await options.repository.latest(), new Set()).run()
 }
 
@@ -113,6 +116,7 @@ class BackupRun {
     // A promotion writes its object and then reads the newest manifest. This is the opposite order, so a
     // backup that succeeds is never missing from a promoted cluster.
     await throwIfPromoted(repository.store)
+    await this.#options.onCommitted?.(backup.behindCount === 0 ? (snapshot.id ?? null) : null)
     return backup
   }
 

@@ -302,7 +302,8 @@ export class CommandProcessor<Command, Event, Reply, Effect = never, Query = nev
   }
 
   #isStoppedByFence(command: Command): boolean {
-    return this.#log.isWriteFenced === true && this.#machine.isStoppedByFence?.(command) === true
+    if (this.#log.isWriteFenced !== true) return false
+    return this.#machine.isStoppedByFence?.(command, this.#log.isFailingBack === true) === true
   }
 
   #decide(command: Command, requestId: number): void {

@@ -65,8 +65,9 @@ export interface HostedMachine<Command, Event, Reply, Effect = never, Query = ne
   /**
    * Returns true if the command must not run while the cluster is fenced. A request is then rejected as
    * 'write-fenced'. A timer is dropped, so a machine with such timers must be reloaded after the fence.
+   * @param isFailingBack See `MachineLog.isFailingBack`.
    */
-  isStoppedByFence?(command: Command): boolean
+  isStoppedByFence?(command: Command, isFailingBack: boolean): boolean
   /** Returns the user whose share of the pending requests a command or query takes, if it names one. */
   userOf?(request: Command | Query): string | undefined
   /**

@@ -32,6 +32,13 @@ async function testRules(alerts: object, tests: object): Promise<void> {
   await run('promtool', ['test', 'rules', 'tests.yml'], options)
 }
 
+it.skipIf(lacksTools('promtool'))('has alerts for a standby that fire, also if its follower was killed', () =>
+  testRules(
+    readYaml(CHART, 'prometheus-alerts.yml'),
+    readYaml(packageRoot, 'test/deploy/standby-alert-tests.yml'),
+  ),
+)
+
 describe.skipIf(lacksTools('helm', 'promtool'))('the Helm chart', () => {
   it('passes helm lint, and renders deploy/kubernetes.yaml', async () => {
     await run('helm', ['lint', '--strict', CHART], { timeoutMs: TOOL_MS })

@@ -530,22 +530,23 @@ groups:
   - name: millrace-standby
     rules:
       - alert: MillraceStandbyBehind
-        # The timestamps come from two clocks, so a clock that is ahead cannot hide the age.
-        expr: |
-          time() - millrace_standby_backup_timestamp_seconds > 120
-            or time() - millrace_standby_applied_timestamp_seconds > 120
+        expr: millrace_standby_lag_seconds > 120 < +Inf
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: "The standby on {{ $labels.instance }} is {{ $value | humanizeDuration }} behind"
-          description: "A failover would lose the writes of that time. Check the logs of millrace backup schedule and of the follower."
-      - alert: MillraceStandbyAgeUnknown
-        expr: max_over_time(millrace_standby_failures[6h]) unless millrace_standby_backup_timestamp_seconds
-        for: 10m
-        labels: { severity: warning }
+          summary: "A failover to the standby on {{ $labels.instance }} now loses up to {{ $value | humanizeDuration }}"
+          description: "Check the logs of millrace backup schedule and of the follower."
+      - alert: MillraceStandbyLagUnknown
+        # A running follower always changes a known value. A killed one leaves its file behind.
+        expr: |
+          millrace_standby_lag_seconds == +Inf
+            or changes(millrace_standby_lag_seconds[2m]) == 0
+            or (last_over_time(millrace_standby_lag_seconds[6h]) unless millrace_standby_lag_seconds)
+        for: 2m
+        labels: { severity: critical }
         annotations:
-          summary: "The standby on {{ $labels.instance }} reports no applied backup"
-          description: "Its first copy is still running, it cannot read the repository, or its machine is down. If you removed the standby, this alert ends after 6 hours."
+          summary: "What a failover to the standby on {{ $labels.instance }} loses is unknown"
+          description: "The follower has stopped, is still making its first copy, or has seen no new backups since it started. If you removed the standby and its metrics file, this alert ends after 6 hours."
       - alert: MillraceStandbyPartial
         expr: millrace_standby_partitions_behind > 0
         for: 5m

@@ -115,5 +115,6 @@ export async function readMetadata(
 
 /** Returns whether a backup has every write that its cluster acknowledged, because it was fenced before. */
 export function isFinalBackup({ behindCount }: BackupManifest, metadata: MetadataState): boolean {
-  return behindCount === 0 && writeFenceOf(metadata)?.isConfirmed === true
+  const fence = writeFenceOf(metadata)
+  return behindCount === 0 && fence?.isConfirmed === true && !fence.allowsLinks
 }

@@ -3,10 +3,11 @@ import type { Environment } from '../../base/environment.ts'
 import type { Logger } from '../../base/logger.ts'
 import { TimeSlice } from '../../base/time-slice.ts'
 import { uuidFromString, uuidToString } from '../../base/uuid.ts'
+import { loadAllGroupTypes } from '../../broker/coordinator/groups/group-type-registry.ts'
 import { erasuresOf } from '../../broker/erasure/stored-erasure.ts'
 import { lineageEvent } from '../../broker/metadata/cluster-lineage.ts'
 import { effectiveOverrides } from '../../broker/metadata/internal-topic-configs.ts'
-import { METADATA_TOPIC, TRANSACTION_TOPIC } from '../../broker/metadata/internal-topics.ts'
+import { METADATA_TOPIC, OFFSETS_TOPIC, TRANSACTION_TOPIC } from '../../broker/metadata/internal-topics.ts'
 import type { MetadataState } from '../../broker/metadata/metadata-image.ts'
 import { BrokerOptions } from '../../broker/options/broker-options.ts'
 import { topicConfigOf } from '../../broker/options/topic-config.ts'
@@ -53,6 +54,7 @@ import {
 } from './restore-progress.ts'
 import { restoreErasures } from './restored-erasures.ts'
 import { closeRestoredFolders } from './restored-folders.ts'
+import { RestoredGroups } from './restored-groups.ts'
 import { RestoredLog } from './restored-log.ts'
 import { encodeRestoredMetadata } from './restored-metadata.ts'
 import { claimRestoredTerm } from './restored-term.ts'
@@ -60,7 +62,7 @@ import { RestoredTransactions } from './restored-transactions.ts'
 
 const TAIL_CACHE_BYTES = 1024 * 1024
 /** Disk space needed in addition to the records, for the Raft journal, indexes and snapshots. */
-const DISK_HEADROOM_BYTES = 16 * 1024 * 1024
+export const DISK_HEADROOM_BYTES = 16 * 1024 * 1024
 
 /** The data directory that a restore writes. */
 export interface RestoreTarget {
@@ -430,7 +432,7 @@ export class Restore {
     return findErasedDefinitions(schedules, logs, [...erasuresOf(state), ...this.#erasures])
   }
 
-  /** After `decide`, starts the new term in every log, aborts open transactions, and lets a broker start. */
+  /** After `decide`, starts the new term in every log, aborts open transactions, empties the groups, and lets a broker start. */
   async finish(): Promise<RestoreResult> {
     const { fileSystem, path, environment } = this.#target
     const { backup, nodeId, logs } = this.progress
@@ -448,6 +450,7 @@ export class Restore {
     })
     for (const { log } of this.#logs.values())
       if (log.topic === TRANSACTION_TOPIC) await this.#fenceProducers(log)
+      else if (log.topic === OFFSETS_TOPIC) await this.#removeMembers(log)
     await this.#writer.flush()
     // The broker then recognizes a clock that is behind the restored state, as it does after a restart.
     await new ClockFile(fileSystem, path).write({ wallMs: backup.takenAtMs, heldMs: 0 })
@@ -461,9 +464,20 @@ export class Restore {
 
   async #fenceProducers(log: Log): Promise<void> {
     const transactions = new RestoredTransactions()
-    await log.forEachBatchFrom(log.startOffset, (buffer, position) =>
-      transactions.apply(Buffer.from(buffer.subarray(position, position + batchBytes(buffer, position)))),
-    )
+    await replay(log, transactions)
     await this.#writer.appendNew(log, transactions.encodeFencing(this.#target.environment.wallMs()))
   }
+
+  async #removeMembers(log: Log): Promise<void> {
+    await loadAllGroupTypes()
+    const groups = new RestoredGroups(this.#target.environment.wallMs())
+    await replay(log, groups)
+    await this.#writer.appendNew(log, groups.encodeRemovals())
+  }
+}
+
+async function replay(log: Log, state: { apply(batch: Buffer): void }): Promise<void> {
+  await log.forEachBatchFrom(log.startOffset, (buffer, position) =>
+    state.apply(Buffer.from(buffer.subarray(position, position + batchBytes(buffer, position)))),
+  )
 }

@@ -1,3 +1,4 @@
+import { startStopwatch } from '../../base/stopwatch.ts'
 import { sleep } from '../../base/timing.ts'
 import { uuidFromRandom, uuidToString } from '../../base/uuid.ts'
 import { readMetaProperties } from '../../storage/directory/directory-identity.ts'
@@ -5,9 +6,8 @@ import { readFileIfExists, replaceFileAtomically } from '../../storage/files/fil
 import { isStorageError, StorageError } from '../../storage/files/storage-error.ts'
 import { isStoreError, StoreError } from '../../storage/objects/object-store.ts'
 import type { BackupManifest, ManifestHeader } from '../repository/manifest.ts'
-import { claimPromotion, PromotedError, throwIfPromoted } from '../repository/promotion.ts'
+import { claimPromotion, PromotedError, readPromotion, throwIfPromoted } from '../repository/promotion.ts'
 import type { Repository } from '../repository/repository.ts'
-import { isFinalBackup, readMetadata } from './backup-reader.ts'
 import {
   beginRestore,
   checkSuccessor,
@@ -17,6 +17,7 @@ import {
   withRestore,
 } from './restore.ts'
 import { readProgress } from './restore-progress.ts'
+import { publishStatus, StandbyLag, type StandbyStatus } from './standby-lag.ts'
 
 /** The ID of the new cluster. It is chosen by the promotion, so that copies of a standby's directory differ. */
 const PROMOTION_ID_NAME = 'promotion-id'
@@ -37,10 +38,17 @@ interface FollowOptions extends RestoreTarget {
   readonly nodeId: number
   readonly signal: AbortSignal
   /** Called after each check of the repository, with the backup that the directory last was equal to. */
-  readonly onPoll: (applied: ManifestHeader | null, error: StoreError | null) => Promise<void>
+  readonly onPoll: (
+    applied: ManifestHeader | null,
+    error: StoreError | null,
+    lagMs: number | null,
+  ) => Promise<void>
+  /** Called twice per second, also during a long copy. */
+  readonly onStatus?: (status: StandbyStatus) => Promise<void>
 }
 
-async function newestBackup(
+/** @throws StoreError `missing` if the repository has no backup */
+export async function newestBackup(
   repository: Repository,
   known: BackupManifest | null = null,
 ): Promise<BackupManifest> {
@@ -69,14 +77,17 @@ export async function followRepository(options: FollowOptions): Promise<'stopped
     await beginRestore({ ...options, store: repository.store, backup: await newestBackup(repository) }, true)
   } else if (await isPromoted()) return 'promoted'
   let applied: BackupManifest | null = null
+  const lag = new StandbyLag()
   const poll = async (restore: Restore): Promise<StoreError | null> => {
     try {
       // Without a backup, an encrypted repository has no data key yet, as after a failed mount.
       const opened = repository ?? (await options.openRepository())
+      const age = startStopwatch(environment)
       const backup = await newestBackup(opened, applied)
       if (backup !== applied) await restore.apply(opened.store, backup)
       repository = opened
       applied = backup
+      lag.onApplied(backup, age)
       await throwIfPromoted(opened.store)
       return null
     } catch (error) {
@@ -92,27 +103,44 @@ export async function followRepository(options: FollowOptions): Promise<'stopped
     signal.throwIfAborted()
     options.onProgress?.(doneBytes)
   }
-  return withRestore({ ...options, onProgress }, async (restore) => {
+  const follow = async (restore: Restore) => {
     for (let nextPollMs = 0; !signal.aborted; await sleep(environment, HANDOVER_INTERVAL_MS, signal)) {
       if (await isPromoted()) return 'promoted'
       if (environment.monotonicMs() < nextPollMs) continue
       nextPollMs = environment.monotonicMs() + POLL_INTERVAL_MS
       const error = await poll(restore)
-      await onPoll(applied, error)
+      await onPoll(applied, error, lag.status.lagMs)
     }
     return 'stopped'
+  }
+  return withRestore({ ...options, onProgress }, async (restore) => {
+    const ended = new AbortController()
+    const published = publishStatus(options, lag, ended.signal, options.onStatus)
+    try {
+      return await follow(restore)
+    } finally {
+      ended.abort()
+      await published
+    }
   })
 }
 
-interface PromoteOptions extends RestoreTarget {
+/** A promotion that can still be given up. */
+export interface PendingPromotion {
+  /** The ID of the cluster that the standby follows. */
+  readonly oldClusterId: string
+  /** The ID that an earlier attempt has chosen for the new cluster, or null. */
+  readonly storedId: string | null
+  /** Chooses and stores the ID of the new cluster, unless an earlier attempt has. */
+  reserveId(): Promise<string>
+}
+
+export interface PromoteOptions extends RestoreTarget {
   readonly repository: Repository
   /** If true, the repository gets no promotion object, so the primary and other standbys are unaffected. */
   readonly isDrill: boolean
-  /**
-   * Called with the newest backup before anything is changed, and again as long as it resolves to false. It
-   * throws to cancel the promotion.
-   */
-  readonly approve: (backup: ManifestHeader, isFinal: boolean) => Promise<boolean>
+  /** Called before the irreversible step, unless an earlier attempt has taken it. It throws to prevent that step. */
+  readonly approve: (pending: PendingPromotion) => Promise<void>
   /** Called while the follower still has the directory locked. */
   readonly onLocked: (error: StorageError) => void
 }
@@ -131,9 +159,9 @@ export async function promoteStandby(options: PromoteOptions): Promise<RestoreRe
     const clusterId = await readText(options, PROMOTION_ID_NAME)
     if (clusterId !== null && clusterId === (await readMetaProperties(fileSystem, path))?.clusterId)
       return null
-    throw new StorageError('missing', path, 'not a standby: create one with millrace backup restore --follow')
+    throw notStandbyError(path)
   }
-  const lock = await fileSystem.lock(`${path}/${PROMOTION_LOCK_NAME}`, 'another promotion\n')
+  const lock = await lockPromotion(options)
   try {
     const clusterId = await startPromotion(options, progress.backup)
     for (; ; await sleep(environment, HANDOVER_INTERVAL_MS)) {
@@ -152,23 +180,63 @@ export async function promoteStandby(options: PromoteOptions): Promise<RestoreRe
   }
 }
 
+function notStandbyError(path: string): StorageError {
+  return new StorageError('missing', path, 'not a standby: create one with millrace backup restore --follow')
+}
+
+/** Keeps other promotions of this directory out. @throws StorageError `locked` */
+export function lockPromotion({ fileSystem, path }: RestoreTarget) {
+  return fileSystem.lock(`${path}/${PROMOTION_LOCK_NAME}`, 'another promotion\n')
+}
+
+/** Returns the last backup that a standby has begun to apply. @throws StorageError if the directory is no standby */
+export async function readStandbyBackup({ fileSystem, path }: RestoreTarget): Promise<ManifestHeader> {
+  const progress = await readProgress(fileSystem, path)
+  if (progress?.isStandby !== true) throw notStandbyError(path)
+  return progress.backup
+}
+
+/** Returns the ID that an attempt to promote this directory has chosen for the new cluster, or null. */
+export function readPromotionId(target: RestoreTarget): Promise<string | null> {
+  return readText(target, PROMOTION_ID_NAME)
+}
+
+/** Gives up the ID of the new cluster, so that a claim that still reaches the repository is never completed. */
+export async function discardPromotionId({ fileSystem, path }: RestoreTarget): Promise<void> {
+  await fileSystem.unlink(`${path}/${PROMOTION_ID_NAME}`)
+  await fileSystem.syncDirectory(path)
+}
+
+/**
+ * Checks that a standby can be promoted from this repository. Resolves to whether an earlier attempt has taken the
+ * irreversible step.
+ * @throws PromotedError if another standby was promoted, unless this is a drill
+ */
+export async function checkPromotion(
+  options: RestoreTarget & Pick<PromoteOptions, 'repository' | 'isDrill'>,
+  applied: ManifestHeader,
+): Promise<boolean> {
+  const { repository, isDrill } = options
+  checkSuccessor(repository.store, applied, await newestBackup(repository))
+  const promotion = isDrill ? null : await readPromotion(repository.store)
+  if (promotion !== null && promotion.newClusterId !== (await readPromotionId(options)))
+    throw new PromotedError(repository.store, promotion)
+  return promotion !== null || (await readText(options, PROMOTION_STARTED_NAME)) !== null
+}
+
 /** Wins the promotion and stops the follower. Returns the ID of the new cluster. */
 async function startPromotion(options: PromoteOptions, applied: ManifestHeader): Promise<string> {
   const { fileSystem, path, environment, repository, isDrill, approve } = options
   const { store } = repository
-  const storedId = await readText(options, PROMOTION_ID_NAME)
-  const isStarted = (await readText(options, PROMOTION_STARTED_NAME)) !== null
-  for (let known: BackupManifest | null = null, isFinal = false; ; ) {
-    const backup: BackupManifest = await newestBackup(repository, known)
-    checkSuccessor(store, applied, backup)
-    if (!isDrill) await throwIfPromoted(store, storedId)
-    if (isStarted) break
-    if (backup !== known) isFinal = isFinalBackup(backup, await readMetadata(store, backup))
-    known = backup
-    if (await approve(backup, isFinal)) break
-  }
+  const storedId = await readPromotionId(options)
   const newClusterId = storedId ?? uuidToString(uuidFromRandom(environment.randomBytes(16)))
-  await replaceFileAtomically(fileSystem, path, PROMOTION_ID_NAME, Buffer.from(newClusterId))
+  const reserveId = async (): Promise<string> => {
+    await replaceFileAtomically(fileSystem, path, PROMOTION_ID_NAME, Buffer.from(newClusterId))
+    return newClusterId
+  }
+  if (!(await checkPromotion(options, applied)))
+    await approve({ oldClusterId: applied.clusterId, storedId, reserveId })
+  await reserveId()
   if (!isDrill) await claimPromotion(store, { oldClusterId: applied.clusterId, newClusterId }, environment)
   await replaceFileAtomically(
     fileSystem,

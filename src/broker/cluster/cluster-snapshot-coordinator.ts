@@ -6,6 +6,7 @@ import {
   type Infer,
   integerInRange,
   listOf,
+  nullOr,
   objectOf,
   oneOf,
 } from '../../base/peer-schemas.ts'
@@ -13,6 +14,7 @@ import { SerialQueue } from '../../base/serial-queue.ts'
 import { sleep } from '../../base/timing.ts'
 import { type Uuid, uuidToString } from '../../base/uuid.ts'
 import {
+  type BackupReport,
   CHECKSUM_FAILURES,
   CHECKSUM_RANGES_MAX,
   type ClusterSnapshot,
@@ -28,6 +30,7 @@ import type { TopicImage } from '../metadata/metadata-image.ts'
 import { writeFenceOf } from '../metadata/write-fence.ts'
 import { type PeerNetwork, tryRequest } from '../peers/peer-network.ts'
 import { PeerRequestRejection } from '../peers/peer-requests.ts'
+import { BackupLags } from './backup-lags.ts'
 import type { ClusterContext } from './cluster-context.ts'
 import {
   ClusterSnapshotParticipant,
@@ -43,6 +46,7 @@ import {
 const SNAPSHOT_REQUEST = 'take-snapshot'
 const STEP_REQUEST = 'snapshot-step'
 const CHECKSUMS_REQUEST = 'snapshot-checksums'
+const BACKUP_REPORT_REQUEST = 'backup-report'
 const CHECKSUMS_MS_MAX = 15_000
 const SNAPSHOT_MS_MAX = 30_000
 /**
@@ -79,6 +83,8 @@ const isStep = objectOf({
   step: oneOf('probe', 'pause', 'report', 'resume', 'hold', 'release'),
 })
 type StepRequest = Infer<typeof isStep>
+
+const isBackupReport = objectOf({ repository: boundedString(1_000), snapshotId: nullOr(boundedString(50)) })
 
 const isCount = integerInRange(0)
 const isChecksumsRequest = listOf(
@@ -125,6 +131,7 @@ interface CoordinatorOptions
  * it to the controller.
  */
 export class ClusterSnapshotCoordinator {
+  readonly lags: BackupLags
   readonly #options: CoordinatorOptions
   readonly #peers: PeerNetwork | null
   readonly #participant: ClusterSnapshotParticipant
@@ -138,6 +145,8 @@ export class ClusterSnapshotCoordinator {
     const { cluster, registry } = options
     this.#peers = cluster?.peers ?? null
     this.#participant = new ClusterSnapshotParticipant({ ...options, commits: cluster?.commits ?? null })
+    this.lags = new BackupLags(options.environment)
+    this.#peers?.serve(BACKUP_REPORT_REQUEST, isBackupReport, async (report) => this.lags.onBackup(report))
     this.#peers?.serve(STEP_REQUEST, isStep, (request) => this.#runStepLocally(request))
     this.#peers?.serve(CHECKSUMS_REQUEST, isChecksumsRequest, (ranges) => this.#participant.checksums(ranges))
     this.#peers?.serve(SNAPSHOT_REQUEST, isSnapshotRequest, (request) => {
@@ -175,6 +184,17 @@ export class ClusterSnapshotCoordinator {
   async setHold(id: string, isHeld: boolean): Promise<void> {
     const brokers = [...this.#options.metadata.image.brokers.keys()]
     await this.#runStep(brokers, { snapshotId: id, step: isHeld ? 'hold' : 'release' })
+  }
+
+  /** Passes the notice of a committed backup to every reachable broker. */
+  async reportBackup(report: BackupReport): Promise<void> {
+    const { brokers, nodeId } = this.#options.metadata.image
+    const peers = this.#peers
+    this.lags.onBackup(report)
+    const others = [...brokers.keys()].filter((broker) => broker !== nodeId)
+    await Promise.all(
+      others.map((broker) => peers && tryRequest(peers, broker, BACKUP_REPORT_REQUEST, report, STEP_MS_MAX)),
+    )
   }
 
   /** Takes a cluster snapshot, which delays producer acknowledgements by a few milliseconds. */
@@ -261,7 +281,8 @@ export class ClusterSnapshotCoordinator {
       : new Map<number, unknown>()
     // Read the topics before commits resume, while the image still matches the reported metadata offset.
     const expected = this.#expectedTopics()
-    const isFenced = fence?.isConfirmed === true && writeFenceOf(metadata.image)?.id === fence.id
+    const isFenced =
+      fence?.isConfirmed === true && !fence.allowsLinks && writeFenceOf(metadata.image)?.id === fence.id
     const takenAtMs = environment.wallMs()
     const resumed = await this.#runStep(brokers, { snapshotId, step: 'resume' })
     const { partitions, missing: skippedPartitions } = this.#mergeReports(reports, expected)
@@ -272,6 +293,7 @@ export class ClusterSnapshotCoordinator {
     if (late.length > 0 || missing.length > 0) return incompleteRejection(areAllPaused ? missing : [], late)
     const pauseMs = Math.ceil(Math.max(...pauseDurationsMs.map(Number)))
     return {
+      id: snapshotId,
       clusterId: metadata.image.clusterId,
       takenAtMs,
       pauseMs,
@@ -307,7 +329,10 @@ export class ClusterSnapshotCoordinator {
 
   async #runStepLocally({ snapshotId, step }: StepRequest): Promise<unknown> {
     if (step === 'hold' || step === 'release') return this.#options.registry.trimmer[step](snapshotId)
-    if (step === 'pause') return this.#participant.pause(snapshotId)
+    if (step === 'pause') {
+      this.lags.onSnapshot(snapshotId)
+      return this.#participant.pause(snapshotId)
+    }
     return step === 'resume' ? this.#participant.resume(snapshotId) : this.#participant.committedRanges()
   }
 

@@ -18,8 +18,10 @@ import {
   type ReplicaId,
 } from '../../raft/model/replica-id.ts'
 import { isInCurrentDirectory } from '../metadata/broker-image.ts'
+import { METADATA_TOPIC_ID } from '../metadata/internal-topics.ts'
 import type { MetadataNode } from '../metadata/metadata-node.ts'
 import { retainedReplicas } from '../metadata/partition-image.ts'
+import { isWriteFenced, writeFenceOf } from '../metadata/write-fence.ts'
 import type { Consensus, ReplicaNetwork } from '../partition/consensus.ts'
 import { ReplicationThrottle } from '../partition/replication-throttle.ts'
 import { APPLICATION_FRAME_KIND_MIN, type Frame } from '../peers/frame.ts'
@@ -221,7 +223,7 @@ export class ReplicationTransport implements ReplicaNetwork, PausableCommits {
     const nowMs = this.#environment.monotonicMs()
     switch (kind) {
       case MESSAGE_FRAME:
-        return this.#receive(frame, nowMs)
+        return this.#receive(node, frame, nowMs)
       case HEARTBEAT_FRAME: {
         const heartbeat = decodeHeartbeat(fields)
         if (heartbeat === null) return false
@@ -240,16 +242,23 @@ export class ReplicationTransport implements ReplicaNetwork, PausableCommits {
     }
   }
 
-  #receive({ fields, bytes, release }: Frame, nowMs: number): boolean {
+  #receive(node: number, { fields, bytes, release }: Frame, nowMs: number): boolean {
     const decoded = decodeRaftMessage(fields, bytes)
     if (decoded === null) return false
     const { group, message } = decoded
     const replica = this.#find(group.topicId, group.partition, message.to)
     // An unknown replica is not an error: the sender's metadata may be older or newer than this broker's.
-    if (replica === null) return true
+    if (replica === null || this.#isExcluded(node, group.topicId)) return true
     const isVoteRequest = message.type === 'vote-request'
     replica.receive(message, isVoteRequest && this.#heartbeats.isLeaderAlive(replica, nowMs), release)
     return true
+  }
+
+  /** A broker that has missed the cluster's fence may replicate only the metadata, from which it learns of it. */
+  #isExcluded(node: number, topicId: Uuid): boolean {
+    const image = this.#metadata?.image
+    if (image === undefined || !isWriteFenced(image) || topicId === METADATA_TOPIC_ID) return false
+    return writeFenceOf(image)!.excludedBrokers.includes(node)
   }
 
   #find(topicId: Uuid, partition: number, replicaId: ReplicaId): Consensus | null {

@@ -1,17 +1,29 @@
 import { boundedString, type Infer, integerInRange, nullOr, objectOf } from '../../base/peer-schemas.ts'
-import { withTimeout } from '../../base/timing.ts'
-import type { WriteFence, WriteFenceOutcome } from '../../model/broker/write-fence.ts'
+import { PeriodicTask, withTimeout } from '../../base/timing.ts'
+import { describeSnapshotRejection } from '../../model/broker/cluster-snapshot.ts'
+import {
+  describeUnconfirmed,
+  type SwitchRequest,
+  type SwitchState,
+  type WriteFence,
+  type WriteFenceOutcome,
+  type WriteFenceRequest,
+} from '../../model/broker/write-fence.ts'
+import { nodeOfReplica } from '../../raft/model/replica-id.ts'
 import { InvalidEntryError } from '../metadata/cluster-entry.ts'
 import { EntryWriteError, removeEntry, updateEntry } from '../metadata/cluster-entry-writes.ts'
 import { WRITE_FENCE, WRITE_FENCE_ENTRY, writeFenceOf } from '../metadata/write-fence.ts'
 import { waitForCommit } from '../partition/wait-for-commit.ts'
 import { type PeerNetwork, tryRequest } from '../peers/peer-network.ts'
 import type { ClusterContext } from './cluster-context.ts'
+import type { ClusterSnapshotCoordinator } from './cluster-snapshot-coordinator.ts'
 
 const CONFIRM_REQUEST = 'confirm-write-fence'
 const CONFIRM_MS_MAX = 10_000
 /** How long a broker waits for each of these: the metadata, its uncommitted records and its reloading services. */
 const STEP_MS_MAX = 2_000
+const REJOIN_INTERVAL_MS = 250
+const LISTED_MAX = 20
 const UNAVAILABLE = { rejected: 'unavailable' } as const
 
 /** Asks whether a broker follows the fence with this ID, or no fence, once it has applied the metadata log. */
@@ -21,6 +33,8 @@ type ConfirmRequest = Infer<typeof isConfirmRequest>
 interface Dependencies extends Omit<ClusterContext, 'peers' | 'options'> {
   readonly member: { readonly peers: PeerNetwork } | null
   readonly services: { reload(): Promise<unknown> }
+  readonly takeSnapshot: () => ReturnType<ClusterSnapshotCoordinator['take']>
+  readonly keyring: { readonly keyIds: readonly string[] }
 }
 
 /**
@@ -35,11 +49,18 @@ export class WriteFenceCoordinator {
 
   constructor(dependencies: Dependencies) {
     this.#dependencies = dependencies
-    const { metadata, member, logger } = dependencies
+    const { metadata, member, logger, environment } = dependencies
     this.#isFenced = this.fence !== null
     member?.peers.serve(CONFIRM_REQUEST, isConfirmRequest, (request) => this.#confirm(request))
+    const rejoin = new PeriodicTask(environment, REJOIN_INTERVAL_MS, () => this.#endExclusion())
+    const watchExclusion = () =>
+      this.fence?.excludedBrokers.includes(metadata.image.nodeId) ? rejoin.start() : rejoin.stop()
+    watchExclusion()
+    metadata.onClose(() => rejoin.close())
     metadata.subscribe(({ kind }) => {
-      if (kind !== 'cluster-configs-changed' || this.#isFenced === (this.fence !== null)) return
+      if (kind !== 'cluster-configs-changed') return
+      watchExclusion()
+      if (this.#isFenced === (this.fence !== null)) return
       this.#isFenced = !this.#isFenced
       if (this.#isFenced) logger.warn('cluster fenced; rejecting writes', { reason: this.fence!.reason })
       else logger.info('cluster unfenced; accepting writes')
@@ -61,32 +82,110 @@ export class WriteFenceCoordinator {
     return this.#dependencies.metadata.barrier.pass()
   }
 
-  /** Fences the cluster, and waits until all brokers have confirmed that. An existing fence keeps its reason. */
-  async set(reason: string, isReplaced: boolean): Promise<WriteFenceOutcome> {
+  /** Fences the cluster, and waits until all brokers that are not down have confirmed that. */
+  async set({ reason, isReplaced = false, allowsLinks }: WriteFenceRequest): Promise<WriteFenceOutcome> {
     const { environment } = this.#dependencies
     if (!(await this.catchUp())) return UNAVAILABLE
-    const created: WriteFence = {
-      id: environment.randomBytes(12).toString('hex'),
-      reason,
-      sinceMs: Math.floor(environment.wallMs()),
-      isConfirmed: false,
-      isReplaced: false,
-    }
-    if (!(await this.#update((fence) => fence ?? created))) return UNAVAILABLE
+    const unconfirmed = { id: environment.randomBytes(12).toString('hex'), reason, isConfirmed: false }
+    const sinceMs = Math.floor(environment.wallMs())
+    const isSet = await this.#update((fence) => {
+      if (fence === null)
+        return { ...unconfirmed, sinceMs, isReplaced, allowsLinks: allowsLinks ?? false, excludedBrokers: [] }
+      if (allowsLinks === undefined || allowsLinks === fence.allowsLinks) return fence
+      // The new ID keeps a backup from before the links have written from counting as final.
+      return { ...fence, ...unconfirmed, allowsLinks }
+    })
     const id = this.fence?.id
-    if (id === undefined) return UNAVAILABLE
+    if (!isSet || id === undefined) return UNAVAILABLE
     if (isReplaced && !(await this.#mark(id, 'isReplaced'))) return UNAVAILABLE
-    if (this.fence?.isConfirmed) return { unconfirmedBrokers: [] }
-    const unconfirmedBrokers = await this.#findUnconfirmed(id)
+    const outcome = await this.#collectConfirmations(id)
+    // A broker that has failed just before the request counts as down by now.
+    const silent = 'rejected' in outcome || outcome.offlinePartitions ? [] : outcome.unconfirmedBrokers
+    const areAllDown = silent.length > 0 && silent.every((broker) => this.#downBrokers.includes(broker))
+    return areAllDown ? this.#collectConfirmations(id) : outcome
+  }
+
+  /** The brokers that this one cannot reach. Safety does not depend on whether they are really down. */
+  get #downBrokers(): number[] {
+    const { metadata, member } = this.#dependencies
+    const { brokers, nodeId } = metadata.image
+    return [...brokers.keys()].filter((id) => id !== nodeId && member?.peers.isConnected(id) !== true)
+  }
+
+  async #collectConfirmations(id: string): Promise<WriteFenceOutcome> {
+    if (this.fence?.id === id && this.fence.isConfirmed) return { unconfirmedBrokers: [] }
+    const down = this.#downBrokers
+    const areExcluded = await this.#update((fence) =>
+      fence?.id === id && down.some((broker) => !fence.excludedBrokers.includes(broker))
+        ? { ...fence, excludedBrokers: [...new Set([...fence.excludedBrokers, ...down])] }
+        : fence,
+    )
+    if (!areExcluded) return UNAVAILABLE
+    const unconfirmedBrokers = await this.#findUnconfirmed(id, down)
     if (unconfirmedBrokers.length > 0) return { unconfirmedBrokers }
+    const offlinePartitions = down.length === 0 ? null : await this.#findDependentOn(down)
+    if (offlinePartitions !== null) return { unconfirmedBrokers: down, offlinePartitions }
     await this.#mark(id, 'isConfirmed')
-    return this.fence?.isConfirmed ? { unconfirmedBrokers } : UNAVAILABLE
+    return this.fence?.id === id && this.fence.isConfirmed ? { unconfirmedBrokers } : UNAVAILABLE
+  }
+
+  /**
+   * Returns null if none of these brokers leads a partition or can be elected, once the others ignore them. A
+   * snapshot proves the first, because a quorum confirms each of its leaders. Otherwise lists some partitions.
+   */
+  async #findDependentOn(down: readonly number[]): Promise<readonly string[] | null> {
+    const snapshot = await this.#dependencies.takeSnapshot()
+    if ('rejected' in snapshot) return snapshot.partitions
+    const { topics } = this.#dependencies.metadata.image
+    const dependent = snapshot.partitions.filter(({ topic, partition, leader }) => {
+      const voters = topics.get(topic)?.partitions[partition]?.voters ?? []
+      const downCount = voters.filter((voter) => down.includes(nodeOfReplica(voter))).length
+      return down.includes(leader) || 2 * downCount > voters.length
+    })
+    if (dependent.length === 0) return null
+    return dependent.slice(0, LISTED_MAX).map(({ topic, partition }) => `${topic}:${partition}`)
+  }
+
+  /** This broker has applied the fence, so its replicas may take part in elections again. */
+  #endExclusion(): Promise<boolean> {
+    const { nodeId } = this.#dependencies.metadata.image
+    return this.#update((fence) =>
+      fence?.excludedBrokers.includes(nodeId)
+        ? { ...fence, excludedBrokers: fence.excludedBrokers.filter((broker) => broker !== nodeId) }
+        : fence,
+    )
+  }
+
+  /** Runs a step of `millrace backup promote`. Resolves to null if its outcome is unknown. It can be repeated. */
+  async runSwitchStep(request: SwitchRequest): Promise<SwitchState | null> {
+    const { step, reason, fenceId = '', isForced = false } = request
+    const { clusterId } = this
+    if (!(await this.catchUp())) return null
+    let obstacle: string | null = null
+    if (request.clusterId !== clusterId) obstacle = 'this is another cluster'
+    else if (step === 'check') {
+      const snapshot = await this.#dependencies.takeSnapshot()
+      if ('rejected' in snapshot) obstacle = describeSnapshotRejection(snapshot)
+    } else if (step === 'fence') {
+      const outcome = await this.set({ reason })
+      if ('rejected' in outcome) return null
+      obstacle = describeUnconfirmed(outcome)
+    } else if (step === 'commit') {
+      if (!(await this.#mark(fenceId, 'isReplaced'))) return null
+    } else {
+      const isUndone = (fence: WriteFence | null) =>
+        fence?.reason === reason && (isForced || !fence.isReplaced)
+      if (!(await this.#update((fence) => (isUndone(fence) ? null : fence)))) return null
+      if (this.fence === null) await this.#findUnconfirmed(null, this.#downBrokers)
+    }
+    const secretsKeyIds = this.#dependencies.keyring.keyIds
+    return { clusterId, fence: this.fence, downBrokers: this.#downBrokers, obstacle, secretsKeyIds }
   }
 
   /** Unfences the cluster. A broker that does not confirm this accepts writes when it has caught up. */
   async remove(): Promise<WriteFenceOutcome> {
     return (await isStored(removeEntry(this.#dependencies.metadata, WRITE_FENCE_ENTRY)))
-      ? { unconfirmedBrokers: await this.#findUnconfirmed(null) }
+      ? { unconfirmedBrokers: await this.#findUnconfirmed(null, this.#downBrokers) }
       : UNAVAILABLE
   }
 
@@ -99,14 +198,11 @@ export class WriteFenceCoordinator {
     return isStored(updateEntry(WRITE_FENCE, this.#dependencies.metadata, WRITE_FENCE_ENTRY, change))
   }
 
-  /**
-   * Returns the registered brokers that do not confirm. A broker that seems to be down counts too: behind a
-   * network partition, it can still acknowledge writes with acks=1, and to partitions with one replica.
-   */
-  async #findUnconfirmed(id: string | null): Promise<number[]> {
+  /** Returns the registered brokers that do not confirm, except for the `skipped` ones. */
+  async #findUnconfirmed(id: string | null, skipped: readonly number[]): Promise<number[]> {
     const { metadata, member } = this.#dependencies
     const request = { endOffset: metadata.appliedEndOffset, id }
-    const brokers = [...metadata.image.brokers.keys()]
+    const brokers = [...metadata.image.brokers.keys()].filter((broker) => !skipped.includes(broker))
     const responses = await Promise.all(
       brokers.map((broker) =>
         broker === metadata.image.nodeId

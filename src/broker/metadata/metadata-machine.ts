@@ -61,7 +61,7 @@ import {
 } from './planning/replica-changes.ts'
 import { planPartitionsAddition, planTopicCreation, planTopicDeletion } from './planning/topic-changes.ts'
 import { TopicDeletions } from './topic-deletions.ts'
-import { isAllowedWhileFenced, isWriteFenced, rejectTopicChange, WRITE_FENCED } from './write-fence.ts'
+import { isAllowedWhileFenced, isFullyFenced, rejectTopicChange, WRITE_FENCED } from './write-fence.ts'
 
 /**
  * The number of producer ids allocated to a broker at a time. Ids left in a block after a crash are never
@@ -170,7 +170,7 @@ export class MetadataMachine implements StateMachine<MetadataCommand, MetadataEv
   }
 
   #execute(command: MetadataCommand, context: DecisionContext): CommandResult {
-    const outcome = isWriteFenced(this.state) ? rejectTopicChange(command) : null
+    const outcome = isFullyFenced(this.state) ? rejectTopicChange(command) : null
     if (outcome !== null) return { outcome, events: [] }
     switch (command.kind) {
       case 'create-topics':
@@ -333,7 +333,7 @@ export class MetadataMachine implements StateMachine<MetadataCommand, MetadataEv
           'The resource appears more than once in the request to alter configs',
         )
       seenResources.add(key)
-      if (isWriteFenced(this.state) && !isAllowedWhileFenced(alteration)) return WRITE_FENCED
+      if (isFullyFenced(this.state) && !isAllowedWhileFenced(alteration)) return WRITE_FENCED
       if (!arePreconditionsMet(alteration, this.state.access)) return CREDENTIAL_CHANGED
       const planned = this.#planAlteration(alteration)
       if (planned === null) return SUCCESS

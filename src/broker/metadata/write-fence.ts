@@ -1,4 +1,4 @@
-import { booleanValue, boundedString, integerInRange, objectOf } from '../../base/peer-schemas.ts'
+import { booleanValue, boundedString, integerInRange, listOf, objectOf } from '../../base/peer-schemas.ts'
 import { BROKER_LIST_OPTIONS } from '../../model/broker/broker-state.ts'
 import { WRITE_FENCED_MESSAGE, type WriteFence } from '../../model/broker/write-fence.ts'
 import { ARCHIVE_ENTRY_PREFIX } from '../options/tiered-configs.ts'
@@ -21,6 +21,8 @@ const isFence = objectOf<WriteFence>({
   sinceMs: integerInRange(0),
   isConfirmed: booleanValue,
   isReplaced: booleanValue,
+  allowsLinks: booleanValue,
+  excludedBrokers: listOf(integerInRange(0), 10_000),
 })
 
 export const WRITE_FENCE = new ClusterEntryType({
@@ -36,10 +38,17 @@ const INVALID_FENCE: WriteFence = {
   sinceMs: 0,
   isConfirmed: false,
   isReplaced: false,
+  allowsLinks: false,
+  excludedBrokers: [],
 }
 
 export function isWriteFenced({ clusterState }: ClusterState): boolean {
   return clusterState.has(WRITE_FENCE_ENTRY)
+}
+
+/** Returns whether the fence also stops links and admin changes, which it does unless it was set for a failback. */
+export function isFullyFenced(image: ClusterState): boolean {
+  return isWriteFenced(image) && !writeFenceOf(image)!.allowsLinks
 }
 
 /** Returns the cluster's fence, or null if the cluster accepts writes. */

@@ -1,8 +1,9 @@
+import type { BackupLags } from '../cluster/backup-lags.ts'
 import type { ClusterClock } from '../cluster/cluster-clock.ts'
 import type { Partition } from '../partition/partition.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
 import type { MetricFamily } from './metric-family.ts'
-import { counter, gauge } from './metric-family.ts'
+import { counter, gauge, gaugeBy } from './metric-family.ts'
 
 /**
  * Returns the replication and leader election metrics. `assignedCount` returns how many replicas the metadata
@@ -48,6 +49,17 @@ export function replicationMetrics(
       () => electionCount,
     ),
   ]
+}
+
+/** Returns the metric of the repositories that `backup schedule` has reported. */
+export function backupLagMetric(lags: BackupLags): MetricFamily {
+  return gaugeBy(
+    ['repository'],
+    'millrace_repository_lag_seconds',
+    'A failover to a standby of this backup repository now loses up to this many seconds of writes. +Inf while that is unknown.',
+    () =>
+      lags.list().map(({ repository, lagMs }) => [repository, (lagMs ?? Number.POSITIVE_INFINITY) / 1000]),
+  )
 }
 
 /** Returns the metrics for the skew between this broker's clock and the cluster time. */

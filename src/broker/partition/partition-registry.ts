@@ -13,7 +13,7 @@ import { isResourceExhaustion, type StorageError } from '../../storage/files/sto
 import type { Log, LogHooks } from '../../storage/log/log.ts'
 import type { ProducerStateManager } from '../../storage/producers/producer-state-manager.ts'
 import type { MetadataImage } from '../metadata/metadata-image.ts'
-import { isWriteFenced } from '../metadata/write-fence.ts'
+import { isFullyFenced, isWriteFenced } from '../metadata/write-fence.ts'
 import type { TopicConfig } from '../options/topic-config.ts'
 import type { ArchiveTier } from './archive-tier.ts'
 import type { ReplicaNetwork } from './consensus.ts'
@@ -110,6 +110,7 @@ export class PartitionRegistry {
   readonly replaySlices: SliceQueue
   /** Returns whether the cluster is fenced, according to this broker's metadata. */
   readonly isWriteFenced = (): boolean => this.image !== null && isWriteFenced(this.image)
+  readonly #isFullyFenced = (): boolean => this.image !== null && isFullyFenced(this.image)
   readonly #services: () => ServiceHooks | null
 
   constructor(options: {
@@ -474,6 +475,7 @@ export class PartitionRegistry {
       rebuild: () => this.rebuildReplica(partition),
       tokensOf: (lock) => this.#services()?.tokensOf(lock) ?? Promise.resolve(null),
       isWriteFenced: this.isWriteFenced,
+      isFullyFenced: this.#isFullyFenced,
       createArchiveTier: (created) => (topic.internal ? null : (this.createArchiveTier?.(created) ?? null)),
       onLeadershipChanged: (isLeader) => {
         // Listeners are notified only once the partition can be looked up.

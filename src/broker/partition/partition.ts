@@ -124,6 +124,8 @@ interface PartitionOptions
   tokensOf: LockTokenLookup
   /** Returns whether the cluster is fenced. Default: never. */
   isWriteFenced?: () => boolean
+  /** Whether the fence also stops links. Default: `isWriteFenced`. */
+  isFullyFenced?: () => boolean
   /** Returns null if the broker has no archive, or the topic is internal. */
   createArchiveTier?: (partition: Partition) => ArchiveTier | null
 }
@@ -146,6 +148,7 @@ export class Partition {
   readonly recentRejections: RecentRejections
   /** Returns whether the cluster is fenced. `append` then rejects new batches, but `appendInternal` does not. */
   readonly isWriteFenced: () => boolean
+  readonly isFullyFenced: () => boolean
   /** The topic's config. A change takes effect with the next append. */
   config: TopicConfig
   /** The offset below which this leader assigns none, because an erasure request would remove the new records. */
@@ -207,6 +210,7 @@ export class Partition {
     this.#logger = options.logger
     this.#tokensOf = options.tokensOf
     this.isWriteFenced = options.isWriteFenced ?? (() => false)
+    this.isFullyFenced = options.isFullyFenced ?? this.isWriteFenced
     this.recentRejections = new RecentRejections(options.environment)
     this.#onDamage = options.onDamage
     this.#createArchiveTier = options.createArchiveTier
@@ -413,7 +417,7 @@ export class Partition {
 
   /** Returns the reason why a link cannot write to this partition now, or null. */
   linkRejection(): BatchRejection | null {
-    return this.#writeRejection('written') ?? (this.isWriteFenced() ? WRITE_FENCED : null)
+    return this.#writeRejection('written') ?? (this.isFullyFenced() ? WRITE_FENCED : null)
   }
 
   /**

@@ -72,6 +72,10 @@ export class StateMachinePartition implements MachineLog {
     return this.#partition.isWriteFenced()
   }
 
+  get isFailingBack(): boolean {
+    return this.isWriteFenced && !this.#partition.isFullyFenced()
+  }
+
   get capacityBytes(): number {
     const { log } = this.#partition
     return log.sizeBytes + log.spareDiskBytes

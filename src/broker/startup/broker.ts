@@ -237,6 +237,11 @@ export class Broker {
     return this.#components.clusterSnapshots
   }
 
+  /** Fences the cluster, and runs the steps of a planned switch. */
+  get writeFence(): WriteFenceCoordinator {
+    return this.#components.writeFence
+  }
+
   /**
    * Registers a callback for fatal errors, such as a failed data directory or removal from the cluster. The
    * caller must still close the broker afterwards.
@@ -322,7 +327,8 @@ async function openComponents(
   const portalUrl = () => settings.options.portalUrl(gateways()?.portal?.port)
   const hosting = { ...settings, ...opened, effects, keyring: secretsKey.keyring, portalUrl }
   add(opened, { services: new HostedServices(settings.services, hosting) })
-  add(opened, { writeFence: new WriteFenceCoordinator({ ...settings, ...opened }) })
+  const takeSnapshot = () => opened.clusterSnapshots!.take({ isPartial: false })
+  add(opened, { writeFence: new WriteFenceCoordinator({ ...hosting, ...opened, takeSnapshot }) })
   add(opened, { shareState: new LazyShareState({ ...settings, ...opened }) })
   add(opened, { shareDelivery: new LazyShareDelivery({ ...settings, ...opened }) })
   const { owners } = opened.services

@@ -43,7 +43,7 @@ import {
 } from './retention-options.ts'
 import { addBackupRotateKeyCommand } from './rotate-key-command.ts'
 import { addBackupScheduleCommand } from './schedule-command.ts'
-import { addBackupPromoteCommand } from './standby-commands.ts'
+import { addStandbyCommands } from './standby-commands.ts'
 
 interface CreateOptions extends BackupOptions {
   readonly wait: number
@@ -209,7 +209,7 @@ export function addBackupCommands(program: CliCommand): void {
     .examples('millrace backup verify /mnt/backups/orders')
   addBackupRestoreCommand(backup)
   addBackupRecoverCommand(backup)
-  addBackupPromoteCommand(backup)
+  addStandbyCommands(backup)
   withRetentionOptions(withRepositoryArgument(backup.command('prune')))
     .description('delete the backups that no --keep option selects; the newest is always kept')
     .option('--dry-run', 'report which backups would be deleted without deleting them')

@@ -13,9 +13,8 @@ export const BACKUP_METRICS = {
 
 /** The gauges of `backup restore --follow`, with their help texts. */
 export const STANDBY_METRICS = {
-  millrace_standby_backup_timestamp_seconds: "Unix time of the last applied backup, by the primary's clock.",
-  millrace_standby_applied_timestamp_seconds:
-    "Unix time at which that backup was applied, by the standby's clock.",
+  millrace_standby_lag_seconds:
+    'A failover now loses up to this many seconds of writes. +Inf while that is unknown. It changes twice per second while the follower runs.',
   millrace_standby_partitions_behind: 'Partitions that are out of date in the last applied backup.',
   millrace_standby_failures: 'Consecutive failed attempts to read the repository.',
 } as const
@@ -31,9 +30,10 @@ export async function writeMetricsFile<Name extends string>(
   values: Readonly<Record<NoInfer<Name>, number | null>>,
 ): Promise<void> {
   if (path === undefined) return
+  const format = (value: number | null) => (value === Number.POSITIVE_INFINITY ? '+Inf' : value)
   const gauges = (Object.keys(help) as Name[])
     .filter((name) => values[name] !== null)
-    .map((name) => `# HELP ${name} ${help[name]}\n# TYPE ${name} gauge\n${name} ${values[name]}\n`)
+    .map((name) => `# HELP ${name} ${help[name]}\n# TYPE ${name} gauge\n${name} ${format(values[name])}\n`)
   try {
     await writeFile(`${path}.tmp`, gauges.join(''))
     await rename(`${path}.tmp`, path)

@@ -202,6 +202,7 @@ export function createBackupSource(io: Io, cluster: Cluster, options: HttpOption
 /** Converts a cluster snapshot from the broker's HTTP response to the form that the backup code uses. */
 function snapshotFromResponse(snapshot: Snapshot): ClusterSnapshot {
   return {
+    id: snapshot.id,
     clusterId: snapshot.cluster_id,
     takenAtMs: snapshot.created_at_ms,
     pauseMs: snapshot.pause_ms,

@@ -17,6 +17,7 @@ import { CliError, EXIT_NOT_FOUND, EXIT_USAGE } from '../common/cli-error.ts'
 import type { CommandContext } from '../common/command-context.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import { openCluster } from '../common/connection/cli-session.ts'
+import { BrokerHttpClient } from '../common/http/broker-http-client.ts'
 import { withHttpOption } from '../common/http/http-options.ts'
 import type { Io } from '../common/io/io.ts'
 import type { Output } from '../common/io/output.ts'
@@ -221,9 +222,21 @@ class BackupScheduler {
         ...{ repository, lock: this.#lock!, environment: this.#io.environment },
         source: createBackupSource(this.#io, cluster, this.#options),
         ...{ bytesPerSecond: rate ?? null, isPartial: partial },
+        onCommitted: (snapshotId) => this.#report(snapshotId),
       })
     } finally {
       cluster.close()
+    }
+  }
+
+  /** Lets the brokers show what a failover would lose. If this fails, they show too much until the next backup. */
+  async #report(snapshotId: string | null): Promise<void> {
+    const body = { repository: this.#store.url.slice(-300), snapshot_id: snapshotId }
+    try {
+      await new BrokerHttpClient(this.#io, this.#options).POST('/v1/backups/reports', { body })
+    } catch (error) {
+      if (!(error instanceof CliError)) throw error
+      this.#io.log(`failed to report the backup to the brokers: ${error.message}`)
     }
   }
 

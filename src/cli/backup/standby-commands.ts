@@ -1,59 +1,70 @@
 import { checkArchiveReferences } from '../../backup/archive-references.ts'
 import type { ManifestHeader } from '../../backup/repository/manifest.ts'
-import type { RestoreTarget } from '../../backup/restore/restore.ts'
-import { followRepository, promoteStandby } from '../../backup/restore/standby.ts'
+import type { Repository } from '../../backup/repository/repository.ts'
+import {
+  cancelSwitch,
+  checkSwitch,
+  SwitchError,
+  type SwitchOptions,
+  secretsKeyAdvice,
+  switchToStandby,
+} from '../../backup/restore/planned-switch.ts'
+import type { RestoreResult, RestoreTarget } from '../../backup/restore/restore.ts'
+import { followRepository, promoteStandby, readStandbyBackup } from '../../backup/restore/standby.ts'
+import { describeLag, readStatus } from '../../backup/restore/standby-lag.ts'
 import { rethrowAssertion } from '../../base/assert.ts'
-import { sleep } from '../../base/timing.ts'
-import { parseKeyFile, SECRETS_KEY_NAME } from '../../model/security/keyring.ts'
-import { readFileIfExists } from '../../storage/files/file-system.ts'
 import type { StoreError } from '../../storage/objects/object-store.ts'
-import { CliError } from '../common/cli-error.ts'
+import { CliError, usageError } from '../common/cli-error.ts'
 import type { CommandContext } from '../common/command-context.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import { type DataKeyOptions, withDataKeyOptions } from '../common/data-key.ts'
+import { BrokerHttpClient, type HttpOptions } from '../common/http/broker-http-client.ts'
+import { hasHttpStatus } from '../common/http/broker-http-error.ts'
+import { withHttpOption } from '../common/http/http-options.ts'
 import { formatBytes } from '../common/io/format-quantities.ts'
 import type { Io } from '../common/io/io.ts'
 import { ProgressBar } from '../common/io/progress-bar.ts'
 import { parseDirectory, parseDurationMs } from '../common/option-parsers.ts'
-import { formatDuration } from '../common/time-arguments.ts'
 import { backupToJson, formatPartialWarning } from './backup-format.ts'
 import { STANDBY_METRICS, writeMetricsFile } from './metrics-file.ts'
 import {
   openRepository,
   type RepositoryAccessOptions,
+  translateBackupError,
   withRepository,
   withRepositoryArgument,
   withStore,
 } from './repository-access.ts'
 import { reportRestore, restoreTarget } from './restore-target.ts'
 
-interface PromoteOptions extends RepositoryAccessOptions, DataKeyOptions {
+interface StandbyOptions extends DataKeyOptions {
   readonly data: string
-  readonly acceptLoss?: boolean
+}
+
+interface FailoverOptions extends StandbyOptions, RepositoryAccessOptions {
   readonly drill?: boolean
   readonly withoutSecretsKey?: boolean
+}
+
+interface PromoteOptions extends Omit<FailoverOptions, 'drill'>, HttpOptions {
+  readonly dryRun?: boolean
+  readonly cancel?: boolean
   readonly wait: number
 }
 
 /** The interval at which a follower repeats that it fails or receives no backups. */
 const WARNING_INTERVAL_MS = 60_000
-const FINAL_BACKUP_POLL_MS = 250
 /** How long a promotion waits for the follower before it logs that. */
 const LOCK_NOTICE_MS = 3_000
+/** Added to the lag in the metrics file, so that it stays an upper bound until the file is written again. */
+const METRICS_AGE_MS = 1_000
 
-/** Describes a backup with its age, which compares the clocks of two machines. */
-function describeBackup({ environment }: Io, { sequence, takenAtMs }: ManifestHeader): string {
-  const ageMs = environment.wallMs() - takenAtMs
-  const age =
-    ageMs < 0 ? "age unknown: the primary's clock is ahead of this one" : `${formatDuration(ageMs)} old`
-  return `backup ${sequence} from ${new Date(takenAtMs).toISOString()} (${age})`
+function describeBackup({ sequence, takenAtMs }: ManifestHeader): string {
+  return `backup ${sequence} from ${new Date(takenAtMs).toISOString()}`
 }
 
-/** Returns what to do if the directory has no valid secrets key, or else null. */
-async function secretsKeyAdvice({ fileSystem, path }: RestoreTarget): Promise<string | null> {
-  const content = await readFileIfExists(fileSystem, `${path}/${SECRETS_KEY_NAME}`)
-  if (parseKeyFile(content?.toString() ?? '') !== null) return null
-  return `${path}/${SECRETS_KEY_NAME} is missing or invalid, so webhooks and links could not decrypt their secrets; copy the primary's key file there`
+function lagToJson(lagMs: number | null) {
+  return { lagSeconds: lagMs === null ? null : Math.ceil(lagMs / 1_000) }
 }
 
 /** Implements `backup restore --follow`. */
@@ -69,45 +80,99 @@ export async function followBackups(
 ): Promise<void> {
   const { environment } = io
   const progress = new ProgressBar(io, 'restore')
-  let last: { readonly backup: ManifestHeader; readonly appliedMs: number } | null = null
+  let last: ManifestHeader | null = null
   let failureCount = 0
   let loggedMs = environment.monotonicMs()
-  const onPoll = async (backup: ManifestHeader | null, error: StoreError | null): Promise<void> => {
+  const onPoll = async (backup: ManifestHeader | null, error: StoreError | null, lagMs: number | null) => {
     progress.clear()
     failureCount = error === null ? 0 : failureCount + 1
-    if (backup !== null && backup !== last?.backup) {
+    if (backup !== null && backup !== last) {
       const advice = last === null ? await secretsKeyAdvice(target) : null
-      last = { backup, appliedMs: environment.wallMs() }
+      last = backup
       loggedMs = environment.monotonicMs()
-      await output.status(backupToJson(backup), `applied ${describeBackup(io, backup)}`)
+      const line = `applied ${describeBackup(backup)}; ${describeLag(lagMs)}`
+      await output.status({ ...backupToJson(backup), ...lagToJson(lagMs) }, line)
       for (const warning of [advice, formatPartialWarning(backup)]) if (warning !== null) io.log(warning)
     }
     if (failureCount === 1 || environment.monotonicMs() - loggedMs >= WARNING_INTERVAL_MS) {
       loggedMs = environment.monotonicMs()
       const cause =
         error === null ? 'found no new backup' : `failed to follow and will retry: ${error.message}`
-      io.log(
-        `${cause}; ${backup === null ? 'the age of the standby is unknown' : `the standby has ${describeBackup(io, backup)}`}`,
-      )
+      io.log(`${cause}; ${describeLag(lagMs)}`)
     }
-    await writeMetricsFile(io, metrics, STANDBY_METRICS, {
-      millrace_standby_backup_timestamp_seconds: last && last.backup.takenAtMs / 1_000,
-      millrace_standby_applied_timestamp_seconds: last && last.appliedMs / 1_000,
-      millrace_standby_partitions_behind: last?.backup.behindCount ?? null,
+  }
+  const writeMetrics = (lagMs: number | null) =>
+    writeMetricsFile(io, metrics, STANDBY_METRICS, {
+      millrace_standby_lag_seconds: ((lagMs ?? Number.POSITIVE_INFINITY) + METRICS_AGE_MS) / 1_000,
+      millrace_standby_partitions_behind: last?.behindCount ?? null,
       millrace_standby_failures: failureCount,
     })
-  }
-  // Without this sample, no alert would cover a first copy that never ends.
-  await onPoll(null, null)
+  // Without this sample, no alert would cover a follower that never starts to copy.
+  await writeMetrics(null)
   const outcome = await withStore(io, location, options, (store) =>
     followRepository({
       ...{ ...target, nodeId, onPoll, signal: interruptSignal() },
+      onStatus: ({ lagMs }) => writeMetrics(lagMs),
       openRepository: () => openRepository(io, store, options, false),
       onProgress: (doneBytes) => progress.update(doneBytes, null, formatBytes(doneBytes)),
     }),
-  ).finally(() => progress.clear())
+  ).finally(() => {
+    progress.clear()
+    return writeMetrics(null)
+  })
   if (outcome === 'promoted')
     io.log('stopped following, because a promotion has started; if it was interrupted, run it again')
+}
+
+/** Implements `backup status`. */
+async function backupStatus({ io, output }: CommandContext, options: StandbyOptions): Promise<void> {
+  const target = await restoreTarget(io, options.data, options)
+  await readStandbyBackup(target).catch((error: unknown) => Promise.reject(translateBackupError(error)))
+  const status = await readStatus(target)
+  const { sequence = null, lagMs = null } = status ?? {}
+  const cause =
+    status === null
+      ? 'the follower is not running'
+      : 'the follower has not seen two new, complete backups yet'
+  const text = lagMs === null ? `${describeLag(null)}: ${cause}` : describeLag(lagMs)
+  await output.data({ following: status !== null, backup: sequence, ...lagToJson(lagMs) }, text)
+}
+
+/** Returns the function with which a planned switch runs its steps on the primary. */
+function connectPrimary(io: Io, options: HttpOptions): SwitchOptions['primary'] {
+  const http = new BrokerHttpClient(io, options)
+  return async ({ step, clusterId, reason, fenceId = '', isForced: force = false }) => {
+    try {
+      const body = { step, cluster_id: clusterId, reason, fence_id: fenceId, force }
+      const { data } = await http.POST('/v1/cluster/switch', { body })
+      const { confirmed: isConfirmed, allows_links: allowsLinks, since_ms: sinceMs } = data.fence
+      const fence = { reason: data.fence.reason!, sinceMs: sinceMs!, isConfirmed, allowsLinks }
+      return {
+        clusterId: data.cluster_id,
+        fence: data.fence_id === null ? null : { ...fence, id: data.fence_id, isReplaced: data.replaced },
+        downBrokers: data.down_brokers,
+        obstacle: data.obstacle,
+        secretsKeyIds: data.secrets_key_ids,
+      }
+    } catch (error) {
+      if (!(error instanceof CliError)) throw error
+      return {
+        error: `request to the primary failed: ${error.message}`,
+        isPermanent: hasHttpStatus(error, 401, 403),
+      }
+    }
+  }
+}
+
+/** Returns the `onLocked` callback of a promotion. */
+function lockNotice(io: Io): (error: Error) => void {
+  let sinceMs: number | null = null
+  return ({ message }) => {
+    sinceMs ??= io.environment.monotonicMs()
+    if (io.environment.monotonicMs() - sinceMs < LOCK_NOTICE_MS) return
+    sinceMs = Number.POSITIVE_INFINITY
+    io.log(`waiting for the follower to stop: ${message}`)
+  }
 }
 
 /** Implements `backup promote`. */
@@ -116,78 +181,122 @@ async function backupPromote(
   location: string,
   options: PromoteOptions,
 ): Promise<void> {
-  const { io, json, output } = context
-  const { environment } = io
-  const { acceptLoss = false, drill: isDrill = false, withoutSecretsKey = false } = options
-  const startMs = environment.monotonicMs()
+  const { io, output } = context
+  if (options.dryRun && options.cancel) throw usageError('pass either --dry-run or --cancel')
   const target = await restoreTarget(io, options.data, options)
-  const logged = new Set<string>()
-  const logOnce = (line: string): void => {
-    if (!logged.has(line)) io.log(line)
-    logged.add(line)
+  const signal = context.interruptSignal()
+  const notice = lockNotice(io)
+  const switchOptions = (repository: Repository): SwitchOptions => ({
+    ...{ ...target, repository, signal, primary: connectPrimary(io, options) },
+    ...{ waitMs: options.wait, needsSecretsKey: options.withoutSecretsKey !== true },
+    log: (line) => io.log(line),
+    onLocked(error) {
+      if (signal.aborted) throw new CliError('the promotion was interrupted: run the same command again')
+      notice(error)
+    },
+  })
+  const run = <Result>(work: (options: SwitchOptions) => Promise<Result>) =>
+    withRepository(io, location, options, (repository) => work(switchOptions(repository)))
+  try {
+    if (options.cancel) return await output.status({ cancelled: true }, await run(cancelSwitch))
+    if (!options.dryRun)
+      return await promoteAndReport(context, location, { ...options, target }, (repository) =>
+        switchToStandby(switchOptions(repository)),
+      )
+    await run(checkSwitch)
+    await output.status({ dryRun: true }, 'dry run: all checks passed, and nothing was changed')
+  } catch (error) {
+    throw error instanceof SwitchError ? new CliError(error.message) : error
   }
-  const approve = async (backup: ManifestHeader, isFinal: boolean): Promise<boolean> => {
+}
+
+/** Implements `backup failover`. */
+async function backupFailover(
+  context: CommandContext,
+  location: string,
+  options: FailoverOptions,
+): Promise<void> {
+  const { io } = context
+  const { drill: isDrill = false, withoutSecretsKey = false } = options
+  const target = await restoreTarget(io, options.data, options)
+  const approve = async (): Promise<void> => {
     const advice = isDrill || withoutSecretsKey ? null : await secretsKeyAdvice(target)
     if (advice !== null) throw new CliError(`nothing was promoted: ${advice}, or pass --without-secrets-key`)
-    if (isFinal || isDrill || acceptLoss) return true
-    if (environment.monotonicMs() - startMs >= options.wait)
-      throw new CliError(
-        `nothing was promoted: ${describeBackup(io, backup)} is not a complete backup of a fenced cluster, so later writes would be lost. For a planned switch, run millrace cluster fence on the primary, and let it create one more backup. If the primary is lost, pass --accept-loss`,
-      )
-    logOnce('waiting for a backup of the fenced primary; if the primary is lost, pass --accept-loss')
-    await sleep(environment, FINAL_BACKUP_POLL_MS)
-    return false
+    io.log(describeLag((await readStatus(target))?.lagMs ?? null))
   }
-  const onLocked = ({ message }: Error): void => {
-    if (environment.monotonicMs() - startMs >= LOCK_NOTICE_MS)
-      logOnce(`waiting for the follower to stop: ${message}`)
-  }
+  await promoteAndReport(context, location, { ...options, target }, (repository) =>
+    promoteStandby({ ...target, repository, isDrill, approve, onLocked: lockNotice(io) }),
+  )
+}
+
+async function promoteAndReport(
+  context: CommandContext,
+  location: string,
+  options: FailoverOptions & { readonly target: RestoreTarget },
+  promote: (repository: Repository) => Promise<RestoreResult | null>,
+): Promise<void> {
+  const { io, json, output } = context
+  const { path } = options.target
+  const startMs = io.environment.monotonicMs()
   let needsArchive = false
   const promoted = await withRepository(io, location, options, async (repository) => {
-    const result = await promoteStandby({ ...target, repository, isDrill, approve, onLocked })
+    const result = await promote(repository)
     // The promotion has succeeded, so a failure to read this hint must not fail the command.
     const references = result && checkArchiveReferences(repository, [result.backup], null)
     needsArchive = ((await references?.catch(rethrowAssertion))?.topics.length ?? 0) > 0
     return result
   })
   if (promoted === null)
-    return output.status({ data: target.path, alreadyPromoted: true }, `${target.path} is already promoted`)
+    return output.status({ data: path, alreadyPromoted: true }, `${path} is already promoted`)
   const loss = promoted.isFinal
     ? 'the primary was fenced before this backup, so nothing is lost unless it was unfenced since'
     : 'writes that the primary acknowledged after this backup are not included'
-  if (!json) io.log(`promoted ${describeBackup(io, promoted.backup)}: ${loss}`)
-  await reportRestore(context, target.path, promoted, startMs, needsArchive, options)
+  if (!json) io.log(`promoted ${describeBackup(promoted.backup)}: ${loss}`)
+  await reportRestore(context, path, promoted, startMs, needsArchive, options)
   if (json) return
   io.log(
-    isDrill
+    options.drill
       ? 'this is a drill, so the primary is not fenced; block outbound traffic before you start the broker'
       : 'then add brokers, and back up the new cluster to a new repository',
   )
 }
 
-/** Registers the `backup promote` command. */
-export function addBackupPromoteCommand(backup: CliCommand): void {
-  withDataKeyOptions(withRepositoryArgument(backup.command('promote')))
-    .description('fail over: turn a standby into the data directory of a new cluster')
-    .requiredOption('--data <directory>', 'data directory of backup restore --follow', parseDirectory)
-    .option(
-      '--accept-loss',
-      'promote although the primary was not fenced; its writes after the last backup are lost',
-    )
-    .option('--drill', 'promote a spare standby for a test, without fencing the primary')
-    .option('--without-secrets-key', 'promote although the data directory has no secrets.key')
-    .option(
-      '--wait <duration>',
-      'how long to wait for a backup of the fenced primary',
-      parseDurationMs,
-      30_000,
-    )
+function withStandbyOptions(command: CliCommand): CliCommand {
+  return withDataKeyOptions(command).requiredOption(
+    '--data <directory>',
+    'data directory of backup restore --follow',
+    parseDirectory,
+  )
+}
+
+/** Registers the commands `backup status`, `backup promote` and `backup failover`. */
+export function addStandbyCommands(backup: CliCommand): void {
+  const WITHOUT_KEY = "continue although the data directory lacks the primary's secrets.key"
+  withStandbyOptions(backup.command('status'))
+    .description('show how many seconds of writes a failover to this standby would lose')
+    .localAction(backupStatus)
+    .examples('millrace backup status --data /var/lib/millrace')
+  withStandbyOptions(withHttpOption(withRepositoryArgument(backup.command('promote'))))
+    .description('planned switch: fence the primary and promote this standby, without losing a write')
+    .option('--dry-run', 'only run the checks and show the plan')
+    .option('--cancel', 'undo an interrupted switch, so that the primary accepts writes again')
+    .option('--without-secrets-key', WITHOUT_KEY)
+    .option('--wait <duration>', 'timeout of each step, such as the final backup', parseDurationMs, 60_000)
     .localAction(backupPromote)
     .details(
-      'The follower may be running, and stops by itself. Only one standby of a repository can be promoted. Afterwards, backup schedule fences the old primary. If the command is interrupted, run it again.',
+      'Run it on the machine of the standby, while the follower and backup schedule are running. --http names the primary, where you need the alter permission on the cluster. If a step fails, the command removes its fence. If it is killed, run it again, or run it with --cancel. If the primary is lost, use backup failover.',
     )
     .examples(
-      'millrace backup promote s3://backups/orders --data /var/lib/millrace',
-      'millrace backup promote s3://backups/orders --data /var/lib/millrace --accept-loss',
+      'millrace backup promote s3://backups/orders --data /var/lib/millrace --http east.example:9644 --dry-run',
+      'millrace backup promote s3://backups/orders --data /var/lib/millrace --http east.example:9644',
     )
+  withStandbyOptions(withRepositoryArgument(backup.command('failover')))
+    .description('disaster recovery: promote this standby without the primary, and lose the latest writes')
+    .option('--drill', 'test with a spare standby, without fencing the primary')
+    .option('--without-secrets-key', WITHOUT_KEY)
+    .localAction(backupFailover)
+    .details(
+      'The follower may be running, and stops by itself. Only one standby of a repository can take over. Afterwards, backup schedule fences the old primary. If the command is interrupted, run it again.',
+    )
+    .examples('millrace backup failover s3://backups/orders --data /var/lib/millrace')
 }

@@ -50,6 +50,7 @@ function FenceBanner() {
       <p>
         It has rejected writes and run no services since <Time value={data.since_ms} />. Reason: {data.reason}
       </p>
+      {data.allows_links && <p>Links and admin changes continue, for a failback.</p>}
       {!data.confirmed && <p>Not all brokers have confirmed the fence, so some may still accept writes.</p>}
     </Notice>
   )

@@ -8,15 +8,19 @@ import {
   exactObject,
   nonNegativeInteger,
   nullableInteger,
+  nullableString,
   object,
   string,
 } from '../../endpoint/json-schemas.ts'
 import {
+  type BackupReport,
   CHECKSUM_FAILURES,
   CHECKSUM_RANGES_MAX,
   type ClusterSnapshot,
+  describeSnapshotRejection,
   type NamedPartition,
   type RangeChecksum,
+  type RepositoryLag,
   type SnapshotRange,
   type SnapshotRejection,
 } from '../../model/broker/cluster-snapshot.ts'
@@ -27,6 +31,8 @@ interface ClusterSnapshotProvider {
   take(request: { readonly isPartial: boolean }): Promise<ClusterSnapshot | SnapshotRejection>
   checksums(ranges: readonly SnapshotRange[]): Promise<readonly RangeChecksum[]>
   setHold(id: string, isHeld: boolean): Promise<void>
+  reportBackup(report: BackupReport): Promise<void>
+  readonly lags: { list(): readonly RepositoryLag[] }
 }
 
 const NAMED_PARTITION = {
@@ -38,6 +44,7 @@ const NAMED_PARTITION = {
 const SNAPSHOT = object('Snapshot', {
   description: 'The committed offset range of every partition at one consistent point in time.',
   properties: {
+    id: string('The ID with which to report the finished backup.'),
     cluster_id: string('The cluster ID.'),
     created_at_ms: nonNegativeInteger(
       'When the backup snapshot was created, in milliseconds since the Unix epoch.',
@@ -142,6 +149,24 @@ const HOLD = object('BackupHold', {
   properties: HOLD_ID,
 })
 
+const REPOSITORIES = object('BackupRepositories', {
+  description: 'The repositories that `millrace backup schedule` has reported since this broker started.',
+  properties: {
+    repositories: arrayOf(
+      object('BackupRepository', {
+        properties: {
+          repository: string('The directory or URL of the repository.'),
+          lag_seconds: nullableInteger(
+            'A failover to a standby of this repository now loses up to this many seconds of writes. Null if that is unknown.',
+          ),
+        },
+      }),
+      'The repositories, sorted by name.',
+    ),
+  },
+})
+const EXAMPLE_REPOSITORIES = { repositories: [{ repository: 's3://backups/east', lag_seconds: 4 }] }
+
 const EXAMPLE_HOLD = { parameters: { id: '5f1c9a7e' }, response: { id: '5f1c9a7e' } }
 const EXAMPLE_PARTITION = { topic_id: 'Gg1xP3nZQ8mFh2yV5wKc7A', partition: 0, leader_epoch: 3 }
 
@@ -153,6 +178,7 @@ const DOCS = {
     example: {
       request: { partial: false },
       response: {
+        id: 'pX2m0Qk7c1sVb9Zr',
         cluster_id: 'kLrN6Yh0QyOhQ9kYlbHzUg',
         created_at_ms: 1_798_113_610_052,
         pause_ms: 14,
@@ -172,6 +198,20 @@ const DOCS = {
         ],
         skipped_partitions: [],
       },
+    },
+  },
+  listBackupRepositories: {
+    summary: 'Get the loss of a failover',
+    description:
+      "Returns the age of each repository's newest complete backup, which a failover to a standby applies. The age is never too small.",
+    example: { response: EXAMPLE_REPOSITORIES },
+  },
+  reportBackup: {
+    summary: 'Report a finished backup',
+    description: 'Records that a repository has a snapshot. `millrace backup schedule` calls this operation.',
+    example: {
+      request: { repository: 's3://backups/east', snapshot_id: 'pX2m0Qk7c1sVb9Zr' },
+      response: EXAMPLE_REPOSITORIES,
     },
   },
   putBackupHold: {
@@ -204,10 +244,45 @@ export function backupRoutes(getProvider: () => ClusterSnapshotProvider | null):
   const requireProvider = () => getProvider() ?? failWith(STILL_STARTING)
   return bindRoutes('Backups', DOCS, requireProvider, {
     createSnapshot,
+    listBackupRepositories,
+    reportBackup,
     putBackupHold: holdRoute('PUT'),
     deleteBackupHold: holdRoute('DELETE'),
     computeBackupChecksums,
   })
+}
+
+const listBackupRepositories = defineRoute('GET', '/v1/backups/repositories', {
+  requires: { operation: 'describe', type: 'cluster' },
+  responseSchemas: { 200: REPOSITORIES },
+  async handle(_request, getProvider: () => ClusterSnapshotProvider) {
+    return jsonResponse(200, repositoriesJson(getProvider()))
+  },
+})
+
+const reportBackup = defineRoute('POST', '/v1/backups/reports', {
+  requires: { operation: 'cluster-action', type: 'cluster' },
+  body: exactObject('BackupReport', {
+    properties: {
+      repository: string('The directory or URL of the repository.', { minLength: 1, maxLength: 300 }),
+      snapshot_id: {
+        ...nullableString("The snapshot's `id`, or null if the backup is partial."),
+        maxLength: 50,
+      },
+    },
+  }),
+  responseSchemas: { 200: REPOSITORIES },
+  async handle({ body }, getProvider: () => ClusterSnapshotProvider) {
+    await getProvider().reportBackup({ repository: body.repository, snapshotId: body.snapshot_id })
+    return jsonResponse(200, repositoriesJson(getProvider()))
+  },
+})
+
+function repositoriesJson({ lags }: ClusterSnapshotProvider) {
+  const repositories = lags
+    .list()
+    .map(({ repository, lagMs }) => ({ repository, lag_seconds: lagMs && Math.ceil(lagMs / 1_000) }))
+  return { repositories }
 }
 
 function holdRoute(method: 'PUT' | 'DELETE') {
@@ -243,12 +318,7 @@ const createSnapshot = defineRoute('POST', '/v1/backups/snapshots', {
     const outcome = await getProvider().take({ isPartial: body.partial })
     if (!('rejected' in outcome)) return jsonResponse(200, snapshotJson(outcome))
     const { partitions, brokers, isPartialPossible } = outcome
-    const leaderless =
-      partitions.length === 0 ? '' : `; partitions without a leader: ${partitions.join(', ')}`
-    const unresponsive =
-      brokers.length === 0 ? '' : `; brokers that did not respond in time: ${brokers.join(', ')}`
-    const detail = `cannot create a consistent backup snapshot because part of the cluster is unavailable${leaderless}${unresponsive}`
-    return gatewayProblemResponse('snapshot-unavailable', detail, {
+    return gatewayProblemResponse('snapshot-unavailable', describeSnapshotRejection(outcome), {
       partitions,
       brokers,
       partial_possible: isPartialPossible,
@@ -259,6 +329,7 @@ const createSnapshot = defineRoute('POST', '/v1/backups/snapshots', {
 function snapshotJson(snapshot: ClusterSnapshot) {
   const { clusterId, takenAtMs, pauseMs, isFenced, partitions, skippedPartitions } = snapshot
   return {
+    id: snapshot.id ?? '',
     cluster_id: clusterId,
     created_at_ms: takenAtMs,
     pause_ms: pauseMs,

@@ -2,14 +2,23 @@ import { bindRoutes, defineRoute } from '../../endpoint/define-route.ts'
 import { failWith } from '../../endpoint/http-problem.ts'
 import { type HttpRequest, type HttpRoute, jsonResponse } from '../../endpoint/http-route.ts'
 import {
+  arrayOf,
   boolean,
   exactObject,
+  nonNegativeInteger,
   nullableInteger,
   nullableString,
   object,
   string,
 } from '../../endpoint/json-schemas.ts'
-import type { WriteFence, WriteFenceOutcome } from '../../model/broker/write-fence.ts'
+import {
+  describeUnconfirmed,
+  type SwitchRequest,
+  type SwitchState,
+  type WriteFence,
+  type WriteFenceOutcome,
+  type WriteFenceRequest,
+} from '../../model/broker/write-fence.ts'
 import { gatewayProblemResponse, STILL_STARTING } from './problem.ts'
 
 type Actor = Pick<HttpRequest, 'principal' | 'clientHost'>
@@ -20,7 +29,8 @@ interface Components {
     readonly clusterId: string
     readonly fence: WriteFence | null
     catchUp(): Promise<boolean>
-    set(reason: string, isReplaced: boolean): Promise<WriteFenceOutcome>
+    set(request: WriteFenceRequest): Promise<WriteFenceOutcome>
+    runSwitchStep(request: SwitchRequest): Promise<SwitchState | null>
     remove(): Promise<WriteFenceOutcome>
   }
   readonly security: {
@@ -33,8 +43,9 @@ const FENCE = object('ClusterFence', {
   properties: {
     fenced: boolean('Whether the fence is set.'),
     confirmed: boolean(
-      'Whether every broker has confirmed the fence. A backup that starts then has every acknowledged write.',
+      'Whether every broker that is not down has confirmed the fence. A backup that starts then has every acknowledged write.',
     ),
+    allows_links: boolean('Whether links and admin changes continue, for a failback.'),
     reason: nullableString('Why the cluster was fenced, or null if it is not fenced.'),
     since_ms: nullableInteger(
       'When the cluster was fenced, in milliseconds since the Unix epoch, or null if it is not fenced.',
@@ -42,8 +53,28 @@ const FENCE = object('ClusterFence', {
   },
 })
 
+const SWITCH_STATE = object('SwitchState', {
+  description: 'The state of a primary after a step of a planned switch.',
+  properties: {
+    cluster_id: string("The cluster ID. If it differs from the request's, the step has changed nothing."),
+    fence: FENCE,
+    fence_id: nullableString('The ID of the fence, or null if the cluster is not fenced.'),
+    replaced: boolean('Whether a standby has replaced the cluster, or is about to.'),
+    down_brokers: arrayOf(nonNegativeInteger('A node ID.'), 'The brokers that this broker cannot reach.'),
+    obstacle: nullableString('Why the check or the fence has failed, or null.'),
+    secrets_key_ids: arrayOf(string('A key ID.'), 'The public IDs of the keys in `secrets.key`.'),
+  },
+})
+
+const CLUSTER_ID = 'kLrN6Yh0QyOhQ9kYlbHzUg'
 const REASON = 'switch to the standby in eu-west'
-const FENCED = { fenced: true, confirmed: true, reason: REASON, since_ms: 1_798_113_610_052 }
+const FENCED = {
+  fenced: true,
+  confirmed: true,
+  allows_links: false,
+  reason: REASON,
+  since_ms: 1_798_113_610_052,
+}
 const DOCS = {
   getClusterFence: {
     summary: 'Get the fence',
@@ -53,14 +84,26 @@ const DOCS = {
   fenceCluster: {
     summary: 'Fence the cluster',
     description:
-      'Makes the cluster reject client writes and stop its services, until it is unfenced. Succeeds only when every broker has confirmed that. Otherwise the status is 503, the fence may be set, and you can repeat the request. An existing fence keeps its reason.',
+      'Makes the cluster reject client writes and stop its services, until it is unfenced. Succeeds when every broker has confirmed that, except for brokers that are down and that no partition depends on. Otherwise the status is 503, the fence may be set, and you can repeat the request. An existing fence keeps its reason.',
     example: { request: { reason: REASON }, response: FENCED },
   },
   fenceReplacedCluster: {
     summary: 'Fence a cluster whose standby was promoted',
     description:
       'Works like `PUT /v1/cluster/fence`, but with the permission of a backup user. The status is 409 if this cluster has another ID, because the address of the old primary may lead to the new one. `millrace backup` calls this operation.',
-    example: { request: { cluster_id: 'kLrN6Yh0QyOhQ9kYlbHzUg', reason: REASON }, response: FENCED },
+    example: { request: { cluster_id: CLUSTER_ID, reason: REASON }, response: FENCED },
+  },
+  runSwitchStep: {
+    summary: 'Run a step of a planned switch',
+    description:
+      'Checks that the cluster can be backed up, fences it, marks it as replaced, or removes the fence again. Each step can be repeated. `millrace backup promote` calls this operation.',
+    example: {
+      request: { step: 'fence', cluster_id: CLUSTER_ID, reason: REASON },
+      response: {
+        ...{ cluster_id: CLUSTER_ID, fence: FENCED, fence_id: '9c1f04e7b2a85d3360fe1a42', replaced: false },
+        ...{ down_brokers: [3], obstacle: null, secrets_key_ids: ['5be0c41d97a2'] },
+      },
+    },
   },
   unfenceCluster: {
     summary: 'Unfence the cluster',
@@ -83,6 +126,7 @@ export function writeFenceRoutes(getComponents: () => Components | null): readon
     getClusterFence,
     fenceCluster,
     fenceReplacedCluster,
+    runSwitchStep,
     unfenceCluster,
   })
 }
@@ -103,7 +147,16 @@ const REASON_SCHEMA = string('Why you fence the cluster. Health checks and the c
 
 const fenceCluster = defineRoute('PUT', '/v1/cluster/fence', {
   ...CHANGE,
-  body: exactObject('FenceRequest', { properties: { reason: REASON_SCHEMA } }),
+  body: exactObject('FenceRequest', {
+    required: ['reason'],
+    properties: {
+      reason: REASON_SCHEMA,
+      allow_links: boolean(
+        'Lets links, admin changes and offset commits continue, for a failback. Producers and services stay stopped.',
+        { default: false },
+      ),
+    },
+  }),
   responseSchemas: { 200: FENCE },
   async handle(request, getComponents: () => Components) {
     if (request.body.reason.trim() === '')
@@ -112,7 +165,7 @@ const fenceCluster = defineRoute('PUT', '/v1/cluster/fence', {
         'the reason is blank: state why the cluster rejects writes',
       )
     getComponents().security.audit?.recordChange(request, 'fenceCluster', [request.body.reason])
-    return setFence(getComponents(), request.body.reason, false)
+    return setFence(getComponents(), { reason: request.body.reason, allowsLinks: request.body.allow_links })
   },
 })
 
@@ -131,18 +184,53 @@ const fenceReplacedCluster = defineRoute('PUT', '/v1/backups/fence', {
     if (request.body.cluster_id !== writeFence.clusterId)
       return gatewayProblemResponse('conflict', `this is another cluster: its ID is ${writeFence.clusterId}`)
     security.audit?.recordChange(request, 'fenceReplacedCluster', [request.body.reason])
-    return setFence(getComponents(), request.body.reason, true)
+    return setFence(getComponents(), { reason: request.body.reason, isReplaced: true })
   },
 })
 
-async function setFence({ writeFence }: Components, reason: string, isReplaced: boolean) {
-  const outcome = await writeFence.set(reason, isReplaced)
+async function setFence({ writeFence }: Components, request: WriteFenceRequest) {
+  const outcome = await writeFence.set(request)
   if ('rejected' in outcome) return NO_CONTROLLER
-  const brokers = outcome.unconfirmedBrokers
-  if (brokers.length === 0) return jsonResponse(200, fenceJson(writeFence.fence))
-  const detail = `the fence is set, but these brokers have not confirmed it and may still acknowledge writes: ${brokers.join(', ')}. Start or reconnect them, and fence the cluster again`
-  return gatewayProblemResponse('fence-unconfirmed', detail, { brokers })
+  const obstacle = describeUnconfirmed(outcome)
+  if (obstacle === null) return jsonResponse(200, fenceJson(writeFence.fence))
+  const detail = `the fence is set and the cluster rejects writes, but ${obstacle}. Start or reconnect them and fence the cluster again, or undo this with 'millrace cluster unfence'`
+  return gatewayProblemResponse('fence-unconfirmed', detail, { brokers: outcome.unconfirmedBrokers })
 }
+
+const runSwitchStep = defineRoute('POST', '/v1/cluster/switch', {
+  ...CHANGE,
+  body: exactObject('SwitchStep', {
+    required: ['step', 'cluster_id', 'reason'],
+    properties: {
+      step: {
+        type: 'string',
+        enum: ['check', 'fence', 'commit', 'cancel'],
+        description: 'The step. `cancel` removes only a fence that has this `reason`.',
+      },
+      cluster_id: string('The ID of the cluster that the standby follows.', { maxLength: 300 }),
+      reason: REASON_SCHEMA,
+      fence_id: string('For `commit`, the fence that the final backup has.', { maxLength: 50 }),
+      force: boolean('Lets `cancel` also undo `commit`.', { default: false }),
+    },
+  }),
+  responseSchemas: { 200: SWITCH_STATE },
+  async handle(request, getComponents: () => Components) {
+    const { writeFence, security } = getComponents()
+    const { step, cluster_id: clusterId, reason, fence_id: fenceId, force: isForced } = request.body
+    if (step !== 'check') security.audit?.recordChange(request, 'runSwitchStep', [step, reason])
+    const state = await writeFence.runSwitchStep({ step, clusterId, reason, fenceId, isForced })
+    if (state === null) return NO_CONTROLLER
+    return jsonResponse(200, {
+      cluster_id: state.clusterId,
+      fence: fenceJson(state.fence),
+      fence_id: state.fence?.id ?? null,
+      replaced: state.fence?.isReplaced ?? false,
+      down_brokers: [...state.downBrokers],
+      obstacle: state.obstacle,
+      secrets_key_ids: [...state.secretsKeyIds],
+    })
+  },
+})
 
 const unfenceCluster = defineRoute('DELETE', '/v1/cluster/fence', {
   ...CHANGE,
@@ -164,10 +252,11 @@ const unfenceCluster = defineRoute('DELETE', '/v1/cluster/fence', {
   },
 })
 
-function fenceJson(fence: WriteFence | null) {
+function fenceJson(fence: SwitchState['fence']) {
   return {
     fenced: fence !== null,
     confirmed: fence?.isConfirmed ?? false,
+    allows_links: fence?.allowsLinks ?? false,
     reason: fence?.reason ?? null,
     since_ms: fence?.sinceMs ?? null,
   }

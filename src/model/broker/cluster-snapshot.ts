@@ -26,6 +26,8 @@ export interface SnapshotPartition extends NamedPartition {
  * could have seen (docs/internals/adr/0028).
  */
 export interface ClusterSnapshot {
+  /** Names the snapshot in a `BackupReport`. Absent if no running cluster took it. */
+  readonly id?: string
   readonly clusterId: string
   readonly takenAtMs: number
   /** The longest time for which any broker paused commits for this snapshot. */
@@ -73,6 +75,26 @@ export interface SnapshotRejection {
   readonly brokers: readonly number[]
   /** Whether a partial snapshot that skips the leaderless partitions is possible. */
   readonly isPartialPossible: boolean
+}
+
+/** Returns the error message for a failed cluster snapshot. */
+export function describeSnapshotRejection({ partitions, brokers }: SnapshotRejection): string {
+  const leaderless = partitions.length === 0 ? '' : `; partitions without a leader: ${partitions.join(', ')}`
+  const unresponsive =
+    brokers.length === 0 ? '' : `; brokers that did not respond in time: ${brokers.join(', ')}`
+  return `cannot create a consistent backup snapshot because part of the cluster is unavailable${leaderless}${unresponsive}`
+}
+
+/** The notice that `backup schedule` has committed a backup. `snapshotId` is null if that is partial. */
+export interface BackupReport {
+  readonly repository: string
+  readonly snapshotId: string | null
+}
+
+/** An upper bound on the age of a repository's newest complete backup, or null if there is none. */
+export interface RepositoryLag {
+  readonly repository: string
+  readonly lagMs: number | null
 }
 
 /**

@@ -4,18 +4,74 @@ export interface WriteFence {
   readonly id: string
   readonly reason: string
   readonly sinceMs: number
-  /** Whether every broker has stopped acknowledging writes, and has committed those that it acknowledged. */
+  /**
+   * Whether every broker except `excludedBrokers` has stopped acknowledging writes, and has committed those that it
+   * acknowledged.
+   */
   readonly isConfirmed: boolean
-  /** Whether a backup command has reported that a standby of this cluster was promoted. */
+  /** Whether a standby of this cluster was promoted, or is about to be. */
   readonly isReplaced: boolean
+  /** Whether links, and the admin changes and offset commits that they need, continue. A failback uses this. */
+  readonly allowsLinks: boolean
+  /**
+   * The brokers that were down when the fence was set, and have not seen it since. The other brokers ignore their
+   * replicas, so they cannot become leaders or commit a record.
+   */
+  readonly excludedBrokers: readonly number[]
+}
+
+/** The options of a new fence. An existing fence keeps its reason, and its mode unless `allowsLinks` is given. */
+export interface WriteFenceRequest {
+  readonly reason: string
+  readonly isReplaced?: boolean
+  readonly allowsLinks?: boolean
 }
 
 /** The outcome of setting or removing the fence. */
 export type WriteFenceOutcome =
-  /** The change is stored. The listed brokers have not confirmed that they follow it. */
-  | { readonly unconfirmedBrokers: readonly number[] }
+  /**
+   * The change is stored. The listed brokers have not confirmed that they follow it. `offlinePartitions` names some
+   * of the partitions that depend on brokers that are down.
+   */
+  | { readonly unconfirmedBrokers: readonly number[]; readonly offlinePartitions?: readonly string[] }
   /** The controller is unavailable, or another request changed the fence meanwhile. */
   | { readonly rejected: 'unavailable' }
+
+/** Returns why a fence is not confirmed and what to do, or null if it is confirmed. */
+export function describeUnconfirmed(
+  outcome: Exclude<WriteFenceOutcome, { rejected: string }>,
+): string | null {
+  const { unconfirmedBrokers, offlinePartitions } = outcome
+  if (unconfirmedBrokers.length === 0) return null
+  const brokers = unconfirmedBrokers.join(', ')
+  return offlinePartitions?.length
+    ? `the partitions ${offlinePartitions.join(', ')} have no leader without these brokers, which are down: ${brokers}`
+    : `these brokers have not confirmed the fence and may still acknowledge writes: ${brokers}`
+}
+
+/**
+ * A step of a planned switch to a standby. `check` changes nothing. `commit` marks the cluster as replaced if it still
+ * has the fence `fenceId`. `cancel` removes the fence if it has this reason.
+ */
+export interface SwitchRequest {
+  readonly step: 'check' | 'fence' | 'commit' | 'cancel'
+  readonly clusterId: string
+  readonly reason: string
+  readonly fenceId?: string | undefined
+  /** Whether `cancel` also removes a fence after `commit`. */
+  readonly isForced?: boolean | undefined
+}
+
+/** The state of a primary after a step of a planned switch. */
+export interface SwitchState {
+  /** If this differs from the request's, the step has changed nothing. */
+  readonly clusterId: string
+  readonly fence: Omit<WriteFence, 'excludedBrokers'> | null
+  readonly downBrokers: readonly number[]
+  /** After `check`, why no complete backup is possible. After `fence`, why the fence is not confirmed. */
+  readonly obstacle: string | null
+  readonly secretsKeyIds: readonly string[]
+}
 
 /** The error message for every write that a fenced cluster rejects. */
 export const WRITE_FENCED_MESSAGE =

@@ -259,6 +259,11 @@ export interface ServiceMachine<Command, Event, Reply, Query = never> {
   query?(query: Query, context: ServiceContext): Reply
   /** Called once after the log is replayed, to set the timers that the loaded state needs. */
   resume?(context: ServiceContext): ServiceDecision<Command, Event, Reply>
+  /**
+   * Returns whether a command only pauses or deletes a definition. A fence for a failback allows that, so that a
+   * definition that has moved to another cluster need not run in both.
+   */
+  stopsDefinition?(command: Command): boolean
 
   /** Overrides how often checkpoints are written. */
   readonly checkpointSizes?: CheckpointSizes

@@ -24,6 +24,11 @@ const STANDING_RESERVE_BYTES = 1024 * 1024
 const RESERVE_FRACTION = 0.01
 const CHUNK_BYTES = 256 * 1024
 
+/** Returns the free space below which a broker rejects produce requests. */
+export function criticalSpaceBytes(totalBytes: number, { criticalPercent }: DiskSpaceLimits): number {
+  return Math.min((totalBytes * criticalPercent) / 100 || 0, CRITICAL_SPACE_BYTES_MAX)
+}
+
 /** The levels below which free disk space counts as low or critical, in percent of the file system's size. */
 export interface DiskSpaceLimits {
   readonly lowPercent: number

@@ -235,6 +235,25 @@ describe('one broker with all services', () => {
     expect(await unexpected(null)).toEqual([])
   })
 
+  it('keeps producers and services stopped during a failback, but lets an operator stop their definitions', async () => {
+    await http(FENCE, REASON)
+    onTestFinished(async () => void (await http(UNFENCE)))
+    const before = await activity()
+    expect((await http(FENCE, { ...REASON, allow_links: true })).text).toMatch(
+      /"confirmed":true,"allows_links":true/,
+    )
+    const allowed = ['create a topic', 'topic config', 'broker config', 'user', 'offset commit']
+    expect(await unexpected(REJECTED)).toEqual(allowed.map((name) => `broker: ${name}: null`))
+    expect((await http('POST /v1/backups/snapshots', {})).text).toContain('"fenced":false')
+    await pass(3 * MINUTE_MS)
+    expect((await http('POST /v1/schedules/tick/pause')).status).toBe(200)
+    expect((await http('DELETE /v1/webhooks/failing')).status).toBeLessThan(300)
+    expect(await activity()).toEqual(before)
+    await http(UNFENCE)
+    await pass(3 * MINUTE_MS)
+    expect([await endOf('ticks'), sentUrls.length]).toEqual([before[0], before[2]])
+  })
+
   it('lets a producer retry a stored batch and abort its transaction, but not continue or commit it', async () => {
     const client = new TransactionalClient(wire, 'open')
     await done(client.init())
@@ -342,6 +361,7 @@ it('succeeds in a cluster only when every broker has confirmed it and has commit
   const { follower } = await startWithFollower(() => cluster.done(cluster.start(3, 3, joining)))
   await cluster.eventually(async () => (await cluster.voters(1)).length === 3)
   await cluster.createAndWrite(1, 'orders', 3, 3)
+  await cluster.createAndWrite(1, 'single', 3, 1)
   const http = (id: number, line: string, body?: object) =>
     slowly(cluster.environment, request(cluster.running.get(id)!.broker, line, body), 1)
   const writeEverywhere = async () => {
@@ -369,7 +389,13 @@ it('succeeds in a cluster only when every broker has confirmed it and has commit
     ['h3', host],
   ])
   for (const link of links) cluster.network.block(...link)
-  expect(await http(1, FENCE, REASON)).toEqual(unconfirmed)
+  // Broker 3 can still acknowledge writes to its partition of this topic.
+  expect(await http(1, FENCE, REASON)).toEqual({
+    status: 503,
+    text: expect.stringMatching(
+      /rejects writes, but the partitions single:\d have no leader.*cluster unfence.*"brokers":\[3\]/,
+    ),
+  })
   for (const link of links) cluster.network.unblock(...link)
   await cluster.eventually(
     async () => (await request(cluster.running.get(1)!.broker, UNFENCE)).status === 200,
@@ -408,4 +434,38 @@ it('succeeds in a cluster only when every broker has confirmed it and has commit
   expect(await writeEverywhere()).toEqual(['POLICY_VIOLATION'])
   expect((await http(2, UNFENCE)).status).toBe(200)
   expect(await writeEverywhere()).toEqual(['NONE'])
+})
+
+it('succeeds while a broker is down, which cannot lead a partition until it has seen the fence', async () => {
+  const cluster = new NetworkedCluster()
+  onTestFinished(() => cluster.stop(...cluster.running.keys()))
+  const joining = { ...HTTP, 'peer.join': 'h1:9192' }
+  await cluster.done(cluster.start(1, 1, HTTP))
+  await cluster.done(cluster.start(2, 2, joining))
+  const { follower } = await startWithFollower(() => cluster.done(cluster.start(3, 3, joining)))
+  await cluster.eventually(async () => (await cluster.voters(1)).length === 3)
+  await cluster.createAndWrite(1, 'orders', 12, 3)
+  const brokerOf = (id: number) => cluster.running.get(id)!.broker
+  const links = ['h1', 'h2'].flatMap((host): [string, string][] => [
+    [host, 'h3'],
+    ['h3', host],
+  ])
+  follower.pause()
+  for (const link of links) cluster.network.block(...link)
+  expect((await slowly(cluster.environment, request(brokerOf(1), FENCE, REASON), 1)).status).toBe(200)
+  expect(brokerOf(1).broker.writeFence.fence).toMatchObject({ isConfirmed: true, excludedBrokers: [3] })
+
+  for (const link of links) cluster.network.unblock(...link)
+  await cluster.pass(3_000)
+  await cluster.stop(1)
+  await cluster.pass(6_000)
+  for (let index = 0; index < 12; index++)
+    expect(
+      (await cluster.done(produce(cluster.clientOf(3), 'orders', batchOf(['v']), { index }))).errorCode,
+    ).toBe(ERROR_CODES.NOT_LEADER_OR_FOLLOWER)
+  follower.resume()
+  await cluster.eventually(async () => brokerOf(2).broker.writeFence.fence!.excludedBrokers.length === 0)
+  await cluster.eventually(
+    async () => !('rejected' in (await brokerOf(2).broker.clusterSnapshots.take({ isPartial: false }))),
+  )
 })

@@ -48,6 +48,7 @@ class Operator {
       .replace('s3://backups', this.root)
       .replace('/var/lib', this.root)
       .replace('standby.prom', `${this.root}/standby.prom`)
+      .replace('east.example:9644', new URL(this.primary.httpUrl).host)
       .replace('--every 5s', '--every 200ms')
     const io = new FakeIo(systemEnvironment)
     io.variables['MILLRACE_BACKUP_KEY_FILE'] = `${this.root}/key`
@@ -60,7 +61,7 @@ class Operator {
       await ended
     })
     const logs = (text: string) => expect.poll(() => io.notes.join('\n'), WAIT).toContain(text)
-    return { ended, logs }
+    return { ended, logs, io }
   }
 
   async setUpStandby(scheduleOptions = '') {
@@ -101,12 +102,26 @@ it('a drill, a planned switch and the way back to three replicas work as the gui
   await operator.start(/drill --follow/).logs('applied backup')
   expect(await operator.start(/--drill/).ended).toMatch(/^0: .*the primary is not fenced/s)
 
-  const promote = (extra = '') => operator.start(/^backup promote .*millrace$/, extra).ended
-  expect(await promote()).toMatch(/^1: .*secrets.key is missing/)
+  const promote = (extra = '') => operator.start(/^backup promote .*9644$/, extra).ended
+  expect(await promote()).toMatch(/^1: .*secrets.key is missing.*the primary was not changed/)
   operator.copySecretsKey()
-  expect(await promote(' --wait 1ms')).toMatch(/^1: .*is not a complete backup of a fenced cluster/s)
+  expect(await operator.start(/--dry-run/).ended).toMatch(
+    /^0: .*now loses up to \d+ s.*plan: .*nothing was changed/s,
+  )
+  expect(await operator.start(/--cancel/).ended).toMatch(/^0: the primary is not fenced/)
+  const status = operator.start(/^backup status/)
+  await status.ended
+  expect(status.io.outText).toMatch(/^a failover now loses up to \d+ s/)
+  expect(readFileSync(`${operator.root}/standby.prom`, 'utf8')).toMatch(
+    /^millrace_standby_lag_seconds [1-9]/m,
+  )
+  expect(await (await fetch(`${east.httpUrl}/v1/backups/repositories`)).text()).toMatch(
+    /east","lag_seconds":[1-9]/,
+  )
+  expect(await (await fetch(`${east.httpUrl}/metrics`)).text()).toMatch(
+    /^millrace_repository_lag_seconds\{.*\} \d/m,
+  )
   expect(await write(east, 'last write')).toBe(0)
-  expect(await operator.start(/^cluster fence/).ended).toMatch(/^0: /)
   expect(await promote()).toMatch(/^0: .*so nothing is lost/s)
   expect(await promote()).toMatch(/^0: .*already promoted/)
   expect(await follower.ended).toMatch(/^0: .*stopped following/s)
@@ -151,13 +166,13 @@ it('a failover fences the old primary, which is still running', async () => {
   await createTopics(await east.connect(), ['orders'])
   const operator = new Operator(east)
   expect(await operator.start(/--follow --metrics/).ended).toMatch(/^3: error: no backup found/)
-  expect(readFileSync(`${operator.root}/standby.prom`, 'utf8')).not.toContain('timestamp')
+  expect(readFileSync(`${operator.root}/standby.prom`, 'utf8')).toContain('millrace_standby_lag_seconds +Inf')
   const { schedule } = await operator.setUpStandby(' --every 1ms --keep-within 1ms')
   await schedule.logs('created backup 32 ')
   expect(readdirSync(`${operator.root}/east/backups`)).not.toContain('0000000015')
   operator.copySecretsKey()
-  expect(await operator.start(/--accept-loss/).ended).toMatch(
-    /^0: promoted backup \d+ .* old\): writes .* not included/,
+  expect(await operator.start(/^backup failover .*millrace$/).ended).toMatch(
+    /^0: .*a failover now loses.*promoted backup \d+ .*: writes .* not included/s,
   )
   expect(await schedule.ended).toMatch(/^1: .*fenced cluster/s)
   expect(await write(east, 'too late')).not.toBe(0)

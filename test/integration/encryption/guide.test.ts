@@ -65,7 +65,7 @@ it('runs the examples of the encryption guide', async () => {
   const following = run(example('millrace backup restore .*--follow'), io)
   onTestFinished(() => io.interrupt())
   await expect.poll(() => io.notes.join(), WAIT).toContain('applied backup')
-  const promote = `${example('millrace backup promote')} --accept-loss --without-secrets-key`
+  const promote = `${example('millrace backup failover')} --without-secrets-key`
   expect(await run(promote.replace(/ --data-key-file \S+/, ''))).toMatch(/^1: .*is encrypted/)
   expect(await run(promote)).toMatch(/^0: /)
   expect(await following).toMatch(/^0: /)

@@ -107,8 +107,12 @@ export class PrimarySite {
     return child
   }
 
-  promote(standby: string, ...flags: readonly string[]): Child {
-    return this.run('backup', 'promote', this.repository, '--data', standby, '--wait', '4m', ...flags)
+  promote(standby: string): Child {
+    return this.run('backup', 'promote', this.repository, '--data', standby, '--wait', '4m')
+  }
+
+  failOver(standby: string): Child {
+    return this.run('backup', 'failover', this.repository, '--data', standby)
   }
 
   /** Kills the broker and all commands. */

@@ -407,6 +407,8 @@ export type SkippedPartition = {
 
 /** The committed offset range of every partition at one consistent point in time. */
 export type Snapshot = {
+  /** The ID with which to report the finished backup. */
+  "id": string
   /** The cluster ID. */
   "cluster_id": string
   /** When the backup snapshot was created, in milliseconds since the Unix epoch. */
@@ -421,6 +423,26 @@ export type Snapshot = {
   "partitions": (SnapshotPartition)[]
   /** The partitions that were left out of the backup snapshot because they had no leader. Empty unless the request set `partial` to true. */
   "skipped_partitions": (SkippedPartition)[]
+}
+
+export type BackupRepository = {
+  /** The directory or URL of the repository. */
+  "repository": string
+  /** A failover to a standby of this repository now loses up to this many seconds of writes. Null if that is unknown. */
+  "lag_seconds": number | null
+}
+
+/** The repositories that `millrace backup schedule` has reported since this broker started. */
+export type BackupRepositories = {
+  /** The repositories, sorted by name. */
+  "repositories": (BackupRepository)[]
+}
+
+export type BackupReport = {
+  /** The directory or URL of the repository. */
+  "repository": string
+  /** The snapshot's `id`, or null if the backup is partial. */
+  "snapshot_id": string | null
 }
 
 /** A hold on the logs of built-in services. */
@@ -1639,8 +1661,10 @@ export type AuditEventPage = {
 export type ClusterFence = {
   /** Whether the fence is set. */
   "fenced": boolean
-  /** Whether every broker has confirmed the fence. A backup that starts then has every acknowledged write. */
+  /** Whether every broker that is not down has confirmed the fence. A backup that starts then has every acknowledged write. */
   "confirmed": boolean
+  /** Whether links and admin changes continue, for a failback. */
+  "allows_links": boolean
   /** Why the cluster was fenced, or null if it is not fenced. */
   "reason": string | null
   /** When the cluster was fenced, in milliseconds since the Unix epoch, or null if it is not fenced. */
@@ -1650,6 +1674,8 @@ export type ClusterFence = {
 export type FenceRequest = {
   /** Why you fence the cluster. Health checks and the console show this text. */
   "reason": string
+  /** Lets links, admin changes and offset commits continue, for a failback. Producers and services stay stopped. */
+  "allow_links"?: boolean
 }
 
 export type ReplacedCluster = {
@@ -1657,6 +1683,36 @@ export type ReplacedCluster = {
   "cluster_id": string
   /** Why you fence the cluster. Health checks and the console show this text. */
   "reason": string
+}
+
+export type SwitchStep = {
+  /** The step. `cancel` removes only a fence that has this `reason`. */
+  "step": "check" | "fence" | "commit" | "cancel"
+  /** The ID of the cluster that the standby follows. */
+  "cluster_id": string
+  /** Why you fence the cluster. Health checks and the console show this text. */
+  "reason": string
+  /** For `commit`, the fence that the final backup has. */
+  "fence_id"?: string
+  /** Lets `cancel` also undo `commit`. */
+  "force"?: boolean
+}
+
+/** The state of a primary after a step of a planned switch. */
+export type SwitchState = {
+  /** The cluster ID. If it differs from the request's, the step has changed nothing. */
+  "cluster_id": string
+  "fence": ClusterFence
+  /** The ID of the fence, or null if the cluster is not fenced. */
+  "fence_id": string | null
+  /** Whether a standby has replaced the cluster, or is about to. */
+  "replaced": boolean
+  /** The brokers that this broker cannot reach. */
+  "down_brokers": (number)[]
+  /** Why the check or the fence has failed, or null. */
+  "obstacle": string | null
+  /** The public IDs of the keys in `secrets.key`. */
+  "secrets_key_ids": (string)[]
 }
 
 export type LinkProblem = {
@@ -4750,6 +4806,38 @@ export interface Paths {
     }
     delete?: never
   }
+  "/v1/backups/repositories": {
+    /** Get the loss of a failover */
+    get: {
+      parameters: { query?: never; header?: never; path?: never; cookie?: never }
+      requestBody?: never
+      responses: {
+        200: { headers: { [name: string]: unknown }; content: { "application/json": BackupRepositories } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
+    put?: never
+    post?: never
+    delete?: never
+  }
+  "/v1/backups/reports": {
+    get?: never
+    put?: never
+    /** Report a finished backup */
+    post: {
+      parameters: { query?: never; header?: never; path?: never; cookie?: never }
+      requestBody: { content: { "application/json": BackupReport } }
+      responses: {
+        200: { headers: { [name: string]: unknown }; content: { "application/json": BackupRepositories } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
+    delete?: never
+  }
   "/v1/backups/holds/{id}": {
     get?: never
     /** Create or renew a backup hold */
@@ -5857,6 +5945,22 @@ export interface Paths {
       }
     }
     post?: never
+    delete?: never
+  }
+  "/v1/cluster/switch": {
+    get?: never
+    put?: never
+    /** Run a step of a planned switch */
+    post: {
+      parameters: { query?: never; header?: never; path?: never; cookie?: never }
+      requestBody: { content: { "application/json": SwitchStep } }
+      responses: {
+        200: { headers: { [name: string]: unknown }; content: { "application/json": SwitchState } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
     delete?: never
   }
   "/v1/links": {

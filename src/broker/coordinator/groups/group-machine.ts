@@ -125,8 +125,9 @@ export class GroupMachine implements HostedMachine<GroupCommand, GroupEvent, Gro
     return this.#build(decision)
   }
 
-  /** Members can join a group and read its offsets in a fenced cluster, but the offsets do not change. */
-  isStoppedByFence({ kind }: GroupCommand): boolean {
+  /** Members can join a group and read its offsets in a fenced cluster. The offsets change only in a failback. */
+  isStoppedByFence({ kind }: GroupCommand, isFailingBack: boolean): boolean {
+    if (isFailingBack) return kind === 'transactional-commit'
     return (
       kind === 'commit' ||
       kind === 'transactional-commit' ||

@@ -5,7 +5,7 @@ import type { HealthProblem } from '../../../model/broker/health-report.ts'
 import type { Link } from '../../../model/broker/link.ts'
 import { LINK_DEFINITION, linkOf } from '../../metadata/links.ts'
 import { alterConfigsCommand } from '../../metadata/metadata-command.ts'
-import { isWriteFenced } from '../../metadata/write-fence.ts'
+import { isFullyFenced } from '../../metadata/write-fence.ts'
 import { startDeferredErasures } from './erasure-sync.ts'
 import { checkLink } from './link-check.ts'
 import {
@@ -156,7 +156,7 @@ export class LinkController {
         link.isPaused ||
         link.isPromoted ||
         (link.topics.length === 0 && mirrorTopicsOf(this.#context, name).length === 0) ||
-        isWriteFenced(metadata.image)
+        isFullyFenced(metadata.image)
       ) {
         sync.problems = []
         return sync.disconnect()

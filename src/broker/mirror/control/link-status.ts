@@ -2,7 +2,7 @@ import { groupBy, sumBy } from '../../../base/collections.ts'
 import type { Link, LinkServiceStatus } from '../../../model/broker/link.ts'
 import { ownershipFields } from '../../../model/security/owner.ts'
 import type { PermissionCheck } from '../../../model/security/permissions.ts'
-import { isWriteFenced } from '../../metadata/write-fence.ts'
+import { isFullyFenced } from '../../metadata/write-fence.ts'
 import type { LinkClient } from './link-client.ts'
 import {
   isStoppedForGood,
@@ -74,7 +74,7 @@ export async function describeLink(client: LinkClient, link: Link, isVisible: Pe
     if (!(error instanceof LinkError)) throw error
     return { problems: [errorProblem('link', name, error.message)], syncAgeMs: null }
   })
-  const fenced = isWriteFenced(context.metadata.image) && !link.isPromoted
+  const fenced = isFullyFenced(context.metadata.image) && !link.isPromoted
   const problems = [
     ...(fenced ? [errorProblem('link', name, 'this cluster is fenced')] : []),
     ...report.problems,

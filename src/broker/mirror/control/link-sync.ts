@@ -6,7 +6,7 @@ import type { Cluster } from '../../../kafka-client/cluster.ts'
 import { partitionKey } from '../../../kafka-client/topic-partition.ts'
 import type { Link, MirrorPartitionStatus } from '../../../model/broker/link.ts'
 import { linkOf } from '../../metadata/links.ts'
-import { isWriteFenced } from '../../metadata/write-fence.ts'
+import { isFullyFenced } from '../../metadata/write-fence.ts'
 import { readSourceAcls, syncAcls } from './acl-sync.ts'
 import { ErasureCopier } from './erasure-sync.ts'
 import { listSourceGroups, OffsetCopier, readGroupOffsets } from './group-sync.ts'
@@ -84,7 +84,7 @@ export class LinkSync {
       const { image } = this.#context.metadata
       if (this.#isClosed || !isSameJson(linkOf(image, link.name), link))
         throw new LinkError('unavailable', `link ${link.name} was changed in the meantime: try again`)
-      if (isWriteFenced(image)) throw new LinkError('conflict', 'this cluster is fenced')
+      if (isFullyFenced(image)) throw new LinkError('conflict', 'this cluster is fenced')
       return change()
     })
   }

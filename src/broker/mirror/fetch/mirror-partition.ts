@@ -454,7 +454,7 @@ export class MirrorPartition {
     try {
       if (!(await whenEndReached(partition, 'committed'))) return
       if (!(await this.#dependencies.registry.beforeDeleteRecords(partition, offset))) return
-      if (!this.isStopped && !partition.isWriteFenced()) await partition.deleteBefore(offset)
+      if (!this.isStopped && !partition.isFullyFenced()) await partition.deleteBefore(offset)
     } catch (error) {
       rethrowAssertion(error)
     } finally {

@@ -3,6 +3,7 @@ import { api } from '../../lib/api.ts'
 import type { Section } from '../../lib/section.ts'
 import { Page, Tabs } from '../../ui/layout.tsx'
 import { Requires } from '../../ui/requires.tsx'
+import { Backups } from './backups.tsx'
 import { BrokerList } from './broker-list.tsx'
 import { BrokerPage } from './broker-page.tsx'
 import { Clients } from './clients.tsx'
@@ -65,6 +66,11 @@ function ClusterPage() {
           Quotas: (
             <Requires permission={['describe-configs', 'cluster']}>
               <Quotas />
+            </Requires>
+          ),
+          Backups: (
+            <Requires permission={DESCRIBE}>
+              <Backups />
             </Requires>
           ),
           Features: <Features />,

@@ -61,6 +61,10 @@ export class SchedulerMachine
     this.#clock = new ClockRecovery(this.#stores, this.#dispatcher)
   }
 
+  stopsDefinition({ kind }: SchedulerCommand): boolean {
+    return kind === 'pause' || kind === 'delete'
+  }
+
   decide(command: SchedulerCommand, requestId: number, context: ServiceContext): SchedulerDecision {
     this.#clock.observe(context)
     if (command.kind === 'check-clock') return this.#clock.check()

@@ -84,6 +84,10 @@ export class WebhookMachine
     this.store = new WebhookStore(memory, timeline)
   }
 
+  stopsDefinition({ kind }: WebhookCommand): boolean {
+    return kind === 'pause' || kind === 'delete'
+  }
+
   decide(command: WebhookCommand, requestId: number, context: ServiceContext): Decision {
     if (command.kind === 'progress') return this.#commitProgress(command, requestId, context)
     if (command.kind === 'create-link' || command.kind === 'revoke-links')

@@ -134,9 +134,9 @@ export class ServiceAdapter<Command, Event, Reply, Query = never>
     return request.kind === 'command' || request.kind === 'query' ? request.principal : undefined
   }
 
-  /** A fenced cluster runs no command of a service, but still serves its queries. */
-  isStoppedByFence(): boolean {
-    return true
+  /** A fenced cluster serves a service's queries. In a failback, it also lets an operator stop a definition. */
+  isStoppedByFence(command: AdapterCommand<Command>, isFailingBack: boolean): boolean {
+    return !(isFailingBack && command.kind === 'command' && this.machine.stopsDefinition?.(command.command))
   }
 
   isOverloaded(command: AdapterCommand<Command>): boolean {

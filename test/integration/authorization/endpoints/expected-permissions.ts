@@ -100,6 +100,9 @@ export const EXPECTATIONS: readonly Expectation[] = [
     ['PUT /v1/cluster/fence', 'alter cluster', { body: { reason: ' ' }, error: '400' }],
     ['DELETE /v1/cluster/fence', 'alter cluster'],
     ['DELETE /v1/cluster/invalid-entries/e', 'alter cluster', { error: '404' }],
+    ['POST /v1/cluster/switch', 'alter cluster', { body: { step: 'cancel', cluster_id: 'x', reason: 'x' } }],
+    ['GET /v1/backups/repositories', 'describe cluster'],
+    ['POST /v1/backups/reports', 'cluster-action cluster', { body: { repository: 'x', snapshot_id: null } }],
     ['POST /v1/backups/snapshots', 'cluster-action cluster', { body: {} }],
     [
       'PUT /v1/backups/fence',

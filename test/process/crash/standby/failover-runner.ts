@@ -112,7 +112,8 @@ class RegionSwitch {
     await sleep(this.#random() * PAUSE_MS_MAX)
     await this.#maybeKill('follower at the end', () => follower.kill('SIGKILL'))
     if (this.#kind === 'crash') await old.killBroker()
-    if (this.#kind === 'planned') {
+    // `backup promote` sets the fence itself, but requires a running follower for that.
+    if (this.#kind === 'planned' && (this.kills.includes('follower at the end') || this.#random() < 0.3)) {
       await resultOf(old.run('cluster', 'fence', '--reason', 'planned switch'))
       await this.#maybeKill('fenced primary', () => this.#restartOld(), 0)
     }
@@ -139,7 +140,7 @@ class RegionSwitch {
   /** Resolves to the time of the promoted backup, or to 0 if a kill has swallowed that output. */
   async #promote(): Promise<number> {
     const { data } = this.#next
-    const start = () => this.#old.promote(data, ...(this.#kind === 'planned' ? [] : ['--accept-loss']))
+    const start = () => (this.#kind === 'planned' ? this.#old.promote(data) : this.#old.failOver(data))
     let promotion = start()
     // A kill is only of interest once the promotion has started to write.
     while (!existsSync(join(data, 'promotion-id')) && promotion.process.exitCode === null) await sleep(5)
