@@ -11,7 +11,7 @@ import type { ErasureModel, Timeline } from './model.ts'
 import { deleteRecords, fixArchive, restart } from './operations.ts'
 import { type BackupModel, type Backups, diskFrom, type Site } from './site.ts'
 
-export async function backUp(site: Site): Promise<void> {
+export async function backUp(site: Site, bytesPerSecond: number | null = null): Promise<void> {
   const { model, process: environment } = site
   const { repository, all } = site.backups.at(-1)!
   // The time of a backup identifies it.
@@ -37,7 +37,19 @@ export async function backUp(site: Site): Promise<void> {
         setHold: (id, isHeld) => call((snapshots) => snapshots.setHold(id, isHeld)),
         checksums: (ranges) => call((snapshots) => snapshots.checksums(ranges)),
       })
-      return createBackup({ repository, lock, source, environment, bytesPerSecond: null, isPartial: false })
+      const onCommitted = async (snapshotId: string | null) => {
+        const report = { repository: repository.store.url, snapshotId }
+        await site.onBroker(({ clusterSnapshots }) => clusterSnapshots.reportBackup(report))
+      }
+      return createBackup({
+        repository,
+        lock,
+        source,
+        environment,
+        bytesPerSecond,
+        isPartial: false,
+        onCommitted,
+      })
     })
     .catch(site.nullIfFailed)
   await lock.release()
@@ -139,7 +151,7 @@ export async function rollBack(site: Site): Promise<void> {
 }
 
 /** Starts the brokers on an earlier state, and gives up the archived records that were removed since then. */
-async function resume(site: Site, timeline: Timeline): Promise<void> {
+export async function resume(site: Site, timeline: Timeline): Promise<void> {
   applyRetention(site)
   site.model.revert(timeline, site.nowMs)
   site.folders.clear()

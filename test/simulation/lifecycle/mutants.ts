@@ -69,6 +69,36 @@ export const LIFECYCLE_MUTANTS: readonly LifecycleMutant[] = [
     ),
   ),
   mutant(
+    "a standby counts its lag from the backup's commit",
+    'standby',
+    /the follower claims that a failover loses up to/,
+    edit(
+      'src/backup/restore/standby-lag.js',
+      'poll.sequence <= sequence - 2',
+      'poll.sequence <= sequence - 1',
+    ),
+  ),
+  mutant(
+    "a broker counts a repository's lag from the report",
+    'standby',
+    /a broker claims that a failover loses up to/,
+    edit(
+      'src/broker/cluster/backup-lags.js',
+      "this.#snapshots.get(snapshotId ?? '')",
+      'startStopwatch(this.#environment)',
+    ),
+  ),
+  mutant(
+    'a planned switch does not wait for the final backup',
+    'standby',
+    /a planned switch has lost/,
+    edit(
+      'src/backup/restore/planned-switch.js',
+      'await this.#waitForFinalBackup(fenceId)',
+      '{ sequence: 0 }',
+    ),
+  ),
+  mutant(
     'pruning deletes the last backup of a deleted topic',
     'delete-topic,back-up,prune,recover',
     /the recovery of .* lacks/,

@@ -13,6 +13,7 @@ import type { TopicModel } from './model.ts'
 import * as operations from './operations.ts'
 import { recover } from './recovery.ts'
 import { Site } from './site.ts'
+import { takeOverWithStandby } from './standby.ts'
 
 const RUN_MS_MAX = 3_600_000
 const LAG_MS_MAX = 23 * operations.DAY_MS
@@ -98,6 +99,7 @@ const OPERATIONS: Readonly<Record<string, Operation>> = {
   'back-up': { weight: 6, share: 0.85, plan: onSite(backups.backUp) },
   prune: { weight: 3, share: 0.4, plan: onSite(backups.prune, hasBackup) },
   restore: { weight: 2, share: 0.4, plan: onSite(backups.restore, hasBackup) },
+  standby: { weight: 1.5, share: 0.3, plan: onSite(takeOverWithStandby) },
   adopt: { weight: 6, share: 0.8, plan: onSite(backups.adopt, (site) => site.needsAdoption) },
   recover: {
     ...{ weight: 5, share: 0.6 },
