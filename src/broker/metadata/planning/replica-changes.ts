@@ -27,7 +27,7 @@ import {
   type ReplicaAssignment,
   retainedReplicas,
 } from '../partition-image.ts'
-import { isWriteFenced, WRITE_FENCED } from '../write-fence.ts'
+import { isFullyFenced, WRITE_FENCED } from '../write-fence.ts'
 import { validateBrokerEpoch } from './broker-registration.ts'
 import { brokerStatesOf, isBeingDrained, placeableBrokers, placeableHostCount } from './broker-states.ts'
 import { validateReplicas } from './replica-assignment.ts'
@@ -180,7 +180,7 @@ export function planMirrorReset(
   const topic = state.topicsById.get(topicId)
   const partition = topic?.partitions[index]
   if (partition === undefined) return reject('UNKNOWN_TOPIC_OR_PARTITION', 'The partition does not exist')
-  if (isWriteFenced(state)) return WRITE_FENCED
+  if (isFullyFenced(state)) return WRITE_FENCED
   if (mirrorOf(topic!.configs)?.phase !== 'mirroring')
     return reject('POLICY_VIOLATION', 'The topic is not a mirror')
   const error = validateReplicas(partition.replicas, null, new Set(state.brokers.keys()))

@@ -2,7 +2,8 @@ import { groupBy, sumBy } from '../../../base/collections.ts'
 import type { Link, LinkServiceStatus } from '../../../model/broker/link.ts'
 import { ownershipFields } from '../../../model/security/owner.ts'
 import type { PermissionCheck } from '../../../model/security/permissions.ts'
-import { isWriteFenced } from '../../metadata/write-fence.ts'
+import { invalidLinkNames } from '../../metadata/links.ts'
+import { isFullyFenced } from '../../metadata/write-fence.ts'
 import type { LinkClient } from './link-client.ts'
 import {
   isStoppedForGood,
@@ -78,9 +79,12 @@ export async function describeLink(client: LinkClient, link: Link, isVisible: Pe
   })
   const mirrors = mirrorTopicsOf(context, name)
   const topics = await describeMirrorTopics(context, mirrors)
-  const fenced = isWriteFenced(context.metadata.image) && !link.isPromoted
+  const fenced = isFullyFenced(context.metadata.image) && !link.isPromoted
   const problems = [
     ...(fenced ? [errorProblem('link', name, 'this cluster is fenced')] : []),
+    ...(invalidLinkNames(context.metadata.image).includes(name)
+      ? [errorProblem('link', name, 'its stored definition is invalid: replace it with all of its settings')]
+      : []),
     ...report.problems,
   ]
   const services = (await context.services.links?.status(name)) ?? []
