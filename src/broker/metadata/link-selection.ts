@@ -11,7 +11,7 @@ const looksInternal = (name: string) => name.startsWith('__')
 const compiledPatterns = new WeakMap<readonly string[], ReturnType<typeof compileWildcardPattern>[]>()
 
 /** Returns whether a name matches any of the patterns, in which `*` matches any characters. */
-export function matchesAny(patterns: readonly string[], name: string): boolean {
+function matchesAny(patterns: readonly string[], name: string): boolean {
   const compiled = getOrCreate(compiledPatterns, patterns, () => patterns.map(compileWildcardPattern))
   return compiled.some((match) => match(name) !== null)
 }
