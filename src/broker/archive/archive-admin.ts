@@ -1,6 +1,8 @@
 import { rethrowAssertion } from '../../base/assert.ts'
 import { messageOf } from '../../base/errors.ts'
 import { anyValue, integerInRange, tupleOf } from '../../base/peer-schemas.ts'
+import { sleep } from '../../base/timing.ts'
+import { uuidToString } from '../../base/uuid.ts'
 import { StoreError, sanitizeForTerminal } from '../../storage/objects/object-store.ts'
 import { lineageOf } from '../metadata/cluster-lineage.ts'
 import type { TopicImage } from '../metadata/metadata-image.ts'
@@ -9,6 +11,7 @@ import { identifyArchive } from './archive-identity.ts'
 import {
   type ArchiveDamage,
   checkArchive,
+  completedErasuresOf,
   findErasedRecords,
   findUnaccountedObjects,
   type UnaccountedObjects,
@@ -19,6 +22,9 @@ const OFFSETS_REQUEST = 'archive-offsets'
 const LISTED_MAX = 1_000
 /** A check that its client no longer polls must not download the whole archive. */
 const UNPOLLED_MS_MAX = 60_000
+/** How often, and at what interval, a leader that is starting a new folder is polled. */
+const CONFIRM_ATTEMPTS_MAX = 10
+const CONFIRM_INTERVAL_MS = 500
 
 type Offsets = readonly [localStartOffset: number, archivedEndOffset: number]
 const isOffsets = tupleOf<Offsets>(integerInRange(0), integerInRange(0))
@@ -58,13 +64,19 @@ export class ArchiveAdmin {
   constructor(context: ArchiveContext, dependencies: ArchiveDependencies) {
     this.#context = context
     this.#dependencies = dependencies
-    dependencies.calls?.serve(OFFSETS_REQUEST, anyValue, async (topic, index) =>
-      this.#localOffsets(topic, index),
+    dependencies.calls?.serve(OFFSETS_REQUEST, anyValue, (topic, index, confirmsFolders) =>
+      this.#localOffsets(topic, index, confirmsFolders === true),
     )
   }
 
-  #localOffsets(topic: string, index: number): Offsets | null {
-    const status = this.#dependencies.registry.get(topic, index)?.archive?.status
+  /** With `confirmsFolders`, the metadata afterwards shows where each discarded history of the partition starts. */
+  async #localOffsets(topic: string, index: number, confirmsFolders: boolean): Promise<Offsets | null> {
+    const archive = this.#dependencies.registry.get(topic, index)?.archive
+    for (let count = 1; confirmsFolders && archive?.status && !(await archive.confirmFolders()); count++) {
+      if (count === CONFIRM_ATTEMPTS_MAX) return null
+      await sleep(this.#context.environment, CONFIRM_INTERVAL_MS)
+    }
+    const status = archive?.status
     return status ? [status.localStartOffset, status.endOffset ?? 0] : null
   }
 
@@ -98,11 +110,14 @@ export class ArchiveAdmin {
         throw new Error(`the check was cancelled: it was not polled for ${UNPOLLED_MS_MAX / 1000} s`)
     }
     const image = await this.#open()
+    const erasures = completedErasuresOf(image)
+    const erasedIds = new Set(erasures.flatMap(({ topics }) => topics.map(({ id }) => id)))
     let localStartOffset = 0
     const endOffsetOf = async ({ name, id }: TopicImage, partition: number): Promise<number | null> => {
       proceed()
-      const request = this.#dependencies.calls?.request(OFFSETS_REQUEST, name, partition, null, id)
-      const offsets = await (request ?? this.#localOffsets(name, partition))
+      const isErased = erasedIds.has(uuidToString(id))
+      const request = this.#dependencies.calls?.request(OFFSETS_REQUEST, name, partition, isErased, id)
+      const offsets = await (request ?? this.#localOffsets(name, partition, isErased))
       // The leader may have started a folder that this broker's metadata does not show yet.
       await this.#currentImage()
       if (isOffsets(offsets)) {
@@ -119,9 +134,10 @@ export class ArchiveAdmin {
     }
     for await (const damage of checkArchive(store, image, { endOffsetOf, readsBlocks, onObject }))
       report.add('damaged', { ...damage, localStartOffset })
-    for await (const damage of findErasedRecords(this.#context, erases, proceed))
-      if (erases) report.replacedCount++
-      else report.add('damaged', { ...damage, localStartOffset: damage.endOffset })
+    for await (const damage of findErasedRecords(this.#context, erasures, erases, proceed))
+      if (erases && damage.kind === 'erased') report.replacedCount++
+      else if (!report.damaged.some((known) => isSameCorruption(known, damage)))
+        report.add('damaged', { ...damage, localStartOffset: damage.endOffset })
     for await (const group of findUnaccountedObjects(store, image.clusterId, () => this.#currentImage())) {
       proceed()
       report.add('unaccounted', { ...group, prefix: sanitizeForTerminal(group.prefix) })
@@ -163,4 +179,10 @@ export class ArchiveAdmin {
     }
     return [...owners]
   }
+}
+
+/** The message of a corrupt range starts with the URL of its object. */
+function isSameCorruption(a: ArchiveDamage, b: ArchiveDamage): boolean {
+  const urlOf = ({ message }: ArchiveDamage) => message.split(' is corrupt', 1)[0]
+  return a.kind === 'corrupt' && b.kind === 'corrupt' && urlOf(a) === urlOf(b)
 }

@@ -16,7 +16,7 @@ import { type ArchiveState, archiveStateOf, closeFolders, updateArchiveState } f
 import { type Attempt, Download, untilLoaded } from './block-cache.ts'
 import { buildObject } from './build-object.ts'
 import { hasLocalRecords } from './compare-object.ts'
-import type { FolderIndex } from './folder-index.ts'
+import { FolderIndex } from './folder-index.ts'
 import { PartitionIndex } from './partition-index.ts'
 
 const RETRY_MS_MIN = 1_000
@@ -343,11 +343,39 @@ export class ArchiveLeader {
 
   /** See `ArchiveTier.confirmEndOffset`. */
   async confirmEndOffset(): Promise<number> {
-    const index = await untilLoaded(() => this.index())
+    const index = await this.#completeIndex()
     await this.verifiedEndOffset(Number.POSITIVE_INFINITY)
-    if (index === this.#invalidIndex || index !== this.loadedIndex)
-      throw new Error('the leader is starting a new folder in the archive')
+    if (!this.#isValid(index)) throw new Error('the leader is starting a new folder in the archive')
     return Math.max(index.endOffset, this.#partition.log.startOffset)
+  }
+
+  /** See `ArchiveTier.confirmFolders`. */
+  async confirmFolders(): Promise<boolean> {
+    const index = await this.#completeIndex()
+    await this.verifyListing()
+    return this.#isValid(index)
+  }
+
+  #isValid(index: PartitionIndex): boolean {
+    return index !== this.#invalidIndex && index === this.loadedIndex
+  }
+
+  /**
+   * Resolves to an index with all objects that the open folder has now. An operator can have put back an object of a
+   * discarded history since the listing. Its records would count as new ones, which no earlier erasure request covers.
+   */
+  async #completeIndex(): Promise<PartitionIndex> {
+    const { store, listingSlots } = this.#context
+    const index = await untilLoaded(() => this.index())
+    const folder = this.#state?.folders.at(-1)
+    if (folder?.endOffset !== null) return index
+    const listed = await listingSlots.run(1, () => FolderIndex.load(store, folder))
+    const startOffset = this.#state?.startOffset ?? 0
+    const isComplete = listed.every(
+      (first, end) => end <= startOffset || index.findObject(first)?.firstOffset === first,
+    )
+    if (!isComplete && this.#isValid(index)) this.#listing = null
+    return untilLoaded(() => this.index())
   }
 
   async #hasLocalRecords(index: PartitionIndex, header: ObjectHeader, from: number): Promise<boolean> {

@@ -87,7 +87,7 @@ const DOCS = {
   startArchiveCheck: {
     summary: 'Start a check of the archive',
     description:
-      "Looks for missing, corrupt and unaccounted objects, and for erased records, in the background. It cancels this broker's previous check. Without `erase`, it changes nothing. Poll it on the same broker at least once per minute, or it is cancelled.",
+      "Looks for missing, corrupt and unaccounted objects, and for erased records, in the background. It cancels this broker's previous check. Without `erase`, it replaces and deletes nothing. Poll it on the same broker at least once per minute, or it is cancelled.",
     example: { request: { full: false }, response: STARTED },
   },
   getArchiveCheck: {

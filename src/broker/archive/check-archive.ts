@@ -1,21 +1,29 @@
 import { ErasureFilter } from '../../storage/erasure/erasure-filter.ts'
 import { ERASURES_PREFIX } from '../../storage/erasure/erasure-objects.ts'
 import { isStoreError } from '../../storage/objects/object-store.ts'
-import { erasuresOf } from '../erasure/stored-erasure.ts'
-import type { TopicImage } from '../metadata/metadata-image.ts'
+import { erasuresOf, type StoredErasure } from '../erasure/stored-erasure.ts'
+import type { MetadataImage, TopicImage } from '../metadata/metadata-image.ts'
 import type { ArchiveContext } from './archive-context.ts'
+import { identifyArchive } from './archive-identity.ts'
 import { readCheckedHeader, readLatestBlock } from './archive-object.ts'
 import {
   type ArchiveFolder,
   type ArchiveMetadata,
   archiveStateNames,
   archiveStateOf,
+  archiveStatesOf,
   tieredPartitionsOf,
   writerOf,
 } from './archive-state.ts'
 import { ADOPTER_NAME, type ArchiveStore, IDENTITY_KEY } from './archive-store.ts'
 import { eraseObject, lineageObjects } from './erase-object.ts'
-import { type ArchivedObject, FolderIndex, parseDiscardedKey, parseObjectKey } from './folder-index.ts'
+import {
+  type ArchivedObject,
+  type DiscardedMark,
+  FolderIndex,
+  parseDiscardedKey,
+  parseObjectKey,
+} from './folder-index.ts'
 
 /** Blocks are downloaded one at a time, so that a check holds one in memory. */
 const CONCURRENT_HEADERS = 8
@@ -155,51 +163,72 @@ function missing(startOffset: number, endOffset: number, url: string): Range {
   return { kind: 'missing', startOffset, endOffset, message: `${url} has no object with these offsets` }
 }
 
+/** Returns the requests whose records must be in no object. @throws InvalidEntryError */
+export function completedErasuresOf(image: MetadataImage): StoredErasure[] {
+  return erasuresOf(image).filter(({ kind, completion }) => kind === 'keys' && completion !== null)
+}
+
 /**
  * Downloads the objects that completed erasure requests cover, and yields those that have erased records again. An operator
- * has put them back, or the bucket has stored them late. With `erases`, it replaces them first.
+ * has put them back, or the bucket has stored them late. With `erases`, it replaces them first. It also yields the corrupt
+ * ones, because nothing proves that they lack the records.
  * @param proceed Called before each download. The check ends with its error.
  * @throws StoreError, or Error if another cluster owns an object that must be replaced
  */
 export async function* findErasedRecords(
   context: ArchiveContext,
+  completed: readonly StoredErasure[],
   erases: boolean,
   proceed: () => void,
 ): AsyncGenerator<ArchiveDamage> {
-  const completed = erasuresOf(context.metadata.image).filter(
-    ({ kind, completion }) => kind === 'keys' && completion !== null,
-  )
   if (completed.length === 0) return
   const names = new Map(completed.flatMap(({ topics }) => topics.map(({ id, name }) => [id, name] as const)))
   const filter = new ErasureFilter(completed)
+  const leaderless = leaderlessFoldersOf(context.metadata.image)
+  const marks = new Map<string, DiscardedMark | null>()
   for await (const object of lineageObjects(context, new Set(names.keys()))) {
-    const { key, topicId, partition, firstOffset: startOffset, discardedFrom } = object
+    const { key, path, topicId, partition, firstOffset: startOffset, discardedFrom } = object
+    if (leaderless.has(path) && !marks.has(path))
+      marks.set(path, (await FolderIndex.load(context.store, leaderless.get(path)!)).discarded)
+    const { offset, sinceMs } = marks.get(path) ?? { offset: discardedFrom, sinceMs: 0 }
     // A history that was discarded after a request can have later records with its keys.
     const recordsOf = (timestampMs: number) =>
       filter.recordsOf(topicId, partition, undefined, ({ createdMs }) =>
-        timestampMs <= createdMs ? discardedFrom : Number.POSITIVE_INFINITY,
+        Math.max(sinceMs, timestampMs) <= createdMs ? offset : Number.POSITIVE_INFINITY,
       )
     if (startOffset >= (recordsOf(0)?.endOffset ?? 0)) continue
-    const result = await eraseObject(context, object, {
-      recordsOf: ({ timestampMs }) => recordsOf(timestampMs),
-      throttle: async () => proceed(),
-      isDryRun: !erases,
-    }).catch((error: unknown) => {
-      // `checkArchive` reports those that a reader needs.
-      if (isStoreError(error, 'missing', 'corrupt')) return null
-      throw error
-    })
-    if (!result?.hadErasedRecords) continue
-    const message = `${context.store.url}/${key} has records that a completed request has erased`
-    yield {
-      kind: 'erased',
-      topic: names.get(topicId)!,
-      partition,
-      startOffset,
-      endOffset: result.endOffset,
-      message,
+    const place = { topic: names.get(topicId)!, partition, startOffset }
+    try {
+      const { hadErasedRecords, endOffset } = await eraseObject(context, object, {
+        recordsOf: ({ timestampMs }) => recordsOf(timestampMs),
+        throttle: async () => proceed(),
+        isDryRun: !erases,
+      })
+      const message = `${context.store.url}/${key} has records that a completed request has erased`
+      if (hadErasedRecords) yield { kind: 'erased', ...place, endOffset, message }
+    } catch (error) {
+      if (isStoreError(error, 'missing')) continue
+      if (!isStoreError(error, 'corrupt')) throw error
+      const message = `${error.message}; it can have erased records, so put back an intact copy or delete it`
+      yield { kind: 'corrupt', ...place, endOffset: startOffset + 1, message }
     }
   }
+  // A directory that was unmounted meanwhile has listed nothing.
+  await identifyArchive(context)
+}
+
+/**
+ * Returns the open folders of the topics that are deleted or no longer tiered, by path. No leader ends them after a rollback,
+ * so only their marks show which records a pass has erased beyond its end offsets.
+ */
+function leaderlessFoldersOf(metadata: ArchiveMetadata): Map<string, ArchiveFolder> {
+  const liveNames = new Set(Array.from(tieredPartitionsOf(metadata), ({ name }) => name))
+  const folders = new Map<string, ArchiveFolder>()
+  for (const { name, state } of archiveStatesOf(metadata)) {
+    const last = state.folders.at(-1)
+    if (last?.endOffset === null && !liveNames.has(name)) folders.set(last.path, last)
+  }
+  return folders
 }
 
 /**

@@ -1,5 +1,6 @@
 import type { ErasedRecords } from '../../storage/compaction/compaction-filter.ts'
 import { eraseBatches } from '../../storage/erasure/erase-records.ts'
+import { isStoreError } from '../../storage/objects/object-store.ts'
 import { lineageOf } from '../metadata/cluster-lineage.ts'
 import type { ArchiveContext } from './archive-context.ts'
 import {
@@ -92,18 +93,40 @@ interface EraseOptions {
   readonly isDryRun?: boolean
 }
 
+interface EraseResult {
+  readonly endOffset: number
+  readonly hadErasedRecords: boolean
+}
+
 /**
  * Atomically replaces an object if it has erased records. The new one has the same blocks, offsets and timestamps.
- * @throws StoreError, also `missing`
+ * It starts over if the object is replaced between two of its downloads.
+ * @throws StoreError, also `missing` and `corrupt`
  * @throws Error if the object has such records, and another cluster owns it
  */
 export async function eraseObject(
+  context: ArchiveContext,
+  location: ObjectLocation,
+  options: EraseOptions,
+): Promise<EraseResult> {
+  for (let version = await context.store.versionOf(location.key); ; )
+    try {
+      return await eraseVersion(context, location, version, options)
+    } catch (error) {
+      if (!isStoreError(error, 'corrupt')) throw error
+      const latest = await context.store.versionOf(location.key)
+      if (latest === version) throw error
+      version = latest
+    }
+}
+
+async function eraseVersion(
   { store, cache, environment, metadata }: ArchiveContext,
   location: ObjectLocation,
+  version: string,
   { recordsOf, throttle, isDryRun = false }: EraseOptions,
-): Promise<{ readonly endOffset: number; readonly hadErasedRecords: boolean }> {
+): Promise<EraseResult> {
   const { key } = location
-  const version = await store.versionOf(key)
   const header = await readHeader(store, location)
   const { blocks, endOffset, lastEpoch, timestampMs } = header
   const erased = recordsOf(header)

@@ -268,6 +268,10 @@ export class TieredLog implements ArchiveTier {
     return leader.confirmEndOffset()
   }
 
+  async confirmFolders(): Promise<boolean> {
+    return (await this.#currentLeader?.confirmFolders()) ?? false
+  }
+
   get status(): ArchiveStatus | null {
     const leader = this.#currentLeader
     if (leader === null) return null

@@ -57,6 +57,11 @@ export interface ArchiveTier {
    */
   confirmEndOffset(): Promise<number>
   /**
+   * Resolves to whether this is a leader whose open folder ends with records of its log. If it ends with a discarded
+   * history, the leader starts a new folder. Downloads at most one object. @throws StoreError
+   */
+  confirmFolders(): Promise<boolean>
+  /**
    * Resolves to the last sequence of the archived batch that has the first record of an idempotent `batch`, or to null.
    * @throws StorageError also if a missing or corrupt object could have that batch, whose records may be erased
    */

@@ -84,7 +84,7 @@ export function addArchiveCommands(program: CliCommand): void {
     .option('--erase', 'replace the objects that have erased records, instead of reporting them')
     .httpAction(archiveCheck)
     .details(
-      'A broker runs the check, so you need no credentials for the bucket. Without --erase, it changes nothing. It always downloads the objects that a completed erasure request covers. The exit code is also 1 if a partition could not be checked. Unaccounted objects do not affect it.',
+      'A broker runs the check, so you need no credentials for the bucket. Without --erase, it replaces and deletes nothing. It always downloads the objects that a completed erasure request covers. The exit code is also 1 if a partition could not be checked. Unaccounted objects do not affect it.',
     )
     .examples('millrace archive check', 'millrace archive check --full')
   withHttpOption(archive.command('adopt'))

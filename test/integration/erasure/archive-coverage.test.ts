@@ -110,6 +110,98 @@ it('hides the records of a previous version that is put back, until archive chec
   await fixture.eventually(() => fixture.read(), ['a', 'b', 'x-later'])
 })
 
+describe('archive check', () => {
+  /** Erases the key `x` from the first object, and then puts back what `change` makes of its previous version. */
+  async function eraseAndPutBack(fixture: ArchiveFixture, change = (bytes: Buffer) => bytes) {
+    const { store } = fixture
+    const key = (await store.recordKeys())[0]!
+    const previous = await store.direct.get(key, 0, 10_000)
+    await untilErased(fixture, await requestErasure(fixture, ['x']))
+    await store.take(key)
+    await store.direct.put(key, change(previous))
+    return key
+  }
+
+  it('finds erased records in an object that another request replaces during the check', async () => {
+    const fixture = await startWith(['a', 'b', MARKER])
+    const { store } = fixture
+    const key = await eraseAndPutBack(fixture)
+    const before = await store.direct.get(key, 0, 10_000)
+    await untilErased(fixture, await requestErasure(fixture, ['b']))
+    const after = await store.take(key)
+    await store.direct.put(key, before)
+    const get = store.get.bind(store)
+    store.get = async (name, position, ...rest) => {
+      if (name === key && position > 0) await store.take(key).then(() => store.direct.put(key, after))
+      return get(name, position, ...rest)
+    }
+    expect(await cli(fixture, 'archive check')).toMatch(/^1: erased: t \[0\] offsets 0 to 2: /)
+  })
+
+  it.each(['', ' --erase', ' --full'])(
+    '%s reports a corrupt object that can have erased records',
+    async (option) => {
+      const fixture = await startWith([MARKER, 'a'])
+      await eraseAndPutBack(fixture, (bytes) => bytes.fill(255, bytes.length - 1))
+      expect(await objectsWithMarker(fixture.store, MARKER)).toBe(1)
+      expect(await cli(fixture, `archive check${option}`)).toMatch(/^1: corrupt: t \[0\].*: 1 damaged range/s)
+    },
+  )
+
+  it('finds the discarded records that a request has erased after the end of tiering', async () => {
+    const fixture = await startWith(['a'])
+    const snapshot = await takeDiskSnapshot(fixture)
+    await fixture.archive('b', MARKER)
+    const [key] = (await fixture.store.recordKeys()).slice(1)
+    const previous = await fixture.store.take(key!)
+    await rollBack(fixture, snapshot)
+    await fixture.alter({ 'remote.storage.enable': 'false', 'remote.log.delete.on.disable': 'true' })
+    await fixture.store.direct.put(key!, previous)
+    await untilErased(fixture, await requestErasure(fixture, ['x']))
+    expect(await objectsWithMarker(fixture.store, MARKER)).toBe(0)
+    await lose(fixture, 1)
+    await fixture.store.direct.put(key!, previous)
+    expect(await cli(fixture, 'archive check')).toMatch(/^1: erased: t \[0\] offsets 1 to 2: /)
+  })
+})
+
+describe('an object of a discarded history that the leader has not listed', () => {
+  /** Rolls back while the last object is missing. With `isOvertaken`, the new log is longer than the old one. */
+  async function rollBackWithoutObject(isOvertaken: boolean) {
+    const fixture = await startWith(['a'])
+    await fixture.alter({ 'segment.ms': '86400000' })
+    const snapshot = await takeDiskSnapshot(fixture)
+    await fixture.alter(TIERED)
+    await fixture.archive('b', MARKER)
+    const putBack = await lose(fixture, 1)
+    await rollBack(fixture, snapshot)
+    await fixture.eventually(() => fixture.read(), ['a'])
+    const later = isOvertaken ? ['c', 'x-later', 'd'] : []
+    return { fixture, putBack, later }
+  }
+
+  it('is erased if it was put back before the request', async () => {
+    const { fixture, putBack } = await rollBackWithoutObject(false)
+    await putBack()
+    await untilErased(fixture, await requestErasure(fixture, ['x']))
+    expect([await objectsWithMarker(fixture.store, MARKER), await fixture.read()]).toEqual([0, ['a']])
+  })
+
+  it.each([false, true])(
+    'is reported if it was put back afterwards (new records: %s)',
+    async (isOvertaken) => {
+      const { fixture, putBack, later } = await rollBackWithoutObject(isOvertaken)
+      await untilErased(fixture, await requestErasure(fixture, ['x']))
+      if (isOvertaken) await fixture.write(...later)
+      await putBack()
+      expect(await cli(fixture, 'archive check')).toMatch(/^1: erased: t \[0\] offsets 1 to 2: /)
+      expect(await cli(fixture, 'archive check --erase')).toMatch(/^0: erased the records in 1 object again/)
+      expect(await objectsWithMarker(fixture.store, MARKER)).toBe(0)
+      expect(await fixture.read()).toEqual(['a', ...later])
+    },
+  )
+})
+
 describe('a discarded history', () => {
   it.each([
     ['the same folder', ['a']],
