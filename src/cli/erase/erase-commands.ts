@@ -223,7 +223,13 @@ export function addEraseCommands(program: CliCommand): void {
     )
   // The parent parses the options that it shares with a subcommand.
   command.hook('preSubcommand', (parent, child) => {
-    for (const name of ['http', 'wait']) child.setOptionValue(name, parent.getOptionValue(name))
+    for (const option of parent.options) {
+      const name = option.attributeName()
+      if (child.options.some(({ long }) => long === option.long))
+        child.setOptionValue(name, parent.getOptionValue(name))
+      else if (parent.getOptionValueSource(name) === 'cli')
+        child.error(`error: unknown option '${option.long}'`)
+    }
   })
   withHttpOption(command.command('status'))
     .description('show which copies an erasure request has reached')

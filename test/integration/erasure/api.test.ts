@@ -41,6 +41,8 @@ it('runs the examples of the guide, and erases nothing without confirmation', as
   expect(await cli('erase --key zz --key-encoding hex --yes')).toMatch(/key number 1 is not valid hex/)
   expect((await api.call('POST', '/v1/erasures', { keys: [KEY], confirm: false })).status).toBe(400)
   expect(await cli(example('erase list'))).toBe('0: no erasure requests')
+  expect(await cli(`erase list --key ${KEY}`)).toMatch(/^2: .*unknown option '--key'/)
+  expect(await cli('erase --dry-run status 1')).toMatch(/^2: .*unknown option '--dry-run'/)
 
   writeFileSync(file, 'FF00\r\n\n')
   expect(await cli(`erase --keys-file ${file} --key-encoding hex --dry-run`)).toMatch(/orders +1\n/)
