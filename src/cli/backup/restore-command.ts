@@ -1,4 +1,5 @@
 import { restoreBackup } from '../../backup/restore/restore.ts'
+import { tryOrNull } from '../../base/errors.ts'
 import { CliError, EXIT_NOT_FOUND, usageError } from '../common/cli-error.ts'
 import type { CommandContext } from '../common/command-context.ts'
 import type { CliCommand } from '../common/command-runner.ts'
@@ -67,8 +68,9 @@ async function backupRestore(
 
 /** Parses `--until`, which is a time or a duration before `nowMs`. */
 export function parseUntilMs(text: string, nowMs: number): number {
-  const position = parsePosition(text, nowMs, '--until')
-  if (position.kind === 'timestamp') return position.timestampMs
+  // The error of `parsePosition` would suggest offsets.
+  const position = tryOrNull(() => parsePosition(text, nowMs))
+  if (position?.kind === 'timestamp') return position.timestampMs
   throw usageError(
     `invalid --until '${text}': expected a time (2026-01-31T12:00:00Z) or a duration before now (1h)`,
   )

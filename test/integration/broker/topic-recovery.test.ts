@@ -173,7 +173,21 @@ describe('backup recover', () => {
     expect(await original.recover('--to whole --until 1h')).toMatch(/^1: .*target of another recovery/)
     await createTopics(await target.connect(), ['foreign'], {}, { partitions: 3 })
     expect(await original.recover('--to foreign')).toMatch(/^1: .*is not the target of this recovery/s)
+    expect(await original.recover('--to x --until yesterday')).toMatch(/^2: .*'yesterday': expected a time/)
     expect(await original.run('recover', '--topic other --to x')).toMatch(/^3: .*has the topic other/)
+  })
+
+  it('recovers exactly the records of a backup at its time, whatever the timestamps of later ones', async () => {
+    const original = await Original.start({})
+    const { fixture } = original
+    const timestamp = await fixture.write('a')
+    const { takenAtMs } = await original.backUp()
+    const late = encodeBatch({ records: [{ timestamp, key: null, value: Buffer.from('late') }] })
+    await fixture.cluster.done(produce(fixture.running[0]!.client, 't', late))
+    await fixture.cluster.pass(5)
+    await original.backUp()
+    const valuesAt = async (ms: number) => (await original.recoverAll(`--until @${ms}`)).values
+    expect([await valuesAt(takenAtMs), await valuesAt(takenAtMs + 1)]).toEqual([['a'], ['a', 'late']])
   })
 
   it('recovers a topic as it was at a time, across DeleteRecords, a deletion and a new topic', async () => {
