@@ -1,6 +1,7 @@
 import { type RecoveredPartition, recoverTopic } from '../../../src/backup/recover/recover-topic.ts'
 import { uuidToString } from '../../../src/base/uuid.ts'
 import { ArchiveStore } from '../../../src/broker/archive/archive-store.ts'
+import { parseObjectKey } from '../../../src/broker/archive/folder-index.ts'
 import { metadataOf } from '../cluster/cluster-state.ts'
 import { COMMITTED, readPartition } from '../cluster/consumers.ts'
 import { Violation } from '../cluster/violation.ts'
@@ -140,13 +141,15 @@ function expectedRecords(site: Site, { all }: Backups, { backup, topic }: Base, 
   const later = next?.branch === backup.branch ? next.timeline.topics.get(topic.name) : undefined
   return topic.partitions.flatMap((partition, index) => {
     const records = model.required(topic, partition)
+    // A backup shows exactly which records existed at its time.
+    if (untilMs === backup.takenAtMs) return records
     // Only the archive of the same history continues a backup.
     const folder =
       topic.isTiered && backup.branch === model.branch && backup.folders.get(`${topic.id}/${index}`)
     const isLastFolder = folder && folder === site.folders.get(`${topic.id}/${index}`)
     const available =
       isLastFolder && partition.releasedEnd < endOf(partition)
-        ? site.archivedValues(folder)
+        ? valuesArchivedIn(site, folder)
         : new Set<string>()
     if (later?.id === topic.id)
       for (const { value } of model.required(later, later.partitions[index]!)) available.add(value)
@@ -164,6 +167,16 @@ function expectedRecords(site: Site, { all }: Backups, { backup, topic }: Base, 
     }
     return records
   })
+}
+
+/** An object that starts inside a batch has the bytes of its earlier records too, which were deleted before their upload. */
+function valuesArchivedIn(site: Site, folder: string): Set<string> {
+  const values = new Set<string>()
+  for (const [key, bytes] of site.objectsOf())
+    for (const value of key.startsWith(folder) ? valuesIn([bytes]) : [])
+      if (site.model.written.get(value)!.offset! >= parseObjectKey(folder, key)!.firstOffset)
+        values.add(value)
+  return values
 }
 
 /** Resolves to the committed values of a topic, if it exists. */
