@@ -21,6 +21,9 @@ const CHANGED_BY_RESTORE: readonly RegExp[] = [
   /^(http GET transactions\/open|cli transaction describe open\.0)\.(state|producer_?epoch|partitions):/i,
   /^commitTransaction open: .* found "PRODUCER_FENCED"$/,
   /^values open: .* found \[\]$/,
+  // It removes the members of groups, and keeps their offsets. The group `consumer` has none.
+  /^(http GET groups\/\w+|cli group describe \w+\.0)\.(state|member_count|assignor|members|\w+\.\d+\.member_?id):/i,
+  /^cli group describe consumer\.0\.progress: .* found \[\]$/,
   // It revokes portal links, and drops the states of brokers.
   /^http GET (tenants\/acme\/portal-links\.links: .* found \[\]$|\/api\/link failed: .* 401 )/,
   /^configs broker \.\w+\.brokers:/,
