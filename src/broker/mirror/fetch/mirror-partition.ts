@@ -4,6 +4,7 @@ import type { SerialQueue } from '../../../base/serial-queue.ts'
 import { TimeSlice } from '../../../base/time-slice.ts'
 import { sleep } from '../../../base/timing.ts'
 import type { Uuid } from '../../../base/uuid.ts'
+import { isKafkaError } from '../../../kafka-client/client-error.ts'
 import type { FetchOutcome } from '../../../kafka-client/consume/fetch-request.ts'
 import type { MirrorPartitionStatus, MirrorSource } from '../../../model/broker/link.ts'
 import type { Owner } from '../../../model/security/owner.ts'
@@ -42,6 +43,7 @@ import { TransactionOutcomes } from './transaction-outcomes.ts'
 
 const RETRY_MS_MIN = 50
 const RETRY_MS_MAX = 5_000
+const RANGE_RETRIES_MAX = 3
 const MARK_POLL_MS = 10
 const MARK_POLLS_MAX = 200
 const ERROR_LENGTH_MAX = 500
@@ -296,7 +298,10 @@ export class MirrorPartition {
       this.#report(error.state, message + this.#advice(error.remedy))
       // The source can compact away the evidence before the next comparison.
       if (error.state === 'diverged') void this.#storeFlags({ diverged: true })
-    } else this.#report('unavailable', message)
+    } else if (isKafkaError(error, 'OFFSET_OUT_OF_RANGE') && this.#retryCount <= RANGE_RETRIES_MAX)
+      // This is routine while retention moves the source's start. `begin` finds out what it means.
+      this.#report('starting', null)
+    else this.#report('unavailable', message)
   }
 
   #report(state: MirrorPartitionStatus['state'], error: string | null): void {
