@@ -337,6 +337,29 @@ describe('a compacted mirror that meets a gap', () => {
     { configs },
   )
 
+  scenario(
+    'leaves the throttle to the copy while that is behind',
+    async (scene) => {
+      const { east, west } = scene
+      const write = async (from: number) => {
+        for (let key = from; key < from + 40; key++) await scene.write(east, ['x'.repeat(1_000)], `${key}`)
+      }
+      await write(0)
+      await scene.until('mirroring', 40)
+      await scene.setPaused(true)
+      await scene.compactAway(east, 40)
+      const { endOffset } = east.leader('t')!.log
+      await west.linkTo(east, { bytesPerSecondMax: 4_000 })
+      await scene.until('mirroring', endOffset)
+      await write(40)
+      // The copy needs 11 s of the throttle, and so does the comparison.
+      await scene.sleep(14_000)
+      expect(west.leader('t')!.log.endOffset).toBe(endOffset + 40)
+      await scene.untilVerified()
+    },
+    { configs },
+  )
+
   for (const brokers of [1, 3])
     scenario(
       `stops if it has missed a tombstone, and is copied again on ${brokers} brokers`,
@@ -492,21 +515,30 @@ describe('a link', () => {
 
 describe('a promotion', () => {
   scenario(
-    'takes no offset, and accepts a local batch with the producer ID of a mirrored one on every replica',
+    'takes no offset, and no replica takes another batch with the producer ID of a mirrored one for its retry',
     async (scene) => {
       const { east, west } = scene
+      const expectRejected = async (producerId: number) => {
+        const records = [{ timestamp: west.client.process.wallMs(), key: null, value: Buffer.from('b') }]
+        const batch = encodeBatch({ records, producerId, producerEpoch: 0, baseSequence: 0 })
+        expect((await sendBatch(west.client, ADDRESS, batch))?.errorCode).toBe(
+          ERROR_CODES.INVALID_PRODUCER_ID_MAPPING,
+        )
+      }
       for (const id of [7, 8, 9]) await scene.write(east, ['a'], 'k', id)
       await scene.until('mirroring', 3)
       await west.control.promote('t')
-      expect(await scene.write(west, ['b'], 'k', 7)).toBe(3)
+      expect(await scene.write(west, ['b'])).toBe(3)
+      await expectRejected(7)
       west.hosts
         .find(({ broker }) => broker!.mirrors.dependencies.registry.get('t', 0) === west.leader('t'))!
         .kill()
-      expect(await scene.write(west, ['b'], 'k', 8)).toBe(4)
+      expect(await scene.write(west, ['b'])).toBe(4)
+      await expectRejected(8)
       for (const host of west.hosts) host.cutPower()
       await scene.startAll()
-      expect(await scene.write(west, ['b'], 'k', 9)).toBe(5)
-      expect(await scene.write(west, ['b'], 'k', 7)).toBe(3)
+      expect(await scene.write(west, ['b'])).toBe(5)
+      await expectRejected(9)
     },
     { brokers: 3 },
   )
@@ -555,7 +587,7 @@ describe('a promotion', () => {
     await scene.write(scene.east, ['a'], 'k', 7)
     await scene.until('mirroring', 1)
     await scene.west.control.promote('t', { waitsForSeal: false })
-    expect(await scene.write(scene.west, ['b'], 'k', 7)).toBe(1)
+    expect(await scene.write(scene.west, ['b'], 'k', 8)).toBe(1)
   })
 
   scenario(

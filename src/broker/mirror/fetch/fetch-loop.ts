@@ -38,7 +38,8 @@ export interface FetchContext {
   connect(nodeId: number): Promise<Connection>
   /** Resolves to the maximum size of the next response, once the link's throttle allows a fetch. */
   admit(): Promise<number>
-  onFetched(byteLength: number): void
+  /** @param isBehind Whether the response has used most of the admitted size. */
+  onFetched(byteLength: number, isBehind: boolean): void
   /** Takes back a partition that has lost its route. */
   onFailed(partition: MirrorPartition, error: unknown): void
 }
@@ -131,7 +132,8 @@ export class FetchLoop {
     throwOnError(response.errorCode, 'fetch from the source')
     const outcomes = fetchOutcomes(entries, response, READ_COMMITTED)
     const withRecords = [...outcomes.values()].filter(({ bytes }) => bytes.length > 0)
-    this.#context.onFetched(sumBy(withRecords, ({ bytes }) => bytes.length))
+    const fetchedBytes = sumBy(withRecords, ({ bytes }) => bytes.length)
+    this.#context.onFetched(fetchedBytes, fetchedBytes > maxBytes / 2)
     const heldBytes = withRecords[0]?.bytes.buffer.byteLength ?? 0
     memory.add(heldBytes)
     const writes: Promise<boolean>[] = []

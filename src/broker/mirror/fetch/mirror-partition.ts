@@ -120,6 +120,8 @@ export class MirrorPartition {
   link: MirrorLink | null = null
   /** Why the partition is `diverged` or `overtaken`. */
   stopReason: MirrorStopped | null = null
+  /** Counts the events after which a comparison that is in progress proves nothing. */
+  gapCount = 0
   readonly #dependencies: MirrorDependencies
   readonly #erasures: MirrorErasures
   #erased: { readonly version: number; readonly records: ErasedRecords | null } | null = null
@@ -130,8 +132,6 @@ export class MirrorPartition {
   #uncompared: Buffer | null = null
   /** The batches below this offset are fetched only for the outcomes of their transactions. */
   #rereadEnd = 0
-  /** Counts the events after which a comparison that is in progress proves nothing. */
-  #gapCount = 0
   #isVerifying = false
   #verifyError: string | null = null
   /** The offset from which the source has erased the records of a topic that is being attached. */
@@ -427,7 +427,7 @@ export class MirrorPartition {
     const isCompared =
       nextOffset > this.#rereadEnd && (this.#uncompared !== null || baseOffset < log.endOffset)
     const isUnproven = isCompared && !this.#compare(batch)
-    if (isUnproven) this.#gapCount++
+    if (isUnproven) this.gapCount++
     if (nextOffset <= log.endOffset) {
       this.progress.outcomes.reread(batch, isVisible, producers)
       this.fetchOffset = nextOffset
@@ -444,11 +444,11 @@ export class MirrorPartition {
       const retained = erased && (await eraseBatches(batch, erased, environment))
       await this.#prepareAppend(Math.min(offset, baseOffset), NO_FLAGS)
       if (isUnproven || this.#hasGap(batch)) {
-        this.#gapCount++
+        this.gapCount++
         // The mark precedes the batch in the log, so no successor has the gap without the flag.
         await this.#prepareAppend(0, { unverified: true })
         // No comparison that has started meanwhile has seen the gap.
-        this.#gapCount++
+        this.gapCount++
       }
       this.#append(retained ?? batch, isVisible)
     })()
@@ -640,14 +640,14 @@ export class MirrorPartition {
     this.#isVerifying = true
     try {
       const difference = await this.link!.verify(this, () => {
-        gapCount = this.#gapCount
+        gapCount = this.gapCount
       })
       this.#verifyError = null
       // A gap that the mirror has met meanwhile can hide a tombstone for a record that was already compared.
-      if (gapCount !== this.#gapCount) return
+      if (gapCount !== this.gapCount) return
       if (difference !== null)
         throw new MirrorStopped('overtaken', difference.reason, difference.isGap ? verified : 'copy')
-      while (!this.isFinished && gapCount === this.#gapCount && !trySetFlags(partition, verified))
+      while (!this.isFinished && gapCount === this.gapCount && !trySetFlags(partition, verified))
         await sleep(environment, MARK_POLL_MS, this.#stopped.signal)
     } catch (error) {
       rethrowAssertion(error)

@@ -56,6 +56,8 @@ export class SourceLink implements MirrorLink {
   #cluster: Cluster | null = null
   /** The monotonic time at which the throttle has paid for the bytes fetched so far. */
   #throttledUntilMs = 0
+  /** The monotonic time until which the loops need the whole throttle, because they are behind. */
+  #behindUntilMs = 0
 
   constructor(link: Link, dependencies: MirrorDependencies, shared: SharedFetchState) {
     this.#link = link
@@ -72,19 +74,23 @@ export class SourceLink implements MirrorLink {
   }
 
   verify(partition: MirrorPartition, onStart: () => void): Promise<Difference | null> {
+    const { environment } = this.#dependencies
     const { admit, onFetched } = this.#fetchContext()
     const read = async (offset: number, bytesMax: number) => {
+      // A comparison that delays the copy causes the next gap, and thus the next comparison.
+      while (environment.monotonicMs() < this.#behindUntilMs && !partition.isFinished)
+        await sleep(environment, THROTTLE_WINDOW_SECONDS * 1000)
       const admittedBytes = await admit()
       if (partition.route === null) throw new Error("the source's leader is unknown")
       // The loop's connection is busy with a request that waits for records.
       const connection = await this.#cluster!.connection(partition.route.nodeId, 'fetch:1')
       const outcome = await fetchOnce(connection, partition, offset, Math.min(bytesMax, admittedBytes))
-      onFetched(outcome.bytes.length)
+      onFetched(outcome.bytes.length, false)
       return outcome
     }
     return this.#comparisons.run(1, () => {
       onStart()
-      return verifyMirror(partition, read, this.#dependencies.environment)
+      return verifyMirror(partition, read, environment)
     })
   }
 
@@ -199,7 +205,7 @@ export class SourceLink implements MirrorLink {
         const allowed = (bytesPerSecondMax * THROTTLE_WINDOW_SECONDS) / Math.max(1, this.#loops.size)
         return Math.ceil(Math.min(FETCH_BYTES_MAX, share, allowed))
       },
-      onFetched: (byteLength) => {
+      onFetched: (byteLength, isBehind) => {
         fetchedBytes.set(name, (fetchedBytes.get(name) ?? 0) + byteLength)
         // The round trip counts towards the pause, up to one window.
         const fromMs = Math.max(
@@ -207,6 +213,8 @@ export class SourceLink implements MirrorLink {
           environment.monotonicMs() - THROTTLE_WINDOW_SECONDS * 1000,
         )
         this.#throttledUntilMs = fromMs + (byteLength * 1000) / bytesPerSecondMax
+        if (isBehind && Number.isFinite(bytesPerSecondMax))
+          this.#behindUntilMs = this.#throttledUntilMs + 2 * THROTTLE_WINDOW_SECONDS * 1000
       },
       onFailed: (partition, error) => this.#onFailed(partition, error),
     }

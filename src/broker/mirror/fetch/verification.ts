@@ -30,10 +30,12 @@ export function verifyMirror(
   readSource: SourceRead,
   environment: Environment,
 ): Promise<Difference | null> {
-  const { partition, progress } = mirror
+  const { partition, progress, gapCount } = mirror
   const startOffset = () => Math.max(partition.startOffset, progress.startOffset ?? 0)
   const pause = (delayMs: number) => {
     if (mirror.isFinished) throw new Error('the mirror was stopped')
+    if (mirror.gapCount !== gapCount)
+      throw new Error('the source compacts records faster than they are copied')
     return sleep(environment, delayMs)
   }
   /** The source may have compacted a record because of any other that it had at that time. */
