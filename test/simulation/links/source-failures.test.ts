@@ -352,9 +352,9 @@ describe('a compacted mirror that meets a gap', () => {
       await west.linkTo(east, { bytesPerSecondMax: 4_000 })
       await scene.until('mirroring', endOffset)
       await write(40)
-      // The copy needs 11 s of the throttle, and so does the comparison.
-      await scene.sleep(14_000)
-      expect(west.leader('t')!.log.endOffset).toBe(endOffset + 40)
+      // The whole throttle allows 18 records in this time, and half of it 9.
+      await scene.sleep(5_000)
+      expect(west.leader('t')!.log.endOffset).toBeGreaterThanOrEqual(endOffset + 15)
       await scene.untilVerified()
     },
     { configs },
