@@ -174,6 +174,9 @@ it('acts with the current permissions of its owner', async () => {
   expect(await b.api.call('POST', '/v1/links/l/failover', {}, 'alice')).toMatchObject(
     problem(403, /alter-configs/),
   )
+  expect(await b.api.call('POST', '/v1/links/l/repair', { action: 'copy_again' }, 'alice')).toMatchObject(
+    problem(403, /'delete' permission/),
+  )
   await grant(b, 'alice allow read group g', 'alice allow read topic orders')
   await b.expectOffsets('g', { orders: 2 })
   await revoke(b, 'alice allow write topic orders')

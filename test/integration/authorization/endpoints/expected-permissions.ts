@@ -129,6 +129,7 @@ export const EXPECTATIONS: readonly Expectation[] = [
     ['POST /v1/links/l/resume', 'alter cluster', { error: '404' }],
     ['POST /v1/links/l/promote', 'alter cluster', { error: '404' }],
     ['POST /v1/links/l/failover', 'alter cluster', { error: '404' }],
+    ['POST /v1/links/l/repair', 'alter cluster', { body: { action: 'accept_gap' }, error: '404' }],
     ['DELETE /v1/links/l', 'alter cluster', { error: '404' }],
     ['CL.THROTTLE k 1000 1000 1', 'write limit resp'],
     ['PING', ''],
