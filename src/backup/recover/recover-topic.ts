@@ -1,7 +1,6 @@
 import { sumBy } from '../../base/collections.ts'
 import { messageOf } from '../../base/errors.ts'
 import type { ArchiveStore } from '../../broker/archive/archive-store.ts'
-import type { DiscardedMark } from '../../broker/archive/folder-index.ts'
 import type { TopicSpecification } from '../../kafka-client/admin/topic-specification.ts'
 import { ignoreClientError, isKafkaError } from '../../kafka-client/client-error.ts'
 import type { Cluster } from '../../kafka-client/cluster.ts'
@@ -9,6 +8,7 @@ import { decodeFetched } from '../../kafka-client/consume/fetched-records.ts'
 import { estimateRecordBytes } from '../../kafka-client/produce/producer-batch.ts'
 import { TransactionalProducer } from '../../kafka-client/produce/transactional-producer.ts'
 import type { ConsumedRecord } from '../../kafka-client/record.ts'
+import type { Erasure } from '../../model/broker/erasure.ts'
 import { loadCompression } from '../../protocol/compression.ts'
 import { batchBaseOffset, batchMaxTimestamp } from '../../protocol/record-batch.ts'
 import type { ErasedRecords } from '../../storage/compaction/compaction-filter.ts'
@@ -28,7 +28,7 @@ import {
 } from './recovery-target.ts'
 import { type ScannedPartition, scanHistory } from './scan-history.ts'
 import { type OtherTopic, type SelectedBackups, selectBackups } from './select-backups.ts'
-import type { GapReason, OffsetRange } from './source-reader.ts'
+import type { GapReason, HistoryItem, OffsetRange } from './source-reader.ts'
 import { TopicHistory } from './topic-history.ts'
 
 /** One transaction is written while the next is read, so twice this much is in memory. */
@@ -241,16 +241,26 @@ class Recovery {
     const { topic, signal, onProgress } = this.#options
     const remainingCount = () => sumBy(cursors, ({ offset, end }) => end - offset)
     const totalCount = remainingCount()
-    const erased = cursors.map((_, partition) => filter.recordsOf(plan.topicId, partition))
-    // A request must keep the records with its keys that were written after it.
-    const erasedIn = (partition: number, batch: Buffer, discarded?: DiscardedMark | null) =>
-      discarded
-        ? filter.recordsOf(plan.topicId, partition, undefined, ({ createdMs }) =>
-            createdMs >= Math.max(discarded.sinceMs, batchMaxTimestamp(batch, 0))
-              ? discarded.offset
-              : Number.POSITIVE_INFINITY,
-          )
-        : erased[partition]!
+    // Consecutive batches of a partition mostly have the same source.
+    const latest: { builtMs: number | null; erased: ErasedRecords | null }[] = []
+    const erasedIn = ({
+      partition,
+      batch,
+      discarded,
+      builtMs = null,
+    }: Extract<HistoryItem, { batch: Buffer }>) => {
+      const recordsOf = (discardedFrom?: (erasure: Erasure) => number) =>
+        filter.recordsOf(plan.topicId, partition, undefined, discardedFrom, builtMs)
+      // A request must keep the records with its keys that were written after it.
+      if (discarded)
+        return recordsOf(({ createdMs }) =>
+          createdMs >= Math.max(discarded.sinceMs, batchMaxTimestamp(batch, 0))
+            ? discarded.offset
+            : Number.POSITIVE_INFINITY,
+        )
+      if (latest[partition]?.builtMs !== builtMs) latest[partition] = { builtMs, erased: recordsOf() }
+      return latest[partition]!.erased
+    }
     const committed = cursors.map(({ offset }) => offset)
     let [records, byteLength, committing] = [[] as ConsumedRecord[], 0, Promise.resolve()]
     const commit = async (): Promise<void> => {
@@ -268,7 +278,7 @@ class Recovery {
         const { partition, from, to } = item
         if (item.batch === null) addGap(cursors[partition]!, item)
         else if (item.isVisible !== false && !scanned[partition]!.uncommitted.has(item.batch, to)) {
-          const bytes = await this.#withoutErased(item.batch, erasedIn(partition, item.batch, item.discarded))
+          const bytes = await this.#withoutErased(item.batch, erasedIn(item))
           const fetched = { topic, partition, bytes, aborted: null }
           // With a predicate the records are copied, so they keep no download in memory.
           for (const record of decodeFetched(fetched, from, ({ offset }) => offset < to).records) {

@@ -1,7 +1,12 @@
 import { archiveStatesOf } from '../../broker/archive/archive-state.ts'
 import { readArchivedErasures } from '../../broker/archive/archived-erasures.ts'
 import { erasuresOf } from '../../broker/erasure/stored-erasure.ts'
-import { coveredEndOffset, type Erasure, type ErasureTopic } from '../../model/broker/erasure.ts'
+import {
+  coveredEndOffset,
+  type Erasure,
+  type ErasureTopic,
+  withoutStartTime,
+} from '../../model/broker/erasure.ts'
 import { ErasureFilter } from '../../storage/erasure/erasure-filter.ts'
 import { coverEarlierBackup, erasedIdsOf, readErasuresFor } from '../repository/stored-erasures.ts'
 import { readMetadata } from '../restore/backup-reader.ts'
@@ -36,9 +41,12 @@ export async function readRecoveryErasures(
     ),
   })
   const absentIds = erasedIdsOf(newest)
-  let erasures = (await readErasuresFor(store, backups[0]!)).map((erasure) =>
-    absentIds.has(erasure.id) && !isKept(erasure) ? withTopic(erasure, limitToOlderRecords) : erasure,
-  )
+  // Only the metadata and the archive show that no rollback has discarded a request, so only their copies keep `startedMs`.
+  let erasures = (await readErasuresFor(store, backups[0]!))
+    .map(withoutStartTime)
+    .map((erasure) =>
+      absentIds.has(erasure.id) && !isKept(erasure) ? withTopic(erasure, limitToOlderRecords) : erasure,
+    )
   const archiveId = [...archiveStatesOf(metadata)].find(({ id, state }) => id === topicId && state.archiveId)
     ?.state.archiveId
   if (archive !== null && archiveId) {

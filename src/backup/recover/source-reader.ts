@@ -52,6 +52,8 @@ export type HistoryItem = OffsetRange & { readonly partition: number } & (
         readonly isVisible: boolean | null
         /** The mark of an archived batch's folder, if it has one. */
         readonly discarded?: DiscardedMark | null
+        /** See `ObjectHeader.builtMs`. */
+        readonly builtMs?: number | null
       }
     | { readonly batch: null; readonly reason: GapReason }
   )
@@ -186,7 +188,8 @@ async function* readObjects(
         const batch = block.slice(position, position + 1)
         const isVisible = filter.accepts(batch, 0)
         const range = advance(cursor, Math.min(blockEnd, batchNextOffset(batch, 0)))
-        if (range !== null) yield { ...range, partition, batch, isVisible, discarded }
+        if (range !== null)
+          yield { ...range, partition, batch, isVisible, discarded, builtMs: header.builtMs }
       }
       advance(cursor, blockEnd)
       if (cursor.offset >= cursor.end) return

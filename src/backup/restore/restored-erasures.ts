@@ -16,6 +16,7 @@ import {
   type Erasure,
   type ErasureTopic,
   KEY_HASH_BYTES,
+  withoutStartTime,
 } from '../../model/broker/erasure.ts'
 import { hasInternalTopicPrefix } from '../../storage/files/file-names.ts'
 import type { BackupManifest } from '../repository/manifest.ts'
@@ -89,7 +90,7 @@ export function restoreErasures(
     // Under its own ID, it would pass for the last follow-up of a request, or for a link's copy with all offsets.
     const isRenamed = erasure.kind === 'services' || configs.some((each) => mirrorOf(each) !== null)
     const id = isRenamed ? sha256Hex(Buffer.from(erasure.id)).slice(0, erasure.id.length) : erasure.id
-    put({ ...erasure, id, createdMs: Math.floor(nowMs), disks: [] }, RESTORE_OWNER)
+    put({ ...withoutStartTime(erasure), id, createdMs: Math.floor(nowMs), disks: [] }, RESTORE_OWNER)
   }
   return skipped
 }

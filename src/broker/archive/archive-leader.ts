@@ -259,7 +259,7 @@ export class ArchiveLeader {
   }
 
   async #uploadNext(index: PartitionIndex): Promise<void> {
-    const { store, environment, bufferPool } = this.#context
+    const { store, bufferPool } = this.#context
     const folder = index.openFolder
     if (folder === null || this.loadedIndex !== index || !this.#hasPendingRecords(index)) return
     const location = folder.next
@@ -274,7 +274,7 @@ export class ArchiveLeader {
       this.#partition,
       location,
       this.uploadableEndOffset,
-      environment,
+      this.#context,
       allocate,
     )
     // A deposed leader thus has at most one upload in flight, and that holds committed records.

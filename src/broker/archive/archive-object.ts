@@ -21,6 +21,7 @@ import { isStoreError, type ObjectStore, StoreError } from '../../storage/object
  *
  *     object   header (HEADER_BYTES, padded with zeros), then the blocks
  *     header   crc int32 · version int32 · lastEpoch int32 · blockCount int32 · timestampMs int64 · block entries
+ *              · builtMs int64, after the space for BLOCKS_MAX entries; 0 if unknown
  *     entry    endOffset int64 · maxTimestamp int64 · batchBytes int32 · byteLength int32 · crc int32
  *     block    batches, then the aborted transactions that overlap them, as in a `.txnindex` file
  *
@@ -34,6 +35,7 @@ export const HEADER_BYTES = 512
 /** A block ends with the read that reaches this size. It is the unit of downloads. */
 export const BLOCK_BYTES = 4 * 1024 * 1024
 export const BLOCKS_MAX = 8
+const BUILT_POSITION = ENTRIES_POSITION + BLOCKS_MAX * ENTRY_BYTES
 /** Limits what a forged header can make a reader allocate. A block can be as large as the largest batch. */
 const BLOCK_BYTES_MAX = 1024 * 1024 * 1024
 
@@ -52,6 +54,8 @@ export interface BlockEntry {
   readonly batchBytes: number
   readonly byteLength: number
   readonly crc: number
+  /** See `ObjectHeader.builtMs`. */
+  readonly builtMs: number | null
 }
 
 export interface ObjectHeader {
@@ -61,9 +65,17 @@ export interface ObjectHeader {
   readonly lastEpoch: number
   /** The largest record timestamp, or the segment's creation time if no record has one. */
   readonly timestampMs: number
+  /**
+   * When the records were read from the log, but at least the `startedMs` of each erasure request that the cluster then had for
+   * the topic. A request with a later start was thus stored after these records, even if a clock is wrong. Null if unknown.
+   */
+  readonly builtMs: number | null
   readonly byteLength: number
   readonly blocks: readonly BlockEntry[]
 }
+
+/** The fields of a header that show which erasure requests an object precedes. */
+export type ObjectAge = Pick<ObjectHeader, 'timestampMs' | 'builtMs'>
 
 /** The content of a block that is about to be written. */
 export interface BlockContent {
@@ -101,12 +113,13 @@ export class ObjectEncoder {
   }
 
   /** Returns the parts of the object. */
-  finish(key: string, lastEpoch: number, timestampMs: number): Buffer[] {
+  finish(key: string, lastEpoch: number, timestampMs: number, builtMs: number | null = null): Buffer[] {
     const header = this.#header
     writeInt32(header, 4, VERSION)
     writeInt32(header, 8, lastEpoch)
     writeInt32(header, 12, this.#blockCount)
     writeInt64(header, 16, timestampMs)
+    writeInt64(header, BUILT_POSITION, builtMs ?? 0)
     writeInt32(header, 0, headerCrc(key, header))
     return this.#parts
   }
@@ -174,20 +187,38 @@ export function decodeHeader(
   const [blockCount, timestampMs] = [readInt32(bytes, 12), readInt64(bytes, 16)]
   let isValid =
     blockCount > 0 && blockCount <= BLOCKS_MAX && Number.isSafeInteger(timestampMs) && timestampMs >= 0
+  const builtMs = readInt64(bytes, BUILT_POSITION) || null
   const blocks: BlockEntry[] = []
   let [offset, position] = [firstOffset, HEADER_BYTES]
   for (let at = ENTRIES_POSITION; isValid && blocks.length < blockCount; at += ENTRY_BYTES) {
     const [endOffset, maxTimestamp] = [readInt64(bytes, at), readInt64(bytes, at + 8)]
     const [batchBytes, byteLength] = [readInt32(bytes, at + 16), readInt32(bytes, at + 20)]
     const crc = readInt32(bytes, at + 24)
-    blocks.push({ firstOffset: offset, endOffset, maxTimestamp, position, batchBytes, byteLength, crc })
+    blocks.push({
+      firstOffset: offset,
+      endOffset,
+      maxTimestamp,
+      position,
+      batchBytes,
+      byteLength,
+      crc,
+      builtMs,
+    })
     isValid = endOffset > offset && Number.isSafeInteger(endOffset)
     isValid &&= batchBytes >= 0 && batchBytes <= byteLength && byteLength <= BLOCK_BYTES_MAX
     offset = endOffset
     position += byteLength
   }
   if (!isValid) throw corruptError(store, key, 'its header is invalid')
-  return { key, endOffset: offset, lastEpoch: readInt32(bytes, 8), timestampMs, byteLength: position, blocks }
+  return {
+    key,
+    endOffset: offset,
+    lastEpoch: readInt32(bytes, 8),
+    timestampMs,
+    builtMs,
+    byteLength: position,
+    blocks,
+  }
 }
 
 /** Downloads and validates one block of an object, into `spare` if possible. @throws StoreError */

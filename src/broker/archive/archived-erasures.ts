@@ -12,7 +12,7 @@ import type { ArchiveStore } from './archive-store.ts'
 
 /*
  * A topic recovery reads the archive without the cluster, and its repository learns of a request only with the next
- * backup. The archive therefore has a copy of each request that covers its objects, as `CLUSTER_ID/erasures/ID`.
+ * backup. The archive therefore has a copy of each request with keys, as `CLUSTER_ID/erasures/ID`.
  */
 
 const prefixOf = (clusterId: string) => `${clusterId}/${ERASURES_PREFIX}`

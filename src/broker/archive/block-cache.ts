@@ -208,7 +208,7 @@ export class BlockCache {
 
   async #readWithoutErased(key: string, entry: BlockEntry): Promise<Block> {
     const block = await readBlock(this.#store, key, entry, this.#spareFor(entry))
-    const erased = this.#erasures.recordsOf(key)
+    const erased = this.#erasures.recordsOf(key, entry.builtMs)
     const retained = erased && (await eraseBatches(block.bytes, erased, this.#environment))
     return retained ? block.withBatches(retained) : block
   }

@@ -1,6 +1,5 @@
 import { POOLED_BUFFER_BYTES_MAX } from '../../base/buffer-pool.ts'
 import { readByteSource } from '../../base/byte-source.ts'
-import type { Environment } from '../../base/environment.ts'
 import { TimeSlice } from '../../base/time-slice.ts'
 import { errorName } from '../../protocol/error-codes.ts'
 import { batchBytes, batchMaxTimestamp } from '../../protocol/record-batch.ts'
@@ -9,6 +8,7 @@ import { StorageError } from '../../storage/files/storage-error.ts'
 import { segmentIndexOf } from '../../storage/log/log-reader.ts'
 import type { AbortedTransaction } from '../../storage/log/transaction-index.ts'
 import type { Partition } from '../partition/partition.ts'
+import type { ArchiveContext } from './archive-context.ts'
 import {
   BLOCK_BYTES,
   BLOCKS_MAX,
@@ -31,7 +31,7 @@ export async function buildObject(
   partition: Partition,
   { key, firstOffset }: ObjectLocation,
   endOffset: number,
-  environment: Environment,
+  { environment, erasures }: Pick<ArchiveContext, 'environment' | 'erasures'>,
   allocate: Allocate = Buffer.allocUnsafe,
 ): Promise<Buffer[]> {
   const { log } = partition
@@ -55,7 +55,10 @@ export async function buildObject(
   if (offset > log.durableEndOffset) await log.flushTo(offset)
   const { list } = log.batches.segments
   if (timestampMs < 0) timestampMs = Math.floor(list[segmentIndexOf(list, offset - 1)]!.createdMs)
-  return encoder.finish(key, log.marks.termAt(offset - 1), Math.min(timestampMs, Number.MAX_SAFE_INTEGER))
+  const lastEpoch = log.marks.termAt(offset - 1)
+  const startedMs = await erasures.latestStartOf(key)
+  const builtMs = startedMs === null ? null : Math.max(startedMs, Math.floor(environment.wallMs()))
+  return encoder.finish(key, lastEpoch, Math.min(timestampMs, Number.MAX_SAFE_INTEGER), builtMs)
 }
 
 async function readLocalBlock(

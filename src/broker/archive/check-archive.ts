@@ -5,7 +5,7 @@ import { erasuresOf, type StoredErasure } from '../erasure/stored-erasure.ts'
 import type { MetadataImage, TopicImage } from '../metadata/metadata-image.ts'
 import type { ArchiveContext } from './archive-context.ts'
 import { identifyArchive } from './archive-identity.ts'
-import { readCheckedHeader, readLatestBlock } from './archive-object.ts'
+import { type ObjectAge, readCheckedHeader, readLatestBlock } from './archive-object.ts'
 import {
   type ArchiveFolder,
   type ArchiveMetadata,
@@ -192,15 +192,19 @@ export async function* findErasedRecords(
       marks.set(path, (await FolderIndex.load(context.store, leaderless.get(path)!)).discarded)
     const { offset, sinceMs } = marks.get(path) ?? { offset: discardedFrom, sinceMs: 0 }
     // A history that was discarded after a request can have later records with its keys.
-    const recordsOf = (timestampMs: number) =>
-      filter.recordsOf(topicId, partition, undefined, ({ createdMs }) =>
-        Math.max(sinceMs, timestampMs) <= createdMs ? offset : Number.POSITIVE_INFINITY,
+    const recordsOf = ({ timestampMs, builtMs }: ObjectAge) =>
+      filter.recordsOf(
+        topicId,
+        partition,
+        undefined,
+        ({ createdMs }) => (Math.max(sinceMs, timestampMs) <= createdMs ? offset : Number.POSITIVE_INFINITY),
+        builtMs,
       )
-    if (startOffset >= (recordsOf(0)?.endOffset ?? 0)) continue
+    if (startOffset >= (recordsOf({ timestampMs: 0, builtMs: 0 })?.endOffset ?? 0)) continue
     const place = { topic: names.get(topicId)!, partition, startOffset }
     try {
       const { hadErasedRecords, endOffset } = await eraseObject(context, object, {
-        recordsOf: ({ timestampMs }) => recordsOf(timestampMs),
+        recordsOf,
         throttle: async () => proceed(),
         isDryRun: !erases,
       })

@@ -128,7 +128,7 @@ async function eraseVersion(
 ): Promise<EraseResult> {
   const { key } = location
   const header = await readHeader(store, location)
-  const { blocks, endOffset, lastEpoch, timestampMs } = header
+  const { blocks, endOffset, lastEpoch, timestampMs, builtMs } = header
   const erased = recordsOf(header)
   if (erased === null || location.firstOffset >= erased.endOffset)
     return { endOffset, hadErasedRecords: false }
@@ -149,7 +149,7 @@ async function eraseVersion(
       `another cluster owns ${store.url}/${key}: erase the key there, or run 'millrace archive adopt' if that cluster is gone`,
     )
   await store
-    .replace(key, encoder.finish(key, lastEpoch, timestampMs), version)
+    .replace(key, encoder.finish(key, lastEpoch, timestampMs, builtMs), version)
     .finally(() => cache.forget(key))
   return { endOffset, hadErasedRecords }
 }

@@ -1,6 +1,7 @@
 import type { ErasedRecords } from '../../storage/compaction/compaction-filter.ts'
 import { ErasureFilter } from '../../storage/erasure/erasure-filter.ts'
 import { erasuresOf } from '../erasure/stored-erasure.ts'
+import { ERASURES } from '../metadata/erasure-entry.ts'
 import { isErasureChange } from '../metadata/erasures.ts'
 import type { MetadataNode } from '../metadata/metadata-node.ts'
 import { partitionOfKey } from './folder-index.ts'
@@ -10,13 +11,15 @@ interface Requests {
   readonly ids: ReadonlySet<string>
   /** The `versionOf` each topic that a request covers, by topic ID. */
   readonly versions: ReadonlyMap<string, number>
+  /** The largest `startedMs` of each topic's requests, by topic ID. */
+  readonly starts: ReadonlyMap<string, number>
   /** It can need megabytes, so it is built only when a covered topic is read. */
   readonly filter: () => ErasureFilter
 }
 
 /**
  * The open and completed erasure requests, for the readers of the archive. An operator can put back an object at any
- * time, so no object counts as free of erased records. Each method throws InvalidEntryError if a request is invalid.
+ * time, so no object counts as free of erased records. The synchronous methods throw InvalidEntryError if a request is invalid.
  */
 export class KeptErasures {
   readonly #metadata: MetadataNode
@@ -40,17 +43,32 @@ export class KeptErasures {
     return this.#current().versions.get(partitionOfKey(key).topicId) ?? 0
   }
 
-  /** Returns the erased records of the partition to which an object belongs, or null if it has none. */
-  recordsOf(key: string): ErasedRecords | null {
+  /**
+   * Resolves to the largest `startedMs` of the requests for an object's topic that were stored before this call, or to 0 if
+   * there are none. It is null if the controller is unavailable or a request is invalid, so that uploads continue.
+   */
+  async latestStartOf(key: string): Promise<number | null> {
+    const { barrier, image } = this.#metadata
+    if (!(await barrier.pass()) || ERASURES.invalidNames(image).length > 0) return null
+    return this.#current().starts.get(partitionOfKey(key).topicId) ?? 0
+  }
+
+  /**
+   * Returns the erased records of the partition to which an object belongs, or null if it has none.
+   * @param builtMs That of the object. Without it, the requests cover only the records below their end offsets.
+   */
+  recordsOf(key: string, builtMs: number | null = null): ErasedRecords | null {
     const { versions, filter } = this.#current()
     const { topicId, partition } = partitionOfKey(key)
-    return versions.has(topicId) ? filter().recordsOf(topicId, partition) : null
+    return versions.has(topicId)
+      ? filter().recordsOf(topicId, partition, undefined, undefined, builtMs)
+      : null
   }
 
   #current(): Requests {
     const previous = this.#requests
     if (previous !== null && !this.#isStale) return previous
-    const erasures = erasuresOf(this.#metadata.image).filter(({ kind }) => kind === 'keys')
+    const erasures = erasuresOf(this.#metadata.image).filter((erasure) => erasure.kind === 'keys')
     this.#isStale = false
     const ids = new Set(erasures.map(({ id }) => id))
     if (previous?.ids.size === ids.size && erasures.every(({ id }) => previous.ids.has(id))) return previous
@@ -60,8 +78,17 @@ export class KeptErasures {
       for (const topic of topics)
         if (!previous?.ids.has(id)) versions.set(topic.id, version)
         else if (!versions.has(topic.id)) versions.set(topic.id, previous.versions.get(topic.id) ?? version)
+    const starts = new Map<string, number>()
+    for (const { startedMs = 0, topics } of erasures)
+      for (const { id } of topics) starts.set(id, Math.max(startedMs, starts.get(id) ?? 0))
     let filter: ErasureFilter | undefined
-    this.#requests = { version, ids, versions, filter: () => (filter ??= new ErasureFilter(erasures)) }
+    this.#requests = {
+      version,
+      ids,
+      versions,
+      starts,
+      filter: () => (filter ??= new ErasureFilter(erasures)),
+    }
     return this.#requests
   }
 }

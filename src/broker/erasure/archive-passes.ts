@@ -3,11 +3,11 @@ import type { ErasureFilter } from '../../storage/erasure/erasure-filter.ts'
 import { isStoreError, nullIfObjectMissing } from '../../storage/objects/object-store.ts'
 import type { ArchiveContext } from '../archive/archive-context.ts'
 import { identifyArchive } from '../archive/archive-identity.ts'
+import type { ObjectAge } from '../archive/archive-object.ts'
 import {
   type ArchiveFolder,
   type ArchiveState,
   archiveStateOf,
-  archiveStatesOf,
   updateArchiveState,
   writerOf,
 } from '../archive/archive-state.ts'
@@ -111,14 +111,20 @@ export class StatePass {
     const partition = partitionOfState(this.#name)!
     const { id, index } = partition
     // Without a leader, nothing ends a folder after a rollback. Only its age then shows that an object precedes a request.
-    const recordsOf = ({ timestampMs }: { timestampMs: number }) =>
-      filter.recordsOf(id, index, due, ({ createdMs }) => {
-        if (folder.endOffset !== null) return folder.endOffset
-        return this.#live === null && timestampMs <= createdMs ? 0 : Number.POSITIVE_INFINITY
-      })
+    const recordsOf = ({ timestampMs, builtMs }: ObjectAge) =>
+      filter.recordsOf(
+        id,
+        index,
+        due,
+        ({ createdMs }) => {
+          if (folder.endOffset !== null) return folder.endOffset
+          return this.#live === null && timestampMs <= createdMs ? 0 : Number.POSITIVE_INFINITY
+        },
+        builtMs,
+      )
     let unmarkedFrom = folder.endOffset ?? (this.#live === null ? 0 : Number.POSITIVE_INFINITY)
     const endMin = Math.min(...due.map((erasure) => endOffsetOf(erasure, partition) ?? 0))
-    const coveredMax = recordsOf({ timestampMs: 0 })?.endOffset ?? 0
+    const coveredMax = recordsOf({ timestampMs: 0, builtMs: null })?.endOffset ?? 0
     let coveredEnd = lastKey.startsWith(path) ? this.#position.endOffset : folder.startOffset
     for await (const page of archive.store.scan(path))
       for (const { key, byteLength } of page) {
@@ -206,21 +212,13 @@ export class StatePass {
 export async function* unlistedPass({ archive, due, filter, throttle }: PassContext): Pass {
   const { metadata } = archive
   await identifyArchive(archive)
-  const unstored = new Set(due)
-  const storeRequestsOf = async (topicIds: ReadonlySet<string>): Promise<void> => {
-    for (const erasure of unstored)
-      if (erasure.topics.some(({ id }) => topicIds.has(id))) {
-        await archiveErasure(archive, erasure)
-        unstored.delete(erasure)
-      }
-  }
-  await storeRequestsOf(new Set(Array.from(archiveStatesOf(metadata.image), ({ id }) => id)))
+  // Any topic can have a discarded history whose objects are all missing now.
+  for (const erasure of due) await archiveErasure(archive, erasure)
   const topicIds = new Set(due.flatMap(({ topics }) => topics.map(({ id }) => id)))
   let markedPath = ''
   for await (const object of lineageObjects(archive, topicIds)) {
     if (object.isListed) continue
     if (object.path !== markedPath) {
-      await storeRequestsOf(new Set([object.topicId]))
       await markDiscarded(archive, object.path, 0, due)
       markedPath = object.path
     }

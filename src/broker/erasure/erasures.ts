@@ -142,6 +142,7 @@ export class Erasures {
    */
   async prepare(topics: readonly TopicImage[], keys: readonly Buffer[] | null): Promise<Erasure> {
     const { environment, metadata } = this.context
+    const startedMs = Math.floor(environment.wallMs())
     const covered = await this.currentRanges(topics)
     const id = environment.randomBytes(12).toString('hex')
     const scope = { id, createdMs: Math.floor(environment.wallMs()), topics: covered }
@@ -151,7 +152,7 @@ export class Erasures {
       validErasuresOf(metadata.image)
         .filter((erasure) => erasure.kind === 'keys')
         .findLast(({ link }) => link === undefined)?.salt ?? environment.randomBytes(16).toString('base64')
-    return { kind: 'keys', ...scope, salt, hashes: hashKeys(salt, keys) }
+    return { kind: 'keys', ...scope, salt, hashes: hashKeys(salt, keys), startedMs }
   }
 
   /** Returns the topics with the end offsets of all acknowledged records. @throws ErasureError if a partition has no leader */

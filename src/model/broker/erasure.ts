@@ -53,6 +53,11 @@ export interface KeyErasure extends ErasureScope {
   readonly salt: string
   /** The concatenated hashes of the keys, in base64. */
   readonly hashes: string
+  /**
+   * The time before the end offsets were read. The request covers all offsets of an archived object with a lower `builtMs`.
+   * It is absent in the copy of a link or a restore, which can reach its cluster after later records.
+   */
+  readonly startedMs?: number | undefined
 }
 
 /**
@@ -101,6 +106,7 @@ export const isKeyErasure = objectOf<KeyErasure>({
   kind: oneOf('keys'),
   salt: matching(/^[A-Za-z0-9+/]{22}==$/, 24),
   hashes: matching(/^(?:[A-Za-z0-9+/]{16})+$/, (ERASURE_KEYS_MAX * KEY_HASH_BYTES * 4) / 3),
+  startedMs: optional(integerInRange(0)),
 })
 
 /** The schema of a request from the cluster metadata or a backup. */
@@ -117,7 +123,14 @@ export function coveredEndOffset({ endOffsets, coversAll }: ErasureTopic, partit
 /** Returns a request without the fields that one cluster stores with it, such as its owner and its completion. */
 export function bareErasure(erasure: Erasure): Erasure {
   const { id, createdMs, topics } = erasure
-  return erasure.kind === 'keys'
-    ? { kind: 'keys', id, createdMs, salt: erasure.salt, hashes: erasure.hashes, topics }
-    : { kind: 'services', id, createdMs, topics }
+  if (erasure.kind === 'services') return { kind: 'services', id, createdMs, topics }
+  const { salt, hashes, startedMs } = erasure
+  return { kind: 'keys', id, createdMs, salt, hashes, topics, ...(startedMs !== undefined && { startedMs }) }
+}
+
+/** Returns a request without `startedMs`, for a history whose uploaders may not have known the request. */
+export function withoutStartTime(erasure: Erasure): Erasure {
+  if (erasure.kind === 'services') return erasure
+  const { startedMs, ...rest } = erasure
+  return rest
 }

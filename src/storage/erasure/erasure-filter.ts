@@ -51,12 +51,14 @@ export class ErasureFilter {
    * @param only The requests to apply, from those of the constructor. Default: all.
    * @param discardedFrom Returns the offset from which the records belong to a history that was discarded before a
    * request. The request covers those too, although they can lie beyond its end offset. Default: there are none.
+   * @param builtMs The `builtMs` of the archived object that has the records. A request that started later covers them all.
    */
   recordsOf(
     topicId: string,
     partition: number,
     only?: readonly Erasure[],
     discardedFrom: (erasure: Erasure) => number = () => Number.POSITIVE_INFINITY,
+    builtMs: number | null = null,
   ): ErasedRecords | null {
     const ends = new Float64Array(this.#erasures.length)
     let endOffset = 0
@@ -67,9 +69,10 @@ export class ErasureFilter {
       if (only?.includes(erasure) === false) continue
       const end = coveredEndOffset(topic, partition) ?? 0
       const condition = conditionOf(topic, partition)
+      let from = Number.POSITIVE_INFINITY
       // A follow-up names single records, which exist only in its own history.
-      const from =
-        condition === undefined && erasure.kind === 'keys' ? discardedFrom(erasure) : Number.POSITIVE_INFINITY
+      if (condition === undefined && erasure.kind === 'keys')
+        from = builtMs !== null && builtMs < (erasure.startedMs ?? 0) ? 0 : discardedFrom(erasure)
       const hasDiscarded = Number.isFinite(from)
       ends[request] = hasDiscarded ? Number.MAX_SAFE_INTEGER : end
       conditions[request] = hasDiscarded ? ({ offset }) => offset < end || offset >= from : condition

@@ -559,6 +559,32 @@ describe('a recovery after an erasure', () => {
     },
   )
 
+  it.each([
+    ['a continued folder', false],
+    ['a continued folder', true],
+    ['an unlisted folder', false],
+  ])(
+    'leaves out the key in a discarded object of %s that was missing during the request (later backup: %s)',
+    async (folder, hasLaterBackup) => {
+      const original = await Original.start()
+      const { fixture } = original
+      const { store } = fixture
+      const early = await takeDiskSnapshot(fixture)
+      await fixture.archive('a')
+      await original.backUp()
+      const snapshot = folder === 'an unlisted folder' ? early : await takeDiskSnapshot(fixture)
+      await fixture.archive('b', 'x-discarded')
+      const missing = new Map<string, Buffer>()
+      for (const key of (await store.recordKeys()).slice(snapshot === early ? 0 : 1))
+        missing.set(key, await store.take(key))
+      await rollBack(fixture, snapshot)
+      await untilErased(fixture, await requestErasure(fixture, ['x']))
+      if (hasLaterBackup) await original.backUp()
+      for (const [key, object] of missing) await store.direct.put(key, object)
+      expect((await original.recoverAll()).values).toEqual(['a', 'b'])
+    },
+  )
+
   it('leaves out the key in all records of a backup from before a rollback, as a restore does', async () => {
     const original = await Original.start({})
     const { fixture, backups } = original

@@ -1,6 +1,6 @@
 // Preloaded, because a lazy import would take real time.
 import '../../../src/broker/startup/admin-backend.ts'
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, vi } from 'vitest'
 import { runCli } from '../../support/clients/run-cli.ts'
 import { OUTAGE } from '../../support/fakes/faulty-store.ts'
 import { ArchiveFixture, TIERED } from '../../support/fixtures/archive-fixture.ts'
@@ -200,6 +200,42 @@ describe('an object of a discarded history that the leader has not listed', () =
       expect(await fixture.read()).toEqual(['a', ...later])
     },
   )
+
+  it.each(['deleted', 'no longer tiered'])('is reported if the topic is %s by then', async (change) => {
+    const { fixture, putBack } = await rollBackWithoutObject(false)
+    await untilErased(fixture, await requestErasure(fixture, ['x']))
+    if (change === 'deleted') await fixture.deleteTopic()
+    else await fixture.alter({ 'remote.storage.enable': 'false', 'remote.log.delete.on.disable': 'true' })
+    await putBack()
+    expect(await cli(fixture, 'archive check')).toMatch(/^1: erased: t \[0\] offsets 1 to 2: /)
+    expect(await cli(fixture, 'archive check --erase')).toMatch(/^0: erased the records in 1 object again/)
+    expect(await objectsWithMarker(fixture.store, MARKER)).toBe(0)
+  })
+
+  it('has no erased records for a consumer if it overwrites a new object', async () => {
+    const { fixture, putBack } = await rollBackWithoutObject(false)
+    await untilErased(fixture, await requestErasure(fixture, ['x']))
+    await fixture.alter(TIERED)
+    await fixture.archive('c', 'd')
+    await lose(fixture, 1)
+    await putBack()
+    await takeDiskSnapshot(fixture)
+    await fixture.eventually(() => fixture.read(), ['a', 'b'])
+    expect(await cli(fixture, 'archive check')).toMatch(/^1: erased: t \[0\] offsets 1 to 2: /)
+  })
+})
+
+it('keeps the records after a request from a broker whose clock was ahead', async () => {
+  const fixture = await startWith(['a', MARKER])
+  const { environment } = fixture.cluster
+  const wallMs = environment.wallMs.bind(environment)
+  const clock = vi.spyOn(environment, 'wallMs').mockImplementation(() => wallMs() + 3_600_000)
+  const id = await requestErasure(fixture, ['x'])
+  clock.mockRestore()
+  await fixture.archive('x-later')
+  await untilErased(fixture, id)
+  expect(await cli(fixture, 'archive check --erase')).toMatch(/^0: /)
+  expect(await fixture.read()).toEqual(['a', 'x-later'])
 })
 
 describe('a discarded history', () => {
