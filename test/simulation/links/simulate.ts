@@ -202,8 +202,11 @@ async function compare(simulation: LinkSimulation, source: Region, mirror: Regio
     for (const replica of mirror.replicas(topic, partition)) {
       if (!isDeepStrictEqual(await contentOf(replica), expected))
         throw new Violation(`a replica of ${topic}-${partition} differs from its source`)
-      if (mirror === simulation.west && replica.producers.count > 0)
-        throw new Violation(`a replica of ${topic}-${partition} has kept the state of a source's producer`)
+      // Each partition has one idempotent producer, which can outlive a failover (ADR 109).
+      if (mirror === simulation.west && replica.producers.count > 1)
+        throw new Violation(
+          `a replica of ${topic}-${partition} has kept the state of a transactional producer`,
+        )
     }
   }
 }
