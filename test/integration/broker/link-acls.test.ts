@@ -220,6 +220,8 @@ it('revokes write once the source shows that the topic is still in use', async (
   await a.produce('orders')
   await b.expectStatus({ mirror_topics: [{ partitions: [{ end_offset: 2 }] }] })
   aheadMs = WRITE_HOLD_MS + 1
+  // After the jump, the end of the source is unknown until its next response.
+  await b.expectStatus({ lag_records: 0 })
   for (let round = 0; round < 3; round++) await b.nextRound()
   expect(usersWith(b, 'write', 'orders')).toEqual(['ann', 'eve'])
   await a.produce('orders')

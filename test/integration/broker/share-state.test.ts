@@ -203,13 +203,16 @@ describe('a restore', () => {
     ]
   }
 
-  it('keeps all group types, from an earlier backup and from a partial one', async () => {
+  it('keeps all group types without their members, from an earlier backup and from a partial one', async () => {
     const backups = new MemoryBackups()
     let queue = await withAcquiredRecords()
     await queue.acknowledge(0, ACCEPT, RELEASE, ACCEPT, ACCEPT)
     await joinOtherGroups(queue)
     const groups = await describeGroups(queue)
     expect(groups.map(({ members }) => members.length)).toEqual([1, 1, 1])
+    const emptied = groups.map(({ groupId, groupEpoch }) =>
+      expect.objectContaining({ groupId, groupEpoch, errorCode: 0, groupState: 'Empty', members: [] }),
+    )
     const disk = await queue.stop()
     const earlier = await backUp(backups, disk)
     queue = await ShareStateFixture.start(disk)
@@ -219,11 +222,11 @@ describe('a restore', () => {
     const partial = await backUp(backups, await queue.stop(), 'jobs-0')
 
     queue = await ShareStateFixture.start(await backups.restore(earlier))
-    expect([await describeGroups(queue), await queue.fetch()]).toEqual([groups, ['1-1#2']])
+    expect([await describeGroups(queue), await queue.fetch()]).toEqual([emptied, ['1-1#2']])
 
     queue = await ShareStateFixture.start(await backups.restore(partial))
     const offset = await queue.produce(['f'])
-    expect([await describeGroups(queue), await queue.fetch()]).toEqual([groups, [`${offset}-${offset}#1`]])
+    expect([await describeGroups(queue), await queue.fetch()]).toEqual([emptied, [`${offset}-${offset}#1`]])
     await queue.acknowledge(offset, ACCEPT)
     expect(await queue.offsets()).toEqual([[offset + 1, 0]])
   })
