@@ -1,5 +1,6 @@
 import { sumBy } from '../../base/collections.ts'
 import { messageOf } from '../../base/errors.ts'
+import { precedes } from '../../broker/archive/archive-object.ts'
 import type { ArchiveStore } from '../../broker/archive/archive-store.ts'
 import type { TopicSpecification } from '../../kafka-client/admin/topic-specification.ts'
 import { ignoreClientError, isKafkaError } from '../../kafka-client/client-error.ts'
@@ -253,8 +254,9 @@ class Recovery {
         filter.recordsOf(plan.topicId, partition, undefined, discardedFrom, builtMs)
       // A request must keep the records with its keys that were written after it.
       if (discarded)
-        return recordsOf(({ createdMs }) =>
-          createdMs >= Math.max(discarded.sinceMs, batchMaxTimestamp(batch, 0))
+        return recordsOf((erasure) =>
+          discarded.sinceMs <= erasure.createdMs &&
+          precedes({ timestampMs: batchMaxTimestamp(batch, 0), builtMs }, erasure)
             ? discarded.offset
             : Number.POSITIVE_INFINITY,
         )

@@ -1,5 +1,6 @@
 import { readInt32, readInt64, writeInt32, writeInt64 } from '../../base/bytes.ts'
 import { isSameJson, partitionPoint } from '../../base/collections.ts'
+import type { Erasure } from '../../model/broker/erasure.ts'
 import { crc32c } from '../../protocol/crc32c.ts'
 import {
   batchBaseOffset,
@@ -76,6 +77,16 @@ export interface ObjectHeader {
 
 /** The fields of a header that show which erasure requests an object precedes. */
 export type ObjectAge = Pick<ObjectHeader, 'timestampMs' | 'builtMs'>
+
+/**
+ * Returns whether all records of an object were written before an erasure request. Producers choose the timestamps, so
+ * those decide only if the build time is unknown.
+ */
+export function precedes({ timestampMs, builtMs }: ObjectAge, erasure: Erasure): boolean {
+  if (builtMs !== null && erasure.kind === 'keys' && erasure.startedMs !== undefined)
+    return builtMs < erasure.startedMs
+  return (builtMs ?? timestampMs) <= erasure.createdMs
+}
 
 /** The content of a block that is about to be written. */
 export interface BlockContent {

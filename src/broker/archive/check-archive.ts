@@ -5,7 +5,7 @@ import { erasuresOf, type StoredErasure } from '../erasure/stored-erasure.ts'
 import type { MetadataImage, TopicImage } from '../metadata/metadata-image.ts'
 import type { ArchiveContext } from './archive-context.ts'
 import { identifyArchive } from './archive-identity.ts'
-import { type ObjectAge, readCheckedHeader, readLatestBlock } from './archive-object.ts'
+import { type ObjectAge, precedes, readCheckedHeader, readLatestBlock } from './archive-object.ts'
 import {
   type ArchiveFolder,
   type ArchiveMetadata,
@@ -192,13 +192,14 @@ export async function* findErasedRecords(
       marks.set(path, (await FolderIndex.load(context.store, leaderless.get(path)!)).discarded)
     const { offset, sinceMs } = marks.get(path) ?? { offset: discardedFrom, sinceMs: 0 }
     // A history that was discarded after a request can have later records with its keys.
-    const recordsOf = ({ timestampMs, builtMs }: ObjectAge) =>
+    const recordsOf = (age: ObjectAge) =>
       filter.recordsOf(
         topicId,
         partition,
         undefined,
-        ({ createdMs }) => (Math.max(sinceMs, timestampMs) <= createdMs ? offset : Number.POSITIVE_INFINITY),
-        builtMs,
+        (erasure) =>
+          sinceMs <= erasure.createdMs && precedes(age, erasure) ? offset : Number.POSITIVE_INFINITY,
+        age.builtMs,
       )
     if (startOffset >= (recordsOf({ timestampMs: 0, builtMs: 0 })?.endOffset ?? 0)) continue
     const place = { topic: names.get(topicId)!, partition, startOffset }

@@ -3,7 +3,7 @@ import type { ErasureFilter } from '../../storage/erasure/erasure-filter.ts'
 import { isStoreError, nullIfObjectMissing } from '../../storage/objects/object-store.ts'
 import type { ArchiveContext } from '../archive/archive-context.ts'
 import { identifyArchive } from '../archive/archive-identity.ts'
-import type { ObjectAge } from '../archive/archive-object.ts'
+import { type ObjectAge, precedes } from '../archive/archive-object.ts'
 import {
   type ArchiveFolder,
   type ArchiveState,
@@ -111,16 +111,16 @@ export class StatePass {
     const partition = partitionOfState(this.#name)!
     const { id, index } = partition
     // Without a leader, nothing ends a folder after a rollback. Only its age then shows that an object precedes a request.
-    const recordsOf = ({ timestampMs, builtMs }: ObjectAge) =>
+    const recordsOf = (age: ObjectAge) =>
       filter.recordsOf(
         id,
         index,
         due,
-        ({ createdMs }) => {
+        (erasure) => {
           if (folder.endOffset !== null) return folder.endOffset
-          return this.#live === null && timestampMs <= createdMs ? 0 : Number.POSITIVE_INFINITY
+          return this.#live === null && precedes(age, erasure) ? 0 : Number.POSITIVE_INFINITY
         },
-        builtMs,
+        age.builtMs,
       )
     let unmarkedFrom = folder.endOffset ?? (this.#live === null ? 0 : Number.POSITIVE_INFINITY)
     const endMin = Math.min(...due.map((erasure) => endOffsetOf(erasure, partition) ?? 0))

@@ -585,6 +585,25 @@ describe('a recovery after an erasure', () => {
     },
   )
 
+  it('keeps a later record with an old timestamp, if the topic was deleted while the request was open', async () => {
+    const original = await Original.start(TIERED, { 'remote.delete.delay.ms': `${DAY_MS}` })
+    const { fixture } = original
+    const { store } = fixture
+    await fixture.archive('a', 'x-erased')
+    await fixture.archive('b')
+    await original.backUp()
+    // The missing object keeps the request open.
+    const key = (await store.recordKeys())[0]!
+    const object = await store.take(key)
+    const id = await requestErasure(fixture, ['x'])
+    fixture.producerAheadMs = -DAY_MS
+    await fixture.archive('x-later')
+    await fixture.deleteTopic()
+    await store.direct.put(key, object)
+    await untilErased(fixture, id)
+    expect((await original.recoverAll()).values).toEqual(['a', 'b', 'x-later'])
+  })
+
   it('leaves out the key in all records of a backup from before a rollback, as a restore does', async () => {
     const original = await Original.start({})
     const { fixture, backups } = original

@@ -78,9 +78,10 @@ export async function readPartition(
   client: ClusterClient,
   target: PartitionAddress,
   isolationLevel: number,
+  fromOffset?: number,
 ): Promise<{ readonly records: readonly FetchedRecord[]; readonly endOffset: number } | null> {
   const endOffset = await offsetOf(client, target, LATEST)
-  let position = await offsetOf(client, target, EARLIEST)
+  let position = fromOffset ?? (await offsetOf(client, target, EARLIEST))
   if (endOffset === null || position === null) return null
   const records: FetchedRecord[] = []
   while (position < endOffset) {

@@ -62,7 +62,10 @@ export async function takeOverWithStandby(site: Site): Promise<void> {
   await resume(site, site.model.capture())
   for (const partition of PARTITIONS)
     await site.eventually(async () => {
-      const found = await readPartition(site.client, { topic: TOPIC, partition }, COMMITTED)
+      // The operator can have removed objects with the records of an earlier takeover.
+      const first = run.acknowledged.find((write) => write.partition === partition)
+      if (first === undefined) return null
+      const found = await readPartition(site.client, { topic: TOPIC, partition }, COMMITTED, first.offset)
       if (found === null) return `${TOPIC}-${partition} cannot be read`
       const values = new Set(found.records.map(({ value }) => value))
       const lost = run.acknowledged.find(
