@@ -16,6 +16,7 @@ import { ROUTING_SCENARIOS } from './scenarios/routing.ts'
 import { type Fixture, PATIENT_MS, type Scenarios } from './scenarios/scenario.ts'
 import { SECURITY_SCENARIOS } from './scenarios/security.ts'
 import { SERVICE_SCENARIOS } from './scenarios/services.ts'
+import { TEMPORARY_FAULT_SCENARIOS } from './scenarios/temporary-faults.ts'
 import { TRANSPORT_SCENARIOS } from './scenarios/transport.ts'
 import { WEBHOOK_EVENT_SCENARIOS } from './scenarios/webhook-events.ts'
 import { WORKER_SCENARIOS } from './scenarios/workers.ts'
@@ -104,7 +105,11 @@ function describeGroups(
   describe('middleware', define(MIDDLEWARE_SCENARIOS))
   // The variants of an SDK share one transport.
   describe('routing', define(ROUTING_SCENARIOS, { tested: variants.slice(0, 1) }))
-  // These two groups mostly wait for elections and leases, so they overlap.
+  // These groups mostly wait for elections, backoffs and leases, so they overlap.
+  describe.concurrent(
+    'temporary faults',
+    define(TEMPORARY_FAULT_SCENARIOS, { concurrent: true, tested: sized(variants.slice(0, 1), variants) }),
+  )
   describe.concurrent(
     'failover',
     define(FAILOVER_SCENARIOS, { tested: sized(variants.slice(0, 1), variants) }),

@@ -14,8 +14,9 @@ interface ProxiedRequest {
   wasForwarded?: boolean
 }
 
-/** `drop-response` lets the broker apply the request. The other faults do not forward it. */
-type Fault =
+/** `drop-response` and `cut-response` let the broker apply the request. The other faults do not forward it. */
+export type Fault =
+  | 'cut-response'
   | 'drop-response'
   | 'disconnect'
   | 'hang'
@@ -96,6 +97,8 @@ export class FaultProxy {
     const forwarded = request(targetUrl, { method, path, headers, agent: false }, (response) => {
       received.wasForwarded = 'millrace-forwarded' in response.headers
       if (fault === 'drop-response') outgoing.destroy()
+      else if (fault === 'cut-response')
+        outgoing.writeHead(response.statusCode!, response.headers).write('{', () => outgoing.destroy())
       else response.pipe(outgoing.writeHead(response.statusCode!, response.headers))
     })
     forwarded.on('error', () => outgoing.destroy()).end(body)

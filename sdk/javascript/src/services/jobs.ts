@@ -5,7 +5,7 @@ import { backoffMs, sleep } from '../time.ts'
 import { Batcher } from '../transport/batcher.ts'
 import { toJobValue, toJson } from '../transport/encoding.ts'
 import { rejectUnknownOptions } from '../transport/options.ts'
-import type { Fence, ListFilter, Transport } from '../transport/transport.ts'
+import { type Fence, isPermanent, type ListFilter, type Transport } from '../transport/transport.ts'
 import { describeFailure } from './job-failure.ts'
 import { isTracing, startSpan } from './tracing.ts'
 import { type JobHandler, Worker, type WorkerOptions } from './worker.ts'
@@ -184,10 +184,15 @@ export class Jobs<Types extends QueueTypes<Types> = UntypedQueues> {
     const deadlineMs = runtime.monotonicMs() + timeoutMs
     const path = { queue, id }
     for (let pollCount = 0; ; pollCount++) {
-      const job = await this.#transport.call('get', '/v1/queues/{queue}/jobs/{id}', { path }, { signal })
-      if (FINISHED_STATES.includes(job.state)) return job
-      const remainingMs = deadlineMs - runtime.monotonicMs()
-      if (remainingMs <= 0)
+      const job = await this.#transport
+        .call('get', '/v1/queues/{queue}/jobs/{id}', { path }, { signal, requiredField: 'state' })
+        .catch((error: unknown) => {
+          if (isPermanent(error) || signal?.aborted || runtime.monotonicMs() >= deadlineMs) throw error
+          return null
+        })
+      if (job !== null && FINISHED_STATES.includes(job.state)) return job
+      const remainingMs = Math.max(0, deadlineMs - runtime.monotonicMs())
+      if (job !== null && remainingMs === 0)
         throw new WaitTimeoutError(`job ${id} was still ${job.state} after ${timeoutMs} ms`)
       await sleep(runtime, Math.min(backoffMs(pollCount), remainingMs), signal, closed)
     }

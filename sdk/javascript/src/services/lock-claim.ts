@@ -2,8 +2,9 @@ import { ConflictError, LockLostError, LockTimeoutError, MillraceError } from '.
 import type { HeldLock } from '../generated/paths.ts'
 import { DEFAULT_LEASE_MS, Lease, leaseTiming } from '../lease.ts'
 import { onAbort, sleep } from '../time.ts'
+import { FOREIGN_TYPE } from '../transport/encoding.ts'
 import { processName, uniqueId } from '../transport/node-runtime.ts'
-import { LONG_POLL_MS_MAX, type Transport } from '../transport/transport.ts'
+import { isPermanent, LONG_POLL_MS_MAX, type Transport } from '../transport/transport.ts'
 
 /** The options for acquiring a distributed lock. */
 export interface AcquireOptions {
@@ -47,7 +48,8 @@ const ACQUIRE_RETRY_MS = 500
 const RELEASE_MS_MAX = 5_000
 /** Longer than one poll, so that the broker keeps the waiter's position for the next poll. */
 const WAIT_MS_MAX = 60_000
-const UNKEYED = { resend: 'as-is', isUrgent: true } as const
+const GRANT = { requiredField: 'token' } as const
+const UNKEYED = { ...GRANT, resend: 'as-is', isUrgent: true } as const
 
 /** One acquisition of a distributed lock: the wait, the renewals and the release. */
 export class LockClaim {
@@ -127,8 +129,8 @@ export class LockClaim {
         const isLate = time.monotonicMs() >= deadlineMs
         if (isLate && type === 'lock-held')
           throw new LockTimeoutError(`lock ${this.#path.name} was still held after ${waitMs} ms`, { problem })
-        hasReachedBroker ||= status !== undefined
-        const canRetry = status === undefined ? hasReachedBroker : status === 409 || status > 501
+        hasReachedBroker ||= status !== undefined && (type !== FOREIGN_TYPE || status > 501)
+        const canRetry = hasReachedBroker && (status === 409 || !isPermanent(error))
         if (isLate || !canRetry) throw error
         if (type !== 'lock-held') await sleep(time, Math.min(ACQUIRE_RETRY_MS, waitMs), signal, closed)
         signal?.throwIfAborted()
@@ -144,7 +146,7 @@ export class LockClaim {
     const body = { request_id: this.#requestId, ...lock, wait_ms: Math.min(remainingMs, WAIT_MS_MAX) }
     const waitMs = Math.min(remainingMs, LONG_POLL_MS_MAX)
     // A waiting request with a key would outlive its connection, and win the lock for a client that is gone.
-    const policy = waitMs === 0 ? {} : { ...UNKEYED, waitMs, retryTimeoutMs: 0, signal }
+    const policy = waitMs === 0 ? GRANT : { ...UNKEYED, waitMs, retryTimeoutMs: 0, signal }
     return this.#transport.call('put', '/v1/locks/{name}', { path: this.#path, body }, policy)
   }
 

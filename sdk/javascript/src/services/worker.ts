@@ -283,7 +283,12 @@ export class Worker {
   }
 
   #policy() {
-    return { resend: 'as-is', isUrgent: true, attemptTimeoutMs: this.#timing.attemptTimeoutMs } as const
+    return {
+      resend: 'as-is',
+      isUrgent: true,
+      requiredField: 'jobs',
+      attemptTimeoutMs: this.#timing.attemptTimeoutMs,
+    } as const
   }
 }
 

@@ -100,9 +100,14 @@ const ERROR_BY_STATUS: Readonly<Record<number, typeof MillraceError>> = {
   431: InvalidRequestError,
 }
 
+/** The problem type of a response that does not come from a broker, such as the error page of a proxy. */
+export const FOREIGN_TYPE = 'about:blank'
+
 /** Returns the typed error for an RFC 9457 problem. */
 export function errorOf(problem: Problem): MillraceError {
   const { type, status, detail } = problem
+  // Callers act on these errors, but only a broker knows the state of a resource.
+  if (type === FOREIGN_TYPE && [404, 409, 412].includes(status)) return new MillraceError(detail, { problem })
   const isCounterCap = /:not-counted$/.test(type) && !/overflow/.test(detail)
   if (isCounterCap || /too-many/.test(type)) return new QuotaExceededError(detail, { problem })
   if (/:queue-not-found$/.test(type)) return new QueueNotFoundError(detail, { problem })

@@ -4,7 +4,7 @@ import type { Client } from 'undici'
 import { authorizationHeader, type HttpCredentials } from '../credentials.ts'
 import { AuthenticationError, MillraceError } from '../errors.ts'
 import { type ClientTime, onAbort } from '../time.ts'
-import { parseObject } from './encoding.ts'
+import { FOREIGN_TYPE, parseObject } from './encoding.ts'
 import type { MillraceOptions } from './options.ts'
 
 /** The part of a Writable that a streamed response needs. The published types must not need @types/node. */
@@ -93,7 +93,7 @@ export class Endpoint {
     if ('error' in outcome && TLS_ERROR_CODE.test(Reflect.get(outcome.error, 'code')))
       throw new MillraceError(
         `cannot reach the broker at ${this.origin}: the TLS handshake failed (${Reflect.get(outcome.error, 'reason') ?? outcome.error.message}); check the URL, the CA certificate and the client certificate`,
-        { cause: outcome.error },
+        { cause: outcome.error, problem: { type: FOREIGN_TYPE } },
       )
     return outcome
   }

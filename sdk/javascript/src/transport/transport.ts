@@ -3,7 +3,15 @@ import { MillraceError, QuotaExceededError, UnavailableError } from '../errors.t
 import type { Paths, Problem } from '../generated/paths.ts'
 import type { Method, PathWith, RequestInput } from '../http-client.ts'
 import { backoffMs, sleep } from '../time.ts'
-import { BODY_BYTES_MAX, errorOf, formatTarget, parseObject, toJson, withinSize } from './encoding.ts'
+import {
+  BODY_BYTES_MAX,
+  errorOf,
+  FOREIGN_TYPE,
+  formatTarget,
+  parseObject,
+  toJson,
+  withinSize,
+} from './encoding.ts'
 import { Endpoint, type WireRequest, type WireResponse } from './endpoint.ts'
 import { type ClientRuntime, uniqueId } from './node-runtime.ts'
 import { type MillraceOptions, parseUrls, validInteger } from './options.ts'
@@ -42,6 +50,8 @@ interface CallPolicy {
   /** Default: the lock, queue or counter in the request's path, if any. */
   readonly route?: Route
   readonly fence?: Fence | undefined
+  /** A field of the broker's response. A success without it comes from another server, and must not grant a lease. */
+  readonly requiredField?: string
   /** Replaces the Idempotency-Key that the transport generates. */
   readonly idempotencyKey?: string | undefined
   /**
@@ -83,7 +93,7 @@ export const LONG_POLL_MS_MAX = 10_000
 const ACTIVE_CALLS_MAX = 64
 /** A shorter attempt would only replace the real cause of a failure with a timeout. */
 const ATTEMPT_MS_MIN = 20
-const RETRYABLE_STATUSES = [502, 503, 504]
+const RETRYABLE_STATUSES = [408, 502, 503, 504]
 
 /** Sends typed requests to a cluster, with routing, failover, retries and idempotency keys. */
 export class Transport {
@@ -94,7 +104,7 @@ export class Transport {
   readonly checkTimeoutMs: number
   readonly #isRouting: boolean
   readonly #endpoints: readonly Endpoint[]
-  readonly #interpret: Interpreter<object>
+  readonly #parse: typeof parseObject
   readonly #requestTimeoutMs: number
   readonly #retryTimeoutMs: number
   readonly #closed = new AbortController()
@@ -107,7 +117,7 @@ export class Transport {
 
   /** `parse` converts the text of a response to an object, or to null if it is not a JSON object. */
   constructor(options: MillraceOptions, runtime: ClientRuntime, parse = parseObject) {
-    this.#interpret = (response, origin) => interpretJson(response, origin, parse(response.text))
+    this.#parse = parse
     this.runtime = runtime
     const urls = parseUrls(options.url)
     this.#endpoints = urls.map((url) => new Endpoint(url, options, runtime))
@@ -171,8 +181,10 @@ export class Transport {
       signals: [signal, this.closed],
     }
     const route = this.#isRouting ? (policy.route ?? routeOfPath(template, path)) : undefined
+    const interpret: Interpreter<object> = (response, origin) =>
+      interpretJson(response, origin, this.#parse(response.text), policy.requiredField)
     const send = (startMs: number) => {
-      const sendAttempts = () => this.#send(request, policy, startMs, this.#interpret, route)
+      const sendAttempts = () => this.#send(request, policy, startMs, interpret, route)
       if (policy.idempotencyKey !== undefined) headers['idempotency-key'] = policy.idempotencyKey
       const needsKey = resend === 'with-key' && policy.idempotencyKey === undefined
       return needsKey ? this.#withKey(headers, sendAttempts) : sendAttempts()
@@ -259,6 +271,7 @@ export class Transport {
       if (result !== null) return result.body
       timeoutMs = Math.min(timeoutMs, Math.max(halfMs, deadlineMs - this.runtime.monotonicMs()))
     }
+    let fallback: Body | undefined
     for (let attempt = 1, index = this.#currentIndex; ; attempt++, index = (index + 1) % brokerCount) {
       const result = await this.#attempt(index, request, timeoutMs, interpret, route)
       if ('body' in result) return result.body
@@ -266,6 +279,9 @@ export class Transport {
       const delayMs = mustBackOff ? result.retryAfterMs + backoffMs(attempt / brokerCount - 1) : 0
       timeoutMs = Math.min(timeoutMs, deadlineMs - this.runtime.monotonicMs() - delayMs)
       const isLast = timeoutMs < ATTEMPT_MS_MIN || (isUrgent && attempt > brokerCount)
+      // An isolated broker adds the results by `on_error` to its rejection of rate limit checks.
+      if (result.problem !== undefined && 'results' in result.problem) fallback = result.problem as Body
+      if (isLast && fallback !== undefined) return fallback
       if (isLast || (resend === 'never' && result.wasSent))
         throw result.cause instanceof QuotaExceededError ? result.cause : this.#unavailable(result)
       if (mustBackOff) await sleep(this.runtime, delayMs, ...request.signals)
@@ -304,22 +320,30 @@ export class Transport {
     route: Route | undefined,
   ): Promise<{ body: Body } | Failure> {
     const endpoint = this.#endpoints[index]!
-    const outcome = await endpoint.send(request, timeoutMs)
+    const outcome = await endpoint.send(request, timeoutMs).catch((error: unknown) => {
+      this.#moveOnFrom(index)
+      throw error
+    })
     if ('error' in outcome) throwIfAborted(request)
     else if (route !== undefined) this.router.observe(route, outcome)
     const result =
       'error' in outcome
         ? { cause: outcome.error, wasSent: outcome.wasSent, retryAfterMs: 0 }
         : interpret(outcome, endpoint.origin)
+    if (result instanceof MillraceError && result.type === FOREIGN_TYPE) this.#moveOnFrom(index)
     if (result instanceof MillraceError || 'body' in result) {
       this.#lastResponseMs = this.runtime.monotonicMs()
       if (result instanceof MillraceError) throw result
     } else {
       endpoint.lastFailure = result.cause.message
-      // A concurrent call may already have moved on.
-      if (this.#currentIndex === index) this.#currentIndex = (index + 1) % this.#endpoints.length
+      this.#moveOnFrom(index)
     }
     return result
+  }
+
+  /** Makes later calls start with the next URL, unless a concurrent call has already moved on. */
+  #moveOnFrom(index: number): void {
+    if (this.#currentIndex === index) this.#currentIndex = (index + 1) % this.#endpoints.length
   }
 
   #unavailable(failure?: Failure): UnavailableError {
@@ -328,10 +352,10 @@ export class Transport {
   }
 }
 
-/** Returns whether an error ends a worker or an election. They retry after all other errors. */
+/** Returns whether an error ends a long-running call. Only a broker's rejection or the caller's own mistake does. */
 export function isPermanent(error: unknown): boolean {
   if (error instanceof UnavailableError || error instanceof QuotaExceededError) return false
-  return error instanceof MillraceError && (error.status ?? 0) < 500
+  return error instanceof MillraceError && error.type !== FOREIGN_TYPE && (error.status ?? 0) < 500
 }
 
 function throwIfAborted({ signals }: WireRequest): void {
@@ -359,17 +383,19 @@ function routeOfPath(template: string, path: Record<string, string> = {}): Route
 
 /** A denial is not final, because the configured URL may be a proxy that adds credentials. */
 function isFinalOnLeader({ status, type }: MillraceError): boolean {
-  return status !== 401 && status !== 403 && type !== 'about:blank'
+  return status !== 401 && status !== 403 && type !== FOREIGN_TYPE
 }
 
 function interpretJson(
   { status, headers }: WireResponse,
   origin: string,
   body: object | null,
+  requiredField: string | undefined,
 ): ReturnType<Interpreter<object>> {
-  if (status < 300 && body !== null) return { body }
+  if (status < 300 && body !== null && (requiredField === undefined || requiredField in body)) return { body }
   const detail = `${origin} returned HTTP status ${status} without a Millrace response`
-  const problem = { type: 'about:blank', title: '', detail, ...body, status }
+  const isFromBroker = String((body as Problem | null)?.type).startsWith('urn:millrace:')
+  const problem = { type: FOREIGN_TYPE, title: '', detail, ...(isFromBroker && body), status }
   const cause = errorOf(problem)
   const canRetry = RETRYABLE_STATUSES.includes(status) || /:idempotency-key-in-progress$/.test(problem.type)
   const retryAfterMs = Number(headers['retry-after']) * 1000 || 0

@@ -25,9 +25,10 @@ def default_owner() -> str:
     return f"{socket.gethostname()}:{os.getpid()}"
 
 
-def lease_policy(duration: float, wait: float = 0) -> Policy:
+def lease_policy(duration: float, required_field: str, wait: float = 0) -> Policy:
     """Returns the policy of one attempt that is short enough to try another broker within the lease."""
-    return Policy("freely", "leases", attempt_timeout=max(duration / 5, 0.3), retry_timeout=0, wait=wait)
+    timeout = max(duration / 5, 0.3)
+    return Policy("freely", "leases", timeout, retry_timeout=0, wait=wait, required_field=required_field)
 
 
 class Lease:

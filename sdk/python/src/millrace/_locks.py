@@ -78,15 +78,22 @@ class Acquisition:
         }
         self._token: int | None = None
         self._request: asyncio.Task[None] | None = None
+        self._has_reached_broker = False
         self._cleanup = ExitStack()
 
     async def acquire(self, timeout: float | None, on_lost: Callable[[], object] = lambda: None) -> HeldLock:
         deadline = time.monotonic() + (math.inf if timeout is None else timeout)
         for delay in backoff(0.25):
             sent_at = time.monotonic()
-            await self._request_lock(deadline)
-            if self._token is not None and time.monotonic() - sent_at > self._ttl * RENEW_FRACTION:
-                sent_at = await self._confirm()
+            try:
+                await self._request_lock(deadline)
+                if self._token is not None and time.monotonic() - sent_at > self._ttl * RENEW_FRACTION:
+                    sent_at = await self._confirm()
+            except MillraceError as error:
+                if not (self._has_reached_broker and is_transient(error)) or time.monotonic() >= deadline:
+                    raise
+                # The next request has the same ID, so it receives a grant that was not confirmed.
+                self._token = None
             if self._token is not None:
                 return self._hold(self._token, Lease(self._ttl, sent_at, on_lost))
             if time.monotonic() >= deadline:
@@ -109,6 +116,7 @@ class Acquisition:
         if self._request.cancelled():
             raise MillraceError("the client was closed during the request")
         self._request.result()
+        self._has_reached_broker = True
         # Long polls have no key, so that the broker withdraws them if this process is interrupted or killed.
         with suppress(UnavailableError):
             while self._token is None and (remaining := deadline - time.monotonic()) > 0:
@@ -117,6 +125,7 @@ class Acquisition:
 
     async def _put(self, policy: Policy, remaining: float = 0) -> None:
         body = {**self._body, "wait_ms": math.ceil(min(remaining, WAIT_SECONDS_MAX) * 1000)}
+        policy = replace(policy, required_field="token")
         try:
             self._token = (await self._transport.call("PUT", self._path, body, policy))["token"]
         except ConflictError as error:
@@ -128,7 +137,7 @@ class Acquisition:
         while True:
             sent_at = time.monotonic()
             try:
-                await self._renew(replace(lease_policy(self._ttl), retry_timeout=None))
+                await self._renew(replace(lease_policy(self._ttl, "token"), retry_timeout=None))
             except LockLostError:
                 self._token = None
             if self._token is None or time.monotonic() - sent_at < self._ttl * FRESH_FRACTION:
@@ -142,7 +151,7 @@ class Acquisition:
             await asyncio.sleep(lease.renew_at - time.monotonic())
             sent_at = time.monotonic()
             try:
-                await self._renew(lease_policy(self._ttl))
+                await self._renew(lease_policy(self._ttl, "token"))
                 lease.renewed(sent_at)
             except MillraceError as error:
                 if not is_transient(error):

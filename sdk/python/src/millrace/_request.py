@@ -13,6 +13,7 @@ _ERRORS_BY_STATUS = {
     401: errors.AuthenticationError,
     403: errors.PermissionDeniedError,
     404: errors.NotFoundError,
+    408: errors.UnavailableError,
     409: errors.ConflictError,
     412: errors.ConflictError,
     413: errors.PayloadTooLargeError,
@@ -47,6 +48,8 @@ class Policy:
     """The duration of a long poll, which is added to the attempt's timeout."""
     headers: tuple[tuple[str, str], ...] = ()
     """Additional request headers."""
+    required_field: str | None = None
+    """A success without this field comes from another server, and must not grant a lease."""
 
 
 def path(template: str, /, *names: str, **query: object) -> str:
@@ -59,22 +62,32 @@ def path(template: str, /, *names: str, **query: object) -> str:
 
 
 def error_for(status: int, problem: JsonObject) -> errors.MillraceError:
-    """Converts an RFC 9457 response to a typed error. `problem` is empty if the body was not JSON."""
+    """Converts an RFC 9457 response to a typed error. `problem` is empty unless a broker sent it."""
     kind = str(problem.get("type", "")).removeprefix("urn:millrace:problem:")
     detail = str(problem.get("detail") or f"unexpected response with HTTP status {status}")
     if kind in _ERRORS_BY_TYPE:
         error_class = _ERRORS_BY_TYPE[kind]
     elif "too-many" in kind or (kind == "not-counted" and "overflow" not in detail):
         error_class = errors.QuotaExceededError
+    elif not kind and status in (404, 409, 412):
+        # Callers act on these errors, but only a broker knows the state of a resource.
+        error_class = errors.MillraceError
     else:
         fallback = errors.InvalidRequestError if 400 <= status < 500 else errors.MillraceError
         error_class = _ERRORS_BY_STATUS.get(status, fallback)
     return error_class(detail, status, kind or None)
 
 
+def is_foreign(error: errors.MillraceError) -> bool:
+    """Returns whether the error is a response or a TLS certificate that may not be a broker's."""
+    is_from_tls = type(error) is errors.MillraceError and error.__cause__ is not None
+    return error.type is None and (error.status is not None or is_from_tls)
+
+
 def is_transient(error: errors.MillraceError) -> bool:
-    """Returns whether a worker, a lock or an election should keep trying after this error."""
-    return isinstance(error, errors.UnavailableError | errors.QuotaExceededError) or error.status == 500
+    """Returns whether a long-running call keeps trying. Only a rejection by a broker or the SDK ends it."""
+    is_outage = isinstance(error, errors.UnavailableError | errors.QuotaExceededError)
+    return is_outage or is_foreign(error) or (error.status or 0) >= 500
 
 
 def backoff(delay_max: float = 1) -> Iterator[float]:

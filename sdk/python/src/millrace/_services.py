@@ -17,7 +17,7 @@ from ._batcher import Send
 from ._codec import PAYLOAD_BYTES_MAX, JsonObject, decode, encode, milliseconds, present
 from ._lease import HeldLock
 from ._options import WorkerOptions
-from ._request import Policy, backoff, error_for, path
+from ._request import Policy, backoff, error_for, is_transient, path
 from ._router import Route
 from ._tracing import send_span
 from ._transport import Transport
@@ -369,11 +369,18 @@ class AsyncJobs(FenceableService):
         """
         deadline = time.monotonic() + (math.inf if timeout is None else timeout)
         delays = backoff()
-        while (job := await self.get(queue, id)).state not in ("completed", "failed", "cancelled"):
-            if (remaining := deadline - time.monotonic()) <= 0:
-                raise TimeoutError(f"job {id} was still {job.state} after {timeout} s")
-            await asyncio.sleep(min(next(delays), remaining))
-        return job
+        target = path("/v1/queues/{}/jobs/{}", queue, id)
+        while True:
+            try:
+                job = decode(Job, await self._call("GET", target, None, Policy(required_field="state")))
+                if job.state in ("completed", "failed", "cancelled"):
+                    return job
+                if time.monotonic() >= deadline:
+                    raise TimeoutError(f"job {id} was still {job.state} after {timeout} s")
+            except MillraceError as error:
+                if not is_transient(error) or time.monotonic() >= deadline:
+                    raise
+            await asyncio.sleep(min(next(delays), deadline - time.monotonic()))
 
     def worker(self, queue: str, handler: AsyncHandler, **options: Unpack[WorkerOptions]) -> AsyncWorker:
         """Creates a worker for a queue's jobs and schedule runs. Start it with `run` or `async with`.

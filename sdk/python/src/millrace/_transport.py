@@ -14,7 +14,7 @@ import httpx
 
 from ._codec import BODY_BYTES_MAX, JsonObject, decode, encode, parse
 from ._options import ClientOptions, authorization_headers, broker_urls, check_names, tls_context
-from ._request import Policy, backoff, error_for, path
+from ._request import Policy, backoff, error_for, is_foreign, path
 from ._router import Leader, Route, Router, may_use, route_of
 from ._session import Session
 from .errors import InvalidRequestError, MillraceError, UnavailableError
@@ -33,6 +33,8 @@ class _Failure:
     error: MillraceError
     was_sent: bool = True
     retry_after: float = 0
+    fallback: JsonObject | None = None
+    """The results by `on_error`, with which an isolated broker has rejected rate limit checks."""
 
 
 class Transport:
@@ -135,39 +137,54 @@ class Transport:
         if route and (leader := self.router.leader_of(route)):
             # Half of the time remains for the configured URL, in case the leader's address drops all packets.
             half = (timeout + policy.wait) / 2
-            if body := await self._attempt_leader(leader, request, half, route):
+            if body := await self._attempt_leader(leader, request, half, route, policy):
                 return body
             timeout = min(timeout, max(half, deadline - time.monotonic()))
         delays = backoff()
         index = self._current
         attempt = 0
+        fallback = None
         while True:
             attempt += 1
             url = self._urls[index]
-            outcome = await self._attempt(url, request, timeout, route)
+            try:
+                outcome = await self._attempt(url, request, timeout, route, policy)
+            except MillraceError as error:
+                if is_foreign(error):
+                    self._move_on_from(index)
+                raise
             if not isinstance(outcome, _Failure):
                 self._current = index
                 self._causes.pop(url, None)
                 self._responded_at = time.monotonic()
                 return outcome
             self._causes[url] = outcome.error.detail
-            if self._current == index:
-                self._current = (index + 1) % len(self._urls)
+            self._move_on_from(index)
             index = (index + 1) % len(self._urls)
             # Back off only after every broker has failed.
             delay = 0 if attempt % len(self._urls) else max(next(delays), outcome.retry_after)
             remaining = deadline - time.monotonic() - delay
             timeout = min(timeout, remaining)
+            fallback = outcome.fallback or fallback
+            # A second attempt on the only URL can reach another broker behind a load balancer.
+            if fallback and (attempt > len(self._urls) or remaining < _RETRY_SECONDS_MIN):
+                return fallback
             if remaining < _RETRY_SECONDS_MIN or (outcome.was_sent and policy.repeat == "if-unsent"):
                 raise UnavailableError(self._describe_outage(), outcome.error.status, outcome.error.type)
             await asyncio.sleep(delay)
 
+    def _move_on_from(self, index: int) -> None:
+        """Makes later calls start with the next URL, unless a concurrent call has already moved on."""
+        if self._current == index:
+            self._current = (index + 1) % len(self._urls)
+
     async def _attempt_leader(
-        self, leader: Leader, request: httpx.Request, timeout: float, route: Route
+        self, leader: Leader, request: httpx.Request, timeout: float, route: Route, policy: Policy
     ) -> JsonObject | None:
         """Returns None if a configured URL must get the request. Any routed request can be repeated."""
         try:
-            if not isinstance(outcome := await self._attempt(leader.url, request, timeout, route), _Failure):
+            outcome = await self._attempt(leader.url, request, timeout, route, policy)
+            if not isinstance(outcome, _Failure):
                 self._responded_at = time.monotonic()
                 return outcome
         except MillraceError as error:
@@ -188,7 +205,12 @@ class Transport:
         return None
 
     async def _attempt(
-        self, url: str, template: httpx.Request, timeout: float, route: Route | None = None
+        self,
+        url: str,
+        template: httpx.Request,
+        timeout: float,
+        route: Route | None = None,
+        policy: Policy = _DEFAULT_POLICY,
     ) -> JsonObject | _Failure:
         if self._is_closed:
             raise MillraceError("the client is closed")
@@ -199,7 +221,7 @@ class Transport:
             response = await self.session.send(request, timeout)
             if route is not None:
                 self.router.observe(route, response)
-            return _read(response)
+            return _read(response, policy.required_field)
         except (httpx.RequestError, OSError) as error:
             cause = _system_error(error)
             if isinstance(cause, ssl.SSLError) and any(
@@ -216,16 +238,20 @@ class Transport:
         return f"no broker completed the request: {causes}"
 
 
-def _read(response: httpx.Response) -> JsonObject | _Failure:
+def _read(response: httpx.Response, required_field: str | None) -> JsonObject | _Failure:
     body: JsonObject = {}
     with suppress(ValueError):  # A proxy's error page is not JSON.
         if isinstance(parsed := parse(response.content), dict):
             body = parsed
-    if response.is_success and body:
+    if response.is_success and body and (required_field is None or required_field in body):
         return body
+    if not str(body.get("type")).startswith("urn:millrace:"):
+        body = {}
     error = error_for(response.status_code, body)
     if not isinstance(error, UnavailableError):
         raise error
+    if "results" in body:
+        return _Failure(error, fallback=body)
     retry_after = response.headers.get("retry-after", "")
     return _Failure(error, retry_after=float(retry_after) if retry_after.isdecimal() else 0)
 

@@ -261,7 +261,7 @@ class AsyncWorker(AsyncRunner):
         sent_at = time.monotonic()
         try:
             response = await self._transport.call(
-                "POST", f"{self._path}/{route}", request, lease_policy(self._lease, wait)
+                "POST", f"{self._path}/{route}", request, lease_policy(self._lease, "jobs", wait)
             )
         except MillraceError as error:
             self._on_request_error(error)

@@ -38,6 +38,7 @@ final class Call {
   HeldLock fence;
   String idempotencyKey;
   Router.Route route;
+  private String requiredField;
 
   /** Creates a call. Each {@code %s} in the path is replaced with an escaped name. */
   Call(Transport transport, String method, String path, String... names) {
@@ -111,6 +112,19 @@ final class Call {
   Call singlePass() {
     isSinglePass = true;
     return this;
+  }
+
+  /** A success without this field comes from another server, and must not grant a lease. */
+  Call requiring(String field) {
+    requiredField = '"' + field + '"';
+    return this;
+  }
+
+  /** Returns whether a response is a broker's success. Its caller parses the body. */
+  boolean isSuccess(int status, String json) {
+    return status < 300
+        && json.startsWith("{")
+        && (requiredField == null || (json.contains(requiredField) && Codec.isValid(json)));
   }
 
   String target() {

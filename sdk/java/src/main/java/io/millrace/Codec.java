@@ -70,6 +70,17 @@ record Codec(ObjectMapper payloadMapper) {
     return write(API, "request", body, BODY_BYTES_MAX);
   }
 
+  /** Returns whether text starts with a complete JSON value. */
+  static boolean isValid(String json) {
+    try (JsonParser parser = API.createParser(json)) {
+      parser.nextToken();
+      parser.skipChildren();
+      return true;
+    } catch (IOException malformed) {
+      return false;
+    }
+  }
+
   <T> T read(String body, Class<T> type) {
     return read(body, API.constructType(type));
   }

@@ -138,6 +138,7 @@ public final class HeldLock implements AutoCloseable {
     return transport
         .call("POST", "/v1/locks/%s/renew", name)
         .body(Map.of("token", token))
+        .requiring("token")
         .repeat(Call.Repeat.FREELY)
         .attemptWithin(Lease.renewalTimeout(ttl));
   }

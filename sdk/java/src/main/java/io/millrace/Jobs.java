@@ -134,13 +134,20 @@ public final class Jobs {
     var deadline = Deadline.after(timeout);
     var backoff = new Backoff();
     while (true) {
-      Job job = get(queue, id);
-      if (job.state() != null && job.state().isFinished()) {
-        return job;
-      }
-      if (deadline.hasPassed()) {
-        throw new WaitTimeoutException(
-            "job %s is still %s after %d ms".formatted(id, job.state(), timeout.toMillis()));
+      try {
+        Job job =
+            call("GET", "/v1/queues/%s/jobs/%s", queue, id).requiring("state").read(Job.class);
+        if (job.state() != null && job.state().isFinished()) {
+          return job;
+        }
+        if (deadline.hasPassed()) {
+          throw new WaitTimeoutException(
+              "job %s is still %s after %d ms".formatted(id, job.state(), timeout.toMillis()));
+        }
+      } catch (MillraceException failure) {
+        if (!failure.isTransient() || deadline.hasPassed()) {
+          throw failure;
+        }
       }
       Threads.sleep(Deadline.min(backoff.next(), deadline.remaining()));
     }

@@ -49,7 +49,10 @@ public final class Locks {
     while (lock.isEmpty() && !deadline.hasPassed()) {
       try {
         lock = acquisition.poll(deadline).map(HeldLock::hold);
-      } catch (UnavailableException outage) {
+      } catch (MillraceException outage) {
+        if (!outage.isTransient()) {
+          throw outage;
+        }
         Threads.sleep(Deadline.min(backoff.next(), deadline.remaining()));
         if (deadline.hasPassed()) {
           throw outage;
@@ -138,6 +141,7 @@ public final class Locks {
       return transport
           .call("PUT", "/v1/locks/%s", name)
           .body(options.waitTimeout(wait).with("request_id", requestId).values)
+          .requiring("token")
           .longPoll(Deadline.min(wait, POLL_WAIT_MAX));
     }
 

@@ -4,7 +4,9 @@ import com.fasterxml.jackson.core.JsonProcessingException;
 import com.fasterxml.jackson.databind.JsonNode;
 import com.fasterxml.jackson.databind.node.MissingNode;
 
-/** An error response (RFC 9457). The type has no URN prefix. */
+/**
+ * An error response (RFC 9457). The type has no URN prefix, and is null unless a broker sent it.
+ */
 record Problem(int status, String type, String detail) {
   /** Describes a failure that the client detected. */
   static Problem local(String detail) {
@@ -18,16 +20,18 @@ record Problem(int status, String type, String detail) {
     } catch (JsonProcessingException notFromBroker) {
       fields = MissingNode.getInstance();
     }
-    String type = fields.path("type").textValue();
-    String title = fields.path("title").asText("unexpected HTTP status " + status);
-    return new Problem(
-        status,
-        type == null ? null : type.replace("urn:millrace:problem:", ""),
-        fields.path("detail").asText(title));
+    String type = fields.path("type").asText();
+    if (!type.startsWith("urn:millrace:")) {
+      return new Problem(status, null, "unexpected response with HTTP status " + status);
+    }
+    String detail = fields.path("detail").asText(fields.path("title").asText());
+    return new Problem(status, type.replace("urn:millrace:problem:", ""), detail);
   }
 
   boolean isRetriable() {
-    return (status >= 502 && status <= 504) || "idempotency-key-in-progress".equals(type);
+    return status == 408
+        || (status >= 502 && status <= 504)
+        || "idempotency-key-in-progress".equals(type);
   }
 
   boolean isQuota() {
@@ -39,6 +43,10 @@ record Problem(int status, String type, String detail) {
   MillraceException toException() {
     if (isQuota()) {
       return new QuotaExceededException(this);
+    }
+    // Callers act on these errors, but only a broker knows the state of a resource.
+    if (type == null && (status == 404 || status == 409 || status == 412)) {
+      return new MillraceException(this);
     }
     return switch (status) {
       case 400, 415, 422 -> new InvalidRequestException(this);

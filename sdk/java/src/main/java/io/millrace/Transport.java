@@ -152,6 +152,7 @@ final class Transport {
       timeout = Deadline.min(timeout, Collections.max(List.of(half, deadline.remaining())));
     }
     Deadline retryAt = Deadline.after(Duration.ZERO);
+    Response fallback = null;
     int firstIndex = preferredIndex.get();
     for (int attempt = 0; ; attempt++) {
       int index = (firstIndex + attempt) % urls.size();
@@ -161,16 +162,24 @@ final class Transport {
       try {
         Response response = exchange(call, request.uri(URI.create(url + call.target())), timeout);
         int status = response.http().statusCode();
-        if (status < 300) {
+        if (call.isSuccess(status, response.http().body())) {
           return response;
         }
         Problem problem = Problem.parse(status, response.http().body());
+        if (problem.type() == null) {
+          moveOnFrom(index);
+        } else if (response.http().body().contains("\"results\":")) {
+          // An isolated broker adds the results by on_error to its rejection of rate limit checks.
+          fallback = response;
+          mayBeStale = attempt == 0;
+        }
         if (!problem.isRetriable()) {
           throw problem.toException();
         }
         failures.put(url, problem);
         retryAt = Deadline.after(retryAfter(response.http().headers()));
       } catch (IOException failure) {
+        moveOnFrom(index);
         Tls.throwIfCertificateError(url, failure);
         // An attempt that the deadline cut short must not hide an earlier, real cause.
         failures.merge(
@@ -181,8 +190,11 @@ final class Transport {
         mayRepeat |=
             failure instanceof ConnectException || failure instanceof HttpConnectTimeoutException;
       }
-      preferredIndex.compareAndSet(index, (index + 1) % urls.size());
+      moveOnFrom(index);
       boolean hasTriedAll = (attempt + 1) % urls.size() == 0 && !mayBeStale;
+      if (fallback != null && (hasTriedAll || deadline.hasPassed())) {
+        return fallback;
+      }
       if (!mayRepeat || (hasTriedAll && call.isSinglePass)) {
         throw giveUp(failures, failures.get(url));
       }
@@ -196,14 +208,19 @@ final class Transport {
     }
   }
 
+  /** Makes later calls start with the next URL, unless a concurrent call has already moved on. */
+  private void moveOnFrom(int index) {
+    preferredIndex.compareAndSet(index, (index + 1) % urls.size());
+  }
+
   /** Returns null if a configured URL must get the request. Any routed request can be repeated. */
   private Response attemptLeader(
       Call call, HttpRequest.Builder request, String url, Duration timeout) {
     try {
       Response response = exchange(call, request.uri(URI.create(url + call.target())), timeout);
       int status = response.http().statusCode();
-      if (status < 300) {
-        return response.http().body().startsWith("{") ? response : null;
+      if (call.isSuccess(status, response.http().body())) {
+        return response;
       }
       Problem problem = Problem.parse(status, response.http().body());
       // A denial is not final, because the configured URL may be a proxy that adds credentials.

@@ -124,6 +124,7 @@ record WorkerApi(Transport transport, String queue, String owner, Duration lease
     return transport
         .call("POST", path, queue)
         .body(body)
+        .requiring("jobs")
         .repeat(Call.Repeat.FREELY)
         .attemptWithin(lease.dividedBy(3));
   }
