@@ -3,7 +3,11 @@ import type {
   TransactionEvent,
   TransactionRecord,
 } from '../../broker/coordinator/transactions/transaction-types.ts'
-import { fenceAndAbort, PRODUCER_EPOCH_MAX } from '../../broker/coordinator/transactions/transitions.ts'
+import {
+  fenceAndAbort,
+  isPrepared,
+  PRODUCER_EPOCH_MAX,
+} from '../../broker/coordinator/transactions/transitions.ts'
 import { EventBatcher } from '../../state-machine/event-batcher.ts'
 import { visitEventBatch } from '../../state-machine/log-replay.ts'
 
@@ -34,7 +38,14 @@ export class RestoredTransactions {
     const batches = new EventBatcher(transactionCodec, BATCH_BYTES_MAX)
     for (const [transactionalId, stored] of this.#records) {
       const decided = stored.state === 'Ongoing' ? fenceAndAbort(stored, { wallMs }) : stored
-      const record = { ...decided, producerEpoch: PRODUCER_EPOCH_MAX + 1, nextProducerId: -1 }
+      // As after a timeout, the producer of an unfinished transaction can initialize again.
+      const lastProducerEpoch = isPrepared(decided) ? stored.producerEpoch : -1
+      const record = {
+        ...decided,
+        producerEpoch: PRODUCER_EPOCH_MAX + 1,
+        lastProducerEpoch,
+        nextProducerId: -1,
+      }
       batches.add([{ transactionalId, record }], wallMs)
     }
     return batches.drain()

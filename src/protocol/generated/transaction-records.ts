@@ -45,6 +45,7 @@ export function defaultTransactionLogValue(): TransactionLogValue {
     transactionLastUpdateTimestampMs: 0,
     transactionStartTimestampMs: 0,
     clientTransactionVersion: 0,
+    lastProducerEpoch: -1,
   }
 }
 
@@ -54,6 +55,7 @@ export function readTransactionLogValue(reader: Reader, version: number): Transa
   let nextProducerId: number = -1
   let nextProducerEpoch: number = -1
   let clientTransactionVersion: number = 0
+  let lastProducerEpoch: number = -1
   const producerId = reader.int64()
   const producerEpoch = reader.int16()
   const transactionTimeoutMs = reader.int32()
@@ -84,6 +86,10 @@ export function readTransactionLogValue(reader: Reader, version: number): Transa
           clientTransactionVersion = reader.int16()
           break
         }
+        case 10000: {
+          lastProducerEpoch = reader.int16()
+          break
+        }
         default:
           reader.position = end
       }
@@ -102,6 +108,7 @@ export function readTransactionLogValue(reader: Reader, version: number): Transa
     transactionLastUpdateTimestampMs,
     transactionStartTimestampMs,
     clientTransactionVersion,
+    lastProducerEpoch,
   }
 }
 
@@ -125,6 +132,7 @@ export function writeTransactionLogValue(writer: Writer, version: number, value:
     if (value.nextProducerId !== -1) tags++
     if (value.clientTransactionVersion !== 0) tags++
     if (value.nextProducerEpoch !== -1) tags++
+    if (value.lastProducerEpoch !== -1) tags++
     writer.unsignedVarint(tags)
     if (value.previousProducerId !== -1) {
       writer.tag(0, 8)
@@ -141,6 +149,10 @@ export function writeTransactionLogValue(writer: Writer, version: number, value:
     if (value.nextProducerEpoch !== -1) {
       writer.tag(3, 2)
       writer.int16(value.nextProducerEpoch)
+    }
+    if (value.lastProducerEpoch !== -1) {
+      writer.tag(10000, 2)
+      writer.int16(value.lastProducerEpoch)
     }
   }
 }

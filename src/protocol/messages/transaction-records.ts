@@ -34,5 +34,7 @@ export const TransactionLogValue = message({
     transactionLastUpdateTimestampMs: int64(),
     transactionStartTimestampMs: int64(),
     clientTransactionVersion: int16({ versions: '1+', tag: 2 }),
+    // A Millrace extension, which Kafka's tools skip.
+    lastProducerEpoch: int16({ versions: '1+', tag: 10_000, default: -1, ignorable: true }),
   },
 })

@@ -44,6 +44,7 @@ function encodeRecord(record: TransactionRecord): Buffer {
     previousProducerId: record.previousProducerId,
     nextProducerId: record.nextProducerId,
     producerEpoch: record.producerEpoch,
+    lastProducerEpoch: record.lastProducerEpoch,
     transactionTimeoutMs: record.timeoutMs,
     transactionStatus: TRANSACTION_STATES.indexOf(record.state),
     transactionPartitions:
@@ -63,6 +64,7 @@ function decodeRecord(bytes: Buffer): TransactionRecord {
   return {
     producerId: value.producerId,
     producerEpoch: value.producerEpoch,
+    lastProducerEpoch: value.lastProducerEpoch,
     previousProducerId: value.previousProducerId,
     nextProducerId: value.nextProducerId,
     timeoutMs: value.transactionTimeoutMs,

@@ -46,6 +46,17 @@ describe('InitProducerId with a transactional id', () => {
     expect((await fixture.init(bumpEpoch(first, 2))).error).toBe('PRODUCER_FENCED')
   })
 
+  it('repeats its response after a failover, unless another producer has taken over (KAFKA-20357)', async () => {
+    let fixture = await TransactionFixture.start()
+    const first = await fixture.init()
+    const bumped = await fixture.init(first)
+    fixture = await fixture.restart()
+    expect(await fixture.init(first)).toEqual(bumped)
+    await fixture.init()
+    fixture = await fixture.restart()
+    for (const stale of [first, bumped]) expect((await fixture.init(stale)).error).toBe('PRODUCER_FENCED')
+  })
+
   it('aborts the open transaction with a bumped epoch and responds after the markers are written', async () => {
     const fixture = await TransactionFixture.start()
     const first = await fixture.init()

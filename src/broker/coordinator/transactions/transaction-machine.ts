@@ -26,12 +26,10 @@ import type {
 } from './transaction-types.ts'
 import {
   addToTransaction,
-  type EpochChange,
   endTransaction,
   fenceAndAbort,
   initProducer,
   isPrepared,
-  PRODUCER_EPOCH_MAX,
   producerAfterCompletion,
   toCompletedRecord,
   verifyInTransaction,
@@ -102,11 +100,6 @@ export class TransactionMachine
   readonly #ongoingStartMs = new Map<string, number | null>()
   /** The clock readings of the most recent command, or null while the log is being replayed. */
   #lastContext: DecisionContext | null = null
-  /**
-   * The latest epoch bump of each transactional ID, used to recognize retries. Lost on failover unless it can
-   * be derived from the log.
-   */
-  readonly #epochChanges = new Map<string, EpochChange>()
   readonly #waiters = new Map<string, Waiter[]>()
   readonly #memory: MemoryPool
   /** The memory of each transactional ID. */
@@ -166,11 +159,9 @@ export class TransactionMachine
       this.#accounts.delete(transactionalId)
       this.#records.delete(transactionalId)
       this.#ongoingStartMs.delete(transactionalId)
-      this.#epochChanges.delete(transactionalId)
       this.#idsNeedingBarrier.delete(transactionalId)
       return
     }
-    this.#trackEpochBump(transactionalId, this.#records.get(transactionalId), record)
     this.#records.set(transactionalId, record)
     if (record.state !== 'Ongoing') this.#ongoingStartMs.delete(transactionalId)
     else if (!this.#ongoingStartMs.has(transactionalId))
@@ -255,13 +246,12 @@ export class TransactionMachine
     requestId: number,
     decision: TransactionDecisionBuilder,
   ): TransactionReply | null {
-    const { transactionalId, expected, timeoutMs } = command
+    const { transactionalId, timeoutMs } = command
     if (transactionalId === '') return initReply('INVALID_REQUEST')
     if (timeoutMs <= 0 || timeoutMs > this.#config.timeoutMsMax)
       return initReply('INVALID_TRANSACTION_TIMEOUT')
     const record = this.#recordOf(transactionalId, decision)
-    const lastChange = this.#epochChanges.get(transactionalId) ?? null
-    const transition = initProducer(record, lastChange, command, decision.context)
+    const transition = initProducer(record, command, decision.context)
     switch (transition.kind) {
       case 'reply':
         return initReply(transition.error)
@@ -276,33 +266,9 @@ export class TransactionMachine
         if (!this.#hasMemoryFor(transactionalId, transition.record, command.user))
           return initReply('COORDINATOR_NOT_AVAILABLE')
         this.#assignUser(transactionalId, command.user)
-        this.#setEpochChange(transactionalId, expected?.producerEpoch ?? null, transition.record)
         this.#write(transactionalId, transition.record, decision)
         return initReply('NONE', transition.record)
     }
-  }
-
-  /**
-   * Records an epoch bump, so that the producer can retry with epoch `from`. If `from` is null, a new
-   * producer instance has taken over, and the previous bump is cleared.
-   */
-  #setEpochChange(transactionalId: string, from: number | null, after: TransactionRecord): void {
-    if (from === null) this.#epochChanges.delete(transactionalId)
-    else this.#epochChanges.set(transactionalId, { from, to: after.producerEpoch })
-  }
-
-  /**
-   * Records the epoch change if ending a transaction bumped the epoch, or completing it rotated the producer
-   * ID.
-   */
-  #trackEpochBump(
-    transactionalId: string,
-    before: TransactionRecord | undefined,
-    after: TransactionRecord,
-  ): void {
-    if (before === undefined || after.producerEpoch === before.producerEpoch) return
-    if (isPrepared(after)) this.#setEpochChange(transactionalId, before.producerEpoch, after)
-    else if (isPrepared(before)) this.#setEpochChange(transactionalId, PRODUCER_EPOCH_MAX, after)
   }
 
   #addPartitions(
@@ -377,7 +343,6 @@ export class TransactionMachine
   }
 
   #write(transactionalId: string, record: TransactionRecord, decision: TransactionDecisionBuilder): void {
-    this.#trackEpochBump(transactionalId, this.#recordOf(transactionalId, decision), record)
     decision.records.set(transactionalId, record)
     const { user } = this.#accountOf(transactionalId)
     decision.events.push(withUser<TransactionEvent>({ transactionalId, record }, user, this.#memory))

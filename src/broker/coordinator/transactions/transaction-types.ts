@@ -50,6 +50,11 @@ export interface TransactionRecord extends ProducerIdAndEpoch {
    * whose epochs were exhausted.
    */
   readonly previousProducerId: number
+  /**
+   * The epoch before the latest bump, with which a producer that missed the response can repeat InitProducerId
+   * (KAFKA-20357). It is -1 after a new producer has taken over.
+   */
+  readonly lastProducerEpoch: number
   /** The producer ID to switch to when the transaction completes, or -1 to keep the current ID. */
   readonly nextProducerId: number
   readonly timeoutMs: number

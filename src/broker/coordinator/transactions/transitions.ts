@@ -49,12 +49,6 @@ function replyOnly(error: ErrorName): ReplyOnly {
   return { kind: 'reply', error }
 }
 
-/** The latest bump of a producer epoch, kept to recognize a retry from a client that missed the response. */
-export interface EpochChange {
-  readonly from: number
-  readonly to: number
-}
-
 /**
  * Returns the transition for InitProducerId (G7). A producer that sends its current ID and epoch gets the
  * next epoch, or PRODUCER_FENCED. A producer that sends neither takes over the transactional ID. An open
@@ -62,7 +56,6 @@ export interface EpochChange {
  */
 export function initProducer(
   record: TransactionRecord | undefined,
-  lastChange: EpochChange | null,
   command: InitCommand,
   context: DecisionContext,
 ): ReplyOnly | Write | AbortFirst | Wait | NeedsProducerIdReply {
@@ -72,7 +65,9 @@ export function initProducer(
   if (expected !== null && !isSameProducer(record, expected)) return replyOnly('PRODUCER_FENCED')
   if (record.state === 'Ongoing') return { kind: 'abort-first', record: fenceAndAbort(record, context) }
   const isRetry =
-    expected !== null && lastChange?.to === record.producerEpoch && lastChange.from === expected.producerEpoch
+    expected !== null &&
+    record.lastProducerEpoch !== -1 &&
+    record.lastProducerEpoch === expected.producerEpoch
   if (isRetry && record.producerEpoch <= PRODUCER_EPOCH_MAX)
     return reinitialize(record, { previousProducerId: record.previousProducerId }, command, context)
   if (expected !== null && expected.producerEpoch !== record.producerEpoch && !isRetry)
@@ -101,6 +96,7 @@ function withNewProducerId(
   return write({
     producerId: freshProducerId,
     producerEpoch: 0,
+    lastProducerEpoch: command.expected?.producerEpoch ?? -1,
     previousProducerId,
     nextProducerId: -1,
     timeoutMs: command.timeoutMs,
@@ -120,6 +116,7 @@ function reinitialize(
 ): Write {
   return write({
     ...updated(record, context),
+    lastProducerEpoch: command.expected?.producerEpoch ?? -1,
     timeoutMs: command.timeoutMs,
     state: 'Empty',
     partitions: [],
@@ -143,6 +140,7 @@ export function fenceAndAbort(
   return {
     ...updated(record, context),
     producerEpoch: record.producerEpoch + 1,
+    lastProducerEpoch: record.producerEpoch,
     state: 'PrepareAbort',
     clientVersion: EPOCH_PER_TRANSACTION_SINCE,
   }
@@ -262,7 +260,12 @@ function handleEndRetry(
   // Only a restore leaves a commit without epochs. The request may be for a later transaction of the old cluster.
   if (isCommit) return replyOnly('PRODUCER_FENCED')
   if (freshProducerId === null) return NEEDS_PRODUCER_ID
-  return write({ ...updated(record, context), producerId: freshProducerId, producerEpoch: 0 })
+  return write({
+    ...updated(record, context),
+    producerId: freshProducerId,
+    producerEpoch: 0,
+    lastProducerEpoch: -1,
+  })
 }
 
 function prepareEnd(
@@ -275,6 +278,8 @@ function prepareEnd(
     ...updated(record, context),
     nextProducerId: producerEpoch > PRODUCER_EPOCH_MAX ? command.freshProducerId! : -1,
     producerEpoch,
+    lastProducerEpoch:
+      producerEpoch === record.producerEpoch ? record.lastProducerEpoch : record.producerEpoch,
     state: command.isCommit ? 'PrepareCommit' : 'PrepareAbort',
     clientVersion: command.clientVersion,
   })
