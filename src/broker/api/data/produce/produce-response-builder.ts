@@ -58,7 +58,8 @@ export class ProduceResponseBuilder {
     this.#brokersFor = brokersFor
     this.#context = context
     this.#acks = acks
-    this.timeoutMs = Math.min(TIMEOUT_MS_MAX, Math.max(0, timeoutMs))
+    // As in Kafka, the client's timeout limits only the wait for replicas.
+    this.timeoutMs = acks === -1 ? Math.min(TIMEOUT_MS_MAX, Math.max(0, timeoutMs)) : TIMEOUT_MS_MAX
   }
 
   /** The user that sent the request. */

@@ -47,7 +47,7 @@ function start(config: TopicConfig = CONFIG, { appendMs = 0, partitionCount = 5 
     config,
     recentRejections: new RecentRejections(environment),
     appendRejection: () => null,
-    log: { writtenEndOffset: 1 },
+    log: { writtenEndOffset: 1, appendRejection: () => null },
     append: (batch: Buffer, _: unknown, validated: ValidatedBatch | null) => {
       appended.push({ index, batch, validated })
       environment.advance(appendMs)
@@ -81,7 +81,7 @@ function start(config: TopicConfig = CONFIG, { appendMs = 0, partitionCount = 5 
     const partitionData = batches.map((records, at) => ({ index: index + at, records }))
     const topicData = [{ name: 't', topicId: ZERO_UUID, partitionData }]
     const request = { transactionalId: null, acks, timeoutMs: 1000, topicData }
-    return handler(request, { apiVersion: 9 } as RequestContext)
+    return handler(request, { apiVersion: 9, keepFrame() {} } as RequestContext)
   }
   const produceTo = (index: number, ...batches: (Buffer | null)[]) => produceWith(1, index, batches)
   const sendWithoutAcks = (...batches: (Buffer | null)[]) => produceWith(0, 0, batches)
@@ -96,6 +96,7 @@ function start(config: TopicConfig = CONFIG, { appendMs = 0, partitionCount = 5 
     send,
     sendWithoutAcks,
     produceTo,
+    produceWith,
     appended,
     order,
     partitions,
@@ -207,6 +208,15 @@ describe('Produce batch validation', () => {
     expect(syncErrors(send(...batches))).toEqual(errors)
     expect([order(large), appended.map(rejectionOf)]).toEqual([[0], ['not validated']])
   })
+})
+
+it('applies the timeout of a Produce request only to acks=all', () => {
+  const { partitions, produceWith } = start()
+  const writeMs = 2_000
+  partitions[0]!.replica.whenReached = (_kind, _end, timeoutMs, waiter) =>
+    waiter.onComplete(timeoutMs < writeMs ? ERROR_CODES.REQUEST_TIMED_OUT : 0)
+  const errors = [1, -1].flatMap((acks) => syncErrors(produceWith(acks, 0, [batchOf(1)])))
+  expect(errors).toEqual([0, ERROR_CODES.REQUEST_TIMED_OUT])
 })
 
 describe('time-sliced Produce', () => {
