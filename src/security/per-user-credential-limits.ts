@@ -70,6 +70,14 @@ export function derivedCredentialRemovals(
 ): readonly SecurityEntryChange[] {
   const users = new CredentialChanges()
   for (const { name, fields } of userUpdates) users.add(name, store.entries('user').get(name), fields)
+  return endedCredentialRemovals(store, users)
+}
+
+/** Returns the changes that delete the API keys, delegation tokens and console sessions that end with `users`. */
+export function endedCredentialRemovals(
+  store: SecurityStore,
+  users: CredentialChanges,
+): readonly SecurityEntryChange[] {
   if (users.isEmpty) return []
   return DERIVED_CREDENTIAL_TABLES.flatMap((table) =>
     entryRemovals(store, table, (entry) => users.ends(entry)),

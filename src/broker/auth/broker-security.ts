@@ -11,6 +11,8 @@ import { AuditedAuthorizer } from '../../security/audit/audited-authorizer.ts'
 import type { JwtValidator } from '../../security/jwt/jwt-validator.ts'
 import { DelegationTokens } from '../../security/tokens/delegation-tokens.ts'
 import { ensureBootstrapUsers, parseBootstrapUsers } from '../../security/users/bootstrap-users.ts'
+import { applyConfiguredUsers } from '../../security/users/configured-users.ts'
+import { parseJaasUsers } from '../../security/users/jaas-users.ts'
 import { PasswordHasher } from '../../security/users/password-hasher.ts'
 import { PasswordVerifier } from '../../security/users/password-verifier.ts'
 import { UserAccounts } from '../../security/users/user-accounts.ts'
@@ -101,6 +103,7 @@ export class BrokerSecurity {
       await enforceProtections(settings, security.tables)
       if (security.#isBrokerLoginEnabled) await security.clusterKey.ensure()
       await createBootstrapUsers(settings, security)
+      if (!security.#isDisabled) await followConfiguredUsers(settings, security.tables)
     } catch (error) {
       await security.audit?.close()
       security.close()
@@ -151,8 +154,11 @@ function isEncrypted(listener: string, options: BrokerOptions): boolean {
 
 /** Returns whether any listener, including the non-Kafka listeners, has a SASL security protocol. */
 function hasSaslListener(options: BrokerOptions): boolean {
-  const names = [...options.listeners.map(({ name }) => name), ...NON_KAFKA_LISTENERS]
-  return names.some((name) => options.protocolOf(name).startsWith('SASL'))
+  return listenerNamesOf(options).some((name) => options.protocolOf(name).startsWith('SASL'))
+}
+
+function listenerNamesOf(options: BrokerOptions): string[] {
+  return [...options.listeners.map(({ name }) => name), ...NON_KAFKA_LISTENERS]
 }
 
 /** Logs a warning if stored users or ACLs are not enforced, as in a cluster that was never secured. */
@@ -191,6 +197,22 @@ async function createBootstrapUsers(
     const error = await ensureBootstrapUsers(users, accounts, tables, nonce)
     if (error === null) return
     logger.warn('failed to store the users from security.bootstrap.users; will retry', { reason: error })
+    await sleep(environment, RETRY_MS)
+  }
+}
+
+/** Ends the credentials of the users that were changed in `sasl.jaas.config`. Retries until that is stored. */
+async function followConfiguredUsers(
+  { options, environment, logger }: BrokerSettings,
+  tables: MetadataSecurityStore,
+): Promise<void> {
+  const users = listenerNamesOf(options).flatMap((name) =>
+    parseJaasUsers(options.forListener(name, 'PLAIN').get('sasl.jaas.config') ?? ''),
+  )
+  for (;;) {
+    const error = await applyConfiguredUsers(users, options.nodeId, tables, environment)
+    if (error === null) return
+    logger.warn('failed to store a change to the users in sasl.jaas.config; will retry', { reason: error })
     await sleep(environment, RETRY_MS)
   }
 }

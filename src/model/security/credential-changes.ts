@@ -28,6 +28,12 @@ export class CredentialChanges {
     if (lost.length === current?.size && fields.every(([, keys]) => keys === null)) this.#deleted.add(user)
   }
 
+  /** Adds a user who has lost a password in a broker's config. `isDeleted` is true if it has no other password. */
+  addConfigured(user: string, isDeleted: boolean): void {
+    this.#replaced.add(user)
+    if (isDeleted) this.#deleted.add(user)
+  }
+
   /** Returns whether a derived credential ends, because its owner or the password of its requester is gone. */
   ends(derived: Entry): boolean {
     return this.#deleted.has(derived.get('owner')) || this.#replaced.has(derived.get('requester'))

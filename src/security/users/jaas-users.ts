@@ -7,6 +7,13 @@ import type { UserNames } from './loggable-user-name.ts'
 
 const USER_OPTION_PREFIX = 'user_'
 
+/** Returns the names and passwords of the static users in a `sasl.jaas.config`. */
+export function parseJaasUsers(jaasConfig: string): [user: string, password: string][] {
+  return [...parseJaasOptions(jaasConfig)].flatMap(([name, password]) =>
+    name.startsWith(USER_OPTION_PREFIX) ? [[name.slice(USER_OPTION_PREFIX.length), password]] : [],
+  )
+}
+
 /**
  * Authenticates the static users in a listener's `sasl.jaas.config` (`user_alice="PASSWORD"`), and delegates
  * all other logins to a fallback.
@@ -24,9 +31,8 @@ export class JaasUsers implements PasswordAuthenticator, UserNames {
   constructor(jaasConfig: string, fallback: PasswordAuthenticator & UserNames, secret: Buffer) {
     this.#secret = secret
     this.#fallback = fallback
-    for (const [name, password] of parseJaasOptions(jaasConfig))
-      if (name.startsWith(USER_OPTION_PREFIX))
-        this.#passwordHmacs.set(name.slice(USER_OPTION_PREFIX.length), this.#hmacOf(password))
+    for (const [user, password] of parseJaasUsers(jaasConfig))
+      this.#passwordHmacs.set(user, this.#hmacOf(password))
   }
 
   has(user: string): boolean {

@@ -1,12 +1,14 @@
-import { expect, test } from 'vitest'
+import { expect, onTestFinished, test } from 'vitest'
 import { ManualEnvironment } from '../../../src/base/environment.ts'
 import { MetadataSecurityStore } from '../../../src/broker/auth/metadata-security-store.ts'
 import type { Principal } from '../../../src/model/security/access-control.ts'
 import { ApiKeys } from '../../../src/security/api-keys/api-keys.ts'
 import { logInWithPassword } from '../../../src/security/sasl/plain.ts'
 import { DelegationTokens } from '../../../src/security/tokens/delegation-tokens.ts'
+import { applyConfiguredUsers } from '../../../src/security/users/configured-users.ts'
 import { PasswordVerifier } from '../../../src/security/users/password-verifier.ts'
 import { UserAccounts } from '../../../src/security/users/user-accounts.ts'
+import { MemoryBroker } from '../../support/brokers/memory-broker.ts'
 import { scramKeys } from '../../support/data/scram-keys.ts'
 import { MemoryMachineLog } from '../../support/fakes/memory-state-machine-log.ts'
 import { startMetadataNode } from '../../support/fixtures/metadata-fixture.ts'
@@ -103,4 +105,63 @@ test('a login fails if the password changes just after it was verified', async (
     verifyPassword: () => setPassword('ann', 'second').then(() => true),
   }
   expect(await logInWithPassword(passwords, 'ann', 'first', 'host')).toBeNull()
+})
+
+test.each([
+  ['nothing changes', 1, ['first'], ['own', 'issued', 'token']],
+  ['another listener adds a password', 1, ['first', 'second'], ['own', 'issued', 'token']],
+  ['a new broker lacks the user', 3, [], ['own', 'issued', 'token']],
+  ['the password changes', 1, ['second'], ['issued']],
+  ['a new broker has another password', 3, ['second'], ['issued']],
+  ['the user is removed', 1, [], []],
+])('a configured user keeps the right credentials if %s', async (_, nodeId, passwords, expected) => {
+  const { environment, tables, keys, tokens, login } = await controller()
+  const start = (id: number, all: readonly string[]) =>
+    applyConfiguredUsers(
+      [['metrics', 'm'], ...all.map((password) => ['bob', password] as const)],
+      id,
+      tables,
+      environment,
+    )
+  const bob = { name: 'bob', scope: null }
+  const createKey = (description: string, creator: Principal) =>
+    keys.create({ owner: 'bob', description, scope: null, lifetimeMs: null }, creator)
+  const remaining = () => [
+    ...keys.list().map(({ description }) => description),
+    ...Array.from(tables.entries('delegation-token'), () => 'token'),
+  ]
+  for (const id of [1, 2]) await start(id, ['first'])
+  await createKey('own', bob)
+  await createKey('issued', login('admin'))
+  await tokens.create({ owner: 'bob', requester: 'bob', renewers: [], lifetimeMs: 0 }, bob)
+  expect(await start(nodeId, passwords)).toBeNull()
+  expect(remaining()).toEqual(expected)
+  if (expected.includes('own')) return
+  // In a rolling restart, broker 2 still accepts the old password.
+  await createKey('late', bob)
+  await start(2, passwords)
+  expect(remaining()).toEqual(expected)
+})
+
+test('a restart with another password in sasl.jaas.config ends an API key for good', async () => {
+  const withPassword = (password: string) => ({
+    'sasl.jaas.config': `PlainLoginModule required user_bob="${password}";`,
+  })
+  const broker = await MemoryBroker.start({
+    'http.listener': '127.0.0.1:0',
+    'listener.security.protocol.map': 'PLAINTEXT:PLAINTEXT,HTTP:SASL_PLAINTEXT',
+    ...withPassword('first'),
+  })
+  onTestFinished(() => broker.stop())
+  const headers = { authorization: `Basic ${btoa('bob:first')}`, 'content-type': 'application/json' }
+  const created = await fetch(`${broker.httpUrl}/v1/api-keys`, { method: 'POST', headers, body: '{}' })
+  const { key } = (await created.json()) as { key: string }
+  const statuses: number[] = []
+  for (const password of ['first', 'second', 'first']) {
+    await broker.restart(withPassword(password))
+    statuses.push(
+      (await fetch(`${broker.httpUrl}/v1/topics`, { headers: { authorization: `Bearer ${key}` } })).status,
+    )
+  }
+  expect(statuses).toEqual([200, 401, 401])
 })
