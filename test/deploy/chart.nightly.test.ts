@@ -67,6 +67,17 @@ describe.skipIf(lacksTools('helm', 'promtool'))('the Helm chart', () => {
     await expect(render(values)).rejects.toThrow(message)
   })
 
+  it('opens the client ports of every process in its NetworkPolicy, and the peer ports only to brokers', async () => {
+    const values = { config: { processes: 2 }, service: { extraPorts: [{ name: 'redis', port: 6379 }] } }
+    const rendered = await render({ ...documentedValues('network-policy.yaml'), ...values })
+    expect(find(rendered, 'NetworkPolicy').spec).toMatchObject({
+      ingress: [
+        { from: [{ podSelector: { matchLabels: { 'app.kubernetes.io/component': 'broker' } } }] },
+        { from: { length: 3 }, ports: [9644, 9092, 9645, 9093, 9646, 6379].map((port) => ({ port })) },
+      ],
+    })
+  })
+
   it('restricts every metric in its alerts to the release', async () => {
     for (const { expr } of (await chartRules()).groups.flatMap(({ rules }) => rules))
       for (const [selector] of expr.matchAll(/\b(millrace_\w+|up)\b.{0,30}/g))

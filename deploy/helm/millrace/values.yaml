@@ -65,6 +65,13 @@ service:
   # Ports of other listeners, such as { name: redis, port: 6379 } for resp.listener.
   extraPorts: []
 
+# Restricts the connections to the brokers.
+networkPolicy:
+  enabled: false
+  # The sources that may reach the client ports, as in the "from" of a NetworkPolicy. Default: the release's namespace.
+  clients:
+    - podSelector: {}
+
 # These values apply to all pods.
 nodeSelector: {}
 tolerations: []
