@@ -58,3 +58,10 @@ it('serves stale addresses for a minute during a DNS outage, but not after a neg
   environment.advance(5_000)
   expect(await cache.resolve('a.example')).toEqual([])
 })
+
+it('keeps only a few addresses of each family', async () => {
+  const ipv4 = Array.from({ length: 250 }, (_, index) => `8.8.8.${index}`)
+  const ipv6 = Array.from({ length: 2_000 }, (_, index) => `2001:db8::${index}`)
+  const { cache } = createCache(() => [...ipv4, ...ipv6])
+  expect(await cache.resolve('a.example')).toEqual([...ipv4.slice(0, 4), ...ipv6.slice(0, 4)])
+})

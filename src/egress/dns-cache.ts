@@ -23,6 +23,8 @@ const NEGATIVE_TTL_MS = 1_000
 /** The maximum age of an entry that is served while the DNS servers are unavailable. */
 const STALE_MS_MAX = 60_000
 const ENTRIES_MAX = 10_000
+/** Each new connection can try every address, and one DNS response can have thousands. */
+const ADDRESSES_PER_FAMILY_MAX = 4
 
 /** Caches DNS results for a few seconds and merges concurrent lookups. An IP address resolves to itself. */
 export class DnsCache {
@@ -61,7 +63,7 @@ export class DnsCache {
   async #query(name: string): Promise<readonly string[] | null> {
     const isAddress = parseIpAddress(name) !== null
     // Always await, so that the caller adds the pending entry before it is deleted here.
-    const addresses = await (isAddress ? [name] : this.#lookup(name).catch(() => null))
+    const addresses = await (isAddress ? [name] : this.#lookup(name).then(firstOfEachFamily, () => null))
     this.#pending.delete(name)
     const nowMs = this.#environment.monotonicMs()
     if (addresses === null) return this.#serveStale(name, nowMs)
@@ -83,4 +85,11 @@ export class DnsCache {
     this.#entries.set(name, { ...entry, expiresMs: nowMs + TTL_MS })
     return entry.addresses
   }
+}
+
+function firstOfEachFamily(addresses: readonly string[]): readonly string[] {
+  const counts = { ipv4: 0, ipv6: 0 }
+  return addresses.filter(
+    (address) => ++counts[address.includes(':') ? 'ipv6' : 'ipv4'] <= ADDRESSES_PER_FAMILY_MAX,
+  )
 }

@@ -12,6 +12,7 @@ import { getOrCreate } from '../../base/collections.ts'
 import type { Environment } from '../../base/environment.ts'
 import { messageOf } from '../../base/errors.ts'
 import type { Logger } from '../../base/logger.ts'
+import { TimeSlice } from '../../base/time-slice.ts'
 import type { JwksSource } from './jwks-source.ts'
 
 /** The JWKS refresh and retry intervals, from Kafka's `sasl.oauthbearer.jwks.endpoint.*` configs. */
@@ -36,6 +37,8 @@ export interface SigningKey {
  * send.
  */
 const RELOAD_INTERVAL_MS_MIN = 10_000
+/** Each login searches all keys. */
+const KEYS_MAX = 100
 
 /**
  * Caches the token issuer's public keys (JWKS). The keys are reloaded during validation if they are stale or
@@ -126,8 +129,15 @@ export class JwksCache {
     try {
       const { createLocalJWKSet } = await import('jose')
       const jwks: JSONWebKeySet = JSON.parse(await this.#source())
+      if (jwks.keys?.length > KEYS_MAX) throw new Error(`the JWKS has more than ${KEYS_MAX} keys`)
       const keys = createLocalJWKSet(jwks)
-      this.#thumbprints = new Set(await Promise.all(jwks.keys.map(thumbprintOf)))
+      const thumbprints = new Set<string | null>()
+      const timeSlice = new TimeSlice(this.#environment)
+      for (const key of jwks.keys) {
+        if (timeSlice.isExpired) await timeSlice.next()
+        thumbprints.add(await thumbprintOf(key))
+      }
+      this.#thumbprints = thumbprints
       this.#keys = keys
       this.#failures = 0
       this.#nextRefreshMs = this.#environment.monotonicMs() + refreshMs

@@ -8,7 +8,7 @@ import { expect, it } from 'vitest'
 import { ManualEnvironment } from '../../base/environment.ts'
 import { createJwksSource } from './jwks-source.ts'
 
-const MIB = 1024 * 1024
+const BYTES_MAX = 128 * 1024
 
 it('rereads a JWKS file on every call', async () => {
   const directory = await mkdtemp(join(tmpdir(), 'key-set-'))
@@ -19,7 +19,7 @@ it('rereads a JWKS file on every call', async () => {
     await writeFile(path, text)
     expect(await source()).toBe(text)
   }
-  await writeFile(path, Buffer.alloc(MIB + 1))
+  await writeFile(path, Buffer.alloc(BYTES_MAX + 1))
   await expect(source()).rejects.toThrow('larger than')
   await rm(directory, { recursive: true })
 })
@@ -35,7 +35,7 @@ it('fetches a JWKS, and fails on a redirect, a timeout, or an oversized or trunc
     paths.push(url!)
     if (url === '/keys') response.end('{"keys":[]}')
     else if (url === '/moved') response.writeHead(302, { location: '/keys' }).end()
-    else if (url === '/large') response.end(Buffer.alloc(MIB + 1))
+    else if (url === '/large') response.end(Buffer.alloc(BYTES_MAX + 1))
     else if (url === '/cut')
       response.writeHead(200, { 'content-length': '9' }).write('1', () => response.destroy())
     else onHanging()

@@ -11,7 +11,7 @@ import type { Environment } from '../../base/environment.ts'
 export type JwksSource = () => Promise<string>
 
 /** The maximum size of a JWKS document. A typical one has a few keys of at most 2 KB each. */
-const BYTES_MAX = 1024 * 1024
+const BYTES_MAX = 128 * 1024
 const TIMEOUT_MS = 5_000
 const OK = 200
 

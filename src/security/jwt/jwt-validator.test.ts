@@ -201,6 +201,14 @@ describe('JWKS refresh', () => {
     expect(readsAt).toEqual([0, 100, 300, 700, 1_500])
   })
 
+  it('keeps the cached keys if the JWKS has too many', async () => {
+    const { validator, sign, issuer, environment } = await createFixture()
+    await validator.validate(await sign({}))
+    issuer.text = JSON.stringify({ keys: Array(101).fill({}) })
+    environment.advance(TIMES.refreshMs)
+    expect(await validator.validate(await sign({}))).toMatchObject({ isValid: true })
+  })
+
   it('rejects tokens while the JWKS is unreadable, and recovers afterwards', async () => {
     const { validator, sign, issuer, environment } = await createFixture()
     const { text } = issuer

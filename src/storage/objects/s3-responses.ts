@@ -7,16 +7,20 @@ import { freeBuffer } from '../../base/free-buffer.ts'
 import { readBuffer, type StoredObject } from './object-store.ts'
 
 /** A listing of 1,000 keys with the maximum length needs about 1.4 MB. */
-const DOCUMENT_BYTES_MAX = 2 * 1024 * 1024
+export const LISTING_BYTES_MAX = 2 * 1024 * 1024
+/** S3 returns at most 1,000 objects per page, and some compatible services a few thousand. */
+const LISTED_OBJECTS_MAX = 10_000
+/** The limit for a document that the AWS SDK parses, which it does in one step. */
+const DOCUMENT_BYTES_MAX = 32 * 1024
 const ENTITIES: Readonly<Record<string, string>> = { amp: '&', lt: '<', gt: '>', quot: '"', apos: "'" }
 
 /** Reads an XML response. @throws Error if it is too large */
-export async function readDocument(body: Readable): Promise<Buffer> {
+export async function readDocument(body: Readable, bytesMax = DOCUMENT_BYTES_MAX): Promise<Buffer> {
   const document = new ByteCollector()
   let byteLength = 0
   for await (const chunk of body as AsyncIterable<Buffer>) {
     byteLength += chunk.length
-    if (byteLength > DOCUMENT_BYTES_MAX) throw new Error(`the response exceeds ${DOCUMENT_BYTES_MAX} bytes`)
+    if (byteLength > bytesMax) throw new Error(`the response exceeds ${bytesMax} bytes`)
     document.add(chunk)
   }
   return document.bytes
@@ -63,7 +67,9 @@ export async function readRange(
  * rest, because a full page would block the event loop. The keys are copies, so they do not retain the document.
  */
 export function extractObjects(document: Buffer, prefix: string): { objects: StoredObject[]; rest: Buffer } {
-  const [head, ...entries] = document.toString().split('<Contents>')
+  const [head, ...entries] = document.toString().split('<Contents>', LISTED_OBJECTS_MAX + 2)
+  if (entries.length > LISTED_OBJECTS_MAX)
+    throw new Error(`a page of the listing exceeds ${LISTED_OBJECTS_MAX} objects`)
   let rest = head!
   const objects = entries.map((entry) => {
     const [fields, after] = entry.split('</Contents>', 2)
@@ -71,11 +77,13 @@ export function extractObjects(document: Buffer, prefix: string): { objects: Sto
     const [, size] = /<Size>(\d{1,15})<\/Size>/.exec(fields!) ?? []
     if (key === undefined || size === undefined || after === undefined)
       throw new Error('the server returned an invalid listing')
-    rest += after
+    rest += after.trim()
     const text = key.replace(/&(#?)(\w{1,8});/g, (entity, isNumeric, name) =>
       isNumeric ? String.fromCodePoint(Number(`0${name}`)) : (ENTITIES[name] ?? entity),
     )
     return { key: Buffer.from(text.slice(prefix.length)).toString(), byteLength: Number(size) }
   })
+  if (rest.length > DOCUMENT_BYTES_MAX)
+    throw new Error(`the response exceeds ${DOCUMENT_BYTES_MAX} bytes without its objects`)
   return { objects, rest: Buffer.from(rest) }
 }

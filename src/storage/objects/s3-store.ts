@@ -23,7 +23,7 @@ import {
   sanitizeForTerminal,
 } from './object-store.ts'
 import { S3Lease } from './s3-lease.ts'
-import { extractObjects, readDocument, readRange } from './s3-responses.ts'
+import { extractObjects, LISTING_BYTES_MAX, readDocument, readRange } from './s3-responses.ts'
 
 /**
  * An S3 bucket and its connection settings. The AWS SDK resolves unset values from the standard AWS
@@ -103,7 +103,9 @@ export class S3Store implements ObjectStore {
         async (args) => {
           const result = await next(args)
           const response = result.response as RawResponse
-          if (commandName !== 'GetObjectCommand' || response.statusCode >= 300)
+          const isContent = commandName === 'GetObjectCommand' && response.statusCode < 300
+          // `scan` limits a listing itself.
+          if (!isContent && commandName !== 'ListObjectsV2Command')
             response.body = Readable.from([await readDocument(response.body)])
           return result
         },
@@ -197,7 +199,10 @@ export class S3Store implements ObjectStore {
         (next) => async (args) => {
           const result = await next(args)
           const response = result.response as RawResponse
-          const page = extractObjects(await readDocument(response.body), this.#location.prefix)
+          const page = extractObjects(
+            await readDocument(response.body, LISTING_BYTES_MAX),
+            this.#location.prefix,
+          )
           objects = page.objects
           response.body = Readable.from([page.rest])
           return result

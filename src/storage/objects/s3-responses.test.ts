@@ -1,0 +1,13 @@
+import { Readable } from 'node:stream'
+import { expect, it } from 'vitest'
+import { extractObjects, readDocument } from './s3-responses.ts'
+
+it('rejects a response that would take long to parse', async () => {
+  const elements = Buffer.from('<a/>'.repeat(10_000))
+  const listing = (count: number) =>
+    Buffer.from('<Contents><Key>a</Key><Size>1</Size></Contents>\n    '.repeat(count))
+  await expect(readDocument(Readable.from([elements]))).rejects.toThrow('exceeds')
+  expect(() => extractObjects(elements, '')).toThrow('without its objects')
+  expect(extractObjects(listing(10_000), '').objects).toHaveLength(10_000)
+  expect(() => extractObjects(listing(10_001), '')).toThrow('10000 objects')
+})
