@@ -76,6 +76,11 @@ export class ConnectionPair {
     return this.#allConnections()[0]?.remoteAddress ?? ''
   }
 
+  /** The number of calls of `tick` since the peer last sent anything on either connection. */
+  get silentTicks(): number {
+    return Math.min(...this.#allConnections().map(({ silentTicks }) => silentTicks))
+  }
+
   /** The broker that forwards both connections; null if they are direct. */
   get relay(): number | null {
     return this.#connections.control?.relay ?? null

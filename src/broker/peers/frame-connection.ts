@@ -103,6 +103,11 @@ export class FrameConnection implements ConnectionReader {
     })
   }
 
+  /** The number of calls of `tick` since the peer last sent anything. */
+  get silentTicks(): number {
+    return this.#silentTicks
+  }
+
   /**
    * Sends a keepalive if the connection was idle, and aborts if the peer has been silent for too long. Call
    * once per second.

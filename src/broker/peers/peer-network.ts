@@ -225,6 +225,12 @@ export class PeerNetwork {
     return this.#peers.get(node)?.isConnected ?? false
   }
 
+  /** Returns a lower bound on the time since `node` last sent anything, or Infinity if it is not connected. */
+  silentMsOf(node: number): number {
+    if (!this.isConnected(node)) return Number.POSITIVE_INFINITY
+    return Math.max(0, (this.#pairOf(node)?.silentTicks ?? 0) - 1) * KEEPALIVE_INTERVAL_MS
+  }
+
   /** Whether `node` is connected through a third broker, because the direct connection failed. */
   isRelayed(node: number): boolean {
     return this.isConnected(node) && this.#pairOf(node)?.relay !== null

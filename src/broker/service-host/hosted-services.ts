@@ -7,6 +7,7 @@ import { SERVICES } from '../../extensions/services.ts'
 import { partitionOfKey } from '../../kafka-client/produce/partitioner.ts'
 import type { LockTokenRange } from '../../model/broker/fencing-token.ts'
 import type { HealthProblem } from '../../model/broker/health-report.ts'
+import type { Isolation } from '../../model/broker/isolation.ts'
 import type { Keyring } from '../../model/security/keyring.ts'
 import { BATCH_HEADER_BYTES } from '../../protocol/record-batch.ts'
 import { encodeBatch } from '../../protocol/records.ts'
@@ -95,6 +96,7 @@ interface HostedServicesDependencies extends SourceDependencies, LeaderRouting {
   readonly keyring: Keyring
   /** Returns the base URL of webhook portal links, or null if none is configured. */
   readonly portalUrl: () => string | null
+  readonly isolation: Isolation
   readonly fileSystem: FileSystem
   readonly descriptors?: DescriptorBudget
 }
@@ -249,6 +251,7 @@ export class HostedServices implements ServiceHooks {
       sender,
       keyring: dependencies.keyring,
       portalUrl: dependencies.portalUrl,
+      isolation: dependencies.isolation,
       peerOf: (peer) => this.#services.find((other) => other.name === peer)?.port,
       validateRecord: (topic, record) => validateServiceRules(metadata, topic, record),
       environment,

@@ -3,6 +3,7 @@ import type { ErrorBoundary } from '../../base/error-boundary.ts'
 import type { HttpSender } from '../../base/http-sender.ts'
 import type { Network } from '../../base/network.ts'
 import type { AdmissionControl } from '../../gateway/admission/admission-control.ts'
+import type { Isolation } from '../../model/broker/isolation.ts'
 import type { TlsTerminator } from '../../security/tls/tls-terminator.ts'
 import type { BuiltInService } from '../../state-machine/service/define-service.ts'
 import type { DataDirectory } from '../../storage/directory/data-directory.ts'
@@ -53,6 +54,7 @@ export interface ResolvedSettings extends BrokerSettings {
   readonly sender: HttpSender
   /** The limits and queues of the HTTP, Redis and gRPC listeners. */
   readonly admission: AdmissionControl
+  readonly isolation: Isolation
   readonly errorBoundary: ErrorBoundary
 }
 

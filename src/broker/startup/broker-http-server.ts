@@ -121,6 +121,7 @@ export class BrokerHttpServer {
       connectionsMax: options.get('http.max.connections'),
       descriptors: settings.descriptors,
       admission: settings.admission,
+      isolation: settings.isolation,
       errorBoundary: settings.errorBoundary,
       bodyBytesMax: options.get('http.request.max.bytes'),
       headerTimeoutMs: options.get('http.header.timeout.ms'),
@@ -244,6 +245,7 @@ export class BrokerHttpServer {
         components.keyedBatches,
       )
     this.health.countLaggingReplicas = () => components.health.countUnready()
+    this.health.isIsolated = () => this.#settings.isolation.isIsolated
     this.health.phase = 'ready'
   }
 

@@ -6,6 +6,7 @@ import { DirectHttpSender } from '../../egress/direct-http-sender.ts'
 import { createSystemDnsLookup, localAddresses } from '../../egress/system-dns-lookup.ts'
 import type { AdminBackend } from '../../gateway/admin/admin-backend.ts'
 import { AdmissionControl } from '../../gateway/admission/admission-control.ts'
+import { Isolation } from '../../model/broker/isolation.ts'
 import type { AdvertisedApi } from '../../protocol/api.ts'
 import { DataDirectory } from '../../storage/directory/data-directory.ts'
 import { checkDirectoryFormat } from '../../storage/directory/directory-format.ts'
@@ -130,6 +131,7 @@ export class Broker {
       fileSystem: nodeFileSystem,
       network: nodeNetwork,
       errorBoundary: ErrorBoundary.of(input),
+      isolation: new Isolation(),
       admission: createEndpointAdmission(withClock),
       services: BUILT_IN_SERVICES.map((service) => service.clone()),
       sender: createEgressSender(withClock, hostPorts, startupSettled),
@@ -356,6 +358,7 @@ async function startServing(
 ): Promise<OpenComponents> {
   const { registry, directory, member, metadata, security, httpServer } = opened
   add(opened, { dispatcher: createBrokerDispatcher(settings, opened, httpServer !== null) })
+  opened.quorum.trackIsolation(settings.isolation, () => metadata.image.brokers.keys(), settings.logger)
   await reserveErasedOffsets(opened)
   const injected = await settings.openClientListeners?.(opened.dispatcher, (name) =>
     security.saslOptionsFor(name),

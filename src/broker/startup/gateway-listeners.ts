@@ -38,14 +38,15 @@ export class GatewayListeners {
     security: BrokerSecurity,
     httpServer: BrokerHttpServer | null,
   ): Promise<void> {
-    const { options, services, environment, logger, descriptors, admission, errorBoundary } = settings
+    const { options, services, environment, logger, descriptors, admission, isolation, errorBoundary } =
+      settings
     const { rlsListener, respListener, portalListener } = options
     const createAuth = (listener: NonKafkaListener): DeferredEndpointAuth => {
       const auth = new DeferredEndpointAuth(options, listener)
       auth.attach(security)
       return auth
     }
-    const dependencies = { environment, logger, descriptors, admission, errorBoundary }
+    const dependencies = { environment, logger, descriptors, admission, isolation, errorBoundary }
     // Under a supervisor, these ports are private. Its ready line has the addresses that clients use.
     const level = settings.supervision === undefined ? 'info' : 'debug'
     if (rlsListener !== null) {

@@ -66,6 +66,7 @@ export async function openPortalListener(
     logger,
     descriptors,
     admission,
+    isolation: settings.isolation,
     errorBoundary,
   })
   warnIfPortalIsUnencrypted(options, listener.port, logger)

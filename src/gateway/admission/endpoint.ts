@@ -3,6 +3,7 @@ import type { DescriptorBudget } from '../../base/descriptor-budget.ts'
 import { ErrorBoundary, type ErrorBoundaryOptions } from '../../base/error-boundary.ts'
 import { LogThrottle } from '../../base/log-throttle.ts'
 import type { Encryption } from '../../base/tls-termination-types.ts'
+import type { Isolation } from '../../model/broker/isolation.ts'
 import type { ListenerAuth } from '../../model/security/permissions.ts'
 import {
   AdmissionControl,
@@ -35,6 +36,8 @@ export interface SocketListenerOptions extends EndpointOptions {
   /** The maximum number of authenticated connections. */
   readonly connectionsMax?: number
   readonly security: ListenerAuth
+  /** While the broker is isolated, the listener closes connections, so that a load balancer moves their clients. */
+  readonly isolation?: Isolation
   /** The TLS layer, which is closed with the listener. If null or omitted, connections are plaintext. */
   readonly encryption?: Encryption | null
 }

@@ -2,6 +2,7 @@ import { defineRoute } from '../../endpoint/define-route.ts'
 import type { ProblemResponse } from '../../endpoint/http-problem.ts'
 import { type HttpRoute, jsonResponse } from '../../endpoint/http-route.ts'
 import { boolean, enumOf, object } from '../../endpoint/json-schemas.ts'
+import { ISOLATED_MESSAGE } from '../../model/broker/isolation.ts'
 import { gatewayProblemResponse } from './problem.ts'
 
 /** The lifecycle phases of a broker. */
@@ -20,12 +21,14 @@ export class HealthProbes {
   failure: string | null = null
   /** Returns whether the broker rejects writes because it is out of disk space. */
   isDiskFull: () => boolean = () => false
+  /** Returns whether the broker is cut off from its cluster. */
+  isIsolated: () => boolean = () => false
   /** Counts the replicas on this broker's host that have not caught up with their leaders. */
   countLaggingReplicas: () => number | Promise<number> = () => 0
   #hasCaughtUp = false
 
   get isReady(): boolean {
-    return this.phase === 'ready' && this.failure === null
+    return this.#notReadyProblem() === null
   }
 
   /**
@@ -69,9 +72,10 @@ export class HealthProbes {
   #notReadyProblem(): ProblemResponse | null {
     if (this.failure !== null) return gatewayProblemResponse('directory-failed', this.failure)
     const { phase } = this
-    return phase === 'ready'
-      ? null
-      : gatewayProblemResponse('not-ready', PHASE_DESCRIPTIONS[phase], { phase })
+    if (phase !== 'ready') return gatewayProblemResponse('not-ready', PHASE_DESCRIPTIONS[phase], { phase })
+    return this.isIsolated()
+      ? gatewayProblemResponse('not-ready', ISOLATED_MESSAGE, { phase: 'isolated' })
+      : null
   }
 }
 
@@ -114,7 +118,7 @@ export function healthRoutes(health: HealthProbes): readonly HttpRoute[] {
       operation: 'getReadiness',
       summary: 'Check readiness',
       description:
-        'Returns 200 when the broker accepts clients. Returns 503 with a `phase` field while the broker is recovering, loading or shutting down. A broker with a full disk stays ready, because it still serves reads.',
+        'Returns 200 when the broker accepts clients. Returns 503 with a `phase` field while the broker is recovering, loading, isolated from its cluster or shutting down. A broker with a full disk stays ready, because it still serves reads.',
       example: { response: { status: 'ready', disk_full: false } },
       responseSchemas: { 200: READINESS },
       handle: () => health.ready(),
@@ -125,7 +129,7 @@ export function healthRoutes(health: HealthProbes): readonly HttpRoute[] {
       operation: 'getCaughtUp',
       summary: 'Check that replicas have caught up',
       description:
-        'Returns 200 once every replica assigned to this broker has caught up with its leader and votes, and 503 before that. If brokers share a host, the probe covers all of them. It then stays 200 until the broker restarts. During a rolling restart, wait for 200 before you restart the next broker.',
+        'Returns 200 once every replica assigned to this broker has caught up with its leader and votes, and 503 before that. If brokers share a host, the probe covers all of them. It then stays 200 while the broker is ready. During a rolling restart, wait for 200 before you restart the next broker.',
       example: { response: { status: 'caught-up' } },
       responseSchemas: { 200: CAUGHT_UP },
       handle: () => health.caughtUp(),

@@ -124,6 +124,7 @@ export class HttpListener {
    */
   static async open(options: HttpListenerOptions, boundServer?: NetServer): Promise<HttpListener> {
     const listener = new HttpListener(options)
+    options.isolation?.onIsolated(() => listener.#releaseConnections())
     try {
       await listener.#listen(boundServer)
       if (options.isRouterPreloaded) await listener.#loadRouter()
@@ -181,6 +182,13 @@ export class HttpListener {
     )
   }
 
+  /** Closes each busy connection after its response. A stream would only go silent, so it is closed at once. */
+  #releaseConnections(): void {
+    for (const response of [...this.#pendingResponses()])
+      if (response.headersSent && !response.writableEnded) response.destroy()
+      else disableKeepAlive(response)
+  }
+
   *#pendingResponses(): Generator<ServerResponse, void, undefined> {
     for (const { pendingExchanges } of this.#connections.values())
       for (const { response } of pendingExchanges) yield response
@@ -225,7 +233,7 @@ export class HttpListener {
 
   readonly #start = (exchange: HttpExchange): void => {
     const { connection, request, response } = exchange
-    if (this.#isClosing) disableKeepAlive(response)
+    if (this.#isClosing || this.#options.isolation?.isIsolated) disableKeepAlive(response)
     const { method } = request
     const route = method === 'GET' || method === 'HEAD' ? this.#directRouteOf(pathOf(request)) : undefined
     exchange.route = route ?? null

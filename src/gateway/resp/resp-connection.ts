@@ -5,6 +5,7 @@ import { normalizeAddress } from '../../base/normalize-address.ts'
 import { type DirectReader, enableDirectRead } from '../../base/socket-direct-read.ts'
 import type { RespSession } from '../../endpoint/resp-command.ts'
 import { type ErrorReply, encodeReply, type Reply, respError } from '../../endpoint/resp-reply.ts'
+import type { Isolation } from '../../model/broker/isolation.ts'
 import type { Principal } from '../../model/security/access-control.ts'
 import type { ListenerAuth } from '../../model/security/permissions.ts'
 import { type ClientSlot, MEMORY_LIMIT_NAME } from '../admission/client-slot.ts'
@@ -79,6 +80,7 @@ export interface RespConnectionContext {
   readonly scratch: Buffer
   readonly log: LogThrottle
   readonly security: ListenerAuth
+  readonly isolation?: Isolation | undefined
 }
 
 interface NewClient {
@@ -240,6 +242,11 @@ export class RespConnection implements RespClient, DirectReader {
   end(): void {
     this.#isAcceptingCommands = false
     this.#flush()
+  }
+
+  /** Ends the connection if its client waits for replies or messages, which an isolated broker may never get. */
+  endIfWaiting(): void {
+    if (this.#replies.count > 0 || this.session?.isListening === true) this.end()
   }
 
   /** Closes the connection immediately. Commands in progress keep running, but their replies are dropped. */
@@ -453,6 +460,8 @@ export class RespConnection implements RespClient, DirectReader {
   #responderFor(pending: PendingReplies): (encoded: string) => void {
     const { account } = this.#slot
     return (encoded) => {
+      // The client gets the error first. After a silent close, it would resend a command that may have been applied.
+      if (this.#context.isolation?.isIsolated && encoded.startsWith('-')) this.quit()
       this.#replies.complete(pending, this.#isClosed ? '' : encoded)
       this.#scheduleFlush()
       if (pending.completedCount < pending.commandCount) return

@@ -77,6 +77,7 @@ export class RespListener {
       log: new LogThrottle(logger, environment),
       environment,
       security: options.security,
+      isolation: options.isolation,
     }
     this.#server = createServer({
       allowHalfOpen: true,
@@ -92,9 +93,7 @@ export class RespListener {
     )
     this.#sweep = new PeriodicTask(options.environment, SWEEP_INTERVAL_MS, () => {
       const nowMs = options.environment.monotonicMs()
-      void scanInBackground(options.environment, this.#connections, (connection) =>
-        errorBoundary.run(connection, () => connection.checkProgress(nowMs)),
-      )
+      this.#forEachConnection((connection) => connection.checkProgress(nowMs))
     })
   }
 
@@ -107,6 +106,9 @@ export class RespListener {
       listener.#context.log.log('error', 'failed to accept a Redis connection', { reason: message }),
     )
     listener.#sweep.start()
+    options.isolation?.onIsolated(() =>
+      listener.#forEachConnection((connection) => connection.endIfWaiting()),
+    )
     return listener
   }
 
@@ -134,6 +136,12 @@ export class RespListener {
       deadline.cancel()
     }
     await closed
+  }
+
+  #forEachConnection(visit: (connection: RespConnection) => void): void {
+    void scanInBackground(this.#options.environment, this.#connections, (connection) =>
+      this.#endpoint.errorBoundary.run(connection, () => visit(connection)),
+    )
   }
 
   #accept(socket: Socket): void {

@@ -45,10 +45,14 @@ interface Connection {
   /** The user named in the client certificate, if any. */
   readonly certificatePrincipal: Principal | undefined
   isOverloaded?: true
+  /** Set if the connection is about to be closed, because the broker is isolated. */
+  isLeaving?: true
 }
 
 /** The default connection limit. It is high because each Envoy worker thread opens its own connection. */
 const CONNECTIONS_MAX = 10_000
+/** How long an isolated broker serves a connection, from its first call. */
+const ISOLATED_CONNECTION_MS = 1_000
 /** The estimated heap size of the objects that Node and grpc-js create for a call. */
 const CALL_OVERHEAD_BYTES = 8 * 1024
 /** The maximum number of concurrent calls per connection. Further calls wait in the client. */
@@ -267,6 +271,10 @@ export class RlsListener {
     const connection = this.#connections.get(call.getPeer())
     if (connection === undefined) return { code: status.UNAVAILABLE, details: 'the connection was closed' }
     const { slot } = connection
+    if (this.#options.isolation?.isIsolated && !connection.isLeaving) {
+      connection.isLeaving = true
+      this.#options.environment.setTimer(ISOLATED_CONNECTION_MS, () => slot.close())
+    }
     const bytes = CALL_OVERHEAD_BYTES + call.request.length
     if (!slot.reserve(bytes)) return resourceExhausted(MEMORY_LIMIT_NAME)
     try {

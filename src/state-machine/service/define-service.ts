@@ -6,6 +6,7 @@ import { defineProblems, failWith } from '../../endpoint/http-problem.ts'
 import type { HttpRequest, HttpRoute } from '../../endpoint/http-route.ts'
 import type { RespCommand, RespInfoSource } from '../../endpoint/resp-command.ts'
 import type { LockTokenLookup, LockTokenRange } from '../../model/broker/fencing-token.ts'
+import type { Isolation } from '../../model/broker/isolation.ts'
 import type { Authenticator } from '../../model/security/access-control.ts'
 import { Keyring } from '../../model/security/keyring.ts'
 import type { Owner } from '../../model/security/owner.ts'
@@ -177,6 +178,7 @@ export class ServicePort<Command, Reply, Query = never> {
   #access: ServiceAccess | null = null
   #keyring = new Keyring()
   #validateRecord: ServiceDependencies['validateRecord']
+  #isolation: Isolation | undefined
   #portalUrl: ServiceDependencies['portalUrl']
   #peerOf: ServiceDependencies['peerOf']
 
@@ -234,6 +236,11 @@ export class ServicePort<Command, Reply, Query = never> {
   /** The number of commands and queries so far whose partition this broker did not lead. */
   get forwardedCount(): number {
     return this.#router?.forwardedCount ?? 0
+  }
+
+  /** Whether this broker is cut off from its cluster. Another broker can then probably serve a rejected request. */
+  get isIsolated(): boolean {
+    return this.#isolation?.isIsolated ?? false
   }
 
   /** The numbers of all partitions, for a request that each of them must serve. */
@@ -303,7 +310,15 @@ export class ServicePort<Command, Reply, Query = never> {
     dependencies: Partial<
       Pick<
         ServiceDependencies,
-        'access' | 'sourceTopics' | 'sender' | 'keyring' | 'validateRecord' | 'portalUrl' | 'peerOf' | 'links'
+        | 'access'
+        | 'sourceTopics'
+        | 'sender'
+        | 'keyring'
+        | 'validateRecord'
+        | 'portalUrl'
+        | 'peerOf'
+        | 'links'
+        | 'isolation'
       >
     > = {},
   ): void {
@@ -316,6 +331,7 @@ export class ServicePort<Command, Reply, Query = never> {
     this.#sender = dependencies.sender ?? null
     this.#keyring = dependencies.keyring ?? this.#keyring
     this.#validateRecord = dependencies.validateRecord
+    this.#isolation = dependencies.isolation
     this.#portalUrl = dependencies.portalUrl
     this.#peerOf = dependencies.peerOf
     this.links = dependencies.links ?? NO_LINKS
@@ -370,6 +386,7 @@ interface ServiceDependencies
   readonly memory: MemoryConfig
   /** See `MemoryBudget`. Default: one broker holds every partition. */
   readonly replicaCounts?: () => ReplicaCounts
+  readonly isolation?: Isolation
   /** See `ServicePort.portalUrl`. */
   readonly portalUrl?: (() => string | null) | undefined
   readonly peerOf?: ((service: string) => PeerPort | undefined) | undefined

@@ -1,6 +1,7 @@
 import { expect } from 'vitest'
 import { ManualEnvironment } from '../../../src/base/environment.ts'
 import { defaultMetadataRequest } from '../../../src/protocol/generated/metadata.ts'
+import type { BuiltInService } from '../../../src/state-machine/service/define-service.ts'
 import { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.ts'
 import { batchOf, createTopics, produce } from '../clients/kafka-request-helpers.ts'
 import { replacementRequest } from '../clients/replacement-request.ts'
@@ -26,6 +27,11 @@ export class NetworkedCluster {
   readonly disks = new Map<number, MemoryFileSystem>()
   /** The fatal errors that running brokers have reported. */
   readonly failures: Error[] = []
+  readonly #services: readonly BuiltInService[]
+
+  constructor(...services: readonly BuiltInService[]) {
+    this.#services = services
+  }
 
   async start(id: number, host: number, settings: Settings = {}): Promise<void> {
     const fileSystem = this.disks.get(id) ?? new MemoryFileSystem()
@@ -39,7 +45,12 @@ export class NetworkedCluster {
         'transaction.state.log.num.partitions': '1',
         ...settings,
       },
-      { environment: this.environment, fileSystem, network: this.network.at(`h${host}`) },
+      {
+        environment: this.environment,
+        fileSystem,
+        services: this.#services.map((service) => service.clone()),
+        network: this.network.at(`h${host}`),
+      },
     )
     broker.broker.onFailure((error) => this.failures.push(error))
     const client = await broker.connect()
@@ -51,9 +62,10 @@ export class NetworkedCluster {
   /**
    * Starts one broker for each rack, `-` for none, and waits for the metadata quorum to have these voters.
    */
-  async form(racks: string, voters: readonly number[]): Promise<void> {
+  async form(racks: string, voters: readonly number[], common: Settings = {}): Promise<void> {
     for (const [index, rack] of [...racks].entries()) {
       const settings = {
+        ...common,
         ...(index > 0 && { 'peer.join': 'h1:9192' }),
         ...(rack !== '-' && { 'broker.rack': rack }),
       }

@@ -1,6 +1,8 @@
 import type { Environment } from '../../../base/environment.ts'
+import type { Logger } from '../../../base/logger.ts'
 import { integerInRange, listOf, objectOf, oneOf } from '../../../base/peer-schemas.ts'
 import { PeriodicTask } from '../../../base/timing.ts'
+import { ISOLATION_MS, type Isolation } from '../../../model/broker/isolation.ts'
 import { isReplicaId, nodeOfReplica, type ReplicaId } from '../../../raft/model/replica-id.ts'
 import type { QuorumReplica, QuorumState } from '../../metadata/quorum-state.ts'
 import type { Partition } from '../../partition/partition.ts'
@@ -47,6 +49,7 @@ export class MetadataQuorumMonitor {
   #endOffset = 0
   #term = -1
   readonly #poller: PeriodicTask
+  #updateIsolation = (): void => {}
 
   /** Creates a monitor of the metadata log's replication progress. `peers` is null on a standalone broker. */
   constructor(partition: Partition, peers: PeerNetwork | null, environment: Environment) {
@@ -58,7 +61,10 @@ export class MetadataQuorumMonitor {
       if (state === null) throw new PeerRequestRejection('not-leader', 'this broker is not the controller')
       return state
     })
-    this.#poller = new PeriodicTask(environment, POLL_INTERVAL_MS, () => this.#sampleFollowers(peers!))
+    this.#poller = new PeriodicTask(environment, POLL_INTERVAL_MS, () => {
+      this.#sampleFollowers(peers!)
+      this.#updateIsolation()
+    })
     if (peers === null) return
     this.#sampleFollowers(peers)
     this.#poller.start()
@@ -73,12 +79,34 @@ export class MetadataQuorumMonitor {
    * node IDs.
    */
   isIsolatedFrom(brokers: Iterable<number>): boolean {
+    return this.#silentMsOf(brokers) === Number.POSITIVE_INFINITY
+  }
+
+  /** Keeps `isolation` up to date from now on. `brokers` returns the registered node IDs. */
+  trackIsolation(isolation: Isolation, brokers: () => Iterable<number>, logger: Logger): void {
+    let reachedMs = this.#environment.monotonicMs()
+    this.#updateIsolation = () => {
+      const nowMs = this.#environment.monotonicMs()
+      // A silent peer stays connected for several seconds, which must count.
+      reachedMs = Math.max(reachedMs, nowMs - this.#silentMsOf(brokers()))
+      const isIsolated = nowMs - reachedMs >= ISOLATION_MS
+      if (isIsolated === isolation.isIsolated) return
+      if (isIsolated)
+        logger.warn('lost contact with the controller and with a majority of the brokers; readiness fails')
+      else logger.info('regained contact with the cluster')
+      isolation.update(isIsolated)
+    }
+  }
+
+  /** Returns the time since the controller or a majority of `brokers` sent anything, or Infinity if neither is connected. */
+  #silentMsOf(brokers: Iterable<number>): number {
     const peers = this.#peers
     const { leader, isRaftLeader } = this.#partition.replica.consensus
-    if (peers === null || isRaftLeader || (leader !== null && peers.isConnected(nodeOfReplica(leader))))
-      return false
-    const nodes = [...brokers]
-    return 2 * (1 + nodes.filter((node) => peers.isConnected(node)).length) <= nodes.length
+    if (peers === null || isRaftLeader) return 0
+    const others = Array.from(brokers, (node) => peers.silentMsOf(node)).sort((a, b) => a - b)
+    // This broker is not connected to itself, but it is the first member of any majority.
+    const majorityMs = [0, ...others][Math.floor(others.length / 2)]!
+    return leader === null ? majorityMs : Math.min(majorityMs, peers.silentMsOf(nodeOfReplica(leader)))
   }
 
   /**

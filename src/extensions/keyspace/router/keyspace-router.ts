@@ -162,7 +162,7 @@ export class KeyspaceRouter {
       this.#followsFailure = isRejected(result)
       if (isRejected(result)) {
         const isLasting = result.rejected === 'truncated' || result.rejected === 'write-fenced'
-        if (isLasting || environment.monotonicMs() >= deadlineMs)
+        if (isLasting || port.isIsolated || environment.monotonicMs() >= deadlineMs)
           return { kind: 'failure', reason: REJECTIONS[result.rejected], isOutage: true }
         await sleep(environment, RETRY_MS)
         continue

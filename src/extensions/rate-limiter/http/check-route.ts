@@ -1,6 +1,7 @@
 import type { LimitResult } from '../../../base/rate/meter.ts'
 import { bindRoutes, defineRoute } from '../../../endpoint/define-route.ts'
 import { type HttpResponse, type HttpRoute, jsonResponse } from '../../../endpoint/http-route.ts'
+import { ISOLATED_MESSAGE } from '../../../model/broker/isolation.ts'
 import { isRejected, type Rejected } from '../../../state-machine/pending-requests.ts'
 import type { CheckResult, ReportedRule } from '../checks/evaluate-check.ts'
 import {
@@ -41,6 +42,9 @@ const checkLimits = defineRoute('POST', '/v1/limit-checks', {
     if (typeof checks === 'string') return respond(limiterProblem('bad-request', checks))
     const reply = await limits.check(domain, checks, request)
     const { results, nowMs } = isRejected(reply) ? fallbackResults(limits, domain, checks, reply) : reply
+    // A client that finds no other broker can still follow `on_error`.
+    if (isRejected(reply) && limits.isIsolated)
+      return respond(limiterProblem('not-ready', ISOLATED_MESSAGE, { results }))
     if (!Array.isArray(request.body))
       return respond(singleCheckResponse(results[0]!, checks[0]!.action.kind, style ?? 'ratelimit', nowMs))
     return respond(batchResponse(results, style, nowMs))

@@ -146,6 +146,11 @@ export class LimitChecker {
     return batch.nowMs === null ? batch.rejection! : { results, nowMs: batch.nowMs }
   }
 
+  /** Whether this broker is cut off from its cluster, whose rate limiter may be working. */
+  get isIsolated(): boolean {
+    return this.#port.isIsolated
+  }
+
   /** Returns whether a domain is partitioned by key, as of this broker's latest check in it. */
   isByKey(domain: string): boolean {
     return this.#domains.get(domain)?.isByKey === true

@@ -2,6 +2,7 @@ import { AMOUNT_MAX } from '../../../base/rate/limit-definition.ts'
 import type { LimitResult } from '../../../base/rate/meter.ts'
 import type { RespCall, RespCommand } from '../../../endpoint/resp-command.ts'
 import { type ErrorReply, type Reply, respError } from '../../../endpoint/resp-reply.ts'
+import { ISOLATED_MESSAGE } from '../../../model/broker/isolation.ts'
 import { isRejected, type Rejected } from '../../../state-machine/pending-requests.ts'
 import type { ServicePort } from '../../../state-machine/service/define-service.ts'
 import type { CheckResult } from '../checks/evaluate-check.ts'
@@ -51,6 +52,7 @@ export function limitCheckCommand(limits: LimitChecker): RespCommand {
       const partition = limits.partitionOf(domain, check)
       return batcher.submit(group, partition, check, call, async (checks) => {
         const reply = await limits.check(domain, checks, { principal, partition })
+        if (isRejected(reply) && limits.isIsolated) return () => respError(`TRYAGAIN ${ISOLATED_MESSAGE}`)
         if (isRejected(reply)) return (index) => noLimitReply(limits.allowsOnError(domain, checks[index]!))
         return (index) => toReply(reply.results[index]!)
       })
