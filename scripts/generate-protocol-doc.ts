@@ -37,10 +37,11 @@ const NOTES: { readonly [Name in ApiName]?: string } = {
     'Supports topics, brokers, groups and client metrics subscriptions. Replaces all configs of the resource. A duplicate resource is rejected; Kafka does not respond.',
   IncrementalAlterConfigs:
     'Supports topics, brokers, groups and client metrics subscriptions (stored, but unused). Unknown names return INVALID_CONFIG; Kafka stores them for plugins. Secrets, listeners, Java classes, logger levels and per-listener configs (except key store and trust store locations and types) cannot be changed at runtime and return INVALID_REQUEST, as does an unknown operation. Replication throttles are supported.',
-  DescribeCluster: 'Each broker has its `broker.host.id` in the tagged field 10000, if that option is set.',
+  DescribeCluster:
+    'If the request sets the tagged field 10000, each broker has its `broker.host.id` in that field.',
   DescribeConfigs: 'The only broker logger is `root`.',
   DescribeLogDirs:
-    'Reports one data directory. Usable bytes is 0 while writes are rejected because disk space is low. A tiered partition has its archived bytes in the tagged field 10000, or -2 if the broker does not know them.',
+    'Reports one data directory. Usable bytes is 0 while writes are rejected because disk space is low. If the request sets the tagged field 10000, a tiered partition has its archived bytes in that field, or -2 if the broker does not know them.',
   Metadata:
     'A broker that is isolated from its cluster disconnects a client that has polled it for 5 s, so that the client tries another broker. The same applies to FindCoordinator.',
   ElectLeaders:

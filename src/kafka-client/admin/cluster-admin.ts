@@ -42,7 +42,7 @@ type BrokerList = Pick<DescribeClusterResponse, 'clusterId' | 'controllerId'> & 
 
 async function listViaDescribeCluster(connection: Connection): Promise<BrokerList> {
   const includeFencedBrokers = connection.versionOf('DescribeCluster') >= FENCED_SINCE
-  const request = { includeFencedBrokers }
+  const request = { includeFencedBrokers, includeHostIds: true }
   const response = await connection.request('DescribeCluster', request)
   throwOnError(response.errorCode, 'describe the cluster', response.errorMessage)
   const brokers = response.brokers.map(({ brokerId, host, port, rack, hostId, isFenced }) => {

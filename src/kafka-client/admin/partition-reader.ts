@@ -82,6 +82,7 @@ export class PartitionReader {
   sizes(partitions: readonly TopicPartition[]): Promise<Map<string, LogSize>> {
     return this.#fromLeaders(partitions, async (nodeId, chunk) => {
       const { results } = await this.cluster.sendToNode(nodeId, 'DescribeLogDirs', {
+        includeArchivedSizes: true,
         topics: indexesByTopic(chunk),
       })
       return results

@@ -168,23 +168,47 @@ export type DescribeLogDirsRequestTopic = NonNullable<DescribeLogDirsRequest['to
 export function defaultDescribeLogDirsRequest(): DescribeLogDirsRequest {
   return {
     topics: [],
+    includeArchivedSizes: false,
   }
 }
 
 export function readDescribeLogDirsRequest(reader: Reader, version: number): DescribeLogDirsRequest {
   const flexible = version >= 2
+  let includeArchivedSizes: boolean = false
   const topicsCount = reader.nullableArrayCount(flexible, 3)
   const topics: DescribeLogDirsRequestTopic[] | null = topicsCount < 0 ? null : []
   for (let index = 0; index < topicsCount; index++) topics!.push(readDescribeLogDirsRequestTopic(reader, version))
-  if (flexible) reader.skipTags()
-  return { topics }
+  if (flexible) {
+    for (let count = reader.tagCount(); count > 0; count--) {
+      const tag = reader.unsignedVarint()
+      const end = reader.tagEnd()
+      switch (tag) {
+        case 10000: {
+          includeArchivedSizes = reader.bool()
+          break
+        }
+        default:
+          reader.position = end
+      }
+      reader.leaveTag(end)
+    }
+  }
+  return { topics, includeArchivedSizes }
 }
 
 export function writeDescribeLogDirsRequest(writer: Writer, version: number, value: DescribeLogDirsRequest): void {
   const flexible = version >= 2
   writer.arrayCount(value.topics === null ? -1 : value.topics.length, flexible)
   if (value.topics !== null) for (const element of value.topics) writeDescribeLogDirsRequestTopic(writer, version, element)
-  if (flexible) writer.unsignedVarint(0)
+  if (flexible) {
+    let tags = 0
+    if (value.includeArchivedSizes !== false) tags++
+    writer.unsignedVarint(tags)
+    if (value.includeArchivedSizes !== false) {
+      writer.tag(10000, 1)
+      writer.bool(value.includeArchivedSizes)
+    }
+  }
 }
 
 export function defaultDescribeLogDirsRequestTopic(): DescribeLogDirsRequestTopic {

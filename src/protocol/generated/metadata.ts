@@ -16,15 +16,29 @@ export function defaultDescribeClusterRequest(): DescribeClusterRequest {
     includeClusterAuthorizedOperations: false,
     endpointType: 1,
     includeFencedBrokers: false,
+    includeHostIds: false,
   }
 }
 
 export function readDescribeClusterRequest(reader: Reader, version: number): DescribeClusterRequest {
+  let includeHostIds: boolean = false
   const includeClusterAuthorizedOperations = reader.bool()
   const endpointType = version >= 1 ? reader.int8() : 1
   const includeFencedBrokers = version >= 2 ? reader.bool() : false
-  reader.skipTags()
-  return { includeClusterAuthorizedOperations, endpointType, includeFencedBrokers }
+  for (let count = reader.tagCount(); count > 0; count--) {
+    const tag = reader.unsignedVarint()
+    const end = reader.tagEnd()
+    switch (tag) {
+      case 10000: {
+        includeHostIds = reader.bool()
+        break
+      }
+      default:
+        reader.position = end
+    }
+    reader.leaveTag(end)
+  }
+  return { includeClusterAuthorizedOperations, endpointType, includeFencedBrokers, includeHostIds }
 }
 
 export function writeDescribeClusterRequest(writer: Writer, version: number, value: DescribeClusterRequest): void {
@@ -33,7 +47,13 @@ export function writeDescribeClusterRequest(writer: Writer, version: number, val
   else if (value.endpointType !== 1) throw unwritable('DescribeClusterRequest', 'endpointType', version)
   if (version >= 2) writer.bool(value.includeFencedBrokers)
   else if (value.includeFencedBrokers !== false) throw unwritable('DescribeClusterRequest', 'includeFencedBrokers', version)
-  writer.unsignedVarint(0)
+  let tags = 0
+  if (value.includeHostIds !== false) tags++
+  writer.unsignedVarint(tags)
+  if (value.includeHostIds !== false) {
+    writer.tag(10000, 1)
+    writer.bool(value.includeHostIds)
+  }
 }
 
 // ── DescribeClusterResponse (60) 0-2 ──

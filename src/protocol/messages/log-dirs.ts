@@ -36,6 +36,8 @@ export const DescribeLogDirsRequest = message({
   flexible: '2+',
   fields: {
     topics: array({ nullable: true }).of(partitionsOfTopic),
+    // A Millrace extension, which Kafka skips.
+    includeArchivedSizes: bool({ versions: '2+', tag: 10_000, ignorable: true }),
   },
 })
 
@@ -52,7 +54,7 @@ export const DescribeLogDirsResponse = responseTo(DescribeLogDirsRequest, {
         partitionSize: int64(),
         offsetLag: int64(),
         isFutureKey: bool(),
-        // A Millrace extension. -1 if the topic is not tiered, and -2 if this broker does not know the size.
+        // Sent only on request. -1 if the topic is not tiered, and -2 if this broker does not know the size.
         archivedSize: int64({ versions: '2+', tag: 10_000, default: -1, ignorable: true }),
       }),
     }),

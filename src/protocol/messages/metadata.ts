@@ -103,6 +103,8 @@ export const DescribeClusterRequest = message({
     includeClusterAuthorizedOperations: bool(),
     endpointType: int8({ versions: '1+', default: 1 }),
     includeFencedBrokers: bool({ versions: '2+' }),
+    // A Millrace extension, which Kafka skips.
+    includeHostIds: bool({ tag: 10_000 }),
   },
 })
 
@@ -119,7 +121,7 @@ export const DescribeClusterResponse = responseTo(DescribeClusterRequest, {
     port: int32(),
     rack: string({ nullable: true, default: null }),
     isFenced: bool({ versions: '2+' }),
-    // A Millrace extension, far above Kafka's tags. Other clients skip a tagged field that they do not know.
+    // A Millrace extension, far above Kafka's tags. It is sent only on request, because some clients cannot skip it.
     hostId: string({ tag: 10_000, nullable: true, default: null }),
   }),
   clusterAuthorizedOperations: int32({ default: -2147483648 }),

@@ -161,7 +161,12 @@ export const SURVEY_REQUESTS: {
     }
   },
   DescribeCluster: () => ({
-    cluster: { includeClusterAuthorizedOperations: true, endpointType: 1, includeFencedBrokers: false },
+    cluster: {
+      includeClusterAuthorizedOperations: true,
+      endpointType: 1,
+      includeFencedBrokers: false,
+      includeHostIds: false,
+    },
   }),
   DescribeTopicPartitions: () => {
     const build = (names: readonly string[], cursor: string | null = null) => ({
@@ -230,7 +235,7 @@ export const SURVEY_REQUESTS: {
     },
   }),
   ListConfigResources: () => ({ all: { resourceTypes: [] } }),
-  DescribeLogDirs: () => ({ nothing: { topics: [] } }),
+  DescribeLogDirs: () => ({ nothing: { includeArchivedSizes: false, topics: [] } }),
   AlterReplicaLogDirs: () => ({
     topic: { dirs: [{ path: '/nowhere', topics: [{ name: 'none.there', partitions: [0] }] }] },
   }),

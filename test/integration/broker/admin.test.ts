@@ -125,7 +125,7 @@ describe('admin APIs', () => {
     await broker.createTopic(client, 'b', {}, 2)
     const batch = batchOf(['x'])
     await produce(client, 'b', batch, { index: 1 })
-    const { results } = await client.call('DescribeLogDirs', 4, { topics: null })
+    const { results } = await client.call('DescribeLogDirs', 4, { includeArchivedSizes: false, topics: null })
     const [directory] = results
     expect(directory).toMatchObject({ errorCode: 0, logDir: '/data', totalBytes: 500_000_000 })
     expect(directory!.usableBytes).toBeGreaterThan(0)

@@ -189,11 +189,13 @@ it('metrics show the upload lag during an outage, and no size while it is unknow
   await fixture.stop(await fixture.leader())
   await fixture.eventually(async () => (await metrics())['failing_partitions'], 1)
   expect(Object.keys(await metrics()).filter((name) => /^(size|upload_lag)/.test(name))).toEqual([])
-  const request = { topics: [{ topic: 't', partitions: [0] }] }
-  const { results } = await fixture.cluster.done(
-    (await fixture.leader()).client.call('DescribeLogDirs', 4, request),
-  )
-  expect(results[0]!.topics[0]!.partitions[0]!.archivedSize).toBe(-2)
+  for (const includeArchivedSizes of [true, false]) {
+    const request = { topics: [{ topic: 't', partitions: [0] }], includeArchivedSizes }
+    const { client } = await fixture.leader()
+    const { results } = await fixture.cluster.done(client.call('DescribeLogDirs', 4, request))
+    // A tagged field with its default value, -1, is not sent.
+    expect(results[0]!.topics[0]!.partitions[0]!.archivedSize).toBe(includeArchivedSizes ? -2 : -1)
+  }
   store.fault = null
   await fixture.eventually(async () => (await metrics())['size_bytes'], 2 * before['size_bytes']!)
 })

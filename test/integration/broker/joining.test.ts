@@ -32,6 +32,7 @@ async function brokersAt(broker: MemoryBroker): Promise<number[]> {
     includeClusterAuthorizedOperations: false,
     endpointType: 1,
     includeFencedBrokers: false,
+    includeHostIds: false,
   })
   return cluster.brokers.map(({ brokerId }) => brokerId).sort()
 }

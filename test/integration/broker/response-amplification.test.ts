@@ -264,7 +264,7 @@ const REQUESTS: Requests = {
     },
   ],
   AlterReplicaLogDirs: [2, { dirs: [{ path: '/nowhere', topics: [{ name: 'wide', partitions: [0] }] }] }],
-  DescribeLogDirs: [4, { topics: [{ topic: 'wide', partitions: indexes() }] }],
+  DescribeLogDirs: [4, { includeArchivedSizes: false, topics: [{ topic: 'wide', partitions: indexes() }] }],
   ElectLeaders: [
     2,
     {

@@ -28,7 +28,7 @@ const LARGE_REQUESTS: Requests = {
     includeTopicAuthorizedOperations: false,
   },
   DescribeTopicPartitions: { topics: [], responsePartitionLimit: 2000, cursor: null },
-  DescribeLogDirs: { topics: null },
+  DescribeLogDirs: { includeArchivedSizes: false, topics: null },
   ElectLeaders: { electionType: 0, topicPartitions: null, timeoutMs: 1000 },
   AlterPartitionReassignments: {
     timeoutMs: 1000,

@@ -58,6 +58,7 @@ describe('DescribeLogDirs', () => {
     })
     for (let version = 1; version <= 5; version++) {
       const { errorCode, results } = await fixture.call('DescribeLogDirs', version, {
+        includeArchivedSizes: false,
         topics: [
           { topic: 'a', partitions: [0, 0, 7] },
           { topic: 'a', partitions: [1] },
@@ -83,11 +84,19 @@ describe('DescribeLogDirs', () => {
     const fixture = await AdminFixture.start()
     await fixture.create('a', 2)
     fixture.logDirectory.sizes.set('a-0', 10).set('a-1', 20)
-    const { results } = await fixture.call('DescribeLogDirs', 4, { topics: null })
+    const { results } = await fixture.call('DescribeLogDirs', 4, {
+      includeArchivedSizes: false,
+      topics: null,
+    })
     expect(results[0]!.topics.map(({ name, partitions }) => [name, partitions.length])).toEqual([['a', 2]])
-    expect((await fixture.call('DescribeLogDirs', 4, { topics: [] })).results[0]!.topics).toEqual([])
+    expect(
+      (await fixture.call('DescribeLogDirs', 4, { includeArchivedSizes: false, topics: [] })).results[0]!
+        .topics,
+    ).toEqual([])
     fixture.logDirectory.isBroken = true
-    expect((await fixture.call('DescribeLogDirs', 4, { topics: [] })).results[0]).toMatchObject({
+    expect(
+      (await fixture.call('DescribeLogDirs', 4, { includeArchivedSizes: false, topics: [] })).results[0],
+    ).toMatchObject({
       errorCode: ERROR_CODES.KAFKA_STORAGE_ERROR,
       totalBytes: -1,
     })

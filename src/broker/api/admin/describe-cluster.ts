@@ -40,7 +40,7 @@ export function describeClusterHandler(ports: AdminPorts): Handler<'DescribeClus
         host,
         port,
         rack,
-        hostId: images.get(nodeId)?.hostId ?? null,
+        hostId: request.includeHostIds ? (images.get(nodeId)?.hostId ?? null) : null,
         isFenced: nodeId !== localNodeId && images.get(nodeId)?.isFenced === true,
       })),
       clusterAuthorizedOperations: request.includeClusterAuthorizedOperations

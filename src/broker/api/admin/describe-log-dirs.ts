@@ -10,7 +10,7 @@ import { dedupeTopicPartitions } from '../dedupe-topic-partitions.ts'
 import type { AdminPorts } from './handler-dependencies.ts'
 
 const UNKNOWN_BYTES = -1
-const NOT_TIERED = -1
+const OMITTED = -1
 const UNKNOWN_ARCHIVED_BYTES = -2
 
 /**
@@ -29,7 +29,7 @@ export function describeLogDirsHandler(ports: AdminPorts): Handler<'DescribeLogD
       }))
     const indexesByTopic = await dedupeTopicPartitions(timeSlice, requested)
     const topics = await timeSlice.map(indexesByTopic, ([name, indexes]) =>
-      describeTopic(ports, name, [...indexes]),
+      describeTopic(ports, name, [...indexes], request.includeArchivedSizes),
     )
     const space = await logDirectory.space()
     const result: DescribeLogDirsResponseResult = {
@@ -49,15 +49,17 @@ function describeTopic(
   { logDirectory, metadata }: AdminPorts,
   name: string,
   indexes: readonly number[],
+  includesArchivedSizes: boolean,
 ): DescribeLogDirsResponseResultTopic {
   const configs = metadata.image.topics.get(name)?.configs
   const isTiered = configs !== undefined && archiveEpochOf(configs) !== null
   const partitions = indexes.flatMap((partitionIndex) => {
     const partitionSize = logDirectory.sizeOf(name, partitionIndex)
     if (partitionSize === null) return []
-    const archivedSize = isTiered
-      ? (logDirectory.archivedSizeOf(name, partitionIndex) ?? UNKNOWN_ARCHIVED_BYTES)
-      : NOT_TIERED
+    const archivedSize =
+      isTiered && includesArchivedSizes
+        ? (logDirectory.archivedSizeOf(name, partitionIndex) ?? UNKNOWN_ARCHIVED_BYTES)
+        : OMITTED
     return [{ partitionIndex, partitionSize, offsetLag: 0, isFutureKey: false, archivedSize }]
   })
   return { name, partitions }

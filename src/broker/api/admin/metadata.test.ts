@@ -5,6 +5,7 @@ import { promisesSettled } from '../../../../test/support/runtime/wait.ts'
 import { uuidFromString, ZERO_UUID } from '../../../base/uuid.ts'
 import type { IncomingResponseOf, OutgoingRequestOf } from '../../../protocol/api.ts'
 import { ERROR_CODES } from '../../../protocol/error-codes.ts'
+import { NEW_TOPIC_MS } from './new-topics.ts'
 import { AUTO_CREATED_TOPICS_MAX, AUTO_CREATION_WAIT_MS } from './topic-auto-creator.ts'
 
 type MetadataRequest = OutgoingRequestOf<'Metadata'>
@@ -224,11 +225,13 @@ describe('auto-creation', () => {
     const pending = fixture.call('Metadata', 12, metadataRequest(['a']))
     await promisesSettled()
     fixture.environment.advance(AUTO_CREATION_WAIT_MS)
-    const { topics } = await pending
-    expect(topics[0]!.partitions[0]).toMatchObject({
-      errorCode: ERROR_CODES.LEADER_NOT_AVAILABLE,
-      leaderId: -1,
-    })
+    const partitions = [{ errorCode: ERROR_CODES.LEADER_NOT_AVAILABLE, leaderId: -1 }]
+    expect((await pending).topics).toMatchObject([
+      { errorCode: ERROR_CODES.LEADER_NOT_AVAILABLE, partitions },
+    ])
+    fixture.environment.advance(NEW_TOPIC_MS)
+    const outage = await fixture.call('Metadata', 12, metadataRequest(['a']))
+    expect(outage.topics).toMatchObject([{ errorCode: 0, partitions }])
     fixture.partitions.release()
     const later = await fixture.call('Metadata', 12, metadataRequest(['a']))
     expect(later.topics[0]!.partitions[0]).toMatchObject({ errorCode: 0, leaderId: 1 })
@@ -276,6 +279,7 @@ describe('DescribeCluster', () => {
     includeClusterAuthorizedOperations: false,
     endpointType: 1,
     includeFencedBrokers: false,
+    includeHostIds: false,
   }
 
   it('returns the cluster id, controller and brokers at every version (C3, C5)', async () => {

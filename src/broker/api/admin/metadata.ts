@@ -18,13 +18,14 @@ import {
   TOPIC_OPERATIONS,
 } from './authorized-operations.ts'
 import type { AdminPorts } from './handler-dependencies.ts'
+import { NewTopics } from './new-topics.ts'
 import {
   partitionLeaderOf,
   reachableBrokers,
   replicaStatesOf,
   unknownTopicResult,
 } from './reachable-brokers.ts'
-import { AUTO_CREATED_TOPICS_MAX, TopicAutoCreator } from './topic-auto-creator.ts'
+import { AUTO_CREATED_TOPICS_MAX, AUTO_CREATION_WAIT_MS, TopicAutoCreator } from './topic-auto-creator.ts'
 
 type MetadataRequest = RequestOf<'Metadata'>
 type MetadataResponse = ResponseOf<'Metadata'>
@@ -38,6 +39,8 @@ const LISTENER_NOT_FOUND_SINCE = 6
  *
  * - A missing topic is created if both the client and the broker allow it (C2). This counts against the
  *   controller mutation quota (KIP-599).
+ * - A request that names a new topic waits for its first leaders. If they are late, a client that allows automatic
+ *   creation gets LEADER_NOT_AVAILABLE for the whole topic, because some retry only the error of a topic.
  * - This broker reports itself as the controller, with its address on the client's listener (C3, C4).
  * - A partition is reported as leaderless if its leader has no address on that listener (C9).
  * - A topic that is requested repeatedly appears once in the response (E18).
@@ -49,22 +52,31 @@ const LISTENER_NOT_FOUND_SINCE = 6
  */
 export function metadataHandler(ports: AdminPorts): Handler<'Metadata'> {
   const autoCreator = new TopicAutoCreator(ports)
+  const newTopics = new NewTopics(ports)
   return (request, context) => {
     const errorResponse = validateRequest(request, context)
     if (errorResponse !== null) return errorResponse
-    const missing = request.allowAutoTopicCreation
-      ? requestedNames(request).filter((name) => autoCreator.canCreate(name))
-      : []
-    if (missing.length === 0) return buildResponse(ports, request, context)
+    const names = requestedNames(request)
+    const missing = request.allowAutoTopicCreation ? names.filter((name) => autoCreator.canCreate(name)) : []
+    if (missing.length === 0 && !names.some((name) => newTopics.isPending(name)))
+      return buildResponse(ports, request, context)
+    const deadlineMs = ports.environment.monotonicMs() + AUTO_CREATION_WAIT_MS
     const { connection, apiVersion } = context
-    const credit = ports.quotas.mutationQuotaFor(context, false)
+    const credit = missing.length === 0 ? null : ports.quotas.mutationQuotaFor(context, false)
     credit?.tryAcquire(
       Math.min(missing.length, AUTO_CREATED_TOPICS_MAX) * ports.options.get('num.partitions'),
     )
     const throttleTimeMs = credit?.applyThrottle() ?? 0
     return autoCreator.create(missing).then(async () => {
+      await newTopics.whenReady(names, deadlineMs)
+      const late = new Set(
+        request.allowAutoTopicCreation ? names.filter((name) => newTopics.isPending(name)) : [],
+      )
       const response = await buildResponse(ports, request, { connection, apiVersion })
-      return { ...response, throttleTimeMs }
+      const topics = response.topics.map((topic) =>
+        late.has(topic.name!) ? { ...topic, errorCode: ERROR_CODES.LEADER_NOT_AVAILABLE } : topic,
+      )
+      return { ...response, topics, throttleTimeMs }
     })
   }
 }

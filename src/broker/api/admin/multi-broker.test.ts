@@ -127,9 +127,13 @@ describe('admin APIs in a multi-broker cluster', () => {
     })
     const baseRequest = { includeClusterAuthorizedOperations: false, endpointType: 1 }
     const listBrokers = async (includeFencedBrokers: boolean) =>
-      (await fixture.call('DescribeCluster', 2, { ...baseRequest, includeFencedBrokers })).brokers.map(
-        (broker) => [broker.brokerId, broker.isFenced],
-      )
+      (
+        await fixture.call('DescribeCluster', 2, {
+          ...baseRequest,
+          includeFencedBrokers,
+          includeHostIds: false,
+        })
+      ).brokers.map((broker) => [broker.brokerId, broker.isFenced])
     expect(await listBrokers(false)).toEqual([
       [1, false],
       [2, false],

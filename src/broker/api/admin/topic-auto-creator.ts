@@ -11,7 +11,7 @@ import type { AdminPorts } from './handler-dependencies.ts'
  */
 export const AUTO_CREATED_TOPICS_MAX = 100
 
-/** How long a Metadata response waits for auto-created topics to become ready. */
+/** How long a Metadata response waits for new topics to be created and to elect their leaders. */
 export const AUTO_CREATION_WAIT_MS = 1000
 
 /**
@@ -20,7 +20,7 @@ export const AUTO_CREATION_WAIT_MS = 1000
  */
 export class TopicAutoCreator {
   readonly #ports: AdminPorts
-  readonly #inFlight = new Map<string, Promise<void>>()
+  readonly #inFlight = new Map<string, Promise<unknown>>()
 
   constructor(ports: AdminPorts) {
     this.#ports = ports
@@ -39,37 +39,26 @@ export class TopicAutoCreator {
   }
 
   /**
-   * Creates the topics. Resolves when they are ready or rejected, or the wait times out. Read the metadata
+   * Creates the topics. Resolves when they exist or are rejected, or the wait times out. Read the metadata
    * image for the outcome.
    */
   async create(names: readonly string[]): Promise<void> {
+    const { metadata, environment } = this.#ports
     const requested = names.slice(0, AUTO_CREATED_TOPICS_MAX)
     const notStarted = requested.filter((name) => !this.#inFlight.has(name))
     const ordinary = notStarted.filter((name) => !isInternalTopic(name))
-    if (ordinary.length > 0) this.#track(ordinary, this.#createOrdinary(ordinary))
-    for (const name of notStarted) if (isInternalTopic(name)) this.#track([name], this.#createInternal(name))
+    if (ordinary.length > 0)
+      this.#track(ordinary, metadata.createTopics(ordinary.map(automaticTopicCreation), false))
+    for (const name of notStarted)
+      if (isInternalTopic(name)) this.#track([name], metadata.ensureInternalTopic(name))
     const allCreated = Promise.all(requested.map((name) => this.#inFlight.get(name)))
-    await withTimeout(this.#ports.environment, AUTO_CREATION_WAIT_MS, allCreated, undefined)
+    await withTimeout(environment, AUTO_CREATION_WAIT_MS, allCreated, undefined)
   }
 
-  #track(names: readonly string[], creation: Promise<void>): void {
+  #track(names: readonly string[], creation: Promise<unknown>): void {
     const tracked = creation.finally(() => {
       for (const name of names) this.#inFlight.delete(name)
     })
     for (const name of names) this.#inFlight.set(name, tracked)
-  }
-
-  async #createOrdinary(names: readonly string[]): Promise<void> {
-    const creations = names.map(automaticTopicCreation)
-    const outcome = await this.#ports.metadata.createTopics(creations, false)
-    if ('rejected' in outcome) return
-    await Promise.all(
-      outcome.topics.map(({ topic }) => (topic === null ? true : this.#ports.partitions.whenOpen(topic.id))),
-    )
-  }
-
-  async #createInternal(name: string): Promise<void> {
-    const topic = await this.#ports.metadata.ensureInternalTopic(name)
-    if (topic !== null) await this.#ports.partitions.whenOpen(topic.id)
   }
 }

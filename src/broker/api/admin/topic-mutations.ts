@@ -71,7 +71,7 @@ export function applyMutationQuota<Topic>(
 }
 
 /** Waits until a topic's new partitions are open and have leaders, or the topic is deleted. */
-async function waitForTopicReady(
+export async function waitForTopicReady(
   { metadata, partitions, environment }: AdminPorts,
   topicId: Uuid,
   deadlineMs: number,
