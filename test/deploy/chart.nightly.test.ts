@@ -73,7 +73,7 @@ describe.skipIf(lacksTools('helm', 'promtool'))('the Helm chart', () => {
     expect(find(rendered, 'NetworkPolicy').spec).toMatchObject({
       ingress: [
         { from: [{ podSelector: { matchLabels: { 'app.kubernetes.io/component': 'broker' } } }] },
-        { from: { length: 3 }, ports: [9644, 9092, 9645, 9093, 9646, 6379].map((port) => ({ port })) },
+        { from: { length: 3 }, ports: [9092, 9644, 9093, 9645, 9094, 9646, 6379].map((port) => ({ port })) },
       ],
     })
   })

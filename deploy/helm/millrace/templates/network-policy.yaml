@@ -20,10 +20,11 @@ spec:
               app.kubernetes.io/instance: {{ .Release.Name | quote }}
         {{- with .Values.networkPolicy.clients }}{{ toYaml . | nindent 8 }}{{ end }}
       ports:
+        - port: 9092
         - port: 9644
-        {{- range $index := until $processes }}
-        - port: {{ add 9092 $index }}
         {{- if gt $processes 1 }}
+        {{- range $index := until $processes }}
+        - port: {{ add 9093 $index }}
         - port: {{ add 9645 $index }}
         {{- end }}
         {{- end }}
