@@ -148,7 +148,7 @@ async function failIfJournalLost(
   throw new StorageError(
     'corrupt',
     `${dataDirectory}/${JOURNAL_NAME}`,
-    "the journal file is missing, so this broker's Raft terms and votes are lost: restart the broker with an empty data directory, as after a disk replacement",
+    "the journal file is missing, so this broker's Raft terms and votes are lost: restart the broker with an empty data directory, as after a disk replacement, but keep this one, which has the only copy of any unreplicated partition",
   )
 }
 

@@ -11,6 +11,7 @@ import {
   activateBroker,
   cancelDrain,
   findDrainObstacles,
+  processOrderObstacle,
   rackWarning,
   restoreLeadership,
   successorsOf,
@@ -72,7 +73,7 @@ async function findSuccessors(session: CliSession, id: number) {
   const successors = successorsOf(id, brokers, states)
   if (successors.length === 0)
     throw new CliError(`no other active broker can take over from broker ${id}: start another broker first`)
-  return { broker, brokers, successors }
+  return { broker, brokers, states, successors }
 }
 
 /** Throws CliError if a replica on the broker cannot move, so that an impossible drain changes nothing. */
@@ -185,7 +186,10 @@ async function brokerDrain(
       { broker: id, state: 'removed' },
       `broker ${id} is not in the cluster; it may have been removed already`,
     )
-  const { broker, brokers, successors } = await findSuccessors(session, id)
+  const { broker, brokers, states, successors } = await findSuccessors(session, id)
+  const obstacle =
+    brokerState === 'leaving' ? await processOrderObstacle(cluster, broker, brokers, states) : null
+  if (obstacle !== null) throw new CliError(obstacle)
   const { fenced } = broker
   await checkDrainable(session, broker, brokers, successors)
   const warning = json ? null : rackWarning(id, brokers)

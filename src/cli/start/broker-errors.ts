@@ -31,9 +31,14 @@ export function translateBrokerError(error: unknown, options: BrokerOptions): un
     )
   const cause = error instanceof Error && error.cause instanceof ReleaseTooOldError ? error.cause : error
   if (cause instanceof ReleaseTooOldError) return new CliError(cause.message)
+  // The directory of process 0 contains those of the others, whose data can be the only copy.
+  if (error instanceof NotAMemberError && options.processCount > 1)
+    return new CliError(
+      `${error.message} (if you decommissioned the last process, lower --processes; keep the data directory, which also has the data of the other processes)`,
+    )
   if (error instanceof NotAMemberError)
     return new CliError(
-      `${error.message} (check --data; to rejoin the cluster without this data, start with an empty directory and --join)`,
+      `${error.message} (check --data; to rejoin the cluster without this data, pass another, empty directory and --join)`,
     )
   if (error instanceof ClusterBootstrapError)
     return new CliError(`failed to form a cluster from --peers: ${error.message}`)

@@ -1,7 +1,7 @@
 import type { BrokerState } from '../../model/broker/broker-state.ts'
 import { hostOf } from '../../model/broker/host.ts'
 import { alterBrokerState } from '../admin/broker-state-admin.ts'
-import type { BrokerDescription } from '../admin/cluster-admin.ts'
+import { type BrokerDescription, describeLogDirectories } from '../admin/cluster-admin.ts'
 import { electLeaders } from '../admin/election-admin.ts'
 import { ignoreClientError } from '../client-error.ts'
 import type { Cluster } from '../cluster.ts'
@@ -46,6 +46,30 @@ export async function findDrainObstacles(
       return assigned.includes(brokerId) && successors.every((id) => usedHosts.includes(hosts.get(id)))
     }),
   }
+}
+
+/**
+ * Returns why a broker must not leave the cluster yet, or null. A host can drop only its last processes, and does not start
+ * with a process that the cluster has removed. Process N has its data in `processes/N`.
+ */
+export async function processOrderObstacle(
+  cluster: Cluster,
+  { brokerId, hostId }: BrokerDescription,
+  brokers: readonly BrokerDescription[],
+  states: ReadonlyMap<number, BrokerState>,
+): Promise<string | null> {
+  if (hostId === undefined) return null
+  const staying = brokers.filter(
+    (other) =>
+      other.hostId === hostId && other.brokerId !== brokerId && states.get(other.brokerId) !== 'leaving',
+  )
+  for (const other of staying.filter(({ fenced }) => !fenced)) {
+    const [directory] = await describeLogDirectories(cluster, other.brokerId, [])
+    const index = Number(/\/processes\/(\d+)$/.exec(directory?.path ?? '')?.[1] ?? 0)
+    if (index >= staying.length)
+      return `broker ${brokerId} is not the last process of its host, which could not start without it: decommission broker ${other.brokerId} (process ${index}) first, or instead`
+  }
+  return null
 }
 
 /** Returns a warning if removing a broker leaves too few racks to survive a rack failure, or else null. */

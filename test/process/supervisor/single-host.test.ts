@@ -3,7 +3,10 @@ import { existsSync, readFileSync, renameSync, rmSync } from 'node:fs'
 import { type AddressInfo, connect, createServer } from 'node:net'
 import { join } from 'node:path'
 import { expect, it } from 'vitest'
-import { requiredProcessCount } from '../../../src/cli/start/supervisor/process-directories.ts'
+import {
+  checkProcessCount,
+  requiredProcessCount,
+} from '../../../src/cli/start/supervisor/process-directories.ts'
 import { nodeFileSystem } from '../../../src/storage/files/node-file-system.ts'
 import { RespSocket } from '../../support/clients/resp-socket.ts'
 import { runCli } from '../../support/clients/run-cli.ts'
@@ -110,10 +113,15 @@ it("grows a single broker's directory, and shrinks it only after a drain", async
   renameSync(`${directory}.unmounted`, `${directory}/processes`)
 
   const draining = await readyHost(spawnLocalHost(directory, 2))
+  const first = await runCli(draining.port, `broker decommission ${draining.processes[0]!.nodeId}`)
+  expect([first.exitCode, first.notes.join()]).toEqual([1, expect.stringContaining('not the last process')])
   await succeed(draining.port, `broker decommission ${draining.processes[1]!.nodeId} --wait 1m`)
   // The broker deletes its replicas shortly after the command returns.
   await expect.poll(() => requiredProcessCount(nodeFileSystem, directory, 1), PATIENTLY).toBe(1)
   await draining.child.kill()
+  await checkProcessCount(nodeFileSystem, directory, 1)
+  renameSync(`${directory}/processes/1`, `${directory}.removed`)
+  await expect(checkProcessCount(nodeFileSystem, directory, 2)).rejects.toThrow('missing or empty')
   const shrunk = await readyHost(spawnLocalHost(directory, 1))
   expect(await succeed(shrunk.port, 'consume orders --from beginning --count 1')).toEqual(['kept'])
   expect((await succeed(shrunk.port, 'consume later --from beginning --count 2')).sort()).toEqual(['a', 'b'])

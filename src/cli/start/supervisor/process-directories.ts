@@ -95,18 +95,28 @@ export async function requiredProcessCount(
 /** @throws CliError if a process that `count` leaves out still has data, or if a process has lost its directory */
 export async function checkProcessCount(fileSystem: FileSystem, root: string, count: number): Promise<void> {
   for (let index = (await readProcessCount(fileSystem, root)) - 1; index > 0; index--)
-    if (await isNewProcess(fileSystem, root, index))
+    if (
+      (await isNewProcess(fileSystem, root, index)) &&
+      (index < count || !(await wasDeleted(fileSystem, root, index)))
+    )
       throw usageError(
         `${processDirectory(root, index)} is missing or empty, but it held the data of process ${index}: check that the disk is mounted. ` +
-          `If that data is lost, or you decommissioned its broker, delete ${root}/${PROCESS_COUNT_NAME}`,
+          `If that data is lost, delete ${root}/${PROCESS_COUNT_NAME}`,
       )
   const required = await requiredProcessCount(fileSystem, root, count)
   if (required > count)
     throw usageError(
       `${root} holds the data of ${required} processes, but only ${count} would start: pass --processes ${required}. ` +
         "To run fewer, first move the replicas off the last processes with 'millrace broker decommission'. " +
-        `If that command has already succeeded for process ${required - 1}, remove ${processDirectory(root, required - 1)}`,
+        `If that command has already succeeded for process ${required - 1}, move ${processDirectory(root, required - 1)} out of the data directory`,
     )
+}
+
+/** Returns whether a process's directory was deleted. A failed mount leaves it, or its parent, empty instead. */
+async function wasDeleted(fileSystem: FileSystem, root: string, index: number): Promise<boolean> {
+  const parent = `${root}/${PROCESSES_NAME}`
+  const names = (await fileSystem.stat(parent)) === null ? [] : await fileSystem.list(parent)
+  return !names.includes(String(index)) && names.some((name) => name !== '.lock')
 }
 
 /**

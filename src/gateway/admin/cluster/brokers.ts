@@ -24,6 +24,7 @@ import {
   activateBroker,
   cancelDrain,
   findDrainObstacles,
+  processOrderObstacle,
   rackWarning,
   restoreLeadership,
   successorsOf,
@@ -223,7 +224,11 @@ const setBrokerState = defineRoute('PUT', '/v1/cluster/brokers/:id/state', {
         `broker ${id} is ${previous}: return it to service before you start maintenance`,
       )
     const moving = state === 'maintenance' ? [] : replicasOn(id, await scanPlacements(cluster))
-    const reason = await blockedReason(cluster, members, id, moving)
+    const obstacle =
+      state === 'leaving'
+        ? await processOrderObstacle(cluster, findBroker(members, id), members.brokers, members.states)
+        : null
+    const reason = obstacle ?? (await blockedReason(cluster, members, id, moving))
     if (reason !== null) throw httpProblemError('conflict', reason)
     await alterBrokerState(cluster, id, state)
     return jsonResponse(200, { state })
