@@ -1,6 +1,9 @@
 # Prometheus alerting rules for Millrace. Add this file to rule_files in prometheus.yml.
 # The rules expect a scrape job named millrace. Adjust the thresholds to your hardware and workload.
 # See docs/operations/monitoring.md.
+#
+# increase() misses the first sample of a series, as after an outage, a failover or the first error of a kind. The rules
+# for single events therefore also match a counter that is above 0, unless it existed before their window.
 groups:
   - name: millrace-broker
     rules:
@@ -11,13 +14,34 @@ groups:
         annotations:
           summary: "Broker {{ $labels.instance }} is down"
           description: "Prometheus cannot scrape the broker. Check that the process is running, and read the last lines of its log."
+      - alert: MillraceClusterMissing
+        expr: absent(up{job="millrace"})
+        for: 3m
+        labels: { severity: critical }
+        annotations:
+          summary: "Prometheus finds no broker in the job {{ $labels.job }}"
+          description: "No other alert can fire. On Kubernetes, check for pods that are pending or deleted. Otherwise check the name of the scrape job."
+      - alert: MillraceBrokerMissing
+        expr: max by (job) (millrace_brokers_down) > 0
+        for: 10m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $value }} brokers of {{ $labels.job }} are missing from the cluster"
+          description: "Run millrace cluster health to find them. Start each one, or remove it with millrace broker decommission."
+      - alert: MillraceCertificateExpiring
+        expr: millrace_certificate_expiration_timestamp_seconds - time() < 14 * 86400
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: "The TLS certificate of listener {{ $labels.listener }} on {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
+          description: "Renew the certificate, as described in docs/operations/security.md. Clients cannot connect after it has expired."
       - alert: MillraceNotReady
         expr: millrace_ready == 0
         for: 5m
         labels: { severity: critical }
         annotations:
           summary: "Broker {{ $labels.instance }} has not been ready for 5 minutes"
-          description: "GET /health/ready returns the current phase. During a long recovery, the broker log shows which file is being read."
+          description: "GET /health/ready returns the current phase. If it is isolated, start the other brokers, or repair the network to them. During a long recovery, the broker log shows which file is being read."
       - alert: MillraceFrequentRestarts
         expr: changes(process_start_time_seconds[1h]) > 2 and on (job, instance, process) millrace_build_info
         labels: { severity: warning }
@@ -220,7 +244,10 @@ groups:
           summary: "The disk of {{ $labels.instance }} is not responding and writes are rejected"
           description: "Check iostat and the kernel log. Writes resume automatically when the disk responds."
       - alert: MillraceDiskSlow
-        expr: increase(millrace_disk_slow_total[10m]) > 0
+        expr: |
+          increase(millrace_disk_slow_total[10m]) > 0
+          or (last_over_time(millrace_disk_slow_total[1m]) > 0
+            unless last_over_time(millrace_disk_slow_total[5m] offset 10m))
         labels: { severity: warning }
         annotations:
           summary: "Writes on {{ $labels.instance }} waited more than 2 seconds for the disk"
@@ -316,13 +343,21 @@ groups:
           summary: "Broker {{ $labels.instance }} is closing connections because of invalid {{ $labels.api }} requests"
           description: "The broker log names the clients and the error in their requests."
       - alert: MillraceInternalErrors
-        expr: increase(millrace_internal_errors_total[10m]) > 0
+        expr: |
+          increase(millrace_internal_errors_total[10m]) > 0
+          or (last_over_time(millrace_internal_errors_total[1m]) > 0
+            unless last_over_time(millrace_internal_errors_total[5m] offset 10m))
         labels: { severity: warning }
         annotations:
           summary: "Broker {{ $labels.instance }} failed a request or closed a connection because of a bug"
           description: "Report the stack trace from the broker log. Other connections are not affected."
       - alert: MillraceStorageErrors
-        expr: sum by (job, instance, process) (increase(millrace_request_errors_total{error="KAFKA_STORAGE_ERROR"}[5m])) > 0
+        expr: |
+          sum by (job, instance, process) (
+            increase(millrace_request_errors_total{error="KAFKA_STORAGE_ERROR"}[5m]) > 0
+            or (last_over_time(millrace_request_errors_total{error="KAFKA_STORAGE_ERROR"}[1m])
+              unless last_over_time(millrace_request_errors_total{error="KAFKA_STORAGE_ERROR"}[3m] offset 5m))
+          ) > 0
         labels: { severity: critical }
         annotations:
           summary: "Broker {{ $labels.instance }} is returning KAFKA_STORAGE_ERROR to clients"
@@ -389,13 +424,19 @@ groups:
   - name: millrace-services
     rules:
       - alert: MillraceScheduleRunsFailed
-        expr: increase(millrace_schedule_failed_total[15m]) > 0
+        expr: |
+          increase(millrace_schedule_failed_total[15m]) > 0
+          or (last_over_time(millrace_schedule_failed_total[1m]) > 0
+            unless last_over_time(millrace_schedule_failed_total[5m] offset 15m))
         labels: { severity: warning }
         annotations:
           summary: "Schedule runs on {{ $labels.instance }} failed permanently"
           description: "Run millrace schedule runs --state failed to see the runs and their errors."
       - alert: MillraceScheduleRunsMissed
-        expr: increase(millrace_schedule_missed_total[15m]) > 0
+        expr: |
+          increase(millrace_schedule_missed_total[15m]) > 0
+          or (last_over_time(millrace_schedule_missed_total[1m]) > 0
+            unless last_over_time(millrace_schedule_missed_total[5m] offset 15m))
         labels: { severity: warning }
         annotations:
           summary: "Schedule runs on {{ $labels.instance }} were skipped"
@@ -414,19 +455,28 @@ groups:
           summary: "{{ $value }} webhooks on {{ $labels.instance }} are disabled"
           description: "The receiver returned 410 or failed for too long. Fix the receiver, then run millrace webhook resume."
       - alert: MillraceWebhookDeadLetters
-        expr: increase(millrace_webhook_attempts_total{state="dead"}[15m]) > 0
+        expr: |
+          increase(millrace_webhook_attempts_total{state="dead"}[15m]) > 0
+          or (last_over_time(millrace_webhook_attempts_total{state="dead"}[1m]) > 0
+            unless last_over_time(millrace_webhook_attempts_total{state="dead"}[5m] offset 15m))
         labels: { severity: warning }
         annotations:
           summary: "Webhooks on {{ $labels.instance }} are dead-lettering records"
           description: "Run millrace webhook attempts --state dead to see why, then millrace webhook replay --failed."
       - alert: MillraceWebhookStatusEventsDropped
-        expr: increase(millrace_webhook_dropped_status_events_total[15m]) > 0
+        expr: |
+          increase(millrace_webhook_dropped_status_events_total[15m]) > 0
+          or (last_over_time(millrace_webhook_dropped_status_events_total[1m]) > 0
+            unless last_over_time(millrace_webhook_dropped_status_events_total[5m] offset 15m))
         labels: { severity: warning }
         annotations:
           summary: "Events about webhooks on {{ $labels.instance }} were dropped"
           description: "A status topic is unavailable or cannot be created. Run millrace cluster health, then millrace webhook list to find the failing webhooks."
       - alert: MillraceWebhookRecordsMissed
-        expr: increase(millrace_webhook_missed_total[15m]) > 0
+        expr: |
+          increase(millrace_webhook_missed_total[15m]) > 0
+          or (last_over_time(millrace_webhook_missed_total[1m]) > 0
+            unless last_over_time(millrace_webhook_missed_total[5m] offset 15m))
         labels: { severity: critical }
         annotations:
           summary: "Records were deleted before webhooks on {{ $labels.instance }} delivered them"

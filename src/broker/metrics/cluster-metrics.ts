@@ -1,5 +1,6 @@
 import type { BackupLags } from '../cluster/backup-lags.ts'
 import type { ClusterClock } from '../cluster/cluster-clock.ts'
+import type { MetadataImage } from '../metadata/metadata-image.ts'
 import type { Partition } from '../partition/partition.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
 import type { MetricFamily } from './metric-family.ts'
@@ -49,6 +50,15 @@ export function replicationMetrics(
       () => electionCount,
     ),
   ]
+}
+
+/** Returns the metric that shows a broker whose own series have vanished, as those of a pending pod do. */
+export function downBrokersMetric(image: MetadataImage): MetricFamily {
+  return gauge(
+    'millrace_brokers_down',
+    'Number of registered brokers that have stopped, or that the controller cannot reach.',
+    () => [...image.brokers.values()].filter(({ isFenced }) => isFenced).length,
+  )
 }
 
 /** Returns the metric of the repositories that `backup schedule` has reported. */

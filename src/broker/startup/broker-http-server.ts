@@ -20,7 +20,12 @@ import { erasureMetrics } from '../erasure/erasure-metrics.ts'
 import { archiveMetrics } from '../metrics/archive-metrics.ts'
 import { authMetrics } from '../metrics/auth-metrics.ts'
 import { BrokerMetrics } from '../metrics/broker-metrics.ts'
-import { backupLagMetric, clockMetrics, replicationMetrics } from '../metrics/cluster-metrics.ts'
+import {
+  backupLagMetric,
+  clockMetrics,
+  downBrokersMetric,
+  replicationMetrics,
+} from '../metrics/cluster-metrics.ts'
 import { coordinatorMetrics } from '../metrics/coordinator-metrics.ts'
 import { groupLagMetrics } from '../metrics/group-lag.ts'
 import { gauge } from '../metrics/metric-family.ts'
@@ -227,7 +232,7 @@ export class BrokerHttpServer {
       erasureMetrics(components.erasures),
       encryptionMetrics(components.encryption),
       clockMetrics(clock),
-      [backupLagMetric(components.clusterSnapshots.lags)],
+      [downBrokersMetric(components.metadata.image), backupLagMetric(components.clusterSnapshots.lags)],
       serviceMetrics(Array.from(services.values(), ({ status }) => status)),
       [pausedDefinitionMetric(() => components.services.pauseMonitor.pausedCounts())],
       serviceMemoryMetrics(services),

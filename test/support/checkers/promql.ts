@@ -7,7 +7,8 @@ const TARGET_LABELS = ['job', 'instance', 'process']
 const BUILT_IN_SERIES: ReadonlyMap<string, Series> = new Map([
   ['up', { labels: TARGET_LABELS, isCounter: false }],
 ])
-const COUNTER_FUNCTIONS = new Set(['rate', 'increase', 'irate', 'resets'])
+/** `last_over_time` reads the first samples of a series, which the others miss. */
+const COUNTER_FUNCTIONS = new Set(['rate', 'increase', 'irate', 'resets', 'last_over_time'])
 const SUFFIXES = ['bucket', 'sum', 'count']
 
 interface Series {
