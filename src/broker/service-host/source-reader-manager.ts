@@ -191,14 +191,16 @@ export class SourceReaderManager {
     const source = new LocalRecords(partition, batchThreads, environment)
     // Never null, because readers start only after the service's internal topic exists.
     const machineOf = (key: string) => this.#service.partitionOf(key)!
+    // Services can refer to the records of other topics by offset, so they must not consume an offset twice. A mirror that
+    // is copied again has no records that they consume, but a failover can give its old offsets to local ones.
+    const canRewind = partition.topic === RUN_MESSAGES_TOPIC || partition.config.mirror !== null
     return new SourceReader({
       source,
       consumers: this.#service,
       createDigest: (isFineGrained) =>
         this.#sources.createDigest(partition.topic, machineOf, isFineGrained, source.id),
       isPaused: () => this.#sources.isIndexOnly !== true && access.sourceDenial(partition.topicId) !== null,
-      // Services can refer to the records of other topics by offset, so they must not consume an offset twice.
-      hasLost: partition.topic === RUN_MESSAGES_TOPIC ? (offset) => hasLost(partition, offset) : undefined,
+      hasLost: canRewind ? (offset) => hasLost(partition, offset) : undefined,
       environment,
       logger,
     })

@@ -21,6 +21,7 @@ import { formatDuration } from '../common/time-arguments.ts'
 import { definitionOf, type LinkOptions, withLinkOptions } from './link-options.ts'
 
 const RETRY_MS = 500
+const TOPICS_HELP = 'only these mirror topics, by local name (default: the whole link)'
 
 interface PromoteOptions {
   readonly topics?: readonly string[]
@@ -265,11 +266,7 @@ async function linkRepair(
 
 function withSwitchOptions(command: CliCommand): CliCommand {
   return command
-    .option(
-      '--topics <topic,...>',
-      'only these mirror topics, by local name (default: the whole link)',
-      splitList,
-    )
+    .option('--topics <topic,...>', TOPICS_HELP, splitList)
     .addOption(
       new Option('--timeout <duration>', 'maximum time to wait')
         .argParser(parseDurationMs)
@@ -349,11 +346,7 @@ function addStateCommands(command: (usage: string) => CliCommand): void {
     .examples('millrace link failover kafka')
   command('repair <name>')
     .description('copy stopped partitions again, or accept their gaps')
-    .option(
-      '--topics <topic,...>',
-      'only these mirror topics, by local name (default: the whole link)',
-      splitList,
-    )
+    .option('--topics <topic,...>', TOPICS_HELP, splitList)
     .option('--partitions <number,...>', 'these partitions, even if they have not stopped', (text) =>
       splitList(text).map(parseNonNegative),
     )

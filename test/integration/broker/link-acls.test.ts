@@ -3,6 +3,7 @@ import { MetadataSecurityStore } from '../../../src/broker/auth/metadata-securit
 import { LINK_DEFINITION, linkOf } from '../../../src/broker/metadata/links.ts'
 import { alterConfigsCommand } from '../../../src/broker/metadata/metadata-command.ts'
 import { WRITE_HOLD_MS } from '../../../src/broker/mirror/control/acl-sync.ts'
+import { mirrorOf } from '../../../src/broker/options/mirror-configs.ts'
 import type { Operation } from '../../../src/model/security/access-control.ts'
 import { AclAuthorizer } from '../../../src/security/acl/acl-authorizer.ts'
 import { passwordOf } from '../../support/brokers/multi-auth-broker.ts'
@@ -49,12 +50,13 @@ async function addRole(cluster: LinkedCluster, role: string, ...users: string[])
   for (const user of users) await call(cluster, 'PUT', `access/roles/${role}/members/${user}`)
 }
 
-async function link(source: LinkedCluster, mirror: LinkedCluster): Promise<void> {
+async function link(source: LinkedCluster, mirror: LinkedCluster, attach = false): Promise<void> {
   await call(mirror, 'PUT', 'links/l', {
     bootstrap: [source.address],
     topics: ['*'],
     copy_acls: true,
     login: LOGIN,
+    attach,
   })
   await eventually(async () => expect((await mirror.status()).sync_age_seconds).not.toBeNull())
 }
@@ -226,4 +228,67 @@ it('revokes write once the source shows that the topic is still in use', async (
   expect(usersWith(b, 'write', 'orders')).toEqual(['ann', 'eve'])
   await a.produce('orders')
   await eventually(async () => expect(usersWith(b, 'write', 'orders')).toEqual(['ann']))
+})
+
+it("does not give a mirror's records to the users of a new source topic with its name", async () => {
+  const [a, b] = await start()
+  await a.create('payroll', 1)
+  await grant(a, 'User:ann allow read payroll', 'User:bob allow read payroll')
+  await link(a, b)
+  await call(a, 'DELETE', 'topics/payroll')
+  await a.create('payroll')
+  await b.expectProblem('payroll', /created it again/)
+  await grant(a, 'User:eve allow read payroll')
+  await revoke(a, 'User:bob allow read payroll')
+  await b.nextRound()
+  expect(usersWith(b, 'read', 'payroll')).toEqual(['ann'])
+})
+
+it('does not open a mirror when an open source deletes the topic and its ACLs', async () => {
+  const [a, b] = await start({ settings: OPEN }, { settings: OPEN })
+  await a.create('payroll', 1)
+  await grant(a, 'User:ann allow read payroll')
+  await link(a, b)
+  await call(a, 'DELETE', 'topics/payroll')
+  await revoke(a, 'User:ann allow read payroll')
+  await b.nextRound()
+  expect(usersWith(b, 'read', 'payroll')).toEqual([])
+})
+
+it('has the deny rules before it attaches a topic', async () => {
+  const [a, b] = await start()
+  await Promise.all([a.create('payroll', 1), b.create('payroll')])
+  await grant(a, 'User:eve deny read payroll')
+  await grant(b, 'User:* allow read payroll')
+  const metadata = metadataOf(b)
+  const readers = new Set<string>()
+  metadata.subscribe(() => {
+    if (mirrorOf(metadata.image.topics.get('payroll')!.configs) !== null)
+      readers.add(usersWith(b, 'read', 'payroll').join())
+  })
+  await link(a, b, true)
+  expect([...readers]).toEqual(['ann,bob'])
+})
+
+it('revokes write in a failover if the topic has stayed in use, and reports it otherwise', async () => {
+  const [a, b] = await start()
+  await Promise.all([a.create('busy', 1), a.create('idle', 1)])
+  await grant(a, 'User:ann allow write *', 'User:eve allow write *')
+  await link(a, b)
+  await b.expectStatus({ lag_records: 0 })
+  await revoke(a, 'User:eve allow write *')
+  for (let round = 0; round < 2; round++) await b.nextRound()
+  await a.produce('busy')
+  await b.expectStatus({ mirror_topics: [{ partitions: [{ end_offset: 2 }] }, {}] })
+  await b.nextRound()
+  await a.api.stop()
+  await b.expectProblem('l', /failed to copy ACLs/)
+  const { problems } = await call(b, 'POST', 'links/l/failover', {})
+  expect
+    .soft([usersWith(b, 'write', 'busy'), usersWith(b, 'write', 'idle')])
+    .toEqual([['ann'], ['ann', 'eve']])
+  expect(problems).toMatchObject([
+    { message: expect.stringContaining('ACLs') },
+    { name: 'idle', message: expect.stringContaining('revoked write from User:eve') },
+  ])
 })

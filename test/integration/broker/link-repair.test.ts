@@ -3,11 +3,16 @@ import { readByteSource } from '../../../src/base/byte-source.ts'
 import { ZERO_UUID } from '../../../src/base/uuid.ts'
 import { ReplicaEraser } from '../../../src/broker/erasure/replica-eraser.ts'
 import { erasuresOf, removeErasure } from '../../../src/broker/erasure/stored-erasure.ts'
+import { counterService } from '../../../src/extensions/counters/service.ts'
+import { webhooks } from '../../../src/extensions/webhooks/service.ts'
 import { alterConfigs } from '../../../src/kafka-client/admin/config-admin.ts'
 import { deleteGroup } from '../../../src/kafka-client/admin/group-admin.ts'
 import { deleteTopic } from '../../../src/kafka-client/admin/topic-admin.ts'
+import { fetchRequest } from '../../../src/kafka-client/consume/fetch-request.ts'
+import { Producer } from '../../../src/kafka-client/produce/producer.ts'
 import { decodeRecords } from '../../../src/protocol/records.ts'
 import { FaultyStore } from '../../support/fakes/faulty-store.ts'
+import { WebhookReceiver } from '../../support/fakes/webhook-receiver.ts'
 import { TIERED } from '../../support/fixtures/archive-fixture.ts'
 import { eventually, LinkedCluster } from '../../support/fixtures/linked-cluster.ts'
 import { MemoryBackups } from '../../support/fixtures/memory-backups.ts'
@@ -160,6 +165,122 @@ describe('link repair', () => {
       exitCode: 0,
     })
     await expectCopied(false)
+  })
+})
+
+describe('the readers of a partition that is copied again', () => {
+  const copyAgain = async (mirror: LinkedCluster) =>
+    expect(await mirror.link('repair l --topics orders --partitions 0 --copy-again')).toMatchObject({
+      exitCode: 0,
+    })
+  const expectEnd = (mirror: LinkedCluster, offset: number) =>
+    mirror.expectStatus({ mirror_topics: [{ partitions: [{ end_offset: offset }] }] })
+
+  it('continue in their fetch session', async () => {
+    const [a, b] = await startPair()
+    const limits = {
+      maxWaitMs: 0,
+      minBytes: 1,
+      maxBytes: 1e6,
+      partitionBytesMax: 1e6,
+      isolationLevel: 1,
+    } as const
+    const request = fetchRequest([{ topic: 'orders', topicId: ZERO_UUID, partition: 0, offset: 5 }], limits)
+    const send = (fields: object) =>
+      b.kafka.sendToNode(1, 'Fetch', { ...request, ...fields }, { versionMax: 12 })
+    const { sessionId } = await send({ sessionEpoch: 0 })
+    const waiting = send({ sessionId, sessionEpoch: 1, topics: [], maxWaitMs: 60_000 })
+    await copyAgain(b)
+    await a.produce('orders')
+    await Promise.all([waiting, expectEnd(b, 6)])
+    const { responses } = await send({ sessionId, sessionEpoch: 2, topics: [] })
+    expect(decodeRecords(responses[0]!.partitions[0]!.records as Buffer)).toMatchObject([{ offset: 5 }])
+  })
+
+  it('get each record once through a webhook', async () => {
+    const settings = { 'egress.allowed.networks': '127.0.0.0/8' }
+    const [a, b] = await Promise.all([
+      LinkedCluster.start(),
+      LinkedCluster.start({ settings, services: [webhooks] }),
+    ])
+    const receiver = await WebhookReceiver.open()
+    onTestFinished(() => receiver.close())
+    await a.create('orders', 5)
+    await b.mirror(a)
+    await b.api.call('PUT', '/v1/webhooks/w', {
+      url: receiver.url,
+      topics: ['orders'],
+      starts_at: 'earliest',
+    })
+    await receiver.waitForRequests('/', 5)
+    await copyAgain(b)
+    await a.produce('orders')
+    const requests = await receiver.waitForRequests('/', 6)
+    expect(new Set(requests.map(({ headers }) => headers['webhook-id'])).size).toBe(6)
+  })
+
+  it('count the local records that reuse offsets after a failover', async () => {
+    const [a, b] = await Promise.all([
+      LinkedCluster.start({ services: [counterService] }),
+      LinkedCluster.start({ services: [counterService] }),
+    ])
+    const increment = async ({ kafka }: LinkedCluster, padding = 0) => {
+      const producer = new Producer(kafka, {})
+      const headers = [{ key: 'padding', value: Buffer.alloc(padding) }]
+      await producer.send('orders', { key: Buffer.from('k'), value: Buffer.from('1'), headers })
+      await producer.close()
+    }
+    const count = async () => (await b.api.call('GET', '/v1/counters/orders/k?mode=exact')).body
+    await a.create('orders', 0, { 'counter.enable': 'true' })
+    for (const padding of [500_000, 0, 0, 0]) await increment(a, padding)
+    await b.mirror(a)
+    // An exact read waits until the service has passed the mirrored records.
+    await eventually(async () => expect(await count()).toMatchObject({ status: 404 }))
+    // The first batch uses up the throttle.
+    await b.link('update l --throttle 10KB')
+    await b.expectStatus({ state: 'mirroring' })
+    await copyAgain(b)
+    await expectEnd(b, 1)
+    await a.api.stop()
+    expect(await b.link('failover l')).toMatchObject({ exitCode: 0 })
+    await increment(b)
+    expect(await count()).toMatchObject({ value: '1' })
+  })
+
+  it('compare it again if they are a further mirror, which can have a key that the new copy lacks', async () => {
+    const settings = { 'log.cleaner.backoff.ms': '20' }
+    const [a, b, c] = await Promise.all([
+      LinkedCluster.start({ settings }),
+      LinkedCluster.start(),
+      LinkedCluster.start(),
+    ])
+    const configs = {
+      'cleanup.policy': 'compact',
+      'segment.ms': '1',
+      'min.cleanable.dirty.ratio': '0',
+      'delete.retention.ms': '0',
+    }
+    await a.create('orders', 0, configs)
+    const producer = new Producer(a.kafka, {})
+    const key = Buffer.from('deleted key')
+    await producer.send('orders', { key, value: key })
+    await b.mirror(a)
+    await b.link('pause l')
+    await producer.send('orders', { key, value: null }).finally(() => producer.close())
+    const { log } = brokerOf(a).mirrors.dependencies.registry.get('orders', 0)!
+    await eventually(async () => {
+      await a.produce('orders')
+      expect(Buffer.concat(await batchesOf(log)).includes(key)).toBe(false)
+    })
+    await b.link('resume l')
+    await b.expectStatus({ state: 'stopped' })
+    await c.mirror(b)
+    await c.expectStatus({ mirror_topics: [{ partitions: [{ is_verified: true }] }] })
+    await c.link('pause l')
+    await copyAgain(b)
+    await expectEnd(b, log.endOffset)
+    await c.link('resume l')
+    expect(await c.link(PROMOTE)).toMatchObject(failure(/values of 1 key/))
   })
 })
 

@@ -49,6 +49,11 @@ function intercepting(intercept: (api: string, response: Response) => unknown) {
   return { dependencies: { openSourceConnection } }
 }
 
+function dropLeaders({ topics }: Response, topic: string): void {
+  for (const { name, partitions } of topics as { name: string; partitions: { leaderId: number }[] }[])
+    if (name === topic) for (const partition of partitions) partition.leaderId = -1
+}
+
 describe('the sync', () => {
   it('skips the records that Kafka Streams has deleted from a repartition topic, and no others', async () => {
     const [a, b] = await Promise.all([LinkedCluster.start(), LinkedCluster.start()])
@@ -202,6 +207,48 @@ describe('link add', () => {
     expect((await b.link('list')).text).toContain('there are no links')
   })
 
+  it('skips and reports an odd topic, unless the command names it', async () => {
+    const [a, b] = await startPair({ settings: { 'max.broker.partitions': '20' } })
+    const long = 'x'.repeat(249)
+    await Promise.all([a.create(long), a.create('wide')])
+    await addPartitions(a.kafka, 'wide', 19)
+    const add = `add l --from ${a.address} --prefix a. --topics`
+    expect(await b.link(`${add} orders,wide`)).toMatchObject(failure(/max.broker.partitions/))
+    expect(await b.link(`${add} *`)).toMatchObject({
+      exitCode: 0,
+      text: expect.stringMatching(/topic a.x+: it is skipped.*topic a.wide: it is skipped/s),
+    })
+    await b.expectStatus({ state: 'degraded', lag_seconds: null, mirror_topics: [{ lag_records: 0 }] })
+    expect(await b.link(`${PROMOTE} --timeout 0s`)).toMatchObject(failure(/a.wide/))
+    expect(await b.link('update l --exclude x*,wide')).toMatchObject({ exitCode: 0 })
+    expect(await b.link(PROMOTE)).toMatchObject({ exitCode: 0 })
+  })
+
+  it('lets you change a link while one of its topics has an error', async () => {
+    const [a, b] = await startPair()
+    await b.mirror(a, '--topics orders')
+    await deleteTopic(a.kafka, 'orders')
+    expect(await b.link('update l --exclude-groups billing')).toMatchObject({ exitCode: 0 })
+    expect(await b.link('update l --topics orders,typo')).toMatchObject(failure(/topic typo/))
+  })
+
+  it('does not wait for a topic without a leader', async () => {
+    const { dependencies } = intercepting(
+      (api, response) => api === 'Metadata' && dropLeaders(response, 'offline'),
+    )
+    const environment: typeof FAST_SYNC = {
+      ...FAST_SYNC,
+      setTimer: (ms, call, isPeriodic) =>
+        FAST_SYNC.setTimer(ms > 4_000 && ms <= 5_000 ? 500 : ms, call, isPeriodic),
+    }
+    const [a, b] = await startPair({ dependencies: { ...dependencies, environment } })
+    await a.create('offline')
+    expect(await b.link(`add l --from ${a.address} --topics *`)).toMatchObject({
+      exitCode: 0,
+      text: expect.stringContaining('warning: topic offline'),
+    })
+  })
+
   it('rejects a loop through two or three clusters, and skips one that forms later', async () => {
     const [[a, b], c] = await Promise.all([startPair(), LinkedCluster.start()])
     await b.mirror(a, '--topics * --prefix a.')
@@ -228,8 +275,8 @@ describe('link add', () => {
           )
       }),
     )
-    expect(await b.link(`add l --from ${a.address} --topics *`)).toMatchObject(
-      failure(/topic \.\.\/up\?\[2J: Topic name is invalid/),
+    expect((await b.link(`check --from ${a.address} --topics *`)).text).toMatch(
+      /topic \.\.\/up\?\[2J: it is skipped: Topic name is invalid/,
     )
     names = Array.from({ length: 10_001 }, (_, index) => `t${index}`)
     expect(await b.link(`add l --from ${a.address} --topics *`)).toMatchObject(
@@ -288,6 +335,46 @@ describe('promotion', () => {
     expect(await b.offsets('g')).toEqual({ orders: 4 })
     expect(await b.produce('orders')).toBe(await a.produce('orders'))
     expect(await b.link(PROMOTE)).toMatchObject({ exitCode: 0 })
+  })
+
+  it('waits for the groups that no broker of the source lists, because they have no coordinator', async () => {
+    let isOffline = true
+    const [a, b] = await startPair(
+      intercepting((api, response) => {
+        if (isOffline && api === 'Metadata') dropLeaders(response, '__consumer_offsets')
+        if (isOffline && api === 'ListGroups') Object.assign(response, { groups: [] })
+      }),
+    )
+    await a.commit('g', 'orders', 3)
+    await b.mirror(a)
+    expect(await b.link(`${PROMOTE} --timeout 0s`)).toMatchObject(failure(/no coordinator/))
+    isOffline = false
+    expect(await b.link(PROMOTE)).toMatchObject({ exitCode: 0 })
+    expect(await b.offsets('g')).toEqual({ orders: 3 })
+  })
+
+  it("waits until another broker of the source confirms a partition's leader", async () => {
+    let isrNodes = [1, 2]
+    const [a, b] = await startPair(
+      intercepting((api, { topics }) => {
+        for (const { partitions } of api === 'Metadata' ? (topics as { partitions: object[] }[]) : [])
+          for (const partition of partitions) Object.assign(partition, { replicaNodes: [1, 2], isrNodes })
+      }),
+    )
+    await b.mirror(a)
+    expect(await b.link(`${PROMOTE} --timeout 0s`)).toMatchObject(failure(/confirms its leader/))
+    isrNodes = [1]
+    expect(await b.link(PROMOTE)).toMatchObject({ exitCode: 0 })
+  })
+
+  it('names a skipped topic in a failover, also after the source has gone down', async () => {
+    const [a, b] = await startPair()
+    await b.mirror(a)
+    for (const cluster of [b, a]) await cluster.create('taken', 1)
+    await b.expectProblem('taken', /already exists/)
+    await a.api.stop()
+    await b.expectProblem('l', /failed to copy topics/)
+    expect((await b.link('failover l')).text).toContain('topic taken: it already exists')
   })
 
   it('rejects a delay topic, whose pending records only the source can deliver', async () => {

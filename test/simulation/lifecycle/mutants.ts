@@ -64,8 +64,8 @@ const LINK_MUTANTS: readonly LifecycleMutant[] = [
     /but a failover would lose/,
     edit(
       `${MIRROR}/fetch/mirror-partition.js`,
-      'lag.add(sentAtMs, highWatermark)',
-      'lag.add(sentAtMs, lastStableOffset)',
+      'lag.add(asOfMs, highWatermark)',
+      'lag.add(asOfMs, lastStableOffset)',
     ),
   ),
 ]

@@ -1,7 +1,8 @@
 import { isDeepStrictEqual } from 'node:util'
-import { describe, expect, it, vi } from 'vitest'
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { uuidToString } from '../../../src/base/uuid.ts'
 import { MetadataLoader } from '../../../src/broker/cluster/metadata-quorum/metadata-loader.ts'
+import { Connection } from '../../../src/kafka-client/connection/connection.ts'
 import type { MirrorPartitionStatus } from '../../../src/model/broker/link.ts'
 import { ERROR_CODES } from '../../../src/protocol/error-codes.ts'
 import { batchBaseOffset, batchRecordCount } from '../../../src/protocol/record-batch.ts'
@@ -639,4 +640,62 @@ describe('a promotion', () => {
       expect(response!.topics[0]!.partitions[0]).toMatchObject({ errorCode: ERROR_CODES.NONE, endOffset: 2 })
     }
   })
+})
+
+describe('a source leader that is cut off from its cluster, and keeps responding as in Kafka', () => {
+  /** Resolves to the other brokers. The old leader repeats its last responses. */
+  async function cutOffLeader(scene: Scene) {
+    const { east, network } = scene
+    await scene.write(east, ['a'])
+    await scene.until('mirroring', 1)
+    const leader = east.hosts[east.replicas('t').indexOf(east.leader('t')!)]!
+    const others = east.hosts.filter((host) => host !== leader)
+    const responses = new Map<string, unknown>()
+    const { request } = Connection.prototype
+    let isCutOff = false
+    const spy = vi.spyOn(Connection.prototype, 'request').mockImplementation(async function (
+      this: Connection,
+      ...args
+    ) {
+      if (this.address.host !== leader.hostName) return request.apply(this, args)
+      const key = JSON.stringify(args.slice(0, 2))
+      if (isCutOff && responses.has(key)) await scene.sleep(500)
+      else {
+        const response = await request.apply(this, args)
+        if (!isCutOff || !responses.has(key)) responses.set(key, response)
+      }
+      return responses.get(key) as never
+    })
+    onTestFinished(() => spy.mockRestore())
+    await scene.sleep(10_000)
+    isCutOff = true
+    for (const { name } of others) {
+      network.block(name, leader.name)
+      network.block(leader.name, name)
+    }
+    return others
+  }
+
+  scenario(
+    'is replaced by its successor',
+    async (scene) => {
+      await cutOffLeader(scene)
+      await scene.sleep(15_000)
+      await scene.until('mirroring', (await scene.write(scene.east, ['b'])) + 1)
+    },
+    { brokers: 3 },
+  )
+
+  scenario(
+    'does not lower the lag if it is the only broker that the link reaches',
+    async (scene) => {
+      for (const { name } of await cutOffLeader(scene))
+        for (const host of scene.west.hosts) scene.network.block(host.name, name)
+      await scene.sleep(15_000)
+      await scene.write(scene.east, ['b'])
+      await scene.sleep(20_000)
+      expect((await scene.until('mirroring', 1)).lagMs).toBeGreaterThan(20_000)
+    },
+    { brokers: 3 },
+  )
 })

@@ -144,6 +144,27 @@ describe('a revocation of write', () => {
     expect(mirror.allows('bob', 'write')).toBe(false)
   })
 
+  it('gives nothing to a denied user who joins a role', () => {
+    const mirror = new Mirror()
+    mirror.round(['allow all Role:w'], WRITERS)
+    mirror.round(['allow all Role:w', 'deny write eve'], { w: [...WRITERS.w, 'eve'] })
+    expect([mirror.allows('eve', 'write'), mirror.allows('bob', 'write')]).toEqual([false, true])
+  })
+
+  it('gives nothing to a user who leaves a denied role', () => {
+    const mirror = new Mirror()
+    mirror.round(['allow write *', 'deny write Role:banned'], { banned: ['eve'] })
+    mirror.round([])
+    expect([mirror.allows('eve', 'write'), mirror.allows('bob', 'write')]).toEqual([false, true])
+  })
+
+  it("does not keep another user's deleted deny rule", () => {
+    const mirror = new Mirror()
+    mirror.round(['allow write ann', 'allow write bob', 'deny all bob'])
+    mirror.round(['allow write bob'])
+    expect(mirror.allows('bob', 'write')).toBe(true)
+  })
+
   it('is none if the user keeps the permission through a role', () => {
     const mirror = new Mirror()
     mirror.round(['allow write bob'])
@@ -154,20 +175,21 @@ describe('a revocation of write', () => {
   })
 })
 
-it('never grants more than the source, except write to a user who had it, after any change of rules', () => {
+it('never grants more than the source, except write to a user who had it, after any change of rules and roles', () => {
   const random = seededRandom(1)
   const pick = <Item>(items: readonly Item[]) => items[Math.floor(random() * items.length)]!
   const users = ['ann', 'bob', 'eve']
   const principals = [...users, '*', 'Role:r', 'Role:s', 'Group:g']
   const someRule = () =>
     `${pick(['allow', 'allow', 'deny'])} ${pick(['read', 'write', 'all'])} ${pick(principals)}`
-  for (let run = 0; run < 1_000; run++) {
+  for (let run = 0; run < 2_000; run++) {
     const mirror = new Mirror()
     const roles = { r: ['ann', 'bob'], s: ['bob', 'eve'], g: ['eve'] }
     let source: string[] = []
     for (let step = 0; step < 6; step++) {
       const writers = users.filter((user) => mirror.allows(user, 'write'))
       source = [...source.filter(() => random() < 0.7), someRule(), someRule()]
+      if (run % 2 === 1) roles[pick(['r', 's'] as const)] = users.filter(() => random() < 0.5)
       mirror.round(source, roles)
       for (const user of users)
         for (const operation of ['read', 'write', 'delete']) {

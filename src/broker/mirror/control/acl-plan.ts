@@ -20,6 +20,7 @@ import {
   holdWrites,
   indexAcls,
   isAllow,
+  isAmong,
   isDeny,
   overlapsAnyOf,
   type RoleChanges,
@@ -33,6 +34,8 @@ import { ACLS_MAX, type SourceAccess, type SourceAcl, TEXT_LENGTH_MAX } from './
 
 /** A status lists this many warnings of each kind, so that they do not displace the others. */
 const WARNINGS_MAX = 20
+/** The start of each warning about a revocation that is held back. */
+export const REVOKED = 'the source has revoked write from'
 
 /** The ACLs and roles of this cluster, from the view of one link. */
 export interface LocalAccess {
@@ -54,9 +57,10 @@ export interface Target {
   /**
    * - `planned`: a topic that the link is about to create. It gets only deny rules, since a user can still take its name.
    * - `holding`: a mirror topic, for which `holdWrites` applies. `following`: it has the rules of the source.
+   * - `orphaned`: a mirror whose source topic is gone. The rules for its name are now about other records, so they only restrict.
    * - `dropped`: the link no longer selects it, and removes its copies.
    */
-  readonly state: 'planned' | 'holding' | 'following' | 'dropped'
+  readonly state: 'planned' | 'holding' | 'following' | 'orphaned' | 'dropped'
 }
 
 /** The copies that a topic or group must have. */
@@ -65,6 +69,8 @@ export interface TargetPlan extends Target {
   readonly wanted: readonly Rule[]
   /** The allow rules in `wanted` that replace a permission which this round removes. */
   readonly kept: readonly Rule[]
+  /** What `wanted` would be if no change were held back. */
+  readonly released: readonly Rule[]
   /** Identifies the changes that are held back, or is null if there are none. */
   readonly heldKey: string | null
   /** Set if the source's deny rules do not fit, so that a `planned` topic must not be created. */
@@ -120,9 +126,9 @@ export class AclPlanner {
   readonly problems: LinkProblem[] = []
   /** The roles whose members are known, by local principal: the link's own, and those that a plan names. */
   readonly roles = new Map<string, NonNullable<ReturnType<RoleChanges['get']>> & { readonly name: string }>()
+  readonly local: LocalAccess
   readonly #link: Link
   readonly #source: SourceAccess
-  readonly #local: LocalAccess
   readonly #isAllowedIfNoAcl: boolean
   readonly #sourceAclsOf
   readonly #otherAclsOf
@@ -135,7 +141,7 @@ export class AclPlanner {
   constructor(link: Link, source: SourceAccess, local: LocalAccess, isAllowedIfNoAcl: boolean) {
     this.#link = link
     this.#source = source
-    this.#local = local
+    this.local = local
     this.#isAllowedIfNoAcl = isAllowedIfNoAcl
     this.#sourceAclsOf = indexAcls(source.acls)
     this.#otherAclsOf = indexAcls(local.others)
@@ -145,8 +151,8 @@ export class AclPlanner {
   /** @param releasedKey the `heldKey` of changes that now apply. With any further change, all are held again. */
   plan(target: Target, releasedKey?: string): TargetPlan {
     const { type, name, sourceName, state } = target
-    const current = this.#local.copies[type].get(name) ?? []
-    const empty = { ...target, current, wanted: [], kept: [], heldKey: null, isTooLarge: false }
+    const current = this.local.copies[type].get(name) ?? []
+    const empty = { ...target, current, wanted: [], kept: [], released: [], heldKey: null, isTooLarge: false }
     if (state === 'dropped') return empty
     const lists = this.#sourceAclsOf(type, sourceName)
     // An ACL for a principal that no client has turns off `allow.everyone.if.no.acl.found` for the resource.
@@ -156,9 +162,11 @@ export class AclPlanner {
       principal: `Link:${this.#link.name}`,
       host: '*',
     }
-    const isOpenAtSource = lists.length === 0 && this.#source.isAllowedIfNoAcl === true
+    const inherited = state === 'orphaned' ? current : []
+    const ruleCount = sumBy([...lists, inherited], ({ length }) => length)
+    const isOpenAtSource = ruleCount === 0 && this.#source.isAllowedIfNoAcl === true
     const closed = this.#isAllowedIfNoAcl && !isOpenAtSource ? [closing] : []
-    if (sumBy(lists, ({ length }) => length) > Math.min(RULES_MAX, this.#rulesLeft)) {
+    if (ruleCount > Math.min(RULES_MAX, this.#rulesLeft)) {
       const message = `its ACLs are not copied: a link copies at most ${RULES_MAX} for one name, and ${ACLS_MAX} in total`
       this.problems.push(errorProblem(type, name, message))
       return { ...empty, wanted: [...current.filter(isDeny), ...closed], isTooLarge: true }
@@ -166,13 +174,20 @@ export class AclPlanner {
     const { rules, missingDenies } = this.#translate(target, lists.flat())
     const previous = current.filter(({ principal }) => principal !== closing.principal)
     // Without earlier copies, the source's rules are no change.
-    const held =
-      state === 'holding' && previous.length > 0 ? this.#hold(target, previous, rules, releasedKey) : null
-    const safe = withoutLimitedAllows(held?.rules ?? rules, missingDenies)
-    const wanted = [...(state === 'planned' ? safe.filter(isDeny) : safe), ...closed]
+    const canHold = (state === 'holding' || state === 'orphaned') && previous.length > 0
+    const held = canHold ? this.#hold(target, previous, rules, releasedKey) : null
+    const kept = held?.kept ?? []
+    const mayGrant = state === 'orphaned' ? isAmong([...inherited, ...kept]) : () => state !== 'planned'
+    const copiesOf = (list: readonly Rule[]) => [
+      ...withoutLimitedAllows(list, missingDenies).filter((rule) => isDeny(rule) || mayGrant(rule)),
+      ...inherited.filter(isDeny),
+      ...closed,
+    ]
+    const released = copiesOf(rules)
+    const wanted = held === null ? released : copiesOf(held.rules)
     this.#rulesLeft -= wanted.length
-    if (!isOpenAtSource) this.#reportLocalAllows(target, safe)
-    return { ...empty, wanted, kept: held?.kept ?? [], heldKey: held?.key ?? null }
+    if (!isOpenAtSource) this.#reportLocalAllows(target, state === 'planned' ? rules : wanted)
+    return { ...empty, wanted, kept, released, heldKey: held?.key ?? null }
   }
 
   /** Warns if the producers of a topic will be denied after its promotion. */
@@ -223,10 +238,10 @@ export class AclPlanner {
   #addRole(role: string): string | null {
     if (this.#roleFlaws.has(role)) return this.#roleFlaws.get(role)!
     const name = `${role}@${this.#link.name}`
-    const before = this.#local.roles.get(name)
+    const before = this.local.roles.get(name)
     const members = this.#source.membersOf(role)
     let flaw: string | null = null
-    if (before === undefined && this.#local.otherPrincipals.has(principalOfRole(name)))
+    if (before === undefined && this.local.otherPrincipals.has(principalOfRole(name)))
       flaw = `this cluster has another role ${name.slice(0, 100)}, or ACLs for it: delete them, or rename the link`
     else if (members === null) flaw = "the source's roles have too many members"
     else if ([principalOfRole(name), ...members].some(({ length }) => length > TEXT_LENGTH_MAX))
@@ -245,12 +260,7 @@ export class AclPlanner {
     const held = holdWrites(current, wanted, this.roles)
     if (held === null) return null
     if (held === 'too-large') {
-      this.#warn(
-        'held',
-        type,
-        name,
-        'the source has revoked write from too many users to keep it for a promotion',
-      )
+      this.#warn('held', type, name, `${REVOKED} too many users to keep it for a promotion`)
       return null
     }
     const changes = [...held.kept, ...held.omitted]
@@ -258,7 +268,7 @@ export class AclPlanner {
     if (key === releasedKey) return null
     const listed = changes.slice(0, 3).map(({ principal }) => principal.slice(0, 100))
     const principals = listed.join(', ') + (changes.length > 3 ? ` and ${changes.length - 3} more` : '')
-    const message = `the source has revoked write from ${principals}. The mirror keeps it, so that these producers can continue after a promotion. To revoke it here too, use 'millrace acl'`
+    const message = `${REVOKED} ${principals}. The mirror keeps it, so that these producers can continue after a promotion. To revoke it here too, use 'millrace acl'`
     this.#warn('held', type, name, message)
     return { ...held, key }
   }
@@ -268,12 +278,11 @@ export class AclPlanner {
     const lists = this.#otherAclsOf(type, name)
     if (lists.length === 0) return
     // A local role has other members than the source's role, so `copied` never has its rules.
-    const keys = new Set(copied.map(ruleKey))
+    const isCopied = isAmong(copied)
     const owner = principalOfUser(this.#link.owner?.name ?? '')
     for (const list of lists)
       for (const acl of list.slice(0, RULES_MAX)) {
-        if (isDeny(acl) || acl.principal === owner || this.#reported.has(acl) || keys.has(ruleKey(acl)))
-          continue
+        if (isDeny(acl) || acl.principal === owner || this.#reported.has(acl) || isCopied(acl)) continue
         this.#reported.add(acl)
         const pattern = acl.pattern === 'prefixed' ? acl.name + ACL_WILDCARD : acl.name
         const message = `the local ACL '${formatRule(acl)}' on ${type} '${pattern}' can grant more than the source does`

@@ -47,6 +47,12 @@ export function ruleKey({ permission, operation, principal, host }: Rule): strin
   return `${permission} ${operation} ${host.length} ${host} ${principal}`
 }
 
+/** Returns whether a rule equals one of `rules`. */
+export function isAmong(rules: readonly Rule[]): (rule: Rule) => boolean {
+  const keys = new Set(rules.map(ruleKey))
+  return (rule) => keys.has(ruleKey(rule))
+}
+
 /** Formats a rule for a message. */
 export function formatRule({ permission, operation, principal, host }: Rule): string {
   const from = host === ACL_WILDCARD ? '' : ` from ${host.slice(0, 50)}`
@@ -142,19 +148,21 @@ export function holdWrites(
     .flatMap((rule) => withOperations(rule, ['write', 'describe']))
     .flatMap((rule) => {
       const role = roles.get(rule.principal)
-      return role?.hasNewMembers ? forEach(role.before, rule) : rule
+      return role?.hasNewMembers ? forEach(role.before, rule) : [rule, ...forEach(role?.left ?? [], rule)]
     })
-  const oldKeys = new Set([...oldAllows, ...oldDenies].map(ruleKey))
-  const isNew = (rule: Rule) => coversWrite(rule) && !oldKeys.has(ruleKey(asWrite(rule)))
+  const isOld = isAmong([...oldAllows, ...oldDenies])
+  // For a new member of a role, its old rules are new too.
+  const isNew = (rule: Rule) =>
+    coversWrite(rule) && (roles.get(rule.principal)?.hasNewMembers || !isOld(asWrite(rule)))
   const hitsProducer = overlapsAnyOf(oldAllows)
   // `deny all` for a user without `write` is a ban. `deny write` can also hit a producer that has a local allow rule.
   const omitted = wanted.filter(
     (rule) => isDeny(rule) && isNew(rule) && (rule.operation === 'write' || hitsProducer(asWrite(rule))),
   )
-  const omittedKeys = new Set(omitted.map((rule) => ruleKey(asWrite(rule))))
+  const isOmitted = isAmong(omitted.map(asWrite))
   const isLimited = overlapsAnyOf(omitted.map(asWrite))
   const followed = wanted.flatMap((rule) => {
-    const isHeld = isDeny(rule) ? omittedKeys.has(ruleKey(asWrite(rule))) : isNew(rule) && isLimited(rule)
+    const isHeld = isDeny(rule) ? isOmitted(asWrite(rule)) : isNew(rule) && isLimited(rule)
     return isHeld ? withOperations(rule, NOT_FOR_PRODUCERS) : rule
   })
   const newAllows = followed.filter((rule) => isAllow(rule) && coversWrite(rule)).map(asWrite)
@@ -166,9 +174,10 @@ export function holdWrites(
     })
     .filter((rule) => !isStillAllowed(rule))
   if (rulesLeft >= 0 && kept.length + omitted.length === 0) return null
-  const followedKeys = new Set(followed.map(ruleKey))
+  const isFollowed = isAmong(followed)
   // The old deny rules may be all that limits a kept allow rule.
-  const keptDenies = oldDenies.filter((rule) => !followedKeys.has(ruleKey({ ...rule, operation: 'all' })))
+  const isNeeded = overlapsAnyOf([...kept, ...omitted].map((rule) => ({ ...rule, permission: 'allow' })))
+  const keptDenies = oldDenies.filter((rule) => isNeeded(rule) && !isFollowed({ ...rule, operation: 'all' }))
   const parts = [followed, keptDenies, kept]
   if (rulesLeft < 0 || sumBy(parts, ({ length }) => length) > RULES_MAX) return 'too-large'
   return { rules: parts.flat(), kept, omitted }

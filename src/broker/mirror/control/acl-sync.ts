@@ -1,6 +1,5 @@
 import { getOrCreate, groupBy, sumBy } from '../../../base/collections.ts'
 import { TimeSlice } from '../../../base/time-slice.ts'
-import { ClientError } from '../../../kafka-client/client-error.ts'
 import type { Cluster } from '../../../kafka-client/cluster.ts'
 import type { Link } from '../../../model/broker/link.ts'
 import { CLUSTER_RESOURCE_NAME } from '../../../model/security/access-control.ts'
@@ -23,27 +22,23 @@ import {
   type Target,
   type TargetPlan,
 } from './acl-plan.ts'
-import { formatRule, isAllow, isDeny, type Rule, ruleKey, withoutLimitedAllows } from './acl-rules.ts'
+import { formatRule, isAllow, isAmong, isDeny, type Rule, withoutLimitedAllows } from './acl-rules.ts'
 import {
   auditAsOwner,
+  type LinkAccess,
   type LinkContext,
   mirrorTopicsOf,
   ownerDenial,
   partitionStatusOf,
 } from './link-context.ts'
-import { errorProblem, LinkError, type LinkProblem, warningProblem } from './link-problem.ts'
+import { errorProblem, failureOf, LinkError, type LinkProblem, warningProblem } from './link-problem.ts'
 import { readSourceAccess, type SourceAccess, TEXT_LENGTH_MAX } from './source-acls.ts'
+import { listSourceTopics } from './source-topics.ts'
 
 export const ALTER_CLUSTER: Permission = { operation: 'alter', type: 'cluster', name: CLUSTER_RESOURCE_NAME }
 
 /** How long an operator has for revoking `write` from all producers of a topic, while some of them still write. */
 export const WRITE_HOLD_MS = 15 * 60_000
-
-/** The access of a `LinkSync` to its source and to the local metadata. */
-interface LinkSync {
-  read<Result>(link: Link, read: (source: Cluster) => Promise<Result>): Promise<Result>
-  change<Result>(link: Link, change: () => Promise<Result>): Promise<Result>
-}
 
 /** A topic that a link selects, by its local name and its name at the source. */
 type SelectedTopic = { readonly name: string; readonly sourceName: string }
@@ -53,14 +48,19 @@ interface Selection {
   readonly topics: readonly SelectedTopic[]
   readonly groupIds: readonly string[]
   /** Set for the last round before a promotion. */
-  readonly isFinal: boolean
+  readonly isFinal?: boolean
+  /** Set if `topics` exist, and are about to become mirrors. */
+  readonly attaches?: boolean
 }
 
-/** The revocations of `write` that a topic holds back. `endOffset` is the source's when `WRITE_HOLD_MS` had passed. */
+/** The revocations of `write` that a topic holds back. Times are monotonic. */
 interface Hold {
-  readonly key: string
+  readonly plan: TargetPlan
   readonly sinceMs: number
-  endOffset: number | null
+  /** The sum of the source's end offsets in the latest round since the revocation. */
+  polled?: { readonly endOffset: number; readonly atMs: number }
+  /** Set if the source has accepted a record since the revocation, and at least this much later. */
+  usedAfterMs?: number
 }
 
 /**
@@ -69,38 +69,52 @@ interface Hold {
  */
 export class AclCopier {
   readonly #context: LinkContext
-  readonly #sync: LinkSync
+  readonly #sync: LinkAccess
   /** By topic name. A new controller starts the durations again, so it holds a revocation longer, but never shorter. */
   #holds = new Map<string, Hold>()
 
-  constructor(context: LinkContext, sync: LinkSync) {
+  constructor(context: LinkContext, sync: LinkAccess) {
     this.#context = context
     this.#sync = sync
   }
 
   /**
-   * Stores the deny rules of the topics that do not exist yet, and resolves to `topics` without those for which that
-   * failed. Call it before topics are created: a local wildcard ACL would expose their records to denied users.
+   * Stores the deny rules of the topics that are no mirrors yet, and resolves to `topics` without those for which that
+   * failed. Call it before topics are created or attached: a local ACL would expose their records to denied users.
    */
   async protect<Topic extends SelectedTopic>(
     link: Link,
     topics: readonly Topic[],
     problems: LinkProblem[],
+    attaches = false,
   ): Promise<readonly Topic[]> {
-    const exists = ({ name }: Topic) => this.#context.metadata.image.topics.has(name)
-    if (!link.copiesAcls || topics.every(exists)) return topics
-    let ready = new Set<string>()
-    try {
-      // `run` follows in the same round, and reports the reasons.
-      ready = await this.#copy(link, { topics, groupIds: [], isFinal: false }, [])
-    } catch (error) {
-      if (!(error instanceof ClientError || error instanceof LinkError)) throw error
-    }
+    const isMirror = ({ name }: Topic) => !attaches && this.#context.metadata.image.topics.has(name)
+    if (!link.copiesAcls || topics.every(isMirror)) return topics
+    // `run` follows, and reports the reasons.
+    const ready = await this.#copy(link, { topics, groupIds: [], attaches }, []).catch(failureOf)
+    const message = `it can be ${attaches ? 'attached' : 'created'} when its deny rules have been copied`
     return topics.filter((topic) => {
-      if (exists(topic) || ready.has(topic.name)) return true
-      problems.push(errorProblem('topic', topic.name, 'it is created when its deny rules have been copied'))
+      if (isMirror(topic) || (ready instanceof Set && ready.has(topic.name))) return true
+      problems.push(errorProblem('topic', topic.name, message))
       return false
     })
+  }
+
+  /**
+   * Before a failover, applies the revocations of the topics that have stayed in use, and resolves to their names. It needs
+   * no source. Call it from a task of `LinkSync.changes`.
+   */
+  async release(link: Link, names: readonly string[]): Promise<string[]> {
+    if (!link.copiesAcls || ownerDenial(this.#context, link, [ALTER_CLUSTER]) !== null) return []
+    const plans = names.flatMap((name) => {
+      const hold = this.#holds.get(name)
+      if (hold?.usedAfterMs === undefined) return []
+      // Only the difference applies, because an operator can have removed other copies since the last round.
+      const { wanted, released } = hold.plan
+      return { ...hold.plan, current: without(wanted, released), wanted: without(released, wanted), kept: [] }
+    })
+    const failed = await new AclWriter(this.#context, link, []).apply(plans, null).catch(failureOf)
+    return plans.filter((plan) => failed instanceof Set && !failed.has(plan)).map(({ name }) => name)
   }
 
   /** @throws ClientError or LinkError if the ACLs were not or only partly copied */
@@ -109,11 +123,14 @@ export class AclCopier {
     else this.#holds.clear()
   }
 
-  /** Resolves to the names of the missing topics that may now be created. */
+  /** Resolves to the names of the topics that have all their deny rules. */
   async #copy(link: Link, selection: Selection, problems: LinkProblem[]): Promise<Set<string>> {
     const context = this.#context
-    const released = await this.#releasedTopics()
+    await this.#pollHolds()
     const source = await this.#sync.read(link, readSourceAccess)
+    // In this order, a topic that still has its ID had it when the ACLs were read.
+    const listed = await this.#sync.read(link, (cluster) => listSourceTopics(context, link, cluster, []))
+    const topicIds = new Map(listed.map(({ name, topicId }) => [name, topicId]))
     return this.#sync.change(link, async () => {
       const denial = ownerDenial(context, link, [ALTER_CLUSTER])
       if (denial !== null) throw new LinkError('conflict', denial)
@@ -121,43 +138,39 @@ export class AclCopier {
       const local = await slice.run(readLocalAccess(context.security.tables, link))
       const planner = new AclPlanner(link, source, local, isAllowedIfNoAcl(context))
       const holds = new Map<string, Hold>()
-      const targets = await targetsOf(context, link, source, local, selection)
+      const targets = await targetsOf(context, link, source, topicIds, local, selection)
       const plans = await slice.map(targets, (target) => {
         const previous = target.type === 'topic' ? this.#holds.get(target.name) : undefined
-        const plan = planner.plan(target, released.has(target.name) ? previous?.key : undefined)
+        const isDue = (previous?.usedAfterMs ?? 0) > WRITE_HOLD_MS
+        const plan = planner.plan(target, isDue ? previous!.plan.heldKey! : undefined)
         if (selection.isFinal) planner.checkProducers(plan)
         if (plan.heldKey === null) return plan
-        const started = { key: plan.heldKey, sinceMs: context.environment.monotonicMs(), endOffset: null }
-        holds.set(target.name, previous?.key === plan.heldKey ? previous : started)
+        const isSame = previous?.plan.heldKey === plan.heldKey
+        holds.set(target.name, { sinceMs: context.environment.monotonicMs(), ...(isSame && previous), plan })
         return plan
       })
       for (const problem of planner.problems) problems.push(problem)
-      const failed = await new AclWriter(context, link, problems).apply(plans, planner, local)
+      const failed = await new AclWriter(context, link, problems).apply(plans, planner)
       this.#holds = holds
-      const ready = plans.filter((plan) => plan.state === 'planned' && !plan.isTooLarge && !failed.has(plan))
+      const ready = plans.filter((plan) => plan.type === 'topic' && !plan.isTooLarge && !failed.has(plan))
       return new Set(ready.map(({ name }) => name))
     })
   }
 
-  /**
-   * Returns the topics that have received a record more than `WRITE_HOLD_MS` after a revocation. Such a topic is still in
-   * use at the source, so the revocation did not prepare a switch. An idle topic holds it for as long as it is idle.
-   */
-  async #releasedTopics(): Promise<Set<string>> {
-    const nowMs = this.#context.environment.monotonicMs()
-    const due = [...this.#holds].flatMap(([name, { sinceMs }]) =>
-      nowMs - sinceMs > WRITE_HOLD_MS ? { name } : [],
-    )
-    const statuses = due.length === 0 ? [] : await partitionStatusOf(this.#context, due)
-    const released = new Set<string>()
-    for (const [name, partitions] of groupBy(statuses, ({ topic }) => topic)) {
+  /** Finds the topics that are still in use at the source, which shows that a revocation did not prepare a switch. */
+  async #pollHolds(): Promise<void> {
+    const atMs = this.#context.environment.monotonicMs()
+    const topics = Array.from(this.#holds.values(), ({ plan }) => plan)
+    for (const [name, partitions] of groupBy(
+      await partitionStatusOf(this.#context, topics),
+      ({ topic }) => topic,
+    )) {
       if (partitions.some(({ sourceEndOffset }) => sourceEndOffset === null)) continue
       const endOffset = sumBy(partitions, ({ sourceEndOffset }) => sourceEndOffset!)
       const hold = this.#holds.get(name)!
-      hold.endOffset ??= endOffset
-      if (endOffset > hold.endOffset) released.add(name)
+      if (hold.polled && endOffset > hold.polled.endOffset) hold.usedAfterMs = hold.polled.atMs - hold.sinceMs
+      hold.polled = { endOffset, atMs }
     }
-    return released
   }
 }
 
@@ -170,6 +183,7 @@ async function targetsOf(
   context: LinkContext,
   link: Link,
   source: SourceAccess,
+  topicIds: ReadonlyMap<string, string>,
   { copies }: LocalAccess,
   selection: Selection,
 ): Promise<Target[]> {
@@ -181,8 +195,10 @@ async function targetsOf(
     if (!promoted.has(name) && !topics.has(name)) topics.set(name, { type: 'topic', name, sourceName, state })
   }
   for (const { name, mirror } of mirrorTopicsOf(context, link.name))
-    if (mirror.phase === 'mirroring') add(name, mirror.topic, 'holding')
-  for (const { name, sourceName } of selection.topics) if (!exists(name)) add(name, sourceName, 'planned')
+    if (mirror.phase === 'mirroring')
+      add(name, mirror.topic, topicIds.get(name) === mirror.topicId ? 'holding' : 'orphaned')
+  for (const { name, sourceName } of selection.topics)
+    if (selection.attaches || !exists(name)) add(name, sourceName, exists(name) ? 'following' : 'planned')
   // Otherwise, a local topic that takes the name of a deleted mirror would be open to the source's users.
   for (const name of copies.topic.keys()) if (!exists(name)) add(name, name, 'dropped')
   const named = source.acls.flatMap(({ type, pattern, name }) =>
@@ -235,22 +251,14 @@ class AclWriter {
   /**
    * Resolves to the plans that lack a deny rule. The steps first restrict, then change the roles, and then grant. If
    * they end anywhere, each user has at most the old or the new permissions.
+   * @param planner Null leaves the roles unchanged.
    * @throws LinkError if a permission could not be revoked
    */
-  async apply(
-    plans: readonly TargetPlan[],
-    { roles }: AclPlanner,
-    local: LocalAccess,
-  ): Promise<Set<TargetPlan>> {
+  async apply(plans: readonly TargetPlan[], planner: AclPlanner | null): Promise<Set<TargetPlan>> {
     await this.#add(plans, ({ wanted }) => wanted.filter(isDeny))
     await this.#add(plans, (plan) => plan.kept.filter(isAmong(this.#allowsOf(plan))))
     await this.#removeStaleAllows(plans)
-    // The ACLs of a promoted topic and those that a user has added keep their roles too.
-    const named = new Set(local.otherPrincipals)
-    const managed = new Set(plans.map(({ current }) => current))
-    for (const rules of [...local.copies.topic.values(), ...plans.map(({ wanted }) => wanted)])
-      if (!managed.has(rules)) for (const { principal } of rules) named.add(principal)
-    const failedRoles = await this.#changeRoles(roles, named, local)
+    const failedRoles = planner === null ? new Set() : await this.#changeRoles(plans, planner)
     if (failedRoles.size > 0) {
       for (const plan of plans)
         for (const rule of plan.wanted)
@@ -319,12 +327,16 @@ class AclWriter {
     return changes.flat()
   }
 
-  /** Gives the `named` roles their members, and deletes the others. Resolves to the principals of the incomplete ones. */
-  async #changeRoles(
-    roles: AclPlanner['roles'],
-    named: ReadonlySet<string>,
-    local: LocalAccess,
-  ): Promise<Set<string>> {
+  /** Gives the roles that ACLs name their members, and deletes the others. Resolves to the principals of the incomplete ones. */
+  async #changeRoles(plans: readonly TargetPlan[], { roles, local }: AclPlanner): Promise<Set<string>> {
+    // The ACLs of a promoted topic and those that a user has added keep their roles too.
+    const named = new Set(local.otherPrincipals)
+    const managed = new Set(plans.map(({ current }) => current))
+    for (const rules of [
+      ...local.copies.topic.values(),
+      ...plans.flatMap((plan) => [plan.wanted, plan.released]),
+    ])
+      if (!managed.has(rules)) for (const { principal } of rules) named.add(principal)
     const entryChange = (principal: string, name: string, value: string | null) => ({
       principal,
       entry: roleEntryName(name),
@@ -394,11 +406,6 @@ class AclWriter {
   }
 }
 
-function isAmong(rules: readonly Rule[]): (rule: Rule) => boolean {
-  const keys = new Set(rules.map(ruleKey))
-  return (rule) => keys.has(ruleKey(rule))
-}
-
 function without(rules: readonly Rule[], others: readonly Rule[]): Rule[] {
   const isOther = isAmong(others)
   return rules.filter((rule) => !isOther(rule))
@@ -412,7 +419,7 @@ export async function checkAcls(
   context: LinkContext,
   link: Link,
   cluster: Cluster,
-  selection: Omit<Selection, 'isFinal'>,
+  selection: Selection,
 ): Promise<LinkProblem[]> {
   const source = await readSourceAccess(cluster)
   const slice = new TimeSlice(context.environment)

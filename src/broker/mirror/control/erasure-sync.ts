@@ -38,6 +38,7 @@ import { requestFromMillrace } from './link-api.ts'
 import {
   auditAsOwner,
   isStoppedForGood,
+  type LinkAccess,
   type LinkContext,
   type MirrorTopic,
   mirrorTopicsOf,
@@ -47,12 +48,6 @@ import {
   submitEach,
 } from './link-context.ts'
 import { errorProblem, LinkError, type LinkProblem, warningProblem } from './link-problem.ts'
-
-/** The access of a `LinkSync` to its source and to the local metadata. */
-interface LinkSync {
-  read<Result>(link: Link, read: (source: Cluster) => Promise<Result>): Promise<Result>
-  change(link: Link, change: () => Promise<void>): Promise<void>
-}
 
 /** All links count as one user, so that they leave half of the cluster's limits to local requests. */
 const OWNER = 'links'
@@ -66,11 +61,11 @@ const INVALID_AT_SOURCE =
 /** Copies the erasure requests of a Millrace source for the topics that one link mirrors, and reports their state. */
 export class ErasureCopier {
   readonly #context: LinkContext
-  readonly #sync: LinkSync
+  readonly #sync: LinkAccess
   /** `ErasurePlan.settled` of the previous round. */
   #settled: ReadonlyMap<string, string> = new Map()
 
-  constructor(context: LinkContext, sync: LinkSync) {
+  constructor(context: LinkContext, sync: LinkAccess) {
     this.#context = context
     this.#sync = sync
   }

@@ -1,5 +1,6 @@
 import { SerialQueue } from '../../../base/serial-queue.ts'
 import { TimeSlice } from '../../../base/time-slice.ts'
+import { withTimeout } from '../../../base/timing.ts'
 import { listGroups } from '../../../kafka-client/admin/group-admin.ts'
 import { describeMembership, type GroupType } from '../../../kafka-client/admin/group-membership.ts'
 import { ClientError, isKafkaError } from '../../../kafka-client/client-error.ts'
@@ -13,11 +14,12 @@ import {
 import { partitionKey, topicsOf } from '../../../kafka-client/topic-partition.ts'
 import type { Link } from '../../../model/broker/link.ts'
 import type { Permission } from '../../../model/security/permissions.ts'
+import { OFFSETS_TOPIC } from '../../metadata/internal-topics.ts'
 import { selectsGroup } from '../../metadata/link-selection.ts'
 import { sourceErrorMessage } from '../source-cluster.ts'
 import { auditAsOwner, type LinkContext, mapInChunks, onTopic, ownerDenial } from './link-context.ts'
 import { errorProblem, LinkError, type LinkProblem, warningProblem } from './link-problem.ts'
-import { checkSize } from './source-session.ts'
+import { checkSize, ITEM_TIMEOUT_MS } from './source-session.ts'
 
 const GROUPS_MAX = 20_000
 const GROUP_ID_LENGTH_MAX = 1_000
@@ -68,6 +70,13 @@ export async function listSourceGroups(
   return groups.filter(({ groupId }, index) => groupId !== groups[index - 1]?.groupId)
 }
 
+/** @throws LinkError if some groups have no coordinator, because no broker then lists them or returns an error */
+export async function requireCoordinators(source: Cluster): Promise<void> {
+  const [topic] = await source.describeTopics([OFFSETS_TOPIC])
+  if (topic?.partitions.some(({ leaderId }) => leaderId < 0))
+    throw new LinkError('conflict', `some groups have no coordinator: check ${OFFSETS_TOPIC} at the source`)
+}
+
 /**
  * Reads a source group's offsets in the local topics `topics`, or returns why the source rejected the request.
  * `isFinal` waits for the offsets of open transactions.
@@ -79,7 +88,7 @@ export async function readGroupOffsets(
   topics: ReadonlySet<string>,
   isFinal: boolean,
 ): Promise<GroupOffsets | LinkProblem> {
-  try {
+  const read = async () => {
     const hasMembers =
       state === '' && isFinal
         ? (await describeMembership(source, groupId)).members.length > 0
@@ -89,6 +98,10 @@ export async function readGroupOffsets(
       .map((offset) => ({ ...offset, topic: link.prefix + offset.topic }))
       .filter(({ topic }) => topics.has(topic))
     return { groupId, offsets, hasMembers }
+  }
+  try {
+    const late = errorProblem('group', groupId, 'the source did not return its offsets in time')
+    return await withTimeout(source.environment, ITEM_TIMEOUT_MS, read(), late)
   } catch (error) {
     if (!(error instanceof ClientError)) throw error
     return errorProblem('group', groupId, `at the source: ${sourceErrorMessage(error)}`)

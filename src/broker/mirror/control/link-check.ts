@@ -1,4 +1,5 @@
 import { sumBy } from '../../../base/collections.ts'
+import { withTimeout } from '../../../base/timing.ts'
 import { ZERO_UUID } from '../../../base/uuid.ts'
 import { describeLogDirectories } from '../../../kafka-client/admin/cluster-admin.ts'
 import { describeQuotas } from '../../../kafka-client/admin/quota-admin.ts'
@@ -22,6 +23,7 @@ import {
   batchMagic,
   batchRecordCount,
 } from '../../../protocol/record-batch.ts'
+import { selectsGroup, selectsTopic } from '../../metadata/link-selection.ts'
 import { mirrorOf } from '../../options/mirror-configs.ts'
 import { isSameBatch } from '../fetch/source-batches.ts'
 import { sourceErrorMessage } from '../source-cluster.ts'
@@ -31,6 +33,7 @@ import { commitPermissions, listSourceGroups, readGroupOffsets, shareGroupWarnin
 import { asOwner, type LinkContext, mapInChunks, onTopic, ownerDenial, submitEach } from './link-context.ts'
 import {
   errorProblem,
+  isError,
   LinkError,
   type LinkProblem,
   sanitize,
@@ -38,7 +41,7 @@ import {
   warningProblem,
 } from './link-problem.ts'
 import { describeSourceAcls } from './source-acls.ts'
-import { SourceSession, unreadableSource } from './source-session.ts'
+import { ITEM_TIMEOUT_MS, SourceSession, unreadableSource } from './source-session.ts'
 import {
   CLUSTER_ID_PATTERN,
   configWarningsOf,
@@ -69,6 +72,9 @@ interface LinkCheck {
   readonly problems: LinkProblem[]
 }
 
+/** A check in progress. `obstacles` are the errors that this cluster causes: a name that is taken, or a missing permission. */
+type Findings = LinkCheck & { readonly obstacles: LinkProblem[] }
+
 /**
  * Verifies a link against its source and the local cluster, and changes nothing. The mode `access` verifies only
  * the connection. `attach` accepts existing topics whose records the source also has.
@@ -78,6 +84,7 @@ export async function checkLink(
   context: LinkContext,
   link: Link,
   mode: 'access' | 'create' | 'attach',
+  previous: Link | null = null,
 ): Promise<LinkCheck> {
   const session = new SourceSession(context)
   try {
@@ -88,10 +95,11 @@ export async function checkLink(
       if (clusterId === context.metadata.image.clusterId)
         throw new LinkError('conflict', 'the source is this cluster: a link must read another one')
       const verified = { ...link, sourceClusterId: clusterId }
-      const check: LinkCheck = {
+      const check: Findings = {
         sourceClusterId: clusterId,
         topics: [],
         groups: [],
+        obstacles: [],
         problems: await checkServices(context, verified),
       }
       if (mode === 'access' || link.topics.length === 0) return check
@@ -100,7 +108,7 @@ export async function checkLink(
       await checkGroups(context, verified, source, check)
       await checkCapacity(context, verified, source, check)
       await checkSecurity(context, verified, source, check)
-      return check
+      return skipOddItems(link, mode === 'attach' ? null : previous, check)
     })
   } catch (error) {
     if (!(error instanceof ClientError)) throw error
@@ -108,6 +116,25 @@ export async function checkLink(
   } finally {
     session.close()
   }
+}
+
+/**
+ * Turns the errors of single topics and groups into warnings, so that the source's users cannot block a link. What looks
+ * like an operator's mistake stays an error, unless the `previous` link has selected the same name.
+ */
+function skipOddItems(link: Link, previous: Link | null, { obstacles, ...check }: Findings): LinkCheck {
+  const failed = new Set(check.problems.filter(isError).map(({ type, name }) => `${type} ${name}`))
+  const topics = check.topics.filter(({ name }) => !failed.has(`topic ${name}`))
+  const problems = [...obstacles, ...check.problems].map((problem, index) => {
+    const { type, message } = problem
+    if (type === 'link' || !isError(problem)) return problem
+    const name = problem.name.slice(type === 'topic' ? link.prefix.length : 0)
+    const isNew =
+      previous?.prefix !== link.prefix || !(type === 'topic' ? selectsTopic : selectsGroup)(previous, name)
+    const isMistake = index < obstacles.length || topics.length === 0 || link[`${type}s`].includes(name)
+    return isNew && isMistake ? problem : warningProblem(type, problem.name, `it is skipped: ${message}`)
+  })
+  return { ...check, topics, problems }
 }
 
 async function checkServices(context: LinkContext, link: Link): Promise<LinkProblem[]> {
@@ -127,7 +154,7 @@ async function checkTopics(
   context: LinkContext,
   link: Link,
   source: Cluster,
-  { topics, problems }: LinkCheck,
+  { topics, problems, obstacles }: Findings,
   attaches: boolean,
 ): Promise<void> {
   const listed = await listSourceTopics(context, link, source, problems)
@@ -150,14 +177,21 @@ async function checkTopics(
       error = cause.message
     }
     error ??= ownerDenial(context, link, servicePermissionsOf(context, topic))
-    if (error !== null) problems.push(errorProblem('topic', topic.name, error))
+    if (error !== null) obstacles.push(errorProblem('topic', topic.name, error))
+    else if (action === 'create' && topic.partitionCount > partitionsLeftOf(context))
+      problems.push(errorProblem('topic', topic.name, `its partitions ${NO_PARTITIONS_LEFT}`))
     else topics.push({ ...topic, action, sizeBytes: null })
     problems.push(...configWarningsOf(topic))
   }
   const created = topics.filter(({ action }) => action === 'create')
   const errors = await submitEach(context, created, (chunk) => creationOf(context, link, chunk, true))
   problems.push(...topicErrors(created, errors))
-  const probes = await mapInChunks(created.slice(0, PROBES_MAX), (topic) => probeTopic(source, topic))
+  const deadlineMs = context.environment.monotonicMs() + ITEM_TIMEOUT_MS
+  const probes = await mapInChunks(created.slice(0, PROBES_MAX), async (topic) => {
+    const leftMs = deadlineMs - context.environment.monotonicMs()
+    const late = [warningProblem('topic', topic.name, 'its records could not be checked in time')]
+    return leftMs > 0 ? withTimeout(context.environment, leftMs, probeTopic(source, topic), late) : late
+  })
   problems.push(...probes.flat())
 }
 
@@ -168,22 +202,12 @@ async function probeTopic(source: Cluster, { name, sourceName }: DescribedTopic)
     const [startOffset] = (await offsetsAt(source, [partition], { kind: 'earliest' })).values()
     const header = await readBatchHeader(source, partition, startOffset!)
     if (header === null || batchMagic(header, 0) >= 2) return []
-    return [
-      errorProblem(
-        'topic',
-        name,
-        'it has records in the message format of Kafka 0.10 or older, which cannot be mirrored',
-      ),
-    ]
+    const message = 'it has records in the message format of Kafka 0.10 or older, which cannot be mirrored'
+    return [errorProblem('topic', name, message)]
   } catch (error) {
     if (!isKafkaError(error)) throw error
-    return [
-      (error.name.endsWith('AUTHORIZATION_FAILED') ? errorProblem : warningProblem)(
-        'topic',
-        name,
-        `at the source: ${sourceErrorMessage(error)}`,
-      ),
-    ]
+    const create = error.name.endsWith('AUTHORIZATION_FAILED') ? errorProblem : warningProblem
+    return [create('topic', name, `at the source: ${sourceErrorMessage(error)}`)]
   }
 }
 
@@ -254,7 +278,7 @@ async function checkGroups(
   context: LinkContext,
   link: Link,
   source: Cluster,
-  check: LinkCheck,
+  check: Findings,
 ): Promise<void> {
   const groups = await listSourceGroups(link, source, check.problems)
   const topics = new Set(check.topics.map(({ name }) => name))
@@ -272,7 +296,7 @@ async function checkGroups(
     const denial = ownerDenial(context, link, commitPermissions(result))
     return denial === null
       ? check.groups.push(sanitize(group.groupId))
-      : check.problems.push(errorProblem('group', group.groupId, denial))
+      : check.obstacles.push(errorProblem('group', group.groupId, denial))
   })
   check.groups.sort()
 }

@@ -43,6 +43,12 @@ export interface LinkContext extends MirrorDependencies {
   loadAdminBackend(): Promise<AdminBackend>
 }
 
+/** The access of a `LinkSync` to its source and to the local metadata. */
+export interface LinkAccess {
+  read<Result>(link: Link, read: (source: Cluster) => Promise<Result>): Promise<Result>
+  change<Result>(link: Link, change: () => Promise<Result>): Promise<Result>
+}
+
 /** A local topic that a link writes. */
 export type MirrorTopic = TopicImage & { readonly mirror: MirrorSource }
 

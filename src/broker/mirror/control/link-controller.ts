@@ -30,8 +30,9 @@ import {
 } from './link-problem.ts'
 import { type Repair, repairMirrors } from './link-repair.ts'
 import { LinkSync } from './link-sync.ts'
-import { advancePromotion, failoverWarnings, preparePromotion, promotingTopicsOf } from './promotion.ts'
+import { advancePromotion, prepareFailover, preparePromotion, promotingTopicsOf } from './promotion.ts'
 import { unreadableSource } from './source-session.ts'
+import type { DescribedTopic } from './source-topics.ts'
 
 const SYNC_INTERVAL_MS = 5_000
 const SEAL_POLL_MS = 50
@@ -94,12 +95,8 @@ export class LinkController {
     /** Makes one attempt. Resolves to its problems, and the topics are writable if none is an error. A null `quietMs` only checks. */
     promote: (request: Selection & { quietMs: number | null }) => this.#promote(request, request.quietMs),
     failover: async ({ name, topics }: Selection) => {
-      const warnings = await failoverWarnings(
-        this.#context,
-        storedLink(this.#context, name),
-        this.#syncOf(name),
-        topics,
-      )
+      const link = storedLink(this.#context, name)
+      const warnings = await prepareFailover(this.#context, link, this.#syncOf(name), topics)
       await this.#update(name, (link) => this.#withPromoted(link, topics))
       return worstOf([...(await this.#seal(name)), ...warnings])
     },
@@ -264,10 +261,11 @@ export class LinkController {
       !keeps('bytesPerSecondMax')
     const check = isThrottleChange
       ? null
-      : await checkLink(context, link, attaches ? 'attach' : keepsSelection ? 'access' : 'create')
+      : await checkLink(context, link, attaches ? 'attach' : keepsSelection ? 'access' : 'create', previous)
     const errors = check?.problems.filter(isError) ?? []
     if (errors.length > 0)
       throw new LinkError('conflict', `cannot save link ${name}: ${formatProblems(errors)}`)
+    const saved = { ...link, sourceClusterId: check?.sourceClusterId ?? previous!.sourceClusterId }
     const attached = check?.topics.filter(({ action }) => action === 'attach') ?? []
     await this.#syncOf(name).changes.run(async () => {
       if (!isSameJson(linkOf(context.metadata.image, name), previous))
@@ -283,22 +281,27 @@ export class LinkController {
       if (denial !== null) throw new LinkError('conflict', `cannot save link ${name}: ${denial}`)
       // The source can have further topics that the new patterns select.
       if (!keepsSelection) this.#syncOf(name).covered = null
-      await this.#store(name, {
-        ...link,
-        sourceClusterId: check?.sourceClusterId ?? previous!.sourceClusterId,
-      })
-      const failures = await changeMirrors(
-        context,
-        attached.map((topic) => ({ name: topic.name, from: null, to: topic.mirror })),
-      )
-      if (failures.length > 0)
-        throw new LinkError(
-          'conflict',
-          `link ${name} was saved, but not all topics were attached: ${formatProblems(failures)}`,
-        )
+      await this.#store(name, saved)
     })
+    if (attached.length > 0) await this.#attach(saved, attached)
     void this.#reconcile(name)
     return worstOf(check?.problems ?? [])
+  }
+
+  /** Turns existing topics into mirrors of a stored link. */
+  async #attach(link: Link, topics: readonly DescribedTopic[]): Promise<void> {
+    const sync = this.#syncOf(link.name)
+    const failures: LinkProblem[] = []
+    await sync.rounds.run(async () => {
+      const ready = await sync.acls.protect(link, topics, failures, true)
+      const changes = ready.map(({ name, mirror }) => ({ name, from: null, to: mirror }))
+      failures.push(...(await sync.change(link, () => changeMirrors(this.#context, changes))))
+    })
+    if (failures.length > 0)
+      throw new LinkError(
+        'conflict',
+        `link ${link.name} was saved, but not all topics were attached: ${formatProblems(failures)}; run 'millrace link update ${link.name} --attach'`,
+      )
   }
 
   /** Returns `link` with the record that these topics are promoted. Storing it is the point of no return. */

@@ -1,3 +1,4 @@
+import { ClientError } from '../../../kafka-client/client-error.ts'
 import type { PermissionCheck } from '../../../model/security/permissions.ts'
 
 /** A finding that is reported as a value: something that a link does not copy. An error blocks a planned promotion, and a warning does not. */
@@ -18,6 +19,12 @@ export class LinkError extends Error {
     super(message)
     this.type = type
   }
+}
+
+/** Returns an error that a source or the local metadata has caused, and throws any other. */
+export function failureOf(error: unknown): ClientError | LinkError {
+  if (error instanceof ClientError || error instanceof LinkError) return error
+  throw error
 }
 
 const TEXT_LENGTH_MAX = 600

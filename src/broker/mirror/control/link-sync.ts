@@ -1,13 +1,12 @@
 import { chunksOf, isSameJson } from '../../../base/collections.ts'
 import { SerialQueue } from '../../../base/serial-queue.ts'
 import { TimeSlice } from '../../../base/time-slice.ts'
-import { withTimeout } from '../../../base/timing.ts'
-import { ClientError } from '../../../kafka-client/client-error.ts'
 import type { Cluster } from '../../../kafka-client/cluster.ts'
 import { partitionKey } from '../../../kafka-client/topic-partition.ts'
 import type { Link } from '../../../model/broker/link.ts'
 import { linkOf } from '../../metadata/links.ts'
 import { isFullyFenced } from '../../metadata/write-fence.ts'
+import { REVOKED } from './acl-plan.ts'
 import { AclCopier } from './acl-sync.ts'
 import { ErasureCopier } from './erasure-sync.ts'
 import {
@@ -17,6 +16,7 @@ import {
   OffsetCopier,
   type RoundKind,
   readGroupOffsets,
+  requireCoordinators,
   shareGroupWarning,
 } from './group-sync.ts'
 import {
@@ -27,7 +27,7 @@ import {
   partitionStatusOf,
   windowOf,
 } from './link-context.ts'
-import { errorProblem, isError, LinkError, type LinkProblem } from './link-problem.ts'
+import { errorProblem, failureOf, isError, LinkError, type LinkProblem } from './link-problem.ts'
 import { SourceSession } from './source-session.ts'
 import {
   configWarningsOf,
@@ -41,7 +41,6 @@ import { syncTopics, topicObstacle } from './topic-sync.ts'
 const ITEMS_PER_ROUND_MAX = 500
 const GROUPS_PER_STEP_MAX = 25
 const READ_TIMEOUT_MS = 20_000
-const GROUP_TIMEOUT_MS = 5_000
 
 /** The state of one round of copying. */
 interface Round {
@@ -71,11 +70,13 @@ export class LinkSync {
   covered: { readonly atMs: number; readonly names: readonly string[] } | null = null
   /** The monotonic time before which a failover loses no record, as of the controller's latest poll, or null. */
   completeMs: number | null = null
+  readonly acls: AclCopier
   readonly #context: LinkContext
   readonly #session: SourceSession
   readonly #offsets = new OffsetCopier()
   readonly #erasures: ErasureCopier
-  readonly #acls: AclCopier
+  /** By step of a round, its problems when it last completed. They outlast an outage of the source and a pause. */
+  readonly #findings = new Map<string, readonly LinkProblem[]>()
   #roundCount = 0
   #isClosed = false
 
@@ -83,7 +84,7 @@ export class LinkSync {
     this.#context = context
     this.#session = new SourceSession(context)
     this.#erasures = new ErasureCopier(context, this)
-    this.#acls = new AclCopier(context, this)
+    this.acls = new AclCopier(context, this)
   }
 
   /** The time of `covered`, or null if there is none or a mirror has been deleted since. */
@@ -121,23 +122,14 @@ export class LinkSync {
     promoted: ReadonlySet<string> | null = null,
   ): Promise<readonly LinkProblem[]> {
     const startMs = this.#context.environment.monotonicMs()
-    const round: Round = {
-      link,
-      kind,
-      problems: [],
-      deferred: new Set(),
-      topics: [],
-      groupIds: [],
-    }
+    const round: Round = { link, kind, problems: [], deferred: new Set(), topics: [], groupIds: [] }
     const attempt = async (subject: string, step: () => Promise<unknown>): Promise<boolean> => {
-      try {
-        await step()
-        return true
-      } catch (error) {
-        if (!(error instanceof ClientError || error instanceof LinkError)) throw error
+      const { length } = round.problems
+      const error = await step().then(() => null, failureOf)
+      if (error)
         round.problems.push(errorProblem('link', link.name, `failed to copy ${subject}: ${error.message}`))
-        return false
-      }
+      else if (kind === 'periodic') this.#findings.set(subject, round.problems.slice(length))
+      return error === null
     }
     const hasTopics = await attempt('topics', () => this.#copyTopics(round))
     const hasOffsets = hasTopics && (await attempt('group offsets', () => this.#copyOffsets(round, promoted)))
@@ -153,6 +145,15 @@ export class LinkSync {
     const deferred = this.problems.filter(({ type, name }) => round.deferred.has(`${type} ${name}`))
     this.problems = [...new Set([...round.problems, ...deferred])]
     return this.problems
+  }
+
+  /** Applies the revocations that a failover of these topics must not undo, and resolves to the last known problems. */
+  async prepareFailover(link: Link, names: readonly string[]): Promise<LinkProblem[]> {
+    const released = await this.changes.run(() => this.acls.release(link, names))
+    const problems = new Set([...this.#findings.values(), this.problems].flat())
+    return [...problems].filter(
+      ({ name, message }) => !(message.startsWith(REVOKED) && released.includes(name)),
+    )
   }
 
   /** Closes the connections until the next round. */
@@ -187,7 +188,7 @@ export class LinkSync {
     const verdicts = await new TimeSlice(context.environment).map(listed, isCopied)
     const isListComplete = !problems.some(isError)
     round.topics = listed.filter((_, index) => verdicts[index])
-    round.topics = await this.#acls.protect(link, round.topics, problems)
+    round.topics = await this.acls.protect(link, round.topics, problems)
     const selected = this.#select(round, round.topics, ({ name }) => `topic ${name}`)
     for (const chunk of chunksOf(selected, ITEMS_PER_ROUND_MAX)) {
       const described = await this.read(link, (source) =>
@@ -218,6 +219,7 @@ export class LinkSync {
     const isFinal = kind === 'final'
     const context = this.#context
     const groups = await this.read(link, (source) => listSourceGroups(link, source, problems))
+    if (kind !== 'periodic' && link.groups.length > 0) await this.read(link, requireCoordinators)
     round.groupIds = groups.map(({ groupId }) => groupId)
     this.#offsets.retainOnly(new Set(round.groupIds))
     const topics = new Set(round.topics.map(({ name }) => name).filter((name) => promoted?.has(name) ?? true))
@@ -241,15 +243,7 @@ export class LinkSync {
     )
     for (const chunk of chunksOf(selected, GROUPS_PER_STEP_MAX)) {
       const results = await this.read(link, (source) =>
-        mapInChunks(chunk, (group) =>
-          // A group whose coordinator is down must not use up the time of the others.
-          withTimeout(
-            context.environment,
-            GROUP_TIMEOUT_MS,
-            readGroupOffsets(link, source, group, topics, isFinal),
-            errorProblem('group', group.groupId, 'the source did not return its offsets in time'),
-          ),
-        ),
+        mapInChunks(chunk, (group) => readGroupOffsets(link, source, group, topics, isFinal)),
       )
       const copy = (local: Cluster) =>
         mapInChunks(results, async (group) => {
@@ -266,7 +260,7 @@ export class LinkSync {
   }
 
   #copyAcls(round: Round): Promise<void> {
-    return this.#acls.run(round.link, { ...round, isFinal: round.kind !== 'periodic' }, round.problems)
+    return this.acls.run(round.link, { ...round, isFinal: round.kind !== 'periodic' }, round.problems)
   }
 }
 

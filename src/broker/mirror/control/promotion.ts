@@ -14,8 +14,8 @@ import {
 import { errorProblem, formatProblems, LinkError, type LinkProblem } from './link-problem.ts'
 import type { LinkSync } from './link-sync.ts'
 
-/** A dry run accepts this lag, which a promotion copies while it waits. */
-const DRY_RUN_LAG_MS_MAX = 10_000
+/** A promotion copies this lag while it waits. Equal ends with a higher one can come from a deposed leader of the source. */
+const LAG_MS_MAX = 10_000
 
 /**
  * Makes one attempt to prepare a planned promotion: verifies that the source has been idle for `quietMs` and that the
@@ -63,10 +63,10 @@ export async function preparePromotion(
   const waiting = statuses.flatMap(({ topic, partition, endOffset, lagMs }) => {
     const key = partitionKey(topic.slice(link.prefix.length), partition)
     const reason =
-      quietMs === null
-        ? (lagMs ?? Number.POSITIVE_INFINITY) > DRY_RUN_LAG_MS_MAX &&
-          `partition ${partition} has not caught up with the source`
-        : tailObstacle(partition, endOffset, ends.get(key)!, stableEnds.get(key)!, lastEnds.get(key)!)
+      (quietMs !== null &&
+        tailObstacle(partition, endOffset, ends.get(key)!, stableEnds.get(key)!, lastEnds.get(key)!)) ||
+      ((lagMs ?? Number.POSITIVE_INFINITY) > LAG_MS_MAX &&
+        `partition ${partition} has not caught up with the source, or no other broker there confirms its leader`)
     return reason ? errorProblem('topic', topic, reason) : []
   })
   // The round can have changed a config, after which a partition must be compared again.
@@ -117,8 +117,8 @@ function uncheckedProblems({ topic, partition, state, error, doubt }: MirrorPart
     : [errorProblem('topic', topic, `partition ${partition} may differ from the source: ${doubt}`)]
 }
 
-/** Returns warnings about everything that a failover of these topics makes writable without a check. */
-export async function failoverWarnings(
+/** Prepares a failover of these topics, and resolves to warnings about everything that it makes writable without a check. */
+export async function prepareFailover(
   context: LinkContext,
   link: Link,
   sync: LinkSync,
@@ -129,27 +129,17 @@ export async function failoverWarnings(
     ({ name, mirror }) => mirror.phase === 'mirroring' && isChosen(name),
   )
   if (topics.length === 0) return []
-  const partitions = (await partitionStatusOf(context, topics)).flatMap((status) => {
-    const { topic, partition, doubt } = status
+  const known = await sync.prepareFailover(
+    link,
+    topics.map(({ name }) => name),
+  )
+  const partitions = (await partitionStatusOf(context, topics))
     // That the source is unreachable is the reason for a failover. The lag covers it.
-    if (isStoppedForGood(status))
-      return [
-        errorProblem(
-          'topic',
-          topic,
-          `partition ${partition} is ${status.state}: ${status.error?.split('; ')[0]}`,
-        ),
-      ]
-    return doubt === null
-      ? []
-      : [
-          errorProblem(
-            'topic',
-            topic,
-            `partition ${partition} may differ from the source: ${doubt.split('; ')[0]}`,
-          ),
-        ]
-  })
+    .flatMap((status) =>
+      uncheckedProblems(isStoppedForGood(status) ? status : { ...status, state: 'mirroring' }),
+    )
+    // The advice to repair the partition no longer applies.
+    .map((problem) => ({ ...problem, message: problem.message.split('; ')[0]! }))
   const { syncedMs } = sync
   const age =
     syncedMs === null
@@ -159,10 +149,10 @@ export async function failoverWarnings(
     errorProblem(
       'link',
       link.name,
-      `topics, configs and group offsets were not checked; the age of their last complete copy ${age}`,
+      `topics, configs${link.copiesAcls ? ', ACLs, revoked writes' : ''} and group offsets were not checked; the age of their last complete copy ${age}`,
     ),
     ...partitions,
-    ...sync.problems.filter(({ type, name }) => type === 'group' || (type === 'topic' && isChosen(name))),
+    ...known.filter(({ type, name }) => type === 'group' || (type === 'topic' && isChosen(name))),
   ].map((problem) => ({ ...problem, severity: 'warning' }))
 }
 

@@ -8,6 +8,8 @@ import { LinkError, sanitize } from './link-problem.ts'
 
 /** Connections are replaced after this time, which bounds the client's caches of topics and coordinators. */
 const LIFETIME_MS = 300_000
+/** A topic or group whose broker is down must not use up the time of the others. */
+export const ITEM_TIMEOUT_MS = 5_000
 const BROKERS_MAX = 1_000
 /** The memory for the responses of one `read`, which may send a request to every broker of the source. */
 const MEMORY_BYTES_MAX = 256 * 1024 * 1024

@@ -1,3 +1,5 @@
+import { assert } from '../../../base/assert.ts'
+
 const SAMPLES_MAX = 64
 
 /** A high watermark of the source, and a time before the source reported it. */
@@ -18,6 +20,7 @@ export class LagTracker {
 
   /** @param sentAtMs When the request was sent. The source may have accepted more records before the response arrived. */
   add(sentAtMs: number, highWatermark: number): void {
+    assert(Number.isFinite(sentAtMs), 'an unknown time must not become a lag')
     const last = this.#samples.at(-1)
     // A new leader of the source can report less than its predecessor has acknowledged.
     if (last !== undefined && highWatermark <= last.endOffset) last.atMs = sentAtMs

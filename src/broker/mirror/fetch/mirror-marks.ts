@@ -1,3 +1,4 @@
+import { assert } from '../../../base/assert.ts'
 import type { Environment } from '../../../base/environment.ts'
 import { TimeSlice } from '../../../base/time-slice.ts'
 import { encodeEndTransactionMarker } from '../../../protocol/control-record.ts'
@@ -67,6 +68,7 @@ export function isVerified(partition: Partition): boolean {
 
 /** Aborts the oldest open transaction at the end of the log. Returns its producer ID, or null if none is open. */
 export function abortOldestTransaction(partition: Partition, timestamp: number): number | null {
+  assert(partition.isMirroring, 'a link must not abort a transaction of this cluster')
   const open = partition.producers.oldestOpenTransaction()
   if (open === null) return null
   const { producerId, producerEpoch } = open

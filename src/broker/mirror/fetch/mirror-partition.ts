@@ -18,6 +18,7 @@ import {
   batchRecordCount,
   emptyBatch,
 } from '../../../protocol/record-batch.ts'
+import { TERMS_SKIPPED } from '../../../raft/model/unsafe-recovery-term-gap.ts'
 import type { ErasedRecords } from '../../../storage/compaction/compaction-filter.ts'
 import { eraseBatches } from '../../../storage/erasure/erase-records.ts'
 import { erasureEntries } from '../../metadata/erasures.ts'
@@ -78,6 +79,9 @@ interface SourceRoute {
   readonly nodeId: number
   readonly leaderEpoch: number
   readonly topicId: Uuid
+  /** The monotonic time until which the leader is known to have had no successor. It can be infinite in both directions. */
+  confirmedMs: number
+  isDeposed?: true
 }
 
 /** A leader's knowledge of the source. Outlives a change of the link or the topic's config. */
@@ -86,6 +90,8 @@ class SourceProgress {
   endOffset: number | null = null
   /** The monotonic time of the latest response. */
   contactMs = Number.NEGATIVE_INFINITY
+  /** The source's leader epoch in the latest response that was processed. */
+  leaderEpoch = 0
   skippedCount = 0
   readonly lag = new LagTracker()
   readonly outcomes = new TransactionOutcomes()
@@ -201,7 +207,7 @@ export class MirrorPartition {
     for (let attempt = 1; !(await seal(this.partition, environment, () => !this.isStopped)); attempt++) {
       if (this.isStopped) return false
       this.#error = this.partition.linkRejection()?.message ?? null
-      await sleep(environment, Math.min(attempt * MARK_POLL_MS, RETRY_MS_MAX / 10), this.#stopped.signal)
+      await this.#waitForMark(attempt)
     }
     this.#report('sealed', null)
     return false
@@ -277,12 +283,13 @@ export class MirrorPartition {
     const { partition } = this
     for (let attempt = 1; !this.isStopped && partition.isMirroring; attempt++) {
       if (trySetFlags(partition, flags) && isMirrorMarkCommitted(partition)) return
-      await sleep(
-        this.#dependencies.environment,
-        Math.min(attempt * MARK_POLL_MS, RETRY_MS_MAX / 10),
-        this.#stopped.signal,
-      )
+      await this.#waitForMark(attempt)
     }
+  }
+
+  #waitForMark(attempt: number) {
+    const delayMs = Math.min(attempt * MARK_POLL_MS, RETRY_MS_MAX / 10)
+    return sleep(this.#dependencies.environment, delayMs, this.#stopped.signal)
   }
 
   /** Records a failure. Unless it is a `MirrorStopped`, the partition is retried with backoff. */
@@ -327,6 +334,7 @@ export class MirrorPartition {
   /** @throws Error if the partition cannot be written now */
   checkWritable(): void {
     if (this.isFinished) throw new Error('the mirror was stopped')
+    if (this.route?.isDeposed) throw new Error('the source has elected another leader')
     const rejection = this.partition.linkRejection()
     if (rejection !== null) throw new Error(rejection.message)
     if (this.partition.log.isLowOnSpace) throw new Error('the broker is critically low on disk space')
@@ -383,6 +391,7 @@ export class MirrorPartition {
     const { environment } = this.#dependencies
     const { progress, partition } = this
     const { log } = partition
+    const { confirmedMs, leaderEpoch } = this.route!
     if (!isAscending(0, lastStableOffset, highWatermark) || logStartOffset > this.fetchOffset!)
       throw new Error(`the source reported the invalid offsets ${logStartOffset} to ${highWatermark}`)
     // Millrace reports -1 until a new leader knows its start.
@@ -402,8 +411,13 @@ export class MirrorPartition {
     }
     if (this.#uncompared !== null) return
     await this.#prepareAppend(this.fetchOffset!, NO_FLAGS)
+    // The source's log was replaced, as by a new copy in a chain of links. It can lack a key, and still end with the same batch.
+    if (leaderEpoch - progress.leaderEpoch >= TERMS_SKIPPED && partition.config.isCompacted)
+      await this.#markUnverified()
+    progress.leaderEpoch = leaderEpoch
     this.#advanceLag()
-    progress.lag.add(sentAtMs, highWatermark)
+    const asOfMs = Math.min(sentAtMs, confirmedMs)
+    if (Number.isFinite(asOfMs)) progress.lag.add(asOfMs, highWatermark)
     if (log.endOffset >= lastStableOffset) await this.#onCaughtUp(log.endOffset === highWatermark)
     if (logStartOffset > partition.startOffset) void this.#followStart(logStartOffset)
     this.#retryCount = 0
@@ -443,15 +457,17 @@ export class MirrorPartition {
       await checking
       const retained = erased && (await eraseBatches(batch, erased, environment))
       await this.#prepareAppend(Math.min(offset, baseOffset), NO_FLAGS)
-      if (isUnproven || this.#hasGap(batch)) {
-        this.gapCount++
-        // The mark precedes the batch in the log, so no successor has the gap without the flag.
-        await this.#prepareAppend(0, { unverified: true })
-        // No comparison that has started meanwhile has seen the gap.
-        this.gapCount++
-      }
+      // The mark precedes the batch in the log, so no successor has the gap without the flag.
+      if (isUnproven || this.#hasGap(batch)) await this.#markUnverified()
       this.#append(retained ?? batch, isVisible)
     })()
+  }
+
+  async #markUnverified(): Promise<void> {
+    this.gapCount++
+    await this.#prepareAppend(0, { unverified: true })
+    // No comparison that has started meanwhile has seen the gap.
+    this.gapCount++
   }
 
   /** Whether the source has removed records in or before a batch. That cannot affect a mirror without records. */
@@ -520,6 +536,7 @@ export class MirrorPartition {
   async #prepareAppend(offset: number, flags: MirrorFlags): Promise<void> {
     const { partition } = this
     const { log, producers, config } = partition
+    assert(this.mirror?.phase === 'mirroring', 'a log that is being sealed must not be attached again')
     if (offset > log.endOffset) await this.#skipTo(offset)
     if (flags === NO_FLAGS && this.#isAttached) return
     // Only the last batch of an existing log was compared. Compaction on either side can hide a difference before it.
@@ -528,11 +545,9 @@ export class MirrorPartition {
       Number.isFinite(this.#comparableEnd) ||
       (config.isCompacted && partition.startOffset < log.endOffset)
     const attaching = !isFollowingSource(partition) && {
-      ...{
-        diverged: false,
-        compacted: config.isCompacted || hasFlag(partition, 'compacted'),
-        unverified: isDoubtful,
-      },
+      diverged: false,
+      compacted: config.isCompacted || hasFlag(partition, 'compacted'),
+      unverified: isDoubtful,
       catchingUp: !partition.isMirroring && this.progress.endOffset! > log.endOffset,
     }
     for (let polls = 0; ; polls++) {
@@ -648,7 +663,7 @@ export class MirrorPartition {
       if (difference !== null)
         throw new MirrorStopped('overtaken', difference.reason, difference.isGap ? verified : 'copy')
       while (!this.isFinished && gapCount === this.gapCount && !trySetFlags(partition, verified))
-        await sleep(environment, MARK_POLL_MS, this.#stopped.signal)
+        await this.#waitForMark(1)
     } catch (error) {
       rethrowAssertion(error)
       if (error instanceof MirrorStopped) return this.fail(error)

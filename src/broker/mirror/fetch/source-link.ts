@@ -1,8 +1,9 @@
+import { rethrowAssertion } from '../../../base/assert.ts'
 import { ByteAccount } from '../../../base/byte-account.ts'
 import { ByteBudget } from '../../../base/byte-budget.ts'
-import { chunksOf, groupBy } from '../../../base/collections.ts'
+import { addTo, chunksOf, groupBy } from '../../../base/collections.ts'
 import { sleep, Wakeup } from '../../../base/timing.ts'
-import { uuidToString } from '../../../base/uuid.ts'
+import { uuidToString, ZERO_UUID } from '../../../base/uuid.ts'
 import { missingEntryError } from '../../../kafka-client/client-error.ts'
 import type { Cluster } from '../../../kafka-client/cluster.ts'
 import type { ResponseBufferPool } from '../../../kafka-client/connection/response-buffer-pool.ts'
@@ -28,6 +29,8 @@ const COMPARISONS_MAX = 2
 const TOPICS_PER_REQUEST = 100
 /** The minimum time between two lookups of the source's leaders. */
 const LOOKUP_INTERVAL_MS = 20
+/** How often the next broker of the source is queried, to confirm the leaders. */
+const CONFIRM_INTERVAL_MS = 1_000
 
 /** The state that all links of a broker share. */
 export interface SharedFetchState {
@@ -64,6 +67,7 @@ export class SourceLink implements MirrorLink {
     this.#dependencies = dependencies
     this.#shared = shared
     void this.#run()
+    void this.#watchLeaders()
   }
 
   /** Copies a partition until it is finished. */
@@ -95,8 +99,7 @@ export class SourceLink implements MirrorLink {
   }
 
   onSkipped(count: number): void {
-    const { skippedCounts } = this.#shared
-    skippedCounts.set(this.#link.name, (skippedCounts.get(this.#link.name) ?? 0) + count)
+    addTo(this.#shared.skippedCounts, this.#link.name, count)
   }
 
   close(): void {
@@ -123,6 +126,51 @@ export class SourceLink implements MirrorLink {
       await sleep(environment, LOOKUP_INTERVAL_MS, signal)
     }
     this.#cluster?.close()
+  }
+
+  /** A Kafka leader that is cut off from its cluster keeps serving fetches. Only another broker knows of its successor. */
+  async #watchLeaders(): Promise<void> {
+    const { signal } = this.#closed
+    const pending = new Set<number>()
+    for (let turn = 0; !signal.aborted; turn++) {
+      const nodeIds = this.#cluster?.nodeIds ?? []
+      const nodeId = nodeIds[turn % nodeIds.length]
+      if (nodeId !== undefined && !pending.has(nodeId)) {
+        pending.add(nodeId)
+        // A failure confirms nothing, so it shows as lag.
+        void this.#confirmLeaders(nodeId)
+          .catch(rethrowAssertion)
+          .finally(() => pending.delete(nodeId))
+      }
+      await sleep(this.#dependencies.environment, CONFIRM_INTERVAL_MS, signal)
+    }
+  }
+
+  async #confirmLeaders(nodeId: number): Promise<void> {
+    const routed = [...this.#loops.values()].flatMap(({ partitions }) => [...partitions])
+    const byTopic = groupBy(routed, ({ mirror }) => mirror!.topic)
+    const topics = Array.from(byTopic.keys(), (name) => ({ name, topicId: ZERO_UUID }))
+    if (topics.length === 0) return
+    const sentAtMs = this.#dependencies.environment.monotonicMs()
+    const response = await this.#cluster!.sendToNode(nodeId, 'Metadata', {
+      topics,
+      allowAutoTopicCreation: false,
+    })
+    // Otherwise, a broker that the source has added since the last lookup would never be queried.
+    if (response.brokers.length > this.#cluster!.nodeIds.length) await this.#cluster!.describeTopics([])
+    for (const [name, [topic]] of groupBy(response.topics, ({ name }) => name ?? '')) {
+      const partitions = topic!.errorCode === 0 ? toTopicMetadata(topic!).partitions : []
+      for (const { route, partition } of byTopic.get(name) ?? []) {
+        const found = partitions[partition.index]
+        if (route === null || found === undefined || found.leaderEpoch < route.leaderEpoch) continue
+        // A broker that is cut off itself can report that there is no leader.
+        if (found.leaderId < 0) continue
+        if (found.leaderEpoch > route.leaderEpoch || found.leaderId !== route.nodeId) route.isDeposed = true
+        else if (found.replicas.length <= 1) route.confirmedMs = Number.POSITIVE_INFINITY
+        // A leader can confirm itself only if no other replica is in sync.
+        else if (nodeId !== route.nodeId || found.inSync.length <= 1) route.confirmedMs = sentAtMs
+      }
+    }
   }
 
   async #route(partitions: readonly MirrorPartition[]): Promise<void> {
@@ -166,7 +214,8 @@ export class SourceLink implements MirrorLink {
     if (found?.index !== index || found.leaderId < 0)
       throw new Error(`the source has no leader for ${name} [${index}]`)
     const nodeId = found.leaderId
-    partition.route = { nodeId, leaderEpoch: found.leaderEpoch, topicId: id }
+    const confirmedMs = found.replicas.length > 1 ? Number.NEGATIVE_INFINITY : Number.POSITIVE_INFINITY
+    partition.route = { nodeId, leaderEpoch: found.leaderEpoch, topicId: id, confirmedMs }
     this.#unrouted.delete(partition)
     const running = this.#loops.get(nodeId)
     const loop = running ?? new FetchLoop(nodeId, this.#fetchContext())
