@@ -69,7 +69,7 @@ export interface TargetPlan extends Target {
   readonly wanted: readonly Rule[]
   /** The allow rules in `wanted` that replace a permission which this round removes. */
   readonly kept: readonly Rule[]
-  /** What `wanted` would be if no change were held back. */
+  /** The value of `wanted` if no change is held back. */
   readonly released: readonly Rule[]
   /** Identifies the changes that are held back, or is null if there are none. */
   readonly heldKey: string | null
