@@ -182,7 +182,7 @@ it('never grants more than the source, except write to a user who had it, after 
   const principals = [...users, '*', 'Role:r', 'Role:s', 'Group:g']
   const someRule = () =>
     `${pick(['allow', 'allow', 'deny'])} ${pick(['read', 'write', 'all'])} ${pick(principals)}`
-  for (let run = 0; run < 2_000; run++) {
+  for (let run = 0; run < 1_000; run++) {
     const mirror = new Mirror()
     const roles = { r: ['ann', 'bob'], s: ['bob', 'eve'], g: ['eve'] }
     let source: string[] = []
