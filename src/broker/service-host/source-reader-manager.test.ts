@@ -24,6 +24,7 @@ it('starts one source partition reader per event loop iteration', async () => {
     topicId,
     index,
     log: { startOffset: 0 },
+    config: { mirror: null },
     replica: { lastStableOffset: 0, onCommit: () => () => {}, isReadyLeader: true },
   })
   const environment = new ManualEnvironment()
