@@ -81,6 +81,31 @@ export const SECURITY_SCENARIOS: Scenarios = {
     expect((await expectError(client.enqueue(name), 'Millrace')).message).toContain('certificate')
   },
 
+  async 'retries if a working URL presents a wrong certificate for a while'({
+    connect,
+    secureBroker,
+    name,
+    defer,
+  }) {
+    const contextOf = (file: string) => {
+      const pem = readFileSync(secureBroker.file(file))
+      return { key: pem, cert: pem }
+    }
+    const server = createServer(contextOf('server.pem'), (_, response) =>
+      response.writeHead(200, { connection: 'close' }).end('{"id":"7","duplicate":false}'),
+    )
+    await once(server.listen(0, '127.0.0.1'), 'listening')
+    defer(() => server.close())
+    const urls = [`https://127.0.0.1:${(server.address() as AddressInfo).port}`]
+    const client = await connect({ ...tlsTo(secureBroker), urls, retry_timeout_ms: HOUR_MS })
+    await client.enqueue(name)
+    server.setSecureContext(contextOf('bob.pem'))
+    server.once('connection', (socket) =>
+      socket.once('close', () => server.setSecureContext(contextOf('server.pem'))),
+    )
+    expect(await client.enqueue(name)).toMatchObject({ job: '7' })
+  },
+
   async 'reports a full memory budget'({ connect, name, defer }) {
     const broker = await startHttpBroker({ 'service.memory.bytes': '4194304' })
     defer(broker.kill)

@@ -4,7 +4,7 @@ import type { Client } from 'undici'
 import { authorizationHeader, type HttpCredentials } from '../credentials.ts'
 import { AuthenticationError, MillraceError } from '../errors.ts'
 import { type ClientTime, onAbort } from '../time.ts'
-import { FOREIGN_TYPE, parseObject } from './encoding.ts'
+import { parseObject } from './encoding.ts'
 import type { MillraceOptions } from './options.ts'
 
 /** The part of a Writable that a streamed response needs. The published types must not need @types/node. */
@@ -51,6 +51,8 @@ export class Endpoint {
   readonly #time: ClientTime
   readonly #clientOptions: Client.Options
   readonly #idle: Client[] = []
+  /** If true, the TLS settings are right, and a failed handshake is an outage like any other. */
+  #hasResponded = false
 
   /** @param isAdvertised whether the URL is from the routing map, and may therefore drop all packets */
   constructor(url: URL, options: MillraceOptions, time: ClientTime, isAdvertised = false) {
@@ -76,7 +78,7 @@ export class Endpoint {
 
   /**
    * Sends one attempt. A timeout or an abort closes the connection, which withdraws a long poll.
-   * @throws MillraceError if the TLS handshake fails
+   * @throws MillraceError if the TLS handshake fails, and this URL has never responded
    */
   async send(request: WireRequest, timeoutMs: number, isAnonymous = false): Promise<Outcome> {
     const headers = isAnonymous ? request.headers : await this.#headersOf(request)
@@ -90,10 +92,11 @@ export class Endpoint {
     unsubscribe()
     if ('status' in outcome && !client.destroyed) this.#idle.push(client)
     else void client.destroy()
-    if ('error' in outcome && TLS_ERROR_CODE.test(Reflect.get(outcome.error, 'code')))
+    this.#hasResponded ||= 'status' in outcome
+    if ('error' in outcome && !this.#hasResponded && TLS_ERROR_CODE.test(Reflect.get(outcome.error, 'code')))
       throw new MillraceError(
         `cannot reach the broker at ${this.origin}: the TLS handshake failed (${Reflect.get(outcome.error, 'reason') ?? outcome.error.message}); check the URL, the CA certificate and the client certificate`,
-        { cause: outcome.error, problem: { type: FOREIGN_TYPE } },
+        { cause: outcome.error },
       )
     return outcome
   }

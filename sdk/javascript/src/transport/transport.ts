@@ -320,10 +320,7 @@ export class Transport {
     route: Route | undefined,
   ): Promise<{ body: Body } | Failure> {
     const endpoint = this.#endpoints[index]!
-    const outcome = await endpoint.send(request, timeoutMs).catch((error: unknown) => {
-      this.#moveOnFrom(index)
-      throw error
-    })
+    const outcome = await endpoint.send(request, timeoutMs)
     if ('error' in outcome) throwIfAborted(request)
     else if (route !== undefined) this.router.observe(route, outcome)
     const result =

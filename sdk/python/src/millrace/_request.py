@@ -79,9 +79,8 @@ def error_for(status: int, problem: JsonObject) -> errors.MillraceError:
 
 
 def is_foreign(error: errors.MillraceError) -> bool:
-    """Returns whether the error is a response or a TLS certificate that may not be a broker's."""
-    is_from_tls = type(error) is errors.MillraceError and error.__cause__ is not None
-    return error.type is None and (error.status is not None or is_from_tls)
+    """Returns whether the error is a response that does not come from a broker."""
+    return error.type is None and error.status is not None
 
 
 def is_transient(error: errors.MillraceError) -> bool:

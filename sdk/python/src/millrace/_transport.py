@@ -59,6 +59,8 @@ class Transport:
         self._current = 0
         self._causes: dict[str, str] = {}
         self._responded_at = -math.inf
+        # The TLS settings are right for these URLs, so a certificate error is an outage like any other.
+        self._responded_urls: set[str] = set()
         self._sessions: dict[tuple[int, asyncio.AbstractEventLoop], Session] = {}
         self._is_closed = False
         self._is_routing = options.get("routing", True)
@@ -219,14 +221,16 @@ class Transport:
         )
         try:
             response = await self.session.send(request, timeout)
+            self._responded_urls.add(url)
             if route is not None:
                 self.router.observe(route, response)
             return _read(response, policy.required_field)
         except (httpx.RequestError, OSError) as error:
             cause = _system_error(error)
-            if isinstance(cause, ssl.SSLError) and any(
+            is_rejected = isinstance(cause, ssl.SSLError) and any(
                 word in str(cause) for word in ("CERTIFICATE", "UNKNOWN_CA")
-            ):
+            )
+            if is_rejected and url not in self._responded_urls:
                 raise MillraceError(
                     f"TLS certificate error with {url}: {cause}; check ca_file and cert_file"
                 ) from error

@@ -1,7 +1,5 @@
 package io.millrace;
 
-import java.io.IOException;
-
 /** A failed call. Subclasses identify the failures that callers usually handle. */
 public class MillraceException extends RuntimeException {
   private static final long serialVersionUID = 1;
@@ -35,21 +33,15 @@ public class MillraceException extends RuntimeException {
     return this;
   }
 
-  /** Returns whether the failure is a response or a TLS certificate that may not be a broker's. */
-  boolean isForeign() {
-    return type == null
-        && (status != 0
-            || (getClass() == MillraceException.class && getCause() instanceof IOException));
-  }
-
   /**
    * Returns whether a long-running call keeps trying. Only a rejection by a broker or the SDK ends
    * it.
    */
   boolean isTransient() {
+    boolean isFromOtherServer = type == null && status != 0;
     return this instanceof UnavailableException
         || this instanceof QuotaExceededException
-        || isForeign()
+        || isFromOtherServer
         || status >= 500;
   }
 }

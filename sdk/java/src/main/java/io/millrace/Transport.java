@@ -56,6 +56,9 @@ final class Transport {
   /** The leases of held locks, which are lost when the transport closes. */
   final Set<Lease> leases = ConcurrentHashMap.newKeySet();
 
+  /** The TLS settings are right for these URLs, so a certificate error is an ordinary outage. */
+  private final Set<String> respondedUrls = ConcurrentHashMap.newKeySet();
+
   private final Batcher batcher = new Batcher();
   private final boolean isRouting;
   private final List<String> urls;
@@ -161,6 +164,7 @@ final class Transport {
       boolean mayBeStale = false;
       try {
         Response response = exchange(call, request.uri(URI.create(url + call.target())), timeout);
+        respondedUrls.add(url);
         int status = response.http().statusCode();
         if (call.isSuccess(status, response.http().body())) {
           return response;
@@ -179,8 +183,9 @@ final class Transport {
         failures.put(url, problem);
         retryAt = Deadline.after(retryAfter(response.http().headers()));
       } catch (IOException failure) {
-        moveOnFrom(index);
-        Tls.throwIfCertificateError(url, failure);
+        if (!respondedUrls.contains(url)) {
+          Tls.throwIfCertificateError(url, failure);
+        }
         // An attempt that the deadline cut short must not hide an earlier, real cause.
         failures.merge(
             url,
