@@ -32,6 +32,8 @@ export interface ErasureTopic {
   readonly endOffsets: readonly number[]
   /** In a link's copy whose `endOffsets` were lowered to those of a mirror, the source's. A repair can still fetch up to them. */
   readonly sourceEndOffsets?: readonly number[] | undefined
+  /** Keeps the records with a later timestamp. Only `MirrorErasures` sets it, and it is never stored. */
+  readonly timestampMsMax?: number | undefined
   /** If set, the request covers all partitions and offsets, because the topic was deleted or lost before it. */
   readonly coversAll?: boolean | undefined
   /** By partition index, the only offsets that the request covers. Default: all. */
@@ -95,7 +97,10 @@ const SCOPE_FIELDS = {
   id: isErasureId,
   createdMs: integerInRange(0),
   topics: listOf(
-    objectOf<ErasureTopic>({ ...TOPIC_FIELDS, origins: optional(listOf(objectOf(TOPIC_FIELDS), ITEMS_MAX)) }),
+    objectOf<Omit<ErasureTopic, 'timestampMsMax'>>({
+      ...TOPIC_FIELDS,
+      origins: optional(listOf(objectOf(TOPIC_FIELDS), ITEMS_MAX)),
+    }),
     ITEMS_MAX,
   ),
 } as const

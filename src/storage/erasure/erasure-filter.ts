@@ -103,7 +103,12 @@ export function keyMatcherOf(erasure: KeyErasure): (record: RecordCursor) => boo
 /** By request, the further test for a record that has one of its keys. */
 type Conditions = (((record: RecordCursor) => boolean) | undefined)[]
 
-function conditionOf({ offsets, origins }: ErasureTopic, partition: number): Conditions[number] {
+function conditionOf(topic: ErasureTopic, partition: number): Conditions[number] {
+  const { offsets, origins, timestampMsMax } = topic
+  if (timestampMsMax !== undefined) {
+    const other = conditionOf({ ...topic, timestampMsMax: undefined }, partition)
+    return (record) => record.timestamp <= timestampMsMax && other?.(record) !== false
+  }
   if (offsets !== undefined) {
     const covered = new Set(offsets[partition])
     return ({ offset }) => covered.has(offset)

@@ -139,6 +139,23 @@ describe('link repair', () => {
     expect(Buffer.concat(await batchesOf(registry.get('orders', 0)!.log)).includes(a.address)).toBe(false)
   })
 
+  it('copies a later record with an erased key, whose offset a deleted topic of that name had', async () => {
+    const [a, b] = await Promise.all([LinkedCluster.start(), LinkedCluster.start()])
+    await b.create('orders', 5)
+    const erasures = await brokerOf(b).erasures.load()
+    const { metadata, registry } = erasures.context
+    await erasures.submit(
+      await erasures.prepare([metadata.image.topics.get('orders')!], [Buffer.from('k')]),
+      'User:test',
+    )
+    await eventually(async () => expect(erasuresOf(metadata.image, true)).toEqual([]))
+    await deleteTopic(b.kafka, 'orders')
+    await a.create('orders', 5)
+    await b.mirror(a)
+    await b.expectStatus({ mirror_topics: [{ partitions: [{ end_offset: 5 }] }] })
+    expect(Buffer.concat(await batchesOf(registry.get('orders', 0)!.log)).includes(a.address)).toBe(true)
+  })
+
   it('never brings back a record that was erased only in the mirror', async () => {
     const [a, b] = await startPair()
     const erasures = await brokerOf(b).erasures.load()

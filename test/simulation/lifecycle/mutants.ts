@@ -41,6 +41,42 @@ const LINK_MUTANTS: readonly LifecycleMutant[] = [
     edit(`${MIRROR}/fetch/mirror-partition.js`, " && !hasFlag(partition, 'catchingUp')", ''),
   ),
   mutant(
+    'an erasure covers the offsets that a failover has used again',
+    'erase,pause,failover',
+    /the promoted .* lacks/,
+    edit(
+      `${MIRROR}/fetch/mirror-erasures.js`,
+      'timestampMsMax: erasure.createdMs',
+      'timestampMsMax: undefined',
+    ),
+  ),
+  mutant(
+    'a copied erasure starts before the mirror has its records',
+    'erase,throttle,failover',
+    /lacks|does not complete|erasure/,
+    edit(
+      `${MIRROR}/control/erasure-sync.js`,
+      "store(context, link, erasure, 'deferred')",
+      "store(context, link, erasure, 'started')",
+    ),
+  ),
+  mutant(
+    'a link copies no erasure',
+    'erase,promote',
+    /all erasure requests are complete, but a replica has/,
+    edit(`${MIRROR}/control/erasure-steps.js`, 'request.missing.add(topic);', ';'),
+  ),
+  mutant(
+    'a failover does not seal the open transactions',
+    'transaction,failover',
+    /open transaction/,
+    edit(
+      `${MIRROR}/fetch/mirror-marks.js`,
+      'abortOldestTransaction(partition, environment.wallMs()) === null',
+      'true',
+    ),
+  ),
+  mutant(
     'a link does not reserve its names',
     'auto-create',
     /has created .* as an ordinary topic/,

@@ -103,6 +103,8 @@ async function recoverAndCheck(
       throw new Violation(`the recovery of ${name} has the erased ${value}`)
   }
   if (result !== null) checkReport(site, result.topicId, result.partitions, recovered)
+  // After a topic that is in no backup, the earlier one is the expected base itself.
+  if (base !== expectedBase) return null
   return result?.others.find(({ isEarlier }) => isEarlier)?.untilMs ?? null
 }
 

@@ -1,11 +1,15 @@
+import { type Uuid, uuidToString } from '../../../base/uuid.ts'
 import type { ErasedRecords } from '../../../storage/compaction/compaction-filter.ts'
 import { ErasureFilter } from '../../../storage/erasure/erasure-filter.ts'
 import { deferredErasuresOf, requireValidErasures, validErasuresOf } from '../../erasure/stored-erasure.ts'
 import type { MetadataImage } from '../../metadata/metadata-image.ts'
 
 /**
- * Applies the erasure requests that the cluster keeps to the records that its links fetch. A request covers a mirror by its
- * name, because a mirror that was deleted and created again has another topic ID.
+ * Applies the erasure requests that the cluster keeps to the records that its links fetch.
+ *
+ * A request also covers offsets that this topic has not had: those of a deleted topic with its name, and those that only the
+ * source had. After a failover, or in a re-created source topic, they can belong to new records. It therefore covers them only
+ * if the record's timestamp precedes it.
  */
 export class MirrorErasures {
   /** Changes whenever the requests do. */
@@ -28,7 +32,15 @@ export class MirrorErasures {
   }
 
   /** Returns the erased records of a partition, or null if it has none. */
-  recordsOf(topic: string, partition: number): ErasedRecords | null {
+  recordsOf({
+    topic,
+    topicId,
+    index,
+  }: {
+    topic: string
+    topicId: Uuid
+    index: number
+  }): ErasedRecords | null {
     const image = this.#image
     this.#filter ??= new ErasureFilter(
       [
@@ -42,10 +54,25 @@ export class MirrorErasures {
           topics: erasure.topics.flatMap((entry) =>
             entry.coversAll
               ? []
-              : { ...entry, id: entry.name, endOffsets: entry.sourceEndOffsets ?? entry.endOffsets },
+              : [
+                  entry,
+                  {
+                    ...entry,
+                    id: `name ${entry.name}`,
+                    endOffsets: entry.sourceEndOffsets ?? entry.endOffsets,
+                    timestampMsMax: erasure.createdMs,
+                  },
+                ],
           ),
         })),
     )
-    return this.#filter.recordsOf(topic, partition)
+    const byId = this.#filter.recordsOf(uuidToString(topicId), index)
+    const byName = this.#filter.recordsOf(`name ${topic}`, index)
+    if (byId === null || byName === null) return byId ?? byName
+    return {
+      endOffset: Math.max(byId.endOffset, byName.endOffset),
+      cost: byId.cost + byName.cost,
+      isErased: (record) => byId.isErased(record) || byName.isErased(record),
+    }
   }
 }

@@ -171,7 +171,7 @@ export class MirrorPartition {
     if (this.#erased?.version !== version)
       this.#erased = {
         version,
-        records: this.#erasures.recordsOf(this.partition.topic, this.partition.index),
+        records: this.#erasures.recordsOf(this.partition),
       }
     return this.#erased.records
   }

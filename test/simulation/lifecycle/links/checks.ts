@@ -12,12 +12,13 @@ export const GROUPS = ['billing', 'reports']
 const CONTACT_MS_MAX = 10_000
 
 /** Returns the records of a replica that a `read_committed` consumer gets. */
-async function recordsOf({ log }: Partition) {
+export async function recordsOf({ log, topic, index }: Partition) {
   const filter = new AbortedTransactionFilter(log.abortedTransactionsBetween(log.startOffset, log.endOffset))
   return (await batchesOf(log))
     .filter((batch) => filter.accepts(batch, 0))
     .flatMap((batch) => decodeRecords(batch))
     .map(({ offset, key, value, timestamp }) => ({
+      id: `${key} at offset ${offset} of ${topic}-${index} from ${timestamp}`,
       ...{ offset, timestamp, key: String(key) },
       value: value?.toString('latin1', 0, 20) ?? null,
     }))
@@ -72,7 +73,9 @@ export async function checkEqual(pair: Pair): Promise<void> {
     })
     const [source, mirror] = replicas as [Partition, Partition]
     const name = `${topic}-${partition}`
-    const [theirs, ours] = [await recordsOf(source), await recordsOf(mirror)]
+    const keptIn = async (replica: Partition) =>
+      (await recordsOf(replica)).filter(({ id }) => !pair.erasable.has(id))
+    const [theirs, ours] = [await keptIn(source), await keptIn(mirror)]
     const { retentionMs, hasDeletePolicy, isCompacted } = mirror.config
     const expiredMs =
       hasDeletePolicy && retentionMs >= 0 ? pair.source.client.process.wallMs() - retentionMs : 0

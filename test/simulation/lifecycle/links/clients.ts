@@ -8,7 +8,7 @@ import { TransactionalProducer } from '../../cluster/transactional-producer.ts'
 import { Violation } from '../../cluster/violation.ts'
 import type { Pair } from './pair.ts'
 
-const KEYS = ['ann', 'bob', 'eve', 'joe', 'kim', 'lee']
+export const KEYS = ['ann', 'bob', 'eve', 'joe', 'kim', 'lee']
 const PRODUCERS_MAX = 3
 const HOUR_MS = 3_600_000
 

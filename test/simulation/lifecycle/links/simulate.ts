@@ -6,6 +6,7 @@ import type { PartitionAddress } from '../../cluster/cluster-client.ts'
 import { LinkSimulation } from '../../links/link-simulation.ts'
 import { checkFigure, checkNames, GROUPS } from './checks.ts'
 import { Clients } from './clients.ts'
+import { erase } from './erasure.ts'
 import * as operations from './operations.ts'
 import { Pair, type TopicModel } from './pair.ts'
 import { failOver, heal, promote } from './switches.ts'
@@ -73,6 +74,7 @@ const OPERATIONS: Readonly<Record<string, Operation>> = {
   'copy-again': operation(1, 0.3, ({ pair, topic, address }) =>
     operations.copyAgain(pair, topic, address.partition),
   ),
+  erase: operation(1.5, 0.3, ({ pair }) => erase(pair)),
   'auto-create': operation(0, 0.5, () => {}),
   figure: operation(0, 0.8, () => {}),
   promote: operation(1, 0.6, ({ pair, clients }) => promote(pair, clients)),

@@ -2,6 +2,7 @@ import { isError, type LinkProblem } from '../../../../src/broker/mirror/control
 import { Violation } from '../../cluster/violation.ts'
 import { checkEqual, checkNames, GROUPS, offsetsOf } from './checks.ts'
 import type { Clients } from './clients.ts'
+import { checkErased } from './erasure.ts'
 import { copyAgain, deleteMirror, removeGroup, setPaused, setThrottle, startFault } from './operations.ts'
 import { LINK, type Pair } from './pair.ts'
 
@@ -49,6 +50,8 @@ export async function promote(pair: Pair, clients: Clients): Promise<void> {
   await pair.endFaults()
   await setPaused(pair, false)
   await setThrottle(pair, UNTHROTTLED)
+  // An open request can still write tombstones, like a client of the source.
+  await checkErased(pair, pair.source)
   pair.log('promote')
   if (pair.chance(0.3)) startFault(pair)
   await pair.eventually(async () => {
@@ -74,6 +77,7 @@ export async function promote(pair: Pair, clients: Clients): Promise<void> {
   await reverse(pair)
   await pair.persist('attach the old source', () => pair.save({}, true))
   pair.isLinked = true
+  await checkErased(pair, pair.source)
   resume()
 }
 
@@ -83,6 +87,7 @@ export async function failOver(pair: Pair, clients: Clients): Promise<void> {
   if (pair.addresses.some(({ topic, partition }) => pair.mirror.replicas(topic, partition).length === 0))
     return
   pair.log('fail over')
+  pair.erased.clear()
   await pair.eventually(async () => {
     const result = await pair.attempt(
       pair.onLinks((client) => client.call('failover', { name: LINK, topics: null })),
