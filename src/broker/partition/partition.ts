@@ -43,7 +43,7 @@ import type { PartitionRead } from './partition-read.ts'
 import { RecentRejections } from './recent-produce-rejections.ts'
 import { type Acknowledgement, type Isolation, NO_EPOCH, Replica, type ReplicaOptions } from './replica.ts'
 import { STORAGE_ERROR_MESSAGES } from './storage-error-messages.ts'
-import { followsLostBatches, isDoubtfulRetry } from './surviving-producers.ts'
+import { followsLostBatches, isDoubtfulRetry, isUnknownProducer } from './surviving-producers.ts'
 import { fillTailGap } from './tail-gap.ts'
 import { logConfigOf } from './topic-to-log-config.ts'
 import {
@@ -111,6 +111,11 @@ const DOUBTFUL_RETRY = createRejection(
 )
 
 const WRITE_FENCED = createRejection(ERROR_CODES.POLICY_VIOLATION, WRITE_FENCED_MESSAGE)
+
+const OVERTAKING = createRejection(
+  ERROR_CODES.NOT_LEADER_OR_FOLLOWER,
+  'an earlier batch for this partition may have been rejected: retry',
+)
 
 /** The rejection by a leader whose log is a mirror although its metadata shows an ordinary topic. */
 const NOT_SEALED = createRejection(
@@ -592,7 +597,13 @@ export class Partition {
   #checkProducer(batch: Buffer, admission: TransactionAdmission | null): AppendResult | null {
     const result = this.producers.check(batch, 0, admission?.startsAtZero ?? false)
     if (result.kind === 'out-of-order' && followsLostBatches(batch, this.producers, this.log.marks))
-      return null
+      return this.recentRejections.mayOvertake(batch) ? OVERTAKING : null
+    if (
+      result.kind === 'ok' &&
+      this.recentRejections.overtakes(batch) &&
+      isUnknownProducer(batch, this.producers)
+    )
+      return OVERTAKING
     if (result.kind === 'duplicate' && isDoubtfulRetry(batch, result, this.log.marks)) return DOUBTFUL_RETRY
     if (result.kind === 'duplicate')
       return {

@@ -1,6 +1,11 @@
 // The exceptions to Kafka's sequence check for producers that outlive a failover or a restore (ADR 109).
 import { ISSUED_PRODUCER_ID_MIN } from '../../protocol/producer-id-tag.ts'
-import { batchIsTransactional, batchMaxTimestamp, batchProducerId } from '../../protocol/record-batch.ts'
+import {
+  batchIsTransactional,
+  batchMaxTimestamp,
+  batchProducerEpoch,
+  batchProducerId,
+} from '../../protocol/record-batch.ts'
 import type { Marks } from '../../raft/model/term-marks.ts'
 import { TERMS_SKIPPED } from '../../raft/model/unsafe-recovery-term-gap.ts'
 import type { DuplicateBatch } from '../../storage/producers/producer-slab.ts'
@@ -26,4 +31,9 @@ export function followsLostBatches(batch: Buffer, producers: ProducerStateManage
   const lastOffset = batchIsTransactional(batch, 0) ? null : producers.lastOffsetBeforeGap(batch, 0)
   if (lastOffset === null) return false
   return lastOffset < marks.mirroredEnd || marks.last().term - marks.termAt(lastOffset) >= TERMS_SKIPPED
+}
+
+/** Returns whether the partition has no sequence number with which to compare that of a batch. */
+export function isUnknownProducer(batch: Buffer, producers: ProducerStateManager): boolean {
+  return producers.lastSequenceOf(batchProducerId(batch, 0), batchProducerEpoch(batch, 0)) === null
 }

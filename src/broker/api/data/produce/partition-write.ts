@@ -84,7 +84,7 @@ export class PartitionWrite implements OffsetWaiter {
 
   /** Fails the write and sets the error in the partition's response. Later calls to `append` do nothing. */
   reject({ errorCode, message }: ProduceRejection): void {
-    this.partition.recentRejections.record(errorCode, batchProducerId(this.batch, 0))
+    this.partition.recentRejections.record(errorCode, this.batch)
     this.#responseBuilder.fail(this.#response, this.partition.topic, errorCode, message)
   }
 

@@ -69,6 +69,25 @@ describe('pipelined batches of an idempotent producer', () => {
     expect(await produce(second, 2)).toBe(NOT_LEADER_OR_FOLLOWER)
   })
 
+  it('do not overtake a rejected batch if the partition cannot check their sequence', async () => {
+    expect([await produce(second, 7), await produce(second, 8)]).not.toContain(NONE)
+    await group.elect(second)
+    for (const sequence of [9, 8]) expect(await produce(second, sequence)).toBe(NOT_LEADER_OR_FOLLOWER)
+    for (const sequence of [7, 8, 9]) expect(await produce(second, sequence)).toBe(NONE)
+  })
+
+  it('skip the batches that a failover has lost, but none that a leader has rejected', async () => {
+    expect(await produce(first, 0)).toBe(NONE)
+    first.partition!.replica.consensus.withGroup((raft) =>
+      raft.setMirroredEnd(first.partition!.log.endOffset),
+    )
+    await group.settle()
+    await group.elect(second)
+    expect(await produce(first, 7)).toBe(NOT_LEADER_OR_FOLLOWER)
+    for (const sequence of [8, 9]) expect(await produce(second, sequence)).toBe(NOT_LEADER_OR_FOLLOWER)
+    for (const sequence of [7, 8, 9]) expect(await produce(second, sequence)).toBe(NONE)
+  })
+
   it('are rejected by a follower without decompression', async () => {
     const value = Buffer.alloc(1_000_000)
     expect(await produce(second, 0, { records: [{ key: null, value }], compression: 'gzip' })).toBe(
