@@ -183,6 +183,8 @@ export interface HttpRoute extends HttpRouteSchema {
   readonly isIdempotent?: boolean
   /** If true, the route rejects the fencing headers in spite of `isIdempotent`. */
   readonly rejectsFencing?: boolean
+  /** A larger body is rejected before it is parsed. `http.request.max.bytes` applies too. */
+  readonly bodyBytesMax?: number
   /**
    * If true, responses have an ETag and the route supports If-Match and If-None-Match. See
    * `conditional-requests.ts`.

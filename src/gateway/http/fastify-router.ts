@@ -254,9 +254,9 @@ function createJsonParser(app: FastifyInstance) {
     body: Buffer,
     done: (error: Error | null, value?: unknown) => void,
   ): void => {
-    const { rawJsonFields } = exchangeOf(request).route!
-    if (rawJsonFields !== undefined && body.length > RAW_BODY_BYTES_MAX) {
-      const detail = `the request body exceeds this operation's limit of ${RAW_BODY_BYTES_MAX} bytes: send smaller batches`
+    const { rawJsonFields, bodyBytesMax = rawJsonFields && RAW_BODY_BYTES_MAX } = exchangeOf(request).route!
+    if (bodyBytesMax !== undefined && body.length > bodyBytesMax) {
+      const detail = `the request body exceeds this operation's limit of ${bodyBytesMax} bytes: send smaller batches`
       done(httpProblemError('body-too-large', detail))
       return
     }

@@ -27,8 +27,12 @@ import { LEVELS_MAX, type LimitCheck } from './limit-check.ts'
 /** The maximum number of checks in one message. */
 export const LINK_ITEMS_MAX = 1_000
 /** The limits of one sync request. The home applies it in one step, which they keep to a few milliseconds. */
-export const SYNC_REPORTS_MAX = 200
+export const SYNC_REPORTS_MAX = 100
 export const SYNC_GRANTS_MAX = 2_000
+/** The total length of the keys in one sync request. The home hashes each key several times. */
+export const SYNC_KEYS_LENGTH_MAX = 65_536
+/** The size of a sync request. The largest single report fits. */
+export const SYNC_BYTES_MAX = 256 * 1024
 
 const numberUpTo =
   (max: number): PeerSchema<number> =>
@@ -83,7 +87,10 @@ const hasReports = objectOf({ keys: listOf(anyValue, SYNC_REPORTS_MAX) })
 
 /** Counts the grants first, because validating too many of them would already block the event loop. */
 export const isSyncRequest: typeof isSyncBody = (value): value is Infer<typeof isSyncBody> =>
-  hasReports(value) && sumBy(value.keys, grantCountOf) <= SYNC_GRANTS_MAX && isSyncBody(value)
+  hasReports(value) &&
+  sumBy(value.keys, grantCountOf) <= SYNC_GRANTS_MAX &&
+  isSyncBody(value) &&
+  sumBy<{ key: string }>(value.keys, ({ key }) => key.length) <= SYNC_KEYS_LENGTH_MAX
 
 const STATUS = {
   allowed: booleanValue,

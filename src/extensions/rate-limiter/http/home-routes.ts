@@ -2,7 +2,7 @@ import { failWith } from '../../../endpoint/http-problem.ts'
 import type { HttpRequest, HttpRoute } from '../../../endpoint/http-route.ts'
 import { defineLinkRoute } from '../../../state-machine/service/requests/link-route.ts'
 import type { CheckResult } from '../checks/evaluate-check.ts'
-import { isCheck, isChecksRequest, isSyncRequest } from '../checks/link-messages.ts'
+import { isCheck, isChecksRequest, isSyncRequest, SYNC_BYTES_MAX } from '../checks/link-messages.ts'
 import type { LimitChecker } from '../local/limit-checker.ts'
 import type { Port } from './domain-requests.ts'
 import { remoteDomainProblem, unwrap } from './problems.ts'
@@ -33,7 +33,7 @@ export function homeRoutes(port: Port, limits: LimitChecker): readonly HttpRoute
   return [
     defineLinkRoute(
       port,
-      route('sync', false),
+      { ...route('sync', false), bodyBytesMax: SYNC_BYTES_MAX },
       isSyncRequest,
       async ({ sessionId, sequence, version, keys }, request) => {
         const [domain, { principal }] = [domainOf(request), request]

@@ -262,14 +262,21 @@ it('charges a key once for a report, however many grants the report lists', asyn
 })
 
 it.each([
-  [1_000, 0],
-  [48, 1_000],
+  [1_000, 0, 3],
+  [48, 1_000, 3],
+  [50, 0, 4_500],
 ])(
-  'rejects %i reports with %i grants each in one request, and accepts them as a link splits them',
-  async (length, grantCount) => {
+  'rejects %i reports with %i grants and %i key characters each in one request, and accepts them as a link splits them',
+  async (length, grantCount, keyLength) => {
     const regions = new Regions({ limit: 256, window: '1h', mode: 'leased' })
     const finishedGrants = Array(grantCount).fill({ id: 1, used: 1 })
-    const report = { limit: 'api', key: 'ann', stats: emptyCheckStats(), heldUnits: 0, requestedUnits: 0 }
+    const report = {
+      limit: 'api',
+      key: 'k'.repeat(keyLength),
+      stats: emptyCheckStats(),
+      heldUnits: 0,
+      requestedUnits: 0,
+    }
     const reports = Array(length).fill({ ...report, mode: 'leased', finishedGrants })
     const statusOf = async (keys: readonly object[]) =>
       (await regions.call('sync', { sessionId: 's', sequence: 1, version: null, keys })).status

@@ -9,7 +9,9 @@ import {
   isChecksResponse,
   isSyncResponse,
   LINK_ITEMS_MAX,
+  SYNC_BYTES_MAX,
   SYNC_GRANTS_MAX,
+  SYNC_KEYS_LENGTH_MAX,
   SYNC_REPORTS_MAX,
 } from '../checks/link-messages.ts'
 import { THROTTLE_DOMAIN } from '../rules/key-partitioning.ts'
@@ -26,6 +28,8 @@ import { type CheckBatchResult, type CheckOrigin, needsLeader } from './check-se
 const TIMEOUT_MS = 2_000
 /** The size at which a request is full, which is well below the default of `http.request.max.bytes`. */
 const REQUEST_BYTES = 512 * 1024
+/** Leaves space for the other fields of a sync request. */
+const SYNC_REPORT_BYTES = SYNC_BYTES_MAX - 4096
 /** The maximum number of concurrent requests with forwarded checks. Further checks wait, and share a request. */
 const IN_FLIGHT_MAX = 64
 const WAITING_MAX = 10_000
@@ -179,14 +183,19 @@ export function splitReports(reports: readonly KeyUsageReport[]): KeyUsageReport
   const parts: KeyUsageReport[][] = [[]]
   let bytes = 0
   let grantCount = 0
+  let keysLength = 0
   for (const report of reports) {
     const reportBytes = bytesOf(report)
     bytes += reportBytes
     grantCount += grantCountOf(report)
-    if (bytes > REQUEST_BYTES || grantCount > SYNC_GRANTS_MAX || parts.at(-1)!.length === SYNC_REPORTS_MAX) {
+    keysLength += report.key.length
+    const isTooLarge =
+      bytes > SYNC_REPORT_BYTES || grantCount > SYNC_GRANTS_MAX || keysLength > SYNC_KEYS_LENGTH_MAX
+    if (isTooLarge || parts.at(-1)!.length === SYNC_REPORTS_MAX) {
       parts.push([])
       bytes = reportBytes
       grantCount = grantCountOf(report)
+      keysLength = report.key.length
     }
     parts.at(-1)!.push(report)
   }

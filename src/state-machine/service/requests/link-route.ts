@@ -14,7 +14,7 @@ const isAddressed = objectOf({ cluster: boundedString(100) })
  */
 export function defineLinkRoute<Body>(
   port: { readonly links: ServiceLinks },
-  route: Pick<HttpRoute, 'path' | 'requires' | 'parameters' | 'extraPermissions'> & {
+  route: Pick<HttpRoute, 'path' | 'requires' | 'parameters' | 'extraPermissions' | 'bodyBytesMax'> & {
     readonly isIdempotent: boolean
   },
   schema: PeerSchema<Body>,
