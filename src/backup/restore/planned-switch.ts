@@ -56,8 +56,14 @@ export interface SwitchOptions extends Omit<PromoteOptions, 'isDrill' | 'approve
 }
 
 /** The reason names the new cluster, so that a later attempt recognizes its own fence. */
-function reasonOf(newClusterId: string): string {
-  return `planned switch to cluster ${newClusterId}`
+function reasonOf(newClusterId: string | null): string {
+  return `planned switch to cluster ${newClusterId ?? 'unknown'}`
+}
+
+/** Returns a description of another standby's claim on the primary, or null if there is none. */
+function describeRival(fence: SwitchState['fence'], reason: string): string | null {
+  if (fence?.isReplaced !== true || fence.replacedBy === reason) return null
+  return `another standby has replaced the primary or is about to (${fence.replacedBy ?? fence.reason}): use that standby or cancel its switch, or if it is lost for good, run millrace backup failover`
 }
 
 /**
@@ -151,6 +157,7 @@ class PlannedSwitch {
       // After this step, `cluster unfence` fails, so the final backup stays final.
       const { fence } = await this.#request({ step: 'commit', reason, fenceId })
       if (fence?.id !== fenceId) throw new SwitchError('the fence was removed or changed during the switch')
+      if (fence.replacedBy !== reason) throw new SwitchError('another switch was faster')
       log(`backup ${sequence} has every write of the primary; promoting it`)
     } catch (error) {
       rethrowAssertion(error)
@@ -170,6 +177,7 @@ class PlannedSwitch {
     )
     const keyAdvice = needsSecretsKey ? await secretsKeyAdvice(this.#options, secretsKeyIds) : null
     throwIfAny([
+      describeRival(fence, reasonOf(await readPromotionId(this.#options))),
       obstacle && `${obstacle}; start the brokers that have these partitions`,
       fence?.allowsLinks
         ? 'the primary is fenced with --allow-links: fence it again without that flag'
@@ -260,11 +268,13 @@ class PlannedSwitch {
 
   /** Removes the fence that this standby has set. With `isForced`, the repository must have no promotion. */
   async undo(id: string | null, isForced: boolean): Promise<{ isUndone: boolean; message: string }> {
-    const reason = reasonOf(id ?? 'unknown')
+    const reason = reasonOf(id)
     const failure = (message: string) => ({ isUndone: false, message })
     try {
       const { fence } = await this.#request({ step: 'cancel', reason, isForced })
-      if (fence?.reason === reason)
+      const rival = describeRival(fence, reason)
+      if (rival !== null) return failure(`the primary rejects writes, because ${rival}`)
+      if (fence?.reason === reason || fence?.replacedBy === reason)
         return failure(`the primary is still fenced and rejects writes: ${UNDO_HINT}`)
       if (fence !== null)
         return failure(

@@ -229,6 +229,12 @@ async function startPromotion(options: PromoteOptions, applied: ManifestHeader):
   const { fileSystem, path, environment, repository, isDrill, approve } = options
   const { store } = repository
   const storedId = await readPromotionId(options)
+  if (isDrill && storedId !== null && (await readText(options, PROMOTION_STARTED_NAME)) !== 'drill')
+    throw new StorageError(
+      'exists',
+      path,
+      'cannot run a drill during an unfinished switch or failover: finish it, or run millrace backup promote --cancel',
+    )
   const newClusterId = storedId ?? uuidToString(uuidFromRandom(environment.randomBytes(16)))
   const reserveId = async (): Promise<string> => {
     await replaceFileAtomically(fileSystem, path, PROMOTION_ID_NAME, Buffer.from(newClusterId))
@@ -236,14 +242,16 @@ async function startPromotion(options: PromoteOptions, applied: ManifestHeader):
   }
   if (!(await checkPromotion(options, applied)))
     await approve({ oldClusterId: applied.clusterId, storedId, reserveId })
+  const markStarted = (kind: string) =>
+    replaceFileAtomically(fileSystem, path, PROMOTION_STARTED_NAME, Buffer.from(kind))
+  if (isDrill) {
+    // In this order, an ID without the mark always belongs to a real promotion.
+    await markStarted('drill')
+    return reserveId()
+  }
   await reserveId()
-  if (!isDrill) await claimPromotion(store, { oldClusterId: applied.clusterId, newClusterId }, environment)
-  await replaceFileAtomically(
-    fileSystem,
-    path,
-    PROMOTION_STARTED_NAME,
-    Buffer.from(isDrill ? 'drill' : 'real'),
-  )
+  await claimPromotion(store, { oldClusterId: applied.clusterId, newClusterId }, environment)
+  await markStarted('real')
   return newClusterId
 }
 

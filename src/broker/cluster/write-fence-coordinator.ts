@@ -88,16 +88,19 @@ export class WriteFenceCoordinator {
     if (!(await this.catchUp())) return UNAVAILABLE
     const unconfirmed = { id: environment.randomBytes(12).toString('hex'), reason, isConfirmed: false }
     const sinceMs = Math.floor(environment.wallMs())
-    const isSet = await this.#update((fence) => {
+    const withMode = (fence: WriteFence | null): WriteFence => {
       if (fence === null)
         return { ...unconfirmed, sinceMs, isReplaced, allowsLinks: allowsLinks ?? false, excludedBrokers: [] }
       if (allowsLinks === undefined || allowsLinks === fence.allowsLinks) return fence
       // The new ID keeps a backup from before the links have written from counting as final.
       return { ...fence, ...unconfirmed, allowsLinks }
-    })
+    }
+    // A promotion that has happened overrides the mark of an unfinished switch, which can then not be undone.
+    const isSet = await this.#update((fence) =>
+      isReplaced ? markReplaced(withMode(fence), reason) : withMode(fence),
+    )
     const id = this.fence?.id
     if (!isSet || id === undefined) return UNAVAILABLE
-    if (isReplaced && !(await this.#mark(id, 'isReplaced'))) return UNAVAILABLE
     const outcome = await this.#collectConfirmations(id)
     // A broker that has failed just before the request counts as down by now.
     const silent = 'rejected' in outcome || outcome.offlinePartitions ? [] : outcome.unconfirmedBrokers
@@ -125,7 +128,9 @@ export class WriteFenceCoordinator {
     if (unconfirmedBrokers.length > 0) return { unconfirmedBrokers }
     const offlinePartitions = down.length === 0 ? null : await this.#findDependentOn(down)
     if (offlinePartitions !== null) return { unconfirmedBrokers: down, offlinePartitions }
-    await this.#mark(id, 'isConfirmed')
+    await this.#update((fence) =>
+      fence?.id === id && !fence.isConfirmed ? { ...fence, isConfirmed: true } : fence,
+    )
     return this.fence?.id === id && this.fence.isConfirmed ? { unconfirmedBrokers } : UNAVAILABLE
   }
 
@@ -171,27 +176,30 @@ export class WriteFenceCoordinator {
       if ('rejected' in outcome) return null
       obstacle = describeUnconfirmed(outcome)
     } else if (step === 'commit') {
-      if (!(await this.#mark(fenceId, 'isReplaced'))) return null
+      const commit = (fence: WriteFence | null) =>
+        fence?.id === fenceId && !fence.isReplaced ? markReplaced(fence, reason) : fence
+      if (!(await this.#update(commit))) return null
     } else {
-      const isUndone = (fence: WriteFence | null) =>
-        fence?.reason === reason && (isForced || !fence.isReplaced)
-      if (!(await this.#update((fence) => (isUndone(fence) ? null : fence)))) return null
+      if (!(await this.#update((fence) => fence && undoSwitch(fence, reason, isForced)))) return null
       if (this.fence === null) await this.#findUnconfirmed(null, this.#downBrokers)
     }
     const secretsKeyIds = this.#dependencies.keyring.keyIds
     return { clusterId, fence: this.fence, downBrokers: this.#downBrokers, obstacle, secretsKeyIds }
   }
 
-  /** Unfences the cluster. A broker that does not confirm this accepts writes when it has caught up. */
-  async remove(): Promise<WriteFenceOutcome> {
-    return (await isStored(removeEntry(this.#dependencies.metadata, WRITE_FENCE_ENTRY)))
+  /**
+   * Unfences the cluster. A broker that does not confirm this accepts writes when it has caught up. With
+   * `keepsReplaced`, it fails if a standby has replaced the cluster, even during this call.
+   */
+  async remove({ keepsReplaced = false } = {}): Promise<WriteFenceOutcome> {
+    const { metadata } = this.#dependencies
+    const isRemoved =
+      keepsReplaced && !WRITE_FENCE.isInvalid(metadata.image, WRITE_FENCE_ENTRY)
+        ? (await this.#update((fence) => (fence?.isReplaced ? fence : null))) && this.fence === null
+        : await isStored(removeEntry(metadata, WRITE_FENCE_ENTRY))
+    return isRemoved
       ? { unconfirmedBrokers: await this.#findUnconfirmed(null, this.#downBrokers) }
       : UNAVAILABLE
-  }
-
-  /** Sets a flag, unless the fence with this ID has been removed meanwhile. */
-  #mark(id: string, flag: 'isConfirmed' | 'isReplaced'): Promise<boolean> {
-    return this.#update((fence) => (fence?.id === id && !fence[flag] ? { ...fence, [flag]: true } : fence))
   }
 
   #update(change: (fence: WriteFence | null) => WriteFence | null): Promise<boolean> {
@@ -234,6 +242,17 @@ export class WriteFenceCoordinator {
     const led = [...registry.partitions()].filter(({ replica }) => replica.consensus.isRaftLeader)
     return (await waitForCommit(led, STEP_MS_MAX)).size === 0
   }
+}
+
+function markReplaced(fence: WriteFence, replacedBy: string): WriteFence {
+  return fence.replacedBy === replacedBy ? fence : { ...fence, isReplaced: true, replacedBy }
+}
+
+/** Removes what the switch with this reason has set, unless the promotion of another standby relies on it. */
+function undoSwitch(fence: WriteFence, reason: string, isForced: boolean): WriteFence | null {
+  if (fence.isReplaced && !(isForced && fence.replacedBy === reason)) return fence
+  if (fence.reason === reason) return null
+  return fence.isReplaced ? { ...fence, isReplaced: false, replacedBy: undefined } : fence
 }
 
 async function isStored(write: Promise<void>): Promise<boolean> {

@@ -1,4 +1,11 @@
-import { booleanValue, boundedString, integerInRange, listOf, objectOf } from '../../base/peer-schemas.ts'
+import {
+  booleanValue,
+  boundedString,
+  integerInRange,
+  listOf,
+  objectOf,
+  optional,
+} from '../../base/peer-schemas.ts'
 import { BROKER_LIST_OPTIONS } from '../../model/broker/broker-state.ts'
 import { WRITE_FENCED_MESSAGE, type WriteFence } from '../../model/broker/write-fence.ts'
 import { ARCHIVE_ENTRY_PREFIX } from '../options/tiered-configs.ts'
@@ -21,6 +28,7 @@ const isFence = objectOf<WriteFence>({
   sinceMs: integerInRange(0),
   isConfirmed: booleanValue,
   isReplaced: booleanValue,
+  replacedBy: optional(boundedString(1_000)),
   allowsLinks: booleanValue,
   excludedBrokers: listOf(integerInRange(0), 10_000),
 })

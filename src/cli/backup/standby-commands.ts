@@ -1,6 +1,7 @@
 import { checkArchiveReferences } from '../../backup/archive-references.ts'
 import type { ManifestHeader } from '../../backup/repository/manifest.ts'
 import type { Repository } from '../../backup/repository/repository.ts'
+import { neededSecretsKeys } from '../../backup/restore/needed-secrets-keys.ts'
 import {
   cancelSwitch,
   checkSwitch,
@@ -10,10 +11,17 @@ import {
   switchToStandby,
 } from '../../backup/restore/planned-switch.ts'
 import type { RestoreResult, RestoreTarget } from '../../backup/restore/restore.ts'
-import { followRepository, promoteStandby, readStandbyBackup } from '../../backup/restore/standby.ts'
+import {
+  followRepository,
+  newestBackup,
+  promoteStandby,
+  readStandbyBackup,
+} from '../../backup/restore/standby.ts'
 import { describeLag, readStatus } from '../../backup/restore/standby-lag.ts'
 import { rethrowAssertion } from '../../base/assert.ts'
-import type { StoreError } from '../../storage/objects/object-store.ts'
+import { messageOf } from '../../base/errors.ts'
+import { webhookSecrets } from '../../extensions/webhooks/stored-secrets.ts'
+import { type StoreError, sanitizeForTerminal } from '../../storage/objects/object-store.ts'
 import { CliError, usageError } from '../common/cli-error.ts'
 import type { CommandContext } from '../common/command-context.ts'
 import type { CliCommand } from '../common/command-runner.ts'
@@ -149,7 +157,15 @@ function connectPrimary(io: Io, options: HttpOptions): SwitchOptions['primary'] 
       const fence = { reason: data.fence.reason!, sinceMs: sinceMs!, isConfirmed, allowsLinks }
       return {
         clusterId: data.cluster_id,
-        fence: data.fence_id === null ? null : { ...fence, id: data.fence_id, isReplaced: data.replaced },
+        fence:
+          data.fence_id === null
+            ? null
+            : {
+                ...fence,
+                id: data.fence_id,
+                isReplaced: data.replaced,
+                replacedBy: data.replaced_by ?? undefined,
+              },
         downBrokers: data.down_brokers,
         obstacle: data.obstacle,
         secretsKeyIds: data.secrets_key_ids,
@@ -210,6 +226,18 @@ async function backupPromote(
   }
 }
 
+/** Returns the IDs of the secrets keys that the newest backup needs. An unreadable log must not prevent a failover. */
+async function findKeyIds(io: Io, repository: Repository): Promise<readonly string[]> {
+  try {
+    const keyIds = await neededSecretsKeys(repository.store, await newestBackup(repository), webhookSecrets)
+    return keyIds.map((id) => sanitizeForTerminal(id))
+  } catch (error) {
+    rethrowAssertion(error)
+    io.log(`could not check whether secrets.key has the right keys: ${sanitizeForTerminal(messageOf(error))}`)
+    return []
+  }
+}
+
 /** Implements `backup failover`. */
 async function backupFailover(
   context: CommandContext,
@@ -219,13 +247,20 @@ async function backupFailover(
   const { io } = context
   const { drill: isDrill = false, withoutSecretsKey = false } = options
   const target = await restoreTarget(io, options.data, options)
-  const approve = async (): Promise<void> => {
-    const advice = isDrill || withoutSecretsKey ? null : await secretsKeyAdvice(target)
+  const approve = async (repository: Repository): Promise<void> => {
+    const advice =
+      isDrill || withoutSecretsKey ? null : await secretsKeyAdvice(target, await findKeyIds(io, repository))
     if (advice !== null) throw new CliError(`nothing was promoted: ${advice}, or pass --without-secrets-key`)
     io.log(describeLag((await readStatus(target))?.lagMs ?? null))
   }
   await promoteAndReport(context, location, { ...options, target }, (repository) =>
-    promoteStandby({ ...target, repository, isDrill, approve, onLocked: lockNotice(io) }),
+    promoteStandby({
+      ...target,
+      repository,
+      isDrill,
+      approve: () => approve(repository),
+      onLocked: lockNotice(io),
+    }),
   )
 }
 

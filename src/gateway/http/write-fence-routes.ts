@@ -31,7 +31,7 @@ interface Components {
     catchUp(): Promise<boolean>
     set(request: WriteFenceRequest): Promise<WriteFenceOutcome>
     runSwitchStep(request: SwitchRequest): Promise<SwitchState | null>
-    remove(): Promise<WriteFenceOutcome>
+    remove(options: { keepsReplaced: boolean }): Promise<WriteFenceOutcome>
   }
   readonly security: {
     readonly audit: { recordChange(actor: Actor, api: string, names: readonly string[]): void } | null
@@ -60,6 +60,7 @@ const SWITCH_STATE = object('SwitchState', {
     fence: FENCE,
     fence_id: nullableString('The ID of the fence, or null if the cluster is not fenced.'),
     replaced: boolean('Whether a standby has replaced the cluster, or is about to.'),
+    replaced_by: nullableString('The `reason` of the request that has set `replaced`, or null.'),
     down_brokers: arrayOf(nonNegativeInteger('A node ID.'), 'The brokers that this broker cannot reach.'),
     obstacle: nullableString('Why the check or the fence has failed, or null.'),
     secrets_key_ids: arrayOf(string('A key ID.'), 'The public IDs of the keys in `secrets.key`.'),
@@ -101,7 +102,7 @@ const DOCS = {
       request: { step: 'fence', cluster_id: CLUSTER_ID, reason: REASON },
       response: {
         ...{ cluster_id: CLUSTER_ID, fence: FENCED, fence_id: '9c1f04e7b2a85d3360fe1a42', replaced: false },
-        ...{ down_brokers: [3], obstacle: null, secrets_key_ids: ['5be0c41d97a2'] },
+        ...{ replaced_by: null, down_brokers: [3], obstacle: null, secrets_key_ids: ['5be0c41d97a2'] },
       },
     },
   },
@@ -116,6 +117,10 @@ const DOCS = {
 const NO_CONTROLLER = gatewayProblemResponse(
   'not-ready',
   'the controller is unavailable, or another request is changing the fence; retry shortly',
+)
+const REPLACED = gatewayProblemResponse(
+  'conflict',
+  'a promoted standby has replaced this cluster, and both would accept writes and run the same schedules and webhooks. If the new cluster is shut down for good, unfence with --force',
 )
 const CHANGE = { requires: { operation: 'alter', type: 'cluster' }, isSelfAuditing: true } as const
 
@@ -210,7 +215,7 @@ const runSwitchStep = defineRoute('POST', '/v1/cluster/switch', {
       cluster_id: string('The ID of the cluster that the standby follows.', { maxLength: 300 }),
       reason: REASON_SCHEMA,
       fence_id: string('For `commit`, the fence that the final backup has.', { maxLength: 50 }),
-      force: boolean('Lets `cancel` also undo `commit`.', { default: false }),
+      force: boolean('Lets `cancel` also undo a `commit` that had this `reason`.', { default: false }),
     },
   }),
   responseSchemas: { 200: SWITCH_STATE },
@@ -225,6 +230,7 @@ const runSwitchStep = defineRoute('POST', '/v1/cluster/switch', {
       fence: fenceJson(state.fence),
       fence_id: state.fence?.id ?? null,
       replaced: state.fence?.isReplaced ?? false,
+      replaced_by: state.fence?.replacedBy ?? null,
       down_brokers: [...state.downBrokers],
       obstacle: state.obstacle,
       secrets_key_ids: [...state.secretsKeyIds],
@@ -241,13 +247,10 @@ const unfenceCluster = defineRoute('DELETE', '/v1/cluster/fence', {
   async handle(request, getComponents: () => Components) {
     const { writeFence, security } = getComponents()
     if (!(await writeFence.catchUp())) return NO_CONTROLLER
-    if (writeFence.fence?.isReplaced && !request.query.force)
-      return gatewayProblemResponse(
-        'conflict',
-        'a promoted standby has replaced this cluster, and both would accept writes and run the same schedules and webhooks. If the new cluster is shut down for good, unfence with --force',
-      )
+    if (writeFence.fence?.isReplaced && !request.query.force) return REPLACED
     security.audit?.recordChange(request, 'unfenceCluster', [])
-    const outcome = await writeFence.remove()
+    const outcome = await writeFence.remove({ keepsReplaced: !request.query.force })
+    if (writeFence.fence?.isReplaced && !request.query.force) return REPLACED
     return 'rejected' in outcome ? NO_CONTROLLER : jsonResponse(200, fenceJson(writeFence.fence))
   },
 })

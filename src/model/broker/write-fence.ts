@@ -11,6 +11,8 @@ export interface WriteFence {
   readonly isConfirmed: boolean
   /** Whether a standby of this cluster was promoted, or is about to be. */
   readonly isReplaced: boolean
+  /** The `reason` of the request that has set `isReplaced`. Only that switch may promote its standby, or be undone. */
+  readonly replacedBy?: string | undefined
   /** Whether links, and the admin changes and offset commits that they need, continue. A failback uses this. */
   readonly allowsLinks: boolean
   /**
@@ -51,14 +53,14 @@ export function describeUnconfirmed(
 
 /**
  * A step of a planned switch to a standby. `check` changes nothing. `commit` marks the cluster as replaced if it still
- * has the fence `fenceId`. `cancel` removes the fence if it has this reason.
+ * has the fence `fenceId`, and is not marked yet. `cancel` removes the fence if it has this reason and no such mark.
  */
 export interface SwitchRequest {
   readonly step: 'check' | 'fence' | 'commit' | 'cancel'
   readonly clusterId: string
   readonly reason: string
   readonly fenceId?: string | undefined
-  /** Whether `cancel` also removes a fence after `commit`. */
+  /** Whether `cancel` first removes the mark of this switch's own `commit`. */
   readonly isForced?: boolean | undefined
 }
 

@@ -6,10 +6,11 @@ import {
   type SwitchOptions,
   switchToStandby,
 } from '../../../src/backup/restore/planned-switch.ts'
-import { followRepository } from '../../../src/backup/restore/standby.ts'
+import { followRepository, promoteStandby } from '../../../src/backup/restore/standby.ts'
 import { ManualEnvironment } from '../../../src/base/environment.ts'
 import { silentLogger } from '../../../src/base/logger.ts'
 import { formatKeyFile } from '../../../src/model/security/keyring.ts'
+import { ERROR_CODES } from '../../../src/protocol/error-codes.ts'
 import { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.ts'
 import { StoreError } from '../../../src/storage/objects/object-store.ts'
 import { MemoryBroker } from '../../support/brokers/memory-broker.ts'
@@ -23,7 +24,11 @@ import {
 import { MemoryBackups } from '../../support/fixtures/memory-backups.ts'
 import { settled } from '../../support/runtime/wait.ts'
 
-const SETTINGS = { 'offsets.topic.num.partitions': '1', 'group.initial.rebalance.delay.ms': '0' }
+const SETTINGS = {
+  'http.listener': '127.0.0.1:0',
+  'offsets.topic.num.partitions': '1',
+  'group.initial.rebalance.delay.ms': '0',
+}
 
 async function startBroker(fileSystem = new MemoryFileSystem()): Promise<MemoryBroker> {
   const broker = await MemoryBroker.start(SETTINGS, { fileSystem })
@@ -33,23 +38,43 @@ async function startBroker(fileSystem = new MemoryFileSystem()): Promise<MemoryB
 
 /** A primary and a standby. The standby's clock advances only in `run`, which also takes a backup each second. */
 class Regions {
-  readonly backups = new MemoryBackups()
-  readonly environment = new ManualEnvironment({ wallMs: Date.now() })
+  readonly backups: MemoryBackups
+  readonly environment: ManualEnvironment
   readonly primary: MemoryBroker
   disk = new MemoryFileSystem()
   areBackupsRunning = true
 
-  constructor(primary: MemoryBroker) {
+  constructor(primary: MemoryBroker, backups = new MemoryBackups(), seed = 1) {
+    this.backups = backups
+    this.environment = new ManualEnvironment({ wallMs: Date.now(), seed })
     this.primary = primary
   }
 
   static async start(): Promise<Regions> {
     const regions = new Regions(await startBroker())
     await createTopics(await regions.primary.connect(), ['orders'], {}, { partitions: 2 })
-    await regions.backups.takeFrom(regions.primary)
-    await regions.run(regions.follow())
-    regions.copyKey()
-    return regions
+    return regions.#setUp()
+  }
+
+  /** Returns a second standby of the same primary. */
+  addStandby(backups: MemoryBackups): Promise<Regions> {
+    return new Regions(this.primary, backups, 2).#setUp()
+  }
+
+  async #setUp(): Promise<this> {
+    await this.backups.takeFrom(this.primary)
+    await this.run(this.follow())
+    this.copyKey()
+    return this
+  }
+
+  /** Resolves to the HTTP status of `millrace cluster unfence`. */
+  async unfence(): Promise<number> {
+    return (await fetch(`${this.primary.httpUrl}/v1/cluster/fence`, { method: 'DELETE' })).status
+  }
+
+  failOver(isDrill = false) {
+    return this.run(promoteStandby({ ...this.options, isDrill, approve: async () => {} }))
   }
 
   get options(): SwitchOptions {
@@ -236,6 +261,91 @@ it('cannot be undone once the repository has the promotion, and then finishes wi
   await expect(regions.run(cancelSwitch(regions.options))).rejects.toThrow('cannot be undone')
   expect(await regions.acceptsWrite()).toBe(false)
   expect(await regions.switch({ primary: () => expect.unreachable() })).toMatchObject({ isFinal: true })
+})
+
+it('does not undo a fence with which another standby is being promoted', async () => {
+  const first = await Regions.start()
+  const second = await first.addStandby(first.backups)
+  await first.killAfter('fence')
+  await second.killAfter('commit')
+  await expect(first.run(cancelSwitch(first.options))).rejects.toThrow('another standby')
+  expect(await first.acceptsWrite()).toBe(false)
+  expect(await second.switch()).toMatchObject({ isFinal: true })
+})
+
+it('promotes only one of the standbys of two repositories', async () => {
+  const first = await Regions.start()
+  const second = await first.addStandby(new MemoryBackups())
+  const { primary } = second.options
+  const losesRace: SwitchOptions['primary'] = async (request) => {
+    if (request.step === 'commit') await primary({ ...request, reason: 'the first switch' })
+    return primary(request)
+  }
+  await expect(second.switch({ primary: losesRace })).rejects.toThrow(/nothing was promoted.*another standby/)
+  await first.primary.broker.writeFence.remove()
+  await first.switch()
+  await expect(second.run(checkSwitch(second.options))).rejects.toThrow('another standby')
+  await expect(second.switch()).rejects.toThrow(/nothing was promoted.*another standby/)
+  expect(await readPromotion(second.backups.store)).toBeNull()
+})
+
+it('does not undo its fence after a failover from another repository', async () => {
+  const regions = await Regions.start()
+  await regions.killAfter('commit')
+  await regions.primary.broker.writeFence.set({ reason: 'replaced by cluster west', isReplaced: true })
+  await expect(regions.run(cancelSwitch(regions.options))).rejects.toThrow('replaced by cluster west')
+  expect(await regions.acceptsWrite()).toBe(false)
+})
+
+it('keeps the fence if the switch commits while an operator unfences', async () => {
+  const regions = await Regions.start()
+  const { writeFence } = regions.primary.broker
+  await writeFence.set({ reason: 'by hand' })
+  const { clusterId, fence } = writeFence
+  const remove = writeFence.remove.bind(writeFence)
+  vi.spyOn(writeFence, 'remove').mockImplementationOnce(async (...args) => {
+    await writeFence.runSwitchStep({ step: 'commit', clusterId, reason: 'switch', fenceId: fence!.id })
+    return remove(...args)
+  })
+  expect(await regions.unfence()).toBe(409)
+  expect(await regions.acceptsWrite()).toBe(false)
+})
+
+it("lets an operator remove the operator's own fence after an undo", async () => {
+  const regions = await Regions.start()
+  await regions.primary.broker.writeFence.set({ reason: 'by hand' })
+  await regions.killAfter('commit')
+  await expect(regions.run(cancelSwitch(regions.options))).rejects.toThrow('run millrace cluster unfence')
+  expect(await regions.unfence()).toBe(200)
+})
+
+it('rejects a drill on the directory of an interrupted switch, which could then not be undone', async () => {
+  const regions = await Regions.start()
+  await regions.killAfter('commit')
+  await expect(regions.failOver(true)).rejects.toThrow('unfinished switch or failover')
+  expect(await regions.run(cancelSwitch(regions.options))).toContain('accepts writes')
+})
+
+it('reports where a failover has truncated the log to a consumer that has read further (KIP-320)', async () => {
+  const regions = await Regions.start()
+  await regions.acceptsWrite('kept')
+  const { partitions } = await regions.backups.takeFrom(regions.primary)
+  const backedUpEpoch = partitions.find(({ topic }) => topic === 'orders')!.leaderEpoch
+  regions.areBackupsRunning = false
+  await regions.acceptsWrite('lost')
+  await regions.failOver()
+  const client = await (await startBroker(regions.disk)).connect()
+  await produce(client, 'orders', batchOf(['new', 'newer']))
+  // The lost records can also be from a later leader.
+  for (const leaderEpoch of [backedUpEpoch, backedUpEpoch + 3]) {
+    const stale = await fetchOne(client, 'orders', { fetchOffset: 2, currentLeaderEpoch: leaderEpoch })
+    expect(stale.errorCode).toBe(ERROR_CODES.FENCED_LEADER_EPOCH)
+    const { topics } = await client.call('OffsetForLeaderEpoch', 4, {
+      replicaId: -1,
+      topics: [{ topic: 'orders', partitions: [{ partition: 0, currentLeaderEpoch: -1, leaderEpoch }] }],
+    })
+    expect(topics[0]!.partitions[0]).toMatchObject({ errorCode: 0, endOffset: 1 })
+  }
 })
 
 it('empties the groups of every type, so that a restarted member gets its partitions at once', async () => {

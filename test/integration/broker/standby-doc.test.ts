@@ -4,6 +4,7 @@ import { systemEnvironment } from '../../../src/base/environment.ts'
 import { runCli as runProgram } from '../../../src/cli/program.ts'
 import { SERVICES } from '../../../src/extensions/services.ts'
 import type { ClusterSnapshot } from '../../../src/model/broker/cluster-snapshot.ts'
+import { formatKeyFile } from '../../../src/model/security/keyring.ts'
 import type { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.ts'
 import { nodeFileSystem } from '../../../src/storage/files/node-file-system.ts'
 import { MemoryBroker } from '../../support/brokers/memory-broker.ts'
@@ -176,4 +177,20 @@ it('a failover fences the old primary, which is still running', async () => {
   )
   expect(await schedule.ended).toMatch(/^1: .*fenced cluster/s)
   expect(await write(east, 'too late')).not.toBe(0)
+}, 60_000)
+
+it("a failover rejects a key that cannot decrypt the backup's secrets", async () => {
+  const east = await startBroker({ 'egress.allowed.networks': '127.0.0.0/8' })
+  await createTopics(await east.connect(), ['orders'])
+  const body = JSON.stringify({ topics: ['orders'], url: 'http://127.0.0.1/hook' })
+  const headers = { 'content-type': 'application/json' }
+  const response = await fetch(`${east.httpUrl}/v1/webhooks/shop`, { method: 'PUT', headers, body })
+  expect(response.ok, await response.text()).toBe(true)
+  const operator = new Operator(east)
+  await operator.setUpStandby()
+  const failOver = () => operator.start(/^backup failover .*millrace$/).ended
+  writeFileSync(`${operator.root}/millrace/secrets.key`, formatKeyFile([Buffer.alloc(32)]))
+  expect(await failOver()).toMatch(/^1: .*nothing was promoted.*lacks the primary's key [0-9a-f]{12}/)
+  operator.copySecretsKey()
+  expect(await failOver()).toMatch(/^0: (?!.*could not check)/s)
 }, 60_000)

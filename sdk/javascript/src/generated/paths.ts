@@ -1694,7 +1694,7 @@ export type SwitchStep = {
   "reason": string
   /** For `commit`, the fence that the final backup has. */
   "fence_id"?: string
-  /** Lets `cancel` also undo `commit`. */
+  /** Lets `cancel` also undo a `commit` that had this `reason`. */
   "force"?: boolean
 }
 
@@ -1707,6 +1707,8 @@ export type SwitchState = {
   "fence_id": string | null
   /** Whether a standby has replaced the cluster, or is about to. */
   "replaced": boolean
+  /** The `reason` of the request that has set `replaced`, or null. */
+  "replaced_by": string | null
   /** The brokers that this broker cannot reach. */
   "down_brokers": (number)[]
   /** Why the check or the fence has failed, or null. */
