@@ -310,7 +310,7 @@ class PlannedSwitch {
       const hint = request.step === 'check' && !response.isPermanent
       if (response.isPermanent || environment.monotonicMs() >= endMs)
         throw new SwitchError(
-          `${response.error}${hint ? '; if the primary is lost, run millrace backup failover' : ''}`,
+          `${response.error}${hint ? '; pass the HTTP address of a working broker with --http, or, if the primary is lost, run millrace backup failover' : ''}`,
         )
       if (request.step !== 'cancel') this.#throwIfInterrupted()
     }

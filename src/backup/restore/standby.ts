@@ -181,7 +181,11 @@ export async function promoteStandby(options: PromoteOptions): Promise<RestoreRe
 }
 
 function notStandbyError(path: string): StorageError {
-  return new StorageError('missing', path, 'not a standby: create one with millrace backup restore --follow')
+  return new StorageError(
+    'missing',
+    path,
+    'not a standby, or already promoted: to create a standby, run millrace backup restore --follow',
+  )
 }
 
 /** Keeps other promotions of this directory out. @throws StorageError `locked` */

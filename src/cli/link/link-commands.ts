@@ -216,10 +216,13 @@ async function linkSwitch(
       for (const problem of warnings) output.info(formatProblem(problem))
       if (action === 'failover' && lastKnown.length > 0)
         output.info(`${formatMirrorTopics(context, lastKnown)}the failover lost ${formatLoss(lag_seconds)}`)
+      // An earlier failover has the same result as a promotion, but without its guarantees.
+      if (action === 'promote' && !dryRun && lastKnown.length === 0)
+        output.info(`link ${name} had no mirror topics left, so this command has checked nothing`)
       return output.status(
         { ...data, topics: lastKnown, lag_seconds, problems: warnings },
         dryRun
-          ? `link ${name} can be promoted when the clients of its source have stopped`
+          ? `link ${name} can be promoted when the clients of its source have stopped; fence a Millrace source too, because its schedules also write`
           : `${action === 'promote' ? 'promoted' : 'failed over'} link ${name}: ${topics?.join(', ') ?? 'all its topics'} can be written`,
       )
     }

@@ -151,8 +151,11 @@ export class Site {
   }
 
   /** Runs an HTTP handler's work on a broker. Resolves to null if that fails, or the broker stops meanwhile. */
-  async onBroker<Result>(work: (broker: Broker) => Promise<Result>): Promise<Result | null> {
-    const broker = this.pick(this.brokers) as Broker | undefined
+  async onBroker<Result>(
+    work: (broker: Broker) => Promise<Result>,
+    avoided?: BrokerHost,
+  ): Promise<Result | null> {
+    const broker = this.pick(this.brokers.filter((one) => one !== avoided?.broker)) as Broker | undefined
     if (broker === undefined) return null
     return withTimeout(this.process, CALL_MS_MAX, work(broker), null).catch(this.nullIfFailed)
   }

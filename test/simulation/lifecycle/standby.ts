@@ -8,6 +8,7 @@ import { followRepository, promoteStandby } from '../../../src/backup/restore/st
 import { readStatus } from '../../../src/backup/restore/standby-lag.ts'
 import { encodeBatch } from '../../../src/protocol/records.ts'
 import { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.ts'
+import type { BrokerHost } from '../cluster/broker-host.ts'
 import { SimulatedProcess } from '../cluster/clock.ts'
 import { ensureTopic } from '../cluster/cluster-state.ts'
 import { COMMITTED, readPartition } from '../cluster/consumers.ts'
@@ -211,7 +212,9 @@ class StandbyRun {
         fault === 'dead' ? () => victim.start() : blockPaths(site.simulation, pathsOf(victim.name, names))
     })
     for (let attempt = 1; ; attempt++) {
-      const failure = await this.#attemptSwitch(attempt === 1 && site.chance(0.4))
+      // As the error advises, the operator ends up passing the address of a working broker.
+      const avoided = attempt > 2 && fault !== 'none' ? victim : undefined
+      const failure = await this.#attemptSwitch(attempt === 1 && site.chance(0.4), avoided)
       if (failure === null) break
       site.log(`the switch failed: ${failure}`)
       if (attempt === SWITCH_ATTEMPTS_MAX) throw new Violation(`a planned switch fails: ${failure}`)
@@ -234,11 +237,11 @@ class StandbyRun {
   }
 
   /** Resolves to the error message, or to null. With `isDisturbed`, responses get lost, and the operator interrupts. */
-  async #attemptSwitch(isDisturbed: boolean): Promise<string | null> {
+  async #attemptSwitch(isDisturbed: boolean, avoided: BrokerHost | undefined): Promise<string | null> {
     const site = this.#site
     const interrupt = new AbortController()
     const primary: SwitchOptions['primary'] = async (request) => {
-      const state = await site.onBroker(({ writeFence }) => writeFence.runSwitchStep(request))
+      const state = await site.onBroker(({ writeFence }) => writeFence.runSwitchStep(request), avoided)
       if (isDisturbed && site.chance(0.3)) interrupt.abort()
       return state === null || (isDisturbed && site.chance(0.3))
         ? { error: 'no response', isPermanent: false }

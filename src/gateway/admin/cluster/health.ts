@@ -71,6 +71,7 @@ const ADVICE: Readonly<Record<string, readonly [Finding['severity'], string]>> =
   'failover-blocked': ['error', 'Add disk space, or delete a topic.'],
   'retention-held': ['warning', 'Restore the service, add disk space, or delete the records.'],
   'archive-failing': ['warning', 'Restore access to the archive. The local disks fill until then.'],
+  'link-stopped': ['warning', "Open the link's status, which lists each problem with its repair."],
   'transaction-hanging': ['warning', 'Abort each hanging transaction by its partition and offset.'],
   clock: ['warning', 'Synchronize the clocks of the brokers with NTP.'],
   unchecked: [
