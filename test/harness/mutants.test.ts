@@ -7,6 +7,7 @@ import { HOST_MUTANTS } from '../process/chaos/hosts/mutants.ts'
 import { FAILOVER_MUTANTS } from '../process/chaos/keyspace/mutants.ts'
 import { CHAOS_MUTANTS } from '../process/chaos/mutants.ts'
 import { LEAKING, SMALL_CACHE } from '../process/crash/leader-changes/leader-change-runner.ts'
+import { LINK_SWITCH_MUTANTS } from '../process/crash/links/mutants.ts'
 import { NEXT_RELEASE, UNGATED_MUTANTS } from '../process/crash/rolling/simulated-next-release.ts'
 import { STANDBY_MUTANTS } from '../process/crash/standby/mutants.ts'
 import { SIM_MUTANTS } from '../simulation/cluster/mutants.ts'
@@ -34,6 +35,7 @@ const MUTANTS_BY_LIST: Readonly<Record<string, readonly Mutant[]>> = {
   rolling: UNGATED_MUTANTS.map(({ name, edits }) => ({ name, edits: [...NEXT_RELEASE.edits, ...edits] })),
   sessions: SESSION_MUTANTS,
   'leader-changes': [{ name: LEAKING.name, edits: [SMALL_CACHE, ...LEAKING.edits] }],
+  'link-switches': LINK_SWITCH_MUTANTS,
   standby: STANDBY_MUTANTS,
   storage: STORAGE_MUTANTS,
   webhooks: WEBHOOK_MUTANTS,

@@ -109,6 +109,8 @@ export const HARNESSES: Readonly<Record<string, Entry>> = {
       '--workload backup-restore --runs 20',
       '--workload standby',
       '--workload standby --runs 4 --seed 7 --mutants',
+      '--workload links --runs 20',
+      '--workload links --runs 1 --mutants',
       '--workload rolling --runs 20',
       '--workload drain --partitions 1000 --runs 1',
       '--workload releases',

@@ -40,7 +40,7 @@ export function checkHistory(
 
 type Report = (rule: ViolationRule, detail: string) => void
 
-const nameOf = ({ producer, partition, sequence }: WrittenValue): string =>
+export const nameOf = ({ producer, partition, sequence }: WrittenValue): string =>
   `${producer}:${partition}:${sequence}`
 
 function checkRecords(

@@ -19,6 +19,7 @@ import { GROUP_MUTANTS, type GroupMutant } from '../../simulation/cluster/group-
 import { JOB_MUTANTS, type JobMutant } from '../../simulation/cluster/job-mutants.ts'
 import { encryptionSettings } from '../../support/brokers/encryption-settings.ts'
 import { fetchConfluentPython } from '../../support/clients/client-generator.ts'
+import { findJava } from '../../support/clients/external-clients.ts'
 import { freePorts } from '../../support/runtime/free-ports.ts'
 import { SERVICE_NAMES } from '../chaos/service-workloads.ts'
 import { runRestoreDrill } from './backup-restore/restore-runner.ts'
@@ -32,6 +33,8 @@ import { runGroupRounds } from './group-protocols/crash-runner.ts'
 import { runJobRounds } from './jobs/crash-runner.ts'
 import { LEAKING, runLeaderChanges } from './leader-changes/leader-change-runner.ts'
 import { runLimitRounds } from './limits/crash-runner.ts'
+import { LINK_SWITCH_MUTANTS } from './links/mutants.ts'
+import { runLinkSwitches } from './links/switch-runner.ts'
 import {
   detectUpgradeBug,
   type RollingPlan,
@@ -61,6 +64,7 @@ const WORKLOADS: Readonly<Record<string, readonly [run: Workload, help: string]>
   webhooks: [webhooks, 'kill leaders among three brokers that deliver webhooks'],
   'backup-restore': [backupRestore, 'back up three brokers under load, and restore each backup'],
   standby: [standby, 'fail over to a standby and back, with kills on both sides; has mutants'],
+  links: [links, 'switch between two linked clusters and back, under running producers; has mutants'],
   rolling: [rolling, 'do rolling restarts of three brokers'],
   releases: [releases, 'do a rolling upgrade, roll back, upgrade again and finalise; has mutants'],
   'leader-changes': [
@@ -118,6 +122,7 @@ export const harness = defineHarness({
         jobs: JOB_MUTANTS,
         releases: UNGATED_MUTANTS,
         'leader-changes': [LEAKING],
+        links: LINK_SWITCH_MUTANTS,
         standby: STANDBY_MUTANTS,
       }[options.workload] ?? [],
     async detect(mutant: Mutant) {
@@ -334,6 +339,17 @@ async function standby(plan: Plan, entry?: string): Promise<readonly Violation[]
   const { violations, counts } = await runFailovers(plan, entry)
   console.log(counts)
   console.log(violations.length === 0 ? 'only writes after the last backup were lost' : 'violations found')
+  return violations
+}
+
+async function links(plan: Plan, entry?: string): Promise<readonly Violation[]> {
+  if (plan.python === null && findJava().missing) {
+    console.log('skipped: the producers need Java or librdkafka')
+    return []
+  }
+  const { violations, counts } = await runLinkSwitches(plan, entry)
+  console.log(counts)
+  console.log(violations.length === 0 ? 'only records within the reported lag were lost' : 'violations found')
   return violations
 }
 

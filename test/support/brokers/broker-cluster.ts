@@ -16,6 +16,8 @@ interface BrokerHost {
   readonly rack?: string
   /** The value of `node.id`. Default: the host's ID in the `BrokerCluster`. */
   readonly nodeId?: number
+  /** Configs of this broker alone. */
+  readonly settings?: Readonly<Record<string, string>>
 }
 
 interface BrokerClusterOptions {
@@ -129,6 +131,7 @@ export class BrokerCluster {
           'peer.advertised.listener': `${host}:${peerPort}`,
         }),
         ...settings,
+        ...hosts[id - 1]!.settings,
       },
       ...(configOf !== null && { config: configOf(id) }),
       program: [...commandPrefix, process.execPath, entryOf?.(id) ?? builtFile('bin/millrace.cjs')],

@@ -16,6 +16,8 @@ const KEEP_PRIORITY =
 
 interface SiteOptions {
   readonly settings?: Readonly<Record<string, string>>
+  /** Returns the configs that depend on the broker's Kafka port. */
+  readonly listenersOf?: (port: number) => Readonly<Record<string, string>>
   /** The arguments with which Node.js runs `millrace`. Default: the local build. */
   readonly nodeArguments?: readonly string[]
   /** Default: a directory next to the data directory. */
@@ -57,7 +59,11 @@ export class PrimarySite {
   }
 
   get #brokerOptions() {
-    const settings = { ...this.#options.settings, 'http.listener': this.http }
+    const settings = {
+      ...this.#options.settings,
+      ...this.#options.listenersOf?.(this.port),
+      'http.listener': this.http,
+    }
     const program = [process.execPath, ...this.#nodeArguments]
     return { dataDirectory: this.data, port: this.port, settings, program, readyMs: BACKUP_MS_MAX }
   }

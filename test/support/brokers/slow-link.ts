@@ -9,6 +9,7 @@ export class SlowLink {
   readonly #server = createServer({ noDelay: true }, (socket) => this.#accept(socket))
   readonly #sockets = new Set<Socket>()
   #isCut = false
+  #dropsResponses = false
 
   private constructor(targetPort: number, roundTripMs: number) {
     this.targetPort = targetPort
@@ -31,7 +32,13 @@ export class SlowLink {
     for (const socket of this.#sockets) socket.destroy()
   }
 
+  /** Discards all that the target sends until `heal` is called. Call `cut` before that. */
+  dropResponses(): void {
+    this.#dropsResponses = true
+  }
+
   heal(): void {
+    this.#dropsResponses = false
     this.#isCut = false
   }
 
@@ -44,13 +51,15 @@ export class SlowLink {
     if (this.#isCut) return void client.destroy()
     const server = connect({ port: this.targetPort, host: '127.0.0.1', noDelay: true })
     this.#relay(client, server)
-    this.#relay(server, client)
+    this.#relay(server, client, () => this.#dropsResponses)
   }
 
   /** Timers of equal duration fire in order, so the bytes keep theirs. */
-  #relay(from: Socket, to: Socket): void {
+  #relay(from: Socket, to: Socket, isDropping = () => false): void {
     this.#sockets.add(from)
-    from.on('data', (chunk) => setTimeout(() => to.writable && to.write(chunk), this.#oneWayMs))
+    from.on('data', (chunk) =>
+      setTimeout(() => to.writable && !isDropping() && to.write(chunk), this.#oneWayMs),
+    )
     from.on('error', () => {})
     from.on('close', () => {
       this.#sockets.delete(from)

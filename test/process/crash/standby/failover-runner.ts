@@ -7,8 +7,9 @@ import { seededRandom } from '../../../support/data/seeded-random.ts'
 import type { Child } from '../../../support/runtime/child-process.ts'
 import { builtFile } from '../../../support/runtime/package-root.ts'
 import { sleep } from '../../../support/runtime/wait.ts'
-import type { MillraceCrashPlan } from '../crashing-broker.ts'
 import { httpRequest } from '../http-request.ts'
+import { SurvivingProducers, type SwitchPlan } from '../surviving-producers/producers.ts'
+import { StableAddresses } from '../surviving-producers/stable-addresses.ts'
 import { webhookSettings } from '../webhooks/workload.ts'
 import { FailoverClients } from './clients.ts'
 
@@ -31,22 +32,27 @@ const KILL_PROBABILITY = 0.2
  * a failback. The last one is planned, so that the final state of the jobs is known. `entry` is the entry script
  * of `millrace`.
  */
-export async function runFailovers(
-  { directory, rounds, seed, log }: MillraceCrashPlan,
-  entry = builtFile('bin/millrace.cjs'),
-) {
+export async function runFailovers(plan: SwitchPlan, entry = builtFile('bin/millrace.cjs')) {
+  const { directory, rounds, seed, log } = plan
   const random = seededRandom(seed)
   const release = keepProcessAlive()
   // The processes live for seconds, which is too short for the optimizing compiler to pay off.
   const options = {
-    settings: webhookSettings('127.0.0.1'),
+    settings: { ...webhookSettings('127.0.0.1'), 'transaction.state.log.num.partitions': '3' },
     nodeArguments: ['--no-opt', entry],
   }
-  const siteOf = (round: number) => PrimarySite.prepare(join(directory, REGIONS[round % 2]!), options)
+  const addresses = await StableAddresses.open(1)
+  const producers = new SurvivingProducers(plan, addresses)
+  const siteOf = (round: number) =>
+    PrimarySite.prepare(join(directory, REGIONS[round % 2]!), {
+      ...options,
+      listenersOf: (port) => StableAddresses.listenerSettings([addresses], round % 2, 1, port),
+    })
   const sites = [await siteOf(0)]
   let clients: FailoverClients | undefined
   try {
     await sites[0]!.startBroker()
+    await producers.start()
     // The clients draw at times that vary, so they must not share the sequence that chooses the faults.
     clients = await FailoverClients.create(sites[0]!, seededRandom(seed + 1))
     await clients.start(sites[0]!, false)
@@ -63,6 +69,9 @@ export async function runFailovers(
       await clients.stop()
       await old.kill()
       await clients.checkPromoted(next, untilMs)
+      await producers.moveTo(round % 2, next.bootstrap, untilMs)
+      for (const { rule, detail } of producers.violations)
+        clients.violations.report(rule, `round ${round}: ${detail}`)
       const seconds = ((performance.now() - startMs) / 1_000).toFixed(0)
       const kills = change.kills.join(', ') || 'nothing'
       log?.(`round ${round} of ${rounds}, ${seconds} s: ${kind}; also killed: ${kills}`)
@@ -71,9 +80,14 @@ export async function runFailovers(
       await clients.start(next, kind === 'planned')
     }
     if (clients.violations.list().length === 0) await clients.checkHistories()
-    return { violations: clients.violations.list(), counts: clients.counts }
+    return {
+      violations: clients.violations.list(),
+      counts: { ...clients.counts, producers: producers.counts },
+    }
   } finally {
     clients?.close()
+    await producers.close()
+    addresses.close()
     for (const site of sites) await site.kill()
     release()
   }
