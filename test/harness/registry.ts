@@ -110,7 +110,7 @@ export const HARNESSES: Readonly<Record<string, Entry>> = {
       '--workload standby',
       '--workload standby --runs 4 --seed 7 --mutants',
       '--workload links --runs 20',
-      '--workload links --runs 1 --mutants',
+      '--workload links --runs 1 --seed 1 --mutants',
       '--workload rolling --runs 20',
       '--workload drain --partitions 1000 --runs 1',
       '--workload releases',

@@ -5,7 +5,7 @@ harnessTests(
   'chaos --runs 1 --seed 12 --secure --services keyspace,counters --lasting 0 --no-deletions',
   'crash --workload releases',
   'crash --workload standby --runs 6 --seed 1',
-  'crash --workload links --runs 2 --seed 1',
+  'crash --workload links --runs 3 --seed 1',
   'crash --workload jobs --runs 2 --seed 1',
   'crash --workload webhooks --runs 1 --seed 1',
 )

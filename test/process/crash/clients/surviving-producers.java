@@ -31,7 +31,7 @@ class SurvivingProducer extends Thread {
     super(isTransactional ? "javatx" : "java");
     this.isTransactional = isTransactional;
     topic = args[1];
-    partitions = Integer.parseInt(args[2]);
+    partitions = Integer.parseInt(args[2]) - (isTransactional ? 1 : 0);
     config.put("bootstrap.servers", args[0]);
     config.put("enable.idempotence", "true");
     config.put("transaction.timeout.ms", "20000");

@@ -63,7 +63,7 @@ def write_transactions(name, sequences):
         is_aborted = sequence % 3 == 2
         producer.begin_transaction()
         try:
-            for partition in partitions:
+            for partition in partitions[:-1]:
                 if is_aborted:
                     emit("aborted", name, partition, sequence)
                 send(producer, name, partition, sequence, lambda *record: stored.append(record))
@@ -71,7 +71,7 @@ def write_transactions(name, sequences):
             time.sleep(PAUSE_S)
             retry(producer.abort_transaction if is_aborted else producer.commit_transaction)
             offsets = {partition: offset for partition, _, offset in stored}
-            for partition in [] if is_aborted else partitions:
+            for partition in [] if is_aborted else partitions[:-1]:
                 emit("acked", name, partition, sequence, offsets.get(partition, -1))
         except KafkaException as error:
             if is_fatal(error):

@@ -17,10 +17,10 @@ const LOAD_MS_MAX = 2_000
 const LINK_DOWN_MS = 8_000
 const RESPONSES_LOST_MS = 1_500
 /**
- * What precedes the kill of a cluster. Without the link, the mirror lacks acknowledged batches. Without responses, it
+ * The fault before the kill of a cluster. Without the link, the mirror lacks acknowledged batches. Without responses, it
  * has batches that the producers will retry.
  */
-const DISASTERS = ['link down', 'responses lost', 'sudden'] as const
+const DISASTERS = ['sudden', 'link down', 'responses lost'] as const
 
 interface Site {
   readonly index: number
@@ -53,7 +53,7 @@ export async function runLinkSwitches(plan: SwitchPlan, entry?: string) {
       await next.run(`link promote ${LINK} --dry-run`)
       await sleep(random() * LOAD_MS_MAX)
       const { lossFromMs, summary } = isDisaster
-        ? await failOver(old, next, DISASTERS[(step / 4) % DISASTERS.length]!, { source, clients })
+        ? await failOver(old, next, DISASTERS[(seed + step / 4) % DISASTERS.length]!, { source, clients })
         : await promote(old, next)
       await next.run('cluster unfence')
       const lostCount = await producers.moveTo(next.index, next.brokers.bootstrap, lossFromMs)

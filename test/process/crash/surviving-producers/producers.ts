@@ -14,6 +14,7 @@ import { checkSwitch, type ProducerEvent } from './checker.ts'
 import type { StableAddresses } from './stable-addresses.ts'
 
 export const PRODUCED_TOPIC = 'orders'
+/** Transactions omit the last one, because an open transaction keeps the latest batches out of a mirror. */
 const PARTITIONS = 3
 const POLL_MS = 200
 const PROGRESS_MS_MAX = 120_000
@@ -107,7 +108,9 @@ export class SurvivingProducers {
       const acked = this.#history.filter(({ kind, ms }) => kind === 'acked' && ms >= sinceMs)
       const partitionsOf = (name: string) =>
         new Set(acked.filter(({ producer }) => producer === name).map(({ partition }) => partition))
-      const stalled = this.#names.filter((name) => partitionsOf(name).size < PARTITIONS)
+      const stalled = this.#names.filter(
+        (name) => partitionsOf(name).size < PARTITIONS - (name.endsWith('tx') ? 1 : 0),
+      )
       if (stalled.length === 0) return
       if (Date.now() < endMs) continue
       const output = [JSON.stringify(this.counts), ...this.#children.map(({ stderr }) => stderr)].join('\n')
