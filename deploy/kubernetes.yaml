@@ -228,4 +228,4 @@ spec:
         resources:
           requests:
             storage: 100Gi
-# Checksum: df35fd52d0de24b5e51dc23be0c987bd08fd368b1370a3151d60384ebde05c06
+# Checksum: 277c6e1947fb08a1eb5a0605eb8b11699d01c27e826c5da7a5c7d3136005dfb9

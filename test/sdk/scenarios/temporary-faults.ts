@@ -8,7 +8,7 @@ const problem = (status: number, type: string, fields = {}): Fault => ({
   body: JSON.stringify({ type: `urn:millrace:problem:${type}`, detail: type, ...fields }),
 })
 
-/** What a client can get instead of a broker's decision. None of these may end a long-running call. */
+/** The faults that a client can meet instead of a broker's decision. None of these may end a long-running call. */
 const TEMPORARY_FAULTS: readonly Fault[] = [
   ...[200, 302, 400, 401, 403, 404, 409, 413, 429, 502, 521].map((status) => ({ status, body: HTML })),
   { status: 200, body: '{"status":"maintenance"}' },

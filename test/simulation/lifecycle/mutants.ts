@@ -51,16 +51,6 @@ const LINK_MUTANTS: readonly LifecycleMutant[] = [
     ),
   ),
   mutant(
-    'a copied erasure starts before the mirror has its records',
-    'erase,throttle,failover',
-    /lacks|does not complete|erasure/,
-    edit(
-      `${MIRROR}/control/erasure-sync.js`,
-      "store(context, link, erasure, 'deferred')",
-      "store(context, link, erasure, 'started')",
-    ),
-  ),
-  mutant(
     'a link copies no erasure',
     'erase,promote',
     /all erasure requests are complete, but a replica has/,

@@ -43,7 +43,7 @@ export class Pair {
   readonly localOffsets = new Set<string>()
   /** The `id` of each record that an erasure request has covered, in either cluster. */
   readonly erasable = new Set<string>()
-  /** Those that must leave both clusters. A failover can lose a request before the link has copied it. */
+  /** The records that must leave both clusters. A failover can lose a request before the link has copied it. */
   readonly erased = new Set<string>()
   /** False between the removal of a link and the addition of the next. */
   isLinked = false

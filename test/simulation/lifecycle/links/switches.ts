@@ -94,6 +94,13 @@ export async function failOver(pair: Pair, clients: Clients): Promise<void> {
     )
     return result instanceof Error || result.some(isError) ? 'the failover does not complete' : null
   })
+  // No coordinator of this cluster would ever end a transaction of the source.
+  for (const { topic, partition } of pair.addresses)
+    await pair.eventually(async () => {
+      const leader = pair.mirror.leader(topic, partition)
+      const isOpen = leader !== undefined && leader.replica.lastStableOffset < leader.log.endOffset
+      return isOpen ? `${topic}-${partition} has an open transaction after the failover` : null
+    })
   await reverse(pair)
   const resume = await clients.stop()
   for (const topic of pair.topics.values()) await deleteMirror(pair, topic)
