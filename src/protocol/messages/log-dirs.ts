@@ -37,7 +37,7 @@ export const DescribeLogDirsRequest = message({
   fields: {
     topics: array({ nullable: true }).of(partitionsOfTopic),
     // A Millrace extension, which Kafka skips.
-    includeArchivedSizes: bool({ versions: '2+', tag: 10_000, ignorable: true }),
+    includeArchivedSizes: bool({ versions: '2+', tag: 10_000, default: false, ignorable: true }),
   },
 })
 

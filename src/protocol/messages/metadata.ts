@@ -104,7 +104,7 @@ export const DescribeClusterRequest = message({
     endpointType: int8({ versions: '1+', default: 1 }),
     includeFencedBrokers: bool({ versions: '2+' }),
     // A Millrace extension, which Kafka skips.
-    includeHostIds: bool({ tag: 10_000 }),
+    includeHostIds: bool({ tag: 10_000, default: false }),
   },
 })
 
