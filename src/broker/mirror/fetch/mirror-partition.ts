@@ -21,6 +21,7 @@ import {
 import { TERMS_SKIPPED } from '../../../raft/model/unsafe-recovery-term-gap.ts'
 import type { ErasedRecords } from '../../../storage/compaction/compaction-filter.ts'
 import { eraseBatches } from '../../../storage/erasure/erase-records.ts'
+import { mayHaveGaps } from '../../../storage/log/range-checksum.ts'
 import { erasureEntries } from '../../metadata/erasures.ts'
 import type { Partition } from '../../partition/partition.ts'
 import type { MirrorDependencies } from '../mirror-dependencies.ts'
@@ -539,11 +540,12 @@ export class MirrorPartition {
     assert(this.mirror?.phase === 'mirroring', 'a log that is being sealed must not be attached again')
     if (offset > log.endOffset) await this.#skipTo(offset)
     if (flags === NO_FLAGS && this.#isAttached) return
-    // Only the last batch of an existing log was compared. Compaction on either side can hide a difference before it.
+    // Only the last batch of an existing log was compared. Compaction on either side can hide a difference before it,
+    // also if the topic is no longer compacted.
     const isDoubtful =
       hasFlag(partition, 'diverged') ||
       Number.isFinite(this.#comparableEnd) ||
-      (config.isCompacted && partition.startOffset < log.endOffset)
+      ((config.isCompacted || mayHaveGaps(log)) && partition.startOffset < log.endOffset)
     const attaching = !isFollowingSource(partition) && {
       diverged: false,
       compacted: config.isCompacted || hasFlag(partition, 'compacted'),
