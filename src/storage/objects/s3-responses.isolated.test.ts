@@ -2,7 +2,7 @@ import { Readable } from 'node:stream'
 import { expect, it } from 'vitest'
 import { liveBytes } from '../../../test/support/runtime/live-bytes.ts'
 import { nextTurn } from '../../../test/support/runtime/wait.ts'
-import { readDocument } from './s3-responses.ts'
+import { LISTING_BYTES_MAX, readDocument } from './s3-responses.ts'
 
 it('retains no buffer for each piece of a document', async () => {
   async function* pieces() {
@@ -11,5 +11,5 @@ it('retains no buffer for each piece of a document', async () => {
     await nextTurn()
     expect(liveBytes() - before).toBeLessThan(3_000_000)
   }
-  expect(String(await readDocument(Readable.from(pieces())))).toBe('x'.repeat(50_000))
+  expect(String(await readDocument(Readable.from(pieces()), LISTING_BYTES_MAX))).toBe('x'.repeat(50_000))
 })

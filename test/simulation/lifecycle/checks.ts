@@ -24,7 +24,9 @@ export class Auditor {
       const [, topicId, partition, , name] = key.split('/')
       const bytes = site.bucket.objects.get(key)
       const isUpload = operation === 'put' && name && bytes && !site.bucket.previousVersions.has(bytes)
-      if (isUpload) site.folders.set(`${topicId}/${partition}`, key.slice(0, -name.length))
+      // An erasure also marks the folders of a discarded history, which continue no backup.
+      if (isUpload && !name.startsWith('discarded-from'))
+        site.folders.set(`${topicId}/${partition}`, key.slice(0, -name.length))
     }
   }
 

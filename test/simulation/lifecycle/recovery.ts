@@ -93,6 +93,9 @@ async function recoverAndCheck(
   const applied =
     base === undefined ? [] : erasuresSince(backups, base.backup).flatMap(({ values }) => values)
   const putBack = valuesIn(site.objectsOf().flatMap(([, bytes]) => (site.wasPutBack(bytes) ? [bytes] : [])))
+  // Without a backup of the tiered topic, the records come from the repository, which gets a request with the next backup.
+  const isTieredIn = ({ timeline }: BackupModel) => timeline.topics.get(name)?.isTiered !== false
+  if (!backups.all.some(isTieredIn)) putBack.clear()
   for (const [position, value] of recovered.entries()) {
     const { outcome, topicId } = site.model.written.get(value)!
     if (outcome === 'aborted' || recovered.indexOf(value) < position || (base && topicId !== base.topic.id))
