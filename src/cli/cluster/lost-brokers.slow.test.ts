@@ -52,6 +52,7 @@ it('cluster health suggests recovery commands for a broker that rejoined under a
     'peer.listener': `127.0.0.1:${lost.peerPort}`,
     listeners: `PLAINTEXT://127.0.0.1:${lost.port}`,
   }
+  await lost.holdPorts()
   await cluster.done(lost.stop())
   await cluster.join(address)
   await waitForUnhealthy(

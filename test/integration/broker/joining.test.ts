@@ -86,6 +86,7 @@ it('a replacement broker with an empty disk and no node.id warns that the old ID
   const joinSettings = { 'peer.join': `127.0.0.1:${first.peerPort}` }
   const lost = await start(joinSettings)
   const address = { 'peer.listener': `127.0.0.1:${lost.peerPort}` }
+  await lost.holdPorts()
   await brokers.pop()!.stop()
   const { logger, lines } = recordingLogger('warn')
   const replacement = await start({ ...joinSettings, ...address }, new MemoryFileSystem(), logger)

@@ -221,7 +221,10 @@ class Cluster {
 
   /** Sets the first broker's clock. With `restarts`, all brokers stop, and only a bare majority starts again. */
   async setClock(skewMs: number, restarts: boolean): Promise<void> {
-    if (restarts) await this.#stop()
+    if (restarts) {
+      for (const { broker } of this.#hosts) await broker!.holdPorts()
+      await this.#stop()
+    }
     this.#first.environment.skewMs = skewMs
     if (restarts) await this.done(Promise.all(this.#hosts.slice(0, 2).map((host) => this.#start(host))))
     await this.pass(NOTICED_MS)

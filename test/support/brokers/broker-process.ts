@@ -2,6 +2,7 @@ import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { Child, startChild } from '../runtime/child-process.ts'
+import { freePorts } from '../runtime/free-ports.ts'
 import { builtFile } from '../runtime/package-root.ts'
 import { sleep } from '../runtime/wait.ts'
 
@@ -77,7 +78,9 @@ export async function startBroker(options: BrokerOptions = {}): Promise<BrokerPr
   if (external !== undefined && options.dataDirectory === undefined) return externalBroker(external)
   const tempDirectory =
     options.dataDirectory === undefined ? await mkdtemp(join(tmpdir(), 'millrace-')) : null
-  const { command, args } = commandOf(options, options.dataDirectory ?? tempDirectory!)
+  // A test may restart the broker on its port, which must therefore not be an ephemeral one.
+  const listening = { ...options, port: options.port || (await freePorts(1))[0]! }
+  const { command, args } = commandOf(listening, options.dataDirectory ?? tempDirectory!)
   const { environment = {}, readyMs = READY_MS } = options
   const { child, match } = await startChild(
     command,

@@ -10,6 +10,7 @@ import type { BuiltInService } from '../../../src/state-machine/service/define-s
 import { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.ts'
 import { createTopics } from '../clients/kafka-request-helpers.ts'
 import { WireClient } from '../clients/wire-client.ts'
+import { holdPort } from '../runtime/free-ports.ts'
 
 /** Broker dependencies that a test can replace. */
 interface Dependencies {
@@ -102,9 +103,16 @@ export class MemoryBroker {
   async restartInPlace(whileStopped: () => Promise<void> = async () => {}): Promise<void> {
     const listeners = `PLAINTEXT://127.0.0.1:${this.port}`
     const settings = { ...this.#settings, listeners, 'peer.listener': `127.0.0.1:${this.peerPort}` }
+    await this.holdPorts()
     await this.stop()
     await whileStopped()
     this.#broker = await startBroker(settings, this.fileSystem, this.#dependencies)
+  }
+
+  /** Call this before `stop` if another broker will listen on the same Kafka or peer port. */
+  async holdPorts(): Promise<void> {
+    await holdPort(this.port)
+    if (this.#dependencies.network === undefined) await holdPort(this.peerPort)
   }
 
   async stop(): Promise<void> {

@@ -1,7 +1,7 @@
 import { randomInt } from 'node:crypto'
 import { createSocket } from 'node:dgram'
 import { once } from 'node:events'
-import { createServer } from 'node:net'
+import { connect, createServer } from 'node:net'
 
 /** Below Linux's ephemeral range, so that the kernel does not assign a chosen port to another socket. */
 const FIRST_PORT = 11_000
@@ -37,4 +37,15 @@ async function claim(port: number): Promise<void> {
   const socket = createSocket('udp4').unref()
   setTimeout(() => socket.close(), CLAIM_MS).unref()
   await once(socket.bind(port, '127.0.0.1'), 'listening')
+}
+
+/**
+ * Keeps the kernel from assigning the port of a running server to another socket after the server stops, so that a
+ * test can listen on it again. The server closes this connection, which then holds the port in TIME_WAIT for a minute.
+ */
+export async function holdPort(port: number): Promise<void> {
+  const socket = connect(port, '127.0.0.1').resume().unref()
+  await new Promise((resolve) => socket.on('connect', resolve).on('error', resolve))
+  // A connection that the server has not accepted yet would be reset.
+  await new Promise((resolve) => setImmediate(() => setImmediate(resolve)))
 }
