@@ -33,7 +33,13 @@ const BELOW_STORAGE = [
   'src/protocol/record-cursor.ts',
   'src/protocol/crc32c.ts',
 ]
-const LOG_AND_BELOW = [...BELOW_STORAGE, 'src/storage/files/', 'src/storage/journal/', 'src/storage/log/']
+const LOG_AND_BELOW = [
+  ...BELOW_STORAGE,
+  'src/storage/files/',
+  'src/storage/journal/',
+  'src/storage/wal/',
+  'src/storage/log/',
+]
 
 /** Value types and contracts that all layers above the storage engine share. They perform no I/O. */
 export const CONTRACTS = ['src/base/', 'src/raft/model/', 'src/model/', 'src/endpoint/']
@@ -117,6 +123,7 @@ export const LAYERS: readonly Layer[] = [
     mayImport: ['src/base/', 'src/storage/files/', 'src/protocol/crc32c.ts'],
   },
   { folder: 'src/storage/journal/', mayImport: [...BELOW_STORAGE, 'src/storage/files/'] },
+  { folder: 'src/storage/wal/', mayImport: [...BELOW_STORAGE, 'src/storage/files/', 'src/storage/journal/'] },
   { folder: 'src/storage/log/', mayImport: LOG_AND_BELOW },
   { folder: 'src/storage/producers/', mayImport: LOG_AND_BELOW },
   { folder: 'src/storage/compaction/', mayImport: LOG_AND_BELOW },
@@ -512,6 +519,7 @@ export const EDGES: readonly Edge[] = [
     files: [
       'src/storage/objects/encrypted-store.ts',
       'src/storage/encryption/segment-cipher.ts',
+      'src/storage/encryption/encrypted-file-system.ts',
       'src/storage/encryption/key-ring.ts',
     ],
     modules: ['node:crypto'],

@@ -9,6 +9,7 @@ import type { saltPassword } from '../protocol/scram/keys.ts'
 import type { BuiltInService } from '../state-machine/service/define-service.ts'
 import type { FileSystem } from '../storage/files/file-system.ts'
 import type { ObjectStore } from '../storage/objects/object-store.ts'
+import type { WalLimits } from '../storage/wal/write-ahead-log.ts'
 import type { RequestDispatcher } from './net/request-dispatcher.ts'
 import type { SaslServerOptions } from './net/sasl-server-authenticator.ts'
 import type { BrokerOptions } from './options/broker-options.ts'
@@ -33,6 +34,8 @@ export interface BrokerSettings {
   readonly isHttpListenerOptional?: boolean
   /** The file system of the data directory. Default: the real file system. */
   readonly fileSystem?: FileSystem
+  /** Replaces the thresholds of the write-ahead log. */
+  readonly walLimits?: WalLimits | undefined
   /** The network for inter-broker connections. Default: real TCP sockets. */
   readonly network?: Network
   /**

@@ -54,7 +54,7 @@ export class BrokerEncryption {
   }
 
   /** Starts the background tasks. The data directory must stay locked until `close` resolves. */
-  start(components: Pick<ReencryptionContext, 'registry' | 'metadata'>): void {
+  start(components: Pick<ReencryptionContext, 'directory' | 'registry' | 'metadata'>): void {
     const { options, environment, logger } = this.#settings
     logger.info('encryption at rest is on', { keyId: this.ring.operatorKeyId })
     const reencryptor = new Reencryptor({ ...this.#settings, ...components }, this.ring, this.#closed.signal)

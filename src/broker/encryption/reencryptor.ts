@@ -1,5 +1,6 @@
 import { CompactionFilter } from '../../storage/compaction/compaction-filter.ts'
 import { SegmentRewriter } from '../../storage/compaction/segment-rewriter.ts'
+import type { DataDirectory } from '../../storage/directory/data-directory.ts'
 import { recordFiles } from '../../storage/encryption/encrypted-directory.ts'
 import type { KeyRing } from '../../storage/encryption/key-ring.ts'
 import { decodeHeader } from '../../storage/encryption/segment-header.ts'
@@ -28,6 +29,7 @@ const AWAITS_DELETION = /\.deleted$|-delete\/[^/]+$/
 export interface ReencryptionContext extends Pick<BrokerSettings, 'options' | 'environment' | 'logger'> {
   /** The file system that does not decrypt. */
   readonly fileSystem: FileSystem
+  readonly directory: DataDirectory
   readonly registry: PartitionRegistry
   readonly metadata: MetadataNode
 }
@@ -112,6 +114,7 @@ export class Reencryptor {
       if (this.#signal.aborted) return 0
       await log.guardWrite(() => syncDirectoryStrict(this.#context.fileSystem, log.path), log.path)
     }
+    if (!(await this.#context.directory.wal.purge())) return RETRY_MS
     await this.#ring.dropKeysBefore(keyId)
     logger.info('old data keys dropped')
     return IDLE_MS

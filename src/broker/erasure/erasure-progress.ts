@@ -33,7 +33,7 @@ const INVALID_STATE = "an archive state in the cluster metadata is invalid: see 
 
 /** The state of one copy of the records of an erasure request. */
 export interface CopyStatus {
-  /** An `ErasureWorker.kind`, `disk` for a broker's files of deleted and moved partitions, or `services` for `FollowUps`. */
+  /** An `ErasureWorker.kind`, `disk` for a broker's write-ahead log and removed partitions, or `services` for `FollowUps`. */
   readonly kind: string
   /** Null for `disk`, the services' logs and invalid archive states. */
   readonly topic: string | null
@@ -80,6 +80,8 @@ export class ErasureProgress {
   readonly #followUps: FollowUps
   /** By request ID, the directories of deleted partitions when no other leftover log remained. */
   readonly #deletedDirectories = new Map<string, readonly string[]>()
+  /** By request ID, the latest purge of the write-ahead log, and the state of the local copies at its start. */
+  readonly #walPurges = new Map<string, { readonly token: number; isDone: boolean }>()
 
   constructor(context: ErasureContext, workers: readonly ErasureWorker[], followUps: FollowUps) {
     this.#followUps = followUps
@@ -166,7 +168,7 @@ export class ErasureProgress {
     const { metadata, registry } = this.#context
     const erasure = erasureOf(metadata.image, id)
     if (erasure === null) return null
-    const isDiskDone = await this.#isDiskDone(erasure)
+    const areFilesGone = await this.#isDiskDone(erasure)
     let tokenSum = 0
     const done = this.#scopesOf(erasure).map(({ worker, position, topic, count }) => {
       const partitions: number[] = []
@@ -178,6 +180,7 @@ export class ErasureProgress {
       }
       return [worker.kind, position, partitions] as const
     })
+    const isDiskDone = this.#isWalPurged(id, areFilesGone ? tokenSum : null)
     const searchObstacle = this.#followUps.obstacleOf(erasure)
     const obstacles = this.#workers
       .flatMap(
@@ -211,13 +214,32 @@ export class ErasureProgress {
     })
   }
 
+  /**
+   * Returns whether the write-ahead log was purged since the local copies reached the state `token`, and starts that if
+   * needed. Until a copy is erased, it can still receive the records. A null token means that other files remain.
+   */
+  #isWalPurged(id: string, token: number | null): boolean {
+    const { wal } = this.#context.directory
+    if (token === null) this.#walPurges.delete(id)
+    else if (this.#walPurges.get(id)?.token !== token) {
+      const purge = { token, isDone: wal.isEmpty }
+      this.#walPurges.set(id, purge)
+      void wal.purge().then((isDone) => {
+        purge.isDone ||= isDone
+      })
+    }
+    return this.#walPurges.get(id)?.isDone === true
+  }
+
   /** Returns whether the files of replicas that this broker no longer has are gone. No pass erases those. */
   async #isDiskDone(erasure: StoredErasure): Promise<boolean> {
     const { directory, fileSystem, metadata, registry } = this.#context
     const { image } = metadata
     for (const id of this.#deletedDirectories.keys())
-      if (isInvalidErasure(image, id) || erasureOf(image, id)?.completion !== null)
+      if (isInvalidErasure(image, id) || erasureOf(image, id)?.completion !== null) {
         this.#deletedDirectories.delete(id)
+        this.#walPurges.delete(id)
+      }
     const covered = new Set(erasure.topics.map(({ id }) => uuidFromString(id)!))
     const hasLeftover = [...directory.logs.values()].some(({ topic, topicId, partition }) => {
       if (this.#deletedDirectories.has(erasure.id) && !covered.has(topicId)) return false

@@ -49,7 +49,7 @@ export function startMaintenanceTasks(
     repairer: new SegmentRepairer({ ...context, remoteReplicas }),
   })
   scrubber.start()
-  encryption?.start({ registry, metadata })
+  encryption?.start({ directory, registry, metadata })
   const clusterSnapshots = new ClusterSnapshotCoordinator({ ...context, options, metadata, cluster: member })
   return { logMaintenance, compactor, scrubber, clusterSnapshots }
 }

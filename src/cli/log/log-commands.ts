@@ -14,11 +14,12 @@ import {
   losesQuorumWithout,
   otherVotersOf,
 } from '../../storage/inspection/force-single-voter.ts'
-import { resolveInspectionTarget } from '../../storage/inspection/inspection-target.ts'
+import { replayWalOffline, resolveInspectionTarget } from '../../storage/inspection/inspection-target.ts'
 import { checkLog, type LogCheckReport } from '../../storage/inspection/log-check.ts'
 import { applyRepair, collectRepairs, savedDataPath } from '../../storage/inspection/log-repair.ts'
 import { planLossyRepairs } from '../../storage/inspection/lossy-repair.ts'
 import { recordUnsafeRecovery } from '../../storage/inspection/unsafe-recovery-history.ts'
+import { listWalFiles } from '../../storage/wal/wal-replay.ts'
 import { CliError, EXIT_FAILED, EXIT_NOT_FOUND, EXIT_OK, usageError } from '../common/cli-error.ts'
 import type { CommandContext } from '../common/command-context.ts'
 import type { CliCommand } from '../common/command-runner.ts'
@@ -48,7 +49,8 @@ export async function logCheck(
   options: CheckCommandOptions,
 ): Promise<number> {
   const { io, json, fileSystem } = context
-  return withDirectoryLock(fileSystem, path, 'if-exists', async () => {
+  return withDirectoryLock(fileSystem, path, 'if-exists', async (directory) => {
+    await replayAfterCrash(context, directory, false)
     const report = await checkWithProgress(context, path, options.quick !== true)
     await printReport(io, json, report)
     return exitCodeForReport(report)
@@ -74,11 +76,12 @@ interface RepairOptions {
 
 /**
  * Implements `log repair`: fixes the findings of `log check` that can be fixed without data loss. Lossy
- * repairs need their own options. Changes nothing without `yes`.
+ * repairs need their own options. Without `yes`, it only replays the write-ahead log.
  */
 export async function logRepair(context: LogContext, path: string, options: RepairOptions): Promise<number> {
   const { io, json, fileSystem } = context
-  return withDirectoryLock(fileSystem, path, 'always', async () => {
+  return withDirectoryLock(fileSystem, path, 'always', async (directory) => {
+    await replayAfterCrash(context, directory, options.acceptLoss === true && options.yes === true)
     if (options.acceptLoss === true) {
       const count = await acceptLosses(context, path, options.yes === true)
       if (count > 0 && options.yes !== true) return EXIT_FAILED
@@ -114,6 +117,20 @@ export async function logRepair(context: LogContext, path: string, options: Repa
     }
     return exitCodeForReport(await checkWithProgress(context, path, false))
   })
+}
+
+/** Without the write-ahead log, a check would report acknowledged records as missing, and a repair would discard them. */
+async function replayAfterCrash(
+  { io, fileSystem }: LogContext,
+  directory: string | null,
+  acceptsLoss: boolean,
+): Promise<void> {
+  if (directory === null || (await listWalFiles(fileSystem, directory)).length === 0) return
+  io.log(
+    (await replayWalOffline(fileSystem, directory, acceptsLoss))
+      ? 'the broker did not shut down cleanly: replayed its write-ahead log'
+      : 'cannot replay the write-ahead log without an intact journal: after a power failure, the last records may be missing',
+  )
 }
 
 const RESTORE_FROM_REPLICA_HINT =
@@ -389,7 +406,7 @@ async function withDirectoryLock(
   fileSystem: FileSystem,
   path: string,
   mode: 'always' | 'if-exists',
-  action: () => Promise<number>,
+  action: (directory: string | null) => Promise<number>,
 ): Promise<number> {
   let lock: FileLock | null = null
   try {
@@ -398,7 +415,7 @@ async function withDirectoryLock(
     const lockPath = directory === null ? null : `${directory}/.lock`
     if (lockPath !== null && (mode === 'always' || (await fileSystem.stat(lockPath)) !== null))
       lock = await fileSystem.lock(lockPath, `process ${process.pid}\n`)
-    return await action()
+    return await action(directory)
   } catch (error) {
     throw translateStorageError(error)
   } finally {

@@ -17,6 +17,7 @@ import { decodeJournalSnapshot } from '../../storage/journal/journal-snapshot.ts
 import { OffsetIndex, TimeIndex } from '../../storage/log/sparse-index.ts'
 import { decodeAbortedTransactions } from '../../storage/log/transaction-index.ts'
 import { readProducerSnapshot } from '../../storage/producers/producer-snapshot.ts'
+import { listWalFiles } from '../../storage/wal/wal-replay.ts'
 import { CliError, EXIT_FAILED, EXIT_OK } from '../common/cli-error.ts'
 import type { Io } from '../common/io/io.ts'
 import { escapeControlChars } from '../common/io/table.ts'
@@ -66,6 +67,11 @@ export async function logDump(
   const files: string[] = []
   for (const path of paths) files.push(...(await expandPath(fileSystem, path)))
   if (files.length === 0) throw new CliError(`no log files found in ${paths.join(', ')}`)
+  for (const directory of new Set(files.map((file) => parentDirectory(parentDirectory(file)))))
+    if ((await listWalFiles(fileSystem, directory).catch(() => [])).length > 0)
+      io.log(
+        `${directory} has a write-ahead log: after a power failure, run 'millrace log check' first, which restores the last records`,
+      )
   for (const [index, file] of files.entries()) {
     if (!json) await io.out(`${index > 0 ? '\n' : ''}${file}\n`)
     await dumpFile(context, file)

@@ -37,6 +37,8 @@ import { SegmentIndexCache } from '../log/segment-index-cache.ts'
 import { SegmentSummaryStore } from '../log/segment-summary-store.ts'
 import type { TailCache } from '../log/tail-cache.ts'
 import type { RecoveryReport } from '../recovery/log-loader.ts'
+import { replayWal } from '../wal/wal-replay.ts'
+import { type WalLimits, WriteAheadLog } from '../wal/write-ahead-log.ts'
 import { checkDirectoryFormat, ensureFormatFile } from './directory-format.ts'
 import {
   checkJournalOwner,
@@ -67,6 +69,7 @@ export interface DataDirectoryOptions extends IdentityOptions, OpenLogsOptions {
   readonly diskSpaceLimits?: DiskSpaceLimits
   /** The file descriptor budget for segment files. Default: unlimited. */
   readonly fileSlots?: FileDescriptorSlots
+  readonly walLimits?: WalLimits | undefined
 }
 
 interface CreatePartitionOptions {
@@ -93,6 +96,7 @@ export class DataDirectory {
   readonly clusterId: string
   readonly directoryId: Uuid
   readonly journal: Journal
+  readonly wal: WriteAheadLog
   /** The disk's failure, latency and free-space status. Callers must not modify it. */
   readonly health: DirectoryHealth
   readonly recoveryReports: readonly RecoveryReport[]
@@ -129,6 +133,7 @@ export class DataDirectory {
     this.clusterId = meta.clusterId
     this.directoryId = meta.directoryId
     this.journal = context.journal
+    this.wal = context.wal
     this.health = context.health
     this.recoveryReports = opened.recoveryReports
     this.#options = options
@@ -161,7 +166,7 @@ export class DataDirectory {
    * Raft journal is corrupt.
    */
   static async open(options: DataDirectoryOptions): Promise<DataDirectory> {
-    const { environment, logger, path } = options
+    const { environment, logger, path, fileSlots = UNLIMITED_FILE_SLOTS } = options
     const fileSystem = boundedFileSystem(options.fileSystem, AUXILIARY_FILES_MAX)
     await checkDirectoryFormat(fileSystem, path)
     await fileSystem.makeDirectory(path)
@@ -191,17 +196,20 @@ export class DataDirectory {
         logger,
         health,
         journal,
+        wal: new WriteAheadLog(
+          { fileSystem, environment, logger, health },
+          path,
+          fileSlots,
+          options.walLimits,
+        ),
         tailCache: options.tailCache,
         segmentCache: new SegmentIndexCache(INDEX_BYTES_MAX),
-        openFiles: new OpenFileCache(
-          options.fileSystem,
-          environment,
-          options.fileSlots ?? UNLIMITED_FILE_SLOTS,
-        ),
+        openFiles: new OpenFileCache(options.fileSystem, environment, fileSlots),
         busyLogs: new Set(),
       }
       // Recovery writes to the journal, so it may need the reserved space.
       spaceMonitor = new DiskSpaceMonitor(context, path, options.diskSpaceLimits)
+      await replayWal(context, path, { acceptsLoss: false, waitsForSpace: true })
       const opened = await fileSystem.withBlockingIo(() => openLogs(options, context))
       if (health.failure !== null) throw health.failure
       return new DataDirectory(options, meta, context, lock, spaceMonitor, opened)
@@ -305,6 +313,8 @@ export class DataDirectory {
     assert(this.#logs.get(name) === log && log.damage !== null, 'only an open, damaged log can be reopened')
     this.#operations.throwIfClosing(log.path)
     const reopening = this.#operations.run(async () => {
+      await log.batches.appender.pause()
+      await this.journal.durable(await log.batches.fenceWal())
       await repair().catch(ignoreResourceExhaustion)
       await log.abandon()
       const reopened = await reopenLog(this.#options, this.#context, log)
@@ -459,12 +469,14 @@ export class DataDirectory {
         if (health.failure === null)
           await this.#checkpointWriter.write(this.#logs.values()).catch(ignoreResourceExhaustion)
       })
+      await this.wal.close()
       // If a log is corrupt, do not record a clean shutdown, so that the next startup scans it again.
-      const isIntact = [...this.#logs.values()].every((log) => log.damage === null)
+      const isIntact = this.wal.isEmpty && [...this.#logs.values()].every((log) => log.damage === null)
       await (isIntact ? this.journal.close() : this.journal.abandon())
     } catch (error) {
       health.fail(asStorageError(error, this.path))
       for (const log of this.#logs.values()) await log.abandon()
+      await this.wal.close().catch(() => {})
       await this.journal.abandon().catch(() => {})
       throw error
     } finally {

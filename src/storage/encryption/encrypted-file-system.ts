@@ -1,8 +1,17 @@
+import { createCipheriv, hkdfSync } from 'node:crypto'
+import { writeInt64 } from '../../base/bytes.ts'
 import { getOrCreate } from '../../base/collections.ts'
 import { baseName, parentDirectory } from '../files/file-names.ts'
-import { type FileSystem, type OpenFile, withFile, wrapFileSystem } from '../files/file-system.ts'
+import {
+  type BlockCipher,
+  type FileSystem,
+  type OpenFile,
+  withFile,
+  wrapFileSystem,
+} from '../files/file-system.ts'
 import { nullIfMissing } from '../files/storage-error.ts'
 import { type DataKeys, SegmentCipher } from './segment-cipher.ts'
+import { keyError } from './unencrypted-directory.ts'
 
 /** The name of a segment file with any suffix, or of a file in which `log repair` saves removed batches. */
 export const SEGMENT_NAME = /^\d{20}\.(log(\.|$)|\d+\.(torn|aborted)$)/
@@ -30,6 +39,7 @@ export function encryptSegments(
   // An open that overlapped a rename could pair one file with the key streams of another.
   const inOrder = createPathQueue()
   const fileSystem = wrapFileSystem(inner, {
+    cipher: createBlockCipher(keys),
     async open(path, mode) {
       if (!isSegment(path)) return inner.open(path, mode)
       const { file, cipher } = await inOrder([path], async () => ({
@@ -72,6 +82,25 @@ export function encryptSegments(
   return fileSystem
 }
 
+/** Uses AES-256-CTR with one key per salt. The block number is the upper half of the counter. */
+function createBlockCipher(keys: DataKeys): BlockCipher {
+  let derived: { keyId: number; salt: Buffer; key: Buffer } | null = null
+  return {
+    currentKeyId: () => keys.currentId,
+    apply(keyId, salt, number, bytes) {
+      if (derived?.keyId !== keyId || derived.salt !== salt) {
+        const dataKey = keys.get(keyId)
+        if (dataKey === undefined)
+          throw keyError('write-ahead log', `the data directory does not have data key ${keyId.toString(16)}`)
+        derived = { keyId, salt, key: Buffer.from(hkdfSync('sha256', dataKey, salt, 'millrace wal', 32)) }
+      }
+      const counter = Buffer.alloc(16)
+      writeInt64(counter, 0, number)
+      bytes.set(createCipheriv('aes-256-ctr', derived.key, counter).update(bytes))
+    },
+  }
+}
+
 /** Returns a function that runs `work` after all earlier work on any of `paths`. */
 function createPathQueue(): <T>(paths: readonly string[], work: () => Promise<T>) => Promise<T> {
   const latest = new Map<string, Promise<unknown>>()
@@ -88,6 +117,7 @@ function encryptedFile(file: OpenFile, cipher: SegmentCipher): OpenFile {
   return {
     fd: -1,
     read: (target, position) => cipher.read(file, target, position),
+    readStored: (target, position) => file.read(target, cipher.filePosition(position)),
     write: (buffers, position) => cipher.write(file, buffers, position, false),
     writeSynced: (buffers, position) => cipher.write(file, buffers, position, true),
     writeBack: (bytes, position) => cipher.writeBack(file, bytes, position),

@@ -88,6 +88,11 @@ export class SegmentCipher {
     return this.#isLoaded
   }
 
+  /** Converts a position in the plain file to the one on disk. */
+  filePosition(position: number): number {
+    return position + (this.#streams === null ? 0 : HEADER_BYTES)
+  }
+
   /** Converts the length on disk. If the header is unreadable, the result may be too large, but is never too small. */
   plainLength(fileBytes: number): number {
     return this.#isLoaded && this.#streams !== null ? Math.max(0, fileBytes - HEADER_BYTES) : fileBytes
@@ -176,7 +181,7 @@ export class SegmentCipher {
       assert(this.#isLoaded, 'bytes must be read before they are written back')
       const stored = Buffer.from(bytes)
       this.#applyStreams(stored, position)
-      await writeFully(file, [stored], position + (this.#streams === null ? 0 : HEADER_BYTES))
+      await writeFully(file, [stored], this.filePosition(position))
     })
   }
 
@@ -185,7 +190,7 @@ export class SegmentCipher {
     return this.#changes.run(async () => {
       if (byteLength > 0) {
         if (!this.#isLoaded) await this.#load(file)
-        const end = byteLength + (this.#streams === null ? 0 : HEADER_BYTES)
+        const end = this.filePosition(byteLength)
         if (end < (await file.byteLength())) await file.truncate(end)
         return
       }

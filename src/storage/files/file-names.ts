@@ -102,3 +102,10 @@ export function baseName(path: string): string {
 
 /** The last known addresses of the other brokers. Only a member of a cluster has this file. */
 export const ADDRESS_BOOK_NAME = 'peer-addresses.json'
+
+/** The start of the name of a write-ahead log file in a data directory. Its salt follows in hex. */
+export const WAL_PREFIX = 'wal.'
+
+export function isWalName(name: string): boolean {
+  return /^wal\.[0-9a-f]{32}$/.test(name)
+}

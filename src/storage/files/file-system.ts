@@ -40,6 +40,18 @@ export interface FileSystem {
    * are served, as during startup and shutdown.
    */
   withBlockingIo<T>(work: () => Promise<T>): Promise<T>
+  /** Set if the file system encrypts segments. Any other file with records must be encrypted with it. */
+  readonly cipher?: BlockCipher | undefined
+}
+
+/** Encrypts numbered blocks of any size with the data keys of a directory. */
+export interface BlockCipher {
+  currentKeyId(): number
+  /**
+   * Encrypts or decrypts `bytes` in place. Never encrypt two blocks with the same `salt` and `number`.
+   * @throws StorageError `unsupported-format` if the key is unknown
+   */
+  apply(keyId: number, salt: Buffer, number: number, bytes: Buffer): void
 }
 
 /** The file system of a directory that several processes write without a lock. */
@@ -98,6 +110,8 @@ export interface OpenFile {
    * pass other bytes: an encrypted file would reuse a key stream. Default: `writeFully`.
    */
   readonly writeBack?: ((bytes: Buffer, position: number) => Promise<void>) | undefined
+  /** Like `read`, but does not decrypt. Default: `read`. */
+  readonly readStored?: OpenFile['read'] | undefined
   /** See `FileRegion.decodeCached`. */
   readonly decodeCached?: ((read: CachedRead, target: Buffer, position: number) => boolean) | undefined
 }
@@ -119,6 +133,7 @@ export function wrapFileSystem(
     totalBytes: (path) => inner.totalBytes(path),
     lock: (path, content) => inner.lock(path, content),
     withBlockingIo: (work) => inner.withBlockingIo(work),
+    cipher: inner.cipher,
     ...overrides,
   }
 }
@@ -135,6 +150,7 @@ export function wrapFile(inner: OpenFile, overrides: Partial<OpenFile>): OpenFil
     byteLength: () => inner.byteLength(),
     close: () => inner.close(),
     isAppendable: inner.isAppendable,
+    readStored: inner.readStored,
     writeBack: inner.writeBack,
     decodeCached: inner.decodeCached,
     ...overrides,

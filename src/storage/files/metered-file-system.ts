@@ -1,14 +1,14 @@
 import { addTo } from '../../base/collections.ts'
 import type { Environment } from '../../base/environment.ts'
 import { Histogram } from '../../base/histogram.ts'
-import { JOURNAL_NAME } from './file-names.ts'
+import { baseName, isWalName, JOURNAL_NAME } from './file-names.ts'
 import { type FileSystem, type OpenFile, wrapFile, wrapFileSystem } from './file-system.ts'
 import { asStorageError, type StorageErrorKind } from './storage-error.ts'
 
-/** The file category in disk metrics: log segments, the Raft journal, or any other file. */
-type FileKind = 'log' | 'journal' | 'other'
+/** The file category in disk metrics: log segments, the write-ahead log, the Raft journal, or any other file. */
+type FileKind = 'log' | 'wal' | 'journal' | 'other'
 
-const FILE_KINDS: readonly FileKind[] = ['log', 'journal', 'other']
+const FILE_KINDS: readonly FileKind[] = ['log', 'wal', 'journal', 'other']
 const BUFFER_COUNT_BUCKETS: readonly number[] = [1, 2, 4, 8, 16, 32, 64, 128, 256, 512, 1024]
 
 /** Write and fsync metrics for one category of files. Durations are in milliseconds. */
@@ -74,5 +74,6 @@ function meteredFile(file: OpenFile, path: string, metrics: FileMetrics, environ
 
 function kindOf(path: string): FileKind {
   if (path.endsWith('.log')) return 'log'
+  if (isWalName(baseName(path))) return 'wal'
   return path.endsWith(`/${JOURNAL_NAME}`) ? 'journal' : 'other'
 }

@@ -1,4 +1,5 @@
 import { systemEnvironment } from '../../base/environment.ts'
+import { silentLogger } from '../../base/logger.ts'
 import { DirectoryHealth } from '../files/directory-health.ts'
 import {
   baseName,
@@ -10,9 +11,10 @@ import {
   partitionName,
 } from '../files/file-names.ts'
 import type { FileSystem } from '../files/file-system.ts'
-import { StorageError } from '../files/storage-error.ts'
+import { nullIfDamaged, StorageError } from '../files/storage-error.ts'
 import { Journal } from '../journal/journal.ts'
 import { groupsByPartitionName, loadJournal } from '../journal/journal-loader.ts'
+import { replayWal } from '../wal/wal-replay.ts'
 
 /**
  * A partition directory to inspect. If `onlySegment` is set, only the segment with that base offset is
@@ -138,4 +140,28 @@ export function openOfflineJournal(fileSystem: FileSystem, directory: string): P
     health: new DirectoryHealth(),
     directory,
   })
+}
+
+/**
+ * Completes the segments of a broker that crashed, as its next start would. Resolves to false, without changes, if the
+ * journal is missing or corrupt. The caller must hold the directory's lock.
+ * @throws StorageError as `replayWal` does
+ */
+export async function replayWalOffline(
+  fileSystem: FileSystem,
+  directory: string,
+  acceptsLoss: boolean,
+): Promise<boolean> {
+  if ((await fileSystem.stat(`${directory}/${JOURNAL_NAME}`)) === null) return false
+  const journal = await openOfflineJournal(fileSystem, directory).catch(nullIfDamaged)
+  if (journal === null) return false
+  const context = {
+    fileSystem,
+    journal,
+    environment: systemEnvironment,
+    logger: silentLogger,
+    health: new DirectoryHealth(),
+  }
+  await replayWal(context, directory, { acceptsLoss, waitsForSpace: false }).finally(() => journal.abandon())
+  return true
 }

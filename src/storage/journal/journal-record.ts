@@ -59,6 +59,8 @@ export interface JournalGroup {
   snapshotCrcs: Map<number, number> | null
   /** The offset up to which the log has been compacted; null if no compaction is recorded. */
   cleanedEnd: number | null
+  /** The log's entries in the write-ahead log are obsolete if they have a lower epoch. */
+  walEpoch: number
 }
 
 /** One entry of the Raft journal: a state change of the Raft group whose ID is `ref`. */
@@ -119,7 +121,8 @@ export type JournalRecord =
   | { readonly type: 'log-start'; readonly ref: number; readonly startOffset: number }
   | { readonly type: 'replica-id'; readonly ref: number; readonly replicaId: ReplicaId }
   | { readonly type: 'gaps'; readonly ref: number }
-  | { readonly type: 'purged'; readonly ref: number; readonly endOffset: number }
+  /** Sets `purgedEnd`, and `walEpoch` if given. A version without a write-ahead log ignores the latter. */
+  | { readonly type: 'purged'; readonly ref: number; readonly endOffset: number; readonly walEpoch?: number }
   | { readonly type: 'claim'; readonly ref: number; readonly position: LogPosition }
   /**
    * Records that the log is corrupt or incomplete from offset `from`, and must be restored up to `claim`. A
@@ -238,6 +241,7 @@ function encodeBody(record: JournalRecord): unknown[] {
     case 'replica-id':
       return [record.replicaId]
     case 'purged':
+      return record.walEpoch === undefined ? [record.endOffset] : [record.endOffset, record.walEpoch]
     case 'cleaned':
       return [record.endOffset]
     case 'claim':
@@ -334,6 +338,7 @@ function decodeBody(type: JournalRecord['type'], ref: number, body: unknown[]): 
     case 'replica-id':
       return { type, ref, replicaId: body[0] as ReplicaId }
     case 'purged':
+      return { type, ref, endOffset: numbers[0]!, ...(body.length > 1 && { walEpoch: numbers[1]! }) }
     case 'cleaned':
       return { type, ref, endOffset: numbers[0]! }
     case 'claim':
@@ -381,6 +386,7 @@ export function applyJournalRecord(groups: Map<number, JournalGroup>, record: Jo
       txnIndexCrcs: new Map(),
       snapshotCrcs: null,
       cleanedEnd: null,
+      walEpoch: 0,
     })
     return
   }
@@ -432,6 +438,7 @@ function applyToGroup(groups: Map<number, JournalGroup>, group: JournalGroup, re
       return
     case 'purged':
       group.purgedEnd = record.endOffset
+      group.walEpoch = record.walEpoch ?? group.walEpoch
       return
     case 'claim':
       raiseClaim(group, record.position)

@@ -138,6 +138,7 @@ function groupToRow(group: JournalGroup): unknown[] {
     [...group.txnIndexCrcs],
     group.cleanedEnd,
     group.snapshotCrcs && [...group.snapshotCrcs],
+    group.walEpoch,
   ]
 }
 
@@ -180,6 +181,7 @@ export function decodeJournalSnapshot(bytes: Buffer): JournalSnapshot | null {
       txnIndexCrcs: new Map(row[16] as [number, number][]),
       cleanedEnd: row[17] as number | null,
       snapshotCrcs: row[18] === null ? null : new Map(row[18] as [number, number][]),
+      walEpoch: (row[19] as number | undefined) ?? 0,
     })
   }
   return { lsn: readInt64(bytes, 4), nextRef: readInt32(bytes, 20) >>> 0, groups }

@@ -1,5 +1,6 @@
 import { assert } from '../../base/assert.ts'
 import type { Environment, Timer } from '../../base/environment.ts'
+import { SerialQueue } from '../../base/serial-queue.ts'
 import { PeriodicTask } from '../../base/timing.ts'
 import type { DirectoryHealth } from '../files/directory-health.ts'
 import { type FileSystem, writeFully } from '../files/file-system.ts'
@@ -12,6 +13,8 @@ import {
   type ResourceExhaustion,
   StorageError,
 } from '../files/storage-error.ts'
+import type { JournalGroup } from '../journal/journal-record.ts'
+import { CACHED_SYNC_MS, type WalAppend, type WalClient, type WriteAheadLog } from '../wal/write-ahead-log.ts'
 import { FlushWaiters } from './flush-waiters.ts'
 import type { Segment } from './segment.ts'
 import type { SegmentFile } from './segment-file.ts'
@@ -30,6 +33,8 @@ interface AppenderOptions {
   readonly fileSystem: FileSystem
   readonly environment: Environment
   readonly health: DirectoryHealth
+  readonly wal: WriteAheadLog
+  readonly group: JournalGroup
   /** The log's directory, which is fsynced after a segment file is created. */
   readonly directory: string
   readonly segment: Segment
@@ -54,21 +59,23 @@ const GROUP_BATCHES_MAX = 1024
 const GROUP_BYTES_MAX = 1048576
 /**
  * The smallest write that may start during an fsync. Less data waits for the fsync to finish and accumulates
- * into one write. A write below this size may be combined with its fsync.
+ * into one write. A write below this size may use the write-ahead log, or be combined with its fsync.
  */
 const OVERLAP_BYTES_MIN = 65536
-/** In `cached` durability mode, a background fsync starts after this time or after `CACHED_SYNC_BYTES`. */
-const CACHED_SYNC_MS = 100
+/** In `cached` durability mode, a background fsync starts after this many bytes or after `CACHED_SYNC_MS`. */
 const CACHED_SYNC_BYTES = 262144
 
 /**
  * Writes one log's batches with group commit: batches queued while the disk is busy share one write and,
  * depending on the durability mode, one fsync. Callers must not modify a buffer until it is written.
  *
+ * A small write is also passed to the `WriteAheadLog`, if that admits it. It is then durable without an fsync of its own,
+ * as soon as both the write and the WAL's round have finished.
+ *
  * If disk space or file descriptors run out, the file is truncated to the last complete batch, and the queued
  * writes are retried later. Any other error fails the data directory (see `DirectoryHealth`).
  */
-export class Appender {
+export class Appender implements WalClient {
   /** The bytes fsynced since the log was opened. Read-only outside this class. */
   syncedBytes = 0
   /** The bytes appended but not yet written. Read-only outside this class. */
@@ -87,6 +94,15 @@ export class Appender {
   #needsDirectorySync = false
   /** Incremented by each truncation, so that the results of I/O that was in flight are discarded. */
   #generation = 0
+  /** The end offset of the writes that the WAL has accepted, and of those that it has made durable. */
+  #walAcceptedEnd = -1
+  #walDurableEnd = -1
+  /** Incremented when the accepted writes no longer count, so that the WAL's results for them are discarded. */
+  #walGeneration = 0
+  /** The latest segment write that the WAL has accepted, or null if the segment was fsynced after it. */
+  #loggedWrite: Promise<void> | null = null
+  /** Runs one fsync at a time, because the kernel reports a write error to only one of them. */
+  readonly #fileSyncs = new SerialQueue()
   #isWriting = false
   #isSyncing = false
   #pauseCount = 0
@@ -157,6 +173,7 @@ export class Appender {
     if (this.#isFlushed(endOffset)) return Promise.resolve()
     if (this.#isClosed) return Promise.reject(this.#closedError())
     const flushed = this.#flushWaiters.add(endOffset)
+    if (this.#isWaitingForWal) this.#options.wal.flush()
     this.#maybeStartIo()
     return flushed
   }
@@ -193,6 +210,7 @@ export class Appender {
    */
   truncateTo(endOffset: number): void {
     this.#generation++
+    this.#discardWalResults()
     const remaining = this.#queue.slice(this.#head).filter((entry) => entry.endOffset <= endOffset)
     this.#queue = remaining
     this.#head = 0
@@ -291,6 +309,7 @@ export class Appender {
     this.#cancelTimers()
     for (const wake of this.#operationWaiters.splice(0)) wake()
     await this.pause()
+    await this.syncLogged()
     if (this.#flushWaiters.count > 0) this.#flushWaiters.rejectAll(this.#closedError())
   }
 
@@ -337,17 +356,28 @@ export class Appender {
 
   /** Whether nothing remains to be written or fsynced, so that the file may be closed. */
   get #isIdle(): boolean {
+    if (this.#loggedWrite !== null) return false
     if (this.#isClosed) return true
     if (this.#head < this.#queue.length || this.#isWriting || this.#isSyncing) return false
     return this.#durableEnd >= this.#writtenEnd && !this.#needsDirectorySync
   }
 
   #canWrite(): boolean {
-    return !this.#isSyncing || this.queuedBytes >= OVERLAP_BYTES_MIN || this.#options.isCachedMode()
+    const isWaiting = this.#isSyncing || this.#isWaitingForWal
+    return !isWaiting || this.queuedBytes >= OVERLAP_BYTES_MIN || this.#options.isCachedMode()
+  }
+
+  get #isWaitingForWal(): boolean {
+    return this.#walAcceptedEnd > this.#durableEnd
+  }
+
+  /** Whether all written batches are durable, or will be without an fsync of the segment. */
+  get #isCovered(): boolean {
+    return Math.max(this.#durableEnd, this.#walAcceptedEnd) >= this.#writtenEnd && !this.#needsDirectorySync
   }
 
   #shouldSync(): boolean {
-    if (this.#durableEnd >= this.#writtenEnd && !this.#needsDirectorySync) return false
+    if (this.#isCovered) return false
     if (!this.#options.isCachedMode() || this.#flushWaiters.count > 0) return true
     if (this.#unsyncedBytes >= CACHED_SYNC_BYTES) return true
     this.#syncTimer ??= this.#options.environment.setTimer(CACHED_SYNC_MS, () => {
@@ -365,6 +395,7 @@ export class Appender {
         const entry = this.#queue[this.#head]!
         if (entry.segment !== this.#segment || !entry.segment.isOnDisk)
           await this.#switchSegment(entry.segment)
+        else if (entry.segment.file.shared === null) await entry.segment.file.use(async () => {})
         else await this.#writeGroup(entry.segment)
         if (!this.#isSyncing && this.#shouldSync()) this.#startSync()
       }
@@ -415,8 +446,11 @@ export class Appender {
       endOffset = entry.endOffset
     }
     const generation = this.#generation
-    const isSynced = this.#shouldSyncOnWrite(bytes)
-    await segment.file.use((file) => writeFully(file, buffers, this.#writtenPosition, isSynced))
+    const isLogged = this.#appendToWal(buffers, bytes, endOffset)
+    const isSynced = !isLogged && this.#shouldSyncOnWrite(bytes)
+    const write = segment.file.use((file) => writeFully(file, buffers, this.#writtenPosition, isSynced))
+    if (isLogged) this.#loggedWrite = write
+    await write
     if (generation !== this.#generation) return
     // Drop the written buffers now, so that a long queue does not retain their request frames.
     for (let writtenIndex = this.#head; writtenIndex < index; writtenIndex++)
@@ -426,12 +460,76 @@ export class Appender {
     this.queuedBytes -= bytes
     this.#writtenPosition += bytes
     this.#writtenEnd = endOffset
-    if (isSynced) {
-      this.#durableEnd = endOffset
-      this.syncedBytes += bytes
-    } else this.#unsyncedBytes += bytes
+    if (isSynced || this.#walDurableEnd >= endOffset) this.#durableEnd = endOffset
+    if (isSynced || isLogged) this.syncedBytes += bytes
+    else this.#unsyncedBytes += bytes
     this.#options.onProgress()
     this.#resolveFlushes()
+  }
+
+  /** Returns whether the write-ahead log has accepted the next write. A replay must find all earlier bytes. */
+  #appendToWal(buffers: readonly Buffer[], bytes: number, endOffset: number): boolean {
+    const { wal, group } = this.#options
+    const { baseOffset } = this.#segment
+    if (bytes === 0 || bytes >= OVERLAP_BYTES_MIN || !this.#isCovered || !wal.admit(this)) return false
+    const append = {
+      client: this,
+      generation: this.#walGeneration,
+      ref: group.ref,
+      epoch: group.walEpoch,
+      baseOffset,
+      endOffset,
+      position: this.#writtenPosition,
+    }
+    wal.append(append, buffers, bytes, !this.#options.isCachedMode() || this.#flushWaiters.count > 0)
+    this.#walAcceptedEnd = endOffset
+    return true
+  }
+
+  onLogged({ generation, endOffset }: WalAppend, isDurable: boolean): void {
+    if (generation !== this.#walGeneration || this.#isClosed) return
+    if (isDurable) this.#walDurableEnd = endOffset
+    else this.#discardWalResults()
+    if (isDurable && this.#durableEnd < endOffset && endOffset <= this.#writtenEnd) {
+      this.#durableEnd = endOffset
+      this.#options.onProgress()
+      this.#resolveFlushes()
+    }
+    this.#maybeStartIo()
+  }
+
+  #discardWalResults(): void {
+    this.#walGeneration++
+    this.#walAcceptedEnd = -1
+    this.#walDurableEnd = -1
+  }
+
+  /** See `WalClient.syncLogged`. Writes continue meanwhile. */
+  async syncLogged(): Promise<void> {
+    if (this.#loggedWrite === null) return
+    await this.#fileSyncs.run(async () => {
+      if (this.#loggedWrite !== null) await this.#syncFile(this.#segment)
+    })
+    if (this.#file !== null) this.#file.isInUse = !this.#isIdle
+  }
+
+  /** Fails the data directory on any error but EMFILE, which it throws. Run it in `#fileSyncs`. */
+  async #syncFile(segment: Segment, shouldSyncDirectory = false): Promise<void> {
+    const { health, fileSystem, directory } = this.#options
+    const write = this.#loggedWrite
+    // The writer handles the error.
+    await write?.catch(() => {})
+    if (health.failure !== null) return
+    try {
+      await segment.file.sync()
+      if (this.#loggedWrite === write) this.#loggedWrite = null
+      if (shouldSyncDirectory) await fileSystem.syncDirectory(directory)
+    } catch (error) {
+      // Without a file descriptor, the fsync was never attempted. ENOSPC from fsync may mean lost data, like
+      // any other error.
+      if (isStorageError(error, 'no-descriptors') && (write === null || shouldSyncDirectory)) throw error
+      health.fail(asFatalError(error, segment.logPath))
+    }
   }
 
   /**
@@ -443,6 +541,7 @@ export class Appender {
       this.#durableEnd === this.#writtenEnd && !this.#isSyncing && !this.#needsDirectorySync
     return (
       isFullySynced &&
+      this.#loggedWrite === null &&
       bytes < OVERLAP_BYTES_MIN &&
       !this.#options.isCachedMode() &&
       !this.#options.hasWriteWaiters()
@@ -486,17 +585,8 @@ export class Appender {
     const endOffset = this.#writtenEnd
     const needsDirectorySync = this.#needsDirectorySync
     const bytes = this.#unsyncedBytes
-    try {
-      await segment.file.sync()
-      if (needsDirectorySync) await this.#options.fileSystem.syncDirectory(this.#options.directory)
-    } catch (error) {
-      // Without a file descriptor, the fsync was never attempted. ENOSPC from fsync may mean lost data, like
-      // any other error.
-      if (isStorageError(error, 'no-descriptors')) throw error
-      this.#options.health.fail(asFatalError(error, segment.logPath))
-      return
-    }
-    if (generation !== this.#generation) return
+    await this.#fileSyncs.run(() => this.#syncFile(segment, needsDirectorySync))
+    if (generation !== this.#generation || this.#options.health.failure !== null) return
     if (needsDirectorySync && segment === this.#segment) this.#needsDirectorySync = false
     this.#unsyncedBytes -= bytes
     this.syncedBytes += bytes
@@ -522,6 +612,12 @@ export class Appender {
       return
     }
     const segment = this.#segment
+    if (this.#options.wal.covers(this) || this.#isWaitingForWal) {
+      // The WAL may have the failed write. A replay of it would need disk space.
+      this.#discardWalResults()
+      await this.syncLogged()
+      void this.#options.wal.purge()
+    }
     try {
       const position = this.#writtenPosition
       if (segment.isOnDisk && segment.file.shared !== null)

@@ -1,7 +1,7 @@
 import { assert } from '../../base/assert.ts'
 import { batchBaseOffset, batchNextOffset, batchRecordCount } from '../../protocol/record-batch.ts'
 import { hasInternalTopicPrefix } from '../files/file-names.ts'
-import { asStorageError, isCorruptOrUnreadable, type StorageError } from '../files/storage-error.ts'
+import { asStorageError, isCorruptOrUnreadable, StorageError } from '../files/storage-error.ts'
 import type { JournalGroup } from '../journal/journal-record.ts'
 import { Appender } from './appender.ts'
 import { createEmptyBatches } from './empty-batches.ts'
@@ -97,6 +97,8 @@ export class LogBatches {
       fileSystem: context.fileSystem,
       environment: context.environment,
       health: context.health,
+      wal: context.wal,
+      group,
       directory: path,
       segment: active,
       endOffset: active.endOffset,
@@ -243,8 +245,24 @@ export class LogBatches {
     return this.segments.add(baseOffset, this.config)
   }
 
+  /**
+   * Syncs the segment, and makes the log's entries in the write-ahead log obsolete. Resolves to the journal sequence number
+   * that must be durable before the segment is sealed, truncated or repaired: a replay would undo any change to the file.
+   * The appender must not write meanwhile.
+   */
+  async fenceWal(): Promise<number> {
+    const { wal, journal, health } = this.context
+    await this.appender.syncLogged()
+    if (!wal.covers(this.appender)) return 0
+    if (health.failure !== null) throw health.failure
+    if (journal.isClosing) throw new StorageError('io', this.path, 'the data directory is closing')
+    const { ref, purgedEnd, walEpoch } = this.group
+    return journal.append({ type: 'purged', ref, endOffset: purgedEnd, walEpoch: walEpoch + 1 })
+  }
+
   /** Writes the pending producer snapshots and seals `from`, which must be fully written and fsynced. */
   async #completeRoll(from: Segment, to: Segment): Promise<void> {
+    await this.context.journal.durableUnlessFull(await this.fenceWal())
     await this.snapshots.writePending(to.baseOffset)
     await from.seal(true)
     this.segments.cacheSealed(from)
@@ -306,6 +324,7 @@ export class LogBatches {
     await this.appender.drain()
     await this.appender.pause()
     try {
+      await this.context.journal.durable(await this.fenceWal())
       await change()
     } catch (error) {
       const failure = asStorageError(error, this.path)

@@ -6,6 +6,7 @@ import type { OpenFileCache } from '../files/open-file-cache.ts'
 import type { StorageError } from '../files/storage-error.ts'
 import type { Journal } from '../journal/journal.ts'
 import type { JournalGroup } from '../journal/journal-record.ts'
+import type { WriteAheadLog } from '../wal/write-ahead-log.ts'
 import type { LogConfig } from './log-config.ts'
 import type { Segment } from './segment.ts'
 import type { SegmentIndexCache } from './segment-index-cache.ts'
@@ -66,6 +67,7 @@ export type AppendRejection = 'full' | 'no-descriptors' | 'stalled' | 'failed' |
 /** The dependencies shared by all logs of a data directory. */
 export interface LogContext extends DiskContext {
   readonly journal: Journal
+  readonly wal: WriteAheadLog
   readonly tailCache: TailCache
   readonly segmentCache: SegmentIndexCache
   readonly openFiles: OpenFileCache

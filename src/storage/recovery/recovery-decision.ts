@@ -24,7 +24,7 @@ export interface RecoveryScanResult {
    * none.
    */
   readonly lastValidEndOffset: number | null
-  /** Whether a full block of zeros lies between the error and the next valid batch. */
+  /** Whether the rest of the error's block, or a full block before the next valid batch, has only zeros. */
   readonly hasZeroBlock: boolean
   /**
    * The highest log position that this replica may have acknowledged as durable, or null if there is none.

@@ -171,7 +171,7 @@ export async function isZeroFilledFrom(file: OpenFile, from: number, fileBytes: 
  * Searches for valid batches after a corrupt position. Tries every byte, because length fields cannot be
  * trusted there. Ignores batches with an epoch above `epochMax` or an implausibly high offset.
  *
- * Resolves to the position and offset of the first valid batch, whether a full block of zeros precedes it,
+ * Resolves to the position and offset of the first valid batch, whether an unwritten block precedes it,
  * and the end offset of the last valid batch. With `stopsAtFirst`, the search ends at the first valid batch.
  */
 export async function findValidBatches(
@@ -190,7 +190,7 @@ export async function findValidBatches(
   let lastValidEndOffset: number | null = null
   let firstPosition: number | null = null
   let firstOffset: number | null = null
-  let hasZeroBlock = false
+  let hasZeroBlock = await isRestOfBlockUnwritten(file, from, offsetMin)
   const chunk = Buffer.allocUnsafe(Math.max(1, Math.min(CHUNK_BYTES, fileBytes - from)))
   let at = from
   while (at + BATCH_HEADER_BYTES <= fileBytes) {
@@ -224,6 +224,22 @@ export async function findValidBatches(
     at = next
   }
   return { lastValidEndOffset, firstPosition, firstOffset, hasZeroBlock }
+}
+
+/**
+ * Checks whether the block in which a batch should start has only zeros from there on. A power failure leaves that
+ * if the block was stored before the batch was appended to it.
+ */
+async function isRestOfBlockUnwritten(
+  file: OpenFile,
+  position: number,
+  baseOffset: number,
+): Promise<boolean> {
+  const rest = Buffer.allocUnsafe(BLOCK_BYTES - (position % BLOCK_BYTES))
+  // An intact batch starts with the leading zeros of its base offset.
+  if (file.readStored === undefined && rest.length <= 8 && baseOffset < 256 ** (8 - rest.length)) return false
+  const read = file.readStored?.(rest, position) ?? file.read(rest, position)
+  return (await read.catch(nullIfDamaged)) === rest.length && isZero(rest, 0, rest.length)
 }
 
 function isPlausibleHeader(chunk: Buffer, at: number, offsetMin: number, bytesLeft: number): boolean {

@@ -192,6 +192,8 @@ export class BrokerHost {
       environment: this.environment,
       logger: events.loggerOf(this.name),
       fileSystem: disk,
+      // The write-ahead log starts and stops with the simulated load, and has frequent checkpoints.
+      walLimits: { writeRateMin: 3, fileBytes: 131072 },
       network,
       ...(archiveStore && { archiveStore }),
       sender: this.#createSender(process),

@@ -6,6 +6,7 @@ import { seededRandom } from '../../support/data/seeded-random.ts'
 import { FAILURE_MODES, FAULTS, sweep } from './disk-fault-sweep.ts'
 import { MUTANT_HINTS } from './mutant-hints.ts'
 import { MUTANTS } from './mutants.ts'
+import { runPowerFailures } from './power-failures.ts'
 import { TRIALS } from './trials/trials.ts'
 import { FULL_WORKLOAD, randomWorkload, type Step } from './workload.ts'
 
@@ -16,9 +17,17 @@ export const harness = defineHarness({
     steps: integer('steps per random workload', 20),
     trials: flag('run only the trials: corruption, full disks, power loss, file descriptor exhaustion'),
     encrypted: flag('encrypt the segments of the workloads, and check that no key stream is used twice'),
+    partitions: integer(
+      'instead, cut the power five times per seed while this many partitions are active',
+      0,
+    ),
     trial: text('skip the trials whose name does not contain TEXT', ''),
   },
   async run(options) {
+    if (options.partitions > 0)
+      return runSeeds({ ...options, continuesOnFailure: true }, (seed) =>
+        runPowerFailures(seededRandom(seed), options.partitions, options.encrypted),
+      )
     let hasPassed = true
     for (const trial of TRIALS.filter(({ name }) => name.includes(options.trial))) {
       try {

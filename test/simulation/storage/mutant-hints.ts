@@ -1,8 +1,11 @@
+import { WAL_MUTANTS } from './wal-mutants.ts'
+
 /**
  * The names of deliberate storage bugs (mutants), by the disk fault scenario that detects them. Lists only
  * scenarios that run late.
  */
 const MUTANTS_BY_TRIAL: Readonly<Record<string, readonly string[]>> = {
+  'write-ahead log': WAL_MUTANTS.map(({ name }) => name),
   'file corruption': ['an index rebuilt from a corrupt segment is treated as complete'],
   'disk faults in a running broker': [
     'a read error crashes the process',

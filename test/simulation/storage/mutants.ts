@@ -1,8 +1,10 @@
 import { edit, type Mutant } from '../../harness/mutant.ts'
+import { WAL_MUTANTS } from './wal-mutants.ts'
 
 const CIPHER = 'src/storage/encryption/segment-cipher.js'
 
 export const MUTANTS: readonly Mutant[] = [
+  ...WAL_MUTANTS,
   {
     name: 'a key stream is used again after a truncation',
     edits: [

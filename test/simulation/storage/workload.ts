@@ -41,6 +41,8 @@ const RANDOM_KINDS: readonly Step['kind'][] = [
   'reopen',
 ]
 const COUNT_MAX = 15
+/** The first write syncs its segment, and later ones use a write-ahead log with frequent checkpoints. */
+const WAL_LIMITS = { writeRateMin: 1, fileBytes: 8192 }
 
 /** Generates a workload with `steps` random steps. `random` returns numbers in [0, 1). */
 export function randomWorkload(random: () => number, steps: number): Step[] {
@@ -98,7 +100,11 @@ function open(run: StorageRun): Promise<DataDirectory> {
   const { fileSystem, environment, keyStreams } = run
   return withTime(
     run,
-    openDirectory(keyStreams?.encrypt(fileSystem) ?? fileSystem, { environment, config: CONFIG }),
+    openDirectory(keyStreams?.encrypt(fileSystem) ?? fileSystem, {
+      environment,
+      config: CONFIG,
+      walLimits: WAL_LIMITS,
+    }),
   )
 }
 

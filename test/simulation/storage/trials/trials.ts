@@ -15,6 +15,7 @@ import { powerLoss } from './power-loss.ts'
 import { limitFaults } from './rate-limiter-disk-faults.ts'
 import { unreadable } from './startup-read-errors.ts'
 import { serviceFaults } from './state-machine-disk-faults.ts'
+import { writeAheadLog } from './write-ahead-log.ts'
 
 /** The disk fault scenarios that the single-fault sweep does not cover. */
 export const TRIALS: readonly Trial[] = [
@@ -25,6 +26,7 @@ export const TRIALS: readonly Trial[] = [
   fullDisk,
   unreadable,
   powerLoss,
+  writeAheadLog,
   encryptedSegments,
   concurrentOperations,
   compactionExhaustion,

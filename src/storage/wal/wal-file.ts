@@ -1,0 +1,68 @@
+import type { DiskContext } from '../files/disk-space-monitor.ts'
+import { WAL_PREFIX } from '../files/file-names.ts'
+import { type OpenFile, syncDirectoryStrict, unlinkIfExists, writeFully } from '../files/file-system.ts'
+import { type RoundEncoder, SALT_BYTES } from './wal-format.ts'
+
+/** A file doubles by at most this many zeros at a time. A write that overwrites them syncs no file metadata. */
+const GROWTH_BYTES_MAX = 262144
+
+/** One file of the write-ahead log. `recycle` and `remove` can be repeated after ENOSPC or EMFILE. */
+export class WalFile {
+  /** The position of the next round. Read-only outside this class. */
+  position = 0
+  /** The size of the file. Read-only outside this class. */
+  byteLength = 0
+  readonly #context: DiskContext
+  readonly #directory: string
+  #salt: Buffer
+  #file: OpenFile | null = null
+
+  constructor(context: DiskContext, directory: string) {
+    this.#context = context
+    this.#directory = directory
+    this.#salt = context.environment.randomBytes(SALT_BYTES)
+  }
+
+  /** Durably appends a round. The first round creates the file. After an error, the file must get no more rounds. */
+  async write(round: RoundEncoder, number: number): Promise<void> {
+    const { fileSystem } = this.#context
+    if (this.#file === null) {
+      this.#file = await fileSystem.open(this.#pathOf(this.#salt), 'create')
+      await syncDirectoryStrict(fileSystem, this.#directory)
+    }
+    const pages = round.finish(this.#salt, number, fileSystem.cipher)
+    const end = this.position + pages.length
+    const zeroCount = end > this.byteLength ? Math.min(end, GROWTH_BYTES_MAX) : 0
+    const buffers = zeroCount > 0 ? [pages, Buffer.alloc(zeroCount)] : [pages]
+    await writeFully(this.#file, buffers, this.position, true)
+    this.position = end
+    this.byteLength = Math.max(this.byteLength, end + zeroCount)
+  }
+
+  /** Atomically and durably invalidates all rounds, and keeps the disk space for new ones. */
+  async recycle(): Promise<void> {
+    const { fileSystem, environment } = this.#context
+    const salt = environment.randomBytes(SALT_BYTES)
+    await fileSystem.rename(this.#pathOf(this.#salt), this.#pathOf(salt))
+    this.#salt = salt
+    this.position = 0
+    await syncDirectoryStrict(fileSystem, this.#directory)
+  }
+
+  /** Durably deletes the file. */
+  async remove(): Promise<void> {
+    await this.close()
+    await unlinkIfExists(this.#context.fileSystem, this.#pathOf(this.#salt))
+    await syncDirectoryStrict(this.#context.fileSystem, this.#directory)
+  }
+
+  async close(): Promise<void> {
+    const file = this.#file
+    this.#file = null
+    await file?.close()
+  }
+
+  #pathOf(salt: Buffer): string {
+    return `${this.#directory}/${WAL_PREFIX}${salt.toString('hex')}`
+  }
+}

@@ -1,0 +1,167 @@
+import { readInt32, readInt64, writeInt32, writeInt64 } from '../../base/bytes.ts'
+import { crc32c } from '../../protocol/crc32c.ts'
+import type { BlockCipher } from '../files/file-system.ts'
+import { StorageError } from '../files/storage-error.ts'
+
+/*
+ * A WAL file is named `wal.<salt in hex>`, and is a sequence of rounds. A round is one synced write. It starts at a page
+ * boundary, so that a torn write cannot damage an earlier round. Integers are big-endian.
+ *
+ *     round   salt (16 bytes) · CRC-32C of the rest uint32 · length uint32 · number int64 · keyId uint32 · flags uint32
+ *             · entries, which may be encrypted · zeros up to the next page
+ *     entry   ref uint32 · epoch uint32 · baseOffset int64 · endOffset int64 · position uint32 · length uint32 · batches
+ *
+ * A file gets a new random salt each time it is reused. Neither its old rounds, nor the records of a producer in them,
+ * can thus pass for a new round.
+ */
+
+export const PAGE_BYTES = 4096
+export const SALT_BYTES = 16
+const ROUND_HEADER_BYTES = 40
+const ENTRY_HEADER_BYTES = 32
+const CRC_END = 20
+const ENCRYPTED = 1
+const HAS_SUMMARY = 2
+
+/** The place of consecutive batches in a log. */
+export interface WalEntry {
+  /** The log's `JournalGroup.ref`. */
+  readonly ref: number
+  /** The log's `JournalGroup.walEpoch` at the time of the append. */
+  readonly epoch: number
+  /** The base offset of the segment. */
+  readonly baseOffset: number
+  /** The offset after the last batch. */
+  readonly endOffset: number
+  /** The position of the first batch in the segment. */
+  readonly position: number
+}
+
+/** An entry that was read from a WAL file. The entries of a summary have no bytes. */
+export interface StoredEntry extends WalEntry {
+  readonly bytes: Buffer
+}
+
+/** A round that passed its checksum. */
+export interface StoredRound {
+  /** Counts the rounds of one process, across files. */
+  readonly number: number
+  readonly position: number
+  /** Whether the round repeats the place of the latest entry of every log in the WAL. */
+  readonly hasSummary: boolean
+  readonly entries: readonly StoredEntry[]
+}
+
+/** Collects the entries of a round in a buffer that is reused for later rounds. */
+export class RoundEncoder {
+  #buffer = Buffer.alloc(0)
+  #end = ROUND_HEADER_BYTES
+  #flags = 0
+
+  get byteLength(): number {
+    return this.#end
+  }
+
+  /** Copies `batches`, which have `byteLength` bytes in all. */
+  add(entry: WalEntry, batches: readonly Buffer[], byteLength: number): void {
+    const at = this.#end
+    this.#reserve(at + ENTRY_HEADER_BYTES + byteLength)
+    const buffer = this.#buffer
+    writeInt32(buffer, at, entry.ref)
+    writeInt32(buffer, at + 4, entry.epoch)
+    writeInt64(buffer, at + 8, entry.baseOffset)
+    writeInt64(buffer, at + 16, entry.endOffset)
+    writeInt32(buffer, at + 24, entry.position)
+    writeInt32(buffer, at + 28, byteLength)
+    this.#end += ENTRY_HEADER_BYTES
+    for (const batch of batches) {
+      buffer.set(batch, this.#end)
+      this.#end += batch.length
+    }
+  }
+
+  /** See `StoredRound.hasSummary`. */
+  addSummary(latestEntries: Iterable<WalEntry>): void {
+    for (const entry of latestEntries) this.add(entry, [], 0)
+    this.#flags |= HAS_SUMMARY
+  }
+
+  /** Returns the round as whole pages, which are valid until the next `add`. Use each `number` once per salt. */
+  finish(salt: Buffer, number: number, cipher: BlockCipher | undefined): Buffer {
+    const end = this.#end
+    const pages = this.#buffer.subarray(0, alignToPage(end)).fill(0, end)
+    const keyId = cipher?.currentKeyId() ?? 0
+    cipher?.apply(keyId, salt, number, pages.subarray(ROUND_HEADER_BYTES, end))
+    pages.set(salt)
+    writeInt32(pages, 20, end)
+    writeInt64(pages, 24, number)
+    writeInt32(pages, 32, keyId)
+    writeInt32(pages, 36, this.#flags | (cipher === undefined ? 0 : ENCRYPTED))
+    writeInt32(pages, SALT_BYTES, crc32c(pages, CRC_END, end))
+    return pages
+  }
+
+  /** Starts the next round. */
+  clear(): void {
+    this.#end = ROUND_HEADER_BYTES
+    this.#flags = 0
+  }
+
+  #reserve(byteLength: number): void {
+    if (byteLength <= this.#buffer.length) return
+    const larger = Buffer.allocUnsafeSlow(alignToPage(2 * byteLength))
+    this.#buffer.copy(larger)
+    this.#buffer = larger
+  }
+}
+
+/**
+ * Returns the valid rounds in the contents of the WAL file at `path`, including those after damage. Decrypts in place.
+ * @throws StorageError `unsupported-format` if a round's key is missing
+ */
+export function decodeRounds(path: string, bytes: Buffer, cipher: BlockCipher | undefined): StoredRound[] {
+  const salt = Buffer.from(path.slice(-2 * SALT_BYTES), 'hex')
+  const rounds: StoredRound[] = []
+  for (let position = 0; position + ROUND_HEADER_BYTES <= bytes.length; position += PAGE_BYTES) {
+    if (bytes[position] !== salt[0] || salt.compare(bytes, position, position + SALT_BYTES) !== 0) continue
+    const round = bytes.subarray(position, position + (readInt32(bytes, position + 20) >>> 0))
+    if (round.length < ROUND_HEADER_BYTES) continue
+    if (crc32c(round, CRC_END, round.length) !== readInt32(round, SALT_BYTES) >>> 0) continue
+    const number = readInt64(round, 24)
+    const flags = readInt32(round, 36)
+    const body = round.subarray(ROUND_HEADER_BYTES)
+    if (flags & ENCRYPTED) {
+      if (cipher === undefined)
+        throw new StorageError(
+          'unsupported-format',
+          path,
+          'the write-ahead log is encrypted: specify its key',
+        )
+      cipher.apply(readInt32(round, 32) >>> 0, salt, number, body)
+    }
+    rounds.push({ number, position, hasSummary: (flags & HAS_SUMMARY) !== 0, entries: decodeEntries(body) })
+    position += alignToPage(round.length) - PAGE_BYTES
+  }
+  return rounds
+}
+
+function decodeEntries(body: Buffer): StoredEntry[] {
+  const entries: StoredEntry[] = []
+  for (let at = 0; at < body.length; ) {
+    const end = at + ENTRY_HEADER_BYTES + (readInt32(body, at + 28) >>> 0)
+    entries.push({
+      ref: readInt32(body, at) >>> 0,
+      epoch: readInt32(body, at + 4) >>> 0,
+      baseOffset: readInt64(body, at + 8),
+      endOffset: readInt64(body, at + 16),
+      position: readInt32(body, at + 24) >>> 0,
+      bytes: body.subarray(at + ENTRY_HEADER_BYTES, end),
+    })
+    at = end
+  }
+  return entries
+}
+
+function alignToPage(byteLength: number): number {
+  return Math.ceil(byteLength / PAGE_BYTES) * PAGE_BYTES
+}

@@ -1,0 +1,217 @@
+import { getOrCreate } from '../../base/collections.ts'
+import { TimeSlice } from '../../base/time-slice.ts'
+import type { DiskContext } from '../files/disk-space-monitor.ts'
+import { formatFileOffset, isWalName, partitionName } from '../files/file-names.ts'
+import { type FileSystem, type OpenFile, withFile, writeFully } from '../files/file-system.ts'
+import { forEachConcurrently } from '../files/for-each-concurrently.ts'
+import { retryOnExhaustion } from '../files/retry-on-exhaustion.ts'
+import {
+  asFatalError,
+  isResourceExhaustion,
+  nullIfDamaged,
+  nullIfMissing,
+  StorageError,
+} from '../files/storage-error.ts'
+import type { Journal } from '../journal/journal.ts'
+import type { JournalGroup } from '../journal/journal-record.ts'
+import { decodeRounds, PAGE_BYTES, type StoredEntry, type StoredRound } from './wal-format.ts'
+
+interface StoredFile {
+  readonly path: string
+  readonly rounds: readonly StoredRound[]
+}
+
+/** The valid entries for one segment, in the order in which they were written. */
+interface SegmentEntries {
+  readonly group: JournalGroup
+  readonly entries: StoredEntry[]
+}
+
+interface ReplayOptions {
+  /** Whether to continue after damage that cannot be attributed to partitions. */
+  readonly acceptsLoss: boolean
+  /** Whether to wait if the disk is full. */
+  readonly waitsForSpace: boolean
+}
+
+/** Returns the paths of the WAL files in a data directory. A clean shutdown leaves none. */
+export async function listWalFiles(fileSystem: FileSystem, directory: string): Promise<string[]> {
+  return (await fileSystem.list(directory)).filter(isWalName).map((name) => `${directory}/${name}`)
+}
+
+/**
+ * Writes the batches in the write-ahead log to their segments, syncs those, and deletes the WAL. Call it before any log is
+ * opened, with the directory's lock. It can be interrupted and repeated.
+ *
+ * If rounds are damaged, the journal records how far each log may have acknowledged. Log recovery then verifies the segment,
+ * and treats what is missing like any other lost records.
+ * @throws StorageError `corrupt` if it is unknown which logs a damaged round covered
+ */
+export async function replayWal(
+  context: DiskContext & { readonly journal: Journal },
+  directory: string,
+  options: ReplayOptions,
+): Promise<void> {
+  const { fileSystem, environment, journal, logger, health } = context
+  const files = await readFiles(fileSystem, directory)
+  if (files.length === 0) return
+  const damage = findDamage(files)
+  if (damage !== null) {
+    const { path, position, isAttributed } = damage
+    if (!isAttributed && !options.acceptsLoss)
+      throw new StorageError('corrupt', path, unattributedDamageMessage(directory), { position })
+    logger.error('the write-ahead log is corrupt; verifying the partitions that it covers', {
+      path,
+      position,
+    })
+  }
+  if (journal.groups.size === 0)
+    logger.error('the write-ahead log was discarded because the journal is missing', {
+      path: directory,
+      action: 'none if only the process crashed; after a power failure, check for lost records',
+    })
+  const segments = groupBySegment(files, journal, directory)
+  await forEachConcurrently([...segments], new TimeSlice(environment), async ([path, segment]) => {
+    if (damage !== null) requireVerification(journal, segment)
+    const replay = () =>
+      replaySegment(context, path, segment).catch((error: unknown) => {
+        // This lets the disk space monitor release its reserve.
+        if (isResourceExhaustion(error)) health.reportExhaustion(path, error.kind)
+        // The claim reveals a file that was lost, as opposed to deleted with its partition.
+        nullIfMissing(error)
+      })
+    await retryOnExhaustion(environment, replay, () => !options.waitsForSpace)
+    health.clearExhaustion(path)
+  })
+  await journal.durable(journal.lastLsn)
+  for (const { path } of files) await fileSystem.unlink(path)
+  await fileSystem.syncDirectory(directory)
+  logger.info('write-ahead log replayed', { path: directory, segments: segments.size })
+}
+
+function unattributedDamageMessage(directory: string): string {
+  return (
+    'the write-ahead log is corrupt, and the last acknowledged records of any partition may be lost: ' +
+    "in a cluster, replace this broker's disk, and keep the old one until the cluster is healthy. " +
+    `On a single broker, run 'millrace log repair ${directory} --accept-loss --yes'`
+  )
+}
+
+/** Returns the WAL files, oldest first. */
+async function readFiles(fileSystem: FileSystem, directory: string): Promise<StoredFile[]> {
+  const files: StoredFile[] = []
+  for (const path of await listWalFiles(fileSystem, directory)) {
+    const bytes = await withFile(fileSystem, path, 'read', readReadablePages)
+    files.push({ path, rounds: decodeRounds(path, bytes, fileSystem.cipher) })
+  }
+  return files.sort((a, b) => (a.rounds[0]?.number ?? 0) - (b.rounds[0]?.number ?? 0))
+}
+
+/** Reads a whole file. A bad sector reads as zeros. */
+async function readReadablePages(file: OpenFile): Promise<Buffer> {
+  const bytes = Buffer.alloc(await file.byteLength())
+  if ((await file.read(bytes, 0).catch(nullIfDamaged)) !== null) return bytes
+  for (let at = 0; at < bytes.length; at += PAGE_BYTES)
+    await file.read(bytes.subarray(at, at + PAGE_BYTES), at).catch(nullIfDamaged)
+  return bytes
+}
+
+/**
+ * Finds the last valid round that follows a lost one. A round starts only after the previous one is durable, so that loss
+ * is not a torn write.
+ */
+function findDamage(files: readonly StoredFile[]) {
+  let damage: { path: string; position: number; isAttributed: boolean } | null = null
+  let previous: number | null = null
+  for (const { path, rounds } of files)
+    for (const { number, position, hasSummary } of rounds) {
+      if (previous === null ? position > 0 : number !== previous + 1)
+        damage = { path, position, isAttributed: false }
+      if (damage !== null && hasSummary) damage.isAttributed = true
+      previous = number
+    }
+  return damage
+}
+
+/** Returns the entries by segment path, without those of deleted logs and earlier epochs. */
+function groupBySegment(
+  files: readonly StoredFile[],
+  journal: Journal,
+  directory: string,
+): Map<string, SegmentEntries> {
+  const segments = new Map<string, SegmentEntries>()
+  const latest = new Map<number, StoredEntry[]>()
+  for (const { entries } of files.flatMap(({ rounds }) => rounds))
+    for (const entry of entries) {
+      const group = journal.groups.get(entry.ref)
+      if (group === undefined || entry.epoch < group.walEpoch) continue
+      if (latest.get(entry.ref)?.[0]?.baseOffset !== entry.baseOffset) {
+        const path = `${directory}/${partitionName(group.topic, group.partition)}/${formatFileOffset(entry.baseOffset)}.log`
+        latest.set(entry.ref, getOrCreate(segments, path, () => ({ group, entries: [] })).entries)
+      }
+      latest.get(entry.ref)!.push(entry)
+    }
+  return segments
+}
+
+/** Makes log recovery check the CRCs in the segment, and expect all records that the WAL mentions. */
+function requireVerification(journal: Journal, { group, entries }: SegmentEntries): void {
+  if (group.isResetting) return
+  const { baseOffset, endOffset } = entries.at(-1)!
+  const end = Math.min(endOffset, group.pendingTruncationOffset ?? endOffset)
+  if (end <= group.startOffset) return
+  const from = Math.min(baseOffset, group.damagedFrom ?? baseOffset)
+  const { term, minor } = group.marks.at(group.marks.indexAt(end - 1))
+  journal.append({ type: 'damage', ref: group.ref, from, claim: { term, minor, offset: end } })
+}
+
+function replaySegment(
+  { fileSystem, journal }: { readonly fileSystem: FileSystem; readonly journal: Journal },
+  path: string,
+  segment: SegmentEntries,
+): Promise<void> {
+  return withFile(fileSystem, path, 'update', async (file) => {
+    for (const { position, parts } of contiguousRuns(segment.entries)) {
+      if (position > (await file.byteLength())) {
+        // The file has lost synced bytes. The write leaves a hole, which must not pass for a torn write.
+        requireVerification(journal, segment)
+        await journal.durable(journal.lastLsn)
+      }
+      await restoreBytes(file, parts, position)
+    }
+    await file.sync().catch((error: unknown) => Promise.reject(asFatalError(error, path)))
+  })
+}
+
+/** Joins adjacent entries. A large write, which bypasses the WAL, lies between two runs. */
+function contiguousRuns(entries: readonly StoredEntry[]): { position: number; parts: Buffer[] }[] {
+  const runs: { position: number; parts: Buffer[] }[] = []
+  let end = -1
+  for (const { position, bytes } of entries) {
+    if (bytes.length === 0) continue
+    if (position !== end) runs.push({ position, parts: [] })
+    runs.at(-1)!.parts.push(bytes)
+    end = position + bytes.length
+  }
+  return runs
+}
+
+/**
+ * Writes `parts` even if the file has them: after a failed fsync, they can be in the page cache only. An encrypted file
+ * has a limited number of key streams, so bytes that it has keep theirs.
+ */
+async function restoreBytes(file: OpenFile, parts: readonly Buffer[], position: number): Promise<void> {
+  let intactCount = 0
+  let intactBytes = 0
+  if (file.writeBack !== undefined) {
+    const buffer = Buffer.allocUnsafe(parts.reduce((sum, part) => sum + part.length, 0))
+    const stored = buffer.subarray(0, (await file.read(buffer, position).catch(nullIfDamaged)) ?? 0)
+    for (const part of parts) {
+      if (!part.equals(stored.subarray(intactBytes, intactBytes + part.length))) break
+      intactCount++
+      intactBytes += part.length
+    }
+    if (intactBytes > 0) await file.writeBack(stored.subarray(0, intactBytes), position)
+  }
+  await writeFully(file, parts.slice(intactCount), position + intactBytes)
+}

@@ -1,0 +1,222 @@
+import assert from 'node:assert/strict'
+import { ManualEnvironment } from '../../../../src/base/environment.ts'
+import { silentLogger } from '../../../../src/base/logger.ts'
+import type { DataDirectoryOptions } from '../../../../src/storage/directory/data-directory.ts'
+import { MemoryFileSystem } from '../../../../src/storage/files/memory-file-system.ts'
+import { UNLIMITED_FILE_SLOTS } from '../../../../src/storage/files/open-file-cache.ts'
+import { replayWalOffline } from '../../../../src/storage/inspection/inspection-target.ts'
+import { checkLog } from '../../../../src/storage/inspection/log-check.ts'
+import { listWalFiles } from '../../../../src/storage/wal/wal-replay.ts'
+import { KeyStreamMonitor } from '../../../support/fakes/key-stream-monitor.ts'
+import { append, appendFlushed, openDirectory } from '../../../support/fixtures/storage.ts'
+import { advanceUntilSettled, settled } from '../../../support/runtime/wait.ts'
+import { lead, runPowerFailures } from '../power-failures.ts'
+import { type Trial, variation } from './fault-scenario.ts'
+
+const RUNS = 12
+const PAGE_BYTES = 4096
+const LARGE_BYTES = 66_000
+const FILE_BYTES = 16 * PAGE_BYTES
+
+/** Opens logs that have one synced record each. Each later round takes one page. */
+async function start(
+  logCount: number,
+  options: Partial<DataDirectoryOptions> = {},
+  keyStreams?: KeyStreamMonitor,
+) {
+  const disk = new MemoryFileSystem()
+  const environment = new ManualEnvironment()
+  const walLimits = { writeRateMin: 0, fileBytes: FILE_BYTES }
+  const directory = await openDirectory(keyStreams?.encrypt(disk) ?? disk, {
+    environment,
+    walLimits,
+    ...options,
+  })
+  const logs = await Promise.all(
+    Array.from({ length: logCount }, (_, partition) => lead(directory, partition)),
+  )
+  const appendToAll = async (rounds = 1, valueBytes = 20) => {
+    for (let round = 0; round < rounds; round++) {
+      await Promise.all(logs.map((log) => appendFlushed(log, 1, { valueBytes })))
+      await settled()
+    }
+  }
+  await appendToAll(1, LARGE_BYTES)
+  const syncs: string[] = []
+  disk.onOperation = ({ kind, path }) => {
+    if (kind === 'sync' && /\/wal\.|\.log$/.test(path)) syncs.push(path)
+    return null
+  }
+  const walFiles = () => listWalFiles(disk, '/data')
+  const walBytes = async () => Buffer.concat((await walFiles()).map((path) => disk.peek(path)))
+  return { disk, environment, directory, logs, appendToAll, syncs, walFiles, walBytes }
+}
+
+async function recoveredEnds(disk: MemoryFileSystem): Promise<(number | 'damaged')[]> {
+  const directory = await openDirectory(disk)
+  const logs = [...directory.logs.values()].sort((a, b) => a.partition - b.partition)
+  return logs.map((log) => (log.damage === null ? log.endOffset : 'damaged'))
+}
+
+/** Writes one round for each of `partitions`, and overwrites a byte in the round at `damagedIndex`. */
+async function damageRound(partitions: readonly number[], damagedIndex: number): Promise<MemoryFileSystem> {
+  const { disk, logs, walFiles } = await start(3)
+  for (const partition of partitions) await appendFlushed(logs[partition]!)
+  disk.poke((await walFiles())[0]!, damagedIndex * PAGE_BYTES + 100, Buffer.from('x'))
+  return disk
+}
+
+const SCENARIOS: Record<string, () => Promise<void>> = {
+  async 'one sync covers 100 partitions'() {
+    const { disk, appendToAll, syncs } = await start(100)
+    await appendToAll()
+    assert.equal(syncs.length, 1)
+    assert.deepEqual(await recoveredEnds(disk.crash()), Array(100).fill(2))
+  },
+  async 'one delayed sync covers all cached partitions'() {
+    const { disk, environment, logs, syncs } = await start(3)
+    for (const log of logs) {
+      log.config = { ...log.config, durability: 'cached' }
+      append(log)
+      await settled()
+    }
+    assert.equal(syncs.length, 0)
+    environment.advance(100)
+    await settled()
+    assert.equal(syncs.length, 1)
+    assert.deepEqual(await recoveredEnds(disk.crash()), [2, 2, 2])
+  },
+  async 'a large append is written once'() {
+    const { appendToAll, walFiles } = await start(1)
+    await appendToAll(2, LARGE_BYTES)
+    assert.deepEqual(await walFiles(), [])
+  },
+  async 'the WAL exists only under load'() {
+    const { disk, environment, appendToAll, walFiles } = await start(1, { walLimits: undefined })
+    await appendToAll(40)
+    assert.deepEqual(await walFiles(), [])
+    await appendToAll(20)
+    assert.equal((await walFiles()).length, 1)
+    for (let check = 0; check < 3; check++) {
+      environment.advance(10_000)
+      await settled()
+    }
+    assert.deepEqual(await walFiles(), [])
+    assert.deepEqual(await recoveredEnds(disk.crash()), [61])
+  },
+  async 'files are reused, and their old rounds are ignored'() {
+    const { disk, appendToAll, walBytes } = await start(2)
+    await appendToAll(70)
+    assert((await walBytes()).length <= 2 * FILE_BYTES)
+    const messages: string[] = []
+    const logger = { ...silentLogger, error: (message: string) => void messages.push(message) }
+    assert.equal((await openDirectory(disk.crash(), { logger })).get('t', 1)!.endOffset, 71)
+    assert.deepEqual(messages, [])
+  },
+  async 'a torn last round is cut off'() {
+    assert.deepEqual(await recoveredEnds((await damageRound([0, 1, 2], 2)).crash()), [2, 2, 1])
+  },
+  async 'a damaged round marks only its own log, which still claims the records'() {
+    for (const damaged of [0, 1]) {
+      const disk = (await damageRound([0, 1, 2, 2, 2, 2], damaged)).crash()
+      assert.deepEqual(
+        await recoveredEnds(disk),
+        [2, 2, 5].map((end, at) => (at === damaged ? 'damaged' : end)),
+      )
+      assert.equal((await openDirectory(disk.crash())).get('t', damaged)!.replica.claim!.offset, 2)
+    }
+  },
+  async 'a damaged round is harmless if its segment is intact'() {
+    assert.deepEqual(await recoveredEnds((await damageRound([0, 1, 2, 2, 2, 2], 1)).kill()), [2, 2, 5])
+  },
+  async 'damage to unknown logs needs the operator'() {
+    const disk = (await damageRound([0, 1, 2], 1)).crash()
+    await assert.rejects(openDirectory(disk), /write-ahead log is corrupt.*--accept-loss/)
+    await replayWalOffline(disk, '/data', true)
+    assert.deepEqual(await recoveredEnds(disk), [2, 1, 2])
+  },
+  async 'a purge removes the records from the current and the spare file'() {
+    const { directory, logs, appendToAll, walBytes } = await start(1)
+    const spare = append(logs[0]!)
+    for (let round = 0; round < 20; round++) await appendFlushed(logs[0]!)
+    const current = append(logs[0]!)
+    await appendToAll()
+    const findBoth = async () => [(await walBytes()).includes(spare), (await walBytes()).includes(current)]
+    assert.deepEqual(await findBoth(), [true, true])
+    await Promise.all([directory.wal.purge(), appendToAll()])
+    assert.deepEqual(await findBoth(), [false, false])
+  },
+  async 'rounds are encrypted with distinct key streams'() {
+    const { appendToAll, walBytes } = await start(1, {}, new KeyStreamMonitor())
+    await appendToAll(20, 500)
+    const bytes = await walBytes()
+    // A value repeats one byte, so these differences depend only on the key stream.
+    const streams = new Set<string>()
+    for (let at = 200; at < bytes.length; at += PAGE_BYTES)
+      streams.add(
+        bytes
+          .subarray(at, at + 32)
+          .map((byte) => byte ^ bytes[at]!)
+          .join(),
+      )
+    assert(streams.size >= 20, `20 rounds have ${streams.size} key streams`)
+  },
+  async 'a segment that cannot be synced neither grows the WAL nor blocks other logs'() {
+    const { disk, logs, appendToAll, walBytes } = await start(2)
+    await appendToAll()
+    disk.delay = ({ kind, path }) =>
+      kind === 'sync' && path.includes('/t-0/') ? new Promise(() => {}) : Promise.resolve()
+    for (let round = 0; round < 200; round++) await appendFlushed(logs[1]!)
+    assert((await walBytes()).length <= 7 * FILE_BYTES)
+    assert.deepEqual(await recoveredEnds(disk.crash()), [2, 202])
+  },
+  async 'logs sync themselves if the WAL has no disk space'() {
+    const { disk, appendToAll } = await start(2)
+    await appendToAll()
+    disk.onOperation = ({ kind, path }) => (kind === 'write' && path.includes('/wal.') ? 'no-space' : null)
+    await appendToAll(3)
+    assert.deepEqual(await recoveredEnds(disk.crash()), [5, 5])
+  },
+  async 'a replay waits for disk space'() {
+    const { disk, appendToAll } = await start(1)
+    await appendToAll()
+    const next = disk.crash()
+    let failureCount = 3
+    next.onOperation = ({ kind, path }) =>
+      kind === 'write' && path.endsWith('.log') && failureCount-- > 0 ? 'no-space' : null
+    const environment = new ManualEnvironment()
+    const directory = await advanceUntilSettled(environment, openDirectory(next, { environment }))
+    assert.deepEqual([directory.get('t', 0)!.endOffset, directory.health.isFull], [2, false])
+  },
+  async 'the WAL keeps at most half of the file descriptors open'() {
+    const { directory, logs, appendToAll } = await start(10, {
+      fileSlots: { ...UNLIMITED_FILE_SLOTS, cachedFilesMax: 6 },
+    })
+    await appendToAll(2)
+    const covered = logs.filter((log) => directory.wal.covers(log.batches.appender))
+    assert.deepEqual(
+      covered.map((log) => log.isActiveFileOpen),
+      [true, true, true],
+    )
+  },
+  async 'a clean shutdown leaves complete segments and no WAL'() {
+    const { disk, directory, appendToAll } = await start(2)
+    await appendToAll(20)
+    await directory.close()
+    const next = disk.crash()
+    assert.deepEqual(await listWalFiles(next, '/data'), [])
+    const { records, findings } = await checkLog(next, '/data', { shouldDecodeRecords: true })
+    assert.deepEqual([records, findings], [42, []])
+  },
+}
+
+/** Checks each invariant of the write-ahead log, and then cuts the power under concurrent operations. */
+export const writeAheadLog: Trial = {
+  name: 'write-ahead log',
+  async run(random) {
+    for (const [name, scenario] of Object.entries(SCENARIOS)) await variation(name, scenario)
+    for (let run = 0; run < RUNS; run++)
+      await variation(`power failures ${run}`, () => runPowerFailures(random, 8, run % 2 === 1))
+    return Object.keys(SCENARIOS).length + RUNS
+  },
+}
