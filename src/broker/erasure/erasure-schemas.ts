@@ -89,7 +89,9 @@ export const LIST = object('ErasureList', {
 })
 
 const COPY_FIELDS = {
-  kind: string("The kind of copy, such as `replica`, or `disk` for a broker's deleted and moved partitions."),
+  kind: string(
+    "The kind of copy, such as `replica`, or `disk` for a broker's write-ahead log and its deleted and moved partitions.",
+  ),
   broker_id: nullableInteger("The broker that has the copy. Null if the partition's leader erases it."),
 }
 const COPIES = object('ErasureCopies', {

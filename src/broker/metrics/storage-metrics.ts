@@ -27,7 +27,7 @@ export function diskMetrics({ metricsByKind }: MeteredFileSystem): MetricFamily[
       name: 'millrace_disk_sync_duration_seconds',
       type: 'histogram',
       labels: ['file'],
-      help: 'Latency of each fdatasync or synchronous write, by file type: log (partition data), journal (Raft state) or other.',
+      help: 'Latency of each fdatasync or synchronous write, by file type: log (segments), wal (write-ahead log), journal (Raft state) or other.',
       *read() {
         for (const [file, { syncDurations }] of metricsByKind) yield* durationSamples({ file }, syncDurations)
       },
@@ -93,6 +93,11 @@ export function directoryMetrics(
         'millrace_disk_size_bytes',
         'Total size of the file system of the data directory.',
         () => totalBytes,
+      ),
+      gauge(
+        'millrace_disk_wal_bytes',
+        'Size of the write-ahead log. It is 0 while the broker has few small writes.',
+        () => directory.wal.byteLength,
       ),
       gauge(
         'millrace_disk_full',

@@ -5,10 +5,12 @@ import { describe, expect, it } from 'vitest'
 import { FakeIo } from '../../../test/support/fakes/fake-cli-io.ts'
 import { loadPackagesExcept } from '../../../test/support/fakes/missing-packages.ts'
 import { testDirectory } from '../../../test/support/runtime/test-directory.ts'
-import { systemEnvironment } from '../../base/environment.ts'
+import { ManualEnvironment, systemEnvironment } from '../../base/environment.ts'
 import { misparsesEscapedKeys } from '../../base/json-text.ts'
+import { MemoryFileSystem } from '../../storage/files/memory-file-system.ts'
 import { nodeFileSystem } from '../../storage/files/node-file-system.ts'
 import { runCli } from '../program.ts'
+import { checkDiskLimits } from './disk-limits.ts'
 import {
   checkAddons,
   checkClock,
@@ -125,4 +127,17 @@ describe('individual doctor checks', () => {
       message: expect.stringMatching(/^the broker cannot start: .*neither fs-ext nor koffi loads.*npm ci/),
     })
   })
+})
+
+it('measures the limits of a disk, and warns if it has few IOPS', async () => {
+  const environment = new ManualEnvironment()
+  const disk = new MemoryFileSystem()
+  disk.delay = async ({ kind }) => environment.advance(kind === 'sync' ? 100 : 0)
+  expect(await checkDiskLimits('/', disk, environment)).toMatchObject({
+    status: 'warn',
+    message: expect.stringMatching(
+      /^10 synced writes\/s and 10 MB\/s: plan for up to 2 MB\/s of small batches or 5 MB/,
+    ),
+  })
+  expect(await disk.list('/')).toEqual([])
 })

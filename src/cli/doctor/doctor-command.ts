@@ -15,6 +15,7 @@ import {
   buildBrokerOptions,
   resolveStartupSettings,
 } from '../start/startup-settings.ts'
+import { checkDiskLimits } from './disk-limits.ts'
 import { checkEncryption } from './encryption-check.ts'
 import {
   checkAddons,
@@ -29,8 +30,8 @@ import {
 } from './host-checks.ts'
 import { checkSecurity } from './security-checks.ts'
 
-/** The options of `doctor`. They have the same meaning as for `start`. */
-type DoctorOptions = Omit<BrokerConfigFlags, 'advertise'>
+/** The options of `doctor`. All but `diskLimits` have the same meaning as for `start`. */
+type DoctorOptions = Omit<BrokerConfigFlags, 'advertise'> & { readonly diskLimits?: boolean }
 
 const STATUS_LABELS: Readonly<Record<DiagnosisStatus, string>> = { ok: 'ok', warn: 'warn', fail: 'FAIL' }
 const COLOURS: Readonly<Record<DiagnosisStatus, number>> = { ok: 32, warn: 33, fail: 31 }
@@ -66,6 +67,7 @@ async function doctor(
   results.push(...checkSecurity({ options: brokerOptions, values, file, nowMs: io.environment.wallMs() }))
   results.push(...(await checkDataDirectory(dataDirectory, fileSystem, io.environment)))
   results.push(...(await checkEncryption(brokerOptions, fileSystem, io.environment)))
+  if (options.diskLimits) results.push(await checkDiskLimits(dataDirectory, fileSystem, io.environment))
   const failedCount = results.filter(({ status }) => status === 'fail').length
   if (json) for (const diagnosis of results) await output.json(diagnosis)
   else await io.out(results.map((diagnosis) => formatDiagnosis(io, diagnosis)).join(''))
@@ -95,6 +97,7 @@ export function addDoctorCommand(program: CliCommand): void {
       'set a broker config, overriding the file and other options; repeatable',
       collectKeyValues,
     )
+    .option('--disk-limits', "measure the disk's IOPS and throughput; slows down a running broker for 6 s")
     .localAction(async (context, options: DoctorOptions) => {
       const { nodeFileSystem } = await import('../../storage/files/node-file-system.ts')
       return doctor(context, options, nodeFileSystem)

@@ -255,7 +255,8 @@ export async function checkDataDirectory(
   return results
 }
 
-function nearestExistingParent(path: string): string {
+/** Returns `path` if it exists, and otherwise its closest ancestor that does. */
+export function nearestExistingParent(path: string): string {
   let current = path
   while (!existsSync(current) && dirname(current) !== current) current = dirname(current)
   return current

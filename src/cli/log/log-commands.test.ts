@@ -2,6 +2,7 @@ import { describe, expect, it } from 'vitest'
 import { FakeIo } from '../../../test/support/fakes/fake-cli-io.ts'
 import {
   append,
+  appendFlushed,
   baseOffsets,
   openAsLeader,
   openDirectory,
@@ -61,6 +62,15 @@ describe('log check', () => {
   it.each(['closed', 'killed'] as const)('finds no problems after the broker was %s', async (mode) => {
     const { exitCode, out } = await check(await createDataDirectory(mode))
     expect(out).toMatch(/^1 partition, \d segments, 10 batches, 20 records, .*: no problems found\n$/)
+    expect(exitCode).toBe(0)
+  })
+
+  it('replays the write-ahead log after a power failure', async () => {
+    const { fileSystem, log } = await openTestLog()
+    for (let batch = 0; batch < 60; batch++) await appendFlushed(log)
+    const { exitCode, out, notes } = await check(fileSystem.crash())
+    expect(out).toContain('60 records')
+    expect(notes).toEqual([expect.stringContaining('replayed its write-ahead log')])
     expect(exitCode).toBe(0)
   })
 

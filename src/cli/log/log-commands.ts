@@ -516,14 +516,15 @@ export function addLogCommands(program: CliCommand): void {
       'millrace log dump millrace-data/__consumer_offsets-7 --decode',
     )
   withDataKeyOptions(log.command('check'))
-    .description('check segments, indexes, snapshots and the journal for corruption (read-only)')
+    .description('check segments, indexes, snapshots and the journal for corruption')
     .argument('<path>', PATH_HELP)
     .option('--quick', 'check batch framing, CRCs and offsets without decoding records')
     .localAction(async (context, path: string, options: CheckCommandOptions & DataKeyOptions) =>
       forEachProcess(await withLocalFiles(context, options), path, logCheck, options),
     )
     .details(
-      "Stop the broker first. The exit code is 1 if the check reports any finding other than 'note':",
+      'Stop the broker first. If it has crashed, the command replays its write-ahead log. It changes nothing else.',
+      "The exit code is 1 if the check reports any finding other than 'note':",
       CHECK_FINDINGS_HELP,
     )
     .examples('millrace log check millrace-data')

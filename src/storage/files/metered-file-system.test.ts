@@ -20,6 +20,8 @@ test('counts writes and bytes by file type', async () => {
   const journal = await meter.open('/data/raft.journal', 'create')
   await journal.write([Buffer.from('xyz')], 0)
   await (await meter.open('/data/meta.properties', 'create')).write([Buffer.from('1')], 0)
+  const wal = `wal.${'0'.repeat(32)}`
+  await (await meter.open(`/data/${wal}`, 'create')).write([Buffer.from('12')], 0)
   const counted = Array.from(meter.metricsByKind, ([kind, { writes, writtenBytes }]) => [
     kind,
     writes,
@@ -27,11 +29,12 @@ test('counts writes and bytes by file type', async () => {
   ])
   expect(counted).toEqual([
     ['log', 2, 4],
+    ['wal', 1, 2],
     ['journal', 1, 3],
     ['other', 1, 1],
   ])
   expect(meter.metricsByKind.get('log')!.buffersPerWrite).toMatchObject({ count: 2, sum: 3 })
-  expect(await disk.list('/data')).toEqual(['meta.properties', 'raft.journal', 't-0'])
+  expect(await disk.list('/data')).toEqual(['meta.properties', 'raft.journal', 't-0', wal])
   const target = Buffer.alloc(4)
   expect(await log.read(target, 0)).toBe(4)
   expect(target.toString()).toBe('abcd')

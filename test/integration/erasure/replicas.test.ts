@@ -55,3 +55,15 @@ it('stays open until an offline replica has returned and erased its records', as
   expect(await brokerFilesWithMarker(fixture, MARKER)).toEqual([])
   expect(await fixture.read()).toEqual(['a', 'b', 'c'])
 })
+
+it('stays open until the records have left the write-ahead log', async () => {
+  const fixture = await ArchiveFixture.start(0)
+  fixture.cluster.alwaysUsesWal = true
+  await fixture.join({})
+  await fixture.createTopic({})
+  for (const value of ['a', MARKER, 'b']) await fixture.write(value)
+  expect(await brokerFilesWithMarker(fixture, MARKER)).toContainEqual(expect.stringContaining('/wal.'))
+  await untilErased(fixture, await requestErasure(fixture, ['x']))
+  expect(await brokerFilesWithMarker(fixture, MARKER)).toEqual([])
+  expect(await fixture.read()).toEqual(['a', 'b'])
+})

@@ -24,6 +24,7 @@ interface Dependencies {
   readonly network?: Network
   readonly openSourceConnection?: BrokerSettings['openSourceConnection']
   readonly archiveStore?: BrokerSettings['archiveStore']
+  readonly walLimits?: BrokerSettings['walLimits']
   /** Replaces the thread that hashes passwords. */
   readonly hashPassword?: BrokerSettings['hashPassword']
 }
@@ -144,6 +145,7 @@ function startBroker(
     hashPassword,
     openSourceConnection,
     archiveStore,
+    walLimits,
   }: Dependencies,
 ): Promise<Broker> {
   const options = BrokerOptions.from({
@@ -155,6 +157,7 @@ function startBroker(
   const dependencies = { options, environment, logger, fileSystem, services, ...(network && { network }) }
   return Broker.start({
     ...dependencies,
+    walLimits,
     ...(sender && { sender }),
     ...(archiveStore && { archiveStore }),
     ...(hashPassword && { hashPassword }),

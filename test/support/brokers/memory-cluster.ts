@@ -31,6 +31,8 @@ export class MemoryCluster {
   readonly members: Member[] = []
   /** The archive of the brokers that join from now on. */
   archiveStore: ObjectStore | undefined
+  /** Whether the brokers that join from now on use their write-ahead log even without load. */
+  alwaysUsesWal = false
   readonly #settings: Record<string, string>
   /** The services that each broker hosts. */
   readonly #services: readonly BuiltInService[]
@@ -73,6 +75,7 @@ export class MemoryCluster {
       fileSystem,
       services,
       archiveStore: this.archiveStore,
+      walLimits: this.alwaysUsesWal ? { writeRateMin: -1, fileBytes: 2 ** 24 } : undefined,
       ...(network && { network }),
     }
     const broker = await this.done(MemoryBroker.start(settings, dependencies))

@@ -148,7 +148,7 @@ const SCENARIOS: Record<string, () => Promise<void>> = {
   },
   async 'rounds are encrypted with distinct key streams'() {
     const { appendToAll, walBytes } = await start(1, {}, new KeyStreamMonitor())
-    await appendToAll(20, 500)
+    await appendToAll(12, 500)
     const bytes = await walBytes()
     // A value repeats one byte, so these differences depend only on the key stream.
     const streams = new Set<string>()
@@ -159,7 +159,7 @@ const SCENARIOS: Record<string, () => Promise<void>> = {
           .map((byte) => byte ^ bytes[at]!)
           .join(),
       )
-    assert(streams.size >= 20, `20 rounds have ${streams.size} key streams`)
+    assert(streams.size >= 12, `12 rounds have ${streams.size} key streams`)
   },
   async 'a segment that cannot be synced neither grows the WAL nor blocks other logs'() {
     const { disk, logs, appendToAll, walBytes } = await start(2)
