@@ -141,6 +141,8 @@ it('rotates the key of a running broker, and retires old data keys only on reque
 
 it("starts after a power failure that follows the drop of a deleted segment's data key", async () => {
   const fixture = await ArchiveFixture.start(0)
+  // The write-ahead log has records with the old key too.
+  fixture.cluster.alwaysUsesWal = true
   const disk = await withKeys(new MemoryFileSystem(), OLD)
   await disk.syncDirectory('/')
   const member = await fixture.join(ENCRYPTED, disk)

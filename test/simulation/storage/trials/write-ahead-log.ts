@@ -91,6 +91,17 @@ const SCENARIOS: Record<string, () => Promise<void>> = {
     await appendToAll(2, LARGE_BYTES)
     assert.deepEqual(await walFiles(), [])
   },
+  async 'a small append is not durable before an earlier large one'() {
+    const { disk, logs } = await start(1)
+    const log = logs[0]!
+    log.config = { ...log.config, durability: 'cached' }
+    append(log, { valueBytes: LARGE_BYTES })
+    await settled()
+    append(log)
+    await settled()
+    await log.flushAll()
+    assert.deepEqual(await recoveredEnds(disk.crash()), [3])
+  },
   async 'the WAL exists only under load'() {
     const { disk, environment, appendToAll, walFiles } = await start(1, { walLimits: undefined })
     await appendToAll(40)
@@ -171,11 +182,13 @@ const SCENARIOS: Record<string, () => Promise<void>> = {
     assert.deepEqual(await recoveredEnds(disk.crash()), [2, 202])
   },
   async 'logs sync themselves if the WAL has no disk space'() {
-    const { disk, appendToAll } = await start(2)
+    const { disk, logs, appendToAll } = await start(2)
     await appendToAll()
     disk.onOperation = ({ kind, path }) => (kind === 'write' && path.includes('/wal.') ? 'no-space' : null)
     await appendToAll(3)
-    assert.deepEqual(await recoveredEnds(disk.crash()), [5, 5])
+    disk.delay = ({ kind }) => settled(kind === 'sync' ? 5 : 0)
+    await appendFlushed(logs[0]!)
+    assert.deepEqual(await recoveredEnds(disk.crash()), [6, 5])
   },
   async 'a replay waits for disk space'() {
     const { disk, appendToAll } = await start(1)
