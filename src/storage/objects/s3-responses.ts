@@ -12,6 +12,8 @@ export const LISTING_BYTES_MAX = 2 * 1024 * 1024
 const LISTED_OBJECTS_MAX = 10_000
 /** The limit for a document that the AWS SDK parses, which it does in one step. */
 const DOCUMENT_BYTES_MAX = 32 * 1024
+/** Decoding this many XML entities takes about 15 ms. */
+const ENTITIES_PER_PAGE_MAX = 30_000
 const ENTITIES: Readonly<Record<string, string>> = { amp: '&', lt: '<', gt: '>', quot: '"', apos: "'" }
 
 /** Reads an XML response. @throws Error if it is too large */
@@ -71,6 +73,7 @@ export function extractObjects(document: Buffer, prefix: string): { objects: Sto
   if (entries.length > LISTED_OBJECTS_MAX)
     throw new Error(`a page of the listing exceeds ${LISTED_OBJECTS_MAX} objects`)
   let rest = head!
+  let entityCount = 0
   const objects = entries.map((entry) => {
     const [fields, after] = entry.split('</Contents>', 2)
     const [, key] = /<Key>([^<]+)<\/Key>/.exec(fields!) ?? []
@@ -78,6 +81,9 @@ export function extractObjects(document: Buffer, prefix: string): { objects: Sto
     if (key === undefined || size === undefined || after === undefined)
       throw new Error('the server returned an invalid listing')
     rest += after.trim()
+    entityCount += key.split('&', ENTITIES_PER_PAGE_MAX + 2).length - 1
+    if (entityCount > ENTITIES_PER_PAGE_MAX)
+      throw new Error(`the keys in a page of the listing exceed ${ENTITIES_PER_PAGE_MAX} escaped characters`)
     const text = key.replace(/&(#?)(\w{1,8});/g, (entity, isNumeric, name) =>
       isNumeric ? String.fromCodePoint(Number(`0${name}`)) : (ENTITIES[name] ?? entity),
     )
