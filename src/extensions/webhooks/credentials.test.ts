@@ -113,3 +113,20 @@ it('does not redact its own placeholders, which would multiply the size of a res
     body: `${REDACTED} ${REDACTED}`,
   })
 })
+
+it('redacts a response in a scheduled step', async () => {
+  const inner: Partial<HttpSender> = {
+    send: async () => ({ status: 400, headers: {}, body: 'a-toke a-token' }),
+  }
+  const steps: (() => void)[] = []
+  const definition = { url: 'https://shop.example/?a=a-token', topics: ['orders'] }
+  const sender = redactingSender(
+    inner as HttpSender,
+    () => definition,
+    (step) => void steps.push(step),
+  )
+  const response = sender.send({ responseBytesMax: 1_024 } as never)
+  await expect.poll(() => steps.length).toBe(1)
+  steps[0]!()
+  expect(await response).toMatchObject({ body: `a-toke ${REDACTED}` })
+})

@@ -1,5 +1,5 @@
 import { tryOrNull } from '../../base/errors.ts'
-import type { HttpSender } from '../../base/http-sender.ts'
+import type { HttpSender, OutboundResponse } from '../../base/http-sender.ts'
 import type { WebhookDefinition } from './definition.ts'
 
 /**
@@ -153,10 +153,12 @@ export function restoreRedactedCredentials(
  * Wraps a sender so that credentials that a receiver echoes in a response body are redacted. Those bodies are
  * stored in the attempt log and in dead letters. `definitionOf` returns the webhook's current definition,
  * decrypted.
+ * @param schedule Runs each redaction. A receiver can make one take several milliseconds. Default: at once.
  */
 export function redactingSender(
   sender: HttpSender,
   definitionOf: () => WebhookDefinition,
+  schedule = (redact: () => void) => redact(),
 ): Pick<HttpSender, 'send'> {
   let cachedFor: WebhookDefinition | null = null
   let cached: readonly string[] = []
@@ -169,15 +171,25 @@ export function redactingSender(
       if (echoes.length === 0) return sender.send(request, pending)
       // Reading further shows whether the size limit falls inside a credential.
       const responseBytesMax = request.responseBytesMax + Buffer.byteLength(echoes[0]!)
-      return sender
-        .send({ ...request, responseBytesMax }, pending)
-        .then((response) =>
-          'error' in response || response.body === ''
-            ? response
-            : { ...response, body: redactEchoes(response.body, echoes, request.responseBytesMax) },
-        )
+      return sender.send({ ...request, responseBytesMax }, pending).then((response) =>
+        'error' in response || isShortAndClean(response.body, echoes, request.responseBytesMax)
+          ? response
+          : new Promise<OutboundResponse>((resolve) =>
+              schedule(() =>
+                resolve({
+                  ...response,
+                  body: redactEchoes(response.body, echoes, request.responseBytesMax),
+                }),
+              ),
+            ),
+      )
     },
   }
+}
+
+/** Detects the usual response, which needs neither redaction nor truncation. A character has up to 3 bytes. */
+function isShortAndClean(body: string, echoes: readonly string[], bytesMax: number): boolean {
+  return 3 * body.length <= bytesMax && !echoes.some((echo) => body.includes(echo))
 }
 
 /** Returns the encodings in which a receiver is likely to echo the credentials, longest first. */
@@ -209,9 +221,12 @@ function redactEchoes(body: string, echoes: readonly string[], bytesMax: number)
   // Search only the original text. A credential can be part of the placeholder, so repeated replacement would make
   // the text grow exponentially.
   const lengths = new Uint32Array(limit)
-  for (const echo of echoes)
-    for (let at = body.indexOf(echo); at >= 0 && at < limit; at = body.indexOf(echo, at + 1))
-      lengths[at] ||= echo.length
+  for (const echo of echoes) {
+    // In repetitive text, searching for a long string is much slower than comparing it at each position.
+    const prefix = echo.slice(0, ECHO_LENGTH_MIN)
+    for (let at = body.indexOf(prefix); at >= 0 && at < limit; at = body.indexOf(prefix, at + 1))
+      if (lengths[at] === 0 && body.slice(at, at + echo.length) === echo) lengths[at] = echo.length
+  }
   let text = ''
   let copiedEnd = 0
   for (const [at, length] of lengths.entries()) {

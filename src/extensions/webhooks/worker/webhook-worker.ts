@@ -65,6 +65,7 @@ export class WebhookWorker implements ServiceWorker {
   readonly #records: DeliveryRecordCache
   readonly #pendingRequests = new Set<PendingRequest>()
   readonly #sends: RoundRobin
+  readonly #redactions: RoundRobin
   readonly #readyTotal = { count: 0 }
   readonly #scanDependencies: PartitionScanDependencies
   readonly #running = new Map<string, RunningWebhook>()
@@ -100,6 +101,7 @@ export class WebhookWorker implements ServiceWorker {
     const { environment, keyring, lookups, sourceTopics } = context
     this.#loader = new RecordLoader(lookups, environment, keyring)
     this.#sends = new RoundRobin(environment, SEND_TIME_SLICE_MS)
+    this.#redactions = new RoundRobin(environment, SEND_TIME_SLICE_MS)
     this.#committer = new ProgressCommitter({
       ...context,
       store,
@@ -373,7 +375,11 @@ export class WebhookWorker implements ServiceWorker {
     const dispatcher: WebhookDispatcher = new WebhookDispatcher(webhook, this.#hasStarted, {
       pending: this.#pendingRequests,
       environment,
-      sender: redactingSender(sender, () => dispatcher.webhook.definition),
+      sender: redactingSender(
+        sender,
+        () => dispatcher.webhook.definition,
+        (redact) => this.#redactions.add(String(webhook.id), redact),
+      ),
       loader: this.#loader,
       committer: this.#committer,
       records: this.#records,
