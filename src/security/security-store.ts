@@ -29,6 +29,8 @@ export interface SecurityEntryChange {
   readonly fields: readonly (readonly [name: string, value: string | null])[]
   /** The controller rejects the change unless all of these passwords are unchanged. */
   readonly preconditions?: readonly StoredCredential[]
+  /** Whether a fenced cluster accepts the change, although its final backup may lack it. */
+  readonly bypassesFence?: boolean
 }
 
 /** Reads and updates the users, ACLs, roles, tokens and keys stored in the cluster metadata. */

@@ -103,7 +103,7 @@ export class BrokerSecurity {
       await enforceProtections(settings, security.tables)
       if (security.#isBrokerLoginEnabled) await security.clusterKey.ensure()
       await createBootstrapUsers(settings, security)
-      if (!security.#isDisabled) await followConfiguredUsers(settings, security.tables)
+      if (!security.#isDisabled) await followConfiguredUsers(settings, security.tables, metadata)
     } catch (error) {
       await security.audit?.close()
       security.close()
@@ -205,12 +205,14 @@ async function createBootstrapUsers(
 async function followConfiguredUsers(
   { options, environment, logger }: BrokerSettings,
   tables: MetadataSecurityStore,
+  { image }: MetadataNode,
 ): Promise<void> {
   const users = listenerNamesOf(options).flatMap((name) =>
     parseJaasUsers(options.forListener(name, 'PLAIN').get('sasl.jaas.config') ?? ''),
   )
   for (;;) {
-    const error = await applyConfiguredUsers(users, options.nodeId, tables, environment)
+    const brokerIds = [...image.brokers.keys()]
+    const error = await applyConfiguredUsers(users, options.nodeId, tables, environment, brokerIds)
     if (error === null) return
     logger.warn('failed to store a change to the users in sasl.jaas.config; will retry', { reason: error })
     await sleep(environment, RETRY_MS)

@@ -53,8 +53,9 @@ export class MetadataSecurityStore implements SecurityStore {
     const outcome = await this.#metadata.submit({
       kind: 'alter-configs',
       validateOnly: false,
-      alterations: changes.map(({ table, name, fields, preconditions }) => ({
+      alterations: changes.map(({ table, name, fields, preconditions, bypassesFence }) => ({
         ...(preconditions && { preconditions }),
+        ...(bypassesFence && { bypassesFence }),
         resource: 'access',
         name: `${table}:${name}`,
         replace: false,

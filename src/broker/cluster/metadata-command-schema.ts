@@ -123,6 +123,7 @@ const COMMAND_SCHEMAS: { readonly [Kind in MetadataCommand['kind']]: PeerSchema<
           ITEMS_MAX,
         ),
         mirror: optional(objectOf({ from: nullOr(isMirrorSource), to: nullOr(isMirrorSource) })),
+        bypassesFence: optional(booleanValue),
         preconditions: optional(
           listOf(
             objectOf({ user: isKafkaString, keys: isKafkaString, sessionId: optional(isKafkaString) }),

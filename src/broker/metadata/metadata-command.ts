@@ -100,6 +100,8 @@ export interface ConfigAlteration {
   readonly mirror?: { readonly from: MirrorSource | null; readonly to: MirrorSource | null } | undefined
   /** The alteration is rejected unless all of these passwords are unchanged. */
   readonly preconditions?: readonly StoredCredential[] | undefined
+  /** Whether a fenced cluster accepts this change to an `access` entry. */
+  readonly bypassesFence?: boolean | undefined
 }
 
 /** The state of one partition as its leader reports it to the controller. */

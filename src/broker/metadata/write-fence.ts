@@ -79,8 +79,15 @@ export function rejectTopicChange(command: MetadataCommand): MetadataOutcome | n
  * Returns whether a fenced cluster accepts a config change. It accepts the state that runs this cluster, which a
  * standby does not need: the fence, logins, the cluster key, and the configs and states of single brokers.
  */
-export function isAllowedWhileFenced({ resource, name, replace, changes }: ConfigAlteration): boolean {
-  if (resource === 'access') return name.startsWith('session:') || name.startsWith('cluster-key:')
+export function isAllowedWhileFenced({
+  resource,
+  name,
+  replace,
+  changes,
+  bypassesFence,
+}: ConfigAlteration): boolean {
+  if (resource === 'access')
+    return bypassesFence || name.startsWith('session:') || name.startsWith('cluster-key:')
   if (resource !== 'broker') return resource === 'cluster' && !name.startsWith(ARCHIVE_ENTRY_PREFIX)
   return name !== '' || (!replace && changes.every((change) => BROKER_LIST_OPTIONS.includes(change.name)))
 }

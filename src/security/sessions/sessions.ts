@@ -84,6 +84,8 @@ export class Sessions {
       const fields = Object.entries({
         owner: login.name,
         kind,
+        // The proof alone would match again if a configured password were changed back.
+        ...(kind === 'password' && login.credential === undefined && { requester: login.name }),
         expires: String(expiresMs),
         proof: login.apiKeyHash ?? login.signingKeyId ?? this.#passwordProof(login, secret),
       })

@@ -22,12 +22,14 @@ type ConfiguredUsers = readonly (readonly [user: string, password: string])[]
  * Deletes the API keys, delegation tokens and sessions that end with the changes to a broker's configured users since its last
  * start (ADR 80). Writes nothing if there are none. Resolves to null on success, or to an error message.
  * @param users The static users of all listeners. A user can have another password on each.
+ * @param brokerIds The IDs of all registered brokers.
  */
 export async function applyConfiguredUsers(
   users: ConfiguredUsers,
   nodeId: number,
   store: SecurityStore,
   environment: Environment,
+  brokerIds: readonly number[],
 ): Promise<string | null> {
   const entries = store.entries(TABLE)
   const ownName = `${LATEST}-${nodeId}`
@@ -42,8 +44,10 @@ export async function applyConfiguredUsers(
   const changes = new CredentialChanges()
   for (const [user, hashes] of previous) {
     const kept = current.get(user)?.split(' ')
-    // A new broker that lacks a user has not removed it.
-    const hasLostPassword = kept ? hashes.split(' ').some((hash) => !kept.includes(hash)) : own !== undefined
+    // A new broker that lacks a user has not removed it, as long as another broker has it.
+    const hasLostPassword = kept
+      ? hashes.split(' ').some((hash) => !kept.includes(hash))
+      : own !== undefined || !brokerIds.some((id) => entries.get(`${LATEST}-${id}`)?.has(user))
     if (hasLostPassword) changes.addConfigured(user, kept === undefined && !store.entries('user').has(user))
   }
   const updates = [ownName, LATEST].map((name) => {
@@ -54,8 +58,13 @@ export async function applyConfiguredUsers(
       fields: Array.from(names, (user) => [user, current.get(user) ?? null] as const),
     } as const
   })
+  // Only a running broker can remove a fence. A promoted standby compares the passwords with its own config.
+  const removals = endedCredentialRemovals(store, changes).map((removal) => ({
+    ...removal,
+    bypassesFence: true,
+  }))
   // The removals come first, so that the next start repeats them after a failure.
-  for (const step of [endedCredentialRemovals(store, changes), updates]) {
+  for (const step of [removals, updates]) {
     const error = (await store.change(step)).find((message) => message !== null)
     if (error !== undefined) return error
   }

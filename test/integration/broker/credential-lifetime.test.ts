@@ -1,6 +1,7 @@
 import { expect, onTestFinished, test } from 'vitest'
 import { ManualEnvironment } from '../../../src/base/environment.ts'
 import { MetadataSecurityStore } from '../../../src/broker/auth/metadata-security-store.ts'
+import { WRITE_FENCE_ENTRY } from '../../../src/broker/metadata/write-fence.ts'
 import type { Principal } from '../../../src/model/security/access-control.ts'
 import { ApiKeys } from '../../../src/security/api-keys/api-keys.ts'
 import { logInWithPassword } from '../../../src/security/sasl/plain.ts'
@@ -32,7 +33,7 @@ async function controller() {
   const settings = { secret: 's', expiryMs: DAY_MS, lifetimeMsMax: 7 * DAY_MS, sweepIntervalMs: DAY_MS }
   const tokens = new DelegationTokens(tables, settings, environment)
   return {
-    ...{ environment, accounts, tables, keys, tokens, setPassword },
+    ...{ environment, metadata, accounts, tables, keys, tokens, setPassword },
     login: (user: string) => accounts.passwordSession(user).principal,
     createKey: (creator: Principal, lifetimeMs: number | null = null) =>
       keys.create({ owner: 'ann', description: '', scope: null, lifetimeMs }, creator),
@@ -114,6 +115,7 @@ test.each([
   ['the password changes', 1, ['second'], ['issued']],
   ['a new broker has another password', 3, ['second'], ['issued']],
   ['the user is removed', 1, [], []],
+  ['the only broker of a restored cluster has a new ID and lacks the user', 4, [], []],
 ])('a configured user keeps the right credentials if %s', async (_, nodeId, passwords, expected) => {
   const { environment, tables, keys, tokens, login } = await controller()
   const start = (id: number, all: readonly string[]) =>
@@ -122,6 +124,7 @@ test.each([
       id,
       tables,
       environment,
+      nodeId === 4 ? [4] : [1, 2, nodeId],
     )
   const bob = { name: 'bob', scope: null }
   const createKey = (description: string, creator: Principal) =>
@@ -143,7 +146,7 @@ test.each([
   expect(remaining()).toEqual(expected)
 })
 
-test('a restart with another password in sasl.jaas.config ends an API key for good', async () => {
+test('a restart with another password in sasl.jaas.config ends an API key and a session for good', async () => {
   const withPassword = (password: string) => ({
     'sasl.jaas.config': `PlainLoginModule required user_bob="${password}";`,
   })
@@ -156,12 +159,44 @@ test('a restart with another password in sasl.jaas.config ends an API key for go
   const headers = { authorization: `Basic ${btoa('bob:first')}`, 'content-type': 'application/json' }
   const created = await fetch(`${broker.httpUrl}/v1/api-keys`, { method: 'POST', headers, body: '{}' })
   const { key } = (await created.json()) as { key: string }
+  const session = await fetch(`${broker.httpUrl}/v1/sessions`, {
+    method: 'POST',
+    headers: { authorization: headers.authorization },
+  })
+  const logins = [
+    { authorization: `Bearer ${key}` },
+    { cookie: session.headers.get('set-cookie')!.split(';')[0]!, 'millrace-console': '1' },
+  ]
   const statuses: number[] = []
   for (const password of ['first', 'second', 'first']) {
     await broker.restart(withPassword(password))
-    statuses.push(
-      (await fetch(`${broker.httpUrl}/v1/topics`, { headers: { authorization: `Bearer ${key}` } })).status,
-    )
+    for (const login of logins)
+      statuses.push((await fetch(`${broker.httpUrl}/v1/topics`, { headers: login })).status)
   }
-  expect(statuses).toEqual([200, 401, 401])
+  expect(statuses).toEqual([200, 200, 401, 401, 401, 401])
+})
+
+test('a broker of a fenced cluster can start with another configured password', async () => {
+  const { environment, metadata, tables, keys, createKey } = await controller()
+  const start = (password: string) => applyConfiguredUsers([['ann', password]], 1, tables, environment, [1])
+  await start('first')
+  await createKey({ name: 'ann', scope: null })
+  const fence = {
+    id: 'a',
+    reason: '',
+    sinceMs: 0,
+    isConfirmed: true,
+    isReplaced: false,
+    allowsLinks: false,
+    excludedBrokers: [],
+  }
+  const changes = [{ name: '0', operation: 'set', value: JSON.stringify(fence) }] as const
+  await metadata.submit({
+    kind: 'alter-configs',
+    validateOnly: false,
+    alterations: [{ resource: 'cluster', name: WRITE_FENCE_ENTRY, replace: true, changes }],
+  })
+  expect(await keys.revoke(keys.list()[0]!.id)).toContain('fenced')
+  expect(await start('second')).toBeNull()
+  expect(keys.list()).toEqual([])
 })
