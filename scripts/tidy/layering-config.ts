@@ -392,9 +392,10 @@ export const EDGES: readonly Edge[] = [
     files: ['src/egress/origin-pool.ts', 'src/egress/connector.ts'],
     modules: ['node:dns', 'node:module', 'node:net', 'node:tls'],
   },
+  { files: ['src/egress/tls-transport.ts'], modules: ['node:net', 'node:stream'] },
   {
     files: ['src/egress/system-dns-lookup.ts'],
-    modules: ['node:dns/promises', 'node:fs/promises', 'node:os'],
+    modules: ['node:fs/promises', 'node:os'],
   },
   {
     files: ['src/embedded/embedded-broker.ts'],
@@ -474,7 +475,7 @@ export const EDGES: readonly Edge[] = [
     calls: ['timer'],
   },
   { files: ['src/base/require-in-slices.ts'], modules: ['node:module'] },
-  { files: ['src/egress/load-origin-pool.ts'], modules: ['node:worker_threads'] },
+  { files: ['src/egress/load-origin-pool.ts', 'src/egress/dns-thread.ts'], modules: ['node:worker_threads'] },
   { files: ['src/base/ip-network.ts'], modules: ['node:module', 'node:net'], isPure: true },
   {
     files: [

@@ -2,6 +2,7 @@ import { createRequire } from 'node:module'
 import type { Socket } from 'node:net'
 import type { ConnectionOptions } from 'node:tls'
 import type { buildConnector } from 'undici'
+import { READ_BUFFER, type Schedule, TlsTransport } from './tls-transport.ts'
 
 type ConnectorOptions = buildConnector.BuildOptions & ConnectionOptions
 
@@ -18,23 +19,38 @@ const HTTPS_PORT = '443'
  * Creates a connector whose connections send a TCP reset when their request is aborted. After a graceful
  * close, the kernel retransmits unacknowledged data for minutes, and could deliver the aborted request long
  * after later ones.
+ * @param schedule Runs the handshakes and parses the responses of HTTPS connections.
  */
-export function createConnector(settings: ConnectorOptions): Connector {
+export function createConnector(settings: ConnectorOptions, schedule: Schedule): Connector {
   const connect = buildUndiciConnector(settings)
-  return (options, callback) => {
-    const isEncrypted = options.protocol === 'https:'
-    // Open TCP and TLS separately, because a TLS socket can neither be reset nor expose its TCP socket.
-    const tcpOptions = isEncrypted
-      ? { ...options, protocol: 'http:', port: options.port || HTTPS_PORT }
-      : options
-    const tcp = connect(tcpOptions, (...result) => {
-      if (result[0] !== null) return callback(...result)
-      if (isEncrypted) return resetOnAbort(connect({ ...options, httpSocket: tcp }, callback), tcp)
-      resetOnAbort(tcp, tcp)
+  const connectPlaintext: Connector = (options, callback) => {
+    const tcp = connect(options, (...result) => {
+      if (result[0] === null) resetOnAbort(tcp, tcp)
       callback(...result)
     })
     return tcp
   }
+  const connectEncrypted: Connector = (options, callback) => {
+    let transport: TlsTransport
+    const onread = { buffer: READ_BUFFER, callback: (count: number) => transport.receive(count) }
+    const connectTcp = buildUndiciConnector({ ...settings, onread, allowHalfOpen: true })
+    const tcp = connectTcp(
+      { ...options, protocol: 'http:', port: options.port || HTTPS_PORT },
+      (...result) => {
+        if (result[0] !== null) return callback(...result)
+        tcp.pause()
+        schedule(() => {
+          transport = new TlsTransport(tcp, schedule, (stream) =>
+            connect({ ...options, httpSocket: stream as Socket }, callback),
+          )
+          resetOnAbort(transport.tls, tcp)
+        })
+      },
+    )
+    return tcp
+  }
+  return (options, callback) =>
+    (options.protocol === 'https:' ? connectEncrypted : connectPlaintext)(options, callback)
 }
 
 /**

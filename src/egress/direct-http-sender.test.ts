@@ -404,3 +404,52 @@ it('reuses the connection after truncating a moderately long response', async ()
   // connection.
   expect(sockets.size).toBeLessThan(10)
 })
+
+it.each([
+  [70, 200],
+  [100, 'tls_error'],
+])('limits the size of a TLS handshake: %i certificates result in %s', async (count, outcome) => {
+  const tls = { cert: RECEIVER_CERTIFICATE + AUTHORITY.repeat(count), key: RECEIVER_KEY }
+  const port = await listen(createTlsServer(tls, (_request, response) => response.end()))
+  const fixture = createFixture({ 'receiver.example': ['127.0.0.1'] })
+  expect(await fixture.outcome(`https://receiver.example:${port}/`, { identity: { ca: AUTHORITY } })).toBe(
+    outcome,
+  )
+})
+
+it('spreads slow HTTPS responses over event loop iterations, and keeps their bytes apart', async () => {
+  const texts = [...'abcdefgh'].map((letter) => letter.repeat(200_000))
+  const responders: (() => void)[] = []
+  let iterationCount = 0
+  const tls = { cert: RECEIVER_CERTIFICATE, key: RECEIVER_KEY }
+  const server = createTlsServer(tls, async (request) => {
+    const body = (await request.toArray()).join('')
+    // The end of the connection ends the body.
+    if (responders.push(() => request.socket.end(`HTTP/1.1 200 OK\r\n\r\n${body}`)) < texts.length) return
+    iterationCount = 0
+    for (const respond of responders) respond()
+  })
+  const url = `https://receiver.example:${await listen(server)}/`
+  const { sender, environment } = createFixture({ 'receiver.example': ['127.0.0.1'] })
+  let clockReadCount = 0
+  environment.monotonicMs = () => 10 * clockReadCount++
+  let counter = setImmediate(function count() {
+    iterationCount++
+    counter = setImmediate(count)
+  })
+  const request = { ...REQUEST, url, identity: { ca: AUTHORITY }, responseBytesMax: 300_000 }
+  const responses = await Promise.all(
+    texts.map((text) => sender.send({ ...request, body: Buffer.from(text) })),
+  )
+  clearImmediate(counter)
+  expect(responses).toMatchObject(texts.map((body) => ({ body })))
+  expect(iterationCount).toBeGreaterThan(90)
+})
+
+it.each(['end', 'resetAndDestroy'] as const)(
+  'fails a request after %s during the TLS handshake',
+  async (close) => {
+    const port = await listen(createNetServer((socket) => socket.once('data', () => socket[close]())))
+    expect(await createFixture().outcome(`https://127.0.0.1:${port}/`)).toBe('connection_reset')
+  },
+)

@@ -9,6 +9,7 @@ import type {
   TlsIdentity,
 } from '../base/http-sender.ts'
 import type { IpNetwork } from '../base/ip-network.ts'
+import { RoundRobin } from '../base/round-robin.ts'
 import { PeriodicTask } from '../base/timing.ts'
 import { type Destination, parseDestination } from './destination.ts'
 import { DnsCache, type DnsLookup } from './dns-cache.ts'
@@ -40,6 +41,8 @@ const IDLE_MS = 30_000
 /** The age at which even a busy connection pool is replaced, so that DNS changes take effect. */
 const POOL_AGE_MS_MAX = 120_000
 const DESTINATIONS_MAX = 10_000
+/** The time per event loop iteration for TLS handshakes and for parsing responses. */
+const TIME_SLICE_MS = 8
 const NO_IDENTITY: TlsIdentity = {}
 
 /**
@@ -53,6 +56,7 @@ export class DirectHttpSender implements HttpSender {
   readonly #policy: EgressPolicy
   readonly #tenantPolicy: EgressPolicy
   readonly #started: Promise<void>
+  readonly #scheduler: RoundRobin
   readonly #dnsCache: DnsCache
   readonly #deferredResponses: DeferredResponses
   /** A cache of parsed URLs, keyed by the original text. */
@@ -71,6 +75,7 @@ export class DirectHttpSender implements HttpSender {
     this.#policy = new EgressPolicy(allowed, listeners)
     this.#tenantPolicy = new EgressPolicy(tenantAllowed, listeners, 'egress.tenant.allowed.networks')
     this.#started = started
+    this.#scheduler = new RoundRobin(environment, TIME_SLICE_MS)
     this.#dnsCache = new DnsCache(lookup, environment)
     this.#sweepTask = new PeriodicTask(environment, IDLE_MS, () => this.#closeIdle())
   }
@@ -154,6 +159,7 @@ export class DirectHttpSender implements HttpSender {
         origin: destination.origin,
         identity: request.identity ?? NO_IDENTITY,
         environment: this.#environment,
+        scheduler: this.#scheduler,
         descriptors: this.#descriptors,
       })
     if (pool === null) return exchange.fail('tls_error')

@@ -24,7 +24,7 @@ const NEGATIVE_TTL_MS = 1_000
 const STALE_MS_MAX = 60_000
 const ENTRIES_MAX = 10_000
 /** Each new connection can try every address, and one DNS response can have thousands. */
-const ADDRESSES_PER_FAMILY_MAX = 4
+export const ADDRESSES_PER_FAMILY_MAX = 4
 
 /** Caches DNS results for a few seconds and merges concurrent lookups. An IP address resolves to itself. */
 export class DnsCache {

@@ -6,6 +6,7 @@ import type { Dispatcher, Pool } from 'undici'
 import type { DescriptorBudget } from '../base/descriptor-budget.ts'
 import type { Environment } from '../base/environment.ts'
 import type { TlsIdentity } from '../base/http-sender.ts'
+import type { RoundRobin } from '../base/round-robin.ts'
 import { Wakeup } from '../base/timing.ts'
 import { createConnector } from './connector.ts'
 import type { HttpExchange } from './http-exchange.ts'
@@ -53,6 +54,8 @@ interface OriginPoolOptions {
   readonly origin: string
   readonly identity: TlsIdentity
   readonly environment: Environment
+  /** Shares the event loop's time for handshakes and responses between all origins. */
+  readonly scheduler: RoundRobin
   /** The file descriptor budget. Each outbound connection counts as a client connection. */
   readonly descriptors: DescriptorBudget | undefined
 }
@@ -80,20 +83,23 @@ export class OriginPool {
   #inFlightCount = 0
 
   private constructor(
-    { origin, environment, descriptors }: OriginPoolOptions,
+    { origin, environment, scheduler, descriptors }: OriginPoolOptions,
     secureContext: SecureContext | undefined,
   ) {
     this.#environment = environment
     this.createdMs = environment.monotonicMs()
     this.#descriptors = descriptors
-    const connect = createConnector({
-      timeout: CONNECT_MS_MAX,
-      ...(secureContext && { secureContext }),
-      // Verify certificates regardless of NODE_TLS_REJECT_UNAUTHORIZED.
-      rejectUnauthorized: true,
-      autoSelectFamily: true,
-      lookup: (_name, _options, callback) => callback(null, this.addresses.map(withFamily)),
-    })
+    const connect = createConnector(
+      {
+        timeout: CONNECT_MS_MAX,
+        ...(secureContext && { secureContext }),
+        // Verify certificates regardless of NODE_TLS_REJECT_UNAUTHORIZED.
+        rejectUnauthorized: true,
+        autoSelectFamily: true,
+        lookup: (_name, _options, callback) => callback(null, this.addresses.map(withFamily)),
+      },
+      (step) => scheduler.add(origin, step),
+    )
     this.#pool = new UndiciPool(origin, {
       connections: CONNECTIONS_MAX,
       // Disabled because each request has its own overall timeout.

@@ -1,17 +1,10 @@
-import { Resolver } from 'node:dns/promises'
 import { readFile } from 'node:fs/promises'
 import { networkInterfaces } from 'node:os'
 import type { DnsLookup } from './dns-cache.ts'
+import { DnsThread, NOT_FOUND_CODES } from './dns-thread.ts'
 
 const HOSTS_PATH = '/etc/hosts'
 const RESOLV_CONF_PATH = '/etc/resolv.conf'
-/**
- * The timeout of the first attempt per DNS server in ms, and the number of attempts. Retries get a longer
- * timeout.
- */
-const RESOLVER_OPTIONS = { timeout: 1_000, tries: 2 }
-/** The DNS error codes for a name that has no address. EBADNAME means that the name is malformed. */
-const NOT_FOUND_CODES = ['ENOTFOUND', 'ENODATA', 'EBADNAME']
 
 /** The operating system's sources for name resolution: config files and DNS servers. */
 interface DnsSources {
@@ -21,26 +14,10 @@ interface DnsSources {
   query(name: string, family: 4 | 6): Promise<readonly string[]>
 }
 
-/**
- * Returns sources that query DNS through c-ares. It uses no thread pool thread, so a hanging DNS server
- * cannot stall file I/O.
- */
-function createDnsSources(): DnsSources {
-  // Created on first use: some builds of c-ares keep a file descriptor open for each resolver.
-  let resolver: Resolver | undefined
-  return {
-    read: (path) => readFile(path, 'utf8'),
-    query: async (name, family) => {
-      resolver ??= new Resolver(RESOLVER_OPTIONS)
-      try {
-        return await (family === 4 ? resolver.resolve4(name) : resolver.resolve6(name))
-      } catch (error) {
-        // The configured DNS servers may have changed, and only a new resolver reads them.
-        if (!isNotFound(error)) resolver = undefined
-        throw error
-      }
-    },
-  }
+const dnsThread = new DnsThread()
+const SYSTEM_SOURCES: DnsSources = {
+  read: (path) => readFile(path, 'utf8'),
+  query: (name, family) => dnsThread.query(name, family),
 }
 
 function isNotFound(error: unknown): boolean {
@@ -61,7 +38,7 @@ function tokenizeLines(text: string): string[][] {
  * Creates a lookup that works like the operating system's resolver, without using the thread pool. It tries
  * /etc/hosts, then DNS for the exact name, then the search domains of /etc/resolv.conf.
  */
-export function createSystemDnsLookup({ read, query }: DnsSources = createDnsSources()): DnsLookup {
+export function createSystemDnsLookup({ read, query }: DnsSources = SYSTEM_SOURCES): DnsLookup {
   const queryBothFamilies = async (name: string): Promise<readonly string[]> => {
     const results = await Promise.allSettled([query(name, 4), query(name, 6)])
     const addresses = results.flatMap((result) => (result.status === 'fulfilled' ? result.value : []))
