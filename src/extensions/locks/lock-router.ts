@@ -127,7 +127,9 @@ export class LockRouter {
       const remainingMs = Math.max(0, deadlineMs - this.#environment.monotonicMs())
       const reply = await this.#send({ ...lockRequest, attempt }, remainingMs, request)
       this.#withdrawIfRevoked(lockRequest, request)
-      const isFinal = isRejected(reply) ? remainingMs === 0 : reply.kind !== 'waiting'
+      const isFinal = isRejected(reply)
+        ? remainingMs === 0 || this.#port.isIsolated
+        : reply.kind !== 'waiting'
       if (isFinal) return reply
       if (isRejected(reply)) await sleep(this.#environment, Math.min(RETRY_DELAY_MS, remainingMs))
     }

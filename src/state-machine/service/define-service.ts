@@ -349,6 +349,7 @@ export interface RoutePort<Command, Reply, Query = never>
     | 'hasDenyRule'
     | 'query'
     | 'isUnused'
+    | 'isIsolated'
     | 'partitionCount'
     | 'allPartitions'
     | 'partitionOf'

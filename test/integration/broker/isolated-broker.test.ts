@@ -1,5 +1,9 @@
+import { once } from 'node:events'
+import { connect } from 'node:http2'
 import { afterEach, expect, test } from 'vitest'
+import { encodeProtobuf } from '../../../src/base/protobuf.ts'
 import { keyspaceService } from '../../../src/extensions/keyspace/service.ts'
+import { lockService } from '../../../src/extensions/locks/service.ts'
 import { rateLimiterService } from '../../../src/extensions/rate-limiter/service.ts'
 import { ISOLATION_MS } from '../../../src/model/broker/isolation.ts'
 import { NetworkedCluster } from '../../support/brokers/networked-cluster.ts'
@@ -8,7 +12,8 @@ import { RespSocket } from '../../support/clients/resp-socket.ts'
 const SETTINGS = {
   'http.listener': '127.0.0.1:0',
   'resp.listener': '127.0.0.1:0',
-  'service.partitions': 'rate-limiter:1',
+  'rls.listener': '127.0.0.1:0',
+  'service.partitions': 'rate-limiter:1,locks:1',
 }
 /** A controller first notices that it has no quorum. */
 const DETECTION_MS_MAX = ISOLATION_MS + 3_000
@@ -39,6 +44,18 @@ const untilReady = (id: number) => cluster.eventually(async () => `${await probe
 const check = (id: number) => http(id, 'POST /v1/limit-checks', { name: 'logins', key: 'ann' })
 const redis = (id: number) =>
   RespSocket.open('127.0.0.1', cluster.running.get(id)!.broker.broker.resp!.port, 120_000)
+const pathsOf = (id: number) =>
+  [1, 2, 3]
+    .filter((other) => other !== id)
+    .flatMap((other) => [[`h${id}`, `h${other}`] as const, [`h${other}`, `h${id}`] as const])
+
+async function isolate(id: number): Promise<void> {
+  for (const path of pathsOf(id)) cluster.network.block(...path)
+  await cluster.pass(DETECTION_MS_MAX)
+}
+
+const put = (path: string, json: object) =>
+  cluster.eventually(async () => (await http(2, `PUT ${path}`, json)).status < 300)
 
 test.each([
   ['controller', 1],
@@ -49,9 +66,7 @@ test.each([
   await cluster.createAndWrite(1, 'single', 3, 1)
   const leaders: number[] = []
   for (const index of [0, 1, 2]) leaders.push(await cluster.write(id, 'single', index))
-  await cluster.eventually(
-    async () => (await http(2, 'PUT /v1/limits/logins', { limit: 1, window: '1d' })).status < 300,
-  )
+  await put('/v1/limits/logins', { limit: 1, window: '1d' })
   await cluster.eventually(async () => (await check(id)).status === 429)
   const [idle, subscriber, blocked] = await Promise.all([redis(id), redis(id), redis(id)])
   await cluster.eventually(async () => (await idle.call('SET', 'a', '1')).raw === '+OK\r\n')
@@ -60,11 +75,7 @@ test.each([
   await untilReady(id)
   await cluster.pass(2_000)
 
-  const others = [1, 2, 3].filter((other) => other !== id)
-  const paths = others.flatMap((other) => [
-    [`h${id}`, `h${other}`] as const,
-    [`h${other}`, `h${id}`] as const,
-  ])
+  const paths = pathsOf(id)
   for (const path of paths) cluster.network.block(...path)
   await cluster.pass(2_000)
   expect(await probes(id)).toEqual([200, 200, 200])
@@ -93,4 +104,98 @@ test.each([
   await cluster.eventually(async () => (await check(id)).status === 429)
   expect((await check(id)).connection).toBe('keep-alive')
   idle.close()
+})
+
+test('an isolated broker ends its event streams and gRPC connections', async () => {
+  cluster = new NetworkedCluster(rateLimiterService)
+  await cluster.form('---', [1, 2, 3], SETTINGS)
+  await cluster.createAndWrite(3, 'news', 1, 3)
+  await put('/v1/limits/logins', { limit: 1, window: '1d' })
+  const { httpUrl, broker } = cluster.running.get(3)!.broker
+  const stream = await cluster.done(fetch(`${httpUrl}/v1/topics/news/records/watch`))
+  const streamed = stream.text().catch(String)
+  const session = connect(`http://127.0.0.1:${broker.rls!.port}`).on('error', () => {})
+  const closed = new Promise((resolve) => session.once('close', resolve))
+  const callGrpc = async () => {
+    const entry = encodeProtobuf([
+      [1, 'user'],
+      [2, 'ann'],
+    ])
+    const message = encodeProtobuf([
+      [1, 'default'],
+      [2, encodeProtobuf([[1, entry]])],
+    ])
+    const call = session.request({
+      ':method': 'POST',
+      ':path': '/envoy.service.ratelimit.v3.RateLimitService/ShouldRateLimit',
+      'content-type': 'application/grpc',
+    })
+    call.end(Buffer.from([0, 0, 0, 0, message.length, ...message])).resume()
+    await cluster.done(once(call, 'response'))
+  }
+  await callGrpc()
+
+  await isolate(3)
+  expect(await streamed).toContain('terminated')
+  await callGrpc()
+  await cluster.pass(1_000)
+  await closed
+})
+
+test('an isolated broker lets no request wait for a leader', async () => {
+  cluster = new NetworkedCluster(lockService, keyspaceService)
+  await cluster.form('---', [1, 2, 3], SETTINGS)
+  await put('/v1/locks/report', { ttl_ms: 3_600_000 })
+  const subscriber = await redis(3)
+  await cluster.eventually(async () => (await subscriber.call('SET', 'a', '1')).raw === '+OK\r\n')
+  const acquire = () =>
+    fetch(`${cluster.running.get(3)!.broker.httpUrl}/v1/locks/report`, {
+      method: 'PUT',
+      headers: { 'content-type': 'application/json' },
+      body: '{"wait_ms":60000}',
+    }).then(({ status }) => status)
+  const waiting = acquire()
+  await cluster.eventually(async () => JSON.parse((await http(2, 'GET /v1/locks/report')).text).waiting === 1)
+
+  await isolate(3)
+  const subscribe = () => subscriber.call('SUBSCRIBE', 'news').catch(() => 'closed')
+  for (const [send, outcome] of [
+    [() => waiting, 503],
+    [acquire, 503],
+    [subscribe, 'closed'],
+  ] as const) {
+    const startMs = cluster.environment.monotonicMs()
+    expect(await cluster.done<unknown>(send())).toBe(outcome)
+    expect(cluster.environment.monotonicMs() - startMs).toBeLessThan(ISOLATION_MS)
+  }
+})
+
+test('an isolated broker rejects a check that shares its batch with a local one', async () => {
+  cluster = new NetworkedCluster(rateLimiterService)
+  await cluster.form('---', [1, 2, 3], SETTINGS)
+  await put('/v1/limits/logins', { limit: 1, window: '1d' })
+  await put('/v1/limits/pages', { limit: 1_000, window: '1d', mode: 'eventual' })
+  const names = ['pages', 'logins']
+  const checkBoth = () =>
+    http(
+      3,
+      'POST /v1/limit-checks',
+      names.map((name) => ({ name, key: 'ann' })),
+    )
+  await checkBoth()
+  await cluster.pass(2_000)
+  await checkBoth()
+
+  await isolate(3)
+  // The broker decides `eventual` checks again once a sync has failed.
+  await checkBoth()
+  const { status, text } = await checkBoth()
+  expect(status).toBe(503)
+  expect(JSON.parse(text).results).toMatchObject([
+    { allowed: true, name: 'pages' },
+    { allowed: true, error: expect.any(String) },
+  ])
+  const client = await redis(3)
+  client.send(names.map((name) => ['LIMIT.CHECK', name, 'ann']))
+  expect((await cluster.done(client.read(2))).map(({ raw }) => raw[0])).toEqual(['*', '-'])
 })

@@ -106,7 +106,7 @@ export class SubscriptionHub {
 
   /**
    * Sends the changes so far to the leader. Calls `done` after the messages that were published before the
-   * changes are delivered, or with false if there is no leader for 10 s.
+   * changes are delivered, or with false if there is no leader for 10 s or this broker is isolated.
    */
   sync(done?: Waiter['done']): void {
     const deadlineMs = this.#port.environment!.monotonicMs() + HOLD_MS
@@ -133,7 +133,8 @@ export class SubscriptionHub {
       this.#changed = new Set(this.#entries.keys())
       for (const waiter of this.#waiters) {
         waiter.remaining = this.#changed.size
-        if (environment.monotonicMs() >= waiter.deadlineMs) this.#finish(waiter, false)
+        if (this.#port.isIsolated || environment.monotonicMs() >= waiter.deadlineMs)
+          this.#finish(waiter, false)
       }
     }
     this.#isRunning = false

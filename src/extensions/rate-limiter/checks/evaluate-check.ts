@@ -6,6 +6,11 @@ import { type ConcurrencyLease, LEVELS_MAX, type LimitCheck, type LimitCheckTarg
 /** The result of one rate limit check, or an error if the check could not be evaluated. */
 export type CheckResult = (LimitResult & CheckDetails) | CheckError
 
+/** Returns whether a result follows `on_error`, because the rate limiter was unavailable. */
+export function isFallback(result: CheckResult): boolean {
+  return 'error' in result && result.allowed !== undefined
+}
+
 interface CheckError {
   readonly error: string
   /** The fallback decision, present if the rate limiter was unavailable. */

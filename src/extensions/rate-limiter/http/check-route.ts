@@ -3,7 +3,7 @@ import { bindRoutes, defineRoute } from '../../../endpoint/define-route.ts'
 import { type HttpResponse, type HttpRoute, jsonResponse } from '../../../endpoint/http-route.ts'
 import { ISOLATED_MESSAGE } from '../../../model/broker/isolation.ts'
 import { isRejected, type Rejected } from '../../../state-machine/pending-requests.ts'
-import type { CheckResult, ReportedRule } from '../checks/evaluate-check.ts'
+import { type CheckResult, isFallback, type ReportedRule } from '../checks/evaluate-check.ts'
 import {
   type CheckBody,
   formatLeases,
@@ -43,8 +43,10 @@ const checkLimits = defineRoute('POST', '/v1/limit-checks', {
     const reply = await limits.check(domain, checks, request)
     const { results, nowMs } = isRejected(reply) ? fallbackResults(limits, domain, checks, reply) : reply
     // A client that finds no other broker can still follow `on_error`.
-    if (isRejected(reply) && limits.isIsolated)
-      return respond(limiterProblem('not-ready', ISOLATED_MESSAGE, { results }))
+    if (limits.isIsolated && results.some(isFallback)) {
+      const bodies = results.map((result) => batchResultBody(result, style, nowMs))
+      return respond(limiterProblem('not-ready', ISOLATED_MESSAGE, { results: bodies }))
+    }
     if (!Array.isArray(request.body))
       return respond(singleCheckResponse(results[0]!, checks[0]!.action.kind, style ?? 'ratelimit', nowMs))
     return respond(batchResponse(results, style, nowMs))

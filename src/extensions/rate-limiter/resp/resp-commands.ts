@@ -5,7 +5,7 @@ import { type ErrorReply, type Reply, respError } from '../../../endpoint/resp-r
 import { ISOLATED_MESSAGE } from '../../../model/broker/isolation.ts'
 import { isRejected, type Rejected } from '../../../state-machine/pending-requests.ts'
 import type { ServicePort } from '../../../state-machine/service/define-service.ts'
-import type { CheckResult } from '../checks/evaluate-check.ts'
+import { type CheckResult, isFallback } from '../checks/evaluate-check.ts'
 import { type LimitCheck, simpleCheck } from '../checks/limit-check.ts'
 import { limiterUnavailableMessage } from '../http/problems.ts'
 import { ceilSeconds } from '../http/rate-limit-headers.ts'
@@ -52,9 +52,12 @@ export function limitCheckCommand(limits: LimitChecker): RespCommand {
       const partition = limits.partitionOf(domain, check)
       return batcher.submit(group, partition, check, call, async (checks) => {
         const reply = await limits.check(domain, checks, { principal, partition })
-        if (isRejected(reply) && limits.isIsolated) return () => respError(`TRYAGAIN ${ISOLATED_MESSAGE}`)
-        if (isRejected(reply)) return (index) => noLimitReply(limits.allowsOnError(domain, checks[index]!))
-        return (index) => toReply(reply.results[index]!)
+        return (index) => {
+          if (limits.isIsolated && (isRejected(reply) || isFallback(reply.results[index]!)))
+            return respError(`TRYAGAIN ${ISOLATED_MESSAGE}`)
+          if (isRejected(reply)) return noLimitReply(limits.allowsOnError(domain, checks[index]!))
+          return toReply(reply.results[index]!)
+        }
       })
     },
   }
