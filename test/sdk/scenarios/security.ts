@@ -5,6 +5,7 @@ import type { AddressInfo } from 'node:net'
 import { expect } from 'vitest'
 import { passwordOf } from '../../support/brokers/multi-auth-broker.ts'
 import { type SecureBroker, startHttpBroker, startSecureBroker } from '../brokers.ts'
+import { FaultProxy } from '../fault-proxy.ts'
 import { expectError, HOUR_MS, type Scenarios } from './scenario.ts'
 
 const tlsTo = ({ url, file }: SecureBroker) => ({ urls: [url], ca_file: file('ca.pem') })
@@ -104,6 +105,27 @@ export const SECURITY_SCENARIOS: Scenarios = {
       socket.once('close', () => server.setSecureContext(contextOf('server.pem'))),
     )
     expect(await client.enqueue(name)).toMatchObject({ job: '7' })
+  },
+
+  async 'keeps a worker whose failover meets a wrong certificate'({
+    connect,
+    client: admin,
+    broker,
+    secureBroker,
+    name,
+    defer,
+  }) {
+    const open = async (file: string) => {
+      const proxy = await FaultProxy.open(broker.url, readFileSync(secureBroker.file(file)))
+      defer(() => proxy.close())
+      return proxy
+    }
+    const [trusted, untrusted] = [await open('server.pem'), await open('bob.pem')]
+    const client = await connect({ ...tlsTo(secureBroker), urls: [trusted.url, untrusted.url] })
+    await client.call('queues.set', { name })
+    await admin.enqueue(name)
+    trusted.failOnce(/\/take /, { status: 503 })
+    await client.finish(await client.start('jobs.work', { queue: name }).next('started'))
   },
 
   async 'reports a full memory budget'({ connect, name, defer }) {

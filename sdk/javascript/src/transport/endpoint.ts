@@ -51,8 +51,6 @@ export class Endpoint {
   readonly #time: ClientTime
   readonly #clientOptions: Client.Options
   readonly #idle: Client[] = []
-  /** If true, the TLS settings are right, and a failed handshake is an outage like any other. */
-  #hasResponded = false
 
   /** @param isAdvertised whether the URL is from the routing map, and may therefore drop all packets */
   constructor(url: URL, options: MillraceOptions, time: ClientTime, isAdvertised = false) {
@@ -76,10 +74,7 @@ export class Endpoint {
     this.#clientOptions = { headersTimeout: 0, bodyTimeout: 0, connectTimeout, connect }
   }
 
-  /**
-   * Sends one attempt. A timeout or an abort closes the connection, which withdraws a long poll.
-   * @throws MillraceError if the TLS handshake fails, and this URL has never responded
-   */
+  /** Sends one attempt. A timeout or an abort closes the connection, which withdraws a long poll. */
   async send(request: WireRequest, timeoutMs: number, isAnonymous = false): Promise<Outcome> {
     const headers = isAnonymous ? request.headers : await this.#headersOf(request)
     const client = this.#idle.pop() ?? (await this.#createClient())
@@ -92,13 +87,16 @@ export class Endpoint {
     unsubscribe()
     if ('status' in outcome && !client.destroyed) this.#idle.push(client)
     else void client.destroy()
-    this.#hasResponded ||= 'status' in outcome
-    if ('error' in outcome && !this.#hasResponded && TLS_ERROR_CODE.test(Reflect.get(outcome.error, 'code')))
+    return outcome
+  }
+
+  /** Throws a MillraceError if an attempt has failed in its TLS handshake. */
+  throwIfTlsError(outcome: Outcome): void {
+    if ('error' in outcome && TLS_ERROR_CODE.test(Reflect.get(outcome.error, 'code')))
       throw new MillraceError(
         `cannot reach the broker at ${this.origin}: the TLS handshake failed (${Reflect.get(outcome.error, 'reason') ?? outcome.error.message}); check the URL, the CA certificate and the client certificate`,
         { cause: outcome.error },
       )
-    return outcome
   }
 
   /** Resolves to whether this URL leads to the broker process with this ID. Sends no credentials. */

@@ -114,6 +114,8 @@ export class Transport {
   #activeCallCount = 0
   #currentIndex = 0
   #lastResponseMs = 0
+  /** If true, the TLS settings are right, and a failed handshake is an outage like any other. */
+  #hasResponse = false
 
   /** `parse` converts the text of a response to an object, or to null if it is not a JSON object. */
   constructor(options: MillraceOptions, runtime: ClientRuntime, parse = parseObject) {
@@ -151,6 +153,11 @@ export class Transport {
   /** The position, in the `url` option, of the broker that receives the next request. */
   get brokerIndex(): number {
     return this.#currentIndex
+  }
+
+  /** Makes later requests start with the next URL. `exchange` leaves that decision to its caller after a response. */
+  skipBroker(): void {
+    this.#moveOnFrom(this.#currentIndex)
   }
 
   /** Calls an operation of the OpenAPI document and returns its response body. */
@@ -321,6 +328,8 @@ export class Transport {
   ): Promise<{ body: Body } | Failure> {
     const endpoint = this.#endpoints[index]!
     const outcome = await endpoint.send(request, timeoutMs)
+    this.#hasResponse ||= 'status' in outcome
+    if (!this.#hasResponse) endpoint.throwIfTlsError(outcome)
     if ('error' in outcome) throwIfAborted(request)
     else if (route !== undefined) this.router.observe(route, outcome)
     const result =

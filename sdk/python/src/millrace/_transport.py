@@ -59,8 +59,8 @@ class Transport:
         self._current = 0
         self._causes: dict[str, str] = {}
         self._responded_at = -math.inf
-        # The TLS settings are right for these URLs, so a certificate error is an outage like any other.
-        self._responded_urls: set[str] = set()
+        # If true, the TLS settings are right, so a certificate error is an outage like any other.
+        self._has_response = False
         self._sessions: dict[tuple[int, asyncio.AbstractEventLoop], Session] = {}
         self._is_closed = False
         self._is_routing = options.get("routing", True)
@@ -221,7 +221,7 @@ class Transport:
         )
         try:
             response = await self.session.send(request, timeout)
-            self._responded_urls.add(url)
+            self._has_response = True
             if route is not None:
                 self.router.observe(route, response)
             return _read(response, policy.required_field)
@@ -230,7 +230,7 @@ class Transport:
             is_rejected = isinstance(cause, ssl.SSLError) and any(
                 word in str(cause) for word in ("CERTIFICATE", "UNKNOWN_CA")
             )
-            if is_rejected and url not in self._responded_urls:
+            if is_rejected and not self._has_response:
                 raise MillraceError(
                     f"TLS certificate error with {url}: {cause}; check ca_file and cert_file"
                 ) from error

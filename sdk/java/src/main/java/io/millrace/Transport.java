@@ -56,8 +56,8 @@ final class Transport {
   /** The leases of held locks, which are lost when the transport closes. */
   final Set<Lease> leases = ConcurrentHashMap.newKeySet();
 
-  /** The TLS settings are right for these URLs, so a certificate error is an ordinary outage. */
-  private final Set<String> respondedUrls = ConcurrentHashMap.newKeySet();
+  /** If true, the TLS settings are right, so a certificate error is an ordinary outage. */
+  private volatile boolean hasResponse;
 
   private final Batcher batcher = new Batcher();
   private final boolean isRouting;
@@ -164,7 +164,7 @@ final class Transport {
       boolean mayBeStale = false;
       try {
         Response response = exchange(call, request.uri(URI.create(url + call.target())), timeout);
-        respondedUrls.add(url);
+        hasResponse = true;
         int status = response.http().statusCode();
         if (call.isSuccess(status, response.http().body())) {
           return response;
@@ -183,7 +183,7 @@ final class Transport {
         failures.put(url, problem);
         retryAt = Deadline.after(retryAfter(response.http().headers()));
       } catch (IOException failure) {
-        if (!respondedUrls.contains(url)) {
+        if (!hasResponse) {
           Tls.throwIfCertificateError(url, failure);
         }
         // An attempt that the deadline cut short must not hide an earlier, real cause.
