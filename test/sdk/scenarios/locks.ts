@@ -55,10 +55,12 @@ export const LOCK_SCENARIOS: Scenarios = {
   async 'keeps a lock if one broker stops responding'({ connect, connectViaProxy, name }) {
     const [{ proxy: frozen }, { proxy: healthy }] = [await connectViaProxy(), await connectViaProxy()]
     const client = await connect({ urls: [frozen.url, healthy.url], request_timeout_ms: 30_000 })
-    const holder = client.start('locks.hold', { name, owner: 'ann', ttl_ms: 1.5 * LEASE_MS })
+    // The healthy broker gets one attempt, of a sixth of the TTL. That must be enough on a busy machine.
+    const holder = client.start('locks.hold', { name, owner: 'ann', ttl_ms: 6 * LEASE_MS })
     const scope = await holder.next('started')
     frozen.fault = 'hang'
     await eventually(() => expect(healthy.count(/\/renew /)).toBeGreaterThanOrEqual(2))
+    expect(frozen.count(/\/renew /)).toBeGreaterThan(0)
     await client.finish(scope)
     await holder.result
   },

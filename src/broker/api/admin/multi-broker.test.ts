@@ -23,6 +23,7 @@ const register = (fixture: AdminFixture, brokerId: number) =>
     directoryId: directoryOf(`disk ${brokerId}`),
     incarnation: directoryOf('run'),
     rack: `r${brokerId}`,
+    hostId: `host-${brokerId}`,
     endpoints: [{ listener: 'PLAINTEXT', host: 'h', port: 9000 + brokerId }],
     peerAddress: null,
     features: SUPPORTED_FEATURE_RANGES,
@@ -99,6 +100,23 @@ describe('admin APIs in a multi-broker cluster', () => {
       offlineReplicas: [],
     })
   })
+
+  it.each([
+    [false, null],
+    [true, 'host-2'],
+  ])(
+    'DescribeCluster sends the private tag of a host only on request: %s',
+    async (includeHostIds, hostId) => {
+      const fixture = await clusterOf(2)
+      const { brokers } = await fixture.call('DescribeCluster', 2, {
+        includeClusterAuthorizedOperations: false,
+        endpointType: 1,
+        includeFencedBrokers: false,
+        includeHostIds,
+      })
+      expect(brokers[1]).toMatchObject({ brokerId: 2, hostId })
+    },
+  )
 
   it('CreateTopics times out if no leader is elected', async () => {
     const fixture = await clusterOf(3)
