@@ -51,6 +51,9 @@ after 30 seconds, \`consume\` after one minute and \`produce\` after two.
 | 3 | The topic, group, broker or other resource does not exist. |
 | 4 | No broker could be reached. |
 
+Once they have reached a broker, these commands retry through any outage: \`job worker\`, the \`watch\` commands, \`audit --follow\`,
+\`consume\` without an end position, \`archive check\` and the wait for an erasure. A broker's rejection still ends them.
+
 ## Secure brokers
 
 \`--command-config\` reads a client properties file in the format of Kafka's tools or of librdkafka:

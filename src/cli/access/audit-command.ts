@@ -11,6 +11,7 @@ import { AUDIT_TOPIC } from '../../model/security/audit-topic.ts'
 import { CliError } from '../common/cli-error.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'
+import { ignoreOutage } from '../common/connection/ignore-outage.ts'
 import { formatCount } from '../common/io/format-quantities.ts'
 import { escapeControlChars } from '../common/io/table.ts'
 import { parsePosition } from '../common/time-arguments.ts'
@@ -40,7 +41,9 @@ async function audit(session: CliSession, options: AuditOptions): Promise<void> 
   const interrupted = interruptSignal()
   try {
     while (!interrupted.aborted && (options.follow === true || consumer.positions()[0]!.offset < end))
-      for (const { value } of await consumer.poll(POLL_TIMEOUT_MS)) {
+      for (const { value } of await consumer
+        .poll(POLL_TIMEOUT_MS)
+        .catch(ignoreOutage(io, options.follow === true))) {
         const text = String(value)
         const record = JSON.parse(text) as AuditRecord
         if (matchesAuditFilter(record, filter))

@@ -17,7 +17,9 @@ async function archiveCheck(
     while (!check.done) {
       io.setStatus(formatProgress(check))
       await sleep(io.environment, POLL_INTERVAL_MS)
-      check = (await http.GET('/v1/archive/checks/{id}', { params: { path: { id: check.id } } })).data
+      check = await http.poll('done', () =>
+        http.GET('/v1/archive/checks/{id}', { params: { path: { id: check.id } } }),
+      )
     }
   } finally {
     io.setStatus('')

@@ -130,8 +130,8 @@ async function showStatus(
 ): Promise<void> {
   const printed = new Set<string>()
   for (;;) {
-    const { data } = await http
-      .GET('/v1/erasures/{id}', { params: { path: { id } } })
+    const data = await http
+      .poll('copies', () => http.GET('/v1/erasures/{id}', { params: { path: { id } } }))
       .finally(() => io.setStatus(''))
     if (!wait || data.completed_at_ms !== null) return output.data(data, formatStatus(data).join('\n'))
     // A copy that needs the operator would otherwise look like a slow one.

@@ -8,10 +8,10 @@ import { Transport } from '../../../sdk/javascript/src/transport/transport.ts'
 import { messageOf } from '../../base/errors.ts'
 import { extractRawJson } from '../../base/json-syntax.ts'
 import { sleep } from '../../base/timing.ts'
-import { CliError, EXIT_FAILED, EXIT_NOT_FOUND } from '../common/cli-error.ts'
+import { CliError, EXIT_FAILED, EXIT_NOT_FOUND, EXIT_UNREACHABLE } from '../common/cli-error.ts'
 import type { HttpContext } from '../common/command-context.ts'
 import type { CliCommand } from '../common/command-runner.ts'
-import { hasHttpStatus } from '../common/http/broker-http-error.ts'
+import { isTemporary } from '../common/http/broker-http-error.ts'
 import { parseCount, parseDurationMs } from '../common/option-parsers.ts'
 import { runChildProcess } from '../common/run-child-process.ts'
 
@@ -38,7 +38,7 @@ async function runWorker(context: HttpContext, queue: string, options: WorkerOpt
   await http
     .POST('/v1/queues/{queue}/reports', { params: { path: { queue } }, body: { reports: [] } })
     .catch((error) => {
-      if (!hasHttpStatus(error, 503)) throw error
+      if (!isTemporary(error) || error.exitCode === EXIT_UNREACHABLE) throw error
     })
   const transport = new Transport(http.sdkOptions, io.environment, parseLeases)
   const worker = new ShellWorker(context, options, interruptSignal())

@@ -206,7 +206,10 @@ describe('limit watch', () => {
     const secondWatch = runProgram(['limit', 'watch', '--http', http], io)
     await until(() => io.notes.length > 1, { environment })
     await settle(other.stop())
-    expect(await settle(secondWatch)).toBe(4)
+    await until(() => io.notes.length > 2, { environment })
+    expect(io.notes[2]).toMatch(/; retrying$/)
+    io.interrupt()
+    expect(await settle(secondWatch)).toBe(0)
   })
 })
 

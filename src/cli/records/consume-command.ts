@@ -17,6 +17,7 @@ import {
 import { CliError, usageError } from '../common/cli-error.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'
+import { ignoreOutage } from '../common/connection/ignore-outage.ts'
 import { CONSUME_HELP } from '../common/help-text.ts'
 import { ProgressBar } from '../common/io/progress-bar.ts'
 import { REGEX_HELP, resolveTopicNames } from '../common/names/name-arguments.ts'
@@ -128,7 +129,7 @@ async function printAll({ io }: CliSession, source: RecordSource, options: Print
   let remaining = countMax
   try {
     while (!stopped && remaining > 0 && !(ends !== null && hasReachedEnds(source, ends))) {
-      const fetched = await source.consumer.poll(POLL_TIMEOUT_MS)
+      const fetched = await source.consumer.poll(POLL_TIMEOUT_MS).catch(ignoreOutage(io, ends === null))
       const polled = ends === null ? fetched : fetched.filter((record) => isBeforeEnd(record, ends))
       markUnprinted(source, fetched[polled.length])
       const records = (filter === null ? polled : polled.filter(filter)).slice(0, remaining)

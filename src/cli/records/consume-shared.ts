@@ -2,6 +2,7 @@ import { ClientError, isKafkaError } from '../../kafka-client/client-error.ts'
 import { ShareConsumer } from '../../kafka-client/consume/share-consumer.ts'
 import type { Acknowledgement, AcquiredRecord } from '../../kafka-client/consume/share-session.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'
+import { ignoreOutage } from '../common/connection/ignore-outage.ts'
 
 const POLL_TIMEOUT_MS = 500
 const POLL_RECORDS_MAX = 500
@@ -21,7 +22,9 @@ export async function consumeShared(session: CliSession, options: SharedConsumeO
   const consumer = new ShareConsumer(cluster, options)
   try {
     for (let remaining = options.countMax; remaining > 0 && !interrupted.aborted; ) {
-      const polled = await consumer.poll(POLL_TIMEOUT_MS, Math.min(remaining, POLL_RECORDS_MAX))
+      const polled = await consumer
+        .poll(POLL_TIMEOUT_MS, Math.min(remaining, POLL_RECORDS_MAX))
+        .catch(ignoreOutage(io))
       const records = polled.slice(0, remaining)
       if (records.length === 0) continue
       await io.out(Buffer.concat(records.map(options.print)))

@@ -312,6 +312,8 @@ export class Consumer {
     }
     this.#cluster.stalls.clear(state)
     state.isBusy = false
+    // If the caller polls again, the partition gets a new retry timeout, so that it does not fail every poll.
+    state.failures = 0
     this.#failure = asError(error)
     this.#wakeup.wake()
   }

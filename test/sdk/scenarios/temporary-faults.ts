@@ -9,7 +9,7 @@ const problem = (status: number, type: string, fields = {}): Fault => ({
 })
 
 /** The faults that a client can meet instead of a broker's decision. None of these may end a long-running call. */
-const TEMPORARY_FAULTS: readonly Fault[] = [
+export const TEMPORARY_FAULTS: readonly Fault[] = [
   ...[200, 302, 400, 401, 403, 404, 409, 413, 429, 502, 521].map((status) => ({ status, body: HTML })),
   { status: 200, body: '{"status":"maintenance"}' },
   { status: 200, body: '{"token":1,"state":"completed","jobs":[{"id":"1"}' },

@@ -106,12 +106,12 @@ it('resumes an interrupted event stream on any broker until it gets a 404', asyn
   let count = 0
   const first = await serve((request, response) => {
     if (++count === 1) sendEvent(1)(request, response)
-    else if (count === 2) response.writeHead(503).end('{"detail":"the limiter is loading"}')
-    else request.socket.destroy()
+    else response.writeHead(503).end('{"detail":"this broker is isolated"}')
   })
   const second = await serve((request, response) => {
-    if (++count < 6) sendEvent(count)(request, response)
-    else response.writeHead(404).end('{"detail":"it is gone"}')
+    if (++count === 3) request.socket.destroy()
+    else if (count < 7) sendEvent(count)(request, response)
+    else response.writeHead(404).end('{"type":"urn:millrace:problem:not-found","detail":"it is gone"}')
   })
   const http = new BrokerHttpClient(new FakeIo(environment), { http: parseHttpBrokers(`${first},${second}`) })
   const events: unknown[] = []
@@ -120,7 +120,7 @@ it('resumes an interrupted event stream on any broker until it gets a 404', asyn
     for await (const event of stream) events.push(event)
   }
   await expect(advanceUntilSettled(environment, watch())).rejects.toThrow('it is gone')
-  expect(events).toEqual([1, 4, 5])
+  expect(events).toEqual([1, 5, 6])
 })
 
 it('resumes an event stream on another broker if its broker hangs', async () => {
@@ -138,7 +138,7 @@ it('resumes an event stream on another broker if its broker hangs', async () => 
   isHanging = true
   const resumed = stream.next()
   await nextTurn()
-  environment.advance(360_000)
+  environment.advance(30_000)
   expect((await advanceUntilSettled(environment, resumed)).value).toBe(2)
   await stream.return(null)
 })

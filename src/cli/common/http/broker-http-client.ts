@@ -14,7 +14,7 @@ import { sleep } from '../../../base/timing.ts'
 import { SecurityError } from '../../../kafka-client/client-error.ts'
 import { formatAddress, parseBootstrap } from '../../../kafka-client/connection/address.ts'
 import { toConnectionError } from '../../../kafka-client/connection/socket.ts'
-import { CliError, EXIT_NOT_FOUND, EXIT_UNREACHABLE, usageError } from '../cli-error.ts'
+import { CliError, EXIT_UNREACHABLE, usageError } from '../cli-error.ts'
 import {
   BOOTSTRAP_ENV,
   type CommandConfig,
@@ -24,7 +24,7 @@ import {
 import type { Io } from '../io/io.ts'
 import { splitLines } from '../io/split-lines.ts'
 import { type BrokerHttpAddress, HTTP_DEFAULT, parseHttpBrokers } from '../option-parsers.ts'
-import { BrokerHttpError } from './broker-http-error.ts'
+import { BrokerHttpError, isTemporary } from './broker-http-error.ts'
 
 /**
  * The command-line options that the HTTP client applies. With `lock` and `token`, the broker rejects a change
@@ -45,10 +45,10 @@ const REQUEST_TIMEOUT_MS = 30_000
 const LIVENESS_TIMEOUT_MS = 2_000
 /** How long a streamed response may be silent. A profile sends nothing for up to 300 s. */
 const STREAM_IDLE_MS_MAX = 360_000
-/** Delay before reconnecting a broken server-sent event stream. */
-const SSE_RECONNECT_DELAY_MS = 500
-/** How long the client keeps trying to reconnect a broken server-sent event stream. */
-const SSE_OUTAGE_MS_MAX = 30_000
+/** How long a watch may be silent. A broker sends an event or a keep-alive at least every 10 s. */
+const WATCH_IDLE_MS_MAX = 30_000
+/** Delay before a watch reconnects, or a poll is repeated after a failure. */
+const RETRY_DELAY_MS = 500
 /** The error code that undici reports when the server closes the connection. */
 const SOCKET_CLOSED_CODE = 'UND_ERR_SOCKET'
 
@@ -73,6 +73,8 @@ export class BrokerHttpClient implements HttpClient {
   #transport: Transport | undefined
   /** Whether the selected broker has responded, so that it needs no liveness probe. */
   #hasResponded = false
+  /** Until a request has succeeded, a failure is probably a wrong address, and not an outage. */
+  #contact: 'none' | 'working' | 'outage' = 'none'
 
   constructor(io: Io, { http, lock, token }: HttpOptions) {
     this.#io = io
@@ -144,40 +146,73 @@ export class BrokerHttpClient implements HttpClient {
   /**
    * Yields the JSON data of server-sent events until `signal` aborts. Reconnects when the stream ends, for
    * example after a leader change.
-   * @throws CliError if the first request fails, the resource no longer exists, or reconnecting fails for 30
-   * s
+   * @throws CliError if the first request fails, or a broker rejects a later one
    */
   async *watch<Event>(signal: AbortSignal, request: StreamRequest): AsyncGenerator<Event> {
-    const { environment } = this.#io
-    for (let disconnectedMs: number | null = null; !signal.aborted; ) {
+    while (!signal.aborted) {
       try {
-        yield* this.events<Event>(request, signal)
-        disconnectedMs = environment.monotonicMs()
+        let hasEvents = false
+        for await (const event of this.events<Event>(request, signal, WATCH_IDLE_MS_MAX)) {
+          hasEvents = true
+          this.#contact = 'working'
+          yield event
+        }
+        // A broker starts each watch with the current state.
+        if (!hasEvents) throw this.#foreignResponseError('an event')
+        await sleep(this.#io.environment, RETRY_DELAY_MS, signal)
       } catch (error) {
-        if (signal.aborted) return
-        const isPermanent = !(error instanceof CliError) || error.exitCode === EXIT_NOT_FOUND
-        if (
-          isPermanent ||
-          disconnectedMs === null ||
-          environment.monotonicMs() - disconnectedMs > SSE_OUTAGE_MS_MAX
-        )
-          throw error
+        if (!signal.aborted) await this.#prepareRetry(error, signal)
       }
-      await sleep(environment, SSE_RECONNECT_DELAY_MS)
     }
+  }
+
+  /**
+   * Reads the state of a long-running operation, and retries through outages. A response without `requiredField`
+   * comes from another server.
+   * @throws CliError if this client's first request fails, or a broker rejects a later one
+   */
+  async poll<Data extends object>(
+    requiredField: keyof Data,
+    request: () => Promise<{ data: Data }>,
+  ): Promise<Data> {
+    for (;;)
+      try {
+        const { data } = await request()
+        if (!(requiredField in data)) throw this.#foreignResponseError(`the field ${String(requiredField)}`)
+        return data
+      } catch (error) {
+        await this.#prepareRetry(error)
+      }
+  }
+
+  /** Rethrows `error` unless it is part of an outage. Logs each outage once. */
+  async #prepareRetry(error: unknown, signal?: AbortSignal): Promise<void> {
+    if (this.#contact === 'none' || !isTemporary(error)) throw error
+    if (this.#contact === 'working') this.#io.log(`${error.message}; retrying`)
+    this.#contact = 'outage'
+    // An isolated broker responds, and passes the liveness probe.
+    if (this.#hasResponded) this.#transport?.skipBroker()
+    this.#hasResponded = false
+    await sleep(this.#io.environment, RETRY_DELAY_MS, signal)
   }
 
   /**
    * Yields the JSON data of server-sent events until the stream ends or the connection breaks. The caller
    * names the `Event` type, because OpenAPI 3.1 describes an event stream only as a string.
    */
-  async *events<Event>(request: StreamRequest, signal?: AbortSignal): AsyncGenerator<Event> {
+  async *events<Event>(
+    request: StreamRequest,
+    signal?: AbortSignal,
+    idleMsMax?: number,
+  ): AsyncGenerator<Event> {
     let hasStarted = false
+    let data: string | undefined
     try {
-      for await (const line of splitLines(this.stream(request, signal))) {
+      for await (const line of splitLines(this.stream(request, signal, idleMsMax))) {
         hasStarted = true
-        const [, data] = /^data: (.*)$/.exec(line.toString()) ?? []
-        if (data !== undefined) yield JSON.parse(data)
+        // Only the empty line after an event shows that it is complete.
+        if (line.length === 0 && data !== undefined) yield JSON.parse(data)
+        data = /^data: (.*)$/s.exec(line.toString())?.[1]
       }
     } catch (error) {
       if (!(hasStarted && error instanceof CliError)) throw error
@@ -185,13 +220,17 @@ export class BrokerHttpClient implements HttpClient {
   }
 
   /** Yields the body of a response as it arrives. Throws a CliError if the broker hangs. */
-  async *stream(request: StreamRequest, signal?: AbortSignal): AsyncGenerator<Buffer> {
+  async *stream(
+    request: StreamRequest,
+    signal?: AbortSignal,
+    idleMsMax = STREAM_IDLE_MS_MAX,
+  ): AsyncGenerator<Buffer> {
     const sink = new PassThrough()
     const abandoned = new AbortController()
     const ended = request(this.#createClient(sink, [signal, abandoned.signal]))
     void Promise.allSettled([ended]).then(() => sink.end())
     const timeOut = () => abandoned.abort(timeoutError(this.address))
-    const startTimer = () => this.#io.environment.setTimer(STREAM_IDLE_MS_MAX, timeOut)
+    const startTimer = () => this.#io.environment.setTimer(idleMsMax, timeOut)
     let timer = startTimer()
     try {
       for await (const chunk of sink) {
@@ -229,11 +268,9 @@ export class BrokerHttpClient implements HttpClient {
     const { status, headers, text } = await this.#exchange(request, { waitMs })
     if (request.sink && status < 300) return new Response(null, { status: 204 })
     const body = parseObject(text)
-    if (body === null)
-      throw new CliError(
-        `the HTTP server at ${this.address} did not return JSON: check that it is a Millrace broker`,
-      )
+    if (body === null) throw this.#foreignResponseError('JSON')
     if (status >= 300) throw this.#responseError(status, body)
+    this.#contact = 'working'
     return new Response(text, { status, headers: headers as Record<string, string> })
   }
 
@@ -249,6 +286,12 @@ export class BrokerHttpClient implements HttpClient {
       this.#hasResponded = false
       throw this.explain(error, broker)
     }
+  }
+
+  #foreignResponseError(expected: string): CliError {
+    return new CliError(
+      `the HTTP server at ${this.address} did not return ${expected}: check that it is a Millrace broker`,
+    )
   }
 
   #responseError(status: number, problem: object): BrokerHttpError {

@@ -31,3 +31,10 @@ export function nullIfNotFound(error: unknown): null {
   if (hasHttpStatus(error, 404)) return null
   throw error
 }
+
+/** Returns whether a failed request may succeed later: it met anything but a broker's own, final rejection. */
+export function isTemporary(error: unknown): error is CliError {
+  if (!(error instanceof BrokerHttpError)) return error instanceof CliError && error.exitCode !== EXIT_USAGE
+  const isFromBroker = String(error.problem.type).startsWith('urn:millrace:')
+  return !isFromBroker || error.status >= 500 || hasHttpStatus(error, 408, 429)
+}
