@@ -16,6 +16,7 @@ function locksOf(
   return new LockRouter({
     partitionCount: 1,
     allPartitions: [0],
+    isIsolated: false,
     partitionOf: () => 0,
     peerOf: () => undefined,
     environment,
