@@ -8,6 +8,11 @@ import { type BrokerOptionValues, brokerOptions } from '../options/broker-option
 import type { BrokerOptions } from '../options/broker-options.ts'
 import type { NonKafkaListener } from '../options/listeners.ts'
 
+interface TlsSettings extends BrokerSettings, ErrorBoundaryOptions {
+  /** Receives every terminator that is opened, so that the metrics report the expiry of its certificate. */
+  readonly tlsByListener: Map<string, TlsTerminator>
+}
+
 interface ListenerTlsOptions {
   /** The name of a Kafka listener, or of the HTTP, Redis or gRPC listener. */
   readonly name: NonKafkaListener | (string & {})
@@ -24,7 +29,7 @@ interface ListenerTlsOptions {
  * @throws TlsError if the certificates cannot be used
  */
 export async function openListenerTls(
-  { options, environment, logger, errorBoundary }: BrokerSettings & ErrorBoundaryOptions,
+  { options, environment, logger, errorBoundary, tlsByListener }: TlsSettings,
   { name, metadata, protocol }: ListenerTlsOptions,
 ): Promise<TlsTerminator | null> {
   if (!options.protocolOf(name).endsWith('SSL')) return null
@@ -48,6 +53,7 @@ export async function openListenerTls(
     protocol,
     handshakesMax,
   })
+  tlsByListener.set(name, tlsTerminator)
   metadata?.subscribe(({ kind }) => {
     if (kind === 'broker-configs-changed') void tlsTerminator.reload()
   })
@@ -64,7 +70,8 @@ export async function openPeerTls({
   environment,
   logger,
   errorBoundary,
-}: BrokerSettings & ErrorBoundaryOptions): Promise<TlsTerminator | null> {
+  tlsByListener,
+}: TlsSettings): Promise<TlsTerminator | null> {
   if (options.peerListener === null || !options.protocolOf('PEER').endsWith('SSL')) return null
   const peerOptions = options.forListener('PEER')
   const mutualTlsOptions: TlsOptions = {
@@ -72,7 +79,15 @@ export async function openPeerTls({
       name === 'ssl.client.auth' ? ('required' as TlsOptionValues[typeof name]) : peerOptions.get(name),
   }
   const { TlsTerminator } = await import('../../security/tls/tls-terminator.ts')
-  return TlsTerminator.open({ name: 'PEER', options: mutualTlsOptions, environment, logger, errorBoundary })
+  const tlsTerminator = await TlsTerminator.open({
+    name: 'PEER',
+    options: mutualTlsOptions,
+    environment,
+    logger,
+    errorBoundary,
+  })
+  tlsByListener.set('PEER', tlsTerminator)
+  return tlsTerminator
 }
 
 /**

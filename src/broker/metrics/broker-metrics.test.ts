@@ -1,9 +1,10 @@
-import { expect, it } from 'vitest'
+import { expect, it, vi } from 'vitest'
+import { ManualEnvironment } from '../../base/environment.ts'
 import { BrokerMetrics } from './broker-metrics.ts'
 import { gauge, gaugeBy } from './metric-family.ts'
 
 it('escapes help texts and label values, and writes values that are not finite', async () => {
-  const metrics = new BrokerMetrics()
+  const metrics = new BrokerMetrics(new ManualEnvironment())
   metrics.add([
     gaugeBy(['group', 'id'], 'a', 'One\n"two" \\.', () => [['x"} 1\n\\', 7, Number.POSITIVE_INFINITY]]),
     gauge('b', 'Help.', () => Number.NaN),
@@ -16,4 +17,17 @@ a{group="x\"} 1\n\\",id="7"} +Inf
 # TYPE b gauge
 b NaN
 `)
+})
+
+it('responds while a source hangs, and does not call that source again', async () => {
+  const environment = new ManualEnvironment()
+  const metrics = new BrokerMetrics(environment)
+  const prepare = vi.fn(() => new Promise<void>(() => {}))
+  metrics.add({ prepare, families: [gauge('stalled', 'Help.', () => 1)] })
+  for (let count = 0; count < 2; count++) {
+    const scrape = metrics.scrape()
+    environment.advance(3_000)
+    expect((await scrape).text).toContain('stalled 1')
+  }
+  expect(prepare).toHaveBeenCalledOnce()
 })

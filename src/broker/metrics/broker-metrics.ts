@@ -1,6 +1,11 @@
+import { getOrCreate } from '../../base/collections.ts'
+import type { Environment } from '../../base/environment.ts'
+import { withTimeout } from '../../base/timing.ts'
 import type { MetricFamily, MetricSample, MetricSource } from './metric-family.ts'
 
 const CONTENT_TYPE = 'text/plain; version=0.0.4; charset=utf-8'
+/** A hung disk blocks every file system call, and the scrape that reports it must not time out. */
+const PREPARE_MS_MAX = 3_000
 
 /** The body and content type of a response to a Prometheus scrape. */
 interface ScrapeResponse {
@@ -15,6 +20,13 @@ interface ScrapeResponse {
 export class BrokerMetrics {
   readonly #sources: MetricSource[] = []
   #pendingScrape: Promise<ScrapeResponse> | null = null
+  /** The preparations in progress. A hung one is not repeated, because each call can occupy an I/O thread. */
+  readonly #preparing = new Map<MetricSource, Promise<void>>()
+  readonly #environment: Environment
+
+  constructor(environment: Environment) {
+    this.#environment = environment
+  }
 
   add(...sources: readonly (MetricSource | MetricFamily[])[]): void {
     for (const source of sources) this.#sources.push(Array.isArray(source) ? { families: source } : source)
@@ -34,7 +46,12 @@ export class BrokerMetrics {
   }
 
   async #scrape(): Promise<ScrapeResponse> {
-    await Promise.all(this.#sources.map((source) => source.prepare?.()))
+    const preparations = this.#sources.map((source) =>
+      getOrCreate(this.#preparing, source, () =>
+        Promise.resolve(source.prepare?.()).finally(() => this.#preparing.delete(source)),
+      ),
+    )
+    await withTimeout(this.#environment, PREPARE_MS_MAX, Promise.all(preparations), null)
     return { contentType: CONTENT_TYPE, text: this.families.map(formatFamily).join('\n') }
   }
 }

@@ -1,4 +1,5 @@
 import type { ErrorBoundary } from '../../base/error-boundary.ts'
+import type { Encryption } from '../../base/tls-termination-types.ts'
 import type { AdmissionControl } from '../../gateway/admission/admission-control.ts'
 import type { HttpRequestStats } from '../../gateway/admission/http-request-stats.ts'
 import { errorName } from '../../protocol/error-codes.ts'
@@ -23,6 +24,19 @@ export function internalErrorMetric(errorBoundary: ErrorBoundary): MetricFamily 
     'millrace_internal_errors_total',
     'Number of unexpected exceptions that failed a request or closed a connection, on any listener. Each one is a bug.',
     () => errorBoundary.count,
+  )
+}
+
+/** Returns the gauge of the certificate expiry of every listener that uses TLS. */
+export function certificateMetric(tlsByListener: ReadonlyMap<string, Encryption>): MetricFamily {
+  return gaugeBy(
+    ['listener'],
+    'millrace_certificate_expiration_timestamp_seconds',
+    'Earliest expiry time in the TLS certificate chain of a listener, in seconds since the Unix epoch. Covers the Kafka listeners, HTTP, RESP, RLS, PORTAL and PEER. For a PKCS12 keystore, covers only the leaf certificate.',
+    () =>
+      [...tlsByListener].flatMap(([name, { certificateExpiresMs }]): Series[] =>
+        certificateExpiresMs === null ? [] : [[name, certificateExpiresMs / 1000]],
+      ),
   )
 }
 
@@ -104,15 +118,6 @@ function memoryFamilies(listeners: readonly KafkaListener[]): readonly MetricFam
 function listenerFamilies(listeners: readonly KafkaListener[]): readonly MetricFamily[] {
   const perListener = metricsPer(['listener'], () => listeners.map((each) => [each.name, each] as const))
   return [
-    gaugeBy(
-      ['listener'],
-      'millrace_certificate_expiration_timestamp_seconds',
-      'Expiry time of the TLS certificate of a Kafka listener, in seconds since the Unix epoch.',
-      () =>
-        listeners.flatMap(({ name, certificateExpiresMs }): Series[] =>
-          certificateExpiresMs === null ? [] : [[name, certificateExpiresMs / 1000]],
-        ),
-    ),
     perListener.gauge(
       'millrace_connections',
       'Number of open Kafka client connections.',

@@ -197,14 +197,6 @@ export class KafkaListener {
     return this.#options.name
   }
 
-  /**
-   * When the TLS certificate expires, in ms since the Unix epoch, or null if there is no certificate or its
-   * expiry is unknown.
-   */
-  get certificateExpiresMs(): number | null {
-    return this.#options.encryption?.certificateExpiresMs ?? null
-  }
-
   /** The client certificate that the broker needs to connect to this listener, if any. See `Encryption`. */
   get requiredCertificate(): CertificateWithKey | null {
     return this.#options.encryption?.clientCertificate ?? null

@@ -56,6 +56,8 @@ export interface ResolvedSettings extends BrokerSettings {
   readonly admission: AdmissionControl
   readonly isolation: Isolation
   readonly errorBoundary: ErrorBoundary
+  /** The TLS layer of every listener that has one. */
+  readonly tlsByListener: Map<string, TlsTerminator>
 }
 
 /** The components that live as long as the broker, in the order in which startup creates them. */

@@ -31,6 +31,7 @@ import { groupLagMetrics } from '../metrics/group-lag.ts'
 import { gauge } from '../metrics/metric-family.ts'
 import { linkSyncMetrics, mirrorMetrics } from '../metrics/mirror-metrics.ts'
 import {
+  certificateMetric,
   endpointMetrics,
   httpMetrics,
   internalErrorMetric,
@@ -64,7 +65,7 @@ const CLOSE_TIMEOUT_MS = 2000
  */
 export class BrokerHttpServer {
   readonly health = new HealthProbes()
-  readonly metrics = new BrokerMetrics()
+  readonly metrics: BrokerMetrics
   /** The broker's file system, wrapped to collect disk metrics. */
   readonly fileSystem: MeteredFileSystem
   /** The admission controls whose listeners the metrics report. */
@@ -91,6 +92,7 @@ export class BrokerHttpServer {
   private constructor(settings: ResolvedSettings) {
     const { environment, fileSystem } = settings
     this.#settings = settings
+    this.metrics = new BrokerMetrics(environment)
     this.admissions = [settings.admission]
     this.portalStats = new HttpRequestStats(environment)
     this.#loopDelay = new EventLoopDelayMonitor(environment)
@@ -114,6 +116,7 @@ export class BrokerHttpServer {
     metrics.add(processMetrics(server.#loopDelay), [ready], diskMetrics(server.fileSystem))
     const endpoints = () => server.admissions.flatMap((admission) => admission.endpoints)
     metrics.add(endpointMetrics(endpoints), [internalErrorMetric(settings.errorBoundary)])
+    metrics.add([certificateMetric(settings.tlsByListener)])
     const stats = new HttpRequestStats(environment)
     metrics.add(httpMetrics('http', stats), httpMetrics('portal', server.portalStats))
     const isExplicitlyConfigured = settings.isHttpListenerOptional !== true

@@ -131,6 +131,7 @@ export class Broker {
       fileSystem: nodeFileSystem,
       network: nodeNetwork,
       errorBoundary: ErrorBoundary.of(input),
+      tlsByListener: new Map(),
       isolation: new Isolation(),
       admission: createEndpointAdmission(withClock),
       services: BUILT_IN_SERVICES.map((service) => service.clone()),

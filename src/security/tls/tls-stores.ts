@@ -1,6 +1,13 @@
 import { createPrivateKey, X509Certificate } from 'node:crypto'
 import { readFile, stat } from 'node:fs/promises'
-import { createSecureContext, getCiphers, type SecureContextOptions, type SecureVersion } from 'node:tls'
+import { Socket } from 'node:net'
+import {
+  createSecureContext,
+  getCiphers,
+  type SecureContextOptions,
+  type SecureVersion,
+  TLSSocket,
+} from 'node:tls'
 import { tryOrNull } from '../../base/errors.ts'
 import { TlsError, type TlsOptions } from './tls-options.ts'
 
@@ -8,7 +15,7 @@ import { TlsError, type TlsOptions } from './tls-options.ts'
 export interface TlsStores {
   readonly context: SecureContextOptions
   /**
-   * The certificate chain presented to clients, leaf first. Empty for a PKCS12 keystore, which is not parsed.
+   * The certificate chain presented to clients, leaf first. Empty for a PKCS12 keystore: see `withLeafCertificate`.
    */
   readonly chain: readonly X509Certificate[]
   /** The CA certificates used to verify client certificates. */
@@ -112,6 +119,19 @@ async function loadKeystore(options: TlsOptions): Promise<Keystore> {
   if (bytes[0] !== DER_SEQUENCE)
     throw unsupportedFormatError('ssl.keystore.location', location, bytes, 'KEYSTORE')
   return { pfx: bytes, passphrase: options.get('ssl.keystore.password') ?? password ?? '', chain: [] }
+}
+
+/**
+ * Adds the leaf certificate of a PKCS12 keystore. Decrypting the keystore blocks the event loop, so call this only for
+ * stores that have changed.
+ */
+export function withLeafCertificate(stores: TlsStores): TlsStores {
+  if (stores.chain.length > 0) return stores
+  // Node.js has no PKCS12 parser, but an unconnected TLS socket returns its own certificate.
+  const socket = new TLSSocket(new Socket(), { secureContext: createSecureContext(stores.context) })
+  const leaf = socket.getX509Certificate()
+  socket.destroy()
+  return { ...stores, chain: leaf === undefined ? [] : [leaf] }
 }
 
 /**

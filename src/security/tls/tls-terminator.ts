@@ -18,7 +18,7 @@ import { PeriodicTask } from '../../base/timing.ts'
 import type { CertificateWithKey, MutualEncryption, TlsClient } from '../../base/tls-termination-types.ts'
 import { certificateNameOf, PrincipalMapper } from './principal-mapper.ts'
 import { TlsError, type TlsOptions } from './tls-options.ts'
-import { loadTlsStores, type TlsStores } from './tls-stores.ts'
+import { loadTlsStores, type TlsStores, withLeafCertificate } from './tls-stores.ts'
 
 interface TlsTerminatorOptions extends ErrorBoundaryOptions {
   /** The listener name, for log messages. */
@@ -97,7 +97,7 @@ export class TlsTerminator implements MutualEncryption {
   private constructor(options: TlsTerminatorOptions, stores: TlsStores) {
     const clientAuth = options.options.get('ssl.client.auth')
     this.#options = options
-    this.#stores = stores
+    this.#stores = withLeafCertificate(stores)
     this.#clientAuth = clientAuth
     this.#log = new LogThrottle(options.logger, options.environment)
     this.#errorBoundary = ErrorBoundary.of(options)
@@ -209,7 +209,7 @@ export class TlsTerminator implements MutualEncryption {
       const stores = await loadTlsStores(options)
       if (isSameJson(stores.context, this.#stores.context)) return true
       this.#server.setSecureContext(stores.context)
-      this.#stores = stores
+      this.#stores = withLeafCertificate(stores)
       this.#outboundContext = null
       this.#lastReloadError = ''
       this.#lastExpiryWarningMs = Number.NEGATIVE_INFINITY

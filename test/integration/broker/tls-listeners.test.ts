@@ -8,11 +8,15 @@ import { connect } from 'node:tls'
 import { beforeAll, expect, it, onTestFinished } from 'vitest'
 import { ManualEnvironment } from '../../../src/base/environment.ts'
 import type { CertificateWithKey } from '../../../src/cli/security/certificates.ts'
+import { webhooks } from '../../../src/extensions/webhooks/service.ts'
 import { ERROR_CODES } from '../../../src/protocol/error-codes.ts'
+import { allListenerSettings, LISTENERS } from '../../support/brokers/all-listeners.ts'
 import { MemoryBroker } from '../../support/brokers/memory-broker.ts'
 import { MemoryCluster } from '../../support/brokers/memory-cluster.ts'
+import { Scrape } from '../../support/clients/metrics-scrape.ts'
 import { type TlsMaterial, tlsMaterial } from '../../support/data/tls-material.ts'
 import { recordingLogger } from '../../support/fakes/recording-logger.ts'
+import { run } from '../../support/runtime/child-process.ts'
 import { freePorts } from '../../support/runtime/free-ports.ts'
 import { testDirectory } from '../../support/runtime/test-directory.ts'
 import { advanceUntilSettled, nextTurn, until } from '../../support/runtime/wait.ts'
@@ -35,6 +39,39 @@ const start = async (settings: Readonly<Record<string, string>>): Promise<Memory
   onTestFinished(() => broker.stop())
   return broker
 }
+
+async function reportedExpiry({ broker }: MemoryBroker, listener: string): Promise<Date> {
+  const scrape = new Scrape((await broker.metrics!.scrape()).text)
+  return new Date(scrape.value('millrace_certificate_expiration_timestamp_seconds', { listener })! * 1000)
+}
+
+it('every listener reports the expiry of its own certificate', async () => {
+  const settings = allListenerSettings(material)
+  const expiries = Object.keys(LISTENERS).map((name, index) => [name, new Date(`${2090 + index}`)] as const)
+  for (const [name, notAfter] of expiries) {
+    const { key, certificate } = await material.issue(name, { notBefore: new Date('2020'), notAfter })
+    settings[`listener.name.${name.toLowerCase()}.ssl.keystore.key`] = key
+    settings[`listener.name.${name.toLowerCase()}.ssl.keystore.certificate.chain`] = certificate
+  }
+  const broker = await MemoryBroker.start(settings, { services: [webhooks.clone()] })
+  onTestFinished(() => broker.stop())
+  for (const [name, notAfter] of expiries) expect(await reportedExpiry(broker, name), name).toEqual(notAfter)
+})
+
+it('a listener reports the expiry of a certificate in a PKCS12 keystore', async () => {
+  const directory = testDirectory()
+  writeFileSync(join(directory, 'store.pem'), `${material.server.key}\n${material.server.certificate}`)
+  const args = 'pkcs12 -export -in store.pem -out store.p12 -passout pass:secret'.split(' ')
+  await run('openssl', args, { directory, timeoutMs: 60_000 })
+  const broker = await MemoryBroker.start({
+    'http.listener': '127.0.0.1:0',
+    'listener.security.protocol.map': 'PLAINTEXT:PLAINTEXT,HTTP:SSL',
+    'ssl.keystore.location': join(directory, 'store.p12'),
+    'ssl.keystore.password': 'secret',
+  })
+  onTestFinished(() => broker.stop())
+  expect(await reportedExpiry(broker, 'HTTP')).toEqual(new Date('2100'))
+})
 
 it('HTTP is served over TLS', async () => {
   const broker = await start({
