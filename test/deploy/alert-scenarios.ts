@@ -4,7 +4,7 @@ export type Samples = Readonly<Record<string, string>>
 /** A failure that lasts long enough for most alerts. */
 export const MINUTES = 100
 
-const constant = (value: number, minutes = MINUTES) => `${value}x${minutes}`
+const constant = (value: number) => `${value}x${MINUTES}`
 const growing = (perMinute: number, from = 0) => `${from}${perMinute < 0 ? '' : '+'}${perMinute}x${MINUTES}`
 const stays = (series: string, value = 1): Samples[] => [{ [series]: constant(value) }]
 const grows = (series: string, perMinute = 1): Samples[] => [{ [series]: growing(perMinute) }]
@@ -32,7 +32,7 @@ const moves = (name: string, value: number): Samples[] => [
 
 const BROKER = { millrace_build_info: constant(1) }
 
-/** By alert, without its prefix, the written failures that must fire it. `alerts.test.ts` records the others from brokers. */
+/** By alert, without its prefix, the written failures that must fire it. `alert-failures.ts` has the real ones. */
 export const WRITTEN_SCENARIOS: Readonly<Record<string, readonly Samples[]>> = {
   CertificateExpiring: stays(
     'millrace_certificate_expiration_timestamp_seconds{listener="SSL"}',
@@ -57,35 +57,16 @@ export const WRITTEN_SCENARIOS: Readonly<Record<string, readonly Samples[]>> = {
   ],
   LinkSyncErrors: stays('millrace_link_sync_errors{link="a"}'),
   FrequentElections: grows('millrace_leader_elections_total'),
-  ArchiveUploadsFailing: stays('millrace_archive_failing_partitions'),
   ArchiveUploadsLagging: grows('millrace_archive_upload_lag_seconds{topic="a"}', 60),
-  ArchiveReadErrors: grows('millrace_archive_read_errors_total'),
   ArchiveDeletionsFailing: grows('millrace_archive_delete_errors_total'),
-  ErasureOverdue: [{ millrace_erasure_oldest_open_seconds: growing(60, 86_000) }],
-  ErasureFailing: grows('millrace_erasure_failures_total'),
-  EncryptionKeyUnavailable: grows('millrace_encryption_key_reload_failures'),
-  EncryptionIncomplete: [{ millrace_encryption_unencrypted_bytes: constant(4_096, 1_500) }],
-  DirectoryFailed: stays('millrace_directory_failed'),
-  DiskFull: stays('millrace_disk_full'),
-  DiskSpaceCritical: stays('millrace_disk_space_low', 2),
   DiskSpaceLow: stays('millrace_disk_space_low'),
   DiskFillingUp: [
     { millrace_disk_free_bytes: growing(-1e8, 25e9), millrace_disk_size_bytes: constant(1e11) },
   ],
-  DiskStalled: stays('millrace_disk_stalled'),
   DiskSlow: happensOnce('millrace_disk_slow_total'),
-  FsyncLatencyHigh: allSlow('millrace_disk_sync_duration_seconds', 'file="log",'),
-  PartitionsUnwritable: stays('millrace_partitions_unwritable{reason="full"}'),
   CorruptionDetected: [
     ...stays('millrace_partitions_corrupt'),
-    { millrace_scrub_corruptions_total: '0x30 1x30' },
-  ],
-  RecordsNotDurable: [
-    {
-      millrace_partition_end_offset: constant(9),
-      millrace_partition_high_watermark: constant(5),
-      'millrace_disk_written_bytes_total{file="log"}': constant(900),
-    },
+    ...happensOnce('millrace_scrub_corruptions_total'),
   ],
   RetentionHeld: [{ millrace_retention_held_partitions: constant(1), millrace_disk_space_low: constant(1) }],
   LogCleanupFailing: [
@@ -98,8 +79,10 @@ export const WRITTEN_SCENARIOS: Readonly<Record<string, readonly Samples[]>> = {
   IdempotencyKeysHigh: [
     { millrace_idempotency_keys: constant(70), millrace_idempotency_keys_max: constant(100) },
   ],
-  ConnectionsRejected: grows('millrace_connections_rejected_total', 5),
-  RequestFailures: grows('millrace_request_failures_total{api="Produce"}', 5),
+  ConnectionsRejected: [
+    ...grows('millrace_connections_rejected_total', 5),
+    { millrace_connections_rejected_total: '_x30 700x30' },
+  ],
   InternalErrors: happensOnce('millrace_internal_errors_total'),
   StorageErrors: happensOnce('millrace_request_errors_total{api="Produce",error="KAFKA_STORAGE_ERROR"}'),
   ClusterFenced: stays('millrace_cluster_fenced'),
@@ -128,14 +111,91 @@ export const WRITTEN_SCENARIOS: Readonly<Record<string, readonly Samples[]>> = {
   JobBacklogOld: moves('millrace_jobs_oldest_waiting_seconds', 1_000),
   JobBacklogGrowing: grows('millrace_jobs{queue="a",state="waiting"}', 100),
   JobMetricsMissing: [{ 'millrace_jobs_workers{queue="a"}': '1x30 stale' }],
-  BackupMissing: [BROKER],
-  BackupOld: [
-    { millrace_backup_last_timestamp_seconds: constant(1), millrace_backup_interval_seconds: constant(60) },
-  ],
-  BackupPartial: stays('millrace_backup_partitions_behind'),
-  StandbyBehind: grows('millrace_standby_lag_seconds', 60),
-  StandbyLagUnknown: ['7 8 Inf+0x30', '7 8 9x30', '7 8 stale'].map((values) => ({
-    millrace_standby_lag_seconds: values,
-  })),
   StandbyPartial: stays('millrace_standby_partitions_behind'),
 }
+
+/** Written samples that also show when an alert must not fire. */
+export interface Timeline {
+  readonly alert: string
+  readonly samples: Samples
+  /** By minute, the number of series for which the alert fires. */
+  readonly firing: Readonly<Record<number, number>>
+}
+
+const byLabel = (name: string, label: string, values: Samples): Samples =>
+  Object.fromEntries(Object.entries(values).map(([key, each]) => [`${name}{${label}="${key}"}`, each]))
+
+const LAST_BACKUP = 'millrace_backup_last_timestamp_seconds'
+const FOLLOWERS = byLabel('millrace_standby_lag_seconds', 'instance', {
+  current: '7+0.1x15',
+  'no backups': '7+60x15',
+  restarted: '7 8 Inf+0x13',
+  killed: '7 8x14',
+  'machine down': '7 8 stale',
+})
+
+export const TIMELINES: readonly Timeline[] = [
+  {
+    // No scheduler, then one without a backup, then backups, and then no scheduler again.
+    alert: 'BackupMissing',
+    samples: { millrace_build_info: '1x200', [LAST_BACKUP]: '_x50 0x49 6000+60x29 stale' },
+    firing: { 25: 0, 30: 1, 90: 1, 110: 0, 170: 1 },
+  },
+  {
+    // Hourly backups stop, while a second scheduler has an older file.
+    alert: 'BackupOld',
+    samples: {
+      ...byLabel(LAST_BACKUP, 'instance', { a: '1+60x240 14401x240', b: '1x480' }),
+      'millrace_backup_interval_seconds{instance="a"}': '3600x480',
+    },
+    firing: { 385: 0, 405: 1 },
+  },
+  {
+    // The time of the backup is in the future.
+    alert: 'BackupOld',
+    samples: { [LAST_BACKUP]: constant(999_999), millrace_backup_interval_seconds: constant(60) },
+    firing: { 10: 1 },
+  },
+  { alert: 'BackupPartial', samples: { millrace_backup_partitions_behind: constant(2) }, firing: { 30: 1 } },
+  { alert: 'StandbyBehind', samples: FOLLOWERS, firing: { 2: 0, 6: 1 } },
+  { alert: 'StandbyLagUnknown', samples: FOLLOWERS, firing: { 2: 0, 6: 3 } },
+  {
+    alert: 'ErasureOverdue',
+    samples: { millrace_erasure_oldest_open_seconds: '0+60x1500' },
+    firing: { 1440: 0, 1500: 1 },
+  },
+  {
+    alert: 'ErasureFailing',
+    samples: byLabel('millrace_erasure_failures_total', 'instance', {
+      failing: growing(1),
+      recovered: constant(3),
+    }),
+    firing: { 15: 0, 100: 1 },
+  },
+  {
+    alert: 'EncryptionKeyUnavailable',
+    samples: byLabel('millrace_encryption_key_reload_failures', 'instance', {
+      failing: growing(1),
+      recovered: '1 0x100',
+    }),
+    firing: { 15: 0, 100: 1 },
+  },
+  {
+    alert: 'EncryptionIncomplete',
+    samples: byLabel('millrace_encryption_unencrypted_bytes', 'instance', {
+      stuck: '4096x1500',
+      finished: '4096x50 0x1450',
+    }),
+    firing: { 15: 0, 1500: 1 },
+  },
+  {
+    alert: 'ConsumerStalled',
+    samples: byLabel('millrace_group_lag_records', 'group', {
+      'down for an hour': '0+1x60 0x40',
+      'runs every ten minutes': Array(10).fill('0+100x9').join(' '),
+      'before a transaction marker': '0x10 1x90',
+      'catching up': growing(-10, 5_000),
+    }),
+    firing: { 20: 0, 25: 1, 35: 1, 60: 1, 62: 0, 100: 0 },
+  },
+]

@@ -1,22 +1,24 @@
-import { readFileSync, writeFileSync } from 'node:fs'
-import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { parse } from 'yaml'
 import { BACKUP_METRICS, STANDBY_METRICS } from '../../src/cli/backup/metrics-file.ts'
 import { jobService } from '../../src/extensions/jobs/service.ts'
 import { scheduler } from '../../src/extensions/scheduler/service.ts'
 import { webhooks } from '../../src/extensions/webhooks/service.ts'
 import { NetworkedCluster } from '../support/brokers/networked-cluster.ts'
 import { seriesOf } from '../support/checkers/promql.ts'
-import { runUnchecked } from '../support/runtime/child-process.ts'
-import { testDirectory } from '../support/runtime/test-directory.ts'
-import { MINUTES, type Samples, WRITTEN_SCENARIOS } from './alert-scenarios.ts'
-import { CHART, lacksTools, TOOL_MS } from './manifests.ts'
+import { run } from '../support/runtime/child-process.ts'
+import { FAILURES } from './alert-failures.ts'
+import {
+  expectFiring,
+  expectTimeline,
+  extend,
+  RULES,
+  RULES_PATH,
+  type Snapshot,
+  snapshotOf,
+} from './alert-rules.ts'
+import { MINUTES, type Samples, TIMELINES, WRITTEN_SCENARIOS } from './alert-scenarios.ts'
+import { lacksTools, TOOL_MS } from './manifests.ts'
 
-const RULES_TEXT = readFileSync(join(CHART, 'prometheus-alerts.yml'), 'utf8')
-const RULES = (
-  parse(RULES_TEXT) as { groups: { rules: { alert: string; for?: string }[] }[] }
-).groups.flatMap(({ rules }) => rules)
 const SETTINGS = { 'http.listener': '127.0.0.1:0' }
 const IDS = [1, 2, 3]
 
@@ -27,58 +29,28 @@ const OUTAGES = [
   [3, ['ClusterMissing']],
 ] as const
 
-/** Expects that exactly these alerts fire at some time in each scenario. */
-async function expectFiring(
-  alerts: readonly string[],
-  scenarios: readonly Samples[],
-  rules = RULES,
-  minutes = MINUTES,
-) {
-  const tests = scenarios.map((samples) => ({
-    name: JSON.stringify(samples).slice(0, 200),
-    interval: '1m',
-    input_series: Object.entries(samples).map(([series, values]) => ({ series, values })),
-    promql_expr_test: [
-      {
-        expr: 'max by (alertname) (max_over_time(ALERTS{alertstate="firing"}[2d]))',
-        eval_time: `${minutes}m`,
-        exp_samples: alerts.map((name) => ({ labels: `{alertname="Millrace${name}"}`, value: 1 })),
-      },
-    ],
-  }))
-  const directory = testDirectory()
-  writeFileSync(join(directory, 'rules.yml'), JSON.stringify({ groups: [{ name: 'all', rules }] }))
-  writeFileSync(join(directory, 'tests.yml'), JSON.stringify({ rule_files: ['rules.yml'], tests }))
-  const { code, stdout, stderr } = await runUnchecked('promtool', ['test', 'rules', 'tests.yml'], {
-    directory,
-    timeoutMs: TOOL_MS,
-  })
-  expect(code, stdout + stderr).toBe(0)
-}
+const RECORDED = [
+  'Down',
+  ...OUTAGES.flatMap(([, alerts]) => alerts),
+  ...FAILURES.flatMap(({ alerts }) => alerts),
+]
+const CRITICAL = RULES.filter(({ labels }) => labels.severity === 'critical')
 
-/** The values of the series that the rules use, at one time. */
-type Snapshot = ReadonlyMap<string, string>
-
-/** Holds each snapshot for some minutes. Backups run all the time. */
-function extend(...phases: readonly (readonly [Snapshot, minutes: number])[]): Samples {
-  const names = new Set(phases.flatMap(([snapshot]) => [...snapshot.keys()]))
-  const valuesOf = (name: string) =>
-    phases.flatMap(([snapshot, minutes]) => Array(minutes).fill(snapshot.get(name) ?? 'stale')).join(' ')
-  return {
-    ...Object.fromEntries(Array.from(names, (name) => [name, valuesOf(name)])),
-    millrace_backup_last_timestamp_seconds: `1+60x${MINUTES}`,
-  }
-}
+const nameOf = ({ alert }: { alert: string }) => alert.replace('Millrace', '')
 
 it('has a scenario for every alert', () => {
-  const covered = new Set([
-    'Down',
-    ...Object.keys(WRITTEN_SCENARIOS),
-    ...OUTAGES.flatMap(([, alerts]) => alerts),
-  ])
-  expect(Array.from(covered, (name) => `Millrace${name}`).sort()).toEqual(
-    RULES.map(({ alert }) => alert).sort(),
-  )
+  const fired = TIMELINES.filter(({ firing }) => Object.values(firing).some((count) => count > 0))
+  const covered = new Set([...RECORDED, ...Object.keys(WRITTEN_SCENARIOS), ...fired.map(nameOf)])
+  expect([...covered].sort()).toEqual(RULES.map(nameOf).sort())
+})
+
+it('has a real failure for every critical alert', () => {
+  expect(CRITICAL.map(nameOf).filter((name) => !RECORDED.includes(name))).toEqual([])
+})
+
+it.skipIf(lacksTools('promtool')).each(FAILURES)('alerts fire if $name', async ({ alerts, record }) => {
+  const rules = RULES.filter((rule) => CRITICAL.includes(rule) || alerts.includes(nameOf(rule)))
+  await expectFiring(alerts, [await record()], rules)
 })
 
 describe.skipIf(lacksTools('promtool'))('the alerts', () => {
@@ -90,13 +62,10 @@ describe.skipIf(lacksTools('promtool'))('the alerts', () => {
 
   async function scrape(): Promise<Snapshot> {
     await cluster.pass(12_000)
-    const snapshot = new Map<string, string>()
+    const snapshot = new Map<string, number>()
     for (const [id, { broker }] of cluster.running) {
-      const text = `up 1\n${await (await cluster.done(fetch(`${broker.httpUrl}/metrics`))).text()}`
-      // The memory and the open files are those of the test runner.
-      for (const [, name, labels = '', value] of text.matchAll(/^(\w+)(?:\{(.*)\})? (\S+)$/gm))
-        if (RULES_TEXT.includes(name!) && !name!.startsWith('process_'))
-          snapshot.set(`${name}{job="millrace",instance="${id}",${labels}}`, value!)
+      const text = await (await cluster.done(fetch(`${broker.httpUrl}/metrics`))).text()
+      for (const [series, value] of snapshotOf(text, id)) snapshot.set(series, value)
     }
     return snapshot
   }
@@ -108,7 +77,7 @@ describe.skipIf(lacksTools('promtool'))('the alerts', () => {
     rollingRestart.push(await scrape())
     for (const id of IDS) {
       await cluster.stop(id)
-      rollingRestart.push(new Map(await scrape()).set(`up{job="millrace",instance="${id}",}`, '0'))
+      rollingRestart.push(new Map(await scrape()).set(`up{job="millrace",instance="${id}",}`, 0))
       await cluster.done(cluster.start(id, id, SETTINGS))
       rollingRestart.push(await scrape())
     }
@@ -136,15 +105,29 @@ describe.skipIf(lacksTools('promtool'))('the alerts', () => {
     expectFiring(alerts, [extend([outages[0]!, 5], [outages[count]!, MINUTES])]),
   )
 
-  it.each(Object.entries(WRITTEN_SCENARIOS))('fire for %s', async (name, scenarios) => {
+  function expectKnownSeries(scenarios: readonly Samples[]): void {
     for (const series of scenarios.flatMap(Object.keys)) {
-      if (series in BACKUP_METRICS || series in STANDBY_METRICS) continue
+      const name = series.split('{')[0]!
+      if (name in BACKUP_METRICS || name in STANDBY_METRICS) continue
       const labels = series.match(/\w+(?==)/g) ?? []
-      expect(known.get(series.split('{')[0]!)?.labels, series).toEqual(
-        expect.arrayContaining([...labels, 'job']),
-      )
+      expect(known.get(name)?.labels, series).toEqual(expect.arrayContaining([...labels, 'job']))
     }
-    const rule = RULES.find(({ alert }) => alert === `Millrace${name}`)!
-    await expectFiring([name], scenarios, [rule], rule.for === '24h' ? 1_500 : MINUTES)
+  }
+
+  it.each(Object.entries(WRITTEN_SCENARIOS))('fire for %s', async (name, scenarios) => {
+    expectKnownSeries(scenarios)
+    await expectFiring(
+      [name],
+      scenarios,
+      RULES.filter((rule) => nameOf(rule) === name),
+    )
   })
+
+  it.each(TIMELINES)('start and end $alert on time', async (timeline) => {
+    expectKnownSeries([timeline.samples])
+    await expectTimeline(timeline)
+  })
+
+  it('pass the linter of promtool', () =>
+    run('promtool', ['check', 'rules', '--lint-fatal', RULES_PATH], { timeoutMs: TOOL_MS }))
 })

@@ -1,10 +1,10 @@
-import { readFileSync, writeFileSync } from 'node:fs'
+import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, it } from 'vitest'
-import { parse } from 'yaml'
 import { run } from '../support/runtime/child-process.ts'
-import { packageRoot } from '../support/runtime/package-root.ts'
 import { testDirectory } from '../support/runtime/test-directory.ts'
+import { expectTimeline } from './alert-rules.ts'
+import { TIMELINES } from './alert-scenarios.ts'
 import {
   CHART,
   documentedValues,
@@ -15,9 +15,6 @@ import {
   render,
   TOOL_MS,
 } from './manifests.ts'
-
-const readYaml = (...path: string[]): object =>
-  parse(readFileSync(join(...path), 'utf8'), { maxAliasCount: -1 }) as object
 
 const chartRules = async (): Promise<RuleFile> =>
   find<RuleFile>(await render(documentedValues('monitoring.yaml')), 'PrometheusRule').spec!
@@ -31,13 +28,6 @@ async function testRules(alerts: object, tests: object): Promise<void> {
   await run('promtool', ['check', 'rules', '--lint-fatal', 'alerts.yml', 'capacity.yml'], options)
   await run('promtool', ['test', 'rules', 'tests.yml'], options)
 }
-
-it.skipIf(lacksTools('promtool'))('has alerts for a standby that fire, also if its follower was killed', () =>
-  testRules(
-    readYaml(CHART, 'prometheus-alerts.yml'),
-    readYaml(packageRoot, 'test/deploy/standby-alert-tests.yml'),
-  ),
-)
 
 describe.skipIf(lacksTools('helm', 'promtool'))('the Helm chart', () => {
   it('passes helm lint, and renders deploy/kubernetes.yaml', async () => {
@@ -85,9 +75,16 @@ describe.skipIf(lacksTools('helm', 'promtool'))('the Helm chart', () => {
   })
 
   it('has alerts for backups, erasure and encryption that fire', async () => {
-    const tests = readYaml(packageRoot, 'test/deploy/alert-tests.yml')
-    await testRules(readYaml(CHART, 'prometheus-alerts.yml'), tests)
-    await testRules(await chartRules(), tests)
+    const rules = (await chartRules()).groups.flatMap((group) => group.rules)
+    // The chart runs no standby.
+    for (const timeline of TIMELINES.filter(({ alert }) => !alert.startsWith('Standby'))) {
+      const samples = Object.entries(timeline.samples).map(([series, values]) => {
+        const [name, labels = '}'] = series.split('{')
+        const job = series.startsWith('millrace_backup') ? 'default/millrace/backup' : 'default/millrace'
+        return [`${name}{job="${job}",${labels}`, values]
+      })
+      await expectTimeline({ ...timeline, samples: Object.fromEntries(samples) }, rules)
+    }
   })
 
   it('has an example that reports when to add or remove a broker', async () => {
@@ -126,6 +123,6 @@ describe.skipIf(lacksTools('helm', 'promtool'))('the Helm chart', () => {
         },
       ],
     }))
-    await testRules({ groups: [] }, { rule_files: ['capacity.yml'], evaluation_interval: '4m', tests })
+    await testRules(await chartRules(), { rule_files: ['capacity.yml'], evaluation_interval: '4m', tests })
   })
 })

@@ -13,7 +13,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "Broker {{ $labels.instance }} is down"
-          description: "Prometheus cannot scrape the broker. Check that the process is running, and read the last lines of its log."
+          description: "Prometheus cannot scrape the broker. If the process has exited, read the last lines of its log, and start it. If it runs but does not respond, kill and restart it. If its disk is lost, see docs/operations/cluster.md#replace-a-disk-or-a-machine."
       - alert: MillraceClusterMissing
         expr: absent(up{job="millrace"})
         for: 3m
@@ -27,21 +27,21 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "{{ $value }} brokers of {{ $labels.job }} are missing from the cluster"
-          description: "Run millrace cluster health to find them. Start each one, or remove it with millrace broker decommission."
+          description: "Run `millrace cluster health` to find them. Start each one. If it is running, repair the network to its peer port. If its disk or machine is lost, see docs/operations/cluster.md#replace-a-disk-or-a-machine."
       - alert: MillraceCertificateExpiring
         expr: millrace_certificate_expiration_timestamp_seconds - time() < 14 * 86400
         for: 1h
         labels: { severity: warning }
         annotations:
           summary: "The TLS certificate of listener {{ $labels.listener }} on {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
-          description: "Renew the certificate, as described in docs/operations/security.md. Clients cannot connect after it has expired."
+          description: "Clients, or for PEER the other brokers, cannot connect after it has expired. See docs/operations/security.md#renew-certificates."
       - alert: MillraceNotReady
         expr: millrace_ready == 0
         for: 5m
         labels: { severity: critical }
         annotations:
           summary: "Broker {{ $labels.instance }} has not been ready for 5 minutes"
-          description: "GET /health/ready returns the current phase. If it is isolated, start the other brokers, or repair the network to them. During a long recovery, the broker log shows which file is being read."
+          description: "GET /health/ready returns the current phase. If it is isolated, start the other brokers, or repair the network to them. If it is recovering, the broker log shows which file is being read, or why the broker cannot join the cluster."
       - alert: MillraceFrequentRestarts
         expr: changes(process_start_time_seconds[1h]) > 2 and on (job, instance, process) millrace_build_info
         labels: { severity: warning }
@@ -64,7 +64,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Event loop utilization on {{ $labels.instance }} is above 90%"
-          description: "The main thread of the broker is nearly saturated. Run millrace profile cpu to find the cause. Larger batches and fewer fetches reduce the load."
+          description: "The main thread of the broker is nearly saturated. Run `millrace profile cpu` to find the cause. Larger batches and fewer fetches reduce the load."
       - alert: MillraceEventLoopDelayHigh
         expr: |
           histogram_quantile(0.99, sum by (job, instance, process, le) (rate(millrace_event_loop_delay_seconds_bucket[5m]))) > 0.1
@@ -72,14 +72,14 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "p99 event loop delay on {{ $labels.instance }} is above 100 ms"
-          description: "All requests are delayed. Something is blocking the event loop, or the host does not have enough CPU."
+          description: "All requests are delayed. If the host or container has no idle CPU, add some. Otherwise run `millrace profile cpu` to find what blocks the event loop."
       - alert: MillraceMemoryHigh
         expr: process_resident_memory_bytes > 1e9 and on (job, instance, process) millrace_build_info
         for: 15m
         labels: { severity: warning }
         annotations:
           summary: "Broker {{ $labels.instance }} is using {{ $value | humanize1024 }}B of memory"
-          description: "A few hundred MB is normal under load. Check millrace_request_memory_bytes and nodejs_external_memory_bytes, or run millrace profile heap."
+          description: "A few hundred MB is normal under load. Check millrace_request_memory_bytes and nodejs_external_memory_bytes, or run `millrace profile heap`."
       - alert: MillraceFileDescriptorsLow
         expr: process_open_fds / process_max_fds > 0.9 and on (job, instance, process) millrace_build_info
         for: 5m
@@ -95,28 +95,28 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "{{ $value }} replicas on {{ $labels.instance }} have no leader"
-          description: "A majority of their replicas is down, or this broker is isolated. Run millrace cluster health."
+          description: "A majority of their replicas is down, or this broker is isolated. Run `millrace cluster health`. Start the missing brokers, or repair the network between the peer ports. If their disks are lost, see docs/operations/cluster.md#recover-from-a-lost-quorum."
       - alert: MillraceUnderReplicatedPartitions
         expr: millrace_partitions_under_replicated > 0
         for: 10m
         labels: { severity: warning }
         annotations:
           summary: "{{ $value }} partitions led by {{ $labels.instance }} are under-replicated"
-          description: "The loss of another broker can stop them. Do not restart brokers until millrace cluster health passes."
+          description: "The loss of another broker can stop them. Do not restart brokers until `millrace cluster health` passes."
       - alert: MillraceMirrorStopped
         expr: sum by (job, link) (millrace_mirror_partitions{state=~"diverged|overtaken"}) > 0
         for: 1m
         labels: { severity: critical }
         annotations:
           summary: "{{ $value }} partitions of link {{ $labels.link }} have stopped"
-          description: "The source has other records than the mirror, or has deleted records that were not copied. millrace link show prints the command that repairs it."
+          description: "The source has other records than the mirror, or has deleted records that were not copied. `millrace link show {{ $labels.link }}` prints the command that repairs it."
       - alert: MillraceMirrorUnavailable
         expr: sum by (job, link) (millrace_mirror_partitions{state=~"starting|unavailable"}) > 0
         for: 5m
         labels: { severity: warning }
         annotations:
           summary: "{{ $value }} partitions of link {{ $labels.link }} are not being copied"
-          description: "Run millrace link show to see the error."
+          description: "Run `millrace link show {{ $labels.link }}` to see the error."
       - alert: MillraceMirrorLagging
         # The value is +Inf while it is unknown. It moves with the controller, so last_over_time bridges the gap.
         expr: max by (job, link) (last_over_time(millrace_mirror_lag_seconds[1m])) > 60
@@ -124,14 +124,14 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "A failover of link {{ $labels.link }} now loses up to {{ $value }} seconds of records"
-          description: "+Inf means unknown. Run millrace link show. Look for a pause, a throttle, a first copy, or an open transaction at the source."
+          description: "+Inf means unknown. Run `millrace link show {{ $labels.link }}`. Look for a pause, a throttle, a first copy, or an open transaction at the source."
       - alert: MillraceLinkSyncErrors
         expr: millrace_link_sync_errors > 0
         for: 5m
         labels: { severity: warning }
         annotations:
           summary: "Link {{ $labels.link }} does not copy some topics, offsets or ACLs"
-          description: "They would be missing or old after a failover. Run millrace link show to see the errors."
+          description: "They would be missing or old after a failover. Run `millrace link show {{ $labels.link }}` to see the errors."
       - alert: MillraceFrequentElections
         expr: increase(millrace_leader_elections_total[10m]) > 0
         for: 1h
@@ -147,7 +147,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "{{ $value }} partitions led by {{ $labels.instance }} cannot be archived"
-          description: "Their records stay on the local disks, which fill. Run millrace cluster health to see the error."
+          description: "Their records stay on the local disks, which fill. Run `millrace cluster health` to see the error."
       - alert: MillraceArchiveUploadsLagging
         expr: millrace_archive_upload_lag_seconds > 900
         for: 30m
@@ -161,7 +161,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "Broker {{ $labels.instance }} cannot read some archived records"
-          description: "Their consumers are stalled. If the archive is reachable, run millrace archive check."
+          description: "Their consumers are stalled. If the archive is reachable, run `millrace archive check`."
       - alert: MillraceArchiveDeletionsFailing
         expr: increase(millrace_archive_delete_errors_total[30m]) > 0
         for: 1h
@@ -177,7 +177,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "An erasure request has been open for more than a day"
-          description: "Run millrace erase list, and then millrace erase status ID to see the pending copies."
+          description: "Run `millrace erase list`, and then `millrace erase status ID` to see the pending copies."
       - alert: MillraceErasureFailing
         expr: increase(millrace_erasure_failures_total[15m]) > 0
         for: 1h
@@ -203,24 +203,18 @@ groups:
           description: "Check the broker log, its free disk space and log.encryption.io.max.bytes.per.second."
   - name: millrace-disk
     rules:
-      - alert: MillraceDirectoryFailed
-        expr: millrace_directory_failed == 1
-        labels: { severity: critical }
-        annotations:
-          summary: "A disk write or fsync failed on {{ $labels.instance }}"
-          description: "The broker has stopped acknowledging writes. Check the disk, then restart the broker."
       - alert: MillraceDiskFull
         expr: millrace_disk_full == 1
         labels: { severity: critical }
         annotations:
           summary: "The disk of {{ $labels.instance }} is full and writes are rejected"
-          description: "Free some disk space. Writes then resume automatically. Run millrace cluster logdirs to find large topics."
+          description: "Run `millrace cluster logdirs` to see whether topics or other files use the space. Writes resume when you free some. See docs/operations/troubleshooting.md#the-disk-is-full."
       - alert: MillraceDiskSpaceCritical
         expr: millrace_disk_space_low == 2
         labels: { severity: critical }
         annotations:
           summary: "Disk space on {{ $labels.instance }} is critically low"
-          description: "The broker hands leadership to other replicas, or rejects writes if it cannot. Delete topics or reduce their retention. Run millrace cluster logdirs to find large topics."
+          description: "The broker hands leadership to other replicas, or rejects writes if it cannot. Run `millrace cluster logdirs` to see whether topics or other files use the space. See docs/operations/troubleshooting.md#the-disk-is-full."
       - alert: MillraceDiskSpaceLow
         expr: millrace_disk_space_low == 1
         for: 5m
@@ -252,29 +246,23 @@ groups:
         annotations:
           summary: "Writes on {{ $labels.instance }} waited more than 2 seconds for the disk"
           description: "Another process may be saturating the disk, or the disk may be failing."
-      - alert: MillraceFsyncLatencyHigh
-        expr: |
-          histogram_quantile(
-            0.99, sum by (job, instance, process, le) (rate(millrace_disk_sync_duration_seconds_bucket{file="log"}[5m]))
-          ) > 0.05
-        for: 10m
-        labels: { severity: warning }
-        annotations:
-          summary: "p99 fsync latency on {{ $labels.instance }} is above 50 ms"
-          description: "The broker acknowledges acks=all writes only after an fsync, so producers see at least this latency."
       - alert: MillracePartitionsUnwritable
         expr: sum by (job, instance, process, reason) (millrace_partitions_unwritable) > 0
         for: 1m
         labels: { severity: critical }
         annotations:
           summary: "{{ $value }} partitions on {{ $labels.instance }} are rejecting writes (reason: {{ $labels.reason }})"
-          description: "The broker log names the partitions and the cause. To check for corruption, stop the broker and run millrace log check on its data directory."
+          description: "The broker log names the partitions and the cause. To check for corruption, stop the broker and run `millrace log check DATA_DIRECTORY`."
       - alert: MillraceCorruptionDetected
-        expr: increase(millrace_scrub_corruptions_total[1h]) > 0 or millrace_partitions_corrupt > 0
+        expr: |
+          millrace_partitions_corrupt > 0
+          or increase(millrace_scrub_corruptions_total[1h]) > 0
+          or (last_over_time(millrace_scrub_corruptions_total[1m]) > 0
+            unless last_over_time(millrace_scrub_corruptions_total[5m] offset 1h))
         labels: { severity: critical }
         annotations:
           summary: "Corrupt data was found on the disk of {{ $labels.instance }}"
-          description: "The broker log names the file and offsets. If the segment is not repaired from another replica, restore the file from a backup or have consumers skip those offsets."
+          description: "Run `millrace cluster health`. If it passes, the broker has repaired the data from another replica: check the disk. Otherwise see docs/operations/troubleshooting.md#consumers-get-corrupt_message-or-crc-errors."
       - alert: MillraceRecordsNotDurable
         expr: |
           sum by (job, instance, process) (millrace_partition_end_offset - millrace_partition_high_watermark) > 0
@@ -283,7 +271,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "{{ $value }} records on {{ $labels.instance }} are uncommitted and nothing is being written to disk"
-          description: "The disk may be full, stalled or failed, or a partition may have lost its quorum. Run millrace cluster health."
+          description: "The disk may be full, stalled or failed, or a partition may have lost its quorum. Run `millrace cluster health`."
       - alert: MillraceRetentionHeld
         expr: millrace_retention_held_partitions > 0 and on (job, instance, process) millrace_disk_space_low > 0
         labels: { severity: warning }
@@ -308,7 +296,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "p99 produce latency on {{ $labels.instance }} is above 500 ms"
-          description: "Check fsync latency, event loop delay and millrace_request_memory_blocked_connections."
+          description: "Check millrace_disk_sync_duration_seconds, event loop delay and millrace_request_memory_blocked_connections."
       - alert: MillraceRequestMemoryExhausted
         expr: millrace_request_memory_blocked_connections > 0
         for: 5m
@@ -331,17 +319,16 @@ groups:
           summary: "Broker {{ $labels.instance }} holds {{ $value | humanizePercentage }} of its idempotency keys"
           description: "At 75%, a single user's record writes and webhook events are rejected. Raise http.idempotency.keys.max."
       - alert: MillraceConnectionsRejected
-        expr: sum by (job, instance, process, reason) (increase(millrace_connections_rejected_total[5m])) > 10
+        expr: |
+          sum by (job, instance, process, reason) (
+            (last_over_time(millrace_connections_rejected_total[1m])
+              unless last_over_time(millrace_connections_rejected_total[3m] offset 5m))
+            or increase(millrace_connections_rejected_total[5m])
+          ) > 10
         labels: { severity: warning }
         annotations:
           summary: "Broker {{ $labels.instance }} is rejecting connections ({{ $labels.reason }})"
-          description: "Look for a client that leaks connections, or raise the limit that was reached."
-      - alert: MillraceRequestFailures
-        expr: sum by (job, instance, process, api) (increase(millrace_request_failures_total[10m])) > 10
-        labels: { severity: warning }
-        annotations:
-          summary: "Broker {{ $labels.instance }} is closing connections because of invalid {{ $labels.api }} requests"
-          description: "The broker log names the clients and the error in their requests."
+          description: "To find a client that leaks connections, run `ss -tn` on the broker's host, and count the connections of each address. Restart that client, and set max.connections.per.ip. If all connections are needed, raise the limit that was reached (for file descriptors, ulimit -n)."
       - alert: MillraceInternalErrors
         expr: |
           increase(millrace_internal_errors_total[10m]) > 0
@@ -361,21 +348,21 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "Broker {{ $labels.instance }} is returning KAFKA_STORAGE_ERROR to clients"
-          description: "The broker cannot use its disk. Run millrace cluster health for details."
+          description: "The broker cannot use its disk, or cannot read the archive of a tiered topic. Run `millrace cluster health`, and read the broker log."
       - alert: MillraceClusterFenced
         expr: max by (job) (millrace_cluster_fenced) == 1
         for: 5m
         labels: { severity: warning }
         annotations:
           summary: "The cluster is fenced and rejects writes"
-          description: "Run millrace cluster fence --status for the reason. Unfence the cluster, unless another cluster has taken over."
+          description: "Run `millrace cluster fence --status` for the reason. Unfence the cluster, unless another cluster has taken over."
       - alert: MillraceClockSkew
         expr: millrace_clock_trusted == 0
         for: 5m
         labels: { severity: warning }
         annotations:
           summary: "The clock of broker {{ $labels.instance }} does not agree with the other brokers"
-          description: "The broker deletes nothing by age. Run millrace cluster health for details, and check NTP."
+          description: "The broker deletes nothing by age. Run `millrace cluster health` for details, and check NTP."
       - alert: MillraceConsumerLagGrowing
         expr: |
           sum by (job, group) (millrace_group_lag_records) > 10000
@@ -384,14 +371,25 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "The lag of consumer group {{ $labels.group }} keeps growing"
-          description: "The group is {{ $value }} records behind. Run millrace group describe to see the lag per partition."
+          description: "The group is {{ $value }} records behind. Run `millrace group describe {{ $labels.group }}` to see the lag per partition."
+      - alert: MillraceConsumerStalled
+        # resets() counts the decreases. This rule needs no threshold, so it also covers a topic with little traffic.
+        expr: |
+          count by (job, group, topic) (
+            delta(millrace_group_lag_records[15m]) > 0 and resets(millrace_group_lag_records[15m]) == 0
+          )
+        for: 20m
+        labels: { severity: warning }
+        annotations:
+          summary: "Consumer group {{ $labels.group }} has stalled on {{ $value }} partitions of {{ $labels.topic }}"
+          description: "Run `millrace group describe {{ $labels.group }}`. If it has no members, start its consumers, or delete an unused group with `millrace group delete {{ $labels.group }}`. If its offsets advance too slowly, add consumers. If the consumers fail or hang, read their logs. For a CRC error, see docs/operations/troubleshooting.md#consumers-get-corrupt_message-or-crc-errors."
       - alert: MillraceConsumerLagUnknown
         expr: sum by (job, group) (millrace_group_lag_unknown_partitions) > 0
         for: 10m
         labels: { severity: warning }
         annotations:
           summary: "The lag of consumer group {{ $labels.group }} is incomplete"
-          description: "The lag omits {{ $value }} partitions. Run millrace cluster health to find partitions without a leader."
+          description: "The lag omits {{ $value }} partitions. Run `millrace cluster health` to find partitions without a leader."
       - alert: MillraceShareGroupStalled
         expr: rate(millrace_share_state_write_failures_total[5m]) > 0
         for: 15m
@@ -413,7 +411,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $value | humanizePercentage }} of {{ $labels.method }} {{ $labels.route }} requests on {{ $labels.instance }} get a server error"
-          description: "For status 503, run millrace cluster health and check millrace_endpoint_rejections_total. For status 500, read the broker log."
+          description: "For status 503, run `millrace cluster health` and check millrace_endpoint_rejections_total. For status 500, read the broker log."
       - alert: MillraceCoordinatorUnavailable
         expr: sum by (job, instance, process, coordinator, state) (millrace_coordinator_partitions{state!="serving"}) > 0
         for: 5m
@@ -431,7 +429,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Schedule runs on {{ $labels.instance }} failed permanently"
-          description: "Run millrace schedule runs --state failed to see the runs and their errors."
+          description: "Run `millrace schedule runs --state failed` to see the runs and their errors."
       - alert: MillraceScheduleRunsMissed
         expr: |
           increase(millrace_schedule_missed_total[15m]) > 0
@@ -440,20 +438,20 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Schedule runs on {{ $labels.instance }} were skipped"
-          description: "A run was late, overlapped the previous one, or has dependencies that share no time. Run millrace schedule list and check the MISSED and NEXT columns."
+          description: "A run was late, overlapped the previous one, or has dependencies that share no time. Run `millrace schedule list` and check the MISSED and NEXT columns."
       - alert: MillraceWebhookFailing
         expr: millrace_webhook_failing > 0 or millrace_webhook_open_circuit_breakers > 0
         for: 15m
         labels: { severity: warning }
         annotations:
           summary: "Webhook requests from {{ $labels.instance }} have been failing for 15 minutes"
-          description: "Run millrace webhook list to find the webhook, and millrace webhook attempts to see the responses."
+          description: "Run `millrace webhook list` to find the webhook, and `millrace webhook attempts NAME` to see the responses. Fix the receiver. Deliveries resume with the next retry."
       - alert: MillraceWebhookDisabled
         expr: millrace_webhooks{status="disabled"} > 0
         labels: { severity: warning }
         annotations:
           summary: "{{ $value }} webhooks on {{ $labels.instance }} are disabled"
-          description: "The receiver returned 410 or failed for too long. Fix the receiver, then run millrace webhook resume."
+          description: "The receiver returned 410 or failed for too long. Fix the receiver, then run `millrace webhook resume NAME`."
       - alert: MillraceWebhookDeadLetters
         expr: |
           increase(millrace_webhook_attempts_total{state="dead"}[15m]) > 0
@@ -462,7 +460,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Webhooks on {{ $labels.instance }} are dead-lettering records"
-          description: "Run millrace webhook attempts --state dead to see why, then millrace webhook replay --failed."
+          description: "Run `millrace webhook list` to find the webhook, and `millrace webhook attempts NAME --state dead` to see why. Fix the receiver, then run `millrace webhook replay NAME --failed`."
       - alert: MillraceWebhookStatusEventsDropped
         expr: |
           increase(millrace_webhook_dropped_status_events_total[15m]) > 0
@@ -471,7 +469,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Events about webhooks on {{ $labels.instance }} were dropped"
-          description: "A status topic is unavailable or cannot be created. Run millrace cluster health, then millrace webhook list to find the failing webhooks."
+          description: "A status topic is unavailable or cannot be created. Run `millrace cluster health`, then `millrace webhook list` to find the failing webhooks."
       - alert: MillraceWebhookRecordsMissed
         expr: |
           increase(millrace_webhook_missed_total[15m]) > 0
@@ -494,7 +492,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Link {{ $labels.link }} on {{ $labels.instance }} is not syncing the {{ $labels.service }} of {{ $labels.name }}"
-          description: "Counters lack the other region's increments, or rate limits are not global. Run `millrace link show`, or search the broker log for 'link stopped syncing a service'."
+          description: "Counters lack the other region's increments, or rate limits are not global. Run `millrace link show {{ $labels.link }}`, or search the broker log for 'link stopped syncing a service'."
   # A failover moves the job metrics to another broker and resets their counters. These rules therefore drop the
   # instance label, and use max_over_time so that the gap does not resolve an alert.
   - name: millrace-jobs
@@ -511,14 +509,14 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Jobs in queue {{ $labels.queue }} failed permanently"
-          description: "Run millrace job errors to see why. Fix the cause, then run millrace job retry with --state failed."
+          description: "Run `millrace job errors {{ $labels.queue }}` to see why. Fix the cause, then run `millrace job retry {{ $labels.queue }} --state failed`."
       - alert: MillraceJobQueueStalled
         expr: max by (job, queue) (max_over_time(millrace_jobs_queue_stalled[3m])) > 0
         for: 5m
         labels: { severity: critical }
         annotations:
           summary: "Jobs wait in queue {{ $labels.queue }}, but none starts"
-          description: "Run millrace queue list. If the queue has no workers, start them. Otherwise find the hung jobs with millrace job list --state running, cancel them, and give the queue a timeout."
+          description: "Run `millrace queue list`. If the queue has no workers, start them. Otherwise find the hung jobs with `millrace job list {{ $labels.queue }} --state running`, cancel them, and give the queue a timeout."
       - alert: MillraceJobBacklogOld
         # One paused queue must not hide the others that share the series __other.
         expr: |
@@ -528,7 +526,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "A job in queue {{ $labels.queue }} has waited for {{ $value | humanizeDuration }}"
-          description: "Add workers, or raise the concurrency and rate limits that millrace queue get shows."
+          description: "Add workers, or raise the concurrency and rate limits that `millrace queue get {{ $labels.queue }}` shows."
       - alert: MillraceJobBacklogGrowing
         expr: |
           sum by (job, queue) (millrace_jobs{state="waiting"}) > 1000
@@ -544,7 +542,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "No broker reports job metrics, so the other job alerts cannot fire"
-          description: "Run millrace cluster health, and check that Prometheus scrapes every broker. If you deleted the last queue, this alert ends after 6 hours."
+          description: "Run `millrace cluster health`, and check that Prometheus scrapes every broker. If you deleted the last queue, this alert ends after 6 hours."
   # These metrics come from the --metrics file of millrace backup schedule. Its timestamp is 0 if it knows no backup.
   # The rules drop the instance label, because a scheduler that has lost the repository's lock keeps its old file.
   - name: millrace-backup
@@ -555,7 +553,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "No backup of {{ $labels.job }} is known"
-          description: "The cluster was never backed up, or millrace backup schedule is not running, cannot read its repository, or is not scraped. Start it with --metrics, or check its log."
+          description: "The cluster was never backed up, or the backup scheduler is not running, cannot read its repository, or is not scraped. Start it with --metrics, or check its log."
       - alert: MillraceBackupOld
         # abs keeps a clock that is ahead from hiding the age.
         expr: |
@@ -565,14 +563,14 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "The last backup of {{ $labels.job }} is {{ $value | humanizeDuration }} old"
-          description: "A restore would lose the writes of that time. Check the log of millrace backup schedule, and the clocks."
+          description: "A restore would lose the writes of that time. Check the log of the backup scheduler, and the clocks."
       - alert: MillraceBackupPartial
         expr: min without (instance) (millrace_backup_partitions_behind) > 0
         for: 30m
         labels: { severity: warning }
         annotations:
           summary: "{{ $value }} partitions are out of date in the last backup of {{ $labels.job }}"
-          description: "Backups with --partial skip partitions that are offline. Run millrace cluster health."
+          description: "Backups with --partial skip partitions that are offline. Run `millrace cluster health`."
   # These metrics come from the --metrics file of millrace backup restore --follow.
   - name: millrace-standby
     rules:
@@ -582,7 +580,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "A failover to the standby on {{ $labels.instance }} now loses up to {{ $value | humanizeDuration }}"
-          description: "Check the logs of millrace backup schedule and of the follower."
+          description: "Check the logs of the backup scheduler and of the follower."
       - alert: MillraceStandbyLagUnknown
         # A running follower always changes a known value. A killed one leaves its file behind.
         expr: |
@@ -600,4 +598,4 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $value }} partitions are out of date in the standby on {{ $labels.instance }}"
-          description: "The backups skip partitions that are offline on the primary. Run millrace cluster health there."
+          description: "The backups skip partitions that are offline on the primary. Run `millrace cluster health` there."

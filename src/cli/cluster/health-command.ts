@@ -140,7 +140,7 @@ function formatMissingBrokers({ fenced, duplicateAddresses }: ClusterHealth): st
     const successor = sameAddressIds.find((id) => !fenced.includes(id))
     const unregisterHint = `then 'millrace broker unregister ${brokerId}'`
     return successor === undefined
-      ? `broker ${brokerId} is fenced (no heartbeats): restart it. If it has a new disk, run 'millrace broker replace ${brokerId}'. If it is permanently lost, run 'millrace partition move --from ${brokerId}', ${unregisterHint}`
+      ? `broker ${brokerId} is fenced (no heartbeats): restart it, or repair the network to its peer port. If it has a new disk, run 'millrace broker replace ${brokerId}'. If it is permanently lost, run 'millrace partition move --from ${brokerId}', ${unregisterHint}`
       : `broker ${brokerId} is down, and broker ${successor} now uses its address: run 'millrace partition move --from ${brokerId} --to ${successor}', ${unregisterHint}`
   })
   const addressConflicts = duplicateAddresses

@@ -11,6 +11,7 @@ import { ATTEMPT_STATES } from '../../../src/extensions/webhooks/worker/attempt-
 import { API_TABLE } from '../../../src/protocol/api.ts'
 import { ERROR_CODES } from '../../../src/protocol/error-codes.ts'
 import { MemoryBroker } from '../../support/brokers/memory-broker.ts'
+import { checkCommandSyntax } from '../../support/browser/check-command-syntax.ts'
 import { checkQuery, type QueryReport, seriesOf } from '../../support/checkers/promql.ts'
 
 interface Rule {
@@ -106,6 +107,15 @@ describe('prometheus-alerts.yml', () => {
       ([, name]) => name,
     )
     expect(documented.sort()).toEqual(rules.map(({ alert }) => alert).sort())
+  })
+
+  it('has runbooks whose commands parse, and whose links exist', async () => {
+    const text = rules.map(({ annotations }) => annotations['description']).join('\n')
+    expect(text).not.toMatch(/[^`]millrace /)
+    const commands = new Set(text.replace(/\{\{.*?\}\}/g, 'name').match(/millrace [^`]+/g))
+    await checkCommandSyntax([...commands].join('\n'))
+    for (const [, page, anchor] of text.matchAll(/docs\/(\S+\.md)#([\w-]+)/g))
+      expect(read(page!).toLowerCase().replaceAll(' ', '-')).toContain(`#-${anchor}\n`)
   })
 
   it('has unique alert names', () => {
