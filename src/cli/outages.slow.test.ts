@@ -11,6 +11,9 @@ import { freePorts } from '../../test/support/runtime/free-ports.ts'
 import { sized } from '../../test/support/runtime/test-size.ts'
 import { advanceUntilSettled, until } from '../../test/support/runtime/wait.ts'
 import { ManualEnvironment } from '../base/environment.ts'
+import { ConnectionError } from '../kafka-client/client-error.ts'
+import type { CliSession } from './common/connection/cli-session.ts'
+import { pollPartitions } from './common/reassignments.ts'
 import { runCli as runProgram } from './program.ts'
 
 const CUT_EVENT: Fault = { status: 200, body: 'id: 1\ndata: {"name":' }
@@ -79,3 +82,12 @@ it.each(sized(CONSUMERS.slice(0, 1), CONSUMERS))(
     expect(await settle(running)).toBe(3)
   },
 )
+
+it('the wait for a reassignment outlasts an outage until its timeout', async () => {
+  const environment = new ManualEnvironment()
+  const session = { io: new FakeIo(environment) } as unknown as CliSession
+  const outage = new ConnectionError('no broker responds')
+  const waiting = pollPartitions(session, 'moving', 20_000, () => Promise.reject(outage))
+  await expect(advanceUntilSettled(environment, waiting)).rejects.toBe(outage)
+  expect(environment.monotonicMs()).toBeGreaterThan(19_000)
+})

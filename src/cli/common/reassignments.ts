@@ -16,6 +16,7 @@ import {
 } from '../../kafka-client/topic-partition.ts'
 import { CliError, EXIT_OK } from './cli-error.ts'
 import { type CliSession, printError } from './connection/cli-session.ts'
+import { ignoreOutage } from './connection/ignore-outage.ts'
 import type { Column } from './io/output.ts'
 import { ProgressBar } from './io/progress-bar.ts'
 import { listAllPartitions } from './names/resolve-partitions.ts'
@@ -134,7 +135,7 @@ export async function waitForReassignments(
 
 /**
  * Calls `poll` until it returns null, and shows the progress of the `count` partitions that are left. `mustStop`
- * returns true after `waitMs` or an interrupt, and `poll` must then throw.
+ * returns true after `waitMs` or an interrupt, and `poll` must then throw. Until then, an outage does not end the wait.
  */
 export async function pollPartitions(
   { io, cluster }: CliSession,
@@ -149,16 +150,21 @@ export async function pollPartitions(
   const unsubscribe = io.onInterrupt(() => {
     isStopped = true
   })
+  const mustStop = () => isStopped || environment.monotonicMs() + POLL_INTERVAL_MS > deadlineMs
   try {
-    for (let total = 0; ; await sleep(environment, POLL_INTERVAL_MS)) {
-      const left = await poll(() => isStopped || environment.monotonicMs() + POLL_INTERVAL_MS > deadlineMs)
-      if (left === null) return
-      total = Math.max(total, left.count)
-      const fractions = io.stderrColumns === null ? [] : await fetchReassignmentProgress(cluster, left.moves)
-      const doneCount = total - left.count
-      const copiedCount = fractions.reduce((sum, fraction) => sum + fraction, doneCount)
-      progress.update(copiedCount, total, `${doneCount} of ${total} partitions`)
-    }
+    for (let total = 0; ; await sleep(environment, POLL_INTERVAL_MS))
+      try {
+        const left = await poll(mustStop)
+        if (left === null) return
+        total = Math.max(total, left.count)
+        const fractions =
+          io.stderrColumns === null ? [] : await fetchReassignmentProgress(cluster, left.moves)
+        const doneCount = total - left.count
+        const copiedCount = fractions.reduce((sum, fraction) => sum + fraction, doneCount)
+        progress.update(copiedCount, total, `${doneCount} of ${total} partitions`)
+      } catch (error) {
+        await ignoreOutage(io, !mustStop())(error)
+      }
   } finally {
     unsubscribe()
     progress.clear()

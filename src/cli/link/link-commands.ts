@@ -11,7 +11,7 @@ import { sleep } from '../../base/timing.ts'
 import { CliError, usageError } from '../common/cli-error.ts'
 import type { HttpContext } from '../common/command-context.ts'
 import type { CliCommand } from '../common/command-runner.ts'
-import { hasHttpStatus } from '../common/http/broker-http-error.ts'
+import { hasHttpStatus, isTemporary } from '../common/http/broker-http-error.ts'
 import { withHttpOption } from '../common/http/http-options.ts'
 import { formatBytes, formatCount } from '../common/io/format-quantities.ts'
 import { type Column, formatFields } from '../common/io/output.ts'
@@ -201,7 +201,8 @@ async function linkSwitch(
     const response = await http
       .POST(`/v1/links/{name}/${action}`, { ...pathOf(name), body })
       .catch((error: unknown) => {
-        if (isLast || !hasHttpStatus(error, 503)) throw error
+        // Before the first response, most failures mean a wrong address.
+        if (isLast || !(first === undefined ? hasHttpStatus(error, 503) : isTemporary(error))) throw error
       })
     if (response === undefined) continue
     const { data } = response

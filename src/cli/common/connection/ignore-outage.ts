@@ -6,13 +6,13 @@ import type { Io } from '../io/io.ts'
 const RETRY_DELAY_MS = 500
 
 /**
- * Returns a `catch` callback for a consumer's poll, which fails when an outage outlasts the client's retries. If the
- * command follows its topics, the callback logs that error and returns no records. A deleted topic is not an outage.
+ * Returns a `catch` callback for a poll, which fails when an outage outlasts the client's retries. If the
+ * command keeps running, the callback logs that error and returns no records. A deleted topic is not an outage.
  */
-export function ignoreOutage(io: Io, isFollowing = true): (error: unknown) => Promise<never[]> {
+export function ignoreOutage(io: Io, keepsRunning = true): (error: unknown) => Promise<never[]> {
   return async (error) => {
     const isOutage = error instanceof ClientError && error.retriable && !NOT_FOUND_ERRORS.has(error.name)
-    if (!isFollowing || !isOutage) throw error
+    if (!keepsRunning || !isOutage) throw error
     io.log(`${error.message}; retrying`)
     await sleep(io.environment, RETRY_DELAY_MS)
     return []
