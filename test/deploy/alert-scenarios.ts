@@ -63,6 +63,12 @@ export const WRITTEN_SCENARIOS: Readonly<Record<string, readonly Samples[]>> = {
   DiskFillingUp: [
     { millrace_disk_free_bytes: growing(-1e8, 25e9), millrace_disk_size_bytes: constant(1e11) },
   ],
+  DiskSaturated: [
+    {
+      'millrace_disk_sync_duration_seconds_sum{file="wal"}': growing(55),
+      'millrace_disk_sync_duration_seconds_count{file="wal"}': growing(3000),
+    },
+  ],
   DiskSlow: happensOnce('millrace_disk_slow_total'),
   CorruptionDetected: [
     ...stays('millrace_partitions_corrupt'),

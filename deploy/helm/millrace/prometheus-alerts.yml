@@ -246,6 +246,17 @@ groups:
         annotations:
           summary: "Writes on {{ $labels.instance }} waited more than 2 seconds for the disk"
           description: "Another process may be saturating the disk, or the disk may be failing."
+      # A sync is in progress most of the time, and takes more than 10 ms on average.
+      - alert: MillraceDiskSaturated
+        expr: |
+          sum without (file) (rate(millrace_disk_sync_duration_seconds_sum[5m])) > 0.7
+          and sum without (file) (rate(millrace_disk_sync_duration_seconds_sum[5m]))
+            > 0.01 * sum without (file) (rate(millrace_disk_sync_duration_seconds_count[5m]))
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "The disk of {{ $labels.instance }} is the bottleneck for writes"
+          description: "Compare the output of iostat -x with the limits of the volume. Raise its IOPS or throughput, compress in the producers, or add a host."
       - alert: MillracePartitionsUnwritable
         expr: sum by (job, instance, process, reason) (millrace_partitions_unwritable) > 0
         for: 1m
