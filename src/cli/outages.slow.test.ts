@@ -86,7 +86,7 @@ it.each(sized(CONSUMERS.slice(0, 1), CONSUMERS))(
 it('the wait for a reassignment outlasts an outage until its timeout', async () => {
   const environment = new ManualEnvironment()
   const session = { io: new FakeIo(environment) } as unknown as CliSession
-  const outage = new ConnectionError('no broker responds')
+  const outage = new ConnectionError({ host: 'broker', port: 9092 }, 'refused', { sent: false })
   const waiting = pollPartitions(session, 'moving', 20_000, () => Promise.reject(outage))
   await expect(advanceUntilSettled(environment, waiting)).rejects.toBe(outage)
   expect(environment.monotonicMs()).toBeGreaterThan(19_000)
