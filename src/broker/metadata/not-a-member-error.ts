@@ -5,3 +5,6 @@
 export class NotAMemberError extends Error {
   override readonly name = 'NotAMemberError'
 }
+
+/** The cluster has unregistered this broker, which it does only for a broker without replicas. */
+export class BrokerRemovedError extends NotAMemberError {}

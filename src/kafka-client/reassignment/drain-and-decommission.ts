@@ -49,8 +49,8 @@ export async function findDrainObstacles(
 }
 
 /**
- * Returns why a broker must not leave the cluster yet, or null. A host can drop only its last processes, and does not start
- * with a process that the cluster has removed. Process N has its data in `processes/N`.
+ * Returns why a broker must not leave the cluster yet, or null. A lower `--processes` drops only the last processes, so any
+ * other would delay every start of its host. Process N has its data in `processes/N`.
  */
 export async function processOrderObstacle(
   cluster: Cluster,
@@ -67,7 +67,7 @@ export async function processOrderObstacle(
     const [directory] = await describeLogDirectories(cluster, other.brokerId, [])
     const index = Number(/\/processes\/(\d+)$/.exec(directory?.path ?? '')?.[1] ?? 0)
     if (index >= staying.length)
-      return `broker ${brokerId} is not the last process of its host, which could not start without it: decommission broker ${other.brokerId} (process ${index}) first, or instead`
+      return `broker ${brokerId} is not the last process of its host, so a lower --processes would not remove it: decommission broker ${other.brokerId} (process ${index}) first, or instead`
   }
   return null
 }

@@ -4,7 +4,7 @@ import { PeriodicTask } from '../../../base/timing.ts'
 import { HANDSHAKE_FEATURES, validateHandshakeFeatures } from '../../metadata/features.ts'
 import type { MetadataNode } from '../../metadata/metadata-node.ts'
 import { ReleaseTooOldError } from '../../metadata/metadata-record-error.ts'
-import { NotAMemberError } from '../../metadata/not-a-member-error.ts'
+import { BrokerRemovedError, NotAMemberError } from '../../metadata/not-a-member-error.ts'
 import { OBSOLETE_REASONS, obsolescenceOf } from '../../metadata/planning/broker-replacement.ts'
 import type { PeerIdentity } from '../../peers/hello.ts'
 import type { PeerNetwork } from '../../peers/peer-network.ts'
@@ -119,7 +119,8 @@ export class MembershipMonitor {
     this.#rejectedRounds = isRemoved ? this.#rejectedRounds + 1 : 0
     if (this.#rejectedRounds < CONFIRMATION_ROUNDS || this.#task.isClosed) return
     this.close()
-    this.#fail(new NotAMemberError(this.rejection!))
+    const Failure = rejections[0] === 'removed' ? BrokerRemovedError : NotAMemberError
+    this.#fail(new Failure(this.rejection!))
   }
 
   /**

@@ -55,6 +55,8 @@ export interface ProcessOwner extends Pick<SupervisorApi, 'configure' | 'waitToS
   hasStarted(): boolean
   /** Called if the process has exited and will not be restarted. */
   onFatal(error: CliError): void
+  /** Called instead of `onFatal` if the cluster has removed the process's broker. */
+  onRemoved(error: CliError): void
 }
 
 /** One broker process of a host, which is restarted whenever it exits or hangs. */
@@ -66,6 +68,8 @@ export class BrokerProcess {
   http: BoundAddress | null = null
   /** The advertised address of the broker's peer listener, while that is open. */
   peer: BoundAddress | null = null
+  /** Whether the cluster has removed the broker, so that a restart cannot succeed. */
+  isRemoved = false
   readonly #io: Io
   readonly #logger: Logger
   readonly #owner: ProcessOwner
@@ -139,8 +143,9 @@ export class BrokerProcess {
       onStopping: () => {
         this.addresses = null
       },
-      onFailed: (message) => {
+      onFailed: (message, isRemoved) => {
         failure = message
+        this.isRemoved = isRemoved
       },
     } satisfies SupervisorApi)
     // The broker logs through the channel. This is the output of Node.js itself, such as a fatal error of V8.
@@ -170,6 +175,10 @@ export class BrokerProcess {
   #onExit(error: CliError, reason: string): void {
     this.addresses = this.http = this.peer = this.#child = this.#channel = null
     if (this.#isStopped) return
+    if (this.isRemoved) {
+      this.#owner.onRemoved(error)
+      return
+    }
     const isPermanent = error.exitCode === EXIT_USAGE || this.#failedStartCount >= FAILED_STARTS_MAX
     if (isPermanent || !this.#owner.hasStarted()) {
       this.#owner.onFatal(error)
@@ -211,6 +220,7 @@ export class BrokerProcess {
   }
 
   async probe(path: string): Promise<ProbeOutcome> {
+    if (this.isRemoved) return 'removed'
     const response = this.#channel?.call('probe', path) ?? Promise.resolve(null)
     return (
       (await withTimeout(this.#io.environment, PROBE_MS_MAX, response, 'unresponsive' as const)) ?? 'down'

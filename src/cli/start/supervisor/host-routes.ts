@@ -32,7 +32,9 @@ export function forWholeHost(
 /** Returns the first failure of a health check. A process that is being restarted does not fail liveness. */
 function mergeHealth(outcomes: readonly ProbeOutcome[], path: string): HttpResponse {
   const index = outcomes.findIndex((outcome) =>
-    outcome === 'down' ? path !== '/health/live' : outcome === 'unresponsive' || outcome.status !== 200,
+    isResponse(outcome)
+      ? outcome.status !== 200
+      : outcome === 'unresponsive' || (outcome === 'down' && path !== '/health/live'),
   )
   const outcome = outcomes[index] ?? outcomes.find(isResponse) ?? 'down'
   if (isResponse(outcome)) return outcome
@@ -48,6 +50,7 @@ function mergeMetrics(outcomes: readonly ProbeOutcome[]): HttpResponse {
   /** The lines of each metric family. The format requires them to be adjacent. */
   const families = new Map<string, string[]>()
   for (const [index, outcome] of outcomes.entries()) {
+    if (outcome === 'removed') continue
     const text = isResponse(outcome) ? outcome.body : '# TYPE millrace_ready gauge\nmillrace_ready 0'
     let lines: string[] = []
     for (const line of text.split('\n')) {

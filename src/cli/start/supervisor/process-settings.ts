@@ -25,7 +25,7 @@ interface ProcessStart {
   readonly index: number
   /** Whether the process has no data directory yet. */
   readonly isNew: boolean
-  /** The peer address of process 0, through which the others find the cluster. Null for process 0. */
+  /** The peer address of the first process, through which the others find the cluster. Null for that process. */
   readonly seed: HostAndPort | null
 }
 
@@ -58,11 +58,11 @@ export function processSettings(
   if (options.portalListener !== null) values.set('webhook.portal.listener', PRIVATE_ADDRESS)
   if (options.peerListener === null) values.set('peer.listener', PRIVATE_ADDRESS)
   if (needsPeerSecret(options)) values.set('peer.secret', host.secret)
-  if (seed === null) return values
+  if (index === 0) return values
   for (const name of ['peer.initial.brokers', 'node.id', 'broker.id']) values.delete(name)
   if (isNew && options.configuredText('node.id') !== null)
     values.set('node.id', String(options.nodeId + index * NODE_ID_STEP))
-  return values.set('peer.join', formatHostAndPort(seed))
+  return seed === null ? values : values.set('peer.join', formatHostAndPort(seed))
 }
 
 /** Whether the peer ports serve only this host's processes, and must not be open to its other users. */

@@ -25,8 +25,8 @@ export interface ProbeResponse {
   readonly body: string
 }
 
-/** The outcome of probing a process. It is `down` while the supervisor restarts it. */
-export type ProbeOutcome = ProbeResponse | 'down' | 'unresponsive'
+/** The outcome of probing a process. It is `down` while the supervisor restarts it, and `removed` if it has left the cluster. */
+export type ProbeOutcome = ProbeResponse | 'down' | 'unresponsive' | 'removed'
 
 /** The methods that a process calls on the supervisor, in the order of its startup. */
 export interface SupervisorApi {
@@ -41,8 +41,8 @@ export interface SupervisorApi {
   /** Resolves to each process's response to a GET request for `path`. */
   probeAll(path: string): Promise<ProbeOutcome[]>
   onStopping(): void
-  /** Reports the error with which the process is about to exit. */
-  onFailed(message: string): void
+  /** Reports the error with which the process is about to exit, and whether the cluster has removed its broker. */
+  onFailed(message: string, isRemoved: boolean): void
 }
 
 /** The methods that the supervisor calls on a process. */

@@ -5,6 +5,7 @@ import { systemEnvironment } from '../../../base/environment.ts'
 import { errorFields, type LogFields, type Logger, type LogLevel } from '../../../base/logger.ts'
 import { acceptHandle } from '../../../base/socket-hand-off.ts'
 import type { Supervision } from '../../../broker/broker-settings.ts'
+import { BrokerRemovedError } from '../../../broker/metadata/not-a-member-error.ts'
 import { BrokerOptions } from '../../../broker/options/broker-options.ts'
 import { Broker } from '../../../broker/startup/broker.ts'
 import type { HttpRequest, HttpRoute } from '../../../endpoint/http-route.ts'
@@ -121,6 +122,6 @@ try {
 } catch (cause) {
   const error = translateBrokerError(cause, options)
   if (!(error instanceof CliError)) throw error
-  await supervisor.call('onFailed', error.message)
+  await supervisor.call('onFailed', error.message, cause instanceof BrokerRemovedError)
   process.exit(error.exitCode)
 }

@@ -92,6 +92,11 @@ export class Supervisor {
     }
   }
 
+  /** The processes that the cluster has not removed. The host runs while there is one. */
+  get #members(): BrokerProcess[] {
+    return this.#processes.filter(({ isRemoved }) => !isRemoved)
+  }
+
   async #start(): Promise<RunningBroker> {
     const { count, options, io, logger } = this.#context
     const root = options.dataDirectory
@@ -105,7 +110,7 @@ export class Supervisor {
     for (const index of await listProcesses(nodeFileSystem, root))
       if (index >= count)
         logger.warn(
-          'skipped a process that has no replicas; if you decommissioned it, delete its directory',
+          'skipped a process that has no replicas; if you decommissioned it, move its directory out of the data directory',
           {
             path: processDirectory(root, index),
           },
@@ -128,7 +133,7 @@ export class Supervisor {
     for (const child of this.#processes) child.start()
     await this.#until(() => this.#hasStarted || this.#failure !== null)
     if (this.#failure !== null) throw this.#failure
-    const processes = this.#processes.map(statusOf)
+    const processes = this.#members.map(statusOf)
     await recordProcessCount(nodeFileSystem, root, count, logger)
     return {
       ...processes[0]!,
@@ -158,16 +163,13 @@ export class Supervisor {
   }
 
   #ownerOf(index: number): ProcessOwner {
-    const { values, options, defaults, logLevel, io, json } = this.#context
+    const { values, options, defaults, logLevel, io, json, logger } = this.#context
     return {
       configure: async () => {
-        // An existing process must not wait for more than the address, since process 0 may need its vote. A new
-        // one waits until process 0 has created or joined the cluster.
         const isNew = this.#newProcesses.has(index)
-        const first = this.#processes[0]!
-        if (index > 0) await this.#until(() => first.peer !== null && (!isNew || this.#registered.has(0)))
+        const seed = await this.#seedFor(index)
         this.#announcePorts()
-        const start = { index, isNew, seed: index === 0 ? null : first.peer }
+        const start = { index, isNew, seed }
         return { values: [...processSettings(values, options, this.#host, start)], defaults, logLevel }
       },
       onPeerListening: () => this.#wake(),
@@ -183,8 +185,12 @@ export class Supervisor {
         this.#announcePorts()
         const restarted = statusOf(this.#processes[index]!)
         if (this.#hasStarted && json) io.out(`${JSON.stringify({ restarted })}\n`).catch(() => {})
-        this.#hasStarted ||= this.#processes.every(({ addresses }) => addresses !== null)
-        this.#wake()
+        this.#checkStarted()
+      },
+      onRemoved: (error) => {
+        if (this.#members.every((other) => this.#isJoining(other.index))) this.#failure ??= error
+        else logger.warn('the cluster has removed a process; continuing without it', { process: index })
+        this.#checkStarted()
       },
       hasStarted: () => this.#hasStarted,
       onFatal: (error) => {
@@ -193,6 +199,31 @@ export class Supervisor {
       },
       probeAll: (path) => Promise.all(this.#processes.map((child) => child.probe(path))),
     }
+  }
+
+  #isJoining(index: number): boolean {
+    return this.#newProcesses.has(index) && !this.#registered.has(index)
+  }
+
+  /** Resolves to the peer address of the host's first member, or to null for that process itself. */
+  async #seedFor(index: number): Promise<BoundAddress | null> {
+    const first = () => this.#members.find((one) => one.index === 0 || !this.#isJoining(one.index))
+    // An existing process must not wait for more than the address, since the first may need its vote. A new one
+    // waits until the first has created or joined the cluster.
+    await this.#until(() => {
+      const seed = first()
+      if (seed === undefined) return false
+      return (
+        seed.index === index ||
+        (seed.peer !== null && (!this.#isJoining(index) || this.#registered.has(seed.index)))
+      )
+    })
+    return first()?.peer ?? null
+  }
+
+  #checkStarted(): void {
+    this.#hasStarted ||= this.#members.every(({ addresses }) => addresses !== null)
+    this.#wake()
   }
 
   /** Sends every process the ports of the whole host, which webhooks must not reach. */
