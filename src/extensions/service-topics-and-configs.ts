@@ -11,6 +11,9 @@ export const SERVICE_HISTORY_TOPICS = SERVICE_MANIFESTS.flatMap(({ historyTopic 
 /** The internal topics through which built-in services pass work to each other. */
 export const SERVICE_CALLS_TOPICS = SERVICE_MANIFESTS.flatMap(({ callsTopics }) => callsTopics ?? [])
 
+/** The ordinary topics to which the SDKs write for built-in services. */
+export const SERVICE_INPUT_TOPICS = SERVICE_MANIFESTS.flatMap(({ inputTopic }) => inputTopic ?? [])
+
 /** The OpenAPI tags of the built-in services. */
 export const SERVICE_TAGS = SERVICE_MANIFESTS.flatMap(({ openApiTags }) => openApiTags ?? []).sort(byOrder)
 

@@ -30,6 +30,11 @@ export interface ServiceManifest {
    * are protected from wildcard ACLs, and their retention is fixed at 7 days.
    */
   readonly callsTopics?: readonly string[]
+  /**
+   * The ordinary topic to which the SDKs write for this service. An HTTP write by a user who may create it does so even if
+   * `auto.create.topics.enable` is false, as the services do for their dead-letter topics.
+   */
+  readonly inputTopic?: string
   /** The topic config that makes the service consume a topic. */
   readonly sourceOption?: SourceOption
   /** The service's ACL resource types. `description` is the CLI help for the name of such a resource. */

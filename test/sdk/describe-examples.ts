@@ -36,7 +36,8 @@ export function describeExamples({ language, application, commandsFor }: Example
 
     beforeAll(async () => {
       commands = await commandsFor(GUIDES.map((guide) => exampleIn(guide, language).code))
-      broker = await startHttpBroker()
+      // As in the production checklist.
+      broker = await startHttpBroker({ 'auto.create.topics.enable': 'false' })
       await broker.send('POST /v1/topics', { name: 'sales' })
     })
     afterAll(() => broker?.kill())

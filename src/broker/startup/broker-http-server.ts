@@ -1,3 +1,4 @@
+import { SERVICE_INPUT_TOPICS } from '../../extensions/service-topics-and-configs.ts'
 import type { AdminBackend } from '../../gateway/admin/admin-backend.ts'
 import type { AdmissionControl } from '../../gateway/admission/admission-control.ts'
 import { HttpRequestStats } from '../../gateway/admission/http-request-stats.ts'
@@ -6,17 +7,19 @@ import { HealthProbes } from '../../gateway/http/health.ts'
 import type { HttpListener } from '../../gateway/http/http-listener.ts'
 import { LazyHttpListener, type LoadListener } from '../../gateway/http/lazy-http-listener.ts'
 import { LazyRecordHandlers } from '../../gateway/http/lazy-record-handlers.ts'
+import { httpProblemError } from '../../gateway/http/problem.ts'
 import { Profiler } from '../../gateway/http/profiler.ts'
+import { ERROR_CODES } from '../../protocol/error-codes.ts'
 import { RoleStore } from '../../security/acl/role-store.ts'
 import type { AclRouteContext } from '../../security/acl/routes.ts'
 import type { DataDirectory } from '../../storage/directory/data-directory.ts'
 import { type MeteredFileSystem, meteredFileSystem } from '../../storage/files/metered-file-system.ts'
-import type { BrokerSecurity } from '../auth/broker-security.ts'
 import { HttpEndpointAuth } from '../auth/http-endpoint-auth.ts'
 import { openListenerTls } from '../auth/listener-tls.ts'
 import type { BoundAddress } from '../broker-settings.ts'
 import { encryptionMetrics } from '../encryption/encryption-metrics.ts'
 import { erasureMetrics } from '../erasure/erasure-metrics.ts'
+import { automaticTopicCreation } from '../metadata/metadata-command.ts'
 import { archiveMetrics } from '../metrics/archive-metrics.ts'
 import { authMetrics } from '../metrics/auth-metrics.ts'
 import { BrokerMetrics } from '../metrics/broker-metrics.ts'
@@ -249,7 +252,7 @@ export class BrokerHttpServer {
     this.#auth.attachSessions(components.security, components.directory.clusterId)
     if (listeners.length > 0)
       this.#records.open(
-        this.#localBrokerAddress(registry.nodeId, listeners, components.security),
+        this.#localBrokerAddress(registry.nodeId, listeners, components),
         components.keyedBatches,
       )
     this.health.countLaggingReplicas = () => components.health.countUnready()
@@ -282,7 +285,7 @@ export class BrokerHttpServer {
   #localBrokerAddress(
     nodeId: number,
     listeners: readonly KafkaListener[],
-    security: BrokerSecurity,
+    { security, metadata }: ServingComponents,
   ): LocalBrokerAddress {
     const index = Math.max(
       0,
@@ -296,6 +299,17 @@ export class BrokerHttpServer {
       host: isWildcard(host) ? '127.0.0.1' : host,
       port,
       access: security.internalClientAuthFor(listener),
+      async createInputTopic(topic) {
+        if (!SERVICE_INPUT_TOPICS.includes(topic)) return false
+        const outcome = await metadata.createTopics([automaticTopicCreation(topic)], false)
+        if ('rejected' in outcome)
+          throw httpProblemError(
+            'not-ready',
+            `cannot create topic ${topic} without a controller: retry shortly`,
+          )
+        const { errorCode } = outcome.topics[0]!
+        return errorCode === ERROR_CODES.NONE || errorCode === ERROR_CODES.TOPIC_ALREADY_EXISTS
+      },
     }
   }
 }

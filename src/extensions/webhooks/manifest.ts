@@ -11,6 +11,7 @@ export const webhookManifest = {
   memoryWeight: 12,
   historyTopic: WEBHOOK_ATTEMPTS_TOPIC,
   callsTopics: [WEBHOOK_CALLS_TOPIC],
+  inputTopic: 'webhook-events',
   resourceTypes: [
     { name: 'webhook', description: 'webhook name', order: 4 },
     { name: 'tenant', description: 'webhook tenant name', order: 4 },

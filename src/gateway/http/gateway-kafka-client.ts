@@ -25,6 +25,8 @@ export interface LocalBrokerAddress extends Address {
   readonly nodeId: number
   /** The security settings for connecting to the cluster, or null if no authentication is required. */
   readonly access: ClusterAccess | null
+  /** Creates `topic` if it is the input topic of a built-in service. Resolves to whether it is one, and now exists. */
+  createInputTopic(topic: string): Promise<boolean>
 }
 
 interface Client {
@@ -100,7 +102,10 @@ export class GatewayKafkaClient {
       await this.#partitionCount(client, topic)
     } catch (error) {
       if (!isKafkaError(error, UNKNOWN_TOPIC) || !canCreate()) throw error
-      await autoCreateTopic(client.cluster, topic)
+      const { cluster } = client
+      if (!(await this.#localBroker.createInputTopic(topic))) return autoCreateTopic(cluster, topic)
+      // The broker that responds may not have the new topic yet.
+      await cluster.withRetries({ topics: [topic] }, () => findOrAutoCreateTopic(cluster, topic))
     }
   }
 

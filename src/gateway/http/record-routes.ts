@@ -27,7 +27,7 @@ const DOCS = {
   writeRecords: {
     summary: 'Write records to a topic',
     description:
-      'Writes one record or an array of up to 1,000, and responds once they are acknowledged as with `acks=all`. A missing topic is created if `auto.create.topics.enable` is true. Each record succeeds or fails on its own, and a retry without an `Idempotency-Key` can create duplicates.',
+      'Writes one record or an array of up to 1,000, and responds once they are acknowledged as with `acks=all`. A missing topic is created if `auto.create.topics.enable` is true, or if it is `webhook-events`. Each record succeeds or fails on its own, and a retry without an `Idempotency-Key` can create duplicates.',
     example: {
       parameters: { topic: 'orders' },
       request: { key: EXAMPLE_RECORD.key, value: { json: { total: 42 } }, headers: EXAMPLE_RECORD.headers },

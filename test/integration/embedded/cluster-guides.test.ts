@@ -7,7 +7,12 @@ let cluster: Cluster
 
 beforeAll(async () => {
   cluster = await Cluster.start({
-    settings: { 'http.listener': '127.0.0.1:0', 'egress.allowed.networks': '127.0.0.0/8' },
+    settings: {
+      'http.listener': '127.0.0.1:0',
+      'egress.allowed.networks': '127.0.0.0/8',
+      'auto.create.topics.enable': 'false',
+      'min.insync.replicas': '2',
+    },
   })
 })
 afterAll(() => cluster.close())

@@ -1,6 +1,7 @@
 import { bindRoutes, defineRoute, resourceAccess } from '../../../endpoint/define-route.ts'
 import { type HttpRoute, jsonResponse } from '../../../endpoint/http-route.ts'
 import { ownershipFields } from '../../../model/security/owner.ts'
+import { webhookManifest } from '../manifest.ts'
 import { webhookOwnerPermissions } from '../permissions.ts'
 import { createLinkToken } from '../portal/link-token.ts'
 import type { PortalLink } from '../state/commands.ts'
@@ -20,7 +21,6 @@ import {
 import type { WebhookFacade } from './webhook-facade.ts'
 
 /** The topic to which the SDKs send events unless the application names another. */
-const DEFAULT_TOPIC = 'webhook-events'
 
 const tenantAccess = resourceAccess('tenant', 'tenant', { parameters: TENANT_PARAMETER })
 
@@ -61,7 +61,7 @@ const createPortalLink = defineRoute('POST', '/v1/tenants/:tenant/portal-links',
   isIdempotent: false,
   async handle(request, webhooks: WebhookFacade) {
     const {
-      topics = [DEFAULT_TOPIC],
+      topics = [webhookManifest.inputTopic],
       event_types: eventTypes = [],
       endpoint_settings: settings,
     } = request.body
