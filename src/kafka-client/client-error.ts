@@ -178,7 +178,7 @@ const ERROR_HELP: Readonly<Record<string, ErrorHelp>> = {
   NOT_LEADER_OR_FOLLOWER: { reason: 'the partition has a new leader', hint: 'try again' },
   TOPIC_ALREADY_EXISTS: {
     reason: 'the topic already exists',
-    hint: 'choose another name, or delete the topic first',
+    hint: 'choose another name',
     ignoresBrokerMessage: true,
   },
   INVALID_TOPIC_EXCEPTION: {

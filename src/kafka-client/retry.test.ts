@@ -76,7 +76,7 @@ describe('KafkaError', () => {
     const details = { brokerMessage: 'Topic t already exists.', subject }
     const error = new KafkaError(36, 'create topic t', details)
     expect(error.message).toBe(
-      'cannot create topic t: the topic already exists; choose another name, or delete the topic first (TOPIC_ALREADY_EXISTS)',
+      'cannot create topic t: the topic already exists; choose another name (TOPIC_ALREADY_EXISTS)',
     )
     const hinted = error.withHint('did you mean u?')
     expect(hinted).toMatchObject({ name: 'TOPIC_ALREADY_EXISTS', code: 36, subject })

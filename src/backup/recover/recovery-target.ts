@@ -155,6 +155,6 @@ export async function createTarget(cluster: Cluster, specification: TopicSpecifi
   if (isUnused && Object.keys({ ...wanted, ...configs }).every((key) => wanted[key] === configs[key]))
     return id
   throw new RecoveryError(
-    `cannot recover into topic ${name}: it exists, and is not the target of this recovery; choose another name with --to, or delete the topic`,
+    `cannot recover into topic ${name}: it exists, and is not the target of this recovery; choose another name with --to`,
   )
 }

@@ -61,7 +61,7 @@ async function nullIfCorrupt<Result>(
     if (onCorrupt === undefined)
       throw new StoreError(
         'corrupt',
-        `${error.message}. Delete this backup manifest to continue; no other backup depends on it`,
+        `${error.message}. Move this backup manifest out of the repository to continue; no other backup depends on it`,
       )
     onCorrupt(error.message)
     return null

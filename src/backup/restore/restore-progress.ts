@@ -58,6 +58,6 @@ export async function readProgress(fileSystem: FileSystem, path: string): Promis
   throw new StorageError(
     'corrupt',
     path,
-    'the restore marker is corrupt: empty the directory and restore again',
+    'the restore marker is corrupt: restore again into another directory, and keep this one until that has succeeded',
   )
 }

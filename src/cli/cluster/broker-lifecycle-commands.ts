@@ -94,7 +94,7 @@ async function checkDrainable(
   )
   if (leaderless.length > 0)
     throw new CliError(
-      `${formatPartitions(leaderless)} cannot move without a leader, so nothing was changed: start broker ${id}, delete the topics, or recover them with 'millrace unsafe-recover'`,
+      `${formatPartitions(leaderless)} cannot move without a leader, so nothing was changed: start broker ${id}, or if its disk is lost, recover them with 'millrace unsafe-recover'`,
     )
   if (stuck.length > 0)
     throw new CliError(

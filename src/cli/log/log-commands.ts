@@ -117,7 +117,7 @@ export async function logRepair(context: LogContext, path: string, options: Repa
 }
 
 const RESTORE_FROM_REPLICA_HINT =
-  "other brokers have replicas of this data: if one is intact, delete the damaged partition's directory here instead of using --accept-loss, and this broker will replicate it again on startup"
+  "other brokers have replicas of this data: if one is intact, move the damaged partition's directory out of the data directory instead of using --accept-loss, and this broker will replicate it again on startup"
 
 /**
  * Prints the offsets of damaged or missing records, and discards them if `shouldApply` is true. Returns the
@@ -530,7 +530,7 @@ function addLogRepairCommand(log: CliCommand): void {
       'Stop the broker first. Truncated bytes are saved in a .torn file next to the segment. The ' +
         'exit code is 1 while any problem remains.',
       'Use --accept-loss only as a last resort: the discarded offsets stay empty forever. If ' +
-        "another broker has an intact replica, delete the partition's directory here instead, and the " +
+        "another broker has an intact replica, move the partition's directory away instead, and the " +
         'broker replicates it again.',
     )
     .examples(

@@ -108,7 +108,7 @@ function readPemFile<Content>(
     return parse(text)
   } catch {
     throw new CliError(
-      `${join(files.directory, name)} is not a valid PEM ${kind}; restore the file from a copy, or delete it to generate a new one`,
+      `${join(files.directory, name)} is not a valid PEM ${kind}; restore the file from a copy, or move it away to generate a new one`,
     )
   }
 }

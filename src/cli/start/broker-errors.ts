@@ -34,7 +34,7 @@ export function translateBrokerError(error: unknown, options: BrokerOptions): un
   // The directory of process 0 contains those of the others, whose data can be the only copy.
   if (error instanceof NotAMemberError && options.processCount > 1)
     return new CliError(
-      `${error.message} (if you decommissioned the last process, lower --processes; keep the data directory, which also has the data of the other processes)`,
+      `${error.message} (check --data; keep the data directory, which also has the data of the other processes)`,
     )
   if (error instanceof NotAMemberError)
     return new CliError(
@@ -67,7 +67,7 @@ function describeStorageError(error: StorageError, directory: string): string {
       return `${error.message} (the data directory belongs to another broker: choose a different one with --data)`
     case 'corrupt':
       if (isJournalPath(error.path)) return `${error.message} (${CORRUPT_JOURNAL_ADVICE})`
-      return `${error.message} (the data is corrupt: run 'millrace log check'. In a cluster, start with an empty --data directory and --join; on a single broker, restore a backup)`
+      return `${error.message} (the data is corrupt: run 'millrace log check'. Keep this directory, which can have the only copy of some records. In a cluster, start with another, empty --data directory and --join; on a single broker, restore a backup)`
     default:
       return (
         (isSystemError(error.cause) ? describeDirectoryError(error.cause, directory) : null) ?? error.message

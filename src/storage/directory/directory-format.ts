@@ -34,7 +34,7 @@ export async function checkDirectoryFormat(fileSystem: FileSystem, path: string)
   const advice = 'run that version, or start with an empty --data directory and copy the records over'
   const message =
     version === 'unknown'
-      ? `the data directory has an unknown format version, because it has no ${FORMAT_FILE_NAME} file and no readable metadata log: restore that file, or start with an empty --data directory`
+      ? `the data directory has an unknown format version, because it has no ${FORMAT_FILE_NAME} file and no readable metadata log: restore that file, or keep this directory and start with another, empty --data directory`
       : unsupportedFormatMessage('the data directory', version, advice)
   throw new StorageError('unsupported-format', path, `${message}. No data was changed`)
 }

@@ -139,7 +139,7 @@ function logRecovery({ logger }: LogContext, log: Log, report: RecoveryReport): 
   const fields = { topic, partition, endOffset: report.endOffset, scannedBytes: report.scannedBytes }
   const action = log.replica.hasOtherVoters
     ? 'none: the records will be copied from another replica'
-    : `stop the broker, then restore the files, or discard the lost records with 'millrace log repair ${log.path} --accept-loss'; or delete the topic`
+    : `stop the broker, then restore the files, or discard the lost records with 'millrace log repair ${log.path} --accept-loss'`
   for (const { baseOffset, endOffset } of log.corruptRanges.overlapping(log.startOffset, log.endOffset))
     logger.error('a segment file is missing or truncated; fetching its records returns CORRUPT_MESSAGE', {
       ...{ topic, partition, path: log.path, firstOffset: baseOffset, lastOffset: endOffset - 1, action },

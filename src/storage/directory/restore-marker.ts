@@ -54,6 +54,6 @@ export async function throwIfRestoreUnfinished(fileSystem: FileSystem, path: str
 
 function unfinishedRestoreError(path: string): StorageError {
   const advice =
-    'this is a standby, or a restore into this directory was interrupted: for a standby, run millrace backup promote or failover; otherwise empty the directory and restore the backup again'
+    'this is a standby, or a restore into this directory was interrupted: for a standby, run millrace backup promote or failover; otherwise restore the backup again into another, empty directory'
   return new StorageError('exists', path, advice)
 }

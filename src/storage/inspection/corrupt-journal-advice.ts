@@ -5,7 +5,7 @@ import { baseName, JOURNAL_NAME, JOURNAL_SNAPSHOT_NAME } from '../files/file-nam
  * its data directory: it would vote twice in one term, and would forget records that it has acknowledged.
  */
 export const CORRUPT_JOURNAL_ADVICE =
-  "in a cluster, replace this broker's disk: start it with an empty --data directory and --join, and never with an older copy of the journal or the directory. " +
+  "in a cluster, replace this broker's disk: start it with an empty --data directory and --join, and never with an older copy of the journal or the directory. Keep this directory, which has the only copy of any unreplicated partition. " +
   'On a single broker, move the raft.* files out of the data directory and start the broker, which rebuilds the journal from the logs'
 
 /** Returns whether `path` is the Raft journal or one of its snapshots. */

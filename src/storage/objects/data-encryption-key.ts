@@ -78,7 +78,7 @@ export async function unwrapDataKey(
   if (!dataKeys.every((candidate) => candidate.equals(dataKey)))
     throw new StoreError(
       'corrupt',
-      `${store.url}/${KEYS_PREFIX} holds the keys of more than one repository; remove the files that were copied there`,
+      `${store.url}/${KEYS_PREFIX} holds the keys of more than one repository; move the files that were copied there to another location, and keep them, because no backup is readable without its key`,
     )
   return dataKey
 }

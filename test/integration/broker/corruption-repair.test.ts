@@ -215,7 +215,7 @@ test('log repair advises deleting a damaged replica, which is then rebuilt from 
     await fileSystem.removeDirectory('/data/t-0')
   }
   await cluster.done(damaged.broker.restartInPlace(repairAndRemove))
-  expect(io.notes.join()).toContain("delete the damaged partition's directory here")
+  expect(io.notes.join()).toContain("move the damaged partition's directory out")
   while ((await fileSystem.stat(PATH))?.byteLength !== bytes.length) await cluster.pass(100)
   expect(fileSystem.peek(PATH).equals(bytes)).toBe(true)
 })

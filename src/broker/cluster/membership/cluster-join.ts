@@ -192,7 +192,7 @@ async function readInterruptedJoin(context: JoinContext): Promise<string[] | nul
   const addresses = (await readText(context, JOINED_FILE_NAME))?.trim().split('\n')
   if (addresses === undefined) return null
   context.logger.info(
-    'found an interrupted join and resumed it; to create a new cluster instead, empty the data directory',
+    'found an interrupted join and resumed it; to create a new cluster instead, pass another --data directory',
     {
       addresses: addresses.join(', '),
     },

@@ -62,7 +62,7 @@ export function describeAddressConflict(claim: AddressClaim): string {
   const { clusterId, nodeId } = claim
   return (
     `this broker's peer address belongs to broker ${nodeId} of cluster ${clusterId}: check --data and that the disk is mounted. ` +
-    `To replace that broker, start with an empty data directory, --set node.id=${nodeId} and --join ${formatHostAndPort(claim)}. ` +
+    `To replace that broker, start with an empty data directory, --set node.id=${nodeId} and --join ${formatHostAndPort(claim)}, and keep any data that this one has. ` +
     `To run a separate cluster, choose another --peer address, or unregister broker ${nodeId} from that cluster`
   )
 }

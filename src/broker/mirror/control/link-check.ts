@@ -259,7 +259,7 @@ async function attachObstacle(
       if (end > sourceEnds.get(partitionKey(sourceName, partition))!) return diverged
       if (end === starts.get(partitionKey(name, partition))) return null
       if (end < sourceStart)
-        return `the source has deleted the records after offset ${end - 1} of partition ${partition}: delete the topic, or exclude it`
+        return `the source has deleted the records after offset ${end - 1} of partition ${partition}, so this cluster can have the only copy of the earlier ones: export them and delete the topic, or exclude it`
       if (end === sourceStart) return null
       const ours = await readBatchHeader(local, { topic: name, partition }, end - 1)
       const theirs = await readBatchHeader(source, { topic: sourceName, partition }, end - 1)

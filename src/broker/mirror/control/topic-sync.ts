@@ -27,11 +27,11 @@ export function topicObstacle(
   const local = context.metadata.image.topics.get(name)
   const mirror = local && mirrorOf(local.configs)
   if (mirror === null)
-    return 'it already exists in this cluster: delete or exclude it, use a prefix, or attach it for a failback'
+    return 'it already exists in this cluster: exclude it, use a prefix, or attach it for a failback'
   if (mirror !== undefined && mirror.link !== link.name)
     return `it is already a mirror of link ${mirror.link}`
   if (mirror !== undefined && mirror.topicId !== topicId)
-    return 'the source has deleted the topic and created it again: delete the mirror, or fail it over'
+    return 'the source has deleted the topic and created it again, so the mirror has the only copy of the old records: fail it over, or export them and delete it'
   if (local === undefined && isErasedMirror(context.metadata.image, name))
     return erasedMirrorMessage(link.name, name)
   return ownerDenial(context, link, onTopic(name, 'create'))

@@ -294,7 +294,7 @@ async function blockedReason(
     partitions,
   )
   if (leaderless.length > 0)
-    return `Partitions without a leader cannot move: ${formatPartitions(leaderless)}. Start broker ${id}, delete the topics, or recover them with 'millrace unsafe-recover'.`
+    return `Partitions without a leader cannot move: ${formatPartitions(leaderless)}. Start broker ${id}, or if its disk is lost, recover them with 'millrace unsafe-recover'.`
   if (stuck.length > 0)
     return `Every other active broker already has a replica of ${formatPartitions(stuck)} on its host. Add a broker first, or move these partitions to fewer brokers.`
   return null
