@@ -4,6 +4,7 @@ import { rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
 import { runInNamespace } from '../process/chaos/linux-namespaces.ts'
+import { commandsIn } from '../process/procedures/documented-commands.ts'
 import { testDirectory } from '../support/runtime/test-directory.ts'
 import { sleep } from '../support/runtime/wait.ts'
 import {
@@ -249,6 +250,31 @@ async function restore(node: SimulatedNode, old: Release): Promise<void> {
   await Promise.all([backup.stop('SIGKILL'), backup.stop('SIGKILL', 1), release.stop()])
 }
 
+/** Replaces the volume of a pod that runs two processes. */
+async function replaceDisk(): Promise<boolean> {
+  const directory = testDirectory()
+  const release = new Release(new SimulatedNode(directory), await render({ config: { processes: 2 } }))
+  await release.startBrokers(0, 1, 2)
+  await release.exec('millrace topic create orders --partitions 6; seq 60 | millrace produce orders')
+  const commands = commandsIn('kubernetes.md', 'Replace a disk')
+  const [, , , claimName] = commands('delete pvc').split(' ')
+  const ordinal = Number(commands('delete pod').at(-1))
+  await release.brokers[ordinal]!.stop('SIGTERM')
+  rmSync(join(directory, claimName!), { recursive: true })
+  const pod = release.start('StatefulSet', ordinal)
+  const inPod = (part: string) => release.exec(commands(part).replace('kubectl exec millrace-0 -- ', ''))
+  await inPod('replace 3')
+  await pod.children[0]!.waitFor('stderr', /broker replace 1003/, TOOL_MS)
+  assert.deepEqual([await pod.passes('livenessProbe'), await pod.passes('readinessProbe')], [true, false])
+  await inPod('replace 1003')
+  await inPod('cluster health')
+  await eventually(`${pod.name} is ready`, () => pod.passes('readinessProbe'), true)
+  await release.brokers[1]!.stop('SIGKILL')
+  assert.equal(await pod.exec('millrace consume orders --exit-at-end | wc -l'), '60\n')
+  console.log('passed')
+  return true
+}
+
 /** Returns the chart's alerts and the broker rules without their waiting times. */
 function impatientRules(objects: readonly Manifest[]): RuleFile {
   const files = [objects, readManifests('autoscaling/broker-rules.yaml')]
@@ -319,4 +345,4 @@ async function main(): Promise<boolean> {
   return true
 }
 
-process.exit((await runInNamespace(main)) ? 0 : 1)
+process.exit((await runInNamespace(process.argv[2] === 'replace-disk' ? replaceDisk : main)) ? 0 : 1)
