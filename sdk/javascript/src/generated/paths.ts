@@ -2136,7 +2136,7 @@ export type ErasurePreview = {
 
 /** The copies of one kind on one broker. */
 export type ErasureCopies = {
-  /** The kind of copy, such as `replica`, or `disk` for a broker's deleted and moved partitions. */
+  /** The kind of copy, such as `replica`, or `disk` for a broker's write-ahead log and its deleted and moved partitions. */
   "kind": string
   /** The broker that has the copy. Null if the partition's leader erases it. */
   "broker_id": number | null
@@ -2148,7 +2148,7 @@ export type ErasureCopies = {
 
 /** A copy that may still have the records. */
 export type ErasurePendingCopy = {
-  /** The kind of copy, such as `replica`, or `disk` for a broker's deleted and moved partitions. */
+  /** The kind of copy, such as `replica`, or `disk` for a broker's write-ahead log and its deleted and moved partitions. */
   "kind": string
   /** The broker that has the copy. Null if the partition's leader erases it. */
   "broker_id": number | null
