@@ -123,7 +123,15 @@ export const LAYERS: readonly Layer[] = [
     mayImport: ['src/base/', 'src/storage/files/', 'src/protocol/crc32c.ts'],
   },
   { folder: 'src/storage/journal/', mayImport: [...BELOW_STORAGE, 'src/storage/files/'] },
-  { folder: 'src/storage/wal/', mayImport: [...BELOW_STORAGE, 'src/storage/files/', 'src/storage/journal/'] },
+  {
+    folder: 'src/storage/wal/',
+    mayImport: [
+      ...BELOW_STORAGE,
+      'src/storage/files/',
+      'src/storage/journal/',
+      'src/storage/encryption/unencrypted-directory.ts',
+    ],
+  },
   { folder: 'src/storage/log/', mayImport: LOG_AND_BELOW },
   { folder: 'src/storage/producers/', mayImport: LOG_AND_BELOW },
   { folder: 'src/storage/compaction/', mayImport: LOG_AND_BELOW },

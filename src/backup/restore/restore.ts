@@ -34,6 +34,7 @@ import type { LogConfig } from '../../storage/log/log-config.ts'
 import { TailCache } from '../../storage/log/tail-cache.ts'
 import { type ObjectStore, StoreError } from '../../storage/objects/object-store.ts'
 import type { ProducerStateManager } from '../../storage/producers/producer-state-manager.ts'
+import type { WalLimits } from '../../storage/wal/write-ahead-log.ts'
 import {
   type BackupManifest,
   headerOf,
@@ -75,6 +76,8 @@ export interface RestoreTarget {
   readonly onProgress?: (doneBytes: number) => void
   /** Reads the schedules for `RestoreOutcome.erasedSchedules`. Without it, none are reported. */
   readonly schedules?: KeyedDefinitionReader
+  /** Replaces the thresholds of the write-ahead log. */
+  readonly walLimits?: WalLimits | undefined
 }
 
 /** The first backup of a restore, and the `node.id` of the broker that will use the data directory. */
@@ -333,6 +336,8 @@ export class Restore {
       await restored.erase(ids, filter.recordsOf(topicId, partition), onStep)
       if (isSweepDue) await restored.sweep(onStep)
     }
+    if (!(await this.directory!.wal.purge()))
+      throw this.directory!.failure ?? new StorageError('io', path, 'the data directory is closing')
     // Closing the directory cancels the pending removal of replaced logs.
     for (const name of await fileSystem.list(path))
       if (name.endsWith('-delete')) await fileSystem.removeDirectory(`${path}/${name}`)

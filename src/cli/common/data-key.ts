@@ -15,6 +15,12 @@ export interface DataKeyOptions {
   readonly dataKeyCommand?: string | undefined
 }
 
+/** A file system for paths in several data directories, each of which can have its own keys. */
+export interface InspectionFileSystem extends FileSystem {
+  /** Returns the file system of one data directory, which has its `cipher`. Default: this file system. */
+  forDirectory?(directory: string): Promise<FileSystem>
+}
+
 const OPTION_NAMES = '--data-key-file or --data-key-command'
 
 /** Adds `--data-key-file` and `--data-key-command` to a command. */
@@ -66,7 +72,7 @@ export async function fileSystemForInspection(
   { environment }: Io,
   inner: FileSystem,
   options: DataKeyOptions,
-): Promise<FileSystem> {
+): Promise<InspectionFileSystem> {
   const keys = await readDataKeys(inner, options)
   const randomBytes = (count: number) => environment.randomBytes(count)
   const openDirectory = async (directory: string): Promise<FileSystem> => {
@@ -77,17 +83,19 @@ export async function fileSystemForInspection(
     return (await ring.load(keys)) ? encryptSegments(inner, ring, randomBytes) : inner
   }
   const directories = new Map<string, Promise<FileSystem>>()
+  const forDirectory = (path: string) =>
+    getOrCreate(directories, resolve(path), () => openDirectory(resolve(path)))
   const fileSystemOf = async (path: string): Promise<FileSystem> => {
     if (!/(^|\/)\d{20}\.(log(\.[^/]*)?|\d+\.(torn|aborted))$/.test(path)) return inner
-    const directory = dirname(dirname(resolve(path)))
-    const fileSystem = await getOrCreate(directories, directory, () => openDirectory(directory))
+    const fileSystem = await forDirectory(dirname(dirname(resolve(path))))
     if (fileSystem === inner) await throwIfEncryptedSegment(inner, path)
     return fileSystem
   }
-  return wrapFileSystem(inner, {
+  const wrapped = wrapFileSystem(inner, {
     open: async (path, mode) => (await fileSystemOf(path)).open(path, mode),
     stat: async (path) => (await fileSystemOf(path)).stat(path),
     rename: async (from, to) => (await fileSystemOf(from)).rename(from, to),
     unlink: async (path) => (await fileSystemOf(path)).unlink(path),
   })
+  return { ...wrapped, forDirectory }
 }

@@ -1,3 +1,4 @@
+import { randomBytes } from 'node:crypto'
 import { describe, expect, it } from 'vitest'
 import { FakeIo } from '../../../test/support/fakes/fake-cli-io.ts'
 import {
@@ -17,8 +18,9 @@ import { batchBytes } from '../../protocol/record-batch.ts'
 import { encodeBatch } from '../../protocol/records.ts'
 import { encodeFormatFile } from '../../storage/directory/directory-format.ts'
 import { writeFileAndSync } from '../../storage/files/file-system.ts'
-import type { MemoryFileSystem } from '../../storage/files/memory-file-system.ts'
+import { MemoryFileSystem } from '../../storage/files/memory-file-system.ts'
 import { DEFAULT_LOG_CONFIG } from '../../storage/log/log-config.ts'
+import { fileSystemForInspection, fileSystemForRestore } from '../common/data-key.ts'
 import { logCheck, logRepair } from './log-commands.ts'
 import { logDump } from './log-dump.ts'
 
@@ -72,6 +74,18 @@ describe('log check', () => {
     expect(out).toContain('60 records')
     expect(notes).toEqual([expect.stringContaining('replayed its write-ahead log')])
     expect(exitCode).toBe(0)
+  })
+
+  it('replays an encrypted write-ahead log', async () => {
+    const [io, disk, options] = [new FakeIo(), new MemoryFileSystem(), { dataKeyFile: '/key' }]
+    await writeFileAndSync(disk, '/key', Buffer.from(randomBytes(32).toString('hex')))
+    const log = await openAsLeader(
+      await openDirectory(await fileSystemForRestore(io, disk, '/data', options)),
+    )
+    for (let batch = 0; batch < 60; batch++) await appendFlushed(log)
+    const fileSystem = await fileSystemForInspection(io, disk.crash(), options)
+    expect(await logCheck({ io, json: false, fileSystem }, '/data', {})).toBe(0)
+    expect(io.outText).toContain('60 records')
   })
 
   it('reports the file and position of a corrupt batch, and continues past it', async () => {

@@ -126,8 +126,9 @@ async function replayAfterCrash(
   acceptsLoss: boolean,
 ): Promise<void> {
   if (directory === null || (await listWalFiles(fileSystem, directory)).length === 0) return
+  const withKeys = (await fileSystem.forDirectory?.(directory)) ?? fileSystem
   io.log(
-    (await replayWalOffline(fileSystem, directory, acceptsLoss))
+    (await replayWalOffline(withKeys, directory, acceptsLoss))
       ? 'the broker did not shut down cleanly: replayed its write-ahead log'
       : 'cannot replay the write-ahead log without an intact journal: after a power failure, the last records may be missing',
   )

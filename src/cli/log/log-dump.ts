@@ -19,6 +19,7 @@ import { decodeAbortedTransactions } from '../../storage/log/transaction-index.t
 import { readProducerSnapshot } from '../../storage/producers/producer-snapshot.ts'
 import { listWalFiles } from '../../storage/wal/wal-replay.ts'
 import { CliError, EXIT_FAILED, EXIT_OK } from '../common/cli-error.ts'
+import type { InspectionFileSystem } from '../common/data-key.ts'
 import type { Io } from '../common/io/io.ts'
 import { escapeControlChars } from '../common/io/table.ts'
 import {
@@ -45,7 +46,7 @@ export interface DumpOptions {
 export interface LogContext {
   readonly io: Io
   readonly json: boolean
-  readonly fileSystem: FileSystem
+  readonly fileSystem: InspectionFileSystem
 }
 
 interface DumpContext extends LogContext {

@@ -47,6 +47,7 @@ import {
   loadOrCreateIdentity,
 } from './directory-identity.ts'
 import { KafkaCheckpointWriter } from './kafka-checkpoint-writer.ts'
+import { createOwnerCheck } from './kafka-file-reader.ts'
 import { type OpenLogsOptions, openLogs, reopenLog } from './open-logs.ts'
 import { createPartitionDirectory } from './partition-directories.ts'
 import { PartitionOperationTracker } from './partition-operation-tracker.ts'
@@ -197,7 +198,7 @@ export class DataDirectory {
         health,
         journal,
         wal: new WriteAheadLog(
-          { fileSystem, environment, logger, health },
+          { fileSystem, environment, logger, health, journal },
           path,
           fileSlots,
           options.walLimits,
@@ -209,7 +210,8 @@ export class DataDirectory {
       }
       // Recovery writes to the journal, so it may need the reserved space.
       spaceMonitor = new DiskSpaceMonitor(context, path, options.diskSpaceLimits)
-      await replayWal(context, path, { acceptsLoss: false, waitsForSpace: true })
+      const checkOwner = createOwnerCheck(fileSystem, path, journal)
+      await replayWal(context, path, { acceptsLoss: false, waitsForSpace: true, checkOwner })
       const opened = await fileSystem.withBlockingIo(() => openLogs(options, context))
       if (health.failure !== null) throw health.failure
       return new DataDirectory(options, meta, context, lock, spaceMonitor, opened)

@@ -78,7 +78,10 @@ export async function writeMetaProperties(
  * would delete every log as the leftover of an earlier replica.
  * @throws StorageError `mismatch`, after closing the journal
  */
-export async function checkJournalOwner(journal: Journal, { directoryId }: DirectoryIdentity): Promise<void> {
+export async function checkJournalOwner(
+  journal: Journal,
+  { directoryId }: Pick<DirectoryIdentity, 'directoryId'>,
+): Promise<void> {
   let owner: Uuid | null = null
   for (const { replicaId } of journal.groups.values()) {
     owner = directoryOfReplica(replicaId) ?? owner

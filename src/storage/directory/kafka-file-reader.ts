@@ -4,6 +4,8 @@ import { partitionName } from '../files/file-names.ts'
 import { type FileSystem, readFileIfExists } from '../files/file-system.ts'
 import { FormatError } from '../files/format-error.ts'
 import { StorageError } from '../files/storage-error.ts'
+import type { Journal } from '../journal/journal.ts'
+import type { JournalGroup } from '../journal/journal-record.ts'
 import {
   parseLeaderEpochCheckpoint,
   parseOffsetCheckpoint,
@@ -77,6 +79,19 @@ export class KafkaFileReader {
    */
   async readLeaderEpochs(name: string): Promise<readonly EpochStart[]> {
     return (await this.#parseUnlessEmpty(`${name}/leader-epoch-checkpoint`, parseLeaderEpochCheckpoint)) ?? []
+  }
+}
+
+/** Returns `KafkaFileReader.checkOwner` for the logs in the journal of the data directory at `path`. */
+export function createOwnerCheck(
+  fileSystem: FileSystem,
+  path: string,
+  { groups }: Journal,
+): (group: JournalGroup) => Promise<void> {
+  const reader = new KafkaFileReader(fileSystem, path)
+  const topics = new Map([...groups.values()].map(({ topicId, topic }) => [topicId, topic]))
+  return async ({ topic, partition, topicId }) => {
+    if (topics.size > 1) await reader.checkOwner(partitionName(topic, partition), topicId, topics)
   }
 }
 

@@ -10,7 +10,7 @@ import type { LogConfig } from '../log/log-config.ts'
 import type { LogContext, LogHooks } from '../log/log-context.ts'
 import { LogLoader, type RecoveryReport } from '../recovery/log-loader.ts'
 import { loadCleanerCheckpoint } from './kafka-checkpoint-writer.ts'
-import { KafkaFileReader } from './kafka-file-reader.ts'
+import { createOwnerCheck, KafkaFileReader } from './kafka-file-reader.ts'
 import { handleMissingPartitions } from './partition-directories.ts'
 
 const DELETED_DIRECTORY = /-delete$/
@@ -41,14 +41,13 @@ export async function openLogs(
   await journal.durable(journal.lastLsn)
   for (const name of deleted) await fileSystem.removeDirectory(`${options.path}/${name}`)
   const cleanedEndOf = await loadCleanerCheckpoint(fileSystem, options.path)
-  const topicNames = new Map([...groups.values()].map(({ topicId, topic }) => [topicId, topic]))
+  const checkOwner = createOwnerCheck(fileSystem, options.path, journal)
   await forEachConcurrently(
     [...names, ...recreated, ...offline],
     new TimeSlice(context.environment),
     async (name) => {
       const journalGroup = groups.get(name) ?? null
-      if (journalGroup !== null && topicNames.size > 1)
-        await kafkaFiles.checkOwner(name, journalGroup.topicId, topicNames)
+      if (journalGroup !== null) await checkOwner(journalGroup)
       // The checkpoint file has no checksum. Only an import uses its offset; an older log is compacted from
       // the start.
       const checkpointedEnd = cleanedEndOf(name)

@@ -1,5 +1,8 @@
 import { systemEnvironment } from '../../base/environment.ts'
 import { silentLogger } from '../../base/logger.ts'
+import { uuidFromString } from '../../base/uuid.ts'
+import { checkJournalOwner, readMetaProperties } from '../directory/directory-identity.ts'
+import { createOwnerCheck } from '../directory/kafka-file-reader.ts'
 import { DirectoryHealth } from '../files/directory-health.ts'
 import {
   baseName,
@@ -145,16 +148,20 @@ export function openOfflineJournal(fileSystem: FileSystem, directory: string): P
 /**
  * Completes the segments of a broker that crashed, as its next start would. Resolves to false, without changes, if the
  * journal is missing or corrupt. The caller must hold the directory's lock.
- * @throws StorageError as `replayWal` does
+ * @throws StorageError as `replayWal` and `checkJournalOwner` do
  */
 export async function replayWalOffline(
   fileSystem: FileSystem,
   directory: string,
   acceptsLoss: boolean,
 ): Promise<boolean> {
-  if ((await fileSystem.stat(`${directory}/${JOURNAL_NAME}`)) === null) return false
-  const journal = await openOfflineJournal(fileSystem, directory).catch(nullIfDamaged)
-  if (journal === null) return false
+  const loaded = await loadJournal(fileSystem, directory).catch(nullIfDamaged)
+  if (loaded === null || loaded.lastLsn === 0) return false
+  const meta = await readMetaProperties(fileSystem, directory).catch(nullIfDamaged)
+  const directoryId = uuidFromString(meta?.directoryId ?? '')
+  const journal = await openOfflineJournal(fileSystem, directory)
+  if (directoryId !== null) await checkJournalOwner(journal, { directoryId })
+  const checkOwner = createOwnerCheck(fileSystem, directory, journal)
   const context = {
     fileSystem,
     journal,
@@ -162,6 +169,8 @@ export async function replayWalOffline(
     logger: silentLogger,
     health: new DirectoryHealth(),
   }
-  await replayWal(context, directory, { acceptsLoss, waitsForSpace: false }).finally(() => journal.abandon())
+  await replayWal(context, directory, { acceptsLoss, waitsForSpace: false, checkOwner }).finally(() =>
+    journal.abandon(),
+  )
   return true
 }

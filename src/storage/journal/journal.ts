@@ -72,6 +72,7 @@ export class Journal {
   readonly #options: JournalOptions
   readonly #groups: Map<number, JournalGroup>
   readonly #compactBytes: number
+  readonly #openedLsn: number
   #nextRef: number
   #lastLsn: number
   #durableLsn: number
@@ -116,6 +117,7 @@ export class Journal {
     this.path = `${options.directory}/${JOURNAL_NAME}`
     this.#compactBytes = options.compactBytes ?? COMPACT_BYTES
     this.#nextRef = loaded.nextRef
+    this.#openedLsn = loaded.lastLsn
     this.#lastLsn = loaded.lastLsn
     this.#durableLsn = loaded.lastLsn
     this.#endPosition = loaded.endPosition
@@ -153,6 +155,11 @@ export class Journal {
   /** Whether the journal is closing or closed. Optional records must not be appended then. */
   get isClosing(): boolean {
     return this.#isClosing
+  }
+
+  /** Whether no record has become durable since the previous process shut down cleanly. */
+  get endsWithCleanShutdown(): boolean {
+    return this.wasCleanShutdown && this.#durableLsn === this.#openedLsn
   }
 
   get durableLsn(): number {

@@ -1,12 +1,14 @@
 import { getOrCreate } from '../../base/collections.ts'
 import { TimeSlice } from '../../base/time-slice.ts'
+import { throwIfEncryptedSegment } from '../encryption/unencrypted-directory.ts'
 import type { DiskContext } from '../files/disk-space-monitor.ts'
-import { formatFileOffset, isWalName, partitionName } from '../files/file-names.ts'
+import { formatFileOffset, isWalName, parentDirectory, partitionName } from '../files/file-names.ts'
 import { type FileSystem, type OpenFile, withFile, writeFully } from '../files/file-system.ts'
 import { forEachConcurrently } from '../files/for-each-concurrently.ts'
 import { retryOnExhaustion } from '../files/retry-on-exhaustion.ts'
 import {
   asFatalError,
+  isCorruptOrUnreadable,
   isResourceExhaustion,
   nullIfDamaged,
   nullIfMissing,
@@ -15,6 +17,9 @@ import {
 import type { Journal } from '../journal/journal.ts'
 import type { JournalGroup } from '../journal/journal-record.ts'
 import { decodeRounds, PAGE_BYTES, type StoredEntry, type StoredRound } from './wal-format.ts'
+
+/** A power failure leaves one run of a segment to restore. More are damage, and must not use up its key streams. */
+const NEW_KEY_STREAMS_MAX = 8
 
 interface StoredFile {
   readonly path: string
@@ -32,6 +37,8 @@ interface ReplayOptions {
   readonly acceptsLoss: boolean
   /** Whether to wait if the disk is full. */
   readonly waitsForSpace: boolean
+  /** Rejects if the directory with the log's name belongs to another log. */
+  checkOwner(group: JournalGroup): Promise<void>
 }
 
 /** Returns the paths of the WAL files in a data directory. A clean shutdown leaves none. */
@@ -53,8 +60,10 @@ export async function replayWal(
   options: ReplayOptions,
 ): Promise<void> {
   const { fileSystem, environment, journal, logger, health } = context
-  const files = await readFiles(fileSystem, directory)
-  if (files.length === 0) return
+  const paths = await listWalFiles(fileSystem, directory)
+  if (paths.length === 0) return
+  // A version without a WAL, or a repeated copy of the directory, has left these files. The segments may have changed since.
+  const files = journal.endsWithCleanShutdown ? [] : await readFiles(fileSystem, paths)
   const damage = findDamage(files)
   if (damage !== null) {
     const { path, position, isAttributed } = damage
@@ -71,20 +80,30 @@ export async function replayWal(
       action: 'none if only the process crashed; after a power failure, check for lost records',
     })
   const segments = groupBySegment(files, journal, directory)
-  await forEachConcurrently([...segments], new TimeSlice(environment), async ([path, segment]) => {
+  const timeSlice = new TimeSlice(environment)
+  await fileSystem.withBlockingIo(() =>
+    forEachConcurrently([...segments], timeSlice, async ([path, { group }]) => {
+      await options.checkOwner(group)
+      await throwIfEncryptedSegment(fileSystem, path)
+    }),
+  )
+  await forEachConcurrently([...segments], timeSlice, async ([path, segment]) => {
     if (damage !== null) requireVerification(journal, segment)
     const replay = () =>
-      replaySegment(context, path, segment).catch((error: unknown) => {
+      replaySegment(context, path, segment).catch(async (error: unknown) => {
         // This lets the disk space monitor release its reserve.
         if (isResourceExhaustion(error)) health.reportExhaustion(path, error.kind)
-        // The claim reveals a file that was lost, as opposed to deleted with its partition.
+        if (isCorruptOrUnreadable(error)) return requireVerification(journal, segment)
+        // The claim reveals a file that was lost, as opposed to deleted with its records.
         nullIfMissing(error)
+        // The operator may put the directory back, without the records that only the WAL had.
+        if ((await fileSystem.stat(parentDirectory(path))) === null) requireVerification(journal, segment)
       })
     await retryOnExhaustion(environment, replay, () => !options.waitsForSpace)
     health.clearExhaustion(path)
   })
   await journal.durable(journal.lastLsn)
-  for (const { path } of files) await fileSystem.unlink(path)
+  for (const path of paths) await fileSystem.unlink(path)
   await fileSystem.syncDirectory(directory)
   logger.info('write-ahead log replayed', { path: directory, segments: segments.size })
 }
@@ -98,9 +117,9 @@ function unattributedDamageMessage(directory: string): string {
 }
 
 /** Returns the WAL files, oldest first. */
-async function readFiles(fileSystem: FileSystem, directory: string): Promise<StoredFile[]> {
+async function readFiles(fileSystem: FileSystem, paths: readonly string[]): Promise<StoredFile[]> {
   const files: StoredFile[] = []
-  for (const path of await listWalFiles(fileSystem, directory)) {
+  for (const path of paths) {
     const bytes = await withFile(fileSystem, path, 'read', readReadablePages)
     files.push({ path, rounds: decodeRounds(path, bytes, fileSystem.cipher) })
   }
@@ -171,13 +190,18 @@ function replaySegment(
   segment: SegmentEntries,
 ): Promise<void> {
   return withFile(fileSystem, path, 'update', async (file) => {
+    let keyStreamCount = 0
     for (const { position, parts } of contiguousRuns(segment.entries)) {
+      if (keyStreamCount === NEW_KEY_STREAMS_MAX) {
+        requireVerification(journal, segment)
+        break
+      }
       if (position > (await file.byteLength())) {
         // The file has lost synced bytes. The write leaves a hole, which must not pass for a torn write.
         requireVerification(journal, segment)
         await journal.durable(journal.lastLsn)
       }
-      await restoreBytes(file, parts, position)
+      if (await restoreBytes(file, parts, position)) keyStreamCount++
     }
     await file.sync().catch((error: unknown) => Promise.reject(asFatalError(error, path)))
   })
@@ -198,9 +222,9 @@ function contiguousRuns(entries: readonly StoredEntry[]): { position: number; pa
 
 /**
  * Writes `parts` even if the file has them: after a failed fsync, they can be in the page cache only. An encrypted file
- * has a limited number of key streams, so bytes that it has keep theirs.
+ * has a limited number of key streams, so bytes that it has keep theirs. Resolves to whether it needed a new one.
  */
-async function restoreBytes(file: OpenFile, parts: readonly Buffer[], position: number): Promise<void> {
+async function restoreBytes(file: OpenFile, parts: readonly Buffer[], position: number): Promise<boolean> {
   let intactCount = 0
   let intactBytes = 0
   if (file.writeBack !== undefined) {
@@ -214,4 +238,5 @@ async function restoreBytes(file: OpenFile, parts: readonly Buffer[], position: 
     if (intactBytes > 0) await file.writeBack(stored.subarray(0, intactBytes), position)
   }
   await writeFully(file, parts.slice(intactCount), position + intactBytes)
+  return file.writeBack !== undefined && intactCount < parts.length
 }

@@ -7,6 +7,7 @@ import type { DiskContext } from '../files/disk-space-monitor.ts'
 import { forEachConcurrently } from '../files/for-each-concurrently.ts'
 import type { FileDescriptorSlots } from '../files/open-file-cache.ts'
 import { retryOnExhaustion } from '../files/retry-on-exhaustion.ts'
+import type { Journal } from '../journal/journal.ts'
 import { WalFile } from './wal-file.ts'
 import { RoundEncoder, type WalEntry } from './wal-format.ts'
 
@@ -36,6 +37,10 @@ export interface WalLimits {
 
 const DEFAULT_LIMITS: WalLimits = { writeRateMin: 50, fileBytes: 16 * MIB }
 
+interface WalContext extends DiskContext {
+  readonly journal: Journal
+}
+
 /** A log that uses the write-ahead log. */
 export interface WalClient {
   /** Reports the result of an accepted append, in order. After a failure, the log must sync its segment itself. */
@@ -59,7 +64,7 @@ export interface WalAppend extends WalEntry {
  * no reserved disk space.
  */
 export class WriteAheadLog {
-  readonly #context: DiskContext
+  readonly #context: WalContext
   readonly #directory: string
   readonly #fileSlots: FileDescriptorSlots
   readonly #limits: WalLimits
@@ -90,7 +95,7 @@ export class WriteAheadLog {
   readonly #idleTask: PeriodicTask
 
   constructor(
-    context: DiskContext,
+    context: WalContext,
     directory: string,
     fileSlots: FileDescriptorSlots,
     limits = DEFAULT_LIMITS,
@@ -122,6 +127,8 @@ export class WriteAheadLog {
     const { health } = this.#context
     this.#countWrite()
     if (!this.#isActive || this.#failedFile !== null || this.#closing.signal.aborted) return false
+    // A replay would take the WAL for a leftover. The next claim ends this state.
+    if (this.#context.journal.endsWithCleanShutdown) return false
     if (health.spaceLevel === 'critical' || health.isFull) return false
     if (this.#encoder.byteLength >= ROUND_BYTES_MAX || this.#fillRatio >= 2) return false
     // A segment stays open until its checkpoint, because the kernel may forget a write error of a closed file.

@@ -83,6 +83,22 @@ it('leaves the records out of new backups, restores of older ones and the standb
   expect(await (await startRestored(disk)).read()).toEqual(['a'])
 })
 
+it('erases the write-ahead log of a standby that keeps running', async () => {
+  const { fixture, backups, backUp } = await start()
+  await backUp()
+  const standby = new MemoryStandby(backups.repository)
+  standby.walLimits = { writeRateMin: 0, fileBytes: 2 ** 24 }
+  const fileCounts: number[] = []
+  await standby.follow(async () => {
+    if (fileCounts.push((await markedFiles(standby.disk)).length) === 3) return true
+    if (fileCounts.length === 1) await fixture.write(MARKER)
+    else await untilErased(fixture, await requestErasure(fixture, ['x']))
+    await backUp()
+    return false
+  })
+  expect(fileCounts).toEqual([1, 2, 0])
+})
+
 it('erases an open request on the standby, despite power failures', async () => {
   const { fixture, backups, backUp, hasMarker, startRestored } = await start()
   await backUp()

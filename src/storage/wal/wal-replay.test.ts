@@ -1,0 +1,152 @@
+import { describe, expect, it, vi } from 'vitest'
+import { KeyStreamMonitor } from '../../../test/support/fakes/key-stream-monitor.ts'
+import {
+  append,
+  appendFlushed,
+  openAsLeader,
+  openDirectory,
+  readAll,
+} from '../../../test/support/fixtures/storage.ts'
+import { settled } from '../../../test/support/runtime/wait.ts'
+import { uuidFromRandom } from '../../base/uuid.ts'
+import { replicaIdOf } from '../../raft/model/replica-id.ts'
+import { HEADER_BYTES, STREAMS_MAX } from '../encryption/segment-header.ts'
+import { withFile, writeFileAndSync } from '../files/file-system.ts'
+import { MemoryFileSystem } from '../files/memory-file-system.ts'
+import { replayWalOffline } from '../inspection/inspection-target.ts'
+import { listWalFiles } from './wal-replay.ts'
+
+const SEGMENT = '/data/t-0/00000000000000000000.log'
+const JOURNAL = '/data/raft.journal'
+const OTHER_ID = uuidFromRandom(Buffer.alloc(16, 9))
+const walLimits = { writeRateMin: 0, fileBytes: 2 ** 24 }
+
+/** Appends three records. The last two are durable only in the WAL. */
+async function start(keyStreams?: KeyStreamMonitor) {
+  const disk = new MemoryFileSystem()
+  const directory = await openDirectory(keyStreams?.encrypt(disk) ?? disk, { walLimits })
+  const log = await openAsLeader(directory)
+  for (let count = 0; count < 3; count++) await appendFlushed(log)
+  return { disk, directory, log }
+}
+
+describe.each([
+  ['startup', (disk: MemoryFileSystem) => openDirectory(disk)],
+  ['an offline replay', (disk: MemoryFileSystem) => replayWalOffline(disk, '/data', false)],
+])('%s', (_, replay) => {
+  async function expectRejected(disk: MemoryFileSystem, message: string): Promise<void> {
+    const before = Buffer.from(disk.peek(SEGMENT))
+    await expect(replay(disk)).rejects.toThrow(message)
+    expect(disk.peek(SEGMENT).equals(before)).toBe(true)
+    expect(await listWalFiles(disk, '/data')).toHaveLength(1)
+  }
+
+  it("does not write to another topic's directory", async () => {
+    const { disk, directory } = await start()
+    const request = { topic: 'u', topicId: OTHER_ID, partition: 0, replicaId: '1', voters: ['1'] }
+    await appendFlushed(await directory.createPartition(request), 1, { valueBytes: 500 })
+    const next = disk.crash()
+    await next.rename('/data/t-0', '/aside')
+    await next.rename('/data/u-0', '/data/t-0')
+    await expectRejected(next, 'belongs to topic u')
+  })
+
+  it("does not write to another broker's encrypted segment", async () => {
+    const disk = (await start()).disk.crash()
+    await writeFileAndSync(disk, SEGMENT, (await start(new KeyStreamMonitor())).disk.peek(SEGMENT))
+    await expectRejected(disk, 'the segment is encrypted')
+  })
+
+  it("does not use another broker's journal", async () => {
+    const { disk, directory, log } = await start()
+    const { journal } = directory
+    const replicaId = replicaIdOf(2, OTHER_ID, 1)
+    await journal.durable(journal.append({ type: 'replica-id', ref: log.group.ref, replicaId }))
+    await expectRejected(disk.crash(), 'the journal belongs to')
+  })
+})
+
+it('keeps the WAL offline if the journal is empty', async () => {
+  const disk = (await start()).disk.crash()
+  await writeFileAndSync(disk, JOURNAL, Buffer.alloc(0))
+  expect(await replayWalOffline(disk, '/data', false)).toBe(false)
+  expect(await listWalFiles(disk, '/data')).toHaveLength(1)
+})
+
+it('replays offline after a crash in the compaction of the journal', async () => {
+  const disk = (await start()).disk.crash()
+  await disk.rename(JOURNAL, `${JOURNAL}.old`)
+  expect(await replayWalOffline(disk, '/data', false)).toBe(true)
+})
+
+it('ignores a WAL that a version without one has left behind', async () => {
+  const disk = (await start()).disk.kill()
+  const [path] = await listWalFiles(disk, '/data')
+  await disk.rename(path!, '/aside')
+  const directory = await openDirectory(disk)
+  const log = directory.get('t', 0)!
+  await log.replica.truncateTo({ ...log.replica.position(), offset: 1 })
+  await appendFlushed(log, 1, { valueBytes: 500 })
+  const expected = await readAll(log)
+  await directory.close()
+  await disk.rename('/aside', path!)
+  expect(await readAll((await openDirectory(disk)).get('t', 0)!)).toEqual(expected)
+  expect(await listWalFiles(disk, '/data')).toEqual([])
+})
+
+it('keeps the appends that directly follow a clean shutdown', async () => {
+  const { disk, directory } = await start()
+  await directory.close()
+  await appendFlushed((await openDirectory(disk, { walLimits })).get('t', 0)!)
+  expect((await openDirectory(disk.crash())).get('t', 0)!.endOffset).toBe(4)
+})
+
+it.each([
+  ['crash', true],
+  ['kill', false],
+] as const)('verifies a directory that was missing during the replay after a %s', async (end, isDamaged) => {
+  const disk = (await start()).disk[end]()
+  await disk.rename('/data/t-0', '/aside')
+  await (await openDirectory(disk)).close()
+  await disk.rename('/aside', '/data/t-0')
+  expect((await openDirectory(disk)).get('t', 0)!.damage !== null).toBe(isDamaged)
+})
+
+it('writes no plaintext to a segment whose encryption header was torn', async () => {
+  const keyStreams = new KeyStreamMonitor()
+  const { disk, log } = await start(keyStreams)
+  await log.rollSegment()
+  await log.flushAll()
+  await settled()
+  const { logPath } = log.batches.segments.active
+  disk.delay = ({ path }) => (path === logPath ? new Promise(() => {}) : Promise.resolve())
+  const batch = append(log)
+  await settled()
+  const next = disk.crash()
+  next.poke(logPath, 0, Buffer.alloc(HEADER_BYTES))
+  await openDirectory(keyStreams.encrypt(next))
+  expect(next.peek(logPath).includes(batch)).toBe(false)
+})
+
+it('starts if an encrypted segment is unreadable', async () => {
+  const keyStreams = new KeyStreamMonitor()
+  const disk = (await start(keyStreams)).disk.crash()
+  disk.onOperation = ({ kind, path }) => (kind === 'read' && path === SEGMENT ? 'io' : null)
+  const log = (await openDirectory(keyStreams.encrypt(disk))).get('t', 0)!
+  expect([log.damage?.kind, log.replica.claim?.offset]).toEqual(['corrupt', 3])
+})
+
+it('does not use up the key streams of a segment that has lost synced bytes', async () => {
+  const keyStreams = new KeyStreamMonitor()
+  const { disk, directory, log } = await start(keyStreams)
+  for (let count = 0; count < STREAMS_MAX; count++) {
+    vi.spyOn(directory.wal, 'admit').mockReturnValueOnce(false)
+    await appendFlushed(log)
+    await appendFlushed(log)
+  }
+  const next = keyStreams.encrypt(disk.kill())
+  await withFile(next, SEGMENT, 'update', (file) => file.truncate(10))
+  await replayWalOffline(next, '/data', false)
+  const { damage, replica } = (await openDirectory(next)).get('t', 0)!
+  expect([damage?.kind, replica.claim?.offset]).toEqual(['corrupt', log.endOffset])
+})
