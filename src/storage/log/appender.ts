@@ -451,6 +451,9 @@ export class Appender implements WalClient {
     const write = segment.file.use((file) => writeFully(file, buffers, this.#writtenPosition, isSynced))
     if (isLogged) this.#loggedWrite = write
     await write
+    // A truncation repeats a part of this write with a new key stream. If that is torn, no valid batch must follow it.
+    if (generation !== this.#generation && this.#options.fileSystem.cipher !== undefined)
+      await segment.file.use((file) => file.truncate(this.#writtenPosition))
     if (generation !== this.#generation) return
     // Drop the written buffers now, so that a long queue does not retain their request frames.
     for (let writtenIndex = this.#head; writtenIndex < index; writtenIndex++)

@@ -128,6 +128,23 @@ it('writes no plaintext to a segment whose encryption header was torn', async ()
   expect(next.peek(logPath).includes(batch)).toBe(false)
 })
 
+it('recovers from a crash while a truncation repeats an encrypted write that bypassed the WAL', async () => {
+  for (let stepsMax = 1; stepsMax < 8; stepsMax++) {
+    const keyStreams = new KeyStreamMonitor()
+    const { disk, log } = await start(keyStreams)
+    let stepCount = 0
+    disk.delay = async ({ path }) => {
+      if (path !== SEGMENT) return
+      if (stepCount === 0) void log.replica.truncateTo({ ...log.replica.position(), offset: 4 })
+      if (stepCount++ >= stepsMax) await new Promise(() => {})
+    }
+    append(log, { valueBytes: 66_000 })
+    append(log)
+    await settled()
+    expect((await openDirectory(keyStreams.encrypt(disk.kill()))).get('t', 0)!.damage).toBeNull()
+  }
+})
+
 it('starts if an encrypted segment is unreadable', async () => {
   const keyStreams = new KeyStreamMonitor()
   const disk = (await start(keyStreams)).disk.crash()
