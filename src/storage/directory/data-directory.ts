@@ -47,7 +47,7 @@ import {
   loadOrCreateIdentity,
 } from './directory-identity.ts'
 import { KafkaCheckpointWriter } from './kafka-checkpoint-writer.ts'
-import { createOwnerCheck } from './kafka-file-reader.ts'
+import { createOwnerCheck, KafkaFileReader } from './kafka-file-reader.ts'
 import { type OpenLogsOptions, openLogs, reopenLog } from './open-logs.ts'
 import { createPartitionDirectory } from './partition-directories.ts'
 import { PartitionOperationTracker } from './partition-operation-tracker.ts'
@@ -211,7 +211,8 @@ export class DataDirectory {
       // Recovery writes to the journal, so it may need the reserved space.
       spaceMonitor = new DiskSpaceMonitor(context, path, options.diskSpaceLimits)
       const checkOwner = createOwnerCheck(fileSystem, path, journal)
-      await replayWal(context, path, { acceptsLoss: false, waitsForSpace: true, checkOwner })
+      const readTopicId = (name: string) => new KafkaFileReader(fileSystem, path).readTopicId(name)
+      await replayWal(context, path, { acceptsLoss: false, waitsForSpace: true, checkOwner, readTopicId })
       const opened = await fileSystem.withBlockingIo(() => openLogs(options, context))
       if (health.failure !== null) throw health.failure
       return new DataDirectory(options, meta, context, lock, spaceMonitor, opened)

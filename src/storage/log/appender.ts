@@ -481,6 +481,8 @@ export class Appender implements WalClient {
       client: this,
       generation: this.#walGeneration,
       ref: group.ref,
+      topicId: group.topicId,
+      partition: group.partition,
       epoch: group.walEpoch,
       baseOffset,
       endOffset,

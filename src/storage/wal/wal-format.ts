@@ -1,4 +1,5 @@
 import { readInt32, readInt64, writeInt32, writeInt64 } from '../../base/bytes.ts'
+import type { Uuid } from '../../base/uuid.ts'
 import { crc32c } from '../../protocol/crc32c.ts'
 import type { BlockCipher } from '../files/file-system.ts'
 import { StorageError } from '../files/storage-error.ts'
@@ -9,7 +10,8 @@ import { StorageError } from '../files/storage-error.ts'
  *
  *     round   salt (16 bytes) · CRC-32C of the rest uint32 · length uint32 · number int64 · keyId uint32 · flags uint32
  *             · entries, which may be encrypted · zeros up to the next page
- *     entry   ref uint32 · epoch uint32 · baseOffset int64 · endOffset int64 · position uint32 · length uint32 · batches
+ *     entry   ref uint32 · epoch uint32 · baseOffset int64 · endOffset int64 · position uint32 · length uint32
+ *             · partition uint32 · topicId (16 bytes) · batches
  *
  * A file gets a new random salt each time it is reused. Neither its old rounds, nor the records of a producer in them,
  * can thus pass for a new round.
@@ -18,7 +20,7 @@ import { StorageError } from '../files/storage-error.ts'
 export const PAGE_BYTES = 4096
 export const SALT_BYTES = 16
 const ROUND_HEADER_BYTES = 40
-const ENTRY_HEADER_BYTES = 32
+const ENTRY_HEADER_BYTES = 52
 const CRC_END = 20
 const ENCRYPTED = 1
 const HAS_SUMMARY = 2
@@ -27,6 +29,9 @@ const HAS_SUMMARY = 2
 export interface WalEntry {
   /** The log's `JournalGroup.ref`. */
   readonly ref: number
+  /** With `partition`, identifies the log if the journal is lost. */
+  readonly topicId: Uuid
+  readonly partition: number
   /** The log's `JournalGroup.walEpoch` at the time of the append. */
   readonly epoch: number
   /** The base offset of the segment. */
@@ -73,6 +78,8 @@ export class RoundEncoder {
     writeInt64(buffer, at + 16, entry.endOffset)
     writeInt32(buffer, at + 24, entry.position)
     writeInt32(buffer, at + 28, byteLength)
+    writeInt32(buffer, at + 32, entry.partition)
+    buffer.write(entry.topicId, at + 36, 'latin1')
     this.#end += ENTRY_HEADER_BYTES
     for (const batch of batches) {
       buffer.set(batch, this.#end)
@@ -155,6 +162,8 @@ function decodeEntries(body: Buffer): StoredEntry[] {
       baseOffset: readInt64(body, at + 8),
       endOffset: readInt64(body, at + 16),
       position: readInt32(body, at + 24) >>> 0,
+      partition: readInt32(body, at + 32),
+      topicId: body.toString('latin1', at + 36, at + ENTRY_HEADER_BYTES) as Uuid,
       bytes: body.subarray(at + ENTRY_HEADER_BYTES, end),
     })
     at = end

@@ -73,6 +73,12 @@ it('keeps the WAL offline if the journal is empty', async () => {
   expect(await listWalFiles(disk, '/data')).toHaveLength(1)
 })
 
+it('restores the records at startup if the journal was moved away', async () => {
+  const disk = (await start()).disk.crash()
+  await disk.rename(JOURNAL, '/aside')
+  expect((await openDirectory(disk)).get('t', 0)!.endOffset).toBe(3)
+})
+
 it('replays offline after a crash in the compaction of the journal', async () => {
   const disk = (await start()).disk.crash()
   await disk.rename(JOURNAL, `${JOURNAL}.old`)

@@ -1,8 +1,16 @@
 import { getOrCreate } from '../../base/collections.ts'
 import { TimeSlice } from '../../base/time-slice.ts'
+import type { Uuid } from '../../base/uuid.ts'
 import { throwIfEncryptedSegment } from '../encryption/unencrypted-directory.ts'
 import type { DiskContext } from '../files/disk-space-monitor.ts'
-import { formatFileOffset, isWalName, parentDirectory, partitionName } from '../files/file-names.ts'
+import {
+  formatFileOffset,
+  isWalName,
+  parentDirectory,
+  parseFileOffset,
+  parsePartitionName,
+  partitionName,
+} from '../files/file-names.ts'
 import { type FileSystem, type OpenFile, withFile, writeFully } from '../files/file-system.ts'
 import { forEachConcurrently } from '../files/for-each-concurrently.ts'
 import { retryOnExhaustion } from '../files/retry-on-exhaustion.ts'
@@ -28,7 +36,8 @@ interface StoredFile {
 
 /** The valid entries for one segment, in the order in which they were written. */
 interface SegmentEntries {
-  readonly group: JournalGroup
+  /** Null if the journal is lost. */
+  readonly group: JournalGroup | null
   readonly entries: StoredEntry[]
 }
 
@@ -39,6 +48,8 @@ interface ReplayOptions {
   readonly waitsForSpace: boolean
   /** Rejects if the directory with the log's name belongs to another log. */
   checkOwner(group: JournalGroup): Promise<void>
+  /** Returns the topic ID that a partition directory stores. Without it, a replay needs the journal. */
+  readTopicId?(name: string): Promise<Uuid | null>
 }
 
 /** Returns the paths of the WAL files in a data directory. A clean shutdown leaves none. */
@@ -74,16 +85,15 @@ export async function replayWal(
       position,
     })
   }
-  if (journal.groups.size === 0)
-    logger.error('the write-ahead log was discarded because the journal is missing', {
-      path: directory,
-      action: 'none if only the process crashed; after a power failure, check for lost records',
-    })
-  const segments = groupBySegment(files, journal, directory)
+  const entries = files.flatMap(({ rounds }) => rounds).flatMap((round) => round.entries)
+  const segments =
+    journal.lastLsn === 0
+      ? await groupWithoutJournal(entries, fileSystem, directory, options)
+      : groupBySegment(entries, journal, directory)
   const timeSlice = new TimeSlice(environment)
   await fileSystem.withBlockingIo(() =>
     forEachConcurrently([...segments], timeSlice, async ([path, { group }]) => {
-      await options.checkOwner(group)
+      if (group !== null) await options.checkOwner(group)
       await throwIfEncryptedSegment(fileSystem, path)
     }),
   )
@@ -154,28 +164,56 @@ function findDamage(files: readonly StoredFile[]) {
 
 /** Returns the entries by segment path, without those of deleted logs and earlier epochs. */
 function groupBySegment(
-  files: readonly StoredFile[],
+  entries: readonly StoredEntry[],
   journal: Journal,
   directory: string,
 ): Map<string, SegmentEntries> {
   const segments = new Map<string, SegmentEntries>()
   const latest = new Map<number, StoredEntry[]>()
-  for (const { entries } of files.flatMap(({ rounds }) => rounds))
-    for (const entry of entries) {
-      const group = journal.groups.get(entry.ref)
-      if (group === undefined || entry.epoch < group.walEpoch) continue
-      if (latest.get(entry.ref)?.[0]?.baseOffset !== entry.baseOffset) {
-        const path = `${directory}/${partitionName(group.topic, group.partition)}/${formatFileOffset(entry.baseOffset)}.log`
-        latest.set(entry.ref, getOrCreate(segments, path, () => ({ group, entries: [] })).entries)
-      }
-      latest.get(entry.ref)!.push(entry)
+  for (const entry of entries) {
+    const group = journal.groups.get(entry.ref)
+    if (group === undefined || entry.epoch < group.walEpoch) continue
+    if (latest.get(entry.ref)?.[0]?.baseOffset !== entry.baseOffset) {
+      const path = `${directory}/${partitionName(group.topic, group.partition)}/${formatFileOffset(entry.baseOffset)}.log`
+      latest.set(entry.ref, getOrCreate(segments, path, () => ({ group, entries: [] })).entries)
     }
+    latest.get(entry.ref)!.push(entry)
+  }
+  return segments
+}
+
+/**
+ * Returns the entries for the last segment of each partition directory. Only a single broker starts without its journal. It
+ * never truncates an intact log, so its entries become obsolete by a roll or a deletion, which the files show.
+ */
+async function groupWithoutJournal(
+  entries: readonly StoredEntry[],
+  fileSystem: FileSystem,
+  directory: string,
+  { readTopicId }: ReplayOptions,
+): Promise<Map<string, SegmentEntries>> {
+  const byPlace = new Map<string, StoredEntry[]>()
+  for (const entry of entries)
+    getOrCreate(byPlace, `${entry.topicId} ${entry.partition} ${entry.baseOffset}`, () => []).push(entry)
+  const segments = new Map<string, SegmentEntries>()
+  for (const name of await fileSystem.list(directory)) {
+    const parsed = parsePartitionName(name)
+    const topicId = parsed && (await readTopicId?.(name))
+    if (!topicId) continue
+    const last =
+      (await fileSystem.list(`${directory}/${name}`)).findLast((file) => file.endsWith('.log')) ?? ''
+    const found = byPlace.get(`${topicId} ${parsed.partition} ${parseFileOffset(last, '.log')}`)
+    if (found === undefined) continue
+    const { ref, epoch } = found.at(-1)!
+    const current = found.filter((entry) => entry.ref === ref && entry.epoch === epoch)
+    segments.set(`${directory}/${name}/${last}`, { group: null, entries: current })
+  }
   return segments
 }
 
 /** Makes log recovery check the CRCs in the segment, and expect all records that the WAL mentions. */
 function requireVerification(journal: Journal, { group, entries }: SegmentEntries): void {
-  if (group.isResetting) return
+  if (group === null || group.isResetting) return
   const { baseOffset, endOffset } = entries.at(-1)!
   const end = Math.min(endOffset, group.pendingTruncationOffset ?? endOffset)
   if (end <= group.startOffset) return
