@@ -5,7 +5,7 @@ import { promisesSettled } from '../../../../test/support/runtime/wait.ts'
 import { uuidFromString, ZERO_UUID } from '../../../base/uuid.ts'
 import type { IncomingResponseOf, OutgoingRequestOf } from '../../../protocol/api.ts'
 import { ERROR_CODES } from '../../../protocol/error-codes.ts'
-import { NEW_TOPIC_MS } from './new-topics.ts'
+import { FIRST_LEADERS_WAIT_MS, NEW_TOPIC_MS } from './new-topics.ts'
 import { AUTO_CREATED_TOPICS_MAX, AUTO_CREATION_WAIT_MS } from './topic-auto-creator.ts'
 
 type MetadataRequest = OutgoingRequestOf<'Metadata'>
@@ -219,15 +219,26 @@ describe('auto-creation', () => {
     expect(fixture.changes.filter(({ kind }) => kind === 'topic-created')).toHaveLength(1)
   })
 
+  it('waits longer for an election than for the creation', async () => {
+    const fixture = await AdminFixture.start()
+    fixture.partitions.hold()
+    const pending = fixture.call('Metadata', 12, metadataRequest(['a']))
+    await promisesSettled()
+    fixture.environment.advance(2 * AUTO_CREATION_WAIT_MS)
+    await promisesSettled()
+    fixture.partitions.release()
+    expect((await pending).topics).toMatchObject([{ errorCode: 0, partitions: [{ leaderId: 1 }] }])
+  })
+
   it('returns LEADER_NOT_AVAILABLE if the partitions are not ready in time', async () => {
     const fixture = await AdminFixture.start()
     fixture.partitions.hold()
     const pending = fixture.call('Metadata', 12, metadataRequest(['a']))
     await promisesSettled()
-    fixture.environment.advance(AUTO_CREATION_WAIT_MS)
+    fixture.environment.advance(FIRST_LEADERS_WAIT_MS)
     const partitions = [{ errorCode: ERROR_CODES.LEADER_NOT_AVAILABLE, leaderId: -1 }]
     expect((await pending).topics).toMatchObject([
-      { errorCode: ERROR_CODES.LEADER_NOT_AVAILABLE, partitions },
+      { errorCode: ERROR_CODES.LEADER_NOT_AVAILABLE, partitions: [] },
     ])
     fixture.environment.advance(NEW_TOPIC_MS)
     const outage = await fixture.call('Metadata', 12, metadataRequest(['a']))

@@ -18,14 +18,14 @@ import {
   TOPIC_OPERATIONS,
 } from './authorized-operations.ts'
 import type { AdminPorts } from './handler-dependencies.ts'
-import { NewTopics } from './new-topics.ts'
+import { FIRST_LEADERS_WAIT_MS, NewTopics } from './new-topics.ts'
 import {
   partitionLeaderOf,
   reachableBrokers,
   replicaStatesOf,
   unknownTopicResult,
 } from './reachable-brokers.ts'
-import { AUTO_CREATED_TOPICS_MAX, AUTO_CREATION_WAIT_MS, TopicAutoCreator } from './topic-auto-creator.ts'
+import { AUTO_CREATED_TOPICS_MAX, TopicAutoCreator } from './topic-auto-creator.ts'
 
 type MetadataRequest = RequestOf<'Metadata'>
 type MetadataResponse = ResponseOf<'Metadata'>
@@ -41,6 +41,7 @@ const LISTENER_NOT_FOUND_SINCE = 6
  *   controller mutation quota (KIP-599).
  * - A request that names a new topic waits for its first leaders. If they are late, a client that allows automatic
  *   creation gets LEADER_NOT_AVAILABLE for the whole topic, because some retry only the error of a topic.
+ *   The topic then lists no partitions, or librdkafka would fail its queued records with "Unknown partition".
  * - This broker reports itself as the controller, with its address on the client's listener (C3, C4).
  * - A partition is reported as leaderless if its leader has no address on that listener (C9).
  * - A topic that is requested repeatedly appears once in the response (E18).
@@ -60,7 +61,7 @@ export function metadataHandler(ports: AdminPorts): Handler<'Metadata'> {
     const missing = request.allowAutoTopicCreation ? names.filter((name) => autoCreator.canCreate(name)) : []
     if (missing.length === 0 && !names.some((name) => newTopics.isPending(name)))
       return buildResponse(ports, request, context)
-    const deadlineMs = ports.environment.monotonicMs() + AUTO_CREATION_WAIT_MS
+    const deadlineMs = ports.environment.monotonicMs() + FIRST_LEADERS_WAIT_MS
     const { connection, apiVersion } = context
     const credit = missing.length === 0 ? null : ports.quotas.mutationQuotaFor(context, false)
     credit?.tryAcquire(
@@ -74,7 +75,9 @@ export function metadataHandler(ports: AdminPorts): Handler<'Metadata'> {
       )
       const response = await buildResponse(ports, request, { connection, apiVersion })
       const topics = response.topics.map((topic) =>
-        late.has(topic.name!) ? { ...topic, errorCode: ERROR_CODES.LEADER_NOT_AVAILABLE } : topic,
+        late.has(topic.name!)
+          ? { ...topic, errorCode: ERROR_CODES.LEADER_NOT_AVAILABLE, partitions: [] }
+          : topic,
       )
       return { ...response, topics, throttleTimeMs }
     })

@@ -6,6 +6,9 @@ import { waitForTopicReady } from './topic-mutations.ts'
 /** After this time, a missing leader is an outage, which must not delay or fail requests for the other partitions. */
 export const NEW_TOPIC_MS = 5_000
 
+/** How long a Metadata response waits for first leaders. kafka-ts does not retry, and kcat times out after 5 s. */
+export const FIRST_LEADERS_WAIT_MS = 3_000
+
 /**
  * The topics that wait for their first leaders. In Kafka, a topic has leaders from its creation on, while here its
  * replicas first elect them. Some clients fail on a Metadata response from that interval, or cache it for minutes.

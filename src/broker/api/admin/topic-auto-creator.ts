@@ -11,7 +11,7 @@ import type { AdminPorts } from './handler-dependencies.ts'
  */
 export const AUTO_CREATED_TOPICS_MAX = 100
 
-/** How long a Metadata response waits for new topics to be created and to elect their leaders. */
+/** How long a Metadata response waits for new topics to be created. */
 export const AUTO_CREATION_WAIT_MS = 1000
 
 /**
