@@ -94,3 +94,20 @@ test.each([
   expect((await check(id)).connection).toBe('keep-alive')
   idle.close()
 })
+
+test('an isolated broker does not wait to lead the partitions that its stale metadata assigns to it', async () => {
+  cluster = new NetworkedCluster(rateLimiterService)
+  await cluster.form('---', [1, 2, 3], SETTINGS)
+  await cluster.eventually(
+    async () => (await http(2, 'PUT /v1/limits/logins', { limit: 1, window: '1d' })).status < 300,
+  )
+  await cluster.pass(2_000)
+  const [id] = JSON.parse((await http(2, 'GET /v1/routing')).text).services['rate-limiter'] as [number]
+  for (const other of [1, 2, 3].filter((one) => one !== id)) {
+    cluster.network.block(`h${id}`, `h${other}`)
+    cluster.network.block(`h${other}`, `h${id}`)
+  }
+  await cluster.pass(DETECTION_MS_MAX)
+  // The clock stands still, so a request that waits gets no response.
+  expect((await http(id, 'GET /v1/limits/logins')).status).toBe(503)
+})

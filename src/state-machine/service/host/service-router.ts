@@ -6,6 +6,7 @@ import type { Uuid } from '../../../base/uuid.ts'
 import { ProblemError } from '../../../endpoint/http-problem.ts'
 import type { IdempotencyKey } from '../../../endpoint/idempotency-key.ts'
 import type { Fence, LockTokenLookup } from '../../../model/broker/fencing-token.ts'
+import type { Isolation } from '../../../model/broker/isolation.ts'
 import type { InternalTopic } from '../../internal-topic.ts'
 import { MachineHost } from '../../machine-host.ts'
 import type { Route } from '../../partition-of-key.ts'
@@ -55,6 +56,7 @@ export interface ServiceRouterOptions<Command, Event, Reply, Query>
   readonly budget?: MemoryBudget
   /** Each user's share of a partition's pending requests. Default: 100. */
   readonly userPercent?: MemoryConfig['userPercent']
+  readonly isolation?: Isolation
 }
 
 /**
@@ -173,12 +175,15 @@ export class ServiceRouter<Command, Event, Reply, Query = never> {
     return partition !== null && this.#options.topic.isLeaderPending?.(partition) === true ? partition : null
   }
 
-  /** Waits until a partition's state machine is serving, for at most FIRST_LEADER_TIMEOUT_MS. */
+  /**
+   * Waits until a partition's state machine is serving, for at most FIRST_LEADER_TIMEOUT_MS. An isolated broker does
+   * not wait: its metadata still names it as the leader of partitions that other brokers have taken over.
+   */
   async #waitForLeader(partition: number): Promise<void> {
-    const { environment } = this.#options
+    const { environment, isolation } = this.#options
     const deadlineMs = environment.monotonicMs() + FIRST_LEADER_TIMEOUT_MS
     while (isRejected(await this.partitions.queryPartition(partition, { kind: 'ping' }))) {
-      if (this.#isClosed || environment.monotonicMs() >= deadlineMs) return
+      if (this.#isClosed || isolation?.isIsolated || environment.monotonicMs() >= deadlineMs) return
       await sleep(environment, LEADER_POLL_MS)
     }
   }
