@@ -1,3 +1,4 @@
+import { readdirSync, readFileSync } from 'node:fs'
 import { defineConfig, type TestProjectInlineConfiguration } from 'vitest/config'
 import { BaseSequencer, type TestSpecification } from 'vitest/node'
 import { CHROMIUM_MISSING, CHROMIUM_PATH } from './test/support/browser/chromium.ts'
@@ -16,6 +17,15 @@ const ISOLATED = `${ALL}/*.isolated.test.ts`
 const BROWSER = 'test/console/*.test.ts'
 const PROCESSES = 'test/process/**/*.test.ts'
 const NIGHTLY = `${ALL}/*.nightly.test.ts`
+
+/** The client tests that the nightly tier repeats on clusters. `npx vitest run PATH` runs them only on one broker. */
+const ANY_TOPOLOGY = readdirSync(new URL('test/interop', import.meta.url))
+  .filter((name) => name.endsWith('.test.ts'))
+  .map((name) => `test/interop/${name}`)
+  .filter((path) =>
+    /startTopology|MultiAuthBroker/.test(readFileSync(new URL(path, import.meta.url), 'utf8')),
+  )
+const TOPOLOGIES = process.argv.includes('--project') ? ['three-brokers', 'two-processes'] : []
 
 // Precompiling all sources takes a few seconds, which is only worthwhile for a whole tier.
 const isPrecompiled = process.argv.includes('--project') && !process.argv.includes('--coverage')
@@ -90,6 +100,9 @@ export default defineConfig({
         sequence: { groupOrder: 1 },
       }),
       project('nightly', { include: [NIGHTLY], exclude: isBrowserSkipped ? [BROWSER] : [] }),
+      ...TOPOLOGIES.map((topology) =>
+        project(`nightly-${topology}`, { include: ANY_TOPOLOGY, env: { MILLRACE_TEST_TOPOLOGY: topology } }),
+      ),
     ],
   },
 })

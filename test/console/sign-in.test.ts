@@ -165,7 +165,7 @@ describe('one secured broker', () => {
 async function startWithTls(settings = {}) {
   const secured = await MultiAuthBroker.start(testDirectory(), settings)
   onTestFinished(() => secured.stop())
-  return { secured, origin: secured.broker.httpUrl.replace('http:', 'https:') }
+  return { secured, origin: `https://127.0.0.1:${secured.broker.httpPort}` }
 }
 
 test('signs in with a JWT over TLS, for no longer than the JWT is valid', async () => {

@@ -3,7 +3,7 @@ import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { expect, it } from 'vitest'
 import { counterService } from '../../src/extensions/counters/service.ts'
-import { MemoryBroker } from '../support/brokers/memory-broker.ts'
+import { startTopology } from '../support/brokers/topology.ts'
 import { findKcat } from '../support/clients/external-clients.ts'
 import { run } from '../support/runtime/child-process.ts'
 import { packageRoot } from '../support/runtime/package-root.ts'
@@ -16,7 +16,7 @@ const LOG = ['ann /', 'bob /', 'ann /a,b'].map((line) => {
 })
 
 it.skipIf(kcat.missing)('the commands in docs/guides/counters.md count a web server access log', async () => {
-  const broker = await MemoryBroker.withServices(counterService.clone())
+  const broker = await startTopology({ 'http.listener': '127.0.0.1:0' }, [counterService.clone()])
   const directory = testDirectory()
   await writeFile(join(directory, 'access.log'), LOG.join(''))
   const [, section] = readFileSync(join(packageRoot, 'docs/guides/counters.md'), 'utf8').split(
@@ -31,7 +31,7 @@ it.skipIf(kcat.missing)('the commands in docs/guides/counters.md count a web ser
     environment: { MILLRACE_BOOTSTRAP: address },
   })
   const read = async (path: string) =>
-    (await fetch(`${broker.httpUrl}/v1/counters/${path}?mode=exact`)).json()
+    (await fetch(`http://127.0.0.1:${broker.httpPort}/v1/counters/${path}?mode=exact`)).json()
   expect(await read('hits/%2F')).toMatchObject({ value: '2' })
   expect(await read('days/21%2FDec%2F2026/uniques')).toMatchObject({ uniques: 2 })
   const top = [

@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { type BrokerProcess, startBroker } from '../support/brokers/broker-process.ts'
+import { startTopology, type Topology } from '../support/brokers/topology.ts'
 import { createTopic } from '../support/clients/create-topic.ts'
 import { clientProgram, findPythonWith } from '../support/clients/external-clients.ts'
 import { uniqueName } from '../support/data/unique-names.ts'
@@ -22,9 +22,9 @@ interface MemberEvent {
 }
 
 describe.skipIf(python.missing)(python.title, () => {
-  let broker: BrokerProcess
+  let broker: Topology
   beforeAll(async () => {
-    broker = await startBroker()
+    broker = await startTopology()
   })
   afterAll(async () => {
     await broker.stop()

@@ -1,7 +1,7 @@
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterEach, beforeEach, expect, it, type TestContext } from 'vitest'
-import { MemoryBroker } from '../support/brokers/memory-broker.ts'
+import { startTopology, type Topology } from '../support/brokers/topology.ts'
 import {
   DownloadError,
   fetchGoClient,
@@ -26,9 +26,9 @@ const COLD_MS = 240_000
 const directory = applicationDirectory()
 
 // Each program gets an empty broker, so it can only read the record that it produced itself.
-let broker: MemoryBroker
+let broker: Topology
 beforeEach(async () => {
-  broker = await MemoryBroker.start({ 'group.initial.rebalance.delay.ms': '0' })
+  broker = await startTopology({ 'group.initial.rebalance.delay.ms': '0' }, [])
   expect((await runCli(broker.port, createTopic!)).exitCode).toBe(0)
 })
 afterEach(() => broker.stop())

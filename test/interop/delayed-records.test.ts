@@ -1,7 +1,7 @@
 import { Kafka, type KafkaMessage, logLevel, Partitioners } from 'kafkajs'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { delayedService } from '../../src/extensions/delayed/service.ts'
-import { MemoryBroker } from '../support/brokers/memory-broker.ts'
+import { startTopology, type Topology } from '../support/brokers/topology.ts'
 import { clientProgram, findKcat, findPythonWith } from '../support/clients/external-clients.ts'
 import { uniqueName } from '../support/data/unique-names.ts'
 import { run } from '../support/runtime/child-process.ts'
@@ -9,11 +9,11 @@ import { run } from '../support/runtime/child-process.ts'
 const kcat = findKcat()
 const kafkaPython = findPythonWith('kafka', 'python3-kafka')
 const confluent = findPythonWith('confluent_kafka', 'python3-confluent-kafka')
-let broker: MemoryBroker
+let broker: Topology
 let kafka: Kafka
 
 beforeAll(async () => {
-  broker = await MemoryBroker.withServices(delayedService.clone())
+  broker = await startTopology({ 'http.listener': '127.0.0.1:0' }, [delayedService.clone()])
   kafka = new Kafka({ brokers: [`127.0.0.1:${broker.port}`], logLevel: logLevel.NOTHING })
 })
 afterAll(() => broker.stop())

@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { type BrokerProcess, startBroker } from '../support/brokers/broker-process.ts'
+import { startTopology, type Topology } from '../support/brokers/topology.ts'
 import { clientProgram, findPythonWith } from '../support/clients/external-clients.ts'
 import { uniqueName } from '../support/data/unique-names.ts'
 import { Child, runJson } from '../support/runtime/child-process.ts'
@@ -14,9 +14,9 @@ interface PythonRecord {
 }
 
 describe.skipIf(python.missing)(python.title, () => {
-  let broker: BrokerProcess
+  let broker: Topology
   beforeAll(async () => {
-    broker = await startBroker({ settings: { 'num.partitions': '4' } })
+    broker = await startTopology({ 'num.partitions': '4' })
   })
   afterAll(async () => {
     await broker.stop()

@@ -11,15 +11,15 @@ import {
   ResourcePatternTypes,
 } from 'kafkajs'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { type BrokerProcess, startBroker } from '../support/brokers/broker-process.ts'
+import { startTopology, type Topology } from '../support/brokers/topology.ts'
 import { createTopic } from '../support/clients/create-topic.ts'
 import { patternBytes, uniqueName } from '../support/data/unique-names.ts'
 
-let broker: BrokerProcess
+let broker: Topology
 let kafka: Kafka
 
 beforeAll(async () => {
-  broker = await startBroker()
+  broker = await startTopology()
   kafka = new Kafka({ brokers: [broker.bootstrap], logLevel: logLevel.NOTHING })
 })
 

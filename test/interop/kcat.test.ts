@@ -2,7 +2,7 @@ import { rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { type BrokerProcess, startBroker } from '../support/brokers/broker-process.ts'
+import { startTopology, type Topology } from '../support/brokers/topology.ts'
 import { findKcat } from '../support/clients/external-clients.ts'
 import { patternBytes, uniqueName } from '../support/data/unique-names.ts'
 import { Child, run, runJson } from '../support/runtime/child-process.ts'
@@ -20,9 +20,9 @@ interface KcatMessage {
 }
 
 describe.skipIf(kcat.missing)(kcat.title, { concurrent: true }, () => {
-  let broker: BrokerProcess
+  let broker: Topology
   beforeAll(async () => {
-    broker = await startBroker({ settings: { 'num.partitions': '4' } })
+    broker = await startTopology({ 'num.partitions': '4' })
   })
   afterAll(async () => {
     await broker.stop()

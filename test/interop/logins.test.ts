@@ -1,6 +1,6 @@
 import { Kafka, logLevel, type SASLOptions } from 'kafkajs'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { MemoryBroker } from '../support/brokers/memory-broker.ts'
+import { KAFKAJS_STRICT, startTopology, type Topology } from '../support/brokers/topology.ts'
 import { findKcat } from '../support/clients/external-clients.ts'
 import { runCli } from '../support/clients/run-cli.ts'
 import { run } from '../support/runtime/child-process.ts'
@@ -9,21 +9,24 @@ const kcat = findKcat()
 const MECHANISMS = ['PLAIN', 'SCRAM-SHA-256', 'SCRAM-SHA-512']
 
 describe('a user created with the CLI', () => {
-  let broker: MemoryBroker
+  let broker: Topology
   let bootstrap: string
   beforeAll(async () => {
-    broker = await MemoryBroker.start({
-      listeners: 'PLAINTEXT://127.0.0.1:0,SASL_PLAINTEXT://127.0.0.1:0',
-      'sasl.enabled.mechanisms': MECHANISMS.join(),
-    })
-    bootstrap = `127.0.0.1:${broker.broker.listeners[1]!.port}`
+    broker = await startTopology(
+      {
+        listeners: 'PLAINTEXT://127.0.0.1:0,SASL_PLAINTEXT://127.0.0.1:0',
+        'sasl.enabled.mechanisms': MECHANISMS.join(),
+      },
+      [],
+    )
+    bootstrap = `127.0.0.1:${broker.ports[1]}`
     await runCli(broker.port, 'user add al=i,ce', { input: ['secret'] })
   })
   afterAll(() => broker.stop())
 
   async function logInByKafkajs(mechanism: string, password: string): Promise<string[]> {
     const sasl = { mechanism: mechanism.toLowerCase(), username: 'al=i,ce', password } as SASLOptions
-    const kafka = new Kafka({ brokers: [bootstrap], sasl, logLevel: logLevel.NOTHING, retry: { retries: 0 } })
+    const kafka = new Kafka({ brokers: [bootstrap], sasl, logLevel: logLevel.NOTHING, ...KAFKAJS_STRICT })
     const admin = kafka.admin()
     await admin.connect()
     try {

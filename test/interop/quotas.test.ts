@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { type BrokerProcess, startBroker } from '../support/brokers/broker-process.ts'
+import { startTopology, type Topology } from '../support/brokers/topology.ts'
 import { createTopic } from '../support/clients/create-topic.ts'
 import { clientProgram, findPythonWith } from '../support/clients/external-clients.ts'
 import { runCli } from '../support/clients/run-cli.ts'
@@ -9,9 +9,9 @@ import { runJson } from '../support/runtime/child-process.ts'
 const python = findPythonWith('confluent_kafka', 'python3-confluent-kafka')
 
 describe.skipIf(python.missing)(`quotas with ${python.title}`, () => {
-  let broker: BrokerProcess
+  let broker: Topology
   beforeAll(async () => {
-    broker = await startBroker()
+    broker = await startTopology()
   })
   afterAll(async () => {
     await broker.stop()

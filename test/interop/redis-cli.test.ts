@@ -5,7 +5,7 @@ import { counterService } from '../../src/extensions/counters/service.ts'
 import { keyspaceService } from '../../src/extensions/keyspace/service.ts'
 import { lockService } from '../../src/extensions/locks/service.ts'
 import { rateLimiterService } from '../../src/extensions/rate-limiter/service.ts'
-import { MemoryBroker } from '../support/brokers/memory-broker.ts'
+import { startTopology, type Topology } from '../support/brokers/topology.ts'
 import { findRedisCli } from '../support/clients/external-clients.ts'
 import { runCli } from '../support/clients/run-cli.ts'
 import { run } from '../support/runtime/child-process.ts'
@@ -15,7 +15,7 @@ const redisCli = findRedisCli()
 const guide = readFileSync(join(packageRoot, 'docs/guides/redis-clients.md'), 'utf8')
 
 describe.skipIf(redisCli.missing)(redisCli.title, () => {
-  let broker: MemoryBroker
+  let broker: Topology
   beforeAll(async () => {
     const settings = { 'http.listener': '127.0.0.1:0', 'resp.listener': '127.0.0.1:0' }
     const services = [
@@ -24,12 +24,12 @@ describe.skipIf(redisCli.missing)(redisCli.title, () => {
       lockService.clone(),
       keyspaceService.clone(),
     ]
-    broker = await MemoryBroker.start(settings, { services })
+    broker = await startTopology(settings, services)
   })
   afterAll(() => broker.stop())
 
   const runRedisCli = async (args: readonly string[], input = ''): Promise<string> => {
-    const all = ['-p', String(broker.broker.resp!.port), ...args]
+    const all = ['-p', String(broker.respPort), ...args]
     const { stdout } = await run(redisCli.command ?? 'redis-cli', all, { input })
     return stdout.trim()
   }
@@ -51,14 +51,16 @@ describe.skipIf(redisCli.missing)(redisCli.title, () => {
       const output =
         program === 'redis-cli'
           ? await runRedisCli(['--no-raw', ...words.slice(2)])
-          : (await runCli(broker.port, `${words.join(' ')} --http ${broker.httpUrl}`)).notes.join('\n')
+          : (
+              await runCli(broker.port, `${words.join(' ')} --http http://127.0.0.1:${broker.httpPort}`)
+            ).notes.join('\n')
       expect(output).toBe(lines.join('\n'))
     }
   })
 
   it('runs the library example of docs/guides/redis-clients.md', async () => {
     const [, code] = /^```js file=limit-and-lock.mjs\n(.*?)^```/ms.exec(guide)!
-    const input = code!.replace('6380', String(broker.broker.resp!.port))
+    const input = code!.replace('6380', String(broker.respPort))
     const { stdout } = await run(process.execPath, ['--input-type=module'], { input, directory: packageRoot })
     expect(stdout).toBe('holding the lock, with 9 requests left\n')
   })

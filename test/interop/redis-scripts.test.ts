@@ -5,7 +5,7 @@ import { expect, it, onTestFinished } from 'vitest'
 import { hasRedis, startRedis } from '../../bench/systems/rate-limiter-flexible.ts'
 import { sha1Hex } from '../../src/extensions/keyspace/lua/script.ts'
 import { keyspaceService } from '../../src/extensions/keyspace/service.ts'
-import { MemoryBroker } from '../support/brokers/memory-broker.ts'
+import { startTopology } from '../support/brokers/topology.ts'
 import { RespSocket } from '../support/clients/resp-socket.ts'
 
 const SCRIPTS = (await readFile(new URL('redis-scripts.txt', import.meta.url), 'latin1')).split('\n')
@@ -30,15 +30,10 @@ it.skipIf(!(await hasRedis()))(
     onTestFinished(() => rm(directory, { recursive: true }))
     const redis = await startRedis(directory, 'off')
     onTestFinished(async () => void (await redis.stop()))
-    const broker = await MemoryBroker.start(
-      { 'resp.listener': '127.0.0.1:0' },
-      { services: [keyspaceService.clone()] },
-    )
+    const broker = await startTopology({ 'resp.listener': '127.0.0.1:0' }, [keyspaceService.clone()])
     onTestFinished(() => broker.stop())
     for (const protocol of ['2', '3'])
-      expect(await repliesOf(broker.broker.resp!.port, protocol)).toEqual(
-        await repliesOf(redis.port, protocol),
-      )
+      expect(await repliesOf(broker.respPort!, protocol)).toEqual(await repliesOf(redis.port, protocol))
   },
 )
 

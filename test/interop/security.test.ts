@@ -9,6 +9,7 @@ import {
   passwordOf,
   type User,
 } from '../support/brokers/multi-auth-broker.ts'
+import { KAFKAJS_STRICT } from '../support/brokers/topology.ts'
 import { findCurl, findKcat, findRedisCli } from '../support/clients/external-clients.ts'
 import { uniqueName } from '../support/data/unique-names.ts'
 import { run, runJson, runUnchecked } from '../support/runtime/child-process.ts'
@@ -92,7 +93,7 @@ describe('kafkajs', { concurrent: true }, () => {
     return {
       brokers: [secured.bootstrapOf(protocol)],
       logLevel: logLevel.NOTHING,
-      retry: { retries: 0 },
+      ...KAFKAJS_STRICT,
       ...(protocol === 'SASL_PLAINTEXT' ? {} : { ssl: { ca: read('ca.pem'), ...clientCertificate } }),
       ...(mechanism === null ? {} : { sasl: sasl as SASLOptions }),
     }
@@ -138,7 +139,7 @@ describe('kafkajs', { concurrent: true }, () => {
 describe('Redis clients', () => {
   const redisCli = findRedisCli()
   it.skipIf(redisCli.missing)(`${redisCli.title} authenticates and is subject to ACLs`, async () => {
-    const { port } = secured.broker.broker.resp!
+    const port = secured.broker.respPort!
     const incrementAs = async (user: User, password: string): Promise<string> => {
       const args = [
         '--tls',
@@ -168,7 +169,7 @@ describe('Redis clients', () => {
     const connect = (username: User, password: string): Redis =>
       new Redis({
         host: LOCALHOST,
-        port: secured.broker.broker.resp!.port,
+        port: secured.broker.respPort!,
         tls: { ca: readFileSync(secured.file('ca.pem')) },
         username,
         password,
@@ -191,7 +192,7 @@ const curl = findCurl()
 describe.skipIf(curl.missing)(curl.title, () => {
   it('accesses records with Basic and Bearer authentication', async () => {
     const topic = uniqueName('alice')
-    const url = `https://${LOCALHOST}:${secured.broker.broker.http!.port}/v1/topics/${topic}/records`
+    const url = `https://${LOCALHOST}:${secured.broker.httpPort}/v1/topics/${topic}/records`
     const curlStatus = async (...args: string[]): Promise<unknown> => {
       const all = ['-s', '--cacert', secured.file('ca.pem'), '-w', '\n{"status":%{http_code}}', ...args, url]
       const output = await runJson<{ status?: number }>(curl.command ?? 'curl', all)

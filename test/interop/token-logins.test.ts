@@ -4,7 +4,7 @@ import { pathToFileURL } from 'node:url'
 import { exportJWK, generateKeyPair, SignJWT } from 'jose'
 import { Kafka, logLevel } from 'kafkajs'
 import { afterEach, describe, expect, it } from 'vitest'
-import { MemoryBroker } from '../support/brokers/memory-broker.ts'
+import { KAFKAJS_STRICT, startTopology, type Topology } from '../support/brokers/topology.ts'
 import { findKcat } from '../support/clients/external-clients.ts'
 import { run, runUnchecked } from '../support/runtime/child-process.ts'
 import { testDirectory } from '../support/runtime/test-directory.ts'
@@ -15,7 +15,7 @@ const SETTINGS = {
   'sasl.enabled.mechanisms': 'OAUTHBEARER',
 }
 
-let broker: MemoryBroker | undefined
+let broker: Topology | undefined
 afterEach(async () => {
   await broker?.stop()
   broker = undefined
@@ -25,11 +25,14 @@ it('kafkajs authenticates with a signed JWT, but not with one for another audien
   const { publicKey, privateKey } = await generateKeyPair('RS256')
   const file = join(testDirectory(), 'keys.json')
   writeFileSync(file, JSON.stringify({ keys: [{ ...(await exportJWK(publicKey)), kid: 'one' }] }))
-  broker = await MemoryBroker.start({
-    ...SETTINGS,
-    'sasl.oauthbearer.jwks.endpoint.url': pathToFileURL(file).href,
-    'sasl.oauthbearer.expected.audience': 'kafka',
-  })
+  broker = await startTopology(
+    {
+      ...SETTINGS,
+      'sasl.oauthbearer.jwks.endpoint.url': pathToFileURL(file).href,
+      'sasl.oauthbearer.expected.audience': 'kafka',
+    },
+    [],
+  )
   const topicsFor = async (audience: string): Promise<string[]> => {
     const token = new SignJWT({ sub: 'alice', aud: audience })
       .setProtectedHeader({ alg: 'RS256', kid: 'one' })
@@ -39,7 +42,7 @@ it('kafkajs authenticates with a signed JWT, but not with one for another audien
     const admin = new Kafka({
       brokers: [`127.0.0.1:${broker!.port}`],
       sasl: { mechanism: 'oauthbearer', oauthBearerProvider: () => Promise.resolve({ value }) },
-      retry: { retries: 0 },
+      ...KAFKAJS_STRICT,
       logLevel: logLevel.NOTHING,
     }).admin()
     try {
@@ -64,10 +67,13 @@ describe.skipIf(kcat.missing)(kcat.title, () => {
   ]
 
   it('authenticates with an unsigned JWT if the broker allows it', async () => {
-    broker = await MemoryBroker.start({
-      ...SETTINGS,
-      'sasl.jaas.config': 'OAuthBearerLoginModule required unsecuredLoginStringClaim_sub="broker";',
-    })
+    broker = await startTopology(
+      {
+        ...SETTINGS,
+        'sasl.jaas.config': 'OAuthBearerLoginModule required unsecuredLoginStringClaim_sub="broker";',
+      },
+      [],
+    )
     const args = ['-b', `127.0.0.1:${broker.port}`, ...config, ...unsigned]
     await run('kcat', [...args, '-P', '-t', 'tea'], { input: 'green\n' })
     expect((await run('kcat', [...args, '-C', '-e', '-q', '-t', 'tea'])).stdout).toBe('green\n')
@@ -76,10 +82,13 @@ describe.skipIf(kcat.missing)(kcat.title, () => {
   it('gets invalid_token for a rejected JWT', async () => {
     const file = join(testDirectory(), 'keys.json')
     writeFileSync(file, '{"keys":[]}')
-    broker = await MemoryBroker.start({
-      ...SETTINGS,
-      'sasl.oauthbearer.jwks.endpoint.url': pathToFileURL(file).href,
-    })
+    broker = await startTopology(
+      {
+        ...SETTINGS,
+        'sasl.oauthbearer.jwks.endpoint.url': pathToFileURL(file).href,
+      },
+      [],
+    )
     const args = ['-b', `127.0.0.1:${broker.port}`, ...config, ...unsigned, '-L', '-m', '3']
     const { code, stderr } = await runUnchecked('kcat', args)
     expect(code).not.toBe(0)

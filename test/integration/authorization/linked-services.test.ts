@@ -15,7 +15,7 @@ async function startCluster() {
   const cluster = await MultiAuthBroker.start(testDirectory())
   onTestFinished(() => cluster.broker.stop())
   const ca = readFileSync(cluster.file('ca.pem'), 'utf8')
-  const url = cluster.broker.httpUrl.replace('http:', 'https:')
+  const url = `https://127.0.0.1:${cluster.broker.httpPort}`
   const http = (user: string, method: string, path: string, body?: object) =>
     new Promise<Body>((resolve, reject) => {
       const headers = body && { 'content-type': 'application/json' }

@@ -39,6 +39,9 @@ interface BrokerOptions {
 export interface BrokerProcess {
   readonly bootstrap: string
   readonly port: number
+  /** The ports of all Kafka listeners. */
+  readonly ports: readonly number[]
+  readonly httpPort: number | undefined
   /** -1 for an external broker. */
   readonly pid: number
   /** The log output so far. */
@@ -49,6 +52,13 @@ export interface BrokerProcess {
    * Stops the broker with SIGTERM, and deletes its temporary directory, if any. Resolves to the exit code.
    */
   stop(): Promise<number | null>
+}
+
+/** The output of `millrace start --json`. */
+interface ReadyLine {
+  readonly port: number
+  readonly listeners: readonly { readonly port: number }[]
+  readonly http: { readonly port: number } | null
 }
 
 const LOCALHOST = '127.0.0.1'
@@ -86,11 +96,13 @@ export async function startBroker(options: BrokerOptions = {}): Promise<BrokerPr
     { environment },
   )
   killAtExit(child)
-  const { port } = JSON.parse(match[0]) as { port: number }
+  const { port, listeners, http } = JSON.parse(match[0]) as ReadyLine
   void child.exited.then(({ stderr }) => options.onExit?.(stderr))
   return {
     bootstrap: `${options.host ?? LOCALHOST}:${port}`,
     port,
+    ports: listeners.map((listener) => listener.port),
+    httpPort: http?.port,
     pid: child.process.pid!,
     get log() {
       return child.stderr
@@ -142,5 +154,6 @@ function commandOf(
 
 function externalBroker(bootstrap: string): BrokerProcess {
   const port = Number(bootstrap.split(':').at(-1))
-  return { bootstrap, port, pid: -1, log: '', kill: async () => {}, stop: async () => 0 }
+  const addresses = { bootstrap, port, ports: [port], httpPort: undefined }
+  return { ...addresses, pid: -1, log: '', kill: async () => {}, stop: async () => 0 }
 }

@@ -7,7 +7,7 @@ import { createCertificateAuthority, issueCertificate } from '../../../src/cli/s
 import { counterService } from '../../../src/extensions/counters/service.ts'
 import { deriveScramKeys, SCRAM_MECHANISMS, saltPassword } from '../../../src/protocol/scram/keys.ts'
 import { formatBootstrapUsers } from '../../../src/security/users/bootstrap-users.ts'
-import { MemoryBroker } from './memory-broker.ts'
+import { startTopology, type Topology } from './topology.ts'
 
 // Node cannot detect these named exports of the CommonJS module.
 const { AclOperationTypes, AclPermissionTypes, AclResourceTypes, ResourcePatternTypes } = kafkajs
@@ -48,21 +48,21 @@ export function passwordOf(user: string): string {
 }
 
 /**
- * An in-process broker with a listener for each security protocol, and the credential files for its clients.
+ * A broker with a listener for each security protocol, and the credential files for its clients.
  */
 export class MultiAuthBroker {
-  readonly broker: MemoryBroker
+  readonly broker: Topology
   readonly #directory: string
   readonly #sign: (user: string) => Promise<string>
 
-  private constructor(broker: MemoryBroker, directory: string, sign: (user: string) => Promise<string>) {
+  private constructor(broker: Topology, directory: string, sign: (user: string) => Promise<string>) {
     this.broker = broker
     this.#directory = directory
     this.#sign = sign
   }
 
   /**
-   * Starts an in-process broker with a listener for each security protocol. `settings` are additional broker
+   * Starts a `Topology` with a listener for each security protocol. `settings` are additional broker
    * configs.
    */
   static async start(
@@ -71,7 +71,7 @@ export class MultiAuthBroker {
   ): Promise<MultiAuthBroker> {
     await writeCertificates(directory)
     const sign = await writeKeySet(join(directory, 'jwks.json'))
-    const broker = await MemoryBroker.start(
+    const broker = await startTopology(
       {
         listeners: LISTENERS.map((name) => `${name}://${LOCALHOST}:0`).join(','),
         'listener.security.protocol.map': [
@@ -104,7 +104,7 @@ export class MultiAuthBroker {
         'security.bootstrap.users': await bootstrapUsers(),
         ...settings,
       },
-      { services: [counterService.clone()] },
+      [counterService.clone()],
     )
     return new MultiAuthBroker(broker, directory, sign)
   }
@@ -134,7 +134,7 @@ export class MultiAuthBroker {
   }
 
   bootstrapOf(protocol: AuthMethod['protocol']): string {
-    return `${LOCALHOST}:${this.broker.broker.listeners[LISTENERS.indexOf(protocol)]!.port}`
+    return `${LOCALHOST}:${this.broker.ports[LISTENERS.indexOf(protocol)]}`
   }
 
   /**
