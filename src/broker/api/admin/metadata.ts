@@ -70,6 +70,7 @@ export function metadataHandler(ports: AdminPorts): Handler<'Metadata'> {
     const throttleTimeMs = credit?.applyThrottle() ?? 0
     return autoCreator.create(missing).then(async () => {
       await newTopics.whenReady(names, deadlineMs)
+      await newTopics.whenServed(missing, deadlineMs)
       const late = new Set(
         request.allowAutoTopicCreation ? names.filter((name) => newTopics.isPending(name)) : [],
       )

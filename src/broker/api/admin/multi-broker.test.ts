@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { AdminFixture, createTopicsRequest } from '../../../../test/support/fixtures/admin-fixture.ts'
 import { directoryOf } from '../../../../test/support/fixtures/metadata-state-machine-fixture.ts'
+import { settled } from '../../../../test/support/runtime/wait.ts'
 import { type Uuid, ZERO_UUID } from '../../../base/uuid.ts'
 import { ERROR_CODES } from '../../../protocol/error-codes.ts'
 
@@ -38,10 +39,10 @@ const partitionOf = (fixture: AdminFixture, name: string) =>
   fixture.metadata.image.topics.get(name)!.partitions[0]!
 
 /** Reports, as the partition leader, that the target replicas are the voters and in sync. */
-function report(fixture: AdminFixture, name: string, brokerId: number, leaderEpoch: number) {
+function report(fixture: AdminFixture, name: string, brokerId: number, leaderEpoch: number, index = 0) {
   const { id, partitions } = fixture.metadata.image.topics.get(name)!
-  const { replicaIds: voters, replicas: isr } = partitions[0]!
-  const partition = { topicId: id, partition: 0, leaderEpoch, minor: 0, voters, isr }
+  const { replicaIds: voters, replicas: isr } = partitions[index]!
+  const partition = { topicId: id, partition: index, leaderEpoch, minor: 0, voters, isr }
   const brokerEpoch = epochOf(fixture, brokerId)
   return fixture.metadata.submit({
     kind: 'report-partitions',
@@ -98,6 +99,16 @@ describe('admin APIs in a multi-broker cluster', () => {
       isrNodes: [1, 2, 3],
       offlineReplicas: [],
     })
+  })
+
+  it('automatic creation waits until a sole replica on another broker serves', async () => {
+    const fixture = await AdminFixture.start({ 'default.replication.factor': '1', 'num.partitions': '2' })
+    await register(fixture, 2)
+    const request = metadataRequest({ name: 'a', topicId: ZERO_UUID })
+    const creating = fixture.call('Metadata', 9, { ...request, allowAutoTopicCreation: true })
+    expect(await Promise.race([creating, settled()])).toBeUndefined()
+    await report(fixture, 'a', 2, 0, partitionOf(fixture, 'a').leader === 2 ? 0 : 1)
+    expect((await creating).topics).toMatchObject([{ errorCode: 0 }])
   })
 
   it('CreateTopics times out if no leader is elected', async () => {

@@ -1,4 +1,6 @@
 import type { Uuid } from '../../../base/uuid.ts'
+import type { PartitionImage } from '../../metadata/partition-image.ts'
+import { isReported } from '../../metadata/planning/replica-changes.ts'
 import type { AdminPorts } from './handler-dependencies.ts'
 import { partitionLeaderOf } from './reachable-brokers.ts'
 import { waitForTopicReady } from './topic-mutations.ts'
@@ -45,6 +47,21 @@ export class NewTopics {
     for (const name of names)
       if (this.isPending(name) && environment.monotonicMs() < deadlineMs)
         await waitForTopicReady(this.#ports, metadata.image.topics.get(name)!.id, deadlineMs)
+  }
+
+  /**
+   * Waits until the leaders on other brokers have reported, or until `deadlineMs`. The metadata names a sole replica as
+   * the leader before its log is open, and kafka-python does not retry a rejected write by default.
+   */
+  async whenServed(names: readonly string[], deadlineMs: number): Promise<void> {
+    const { metadata, environment } = this.#ports
+    const isServed = (partition: PartitionImage) =>
+      partition.leader === metadata.image.nodeId || isReported(partition)
+    for (const name of names) {
+      const topic = metadata.image.topics.get(name)
+      if (topic !== undefined && !topic.partitions.every(isServed) && environment.monotonicMs() < deadlineMs)
+        await waitForTopicReady(this.#ports, topic.id, deadlineMs, isServed)
+    }
   }
 
   #expire(): void {

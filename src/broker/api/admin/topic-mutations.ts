@@ -5,6 +5,7 @@ import { type ApiError, apiError, type ErrorName, invalidRequest } from '../../.
 import type { Rejected } from '../../../state-machine/pending-requests.ts'
 import type { TopicOutcome } from '../../metadata/metadata-command.ts'
 import type { TopicImage } from '../../metadata/metadata-image.ts'
+import type { PartitionImage } from '../../metadata/partition-image.ts'
 import type { ControllerMutationQuota } from '../../net/quotas/controller-mutation-quota.ts'
 import { controllerResult, outcomeBy } from './controller-outcome.ts'
 import type { AdminPorts } from './handler-dependencies.ts'
@@ -75,9 +76,10 @@ export async function waitForTopicReady(
   { metadata, partitions, environment }: AdminPorts,
   topicId: Uuid,
   deadlineMs: number,
+  hasLeader = ({ leader }: PartitionImage) => leader !== -1,
 ): Promise<ErrorName> {
   const hasLeaders = (): boolean =>
-    metadata.image.topicsById.get(topicId)?.partitions.every(({ leader }) => leader !== -1) ?? true
+    metadata.image.topicsById.get(topicId)?.partitions.every(hasLeader) ?? true
   let unsubscribe = (): void => {}
   const elected = new Promise<ErrorName>((resolve) => {
     if (hasLeaders()) return resolve('NONE')
