@@ -1,6 +1,6 @@
 import { Kafka, logLevel, type SASLOptions } from 'kafkajs'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { KAFKAJS_STRICT, startTopology, type Topology } from '../support/brokers/topology.ts'
+import { KAFKAJS_STRICT, listTopics, startTopology, type Topology } from '../support/brokers/topology.ts'
 import { findKcat } from '../support/clients/external-clients.ts'
 import { runCli } from '../support/clients/run-cli.ts'
 import { run } from '../support/runtime/child-process.ts'
@@ -30,7 +30,7 @@ describe('a user created with the CLI', () => {
     const admin = kafka.admin()
     await admin.connect()
     try {
-      return await admin.listTopics()
+      return await listTopics(admin)
     } finally {
       await admin.disconnect()
     }

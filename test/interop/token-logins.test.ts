@@ -4,7 +4,7 @@ import { pathToFileURL } from 'node:url'
 import { exportJWK, generateKeyPair, SignJWT } from 'jose'
 import { Kafka, logLevel } from 'kafkajs'
 import { afterEach, describe, expect, it } from 'vitest'
-import { KAFKAJS_STRICT, startTopology, type Topology } from '../support/brokers/topology.ts'
+import { KAFKAJS_STRICT, listTopics, startTopology, type Topology } from '../support/brokers/topology.ts'
 import { findKcat } from '../support/clients/external-clients.ts'
 import { run, runUnchecked } from '../support/runtime/child-process.ts'
 import { testDirectory } from '../support/runtime/test-directory.ts'
@@ -48,7 +48,7 @@ it('kafkajs authenticates with a signed JWT, but not with one for another audien
     try {
       await admin.connect()
       // The broker creates its audit topic in the background.
-      return (await admin.listTopics()).filter((topic) => topic !== '__audit')
+      return (await listTopics(admin)).filter((topic) => topic !== '__audit')
     } finally {
       await admin.disconnect()
     }

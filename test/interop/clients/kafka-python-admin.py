@@ -4,6 +4,7 @@ Prints the results as one JSON value.
 """
 import json
 import sys
+import time
 
 from kafka import KafkaAdminClient, KafkaConsumer, KafkaProducer, OffsetAndMetadata, TopicPartition
 from kafka.admin import NewPartitions, NewTopic
@@ -57,7 +58,12 @@ observations["lag"] = observations["end"] - committed.offset
 observations["groups"] = group in [name for name, _ in admin.list_consumer_groups()]
 observations["group state"] = admin.describe_consumer_groups([group])[0].state
 observations["group deleted"] = admin.delete_consumer_groups([group])[0][1].__name__
+is_cluster = len(admin.describe_cluster()["brokers"]) > 1
 admin.delete_topics([topic])
-observations["topic left"] = topic in admin.list_topics()
+# As in Kafka, the other brokers of a cluster learn of the deletion a little later.
+deadline = time.monotonic() + (30 if is_cluster else 0)
+while (is_left := topic in admin.list_topics()) and time.monotonic() < deadline:
+    pass
+observations["topic left"] = is_left
 admin.close()
 print(json.dumps(observations))

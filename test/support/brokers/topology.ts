@@ -1,3 +1,5 @@
+import type { Admin } from 'kafkajs'
+import { vi } from 'vitest'
 import type { BuiltInService } from '../../../src/state-machine/service/define-service.ts'
 import { freePorts } from '../runtime/free-ports.ts'
 import { type BrokerProcess, startBroker } from './broker-process.ts'
@@ -20,6 +22,11 @@ const TOPOLOGY = process.env['MILLRACE_TEST_TOPOLOGY']
  */
 export const KAFKAJS_STRICT =
   TOPOLOGY === undefined ? { retry: { retries: 0 } } : { connectionTimeout: 30_000 }
+
+/** Lists the topics. On a cluster it retries, because kafkajs does not always do so in this call. */
+export function listTopics(admin: Admin): Promise<string[]> {
+  return TOPOLOGY === undefined ? admin.listTopics() : vi.waitFor(() => admin.listTopics(), 30_000)
+}
 
 /**
  * Starts one broker, or the brokers that MILLRACE_TEST_TOPOLOGY selects. Listeners in `settings` must have port 0.
