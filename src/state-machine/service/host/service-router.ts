@@ -175,7 +175,10 @@ export class ServiceRouter<Command, Event, Reply, Query = never> {
     return partition !== null && this.#options.topic.isLeaderPending?.(partition) === true ? partition : null
   }
 
-  /** Waits until a partition's state machine is serving, for at most FIRST_LEADER_TIMEOUT_MS. */
+  /**
+   * Waits until a partition's state machine is serving, for at most FIRST_LEADER_TIMEOUT_MS. An isolated broker does
+   * not wait: its metadata still names it as the leader of partitions that other brokers have taken over.
+   */
   async #waitForLeader(partition: number): Promise<void> {
     const { environment, isolation } = this.#options
     const deadlineMs = environment.monotonicMs() + FIRST_LEADER_TIMEOUT_MS
