@@ -143,26 +143,36 @@ export class DelayedFetch {
 
 /** The delayed fetches that wait on one partition at one isolation level. */
 export class FetchPurgatory {
-  readonly #fetches = new Set<DelayedFetch>()
+  /** Counts the events that can wake a fetch. Read-only outside this class. */
+  revision = 0
+  /** Most partitions have one consumer, whose fetch comes and goes often. That is much slower in a set. */
+  #first: DelayedFetch | null = null
+  #others: Set<DelayedFetch> | null = null
 
   get count(): number {
-    return this.#fetches.size
+    return (this.#first === null ? 0 : 1) + (this.#others?.size ?? 0)
   }
 
   add(delayedFetch: DelayedFetch): void {
-    this.#fetches.add(delayedFetch)
+    if (this.count === 0) this.#first = delayedFetch
+    else if (this.#first !== delayedFetch)
+      this.#others = (this.#others ?? new Set<DelayedFetch>()).add(delayedFetch)
   }
 
   delete(delayedFetch: DelayedFetch): void {
-    this.#fetches.delete(delayedFetch)
+    if (this.#first === delayedFetch) this.#first = null
+    else this.#others?.delete(delayedFetch)
   }
 
   addBytes(bytes: number): void {
-    if (this.#fetches.size === 0) return
-    for (const delayedFetch of [...this.#fetches]) delayedFetch.addBytes(bytes)
+    this.revision++
+    const others = this.#others && [...this.#others]
+    this.#first?.addBytes(bytes)
+    if (others !== null) for (const delayedFetch of others) delayedFetch.addBytes(bytes)
   }
 
   wakeAll(): void {
-    for (const delayedFetch of [...this.#fetches]) delayedFetch.wake()
+    this.revision++
+    for (const delayedFetch of [this.#first, ...(this.#others ?? [])]) delayedFetch?.wake()
   }
 }

@@ -64,6 +64,11 @@ const GROUP_BYTES_MAX = 1048576
 const OVERLAP_BYTES_MIN = 65536
 /** In `cached` durability mode, a background fsync starts after this many bytes or after `CACHED_SYNC_MS`. */
 const CACHED_SYNC_BYTES = 262144
+/**
+ * A segment is synced in the background when one to two times this many bytes are durable only in the write-ahead log.
+ * Rounds queue behind a sync, so a checkpoint must not find megabytes to write.
+ */
+const LOGGED_SYNC_BYTES = 262144
 
 /**
  * Writes one log's batches with group commit: batches queued while the disk is busy share one write and,
@@ -101,6 +106,7 @@ export class Appender implements WalClient {
   #walGeneration = 0
   /** The latest segment write that the WAL has accepted, or null if the segment was fsynced after it. */
   #loggedWrite: Promise<void> | null = null
+  #loggedBytes = 0
   /** Runs one fsync at a time, because the kernel reports a write error to only one of them. */
   readonly #fileSyncs = new SerialQueue()
   #isWriting = false
@@ -449,7 +455,7 @@ export class Appender implements WalClient {
     const isLogged = this.#appendToWal(buffers, bytes, endOffset)
     const isSynced = !isLogged && this.#shouldSyncOnWrite(bytes)
     const write = segment.file.use((file) => writeFully(file, buffers, this.#writtenPosition, isSynced))
-    if (isLogged) this.#loggedWrite = write
+    if (isLogged) this.#trackLogged(write, bytes)
     await write
     // A truncation repeats a part of this write with a new key stream. If that is torn, no valid batch must follow it.
     if (generation !== this.#generation && this.#options.fileSystem.cipher !== undefined)
@@ -493,6 +499,15 @@ export class Appender implements WalClient {
     return true
   }
 
+  #trackLogged(write: Promise<void>, bytes: number): void {
+    this.#loggedWrite = write
+    const bytesBefore = this.#loggedBytes
+    this.#loggedBytes += bytes
+    // Partitions with equal traffic must not all sync at once.
+    const bytesMax = LOGGED_SYNC_BYTES * (1 + (this.#options.group.ref % 8) / 8)
+    if (bytesBefore < bytesMax && this.#loggedBytes >= bytesMax) void this.syncLogged()
+  }
+
   onLogged({ generation, endOffset }: WalAppend, isDurable: boolean): void {
     if (generation !== this.#walGeneration || this.#isClosed) return
     if (isDurable) this.#walDurableEnd = endOffset
@@ -524,6 +539,7 @@ export class Appender implements WalClient {
   async #syncFile(segment: Segment, shouldSyncDirectory = false): Promise<void> {
     const { health, fileSystem, directory } = this.#options
     const write = this.#loggedWrite
+    this.#loggedBytes = 0
     // The writer handles the error.
     await write?.catch(() => {})
     if (health.failure !== null) return

@@ -21,9 +21,8 @@ const FILE_BYTES_MAX = 128 * MIB
 const FILE_DISK_SHARE_MAX = 1 / 200
 /** A checkpoint syncs each log once. The file grows with the logs, so that the syncs per byte do not. */
 const LOGS_PER_FILE_UNIT = 256
-/** A checkpoint pauses after this many syncs, which leaves most of the disk's IOPS to the rounds. */
-const CHECKPOINT_STEP_LOGS = 8
-const CHECKPOINT_PAUSE_MS = 40
+/** The time between the syncs of a checkpoint that is on schedule. It leaves most of the disk's IOPS to the rounds. */
+const CHECKPOINT_PAUSE_MS = 5
 const RATE_WINDOW_MS = 1000
 const IDLE_CHECK_MS = 10_000
 
@@ -296,11 +295,13 @@ export class WriteAheadLog {
     return { files, finished, isPurge }
   }
 
+  /** Finishes before the current file is full. A burst of syncs would delay the rounds. */
   async #syncSegments(clients: WalClient[]): Promise<void> {
     const { environment } = this.#context
     const timeSlice = new TimeSlice(environment)
-    while (clients.length > 0) {
-      const step = clients.splice(this.#isCheckpointUrgent ? 0 : -CHECKPOINT_STEP_LOGS)
+    for (const count = clients.length; clients.length > 0; ) {
+      const leftMax = this.#isCheckpointUrgent ? 0 : Math.floor(count * (1 - this.#fillRatio))
+      const step = clients.splice(Math.min(leftMax, clients.length - 1))
       await forEachConcurrently(step, timeSlice, (client) => client.syncLogged())
       if (clients.length > 0 && !this.#isCheckpointUrgent)
         await this.#checkpointPause.waitAtMost(environment, CHECKPOINT_PAUSE_MS)

@@ -5,6 +5,8 @@ import { TOPIC_NAME_LENGTH_MAX } from '../../../model/formats/topic-name.ts'
 import { ANONYMOUS } from '../../../model/security/access-control.ts'
 import type { RequestOf } from '../../../protocol/api.ts'
 import { ERROR_CODES } from '../../../protocol/error-codes.ts'
+import type { FetchPurgatory } from '../../partition/purgatory.ts'
+import type { Isolation } from '../../partition/replica.ts'
 
 /**
  * One partition of a fetch: the consumer's latest request parameters, and the offsets last sent to the
@@ -25,6 +27,9 @@ export interface FetchTarget {
    */
   sentHighWatermark: number
   sentLogStartOffset: number
+  /** Set if the last read found nothing to send. That holds while this purgatory's revision is `idleRevision`. */
+  idleIn: FetchPurgatory | null
+  idleRevision: number
 }
 
 /**
@@ -39,6 +44,8 @@ export interface FetchSession {
   readonly usesTopicIds: boolean
   readonly targets: Map<string, FetchTarget>
   lastUsedMs: number
+  /** The last read pass that included the idle partitions. */
+  fullPass?: { readonly atMs: number; readonly isolation: Isolation }
   /** The session's estimated memory use, which counts toward the limit for all fetch sessions. */
   memoryBytes: number
 }
@@ -243,6 +250,7 @@ function mergeTopics(targets: Map<string, FetchTarget>, topics: FetchTopics): nu
         existing.currentLeaderEpoch = requested.currentLeaderEpoch
         existing.lastFetchedEpoch = requested.lastFetchedEpoch
         existing.maxBytes = requested.partitionMaxBytes
+        existing.idleIn = null
         continue
       }
       bytes += targetBytes(topic.topic)
@@ -256,6 +264,8 @@ function mergeTopics(targets: Map<string, FetchTarget>, topics: FetchTopics): nu
         maxBytes: requested.partitionMaxBytes,
         sentHighWatermark: -1,
         sentLogStartOffset: -1,
+        idleIn: null,
+        idleRevision: 0,
       })
     }
   }

@@ -1,4 +1,5 @@
 import { type ByteSource, EMPTY_SOURCE, releaseSource } from '../../../base/byte-source.ts'
+import { sumBy } from '../../../base/collections.ts'
 import type { Mutable } from '../../../base/mutable.ts'
 import { TimeSlice } from '../../../base/time-slice.ts'
 import { BACKUP_REPLICA_ID } from '../../../model/broker/cluster-snapshot.ts'
@@ -10,6 +11,7 @@ import { CLOSE_CONNECTION, type Handler, type RequestContext } from '../../net/h
 import { failedRead, type Partition } from '../../partition/partition.ts'
 import type { PartitionRead } from '../../partition/partition-read.ts'
 import { type CurrentLeader, NO_LEADER } from '../../partition/partition-registry.ts'
+import type { FetchPurgatory } from '../../partition/purgatory.ts'
 import { type Isolation, NO_EPOCH } from '../../partition/replica.ts'
 import { fillTailGap } from '../../partition/tail-gap.ts'
 import { FetchFlow, type FetchFlowOptions } from './fetch-flow.ts'
@@ -44,6 +46,12 @@ export interface FetchOptions extends FetchFlowOptions {
 const READ_COMMITTED = 1
 /** A fetch with more partitions than this may be spread over several event loop iterations. */
 const LARGE_PARTITIONS_MIN = 500
+/**
+ * A session with this many partitions reads the idle ones only at this interval, and when its wait ends. That finds the changes
+ * that wake no fetch, such as a new log start offset or ACL.
+ */
+const SKIPPING_PARTITIONS_MIN = 16
+const FULL_PASS_INTERVAL_MS = 100
 const ITEMS_PER_CLOCK_CHECK = 64
 /** Some clients of older Fetch versions, such as kafkajs, ignore batches that have no records. */
 const EMPTY_BATCHES_SINCE = 12
@@ -73,7 +81,7 @@ const NO_SNAPSHOT = { endOffset: -1, epoch: -1 }
  *   follower unknowingly.
  * - A read_committed consumer gets records up to the first open transaction, and a list of aborted
  *   transactions (E11).
- * - ACLs are checked on every read pass, so a change also applies to sessions and waiting fetches.
+ * - ACLs are checked on every read, so a change also applies to sessions and waiting fetches.
  * - A fetch can wait for weeks, so it ends when its SASL session expires, and returns no records once the
  *   session is revoked.
  * - A client that has exceeded its consumer_byte_rate gets an empty response immediately.
@@ -151,6 +159,9 @@ class PendingFetch {
    * The time slice of a large fetch, or null if the fetch is too small to need to yield to the event loop.
    */
   readonly #timeSlice: TimeSlice | null
+  /** The purgatories of the idle partitions that the last pass skipped, and the sum of their revisions. */
+  #skipped: FetchPurgatory[] = []
+  #skippedRevisions = 0
 
   constructor(options: FetchOptions, request: FetchRequest, context: RequestContext, plan: Plan) {
     this.#options = options
@@ -199,7 +210,10 @@ class PendingFetch {
       const isDownloading = bytes === 0 && results.some(({ download }) => download !== undefined)
       if (isDownloading) flow.allowDownloadWait()
       const minBytes = Math.max(flow.minBytes, isDownloading ? 1 : 0)
-      const isEnough = bytes >= minBytes || results.length === 0 || results.some(needsImmediateResponse)
+      const isEnough =
+        bytes >= minBytes ||
+        results.length + this.#skipped.length === 0 ||
+        results.some(needsImmediateResponse)
       const isComplete = isEnough || flow.waitMs <= 0
       if (isComplete || !flow.reserveWaitMemory(this.#plan.targets.size)) {
         if (isDownloading && flow.isImmediate)
@@ -213,7 +227,7 @@ class PendingFetch {
       releaseRecords(results)
       if (this.#hasChangedSinceRead(results)) continue
       const purgatories = results.map(({ partition }) => partition!.replica.fetchPurgatory(this.#isolation))
-      await flow.park(purgatories, minBytes - bytes, results)
+      await flow.park(purgatories.concat(this.#skipped), minBytes - bytes, results)
     }
   }
 
@@ -227,7 +241,14 @@ class PendingFetch {
     const needsRecords = this.#context.apiVersion < EMPTY_BATCHES_SINCE
     let bytes = 0
     let count = 0
+    const skipsIdle = this.#startPass()
     for (const target of this.#plan.targets.values()) {
+      if (skipsIdle && target.idleIn?.revision === target.idleRevision) {
+        this.#skipped.push(target.idleIn)
+        this.#skippedRevisions += target.idleRevision
+        continue
+      }
+      target.idleIn = null
       if (count++ % ITEMS_PER_CLOCK_CHECK === 0 && this.#timeSlice?.isExpired === true)
         await this.#timeSlice.next()
       const result = this.#resolveTarget(target)
@@ -269,8 +290,32 @@ class PendingFetch {
       const readBytes = read.source.byteLength
       bytes += readBytes
       remainingBytes = Math.max(0, remainingBytes - readBytes)
+      if (read === pending) this.#markIfIdle(partition, result)
     }
     return bytes
+  }
+
+  /** Returns whether the pass may skip idle partitions. */
+  #startPass(): boolean {
+    const { session, isIncremental, targets } = this.#plan
+    this.#skipped = []
+    this.#skippedRevisions = 0
+    if (session === null || !isIncremental || targets.size < SKIPPING_PARTITIONS_MIN) return false
+    const atMs = this.#options.environment.monotonicMs()
+    const isolation = this.#isolation
+    const isRecent =
+      session.fullPass?.isolation === isolation && atMs - session.fullPass.atMs < FULL_PASS_INTERVAL_MS
+    if (isRecent && this.#flow.waitMs > 0) return true
+    session.fullPass = { atMs, isolation }
+    return false
+  }
+
+  /** Call it in the same tick as the read, so that the revision belongs to the result. */
+  #markIfIdle({ replica }: Partition, result: ReadResult): void {
+    const { target } = result
+    if (hasNews(result) || target.fetchOffset !== replica.readEnd(this.#isolation)) return
+    target.idleIn = replica.fetchPurgatory(this.#isolation)
+    target.idleRevision = target.idleIn.revision
   }
 
   /**
@@ -410,7 +455,7 @@ class PendingFetch {
       )
         return true
     }
-    return false
+    return sumBy(this.#skipped, ({ revision }) => revision) !== this.#skippedRevisions
   }
 
   #buildResponse(results: readonly ReadResult[], throttleTimeMs: number): FetchResponse {
@@ -443,16 +488,22 @@ class PendingFetch {
  */
 function updateSessionTarget(session: FetchSession, result: ReadResult): boolean {
   const { target, response } = result
-  const hasRecords = (response.records?.byteLength ?? 0) > 0
-  const hasChanged =
-    hasRecords ||
-    needsImmediateResponse(result) ||
-    target.sentHighWatermark !== response.highWatermark ||
-    target.sentLogStartOffset !== response.logStartOffset
-  if (hasRecords) FetchSessions.moveToBack(session, target)
+  const hasChanged = hasNews(result)
+  if ((response.records?.byteLength ?? 0) > 0) FetchSessions.moveToBack(session, target)
   target.sentHighWatermark = response.errorCode === 0 ? response.highWatermark : -1
   target.sentLogStartOffset = response.logStartOffset
   return hasChanged
+}
+
+/** Returns whether a partition's response differs from the previous one in its session. */
+function hasNews(result: ReadResult): boolean {
+  const { target, response } = result
+  return (
+    (response.records?.byteLength ?? 0) > 0 ||
+    needsImmediateResponse(result) ||
+    target.sentHighWatermark !== response.highWatermark ||
+    target.sentLogStartOffset !== response.logStartOffset
+  )
 }
 
 function fillResponse(response: PartitionResponse, read: PartitionRead): void {
