@@ -1,5 +1,5 @@
 import { createRequire } from 'node:module'
-import { setFlagsFromString } from 'node:v8'
+import { getHeapStatistics, setFlagsFromString } from 'node:v8'
 import { BufferPool, TRIM_INTERVAL_MS } from '../../base/buffer-pool.ts'
 import type { Environment } from '../../base/environment.ts'
 import { tryOrNull } from '../../base/errors.ts'
@@ -7,6 +7,8 @@ import { PeriodicTask } from '../../base/timing.ts'
 
 /** A smaller process has too little free memory to justify loading the binding. */
 const TRIMMED_RSS_BYTES_MIN = 128 * 1024 * 1024
+const SMALL_HEAP_BYTES_MAX = 128 * 1024 * 1024
+const SMALL_HEAP_GROWTH_PERCENT = 200
 
 let mallocTrim: (() => Promise<unknown>) | null | undefined
 
@@ -19,6 +21,17 @@ export function manageProcessMemory(environment: Environment): void {
   // request would survive until a full collection.
   setFlagsFromString('--no-allocation-site-pretenuring')
   new PeriodicTask(environment, TRIM_INTERVAL_MS, trimMemory).start()
+  setHeapGrowth()
+  new PeriodicTask(environment, TRIM_INTERVAL_MS, setHeapGrowth).start()
+}
+
+/**
+ * Lets a small heap triple between full collections. V8 would start one after every 8 MB, including buffers. At 5 MB/s, their
+ * marking then delays 3 % of the requests, and triples the p99 latency. A percentage of 0 restores V8's own rule.
+ */
+function setHeapGrowth(): void {
+  const isSmall = getHeapStatistics().used_heap_size < SMALL_HEAP_BYTES_MAX
+  setFlagsFromString(`--heap-growing-percent=${isSmall ? SMALL_HEAP_GROWTH_PERCENT : 0}`)
 }
 
 /** Drops unused pooled buffers, and returns the free pages of the C allocator to the operating system. */

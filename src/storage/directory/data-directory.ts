@@ -3,7 +3,7 @@ import type { Timer } from '../../base/environment.ts'
 import type { Logger } from '../../base/logger.ts'
 import { coalesce } from '../../base/serial-queue.ts'
 import { TimeSlice } from '../../base/time-slice.ts'
-import { PeriodicTask } from '../../base/timing.ts'
+import { PeriodicTask, Wakeup } from '../../base/timing.ts'
 import type { Uuid } from '../../base/uuid.ts'
 import type { ReplicaId } from '../../raft/model/replica-id.ts'
 import { BLANK_MARK, type Mark } from '../../raft/model/term-marks.ts'
@@ -55,6 +55,9 @@ import { throwIfRestoreUnfinished } from './restore-marker.ts'
 
 const LOCK_NAME = '.lock'
 const CHECKPOINT_INTERVAL_MS = 60000
+/** Under load, a periodic checkpoint takes up to this many steps, so that its syncs do not delay producers. */
+const CHECKPOINT_STEPS_MAX = 500
+const CHECKPOINT_PAUSE_MS = 20
 const INDEX_BYTES_MAX = 67108864
 /** The limit on open files other than segments, such as indexes and snapshots, across all logs. */
 const AUXILIARY_FILES_MAX = 32
@@ -115,6 +118,8 @@ export class DataDirectory {
   readonly #operations: PartitionOperationTracker
   readonly #checkpointTask: PeriodicTask
   #checkpointing: Promise<void> | null = null
+  #isCheckpointPaced = false
+  readonly #checkpointPause = new Wakeup()
   readonly #creating = new Set<string>()
   readonly #reopening = new Map<string, Promise<unknown>>()
   #cleanedLsn = 0
@@ -156,7 +161,9 @@ export class DataDirectory {
     this.#stallMonitor = new DiskStallMonitor(context, context.busyLogs, createJournalStallAdapter(context))
     this.#spaceMonitor = spaceMonitor
     const { environment, checkpointMs = CHECKPOINT_INTERVAL_MS } = options
-    this.#checkpointTask = new PeriodicTask(environment, checkpointMs, () => this.checkpoint()).start()
+    this.#checkpointTask = new PeriodicTask(environment, checkpointMs, () =>
+      this.checkpoint(!this.wal.isEmpty),
+    ).start()
   }
 
   /**
@@ -404,9 +411,11 @@ export class DataDirectory {
 
   /**
    * Checkpoints the logs and the Raft journal to speed up recovery, and updates Kafka's checkpoint files.
-   * Ignores ENOSPC.
+   * Ignores ENOSPC. A call without `isPaced` also ends the pacing of a running checkpoint.
    */
-  checkpoint(): Promise<void> {
+  checkpoint(isPaced = false): Promise<void> {
+    this.#isCheckpointPaced = isPaced && this.#checkpointing === null
+    this.#checkpointPause.wake()
     this.#checkpointing ??= this.#checkpoint().finally(() => {
       this.#checkpointing = null
     })
@@ -418,9 +427,16 @@ export class DataDirectory {
     const timeSlice = new TimeSlice(this.#options.environment)
     await openFiles.closeUnused(timeSlice)
     try {
-      await forEachConcurrently([...this.#logs.values()], timeSlice, (log) =>
-        log.isActiveFileOpen ? this.#verifyAndCheckpoint(log) : log.checkpoint(),
-      )
+      const logs = [...this.#logs.values()]
+      for (const stepSize = Math.ceil(logs.length / CHECKPOINT_STEPS_MAX); logs.length > 0; ) {
+        await forEachConcurrently(
+          logs.splice(0, this.#isCheckpointPaced ? stepSize : logs.length),
+          timeSlice,
+          (log) => (log.isActiveFileOpen ? this.#verifyAndCheckpoint(log) : log.checkpoint()),
+        )
+        if (this.#isCheckpointPaced)
+          await this.#checkpointPause.waitAtMost(this.#options.environment, CHECKPOINT_PAUSE_MS)
+      }
       await this.#checkpointWriter.write(this.#logs.values())
       await this.#storeCleanedEnds()
       await this.journal.checkpoint()
@@ -458,7 +474,7 @@ export class DataDirectory {
     // The next startup removes these directories.
     for (const removal of this.#removalTimers) removal.cancel()
     this.#removalTimers.clear()
-    await this.#checkpointing
+    if (this.#checkpointing !== null) await this.checkpoint()
     const { health } = this.#context
     const { onExhaustionChange } = health
     // Closing a log clears its disk-full state. Do not log that as space becoming available.
