@@ -156,6 +156,34 @@ describe('Fetch', () => {
     expect(update.responses[0]!.partitions.map(({ partitionIndex }) => partitionIndex)).toEqual([1])
   })
 
+  it('notices records, a seek and a deletion in the idle partitions of a large session', async () => {
+    await broker.createTopic(client, 'wide', {}, 20)
+    const session = { ...defaultFetchRequest(), sessionId: 0, sessionEpoch: 0, minBytes: 1 }
+    const next = async (maxWaitMs: number, fetchOffset = 0, ...indexes: number[]) => {
+      const partitions = indexes.map((partition) => ({
+        ...defaultFetchRequestTopicPartition(),
+        partition,
+        fetchOffset,
+      }))
+      const topics = [{ topic: 'wide', topicId: ZERO_UUID, partitions }]
+      const { sessionId, responses } = await client.call('Fetch', 11, { ...session, maxWaitMs, topics })
+      Object.assign(session, { sessionId, sessionEpoch: session.sessionEpoch + 1 })
+      return responses.flatMap((topic) => topic.partitions.map(({ partitionIndex }) => partitionIndex))
+    }
+    expect(await next(0, 0, ...Array(20).keys())).toHaveLength(20)
+    expect(await next(0)).toEqual([])
+    await produce(writer, 'wide', batchOf(['before']), { index: 3 })
+    expect(await next(600_000)).toEqual([3])
+    const waiting = next(600_000, 1, 3)
+    await produce(writer, 'wide', batchOf(['during']), { index: 7 })
+    expect(await waiting).toEqual([7])
+    expect(await next(0, 1, 7)).toEqual([])
+    expect(await next(600_000, 0, 3)).toEqual([3])
+    const doomed = next(600_000, 1, 3)
+    await writer.call('DeleteTopics', 3, { topics: [], topicNames: ['wide'], timeoutMs: 1000 })
+    expect(await doomed).not.toEqual([])
+  })
+
   it('E18: merges repeated entries for one topic in the response', async () => {
     await broker.createTopic(client, 'pair', {}, 2)
     const partitions = [0, 1].map((partition) => ({ ...defaultFetchRequestTopicPartition(), partition }))
