@@ -28,6 +28,7 @@ import { countersSuite } from './suites/counters.ts'
 import { delayedSuite } from './suites/delayed-records.ts'
 import { encryptionSuite } from './suites/encryption.ts'
 import { erasureSuite } from './suites/erasure.ts'
+import { everydayServicesSuite, everydaySuite } from './suites/everyday.ts'
 import { firstRequestSuite } from './suites/first-request.ts'
 import { groupsSuite } from './suites/groups.ts'
 import { limitSuite } from './suites/hardware-ceiling.ts'
@@ -66,6 +67,8 @@ const SUITES: readonly Suite[] = [
   produceSuite,
   consumeSuite,
   latencySuite,
+  everydaySuite,
+  everydayServicesSuite,
   sizeSuite,
   firstRequestSuite,
   flatSuite,

@@ -117,11 +117,12 @@ const SCENARIOS: Record<string, () => Promise<void>> = {
   },
   async 'files are reused, and their old rounds are ignored'() {
     const { disk, appendToAll, walBytes } = await start(2)
-    await appendToAll(70)
-    assert((await walBytes()).length <= 2 * FILE_BYTES)
+    await appendToAll(150)
+    // There are two files, and a small one grows by doubling.
+    assert((await walBytes()).length <= 4 * FILE_BYTES)
     const messages: string[] = []
     const logger = { ...silentLogger, error: (message: string) => void messages.push(message) }
-    assert.equal((await openDirectory(disk.crash(), { logger })).get('t', 1)!.endOffset, 71)
+    assert.equal((await openDirectory(disk.crash(), { logger })).get('t', 1)!.endOffset, 151)
     assert.deepEqual(messages, [])
   },
   async 'a torn last round is cut off'() {
