@@ -1,5 +1,7 @@
+import { type Uuid, uuidFromString } from '../../../src/base/uuid.ts'
 import { erasureOf, erasuresOf } from '../../../src/broker/erasure/stored-erasure.ts'
 import { checkClusterHealth } from '../../../src/kafka-client/admin/cluster-health.ts'
+import { isBatchCrcValid, validateBatchHeader } from '../../../src/protocol/record-batch.ts'
 import type { BrokerHost } from '../cluster/broker-host.ts'
 import { COMMITTED, EARLIEST, offsetOf, readPartition } from '../cluster/consumers.ts'
 import type { FetchedRecord } from '../cluster/fetched-records.ts'
@@ -62,9 +64,15 @@ export class Auditor {
     for (const [index, host] of simulation.hosts.entries()) {
       // A recovery from a repository that lacks a request writes new records with the erased values.
       const files = [...disks[index]!].filter(([path]) => !path.startsWith('/data/recovered-'))
-      const local = valuesIn(files.flatMap(([, bytes]) => bytes ?? []))
+      const contentsOf = (isWal: boolean) =>
+        files.flatMap(([path, bytes]) => (path.startsWith('/data/wal.') === isWal ? (bytes ?? []) : []))
+      const local = valuesIn(contentsOf(false))
+      const topicIds = [...new Set(Array.from(erased, (value) => model.written.get(value)!.topicId))]
+      const logged = valuesIn(
+        contentsOf(true).flatMap((wal) => topicIds.flatMap((id) => walBatchesOf(wal, uuidFromString(id)!))),
+      )
       const archived = site.archivedValues('', host)
-      for (const value of local)
+      for (const value of [...local, ...logged])
         if (erased.has(value)) throw new Violation(`an erasure is complete, but ${host.name} has ${value}`)
       // A file that is not synced can vanish in a power loss, so only those of a running broker count.
       for (const { value } of host.state === 'running' ? required : []) {
@@ -113,6 +121,17 @@ const retentionAppliedMs = new WeakMap<Site, number>()
 export function applyRetention(site: Site): void {
   site.model.applyRetention(site.nowMs, retentionAppliedMs.get(site) ?? 0)
   retentionAppliedMs.set(site, site.nowMs)
+}
+
+/** Returns a topic's batches in a WAL file, also those from before the file was reused. */
+function walBatchesOf(wal: Buffer, topicId: Uuid): Buffer[] {
+  const batches: Buffer[] = []
+  for (let at = wal.indexOf(topicId, 0, 'latin1'); at >= 0; at = wal.indexOf(topicId, at + 1, 'latin1')) {
+    // An entry's header ends with the length, the partition and the topic ID.
+    const bytes = wal.subarray(at + 16, at + 16 + wal.readUInt32BE(Math.max(0, at - 8)))
+    if (validateBatchHeader(bytes, 0, bytes.length) === null && isBatchCrcValid(bytes, 0)) batches.push(bytes)
+  }
+  return batches
 }
 
 /** Resolves to the values of the requests that a broker reports as complete. */

@@ -115,6 +115,12 @@ export const LIFECYCLE_MUTANTS: readonly LifecycleMutant[] = [
     edit('src/broker/archive/compare-object.js', 'return local === archived;', 'return true;'),
   ),
   mutant(
+    'an erasure ignores the write-ahead log',
+    'erase',
+    /an erasure is complete, but b\d has/,
+    edit('src/broker/erasure/erasure-progress.js', 'wal.purge()', 'Promise.resolve(true)'),
+  ),
+  mutant(
     'an erasure completes although an object is missing',
     'erase,remove-object',
     /an erasure is complete, although/,
