@@ -364,9 +364,12 @@ export class LogLoader {
         ? { position: 0, error: 'bad-offset' as const }
         : await this.#scanSegment(segment, start, fileBytes, this.#segments[index + 1]?.baseOffset)
       this.#scannedBytes += result.position - start
-      this.#needsDirectorySync ||= result.position > start || result.position === 0
+      // A killed process may have truncated or removed files in the page cache only.
+      const isUnsynced =
+        result.position > start || (this.#request.group?.pendingTruncationOffset ?? null) !== null
+      this.#needsDirectorySync ||= isUnsynced || result.position === 0
       if (result.error !== null) return this.#handleScanError(index, result.position, result.error)
-      if (result.position > start) await segment.file.sync()
+      if (isUnsynced) await segment.file.sync()
       if (index < this.#segments.length - 1)
         await this.#sealSegment(segment, this.#segments[index + 1]!.baseOffset)
     }

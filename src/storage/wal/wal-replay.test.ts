@@ -173,3 +173,19 @@ it('does not use up the key streams of a segment that has lost synced bytes', as
   const { damage, replica } = (await openDirectory(next)).get('t', 0)!
   expect([damage?.kind, replica.claim?.offset]).toEqual(['corrupt', log.endOffset])
 })
+
+it('syncs a truncation that a killed process has left in the page cache', async () => {
+  const { disk, directory, log } = await start()
+  directory.journal.writeClaims()
+  let isTruncated = false
+  disk.delay = ({ kind, path }) => {
+    isTruncated ||= kind === 'truncate' && path === SEGMENT
+    return isTruncated && kind === 'sync' ? new Promise(() => {}) : Promise.resolve()
+  }
+  void log.replica.truncateTo({ ...log.replica.position(), offset: 1 })
+  await settled()
+  expect(isTruncated).toBe(true)
+  const next = disk.kill()
+  await openDirectory(next)
+  expect((await openDirectory(next.crash())).get('t', 0)!.endOffset).toBe(1)
+})
