@@ -14,3 +14,17 @@ it('keeps either the old or the new name if power fails after an unsynced rename
   }
   expect([...outcomes].sort()).toEqual(['before', 'behind'])
 })
+
+it('does not let a slow fsync undo a later one', async () => {
+  const disk = new MemoryFileSystem()
+  disk.poke('/file', 0, Buffer.from('-'))
+  const file = await disk.open('/file', 'update')
+  await file.write([Buffer.from('a')], 0)
+  const slowSyncs: (() => void)[] = []
+  disk.delay = () => new Promise((resolve) => (slowSyncs.length === 0 ? slowSyncs.push(resolve) : resolve()))
+  const slow = file.sync()
+  await file.writeSynced([Buffer.from('b')], 1)
+  slowSyncs[0]!()
+  await slow
+  expect(disk.crash().peek('/file').toString()).toBe('ab')
+})

@@ -46,6 +46,9 @@ class Inode {
   /** Maps each dirty page to the version of the file that last modified it. */
   readonly dirty = new Map<number, number>()
   lockedBy: MemoryFileSystem | null = null
+  /** The number of fsyncs that have started, and the highest of these numbers that has completed. */
+  startedSync = 0
+  completedSync = 0
   #version = 0
 
   write(bytes: Buffer, position: number): void {
@@ -472,6 +475,7 @@ class MemoryFile implements OpenFile {
   async sync(): Promise<void> {
     const inode = this.#inode
     const { byteLength } = inode
+    const number = ++inode.startedSync
     const pages = Buffer.allocUnsafe(inode.dirty.size * PAGE_BYTES)
     const dirtyPages = [...inode.dirty].map(([page, version], index) => {
       const bytes = pages.subarray(index * PAGE_BYTES, (index + 1) * PAGE_BYTES)
@@ -487,6 +491,9 @@ class MemoryFile implements OpenFile {
         if (inode.dirty.get(page) === version) inode.dirty.delete(page)
       throw error
     }
+    // A later fsync has stored newer versions of these pages.
+    if (number < inode.completedSync) return
+    inode.completedSync = number
     for (const { page, version, bytes } of dirtyPages) {
       inode.persistPage(page, bytes)
       if (inode.dirty.get(page) === version) inode.dirty.delete(page)
