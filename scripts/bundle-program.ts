@@ -68,6 +68,7 @@ export async function bundleProgram(directory: string): Promise<readonly OutputF
     consumer: join(buildDirectory, 'src/kafka-client/retries/consumer.js'),
     // Workers are loaded by file name, relative to the module that starts them.
     'batch-worker': join(buildDirectory, 'src/broker/partition/batch-worker.js'),
+    'write-worker': join(buildDirectory, 'src/storage/files/write-worker.js'),
     'password-worker': join(buildDirectory, 'src/security/users/password-worker.js'),
     'supervised-broker': join(buildDirectory, 'src/cli/start/supervisor/supervised-broker.js'),
   }

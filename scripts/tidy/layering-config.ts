@@ -478,6 +478,10 @@ export const EDGES: readonly Edge[] = [
     files: ['src/security/tls/tls-stores.ts', 'src/security/tls/tls-terminator.ts'],
     modules: ['node:crypto', 'node:fs/promises', 'node:net', 'node:tls'],
   },
+  {
+    files: ['batch', 'thread', 'worker'].map((name) => `src/storage/files/write-${name}.ts`),
+    modules: ['node:fs', 'node:worker_threads'],
+  },
   { files: ['src/security/users/password-hasher.ts'], modules: ['node:worker_threads'] },
   { files: ['src/security/users/password-worker.ts'], modules: ['node:os', 'node:worker_threads'] },
   { files: ['src/extensions/keyspace/lua/script.ts'], modules: ['node:crypto'] },

@@ -5,6 +5,7 @@ import { BlockingIoPolicy } from './blocking-io-policy.ts'
 import type { FileLock, FileStat, FileSystem, OpenFile, OpenMode, SharedFileSystem } from './file-system.ts'
 import { bindFlock, type TryLock } from './flock.ts'
 import { nullIfMissing, StorageError, type StorageErrorKind } from './storage-error.ts'
+import { WriteThread } from './write-thread.ts'
 
 /**
  * The flock(2) binding. It is loaded on first use, so that commands that lock no directory load no native
@@ -55,6 +56,7 @@ let inFlightCount = 0
 let queuedCalls: (() => void)[] = []
 let startedCount = 0
 
+const writeThread = new WriteThread(systemEnvironment)
 const blockingPolicy = new BlockingIoPolicy()
 /** The largest read or write that may run as a blocking call. */
 const BLOCKING_IO_BYTES_MAX = 65536
@@ -127,10 +129,12 @@ let dsyncFileCount = 0
 class NodeFile implements OpenFile {
   readonly fd: number
   readonly #path: string
+  readonly #isSegment: boolean
   #syncedWrites = 0
   #dsyncFd: number | null = null
 
-  constructor(fd: number, path: string) {
+  constructor(fd: number, path: string, isSegment: boolean) {
+    this.#isSegment = isSegment
     this.fd = fd
     this.#path = path
   }
@@ -156,10 +160,14 @@ class NodeFile implements OpenFile {
   }
 
   async write(buffers: readonly Buffer[], position: number): Promise<number> {
-    const written =
-      buffers.length === 1
-        ? await this.#writeOne(buffers[0]!, position)
-        : await run<number>(this.#path, (done) => fs.writev(this.fd, buffers as Buffer[], position, done))
+    const isSmall = buffers.length === 1 && buffers[0]!.length <= BLOCKING_IO_BYTES_MAX
+    const written = await run<number>(
+      this.#path,
+      this.#isSegment
+        ? (done) => writeThread.write(this.fd, buffers, position, done)
+        : (done) => fs.writev(this.fd, buffers as Buffer[], position, done),
+      isSmall ? () => fs.writevSync(this.fd, buffers as Buffer[], position) : undefined,
+    )
     return this.#checkProgress(written, buffers, position)
   }
 
@@ -169,16 +177,6 @@ class NodeFile implements OpenFile {
       throw new StorageError('io', this.#path, 'a disk write made no progress', { position })
     }
     return written
-  }
-
-  #writeOne(buffer: Buffer, position: number): Promise<number> {
-    return run<number>(
-      this.#path,
-      (done) => fs.write(this.fd, buffer, 0, buffer.length, position, done),
-      buffer.length > BLOCKING_IO_BYTES_MAX
-        ? undefined
-        : () => fs.writeSync(this.fd, buffer, 0, buffer.length, position),
-    )
   }
 
   async writeSynced(buffers: readonly Buffer[], position: number): Promise<number> {
@@ -271,13 +269,18 @@ function writeLockHolder(fd: number, content: string): void {
   }
 }
 
-async function openFile(path: string, flags: number, pathInErrors = path): Promise<OpenFile> {
+async function openFile(
+  path: string,
+  flags: number,
+  pathInErrors = path,
+  isSegment = false,
+): Promise<OpenFile> {
   const fd = await run<number>(
     path,
     (done) => fs.open(path, flags, PRIVATE_FILE_MODE, done),
     () => fs.openSync(path, flags, PRIVATE_FILE_MODE),
   )
-  return new NodeFile(fd, pathInErrors)
+  return new NodeFile(fd, pathInErrors, isSegment)
 }
 
 function toFileStat(stats: fs.Stats): FileStat {
@@ -321,7 +324,7 @@ async function lockFile(path: string, flags: number, content: string): Promise<F
  * The `FileSystem` for the real disk, using Node's thread pool. Rename, unlink and fsync are never retried.
  */
 export const nodeFileSystem: FileSystem = {
-  open: (path, mode) => openFile(path, FLAGS[mode]),
+  open: (path, mode) => openFile(path, FLAGS[mode], path, path.endsWith('.log')),
 
   rename: (from, to) =>
     run(

@@ -509,6 +509,18 @@ export class LogLoader {
   async #truncateAt(index: number, position: number): Promise<'truncated'> {
     const segment = this.#segments[index]!
     this.#truncatedBytes = this.#fileBytes.get(segment)! - position
+    const { journal } = this.#context
+    const { group } = this.#request
+    if (group !== null) {
+      // After a kill, the next startup could not tell that the truncation still needs its fsync.
+      const change = {
+        keep: this.#endPosition(segment),
+        append: [],
+        truncatesBatches: true,
+        keepsClaim: true,
+      }
+      await journal.durableUnlessFull(journal.append({ type: 'marks', ref: group.ref, ...change }))
+    }
     if (position === 0 && index > 0) return this.#dropSegmentsFrom(index)
     await this.#removeSegments(index + 1)
     await segment.truncateFiles()
