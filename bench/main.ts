@@ -15,7 +15,7 @@ import { comparedRows } from './report/comparison.ts'
 import { benchmarkPage, chartFile, partsByHeading } from './report/markdown-report.ts'
 import { countTargets } from './report/performance-targets.ts'
 import { checkSameConditions, publishedFiles } from './report/published-page.ts'
-import { COMPARISONS, PUBLISHED_SUITES } from './report/published-rows.ts'
+import { COMPARISONS, PAGES, PUBLISHED_SUITES, suitesOf } from './report/published-rows.ts'
 import type { SuiteResult } from './report/result.ts'
 import { ResultStore } from './report/result-store.ts'
 import { sectionCells, textTable } from './report/table.ts'
@@ -111,7 +111,7 @@ const NAMES = SUITES.map(({ name }) => name)
 const BASELINE_SUITES = PUBLISHED_SUITES.filter((name) => name !== firstRequestSuite.name)
 
 const USAGE = `npm run bench -- [options]
-  --publish        measure the rows of docs/benchmarks.md, and rewrite that page and its charts; resumes an
+  --publish        measure the rows of docs/benchmarks*.md, and rewrite those pages and their charts; resumes an
                    interrupted run of the same commit
   --restart        with --publish, discard the stored results of the chosen suites first
   --baseline DIR   measure those rows on this build and on the built working tree in DIR, and list regressions
@@ -198,14 +198,16 @@ async function publish(plan: Plan): Promise<void> {
     suites.filter(({ name }) => !stored.some(({ suite }) => suite === name)),
     store,
   )
-  const results = await store.load(PUBLISHED_SUITES)
-  const isSubset = values.only !== undefined && results.length < PUBLISHED_SUITES.length
-  const target = isTrial || isSubset ? directory : join(packageRoot, 'docs')
-  await mkdir(join(target, 'images'), { recursive: true })
-  for (const [path, text] of publishedFiles(results)) await writeFile(join(target, path), text)
-  console.log(
-    `wrote ${join(target, 'benchmarks.md')} from ${results.length} of ${PUBLISHED_SUITES.length} suites`,
-  )
+  for (const page of PAGES) {
+    const names = suitesOf(page.comparisons)
+    const results = await store.load(names)
+    if (results.length === 0) continue
+    const isSubset = values.only !== undefined && results.length < names.length
+    const target = isTrial || isSubset ? directory : join(packageRoot, 'docs')
+    await mkdir(join(target, 'images'), { recursive: true })
+    for (const [path, text] of publishedFiles(page, results)) await writeFile(join(target, path), text)
+    console.log(`wrote ${join(target, page.file)} from ${results.length} of ${names.length} suites`)
+  }
 }
 
 async function findRegressions(plan: Plan, root: string): Promise<void> {

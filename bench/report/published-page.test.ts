@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest'
 import { publishedFiles } from './published-page.ts'
-import { COMPARISONS } from './published-rows.ts'
+import { COMPARISONS, PAGES } from './published-rows.ts'
 import type { Row, SuiteResult } from './result.ts'
 
 const SOURCES = COMPARISONS.flatMap(({ measures }) => measures.map(({ source }) => source))
@@ -25,7 +25,9 @@ function resultOf(suite: string, figures: Partial<Row> = {}, commit = 'abc'): Su
 }
 
 it('lists a row as lost only if its median is worse in the direction that counts', () => {
-  const page = publishedFiles([resultOf('share-groups', { jitPercent: [2] })]).get('benchmarks.md')!
+  const page = publishedFiles(PAGES[0]!, [resultOf('share-groups', { jitPercent: [2] })]).get(
+    'benchmarks.md',
+  )!
   const [, lost, table] = page.split(/^## /m)
   expect(lost).toContain('in 1 of the 2 comparisons')
   expect(lost).toMatch(
@@ -38,7 +40,7 @@ it('lists a row as lost only if its median is worse in the direction that counts
 })
 
 it('draws bars in proportion to the medians', () => {
-  const chart = publishedFiles([resultOf('consume')]).get('images/one-broker.svg')!
+  const chart = publishedFiles(PAGES[0]!, [resultOf('consume')]).get('images/one-broker.svg')!
   expect(Array.from(chart.matchAll(/<rect [^>]*width="(\d+)"/g), ([, width]) => width)).toEqual([
     '165',
     '330',
@@ -46,8 +48,10 @@ it('draws bars in proportion to the medians', () => {
 })
 
 it('rejects a row without its reference, and results of two commits', () => {
-  expect(() => publishedFiles([resultOf('jobs', { theirs: [] })])).toThrow('the suite jobs did not measure')
-  expect(() => publishedFiles([resultOf('jobs'), resultOf('locks', {}, 'def')])).toThrow(
+  expect(() => publishedFiles(PAGES[0]!, [resultOf('jobs', { theirs: [] })])).toThrow(
+    'the suite jobs did not measure',
+  )
+  expect(() => publishedFiles(PAGES[0]!, [resultOf('jobs'), resultOf('locks', {}, 'def')])).toThrow(
     'locks was not measured with Millrace: abc',
   )
 })

@@ -6,7 +6,7 @@ export interface Measure {
   readonly isCharted?: true
 }
 
-/** One section of docs/benchmarks.md. */
+/** One section of a published page. */
 export interface Comparison {
   readonly heading: string
   /** The system that Millrace is compared with, or null if there is none. */
@@ -49,7 +49,7 @@ function firstRequest(row: string): Measure {
   return lower(row[0]!.toUpperCase() + row.slice(1), 'first-request', 'Longest event loop iteration', row)
 }
 
-export const COMPARISONS: readonly Comparison[] = [
+const GENERAL: readonly Comparison[] = [
   {
     heading: 'One broker',
     reference: 'Kafka',
@@ -184,7 +184,91 @@ export const COMPARISONS: readonly Comparison[] = [
   },
 ]
 
-/** The suites that the published rows come from. */
-export const PUBLISHED_SUITES = [
-  ...new Set(COMPARISONS.flatMap(({ measures }) => measures.map(({ source }) => source[0]))),
+function everyday(section: string, disk: string): Measure[] {
+  return ['p50', 'p99', 'broker CPU', 'disk writes'].flatMap((metric) =>
+    [6, 100, 1000].map((count) => {
+      const label = `${count.toLocaleString('en-US')} partitions, ${metric}`
+      const measure = lower(label, 'everyday', section, `${count} partitions, ${disk}, ${metric}`)
+      return metric.startsWith('p') ? charted(measure) : measure
+    }),
+  )
+}
+
+const EVERYDAY: readonly Comparison[] = [
+  {
+    heading: 'With 3,000 IOPS',
+    reference: 'Kafka',
+    method:
+      'Four Java producers send 5,000 keyed records of 1 KiB per second to one broker, with a linger of 5 ms. Latency ' +
+      'is from the scheduled time of a record to its arrival at a consumer. Disk writes are the write requests of the ' +
+      'whole machine. A cgroup limits each broker to the default IOPS of an AWS gp3 volume. It releases requests in ' +
+      'bursts, and does not add the latency of a network disk.',
+    chart: {
+      name: 'everyday-load',
+      title: 'Everyday load with 3,000 IOPS. Millrace fsyncs every write; Kafka does not.',
+    },
+    measures: everyday('Millrace syncing, Kafka not', '3,000 IOPS'),
+  },
+  {
+    heading: 'With 3,000 IOPS, both with fsync',
+    reference: 'Kafka',
+    method:
+      "Kafka's topic has `flush.messages=1`. If a broker cannot keep up, its latency grows for as long as the run lasts.",
+    measures: everyday('Both syncing', '3,000 IOPS'),
+  },
+  {
+    heading: 'Without a limit',
+    reference: 'Kafka',
+    method: 'The same load runs without the cgroup.',
+    measures: everyday('Millrace syncing, Kafka not', 'no limit'),
+  },
+  {
+    heading: 'Without a limit, both with fsync',
+    reference: 'Kafka',
+    method: "Kafka's topic has `flush.messages=1`.",
+    measures: everyday('Both syncing', 'no limit'),
+  },
 ]
+
+/** A page in `docs/`. All of its figures come from one commit and one machine. */
+export interface Page {
+  readonly file: string
+  readonly title: string
+  readonly summary: string
+  /** The software and permissions that the page's suites need. */
+  readonly needs: string
+  /** The facts about the machine that do not affect the page's figures. */
+  readonly unusedFacts: readonly string[]
+  readonly comparisons: readonly Comparison[]
+}
+
+export const PAGES: readonly Page[] = [
+  {
+    file: 'benchmarks.md',
+    title: 'Benchmarks',
+    summary:
+      'For small batches, many partitions and a cloud disk, see [everyday load](benchmarks-everyday.md).',
+    needs: 'Java 17, Maven, a C compiler, librdkafka and Redis',
+    unusedFacts: [],
+    comparisons: GENERAL,
+  },
+  {
+    file: 'benchmarks-everyday.md',
+    title: 'Benchmarks of everyday load',
+    summary:
+      'Most applications send small batches to many partitions, on a disk with limited IOPS. The [other benchmarks](benchmarks.md) ' +
+      'cover peak throughput and the services.',
+    needs: 'Java 17, Maven, a C compiler, librdkafka, and root access for the cgroup',
+    unusedFacts: ['Kafka client', 'Redis', 'BullMQ'],
+    comparisons: EVERYDAY,
+  },
+]
+
+export const COMPARISONS = PAGES.flatMap(({ comparisons }) => comparisons)
+
+/** Returns the suites that the rows of `comparisons` come from. */
+export function suitesOf(comparisons: readonly Comparison[]): string[] {
+  return [...new Set(comparisons.flatMap(({ measures }) => measures.map(({ source }) => source[0])))]
+}
+
+export const PUBLISHED_SUITES = suitesOf(COMPARISONS)

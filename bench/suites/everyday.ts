@@ -16,6 +16,8 @@ import { warmUp, withJitPercent } from './warm-up.ts'
 
 const RECORDS_PER_SECOND = 5000
 const SERVICE_CALLS_PER_SECOND = 1000
+/** Two slow cores cannot carry both loads and their clients at the full rates. */
+const RATE_FACTORS = [1, 0.5, 0.25]
 const PARTITION_COUNTS = [6, 100, 1000]
 const SECONDS = 6
 const WARM_UP_SECONDS_MAX = 60
@@ -43,6 +45,7 @@ type Load = (
   peer: RunningPeer,
   topic: string,
   partitions: number,
+  rate?: number,
   beside?: (seconds: number) => Promise<void>,
 ) => Promise<Record<keyof typeof UNITS, number>>
 
@@ -63,8 +66,8 @@ async function withLoad(
   const lines = createInterface(client.stdout)[Symbol.asyncIterator]()
   const nextLine = async (): Promise<string> =>
     (await lines.next()).value ?? Promise.reject(new Error('the load generator has failed'))
-  const load: Load = async (peer, topic, partitions, beside) => {
-    client.stdin.write(`${peer.bootstrap} ${topic} ${partitions} ${RECORDS_PER_SECOND} ${seconds}\n`)
+  const load: Load = async (peer, topic, partitions, rate = RECORDS_PER_SECOND, beside) => {
+    client.stdin.write(`${peer.bootstrap} ${topic} ${partitions} ${rate} ${seconds}\n`)
     await nextLine()
     const before = { cpu: peer.cpuSeconds(), writes: disk.writeCount, ms: performance.now() }
     const [line] = await Promise.all([nextLine(), beside?.(seconds)])
@@ -72,7 +75,7 @@ async function withLoad(
     return {
       p50,
       p99,
-      'broker CPU': (1e6 * (peer.cpuSeconds() - before.cpu)) / (RECORDS_PER_SECOND * seconds),
+      'broker CPU': (1e6 * (peer.cpuSeconds() - before.cpu)) / (rate * seconds),
       'disk writes': (1000 * (disk.writeCount - before.writes)) / (performance.now() - before.ms),
     }
   }
@@ -155,37 +158,38 @@ async function measureServices(plan: Plan, load: Load, disk: BlockDevice): Promi
     })
     await disk
       .withIopsLimit(peer.pid, IOPS, async () => {
-        for (let run = -2; run < plan.runs; run++) {
-          const side = run < 0 ? 'warm-up' : plan.ours.name
-          const { p99 } = await load(peer, 'plain', 100, async (seconds) => {
-            const latencies = await callAtFixedRate(calls, seconds)
-            for (const name of Object.keys(calls))
-              samples.add(side, name, percentile(latencies.of(name, 'ms'), 0.99))
-          })
-          samples.add(side, 'Kafka record', p99)
-        }
+        for (let run = -2; run < plan.runs; run++)
+          for (const factor of run < 0 ? [1] : RATE_FACTORS) {
+            const side = run < 0 ? 'warm-up' : String(factor)
+            const { p99 } = await load(peer, 'plain', 100, factor * RECORDS_PER_SECOND, async (seconds) => {
+              const latencies = await callAtFixedRate(calls, factor * SERVICE_CALLS_PER_SECOND, seconds)
+              for (const name of Object.keys(calls))
+                samples.add(side, name, percentile(latencies.of(name, 'ms'), 0.99))
+            })
+            samples.add(side, 'Kafka record', p99)
+          }
       })
       .finally(() => worker.stop())
   } finally {
     await peer.remove()
   }
-  const rows = [...Object.keys(calls), 'Kafka record'].map(
-    (name): Row => ({
+  return RATE_FACTORS.map((factor) => ({
+    title: `${factor * SERVICE_CALLS_PER_SECOND} operations/s beside ${factor * RECORDS_PER_SECOND} records/s`,
+    reference: null,
+    rows: [...Object.keys(calls), 'Kafka record'].map((name) => ({
       what: `${name}, p99`,
       unit: 'ms',
-      ours: samples.of(plan.ours.name, name),
+      ours: samples.of(String(factor), name),
       bars: [{ of: 'value', atMost: 100 }],
-    }),
-  )
-  const notes = [
-    `${SERVICE_CALLS_PER_SECOND} operations/s in all, beside ${RECORDS_PER_SECOND} records/s on 100 partitions.`,
-  ]
-  return [{ title: 'With 3,000 IOPS', reference: null, rows, notes }]
+    })),
+    notes: ['The records go to 100 partitions. The broker has 3,000 IOPS.'],
+  }))
 }
 
 /** Makes the calls in turns. A latency counts from the scheduled time, so a slow broker cannot lower the rate. */
 async function callAtFixedRate(
   calls: Record<string, (index: number) => Promise<unknown>>,
+  rate: number,
   seconds: number,
 ): Promise<Samples> {
   const latencies = new Samples()
@@ -193,8 +197,8 @@ async function callAtFixedRate(
   const pending: Promise<unknown>[] = []
   const errors: unknown[] = []
   const startMs = performance.now()
-  for (let index = 0; index < SERVICE_CALLS_PER_SECOND * seconds; index++) {
-    const scheduledMs = startMs + (1000 * index) / SERVICE_CALLS_PER_SECOND
+  for (let index = 0; index < rate * seconds; index++) {
+    const scheduledMs = startMs + (1000 * index) / rate
     while (performance.now() < scheduledMs) await sleep(1)
     const [name, call] = entries[index % entries.length]!
     pending.push(

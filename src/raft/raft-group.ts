@@ -318,9 +318,9 @@ export class RaftGroup {
     const progress = this.#leadership?.progressOf(follower) ?? null
     if (progress === null || !progress.canSend || comparePositions(progress.next, previous) !== 0) return
     progress.recordSent(positionAfter(previous, entries), entriesByteLength(entries))
-    const envelope = { from: this.self, to: follower, term: this.term }
+    const { self: from, term, commit } = this
     const { startOffset } = this.#log
-    this.#send({ type: 'append', ...envelope, previous, entries, commit: this.#commit, startOffset })
+    this.#send({ type: 'append', from, to: follower, term, previous, entries, commit, startOffset })
   }
 
   /** Reports that messages to `follower` may have been lost, so that the leader probes its log again. */

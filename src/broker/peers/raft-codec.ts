@@ -161,7 +161,8 @@ function decodeBody(
       if (position === null) return null
       const startOffset = fields[index + 3]
       const hasStart = type === 'append-ack' && isIntegerAtLeast(startOffset, 1)
-      return hasStart ? { type, ...envelope, position, startOffset } : { type, ...envelope, position }
+      const { from, to, term } = envelope
+      return hasStart ? { type, from, to, term, position, startOffset } : { type, from, to, term, position }
     }
     case 'append-reject': {
       const hint = decodePosition(fields, index)
@@ -178,7 +179,11 @@ function decodeBody(
   }
 }
 
-function decodeAppend(envelope: Envelope, fields: readonly unknown[], bytes: Buffer): RaftMessage | null {
+function decodeAppend(
+  { from, to, term }: Envelope,
+  fields: readonly unknown[],
+  bytes: Buffer,
+): RaftMessage | null {
   const previous = decodePosition(fields, BODY_FIELDS_START)
   const commit = decodePosition(fields, BODY_FIELDS_START + 3)
   const startOffset = fields[BODY_FIELDS_START + 6]
@@ -194,7 +199,7 @@ function decodeAppend(envelope: Envelope, fields: readonly unknown[], bytes: Buf
     if (entry.type === 'batches') position += entry.bytes.length
   }
   if (position !== bytes.length) return null
-  const append = { type: 'append' as const, ...envelope, previous, entries, commit, startOffset }
+  const append = { type: 'append' as const, from, to, term, previous, entries, commit, startOffset }
   if (fields.length <= BODY_FIELDS_START + 8) return append
   const [endOffset, count] = fields.slice(BODY_FIELDS_START + 8)
   return isIntegerAtLeast(endOffset, 0) && isIntegerAtLeast(count, 0)

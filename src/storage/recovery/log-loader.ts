@@ -509,23 +509,22 @@ export class LogLoader {
   async #truncateAt(index: number, position: number): Promise<'truncated'> {
     const segment = this.#segments[index]!
     this.#truncatedBytes = this.#fileBytes.get(segment)! - position
-    const { journal } = this.#context
-    const { group } = this.#request
-    if (group !== null) {
-      // After a kill, the next startup could not tell that the truncation still needs its fsync.
-      const change = {
-        keep: this.#endPosition(segment),
-        append: [],
-        truncatesBatches: true,
-        keepsClaim: true,
-      }
-      await journal.durableUnlessFull(journal.append({ type: 'marks', ref: group.ref, ...change }))
-    }
-    if (position === 0 && index > 0) return this.#dropSegmentsFrom(index)
+    const dropsSegment = position === 0 && index > 0
+    await this.#journalTruncation(this.#segments[dropsSegment ? index - 1 : index]!)
+    if (dropsSegment) return this.#dropSegmentsFrom(index)
     await this.#removeSegments(index + 1)
     await segment.truncateFiles()
     await segment.file.sync()
     return 'truncated'
+  }
+
+  /** Lets the next startup sync the truncation, if this process is killed before its own fsync. */
+  async #journalTruncation(last: Segment): Promise<void> {
+    const { journal } = this.#context
+    const { group } = this.#request
+    if (group === null || group.pendingTruncationOffset !== null) return
+    const change = { keep: this.#endPosition(last), append: [], truncatesBatches: true, keepsClaim: true }
+    await journal.durableUnlessFull(journal.append({ type: 'marks', ref: group.ref, ...change }))
   }
 
   /** Deletes the segments from `index` on, and makes the preceding segment active. */

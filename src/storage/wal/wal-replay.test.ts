@@ -189,3 +189,22 @@ it('syncs a truncation that a killed process has left in the page cache', async 
   await openDirectory(next)
   expect((await openDirectory(next.crash())).get('t', 0)!.endOffset).toBe(1)
 })
+
+it('syncs the removal of a torn write that a killed recovery has left in the page cache', async () => {
+  const first = new MemoryFileSystem()
+  const directory = await openDirectory(first)
+  await appendFlushed(await openAsLeader(directory))
+  directory.journal.writeClaims()
+  await directory.journal.durable(directory.journal.lastLsn)
+  const disk = first.crash()
+  const { length } = disk.peek(SEGMENT)
+  await withFile(disk, SEGMENT, 'update', (file) => file.writeSynced([Buffer.from('torn')], length))
+  await new Promise<void>((onSync) => {
+    disk.delay = ({ kind, path }) =>
+      kind === 'sync' && path === SEGMENT ? new Promise(() => onSync()) : Promise.resolve()
+    void openDirectory(disk)
+  })
+  const next = disk.kill()
+  await openDirectory(next)
+  expect(next.crash().peek(SEGMENT)).toHaveLength(length)
+})
