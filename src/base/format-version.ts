@@ -2,7 +2,7 @@
  * The version of Millrace's own formats in data directories, metadata records and backups. Do not raise it: that
  * rejects all existing data, which releases promise to read. A new format needs a feature level instead (ADR 106).
  */
-export const FORMAT_VERSION = 11
+export const FORMAT_VERSION = 12
 
 /** Returns the error message for `subject`, such as "the backup", whose format version is not supported. */
 export function unsupportedFormatMessage(subject: string, version: number, adviceIfOlder: string): string {

@@ -7,6 +7,7 @@ import {
   type JsonOf,
   number,
   string,
+  withRequirement,
 } from '../../endpoint/json-schemas.ts'
 import { autoCreatedTopicPermissions } from '../../model/security/owner.ts'
 import type { Permission } from '../../model/security/permissions.ts'
@@ -50,6 +51,15 @@ export const RETRY_SCHEMA = exactObject('Retry', {
   },
   required: [],
 })
+
+export const JOB_NAME_SCHEMA = withRequirement(
+  string('The kind of job, such as `send-email`. A worker selects its handler by this name.', {
+    minLength: 1,
+    maxLength: 200,
+    pattern: '^[^\\p{Cc}\\p{Cs}]*$',
+  }),
+  'be valid Unicode without control characters',
+)
 
 const RATE_SCHEMA = exactObject('JobRateLimit', {
   description: 'A limit on how many attempts start per window.',

@@ -67,7 +67,7 @@ const EVENT_KINDS = {
     `schedule-saved progress-updated schedule-deleted run-updated runs`,
   ),
   jobs: all<JobEvent['kind']>()(
-    `queue-saved queue-deleted jobs receipts rate-usage job-counters run-offered run-leased
+    `queue-saved queue-deleted jobs texts receipts rate-usage job-counters run-offered run-leased
       run-returned`,
   ),
   webhooks: all<WebhookEvent['kind']>()(

@@ -3271,7 +3271,9 @@ export type QueueStatus = {
   "workers": number
   /** How long the oldest waiting job has been available, to within a second. Null if no job waits. */
   "oldest_waiting_ms": number | null
-  /** True if jobs wait, but none has started for 1 minute without workers, or for 15 minutes with busy workers. */
+  /** The number of waiting jobs for which none of the workers has a handler. 0 if there are no workers. */
+  "unhandled": number
+  /** True if jobs wait, but none has started for 1 minute without workers, or for 15 minutes with busy workers. Also true if jobs have had no handler for 1 minute. */
   "stalled": boolean
 }
 
@@ -3363,14 +3365,10 @@ export type QueueSettings = {
 export type NewJob = {
   /** The input of the job: any JSON value of up to 256 KiB. Its text is preserved exactly. */
   "payload": unknown
-  /** How long to wait before a worker can take the job, in milliseconds. */
-  "delay_ms"?: number
-  /** Workers receive jobs with a higher priority first. */
-  "priority"?: number
+  /** The kind of job, such as `send-email`. A worker selects its handler by this name. */
+  "name"?: string
   /** If a job with this deduplication ID is unfinished, or was enqueued within the queue's deduplication window, that job is returned and no job is added. A cancelled job does not count. */
   "deduplication_id"?: string
-  /** Each attempt fails after this many milliseconds. Default: the queue's `timeout_ms`. */
-  "timeout_ms"?: number
   /** The job's group, such as a customer. Groups take turns, and can have their own limits. */
   "group"?: string
   /** The jobs in the same queue that must complete before this job starts. Give their IDs, or in a batch, `#N` for the earlier job with index N. */
@@ -3379,13 +3377,22 @@ export type NewJob = {
   "traceparent"?: string
   /** The W3C `tracestate` that belongs to `traceparent`. */
   "tracestate"?: string
+  /** How long to wait before a worker can take the job, in milliseconds. */
+  "delay_ms"?: number
+  /** Workers receive jobs with a higher priority first. */
+  "priority"?: number
+  /** Each attempt fails after this many milliseconds. Default: the queue's `timeout_ms`. */
+  "timeout_ms"?: number
+  "retry"?: Retry
+  /** If true, this job replaces a job with its `deduplication_id` that is not running, and keeps the ID of that job. If that job is running, this one is `blocked` until it has finished. */
+  "debounce"?: boolean
 }
 
 /** The job is stored in the queue. */
 export type EnqueuedJob = {
   /** The ID of the job. Treat it as an opaque string. */
   "id": string
-  /** True if `id` is an existing job with the same deduplication ID. */
+  /** True if `id` is an existing job with the same deduplication ID. With `debounce`, it was replaced. */
   "duplicate": boolean
 }
 
@@ -3419,6 +3426,10 @@ export type ListedJob = {
   "error_type": string | null
   /** The input of the job: any JSON value of up to 256 KiB. Its text is preserved exactly. */
   "payload": unknown
+  /** The kind of job, such as `send-email`. A worker selects its handler by this name. */
+  "name"?: string
+  /** The application's own ID of the job. */
+  "deduplication_id"?: string
   /** The job's group, such as a customer. Groups take turns, and can have their own limits. */
   "group"?: string
   /** The IDs of the jobs that must complete before this job starts. */
@@ -3427,6 +3438,9 @@ export type ListedJob = {
   "traceparent"?: string
   /** The W3C `tracestate` that belongs to `traceparent`. */
   "tracestate"?: string
+  "retry"?: Retry
+  /** Why the job does not start. `no-handler`: none of the queue's workers has a handler for its name. `isolated`: its workers have died, so it needs one that runs no other job. `debounced`: an earlier job with its deduplication ID is unfinished. */
+  "waiting_reason"?: "no-handler" | "isolated" | "debounced"
 }
 
 /** A page of jobs. It can be short or empty although `next` is set, because each request scans a limited part of the queue. */
@@ -3479,15 +3493,21 @@ export type JobErrors = {
   "other": number
 }
 
-/** An action, and the filter that selects its jobs. Without a filter, it applies to all jobs. */
+/** An action, and the filter that selects its jobs. Without a filter, it applies to all jobs. For `retry`, the default `state` is `failed`. */
 export type BulkJobAction = {
   /** What to do with each job. `promote` runs a delayed job now. */
   "action": "retry" | "cancel" | "promote" | "delete"
+  /** If true, nothing changes, and `changed` counts the selected jobs whose state allows the action. */
+  "dry_run"?: boolean
   /** Select only jobs in this state. */
   "state"?: "waiting" | "delayed" | "blocked" | "running" | "completed" | "failed" | "cancelled"
   /** Select only the job with this ID. */
   "id"?: string
-  /** Select only jobs whose payload, group, trace ID, last error or result contains this text, in any case. */
+  /** Select only jobs with this name. The empty name selects jobs without one. */
+  "name"?: string
+  /** Select only the latest job with this deduplication ID, and the job behind which it was debounced. This uses an index. */
+  "deduplication_id"?: string
+  /** Select only jobs whose payload, deduplication ID, group, trace ID, last error or result contains this text, in any case. */
   "search"?: string
   /** Select only jobs whose last attempt had an error of this class. */
   "error_type"?: string
@@ -3505,7 +3525,7 @@ export type BulkJobResult = {
   "changed": number
   /** The number of selected jobs whose state did not allow the action. */
   "skipped": number
-  /** The number of jobs, in any state, that later steps will scan. */
+  /** The number of jobs, in any state, that later steps will scan. A dry run does not count them. */
   "remaining": number
   /** Repeat the request with this value as `cursor`. Null when the action is complete. */
   "next": string | null
@@ -3571,6 +3591,10 @@ export type Job = {
   "result": unknown
   /** The last 10 attempts that ended, oldest first, and then the running attempt. */
   "attempts": (JobAttempt)[]
+  /** The kind of job, such as `send-email`. A worker selects its handler by this name. */
+  "name"?: string
+  /** The application's own ID of the job. */
+  "deduplication_id"?: string
   /** The job's group, such as a customer. Groups take turns, and can have their own limits. */
   "group"?: string
   /** The IDs of the jobs that must complete before this job starts. */
@@ -3579,6 +3603,9 @@ export type Job = {
   "traceparent"?: string
   /** The W3C `tracestate` that belongs to `traceparent`. */
   "tracestate"?: string
+  "retry"?: Retry
+  /** Why the job does not start. `no-handler`: none of the queue's workers has a handler for its name. `isolated`: its workers have died, so it needs one that runs no other job. `debounced`: an earlier job with its deduplication ID is unfinished. */
+  "waiting_reason"?: "no-handler" | "isolated" | "debounced"
 }
 
 /** A job without its payload, result and error. */
@@ -3605,14 +3632,21 @@ export type JobSummary = {
   "stopping": boolean
   /** The job's own timeout per attempt, or null. */
   "timeout_ms": number | null
+  /** The kind of job, such as `send-email`. A worker selects its handler by this name. */
+  "name"?: string
+  "retry"?: Retry
+  /** Why the job does not start. `no-handler`: none of the queue's workers has a handler for its name. `isolated`: its workers have died, so it needs one that runs no other job. `debounced`: an earlier job with its deduplication ID is unfinished. */
+  "waiting_reason"?: "no-handler" | "isolated" | "debounced"
 }
 
 /** A worker's request to lease the next available jobs. */
 export type TakeJobsRequest = {
   /** A unique ID for this request, such as a UUID. A retry with the same ID returns the same leases, renewed, so a lost response costs no attempt. */
   "request_id"?: string
-  /** A name for this worker process, such as its host name. Shown with the work that it holds. */
+  /** A unique name for this worker process, such as its host name and process ID. Shown with the work that it holds. */
   "owner"?: string
+  /** The job names that this worker has handlers for. Other jobs wait for another worker. The empty name selects jobs without one. Default: all jobs. */
+  "names"?: (string)[]
   /** The lease duration in milliseconds. The attempt ends unless the worker renews the lease or reports the outcome within this time. */
   "lease_ms"?: number
   /** The maximum number of jobs to lease. You receive fewer if their payloads are large. */
@@ -3631,6 +3665,10 @@ export type LeasedJob = {
   "attempt": number
   /** The input of the job: any JSON value of up to 256 KiB. Its text is preserved exactly. */
   "payload": unknown
+  /** The kind of job, such as `send-email`. A worker selects its handler by this name. */
+  "name"?: string
+  /** The application's own ID of the job. */
+  "deduplication_id"?: string
   /** The job's group, such as a customer. Groups take turns, and can have their own limits. */
   "group"?: string
   /** The IDs of the jobs that must complete before this job starts. */
@@ -3667,7 +3705,7 @@ export type JobReport = {
   "action": "renew" | "complete" | "fail" | "release" | "abandon"
   /** For `complete`: the result of the job, any JSON value of up to 256 KiB. */
   "result"?: unknown
-  /** For `fail`: the error message. It is truncated to 10,000 characters. */
+  /** For `fail`: the error message. For `complete`: why the worker cannot send the result. It is truncated to 10,000 characters. */
   "error"?: string
   /** For `fail`: the class of the error, by which failed jobs are grouped. Use `JobTimeout` for a timeout. It is truncated to 200 characters. */
   "error_type"?: string
@@ -3689,8 +3727,10 @@ export type JobReport = {
 export type NextJobsRequest = {
   /** A unique ID for this request, such as a UUID. A retry with the same ID returns the same leases, renewed, so a lost response costs no attempt. */
   "request_id"?: string
-  /** A name for this worker process, such as its host name. Shown with the work that it holds. */
+  /** A unique name for this worker process, such as its host name and process ID. Shown with the work that it holds. */
   "owner"?: string
+  /** The job names that this worker has handlers for. Other jobs wait for another worker. The empty name selects jobs without one. Default: all jobs. */
+  "names"?: (string)[]
   /** The lease duration in milliseconds. The attempt ends unless the worker renews the lease or reports the outcome within this time. */
   "lease_ms"?: number
   /** The maximum number of jobs to lease. You receive fewer if their payloads are large. */
@@ -3706,8 +3746,8 @@ export type JobReports = {
 
 /** The outcome of one report on a job. */
 export type JobReportResult = {
-  /** `ok`: the report was accepted. `stopping`: the job is being cancelled, and its lease was not extended. `lease-lost`: the report was rejected, because the token is stale. `result-too-large`: the report was rejected and you still hold the lease. `result-dropped`: the job is completed, but the queue had no disk space for its result. */
-  "status": "ok" | "stopping" | "lease-lost" | "result-too-large" | "result-dropped"
+  /** `ok`: the report was accepted. `stopping`: the job is being cancelled, and its lease was not extended. `lease-lost`: the report was rejected, because the token is stale. `result-dropped`: the job is completed, but without its result. The `error` of the job gives the reason. */
+  "status": "ok" | "stopping" | "lease-lost" | "result-dropped"
 }
 
 /** The outcome of each report, and the newly leased jobs. */
@@ -7706,7 +7746,11 @@ export interface Paths {
         "state"?: "waiting" | "delayed" | "blocked" | "running" | "completed" | "failed" | "cancelled"
         /** Select only the job with this ID. */
         "id"?: string
-        /** Select only jobs whose payload, group, trace ID, last error or result contains this text, in any case. */
+        /** Select only jobs with this name. The empty name selects jobs without one. */
+        "name"?: string
+        /** Select only the latest job with this deduplication ID, and the job behind which it was debounced. This uses an index. */
+        "deduplication_id"?: string
+        /** Select only jobs whose payload, deduplication ID, group, trace ID, last error or result contains this text, in any case. */
         "search"?: string
         /** Select only jobs whose last attempt had an error of this class. */
         "error_type"?: string
@@ -7783,7 +7827,10 @@ export interface Paths {
   "/v1/queues/{queue}/job-errors": {
     /** Group the failed jobs of a queue by error */
     get: {
-      parameters: { query?: never; header?: never; path: {
+      parameters: { query?: {
+        /** Select only jobs with this name. The empty name selects jobs without one. */
+        "name"?: string
+      }; header?: never; path: {
         /** The name of the queue. */
         "queue": string
       }; cookie?: never }

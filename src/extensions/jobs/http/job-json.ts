@@ -2,8 +2,8 @@ import type { HttpResponse } from '../../../endpoint/http-route.ts'
 import type { JobSummary, LeasedJob, StoredAttempt, StoredJob } from '../state/job-commands.ts'
 import { type AttemptProgress, type AttemptRecord, decodeValue, type JobHeader } from '../state/job-values.ts'
 
-const RESULT_DROPPED_ERROR =
-  "the job completed, but its result was dropped because the queue had no disk space: shorten the queue's retention, add disk space or raise service.storage.bytes"
+const NO_SPACE_ERROR =
+  "the queue had no disk space: shorten the queue's retention, add disk space or raise service.storage.bytes"
 
 /** Returns the JSON representation of a job, without the fields that are stored on disk. */
 export function jobSummaryJson(queue: string, job: JobSummary) {
@@ -11,7 +11,10 @@ export function jobSummaryJson(queue: string, job: JobSummary) {
   return {
     id,
     queue,
+    ...(job.name !== null && { name: job.name }),
     state,
+    ...(job.waitingReason !== null && { waiting_reason: job.waitingReason }),
+    ...(job.retry !== null && { retry: JSON.parse(job.retry) }),
     priority,
     attempt,
     enqueued_at: formatTime(enqueuedMs),
@@ -34,15 +37,17 @@ export function jobText(
   const fields = {
     ...jobSummaryJson(queue, job),
     ...headerJson(header),
-    error: job.isResultDropped ? RESULT_DROPPED_ERROR : error,
+    error: job.isResultDropped
+      ? `the job completed, but its result was dropped: ${error ?? NO_SPACE_ERROR}`
+      : error,
     error_type: errorType,
     attempts: attempts?.map((attempt) => attemptJson(attempt, job)),
   }
   return objectText(fields, { payload: payloadText || null, ...(attempts && { result: result || null }) })
 }
 
-function headerJson({ group, dependsOn, traceparent, tracestate }: JobHeader) {
-  return { group, depends_on: dependsOn, traceparent, tracestate }
+function headerJson({ deduplicationId, group, dependsOn, traceparent, tracestate }: JobHeader) {
+  return { deduplication_id: deduplicationId, group, depends_on: dependsOn, traceparent, tracestate }
 }
 
 function attemptJson({ record, progress }: StoredAttempt, job: JobSummary) {
@@ -67,10 +72,10 @@ function attemptJson({ record, progress }: StoredAttempt, job: JobSummary) {
 
 /** Returns the JSON text of an array of leased jobs. */
 export function leasedJobsText(jobs: readonly LeasedJob[]): string {
-  const texts = jobs.map(({ id, token, attempt, payload, timeoutMs, schedule }) => {
+  const texts = jobs.map(({ id, name, token, attempt, payload, timeoutMs, schedule }) => {
     const [header, payloadText] = decodeValue<JobHeader>(payload.text)
     // Most jobs have no optional fields, and a template is several times faster than `JSON.stringify`.
-    if (schedule === undefined && timeoutMs === undefined && payload.text?.startsWith('\n'))
+    if ((name ?? schedule ?? timeoutMs) === undefined && payload.text?.startsWith('\n'))
       return `{"id":"${id}","token":${token},"attempt":${attempt},"payload":${payloadText}}`
     const origin = schedule
       ? {
@@ -80,7 +85,7 @@ export function leasedJobsText(jobs: readonly LeasedJob[]): string {
         }
       : headerJson(header)
     return objectText(
-      { id, token, attempt, timeout_ms: timeoutMs, ...origin },
+      { id, name, token, attempt, timeout_ms: timeoutMs, ...origin },
       { payload: payloadText || null },
     )
   })

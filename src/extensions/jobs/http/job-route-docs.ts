@@ -2,7 +2,7 @@ const OF_QUEUE = { queue: 'emails' }
 const OF_JOB = { ...OF_QUEUE, id: '262144-87zln' }
 const SETTINGS = { retry: { attempts: 5 }, dead_letter: 'emails.dlq' }
 const COUNTS = { waiting: 2, delayed: 0, blocked: 0, running: 1, completed: 14, failed: 0, cancelled: 0 }
-const STATUS = { paused: false, workers: 1, oldest_waiting_ms: 1_200, stalled: false }
+const STATUS = { paused: false, workers: 1, oldest_waiting_ms: 1_200, unhandled: 0, stalled: false }
 const QUEUE = { name: 'emails', ...SETTINGS, counts: COUNTS, status: STATUS }
 const PAYLOAD = { to: 'ann@example.com' }
 const ENQUEUED = { id: '262144-87zln', duplicate: false }
@@ -120,7 +120,7 @@ export const JOB_ROUTE_DOCS = {
   changeJobs: {
     summary: 'Retry, cancel, promote or delete jobs in bulk',
     description:
-      'Runs one step of a bulk action, which changes up to 500 jobs. Deletion starts with the newest job, and the other actions with the oldest. Repeat the request with `cursor` until `next` is null. Jobs that are enqueued after the first step are not affected. You also need `delete` on the queue to delete jobs, and `write` for the other actions.',
+      'Runs one step of a bulk action, which changes up to 500 jobs. Deletion starts with the newest job, and the other actions with the oldest. Repeat the request with `cursor` until `next` is null. Jobs that are enqueued after the first step are not affected. You also need `delete` on the queue to delete jobs, and `write` for the other actions. With only `deduplication_id` and `state` as the filter, the action is atomic and needs no `read`.',
     example: {
       parameters: OF_QUEUE,
       request: { action: 'retry', state: 'failed', error_type: 'TypeError' },

@@ -103,8 +103,18 @@ function toNewJob(job: Validated<typeof NEW_JOB_SCHEMA>, label: string): NewJob 
   const { group, depends_on: dependsOn, traceparent, tracestate } = job
   requireUnicode(group, `the group of ${label}`)
   requireUnicode(deduplicationId, `the deduplication_id of ${label}`)
+  if (job.debounce && (deduplicationId === undefined || dependsOn?.length))
+    failWith(
+      jobProblem(
+        'bad-request',
+        `${label} has debounce, so it needs a deduplication_id and cannot have depends_on`,
+      ),
+    )
   return {
     payload: bytes.toString(),
+    name: job.name,
+    retry: job.retry,
+    debounces: job.debounce,
     delayMs,
     priority,
     deduplicationId,
@@ -169,26 +179,33 @@ const reportJobs = defineRoute('POST', '/v1/queues/:queue/reports', {
   responseSchemas: { 200: REPORT_RESULTS_SCHEMA },
   async handle(request, queues: QueueFacade) {
     const reports = request.body.reports.map(toReport)
-    const accepted = reports.filter((report) => report !== null)
-    const { statuses, jobs } = await poll(queues, request, accepted, request.body.take, 0)
-    let index = 0
-    const results = reports.map((report) => ({ status: report ? statuses[index++] : 'result-too-large' }))
+    const { statuses, jobs } = await poll(queues, request, reports, request.body.take, 0)
+    const results = statuses.map((status) => ({ status }))
     return rawJsonResponse({ results }, { jobs: leasedJobsText(jobs) })
   },
 })
 
-/** Converts a report of a request. Returns null if its result exceeds a limit. */
-function toReport(report: Validated<typeof JOB_REPORT_SCHEMA>): JobReport | null {
+/** Converts a report of a request. A result that exceeds a limit is dropped, because the work is done. */
+function toReport(report: Validated<typeof JOB_REPORT_SCHEMA>): JobReport {
   const { id, token, action, error, retryable: isRetryable, delay_ms: delayMs, progress } = report
   const result = report.result as RawJson | undefined
-  if (result && (result.bytes.length > VALUE_BYTES_MAX || result.depth > VALUE_DEPTH_MAX)) return null
   const log = report.log?.slice(-LENGTHS_MAX.log)
+  const dropReason = action === 'complete' && (error || (result && exceededLimit(result)))
+  if (dropReason) return { id, token, action, error: dropReason, progress, log }
   if (action !== 'fail')
     return { id, token, action, result: result?.bytes.toString(), delayMs, progress, log }
   const errorType = report.error_type && truncateError(report.error_type, LENGTHS_MAX.errorType)
   const errorCause = report.error_cause?.slice(0, LENGTHS_MAX.errorCause)
   const errorStack = report.error_stack?.slice(0, LENGTHS_MAX.errorStack)
   return { id, token, action, error, errorType, errorCause, errorStack, isRetryable, progress, log }
+}
+
+function exceededLimit({ bytes, depth }: RawJson): string | null {
+  if (bytes.length > VALUE_BYTES_MAX)
+    return `it has ${bytes.length} bytes, but the maximum is ${VALUE_BYTES_MAX}`
+  return depth > VALUE_DEPTH_MAX
+    ? `it is nested ${depth} levels deep, but the maximum is ${VALUE_DEPTH_MAX}`
+    : null
 }
 
 /**
@@ -204,10 +221,10 @@ async function poll(
 ) {
   const { queue } = request.parameters
   if (next === undefined) return queues.submit({ kind: 'poll', queue, reports }, 'polled', request)
-  const { request_id: retryId, owner, lease_ms: leaseMs, max_jobs: countMax } = next
+  const { request_id: retryId, owner, names, lease_ms: leaseMs, max_jobs: countMax } = next
   requireUnicode(retryId, 'request_id')
   const id = queues.newTakeId()
-  const take = { id, retryId, owner, leaseMs, countMax, waitMs: 0 }
+  const take = { id, retryId, owner, names, leaseMs, countMax, waitMs: 0 }
   const withdraw = () => queues.withdraw(queue, id, request)
   const aborted = waitMs > 0 ? request.aborted : null
   aborted?.addEventListener('abort', withdraw)

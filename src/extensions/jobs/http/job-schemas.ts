@@ -17,9 +17,10 @@ import {
   withOptional,
   withRequirement,
 } from '../../../endpoint/json-schemas.ts'
-import { TIMEOUT_BOUNDS, YEAR_MS } from '../queue-settings.ts'
-import { JOB_ACTIONS, JOB_STATES } from '../state/job-commands.ts'
+import { JOB_NAME_SCHEMA, RETRY_SCHEMA, TIMEOUT_BOUNDS, YEAR_MS } from '../queue-settings.ts'
+import { JOB_ACTIONS, JOB_STATES, WAITING_REASONS } from '../state/job-commands.ts'
 import { ATTEMPT_OUTCOMES } from '../state/job-values.ts'
+import { TEXTS_MAX } from '../state/text-table.ts'
 
 /** The maximum size of a job's payload or result, as JSON text. */
 export const VALUE_BYTES_MAX = 256 * 1024
@@ -60,6 +61,8 @@ const TRACE_CONTEXT = {
 } as const
 /** The optional fields that a job has had since it was enqueued. */
 const HEADER_FIELDS = {
+  name: JOB_NAME_SCHEMA,
+  deduplication_id: string("The application's own ID of the job."),
   group: GROUP,
   depends_on: arrayOf(JOB_ID, 'The IDs of the jobs that must complete before this job starts.'),
   ...TRACE_CONTEXT,
@@ -69,6 +72,7 @@ export const NEW_JOB_SCHEMA = exactObject('NewJob', {
   description: 'A job to enqueue.',
   properties: {
     payload: PAYLOAD,
+    ...HEADER_FIELDS,
     delay_ms: integer('How long to wait before a worker can take the job, in milliseconds.', {
       minimum: 0,
       maximum: YEAR_MS,
@@ -87,7 +91,10 @@ export const NEW_JOB_SCHEMA = exactObject('NewJob', {
       "Each attempt fails after this many milliseconds. Default: the queue's `timeout_ms`.",
       TIMEOUT_BOUNDS,
     ),
-    ...HEADER_FIELDS,
+    retry: RETRY_SCHEMA,
+    debounce: boolean(
+      'If true, this job replaces a job with its `deduplication_id` that is not running, and keeps the ID of that job. If that job is running, this one is `blocked` until it has finished.',
+    ),
     depends_on: arrayOf(
       JOB_ID,
       'The jobs in the same queue that must complete before this job starts. Give their IDs, or in a batch, `#N` for the earlier job with index N.',
@@ -101,7 +108,9 @@ export const ENQUEUED_JOB_SCHEMA = object('EnqueuedJob', {
   description: 'The job is stored in the queue.',
   properties: {
     id: JOB_ID,
-    duplicate: boolean('True if `id` is an existing job with the same deduplication ID.'),
+    duplicate: boolean(
+      'True if `id` is an existing job with the same deduplication ID. With `debounce`, it was replaced.',
+    ),
   },
 })
 
@@ -137,9 +146,18 @@ const JOB_FIELDS = {
   timeout_ms: nullableInteger("The job's own timeout per attempt, or null."),
 } as const
 
+const OPTIONAL_JOB_FIELDS = {
+  name: JOB_NAME_SCHEMA,
+  retry: RETRY_SCHEMA,
+  waiting_reason: enumOf(
+    WAITING_REASONS,
+    "Why the job does not start. `no-handler`: none of the queue's workers has a handler for its name. `isolated`: its workers have died, so it needs one that runs no other job. `debounced`: an earlier job with its deduplication ID is unfinished.",
+  ),
+} as const
+
 export const JOB_SUMMARY_SCHEMA = object('JobSummary', {
   description: 'A job without its payload, result and error.',
-  properties: JOB_FIELDS,
+  ...withOptional(OPTIONAL_JOB_FIELDS, JOB_FIELDS),
 })
 
 const LISTED_FIELDS = {
@@ -151,7 +169,7 @@ const LISTED_FIELDS = {
 
 const LISTED_JOB = object('ListedJob', {
   description: 'A job with its payload and last error.',
-  ...withOptional(HEADER_FIELDS, LISTED_FIELDS),
+  ...withOptional({ ...HEADER_FIELDS, ...OPTIONAL_JOB_FIELDS }, LISTED_FIELDS),
 })
 
 const ATTEMPT = object('JobAttempt', {
@@ -175,22 +193,34 @@ const ATTEMPT = object('JobAttempt', {
 
 export const JOB_SCHEMA = object('Job', {
   description: 'A job with its payload, result and attempts.',
-  ...withOptional(HEADER_FIELDS, {
-    ...LISTED_FIELDS,
-    result: { description: 'The JSON value that the worker returned, or null if the job has not completed.' },
-    attempts: arrayOf(
-      ATTEMPT,
-      'The last 10 attempts that ended, oldest first, and then the running attempt.',
-    ),
-  }),
+  ...withOptional(
+    { ...HEADER_FIELDS, ...OPTIONAL_JOB_FIELDS },
+    {
+      ...LISTED_FIELDS,
+      result: {
+        description: 'The JSON value that the worker returned, or null if the job has not completed.',
+      },
+      attempts: arrayOf(
+        ATTEMPT,
+        'The last 10 attempts that ended, oldest first, and then the running attempt.',
+      ),
+    },
+  ),
 })
 
 /** The conditions that select jobs, all of which must hold. */
 export const JOB_FILTER = {
   state: enumOf(JOB_STATES, 'Select only jobs in this state.'),
   id: string('Select only the job with this ID.', { maxLength: 300 }),
+  name: string('Select only jobs with this name. The empty name selects jobs without one.', {
+    maxLength: 200,
+  }),
+  deduplication_id: string(
+    'Select only the latest job with this deduplication ID, and the job behind which it was debounced. This uses an index.',
+    { minLength: 1, maxLength: 200 },
+  ),
   search: string(
-    'Select only jobs whose payload, group, trace ID, last error or result contains this text, in any case.',
+    'Select only jobs whose payload, deduplication ID, group, trace ID, last error or result contains this text, in any case.',
     // V8 finds a text in linear time only if it has up to 250 characters, also in lower case.
     { minLength: 1, maxLength: 120 },
   ),
@@ -220,9 +250,13 @@ export const JOB_PAGE_SCHEMA = object('JobPage', {
 })
 
 export const BULK_ACTION_SCHEMA = exactObject('BulkJobAction', {
-  description: 'An action, and the filter that selects its jobs. Without a filter, it applies to all jobs.',
+  description:
+    'An action, and the filter that selects its jobs. Without a filter, it applies to all jobs. For `retry`, the default `state` is `failed`.',
   properties: {
     action: enumOf(JOB_ACTIONS, 'What to do with each job. `promote` runs a delayed job now.'),
+    dry_run: boolean(
+      'If true, nothing changes, and `changed` counts the selected jobs whose state allows the action.',
+    ),
     ...JOB_FILTER,
     cursor: JOB_CURSOR,
   },
@@ -234,7 +268,9 @@ export const BULK_RESULT_SCHEMA = object('BulkJobResult', {
   properties: {
     changed: nonNegativeInteger('The number of jobs that this step changed.'),
     skipped: nonNegativeInteger('The number of selected jobs whose state did not allow the action.'),
-    remaining: nonNegativeInteger('The number of jobs, in any state, that later steps will scan.'),
+    remaining: nonNegativeInteger(
+      'The number of jobs, in any state, that later steps will scan. A dry run does not count them.',
+    ),
     next: nullableString('Repeat the request with this value as `cursor`. Null when the action is complete.'),
   },
 })
@@ -274,11 +310,16 @@ export const NEXT_JOBS_SCHEMA = exactObject('NextJobsRequest', {
       { minLength: 1, maxLength: 64 },
     ),
     owner: string(
-      'A name for this worker process, such as its host name. Shown with the work that it holds.',
+      'A unique name for this worker process, such as its host name and process ID. Shown with the work that it holds.',
       {
         maxLength: 200,
         default: '',
       },
+    ),
+    names: arrayOf(
+      { type: 'string', maxLength: 200 },
+      'The job names that this worker has handlers for. Other jobs wait for another worker. The empty name selects jobs without one. Default: all jobs.',
+      { maxItems: TEXTS_MAX },
     ),
     lease_ms: integer(
       'The lease duration in milliseconds. The attempt ends unless the worker renews the lease or reports the outcome within this time.',
@@ -346,7 +387,9 @@ export const JOB_REPORT_SCHEMA = exactObject('JobReport', {
       '`renew` extends the lease by its original duration. `complete` and `fail` end the attempt. `release` returns the job to the queue without using an attempt. `abandon` has the effect of an expired lease: send it if you have stopped the work because you could not renew.',
     ),
     result: { description: 'For `complete`: the result of the job, any JSON value of up to 256 KiB.' },
-    error: string('For `fail`: the error message. It is truncated to 10,000 characters.'),
+    error: string(
+      'For `fail`: the error message. For `complete`: why the worker cannot send the result. It is truncated to 10,000 characters.',
+    ),
     error_type: string(
       'For `fail`: the class of the error, by which failed jobs are grouped. Use `JobTimeout` for a timeout. It is truncated to 200 characters.',
     ),
@@ -385,8 +428,8 @@ const REPORT_RESULT = object('JobReportResult', {
   description: 'The outcome of one report on a job.',
   properties: {
     status: enumOf(
-      ['ok', 'stopping', 'lease-lost', 'result-too-large', 'result-dropped'],
-      '`ok`: the report was accepted. `stopping`: the job is being cancelled, and its lease was not extended. `lease-lost`: the report was rejected, because the token is stale. `result-too-large`: the report was rejected and you still hold the lease. `result-dropped`: the job is completed, but the queue had no disk space for its result.',
+      ['ok', 'stopping', 'lease-lost', 'result-dropped'],
+      '`ok`: the report was accepted. `stopping`: the job is being cancelled, and its lease was not extended. `lease-lost`: the report was rejected, because the token is stale. `result-dropped`: the job is completed, but without its result. The `error` of the job gives the reason.',
     ),
   },
 })

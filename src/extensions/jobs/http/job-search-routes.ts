@@ -5,7 +5,13 @@ import { defineRoute } from '../../../endpoint/define-route.ts'
 import { failWith } from '../../../endpoint/http-problem.ts'
 import { jsonResponse } from '../../../endpoint/http-route.ts'
 import type { FieldsOf } from '../../../endpoint/json-schemas.ts'
-import type { JobScan, StoredJob } from '../state/job-commands.ts'
+import {
+  JOB_STATES,
+  type JobAction,
+  type JobScan,
+  type JobState,
+  type StoredJob,
+} from '../state/job-commands.ts'
 import { SCAN_BYTES_MAX } from '../state/job-queries.ts'
 import { jobNumberOfId } from '../state/job-row.ts'
 import { type AttemptRecord, decodeValue, type JobHeader } from '../state/job-values.ts'
@@ -14,7 +20,7 @@ import {
   BULK_ACTION_SCHEMA,
   BULK_RESULT_SCHEMA,
   JOB_ERRORS_SCHEMA,
-  type JOB_FILTER,
+  JOB_FILTER,
   JOB_PAGE_SCHEMA,
   JOBS_QUERY,
 } from './job-schemas.ts'
@@ -33,6 +39,22 @@ const NUMBER_END = 2 ** 46
 
 type Filter = FieldsOf<typeof JOB_FILTER> & { readonly cursor: string }
 
+const STATES_OF_ACTION: Record<JobAction, readonly JobState[]> = {
+  retry: ['failed', 'cancelled'],
+  cancel: ['waiting', 'delayed', 'blocked', 'running'],
+  promote: ['delayed'],
+  delete: JOB_STATES,
+}
+
+/** Returns whether a bulk action selects its jobs by their deduplication ID, without a scan. */
+function isLookup(body: object): boolean {
+  const fields = ['action', 'cursor', 'state', 'deduplication_id']
+  return (
+    'deduplication_id' in body &&
+    Object.entries(body).every(([field, value]) => value === false || fields.includes(field))
+  )
+}
+
 const listJobs = defineRoute('GET', '/v1/queues/:queue/jobs', {
   ...queueAccess('read'),
   query: JOBS_QUERY,
@@ -46,23 +68,45 @@ const listJobs = defineRoute('GET', '/v1/queues/:queue/jobs', {
 })
 
 const changeJobs = defineRoute('POST', '/v1/queues/:queue/job-actions', {
-  // The counts reveal what the payloads contain.
-  ...queueAccess('read'),
+  ...queueAccess('describe'),
   body: BULK_ACTION_SCHEMA,
   responseSchemas: { 200: BULK_RESULT_SCHEMA },
   extraPermissions: ({ body, parameters }) => [
     { operation: body.action === 'delete' ? 'delete' : 'write', type: 'queue', name: parameters.queue },
+    // The counts of a search reveal what the payloads contain.
+    ...(isLookup(body) ? [] : [{ operation: 'read', type: 'queue', name: parameters.queue } as const]),
   ],
   async handle(request, queues: QueueFacade) {
-    const { action, state } = request.body
+    const { body, parameters } = request
+    // An application has cancelled its jobs on purpose, so they run again only if the filter names them.
+    const { action, state = action === 'retry' ? 'failed' : undefined } = body
     // A job is deleted after its dependents, so that they do not fail. It is retried before them.
-    const isOldestFirst = action !== 'delete'
-    const { jobs, next, end } = await findJobs(queues, request, request.body, {
-      limit: STEP_JOBS,
-      isOldestFirst,
-    })
+    const options = { limit: STEP_JOBS, isOldestFirst: action !== 'delete' }
+    const deduplicationId = isLookup(body) ? body.deduplication_id : undefined
+    const { jobs, next, end } =
+      deduplicationId === undefined
+        ? await findJobs(queues, request, { ...body, ...(state && { state }) }, options)
+        : { jobs: [], next: null, end: 0 }
+    if (body.dry_run) {
+      const changed = jobs.filter(({ job }) => STATES_OF_ACTION[action].includes(job.state)).length
+      return jsonResponse(200, {
+        changed,
+        skipped: jobs.length - changed,
+        remaining: 0,
+        next: toCursor({ next, end }),
+      })
+    }
     const ids = jobs.map(({ job }) => job.id)
-    const command = { kind: 'change-jobs', ...request.parameters, action, ids, state, next, end } as const
+    const command = {
+      kind: 'change-jobs',
+      ...parameters,
+      action,
+      ids,
+      deduplicationId,
+      state,
+      next,
+      end,
+    } as const
     // The response uses only the reply, because a retry with an Idempotency-Key scans other jobs.
     const reply = await queues.submit(command, 'jobs-changed', request)
     return jsonResponse(200, {
@@ -76,9 +120,14 @@ const changeJobs = defineRoute('POST', '/v1/queues/:queue/job-actions', {
 
 const listJobErrors = defineRoute('GET', '/v1/queues/:queue/job-errors', {
   ...queueAccess('read'),
+  query: { name: JOB_FILTER.name },
   responseSchemas: { 200: JOB_ERRORS_SCHEMA },
   async handle(request, queues: QueueFacade) {
-    const reply = await queues.query({ kind: 'list-errors', ...request.parameters }, 'errors', request)
+    const reply = await queues.query(
+      { kind: 'list-errors', ...request.parameters, ...request.query },
+      'errors',
+      request,
+    )
     const errors = reply.errors.map(({ count, endedMs, messages }) => {
       const records = messages.map(({ last }) => decodeValue<AttemptRecord>(last.text)[0])
       return {
@@ -116,6 +165,8 @@ async function findJobs(
     ...request.parameters,
     ...options,
     id,
+    name: filter.name,
+    deduplicationId: filter.deduplication_id,
     state,
     errorType,
     sinceMs,
@@ -174,11 +225,12 @@ function lengthOf({ payload, last }: StoredJob): number {
 }
 
 function containsText({ payload, last }: StoredJob, text: string): boolean {
-  const [{ group, traceparent }, payloadText] = decodeValue<JobHeader>(payload?.text)
+  const [{ deduplicationId, group, traceparent }, payloadText] = decodeValue<JobHeader>(payload?.text)
   const [{ error, errorType, errorCause, errorStack }, result] = decodeValue<AttemptRecord>(last?.text)
   const parts = [
     ...spellingsOf(payloadText),
     ...spellingsOf(result),
+    deduplicationId,
     group,
     traceparent,
     error,

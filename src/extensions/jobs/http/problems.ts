@@ -13,6 +13,7 @@ export const jobProblem = defineProblems({
   'too-many-queues': { status: 409, title: 'Too many queues' },
   'too-many-jobs': { status: 409, title: 'Too many jobs' },
   'too-many-groups': { status: 409, title: 'Too many groups of jobs' },
+  'too-many-names': { status: 409, title: 'Too many job names or retry policies' },
   'invalid-dependency': { status: 400, title: 'Invalid job dependency' },
   'too-many-workers': { status: 503, title: 'Too many workers are waiting' },
   'invalid-target': { status: 409, title: 'Cannot write to the dead-letter topic' },

@@ -101,7 +101,13 @@ function queueJson({ name, settings, counts, status, owner, denial }: QueueState
     name,
     ...settings,
     counts,
-    status: { paused, workers, oldest_waiting_ms: oldestWaitingMs, stalled },
+    status: {
+      paused,
+      workers,
+      oldest_waiting_ms: oldestWaitingMs,
+      unhandled: status.unhandledCount,
+      stalled,
+    },
     ...ownershipFields(owner, denial),
   }
 }

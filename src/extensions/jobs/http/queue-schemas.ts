@@ -51,8 +51,11 @@ const STATUS = object('QueueStatus', {
     oldest_waiting_ms: nullableInteger(
       'How long the oldest waiting job has been available, to within a second. Null if no job waits.',
     ),
+    unhandled: nonNegativeInteger(
+      'The number of waiting jobs for which none of the workers has a handler. 0 if there are no workers.',
+    ),
     stalled: boolean(
-      'True if jobs wait, but none has started for 1 minute without workers, or for 15 minutes with busy workers.',
+      'True if jobs wait, but none has started for 1 minute without workers, or for 15 minutes with busy workers. Also true if jobs have had no handler for 1 minute.',
     ),
   },
 })

@@ -33,6 +33,8 @@ const ACTIONS: Record<JobAction, (job: Job, changes: JobChanges) => string | nul
       return `at most ${GROUPS_MAX} groups can have unfinished jobs`
     if (groups.isNew(job.group) && changes.queue.isFull())
       return 'the queue is too full for another group: wait for workers to finish jobs, or delete jobs'
+    const other = changes.withSameHash(job).find((each) => !isFinished(each))
+    if (other !== undefined) return `job ${jobIdOf(other)} has the same deduplication ID, and is unfinished`
     const upstream = dependencyState(dependencies.dependenciesOf(job.number), changes)
     if (upstream.reason !== undefined) return `it cannot start, because ${upstream.reason}`
     const retried = availableIn({ ...job, attempt: 0, stallCount: 0 }, 0, changes.wallMs)
@@ -85,14 +87,28 @@ export function changeJob(
 /** Applies an operator's action to many jobs, in the order of their IDs in the command. */
 export function changeJobs(
   changes: JobChanges,
-  { ids, action, state, next: pageEnd, end }: Extract<JobCommand, { kind: 'change-jobs' }>,
+  {
+    ids: scanned,
+    deduplicationId,
+    action,
+    state,
+    next: pageEnd,
+    end,
+  }: Extract<JobCommand, { kind: 'change-jobs' }>,
   requestId: number,
 ): JobDecision {
-  let doneCount = 0
+  const { jobs, hasher } = changes.queue
+  // The newer job goes first, so that the end of the older one does not start it.
+  const ids =
+    deduplicationId === undefined
+      ? scanned
+      : jobs.findByHash(hasher.deduplicationId(deduplicationId)).map(jobIdOf).reverse()
+  let [doneCount, changedCount] = [0, 0]
   for (let cost = 0; doneCount < ids.length && cost < STEP_DEPENDENCIES_MAX; doneCount++) {
     const job = changes.find(ids[doneCount]!)
     if (job === undefined || (state !== undefined && STATE_OF_STAGE[job.stage] !== state)) continue
-    ACTIONS[action](job, changes)
+    const isRepeated = action === 'cancel' && job.stage === 'cancelled'
+    if (!isRepeated && ACTIONS[action](job, changes) === null) changedCount++
     const { dependencies } = changes.queue.jobs
     cost +=
       dependencies.dependenciesOf(job.number).length +
@@ -101,8 +117,8 @@ export function changeJobs(
   const next = doneCount < ids.length ? jobNumberOfId(ids[doneCount - 1]!) : pageEnd
   const reply = {
     kind: 'jobs-changed',
-    changedCount: changes.size,
-    skippedCount: doneCount - changes.size,
+    changedCount,
+    skippedCount: doneCount - changedCount,
     next,
     end,
     unscannedCount:

@@ -3,7 +3,16 @@ import { type AttemptValue, encodeAttemptValues } from './attempt-index.ts'
 import type { JobDependencies } from './dependencies/dependency-index.ts'
 import type { JobTimer } from './job-commands.ts'
 import type { JobDecision } from './job-decision.ts'
-import { encodeJobs, type Job, jobIdOf, jobNumberOfId, STATE_OF_STAGE, type Stage } from './job-row.ts'
+import {
+  encodeJobs,
+  isFinished,
+  type Job,
+  jobIdOf,
+  jobNumberOfId,
+  STATE_OF_STAGE,
+  type Stage,
+  unblocked,
+} from './job-row.ts'
 import {
   type AttemptError,
   type AttemptRecord,
@@ -62,8 +71,18 @@ export class JobChanges {
     return this.#jobs.get(number)?.stage ?? this.queue.jobs.stageOf(number)
   }
 
+  /** Stores a job. If it ends, the job that was debounced behind it becomes available. */
   set(job: Job): void {
     this.#jobs.set(job.number, job)
+    if (job.hash === null || !isFinished(job) || this.queue.jobs.count('debounced') === 0) return
+    for (const next of this.withSameHash(job))
+      if (next.stage === 'debounced' && next.number > job.number) this.set(unblocked(next, this.wallMs))
+  }
+
+  /** Returns the other jobs with a job's deduplication ID, without those that this step adds. */
+  withSameHash({ hash, number }: Job): Job[] {
+    const jobs = hash === null ? [] : this.queue.jobs.findByHash(hash)
+    return jobs.filter((job) => job.number !== number).map((job) => this.get(job.number)!)
   }
 
   /** Ends a job in a finished state. */

@@ -21,6 +21,9 @@ export const JOB_STATES = [
 ] as const
 export type JobState = (typeof JOB_STATES)[number]
 
+/** The reasons for which a job does not start that its state does not show. */
+export const WAITING_REASONS = ['no-handler', 'isolated', 'debounced'] as const
+
 /** The actions that an operator can apply to a job. `promote` ends its delay. */
 export const JOB_ACTIONS = ['retry', 'cancel', 'promote', 'delete'] as const
 export type JobAction = (typeof JOB_ACTIONS)[number]
@@ -32,7 +35,12 @@ export interface NewJob extends JobHeader {
   readonly delayMs?: number | undefined
   /** From 0 (the default) to 9. Workers receive higher priorities first. */
   readonly priority?: number | undefined
-  readonly deduplicationId?: string | undefined
+  /** Selects the handler. */
+  readonly name?: string | undefined
+  /** Replaces fields of the queue's retry policy. */
+  readonly retry?: QueueSettings['retry']
+  /** Whether the job replaces an unstarted job with its deduplication ID, or follows a running one. */
+  readonly debounces?: boolean | undefined
   readonly timeoutMs?: number | undefined
 }
 
@@ -43,6 +51,8 @@ export interface TakeRequest {
   /** An ID that the client repeats in its retries, which then return the same leases. */
   readonly retryId?: string | undefined
   readonly owner: string
+  /** The job names that the worker has handlers for. The empty name selects jobs without one. Default: all. */
+  readonly names?: readonly string[] | undefined
   readonly leaseMs: number
   readonly countMax: number
   readonly waitMs: number
@@ -64,7 +74,7 @@ export interface JobReport extends AttemptError, AttemptProgress {
 
 /**
  * The outcome of a worker's report. `stopping` is a renewal of work that is being cancelled. `result-dropped`
- * means that the job is completed, but its queue had no disk space for the result.
+ * means that the job is completed, but its result was not stored.
  */
 export type ReportStatus = 'ok' | 'stopping' | 'lease-lost' | 'result-dropped'
 
@@ -86,6 +96,8 @@ export type JobCommand = { readonly queue: string } & (
       readonly kind: 'change-jobs'
       readonly action: JobAction
       readonly ids: readonly string[]
+      /** Selects the jobs instead of `ids`, atomically with the action. */
+      readonly deduplicationId?: string | undefined
       readonly state: JobState | undefined
       readonly next: number | null
       readonly end: number
@@ -131,7 +143,7 @@ export type JobQuery =
   | { readonly kind: 'show-queue'; readonly queue: string }
   | { readonly kind: 'list-queues'; readonly page: PageRequest; readonly only?: 'failing' | undefined }
   | { readonly kind: 'show-job'; readonly queue: string; readonly id: string }
-  | { readonly kind: 'list-errors'; readonly queue: string }
+  | { readonly kind: 'list-errors'; readonly queue: string; readonly name?: string | undefined }
   | JobScan
 
 /** The scheduler's query for those of these queues that exist. */
@@ -157,6 +169,8 @@ export interface JobScan {
   readonly sinceMs?: number | undefined
   readonly untilMs?: number | undefined
   readonly id?: string | undefined
+  readonly name?: string | undefined
+  readonly deduplicationId?: string | undefined
 }
 
 /** The health of a job queue, as its leader sees it. */
@@ -166,7 +180,9 @@ export interface QueueStatus {
   readonly workerCount: number
   /** How long the oldest waiting job has been available. Null if no job waits. */
   readonly oldestWaitingMs: number | null
-  /** Whether jobs wait, but none has started for a long time. */
+  /** The number of waiting jobs for which none of the workers has a handler. 0 without workers. */
+  readonly unhandledCount: number
+  /** Whether jobs wait, but none has started for a long time, or some have long had no handler. */
   readonly isStalled: boolean
 }
 
@@ -186,7 +202,11 @@ export interface QueueState {
 /** A job without its payload, result and error. Times are Unix milliseconds. */
 export interface JobSummary {
   readonly id: string
+  readonly name: string | null
   readonly state: JobState
+  readonly waitingReason: (typeof WAITING_REASONS)[number] | null
+  /** The job's own retry policy, as JSON. */
+  readonly retry: string | null
   readonly priority: number
   /** The number of attempts started so far. */
   readonly attempt: number
@@ -219,6 +239,7 @@ export interface StoredAttempt {
 /** A job or schedule run as its worker receives it. */
 export interface LeasedJob {
   readonly id: string
+  readonly name?: string | undefined
   readonly token: number
   readonly attempt: number
   /** See `encodeValue`. The header is a `JobHeader`. */
@@ -245,6 +266,7 @@ export type JobRejection =
   | 'too-many-queues'
   | 'too-many-jobs'
   | 'too-many-groups'
+  | 'too-many-names'
   | 'too-many-workers'
 
 export type JobReply =
@@ -255,7 +277,7 @@ export type JobReply =
   | { readonly kind: 'queue'; readonly state: QueueState; readonly isNew: boolean }
   | { readonly kind: 'queues'; readonly states: readonly QueueState[]; readonly hasMore: boolean }
   | { readonly kind: 'queues-found'; readonly names: readonly string[] }
-  /** One ID for each job of an `enqueue`. `duplicates` has the indexes of the jobs that already existed. */
+  /** One ID for each job of an `enqueue`. `duplicates` has the indexes of the jobs that already existed, or were replaced. */
   | { readonly kind: 'enqueued'; readonly ids: readonly string[]; readonly duplicates: readonly number[] }
   /** The reply to `change-job`. For `delete`, it has the state before the deletion. */
   | { readonly kind: 'job-changed'; readonly job: JobSummary }

@@ -30,7 +30,7 @@ export function queueDenialReason(stored: StoredQueue, denialOf: DenialOf): stri
  * the topic is blocked or the payloads are being read from disk.
  */
 export function writeDeadLetters(queue: Queue, timerId: number, context: ServiceContext): JobDecision {
-  const { name, owner, settings } = queue.stored
+  const { owner, settings } = queue.stored
   if (queueDenialReason(queue.stored, context.denialOf) !== null) return NO_CHANGE
   let freeBytes = STEP_BYTES_MAX
   const jobs = queue.jobs.first('dead-lettering', STEP_LETTERS_MAX, (job) => {
@@ -47,7 +47,7 @@ export function writeDeadLetters(queue: Queue, timerId: number, context: Service
   if (texts === undefined) return NO_CHANGE
   const effects: Effect[] = []
   for (const [index, job] of jobs.entries()) {
-    const record = deadLetter(name, job, texts[2 * index], texts[2 * index + 1])
+    const record = deadLetter(queue, job, texts[2 * index], texts[2 * index + 1])
     const effect = deadLetterEffect(settings.dead_letter, record, owner, context)
     if (context.isBlocked(effect.target, effect.user)) break
     effects.push(effect)
@@ -56,7 +56,7 @@ export function writeDeadLetters(queue: Queue, timerId: number, context: Service
 }
 
 function deadLetter(
-  queue: string,
+  { stored, jobs }: Queue,
   job: Job,
   payloadText?: string | null,
   recordText?: string | null,
@@ -64,14 +64,16 @@ function deadLetter(
   const [header, payload] = decodeValue<JobHeader>(payloadText)
   const [{ error = '' }] = decodeValue<AttemptRecord>(recordText)
   const id = jobIdOf(job)
+  const { text: jobName } = jobs.names.get(job.nameId)
   const headers = [
     textHeader('job-id', id),
+    ...(jobName ? [textHeader('job-name', jobName)] : []),
     textHeader('job-attempts', String(job.attempt)),
     textHeader(ERROR_HEADER, error),
     ...(['traceparent', 'tracestate'] as const).flatMap((name) =>
       header[name] ? textHeader(name, header[name]) : [],
     ),
-    textHeader(QUEUE_HEADER, queue),
+    textHeader(QUEUE_HEADER, stored.name),
   ]
   return { key: Buffer.from(id), value: Buffer.from(payload), headers }
 }

@@ -6,11 +6,26 @@ import { JobChanges } from './job-changes.ts'
 import type { JobReply, NewJob } from './job-commands.ts'
 import type { JobDecision } from './job-decision.ts'
 import { jobRejection } from './job-rejections.ts'
-import { type DeduplicationHash, type Job, jobIdOf, jobNumberOfId, TAG_COUNT } from './job-row.ts'
+import {
+  isFinished,
+  isRunning,
+  type Job,
+  jobIdOf,
+  jobNumberOfId,
+  STATE_OF_STAGE,
+  TAG_COUNT,
+} from './job-row.ts'
 import { HASH_BYTES, JOB_BYTES } from './job-table.ts'
 import { encodeValue, payloadKey } from './job-values.ts'
 import { GROUP_BYTES, GROUPS_MAX } from './limits/job-groups.ts'
-import type { Queue, QueueStore } from './queue-store.ts'
+import {
+  type Queue,
+  type QueueEvent,
+  type QueueStore,
+  TEXT_TABLES,
+  type TextTableName,
+} from './queue-store.ts'
+import { TEXTS_MAX } from './text-table.ts'
 
 /** Adds all of the jobs to a queue, or none of them. */
 export function enqueueJobs(
@@ -20,36 +35,104 @@ export function enqueueJobs(
   requestId: number,
   context: ServiceContext,
 ): JobDecision {
+  const texts = planTexts(queue, newJobs)
+  if ('kind' in texts) return replyWith(requestId, texts)
   const changes = new JobChanges(queue, context.wallMs)
   const firstNumber = store.reserveNumbers(queue, newJobs.length)
-  const addedById = new Map<string, Job>()
+  const addedById = new Map<string, Job[]>()
   const added: Job[] = []
   const ids: string[] = []
   const duplicates: number[] = []
-  let dependencyCount = 0
+  let otherBytes = texts.addedBytes
   for (const [index, newJob] of newJobs.entries()) {
     const { deduplicationId: id } = newJob
     const hash = id === undefined ? null : queue.hasher.deduplicationId(id)
-    const holder = hash && (addedById.get(id!) ?? queue.jobs.findByHash(hash))
-    if (holder && holdsDeduplicationId(holder, queue.stored.settings, context.wallMs)) {
+    const holders = hash === null ? [] : (addedById.get(id!) ?? queue.jobs.findByHash(hash))
+    const holder = findHolder(holders, newJob, changes)
+    if (holder && !newJob.debounces) {
       duplicates.push(index)
       ids.push(jobIdOf(holder))
       continue
     }
-    if (holder) changes.set({ ...holder, hash: null })
     const dependsOn = newJob.dependsOn?.length ? resolveIds(newJob.dependsOn, ids, changes) : undefined
     if (typeof dependsOn === 'string')
       return replyWith(requestId, jobRejection('invalid-dependency', dependsOn))
-    const job = addJob(changes, { ...newJob, dependsOn }, firstNumber + index, hash, context)
-    if (id !== undefined) addedById.set(id, job)
+    const text = payloadText(newJob, dependsOn)
+    const fresh = createJob(queue, newJob, { number: firstNumber + index, hash, text, texts }, context)
+    const job = holder ? debounce(fresh, holder) : fresh
+    if (job.number !== fresh.number) duplicates.push(index)
+    else for (const other of holders) if (other !== holder) changes.set({ ...other, hash: null })
+    changes.set(job)
+    changes.values.push({ key: payloadKey(job), text })
+    if (dependsOn) changes.setDependencies(job.number, dependsOn.map(jobNumberOfId))
+    if (id !== undefined) addedById.set(id, [job])
     added.push(job)
     ids.push(jobIdOf(job))
-    dependencyCount += dependsOn?.length ?? 0
+    otherBytes += (dependsOn?.length ?? 0) * DEPENDENCY_BYTES
   }
-  const rejection = capacityRejection(store, queue, added, dependencyCount)
+  const rejection = added.length === 0 ? null : capacityRejection(store, queue, added, otherBytes)
   if (rejection !== null) return replyWith(requestId, rejection)
-  queue.stats.counts.enqueued += added.length
-  return { replies: [{ requestId, reply: { kind: 'enqueued', ids, duplicates } }], ...changes.toDecision() }
+  queue.stats.counts.enqueued += ids.length - duplicates.length
+  const decision = changes.toDecision()
+  const events = added.length === 0 ? [] : [...texts.events, ...decision.events]
+  return { ...decision, events, replies: [{ requestId, reply: { kind: 'enqueued', ids, duplicates } }] }
+}
+
+/** Returns the job that a new job with the same deduplication ID duplicates, replaces or follows. */
+function findHolder(
+  jobs: readonly Job[],
+  { debounces }: NewJob,
+  { queue, wallMs }: JobChanges,
+): Job | undefined {
+  return jobs.findLast((job) =>
+    debounces ? !isFinished(job) : holdsDeduplicationId(job, queue.stored.settings, wallMs),
+  )
+}
+
+/** A replaced job keeps its ID, history and dependencies, so clients and jobs that wait for it get the new result. */
+function debounce(job: Job, holder: Job): Job {
+  if (isRunning(holder)) return { ...job, stage: 'debounced' }
+  const { number, tag, sequence, reportedToken, stage } = holder
+  return {
+    ...job,
+    number,
+    tag,
+    sequence,
+    reportedToken,
+    stage: STATE_OF_STAGE[stage] === 'blocked' ? stage : job.stage,
+  }
+}
+
+/** The numbers for the names and retry policies of new jobs, and the events that define them. */
+interface PlannedTexts extends Partial<Record<TextTableName, Map<string, number>>> {
+  readonly events: QueueEvent[]
+  addedBytes: number
+}
+
+const TEXT_OF = {
+  names: ({ name }: NewJob) => name ?? '',
+  retries: ({ retry }: NewJob) => (retry ? JSON.stringify(retry, Object.keys(retry).sort()) : ''),
+}
+
+function planTexts({ jobs, stored }: Queue, newJobs: readonly NewJob[]): PlannedTexts | JobReply {
+  const texts: PlannedTexts = { events: [], addedBytes: 0 }
+  for (const table of TEXT_TABLES) {
+    if (!newJobs.some(TEXT_OF[table])) continue
+    const plan = jobs[table].plan(newJobs.map(TEXT_OF[table]))
+    if (plan === null) {
+      const advice =
+        table === 'names' ? 'names: put IDs into the payload, not the name' : 'retry policies: use fewer'
+      return jobRejection(
+        'too-many-names',
+        `cannot add jobs to queue ${stored.name}: its jobs, including finished ones, can have at most ${TEXTS_MAX} different ${advice}`,
+      )
+    }
+    texts[table] = plan.ids
+    texts.addedBytes += plan.addedBytes
+    const definitions = Array.from(plan.ids, ([text, id]) => [id, text] as const)
+    if (plan.addedBytes > 0) texts.events.push({ kind: 'texts', queue: stored.name, table, definitions })
+  }
+  return texts
 }
 
 /** Returns the distinct IDs of a job's dependencies, or an error. `earlier` has the IDs of the batch so far. */
@@ -70,37 +153,37 @@ function resolveIds(
   return [...ids]
 }
 
-function addJob(
-  changes: JobChanges,
+function payloadText(job: NewJob, dependsOn: readonly string[] | undefined): string {
+  const { deduplicationId, group, traceparent, tracestate } = job
+  const hasHeader = (deduplicationId ?? group ?? dependsOn ?? traceparent) !== undefined
+  return encodeValue(
+    hasHeader ? { deduplicationId, group, dependsOn, traceparent, tracestate } : null,
+    job.payload,
+  )
+}
+
+function createJob(
+  { hasher }: Queue,
   newJob: NewJob,
-  number: number,
-  hash: DeduplicationHash | null,
+  { number, hash, text, texts }: Pick<Job, 'number' | 'hash'> & { text: string; texts: PlannedTexts },
   { wallMs, random }: ServiceContext,
 ): Job {
-  const {
-    payload,
-    delayMs = 0,
-    priority = 0,
-    timeoutMs = 0,
-    group,
-    dependsOn,
-    traceparent,
-    tracestate,
-  } = newJob
-  const hasHeader = (group ?? dependsOn ?? traceparent) !== undefined
-  const text = encodeValue(hasHeader ? { group, dependsOn, traceparent, tracestate } : null, payload)
-  const job: Job = {
+  const { delayMs = 0, priority = 0, timeoutMs = 0, group, dependsOn } = newJob
+  return {
     number,
     tag: Math.floor(random() * TAG_COUNT),
-    stage: dependsOn ? 'blocked' : delayMs > 0 ? 'delayed' : 'waiting',
+    stage: dependsOn?.length ? 'blocked' : delayMs > 0 ? 'delayed' : 'waiting',
     priority,
+    nameId: texts.names?.get(TEXT_OF.names(newJob)) ?? 0,
+    retryId: texts.retries?.get(TEXT_OF.retries(newJob)) ?? 0,
+    isIsolated: false,
     isResultDropped: false,
     attempt: 0,
     enqueuedMs: wallMs,
     atMs: wallMs + delayMs,
     payloadOffset: 0,
     payloadBytes: Buffer.byteLength(text),
-    group: changes.queue.hasher.group(group),
+    group: hasher.group(group),
     timeoutMs,
     delayMs,
     stallCount: 0,
@@ -108,17 +191,13 @@ function addJob(
     reportedToken: 0,
     hash,
   }
-  changes.set(job)
-  changes.values.push({ key: payloadKey(job), text })
-  if (dependsOn) changes.setDependencies(number, dependsOn.map(jobNumberOfId))
-  return job
 }
 
 function capacityRejection(
   store: QueueStore,
   queue: Queue,
   added: readonly Job[],
-  dependencyCount: number,
+  otherBytes: number,
 ): JobReply | null {
   const { stored, jobs } = queue
   const newGroups = new Set(added.map(({ group }) => group).filter((group) => jobs.groups.isNew(group)))
@@ -128,9 +207,7 @@ function capacityRejection(
   }
   const rowBytes = sumBy(added, ({ hash }) => (hash === null ? JOB_BYTES : JOB_BYTES + HASH_BYTES))
   const reason =
-    store
-      .memoryOf(stored)
-      .rejection(rowBytes + newGroups.size * GROUP_BYTES + dependencyCount * DEPENDENCY_BYTES) ??
+    store.memoryOf(stored).rejection(rowBytes + newGroups.size * GROUP_BYTES + otherBytes) ??
     store.diskOf(stored).rejection(sumBy(added, (job) => job.payloadBytes))
   if (reason === null) return null
   const windowAdvice = queue.rates.group_rate_limit ? ' or the window of its group_rate_limit' : ''

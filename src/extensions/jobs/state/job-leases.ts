@@ -1,3 +1,4 @@
+import { sumBy } from '../../../base/collections.ts'
 import { NO_CHANGE, type ServiceContext } from '../../../state-machine/service/service-machine.ts'
 import { QUEUE_DEFAULTS } from '../queue-settings.ts'
 import { JobChanges } from './job-changes.ts'
@@ -12,6 +13,7 @@ import {
   INTERRUPTION_ERRORS,
   type Interruption,
   isFree,
+  type RetryPolicy,
   repeatedReportStatus,
   retryDelayMs,
   truncateError,
@@ -25,6 +27,11 @@ import { LEASE_BYTES, type Queue, type QueueStore } from './queue-store.ts'
 /** Returns the timeout of each attempt at a job, or undefined if it has none. */
 export function timeoutMsOf({ stored }: Queue, job: Job): number | undefined {
   return job.timeoutMs || stored.settings.timeout_ms
+}
+
+/** Returns a job's retry policy. Its own fields replace those of the queue. */
+function retryOf({ stored, jobs }: Queue, { retryId }: Job): RetryPolicy {
+  return { ...stored.settings.retry, ...JSON.parse(jobs.retries.get(retryId).text || '{}') }
 }
 
 /** Leases jobs to workers, and applies the outcome of each attempt. */
@@ -54,13 +61,27 @@ export class JobLeases implements WorkSource {
     return queue !== undefined && queue.jobs.count('waiting') > 0
   }
 
-  *lease(name: string, lease: Lease, allowance: Allowance, context: ServiceContext): Steps<LeasedJob[]> {
+  *lease(name: string, shared: Lease, allowance: Allowance, context: ServiceContext): Steps<LeasedJob[]> {
     const queue = this.#queues.get(name)!
-    const jobs = chooseJobs(queue, this.#countMax(queue, lease, allowance), allowance, context).map(
+    const choose = (lanes: readonly number[], wantedCount: number): Job[] => {
+      const count = Math.min(
+        wantedCount,
+        sumBy(lanes, (lane) => queue.jobs.lanes.get(lane)!.count),
+      )
+      return count === 0
+        ? []
+        : chooseJobs(queue, lanes, this.#countMax(queue, shared, count), allowance, context)
+    }
+    const [isolated] = choose(allowance.lanes.isolated, 1)
+    const lease = isolated ? { ...shared, isExclusive: true } : shared
+    const jobs = (isolated ? [isolated] : choose(allowance.lanes.ordinary, allowance.count)).map(
       (job): Job => ({ ...job, stage: 'running', attempt: job.attempt + 1 }),
     )
     if (jobs.length === 0) return []
-    for (const { atMs } of jobs) queue.stats.waitTime.record(Math.max(0, context.wallMs - atMs) / 1_000)
+    for (const { atMs, nameId } of jobs) {
+      queue.stats.waitTime.record(Math.max(0, context.wallMs - atMs) / 1_000)
+      queue.jobs.names.get(nameId).lastStartMs = context.monotonicMs
+    }
     const ids = jobs.map(jobIdOf)
     const groups = jobs.map(({ group }) => group).filter(Boolean)
     yield {
@@ -74,8 +95,8 @@ export class JobLeases implements WorkSource {
   }
 
   /** Returns how many more jobs a user may run, given the slots and the memory of the queue. */
-  #countMax(queue: Queue, { user }: Lease, allowance: Allowance): number {
-    let countMax = Math.min(allowance.count, queue.jobs.count('waiting'), queue.leaseSlots.freeSlotsFor(user))
+  #countMax(queue: Queue, { user }: Lease, wantedCount: number): number {
+    let countMax = Math.min(wantedCount, queue.leaseSlots.freeSlotsFor(user))
     // Leases use the pool's reserve. Each user can run one job without it, so that a full queue always drains.
     // The usage of a group's rate limit outlives the lease, so it must first expire.
     const usage = queue.rates.group_rate_limit
@@ -142,11 +163,17 @@ export class JobLeases implements WorkSource {
     return 'ok'
   }
 
-  #complete(changes: JobChanges, job: Job, lease: Lease, { token, result = '' }: JobReport): ReportStatus {
+  #complete(
+    changes: JobChanges,
+    job: Job,
+    lease: Lease,
+    { token, result = '', error }: JobReport,
+  ): ReportStatus {
     // The work is done. Rejecting the report would repeat it, and keep the queue from freeing any space.
-    const isResultDropped = !this.#queues.canStore(changes.queue, result)
+    const isResultDropped = Boolean(error) || !this.#queues.canStore(changes.queue, result)
     if (isResultDropped) changes.queue.stats.counts.resultDropped++
-    const ended = changes.addRecord(job, lease, 'completed', null, isResultDropped ? '' : result)
+    const reason = error ? { error: truncateError(error), errorType: 'ResultDropped' } : null
+    const ended = changes.addRecord(job, lease, 'completed', reason, isResultDropped ? '' : result)
     changes.finish({ ...ended, reportedToken: token, isResultDropped }, 'completed')
     return isResultDropped ? 'result-dropped' : 'ok'
   }
@@ -155,7 +182,8 @@ export class JobLeases implements WorkSource {
     const { token, errorType, errorCause, errorStack, isRetryable = true } = report
     const error = { error: truncateError(report.error), errorType, errorCause, errorStack }
     const outcome = errorType === INTERRUPTION_ERRORS.timeout.errorType ? 'timed-out' : 'failed'
-    failAttempt(changes, { ...job, reportedToken: token }, lease, { outcome, error, isRetryable }, context)
+    const reported = { ...job, reportedToken: token, isIsolated: false }
+    failAttempt(changes, reported, lease, { outcome, error, isRetryable }, context)
   }
 
   expire(
@@ -174,7 +202,7 @@ export class JobLeases implements WorkSource {
 
 /** Returns a job to its queue after `delayMs`, as if the attempt had not started. */
 function release(changes: JobChanges, job: Job, delayMs: number): void {
-  const released = { ...job, attempt: job.attempt - 1 }
+  const released = { ...job, attempt: job.attempt - 1, isIsolated: job.isIsolated && delayMs === 0 }
   changes.store(progressKey(job, 0), '')
   if (job.stage === 'stopping') changes.finish(released, 'cancelled')
   else changes.set(availableIn(released, delayMs, changes.wallMs))
@@ -191,13 +219,19 @@ function interrupt(
   const error = INTERRUPTION_ERRORS[cause]
   const outcome = cause === 'timeout' ? 'timed-out' : 'lease-lost'
   if (outcome === 'lease-lost') changes.queue.stats.counts.leaseLost++
-  if (job.stage === 'stopping' || !isFree(cause, job.stallCount, changes.queue.stored.settings.retry)) {
+  const retry = retryOf(changes.queue, job)
+  const isCounted = !isFree(cause, job.stallCount, retry)
+  // Another job may have killed the worker. Only a run without other jobs can show that.
+  const isInDoubt =
+    isCounted && cause === 'stall' && retry?.stalls !== 0 && changes.queue.workers.get(lease)!.isShared
+  if (job.stage === 'stopping' || (isCounted && !isInDoubt)) {
     failAttempt(changes, job, lease, { outcome, error, isRetryable: true }, context)
     return
   }
-  const stallCount = job.stallCount + Number(cause === 'stall')
+  const stallCount = job.stallCount + Number(cause === 'stall' && !isInDoubt)
+  const isIsolated = job.isIsolated || isInDoubt
   const ended = changes.addRecord(job, lease, outcome, error)
-  changes.set(availableIn({ ...ended, attempt: job.attempt - 1, stallCount }, 0, changes.wallMs))
+  changes.set(availableIn({ ...ended, attempt: job.attempt - 1, stallCount, isIsolated }, 0, changes.wallMs))
 }
 
 interface Failure {
@@ -214,8 +248,8 @@ function failAttempt(
   failure: Failure,
   context: ServiceContext,
 ): void {
-  const { stats, stored } = changes.queue
-  const { retry } = stored.settings
+  const { stats } = changes.queue
+  const retry = retryOf(changes.queue, job)
   const outcome = job.stage === 'stopping' ? 'cancelled' : failure.outcome
   const ended = changes.addRecord(job, lease, outcome, failure.error)
   if (outcome === 'timed-out') stats.counts.timedOut++
@@ -229,5 +263,6 @@ function failAttempt(
 
 function leasedJob(queue: Queue, job: Job, id: string, { token }: Lease, context: ServiceContext): LeasedJob {
   const payload = context.readValue(payloadKey(job), true)
-  return { id, token, attempt: job.attempt, payload, timeoutMs: timeoutMsOf(queue, job) }
+  const name = queue.jobs.names.get(job.nameId).text || undefined
+  return { id, name, token, attempt: job.attempt, payload, timeoutMs: timeoutMsOf(queue, job) }
 }

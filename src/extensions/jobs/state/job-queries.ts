@@ -15,7 +15,12 @@ export const ERROR_TYPES_MAX = 20
 export const ERROR_MESSAGES_MAX = 3
 
 /** Returns a job with its payload and the history of its attempts. */
-export function showJob(queue: Queue, job: Job, { readValue }: ServiceContext): JobReply {
+export function showJob(
+  queue: Queue,
+  job: Job,
+  unhandled: ReadonlySet<number>,
+  { readValue }: ServiceContext,
+): JobReply {
   const attempts: StoredAttempt[] = []
   for (let age = Math.min(job.sequence, HISTORY_ATTEMPTS_MAX); age > 0; age--)
     if (queue.jobs.attempts.get(recordKey(job, age)) !== undefined)
@@ -26,23 +31,31 @@ export function showJob(queue: Queue, job: Job, { readValue }: ServiceContext): 
     const { owner, startedMs = job.atMs } = lease
     attempts.push({ record: { owner, startedMs }, progress: readValue(progressKey(job, 0)) })
   }
-  return { kind: 'job', job: summarize(queue, job), payload: readValue(payloadKey(job)), last, attempts }
+  return {
+    kind: 'job',
+    job: summarize(queue, job, unhandled),
+    payload: readValue(payloadKey(job)),
+    last,
+    attempts,
+  }
 }
 
 /** Runs one step of a scan. An unreadable value is left out, so that it does not hide the other jobs. */
-export function scanJobs(queue: Queue, query: JobScan, { readValue }: ServiceContext): JobReply {
+export function scanJobs(
+  queue: Queue,
+  query: JobScan,
+  unhandled: ReadonlySet<number>,
+  { readValue }: ServiceContext,
+): JobReply {
   const { jobs: table, hasher } = queue
-  const { errorType, id, values, limit } = query
-  const only = id === undefined ? null : (table.find(id)?.number ?? 0)
-  const after = only === null ? query.after : Math.max(query.after, only - 1)
-  const before = only === null ? query.before : Math.min(query.before, only + 1)
+  const { errorType, values, limit } = query
   const errorHash = errorType === undefined ? undefined : hasher.errorType(errorType)
   const jobs: StoredJob[] = []
   let [bytes, visitCount] = [0, 0]
-  const next = table.scan({ ...query, after, before }, (job) => {
+  const next = scanCandidates(queue, query, (job) => {
     const record = job.sequence > 0 ? table.attempts.get(recordKey(job, 1)) : undefined
     if (errorHash !== undefined && record?.errorHash !== errorHash) return ++visitCount < ERROR_LOOKUPS_MAX
-    const summary = summarize(queue, job)
+    const summary = summarize(queue, job, unhandled)
     if (values === undefined) return jobs.push({ job: summary }) < limit
     const isNeeded = record !== undefined && (record.errorHash !== 0 || values === 'results')
     bytes += job.payloadBytes + (isNeeded ? record.bytes : 0)
@@ -55,13 +68,44 @@ export function scanJobs(queue: Queue, query: JobScan, { readValue }: ServiceCon
   return { kind: 'jobs', jobs, next, newest: table.newestNumber() }
 }
 
+/** Like `JobTable.scan`, but uses an index if the query has an ID or a deduplication ID. */
+function scanCandidates(
+  { jobs, hasher }: Queue,
+  query: JobScan,
+  visit: (job: Job) => boolean,
+): number | null {
+  const { id, deduplicationId, after, before } = query
+  if (id === undefined && deduplicationId === undefined) return jobs.scan(query, visit)
+  const found =
+    deduplicationId === undefined
+      ? [jobs.find(id!)]
+      : jobs.findByHash(hasher.deduplicationId(deduplicationId))
+  let last: number | null = null
+  for (const job of query.isOldestFirst ? found : found.reverse()) {
+    if (last !== null) return last
+    if (job === undefined || (id !== undefined && jobIdOf(job) !== id)) continue
+    const range = { after: Math.max(after, job.number - 1), before: Math.min(before, job.number + 1) }
+    jobs.scan({ ...query, ...range }, (match) => {
+      if (!visit(match)) last = match.number
+      return false
+    })
+  }
+  return null
+}
+
 /** Groups the most recently failed jobs by the type of their last error, and then by its message. */
-export function groupErrors({ jobs }: Queue, { readValue }: ServiceContext): JobReply {
+export function groupErrors(
+  { jobs }: Queue,
+  name: string | undefined,
+  { readValue }: ServiceContext,
+): JobReply {
+  const nameId = name === undefined ? undefined : (jobs.names.idOf(name) ?? null)
+  if (nameId === null) return { kind: 'errors', errors: [], failedCount: 0 }
   // A pinned job is the cause of other failures, so those must not displace it.
-  const pinned = jobs.lastRecordKeys('pinned-failed', ERROR_LOOKUPS_MAX / 2)
-  const newest = jobs.lastRecordKeys('dead-lettering', ERROR_LOOKUPS_MAX - pinned.length)
+  const pinned = jobs.lastRecordKeys('pinned-failed', ERROR_LOOKUPS_MAX / 2, nameId)
+  const newest = jobs.lastRecordKeys('dead-lettering', ERROR_LOOKUPS_MAX - pinned.length, nameId)
   const records = newest
-    .concat(jobs.lastRecordKeys('failed', ERROR_LOOKUPS_MAX - pinned.length - newest.length), pinned)
+    .concat(jobs.lastRecordKeys('failed', ERROR_LOOKUPS_MAX - pinned.length - newest.length, nameId), pinned)
     .map((key) => jobs.attempts.get(key) ?? { key, errorHash: 0, messageHash: 0 })
   const lastJob = (group: typeof records) => jobs.get(jobNumberOfKey(group[0]!.key))!
   const errors = largestGroups(records, (each) => each.errorHash, ERROR_TYPES_MAX).map((ofType) => ({
@@ -73,20 +117,23 @@ export function groupErrors({ jobs }: Queue, { readValue }: ServiceContext): Job
       count: group.length,
     })),
   }))
-  return { kind: 'errors', errors, failedCount: jobs.countsByState().failed }
+  return { kind: 'errors', errors, failedCount: jobs.countsByState(nameId).failed }
 }
 
 function largestGroups<Item>(items: Item[], keyOf: (item: Item) => number, countMax: number): Item[][] {
   return [...groupBy(items, keyOf).values()].sort((a, b) => b.length - a.length).slice(0, countMax)
 }
 
-/** Returns the fields of a job that need no disk read. */
-export function summarize({ leases }: Queue, job: Job): JobSummary {
+/** Returns the fields of a job that need no disk read. `unhandled` has the names that no worker takes. */
+export function summarize({ leases, jobs }: Queue, job: Job, unhandled?: ReadonlySet<number>): JobSummary {
   const { stage, priority, attempt, enqueuedMs, atMs, timeoutMs, isResultDropped } = job
   const id = jobIdOf(job)
   return {
     id,
+    name: jobs.names.get(job.nameId).text || null,
     state: STATE_OF_STAGE[stage]!,
+    waitingReason: waitingReasonOf(job, unhandled),
+    retry: jobs.retries.get(job.retryId).text || null,
     priority,
     attempt,
     enqueuedMs,
@@ -97,4 +144,13 @@ export function summarize({ leases }: Queue, job: Job): JobSummary {
     timeoutMs: timeoutMs || null,
     isResultDropped,
   }
+}
+
+function waitingReasonOf(
+  { stage, nameId, isIsolated }: Job,
+  unhandled?: ReadonlySet<number>,
+): JobSummary['waitingReason'] {
+  if (stage !== 'waiting') return stage === 'debounced' ? stage : null
+  if (unhandled?.has(nameId)) return 'no-handler'
+  return isIsolated ? 'isolated' : null
 }

@@ -73,10 +73,11 @@ export class JobQueues {
     if (queue === undefined) return queueNotFound(query.queue)
     if (query.kind === 'show-queue')
       return { kind: 'queue', state: this.#describe(queue, context), isNew: false }
-    if (query.kind === 'list-jobs') return scanJobs(queue, query, context)
-    if (query.kind === 'list-errors') return groupErrors(queue, context)
+    if (query.kind === 'list-errors') return groupErrors(queue, query.name, context)
+    const unhandled = this.#monitor.unhandledNames(queue)
+    if (query.kind === 'list-jobs') return scanJobs(queue, query, unhandled, context)
     const job = queue.jobs.find(query.id)
-    return job === undefined ? jobNotFound(query) : showJob(queue, job, context)
+    return job === undefined ? jobNotFound(query) : showJob(queue, job, unhandled, context)
   }
 
   #list(

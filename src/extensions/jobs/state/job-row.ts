@@ -8,6 +8,8 @@ export const STATE_OF_STAGE = {
   waiting: 'waiting',
   delayed: 'delayed',
   blocked: 'blocked',
+  /** Waits for the end of an earlier job with the same deduplication ID. */
+  debounced: 'blocked',
   running: 'running',
   /** Cancelled while running. */
   stopping: 'running',
@@ -47,6 +49,12 @@ export interface Job {
   readonly tag: number
   readonly stage: Stage
   readonly priority: number
+  /** The job's name in `JobTable.names`, or 0. */
+  readonly nameId: number
+  /** The job's own retry policy in `JobTable.retries`, or 0. */
+  readonly retryId: number
+  /** Whether the job may have killed its workers, and so must run alone. */
+  readonly isIsolated: boolean
   /** A keyed 40-bit hash of the job's group, or 0 if it has none. */
   readonly group: number
   /** The job's own timeout per attempt, or 0. */
@@ -63,7 +71,7 @@ export interface Job {
   readonly delayMs: number
   readonly payloadOffset: number
   readonly payloadBytes: number
-  /** Whether the job completed while there was no disk space for its result. */
+  /** Whether the job completed with a result that could not be stored. */
   readonly isResultDropped: boolean
   /** The token of the last accepted `complete` or `fail`, or 0. */
   readonly reportedToken: number
@@ -88,9 +96,13 @@ const AT = {
   sequence: 48,
   reportedToken: 49,
   hash: 57,
+  nameId: 69,
+  retryId: 71,
 } as const
-export const ROW_BYTES = 69
-/** The bit of the `priority` byte that stores `isResultDropped`. */
+export const ROW_BYTES = 73
+/** The parts of the `priority` byte. */
+const PRIORITY = 0x0f
+const ISOLATED = 0x40
 const RESULT_DROPPED = 0x80
 export const TAG_COUNT = 2 ** 24
 const HYPHEN = 0x2d
@@ -103,7 +115,10 @@ export function decodeJob(rows: DataView, at: number): Job {
     number: read48(rows, at + AT.number),
     tag: read24(rows, at + AT.tag),
     stage: STAGES[rows.getUint8(at + AT.stage)]!,
-    priority: rows.getUint8(at + AT.priority) & ~RESULT_DROPPED,
+    priority: rows.getUint8(at + AT.priority) & PRIORITY,
+    nameId: rows.getUint16(at + AT.nameId),
+    retryId: rows.getUint16(at + AT.retryId),
+    isIsolated: (rows.getUint8(at + AT.priority) & ISOLATED) !== 0,
     isResultDropped: rows.getUint8(at + AT.priority) >= RESULT_DROPPED,
     attempt: rows.getUint8(at + AT.attempt),
     enqueuedMs: read48(rows, at + AT.enqueuedMs),
@@ -129,7 +144,10 @@ export function encodeJobs(jobs: readonly Job[]): Buffer {
     write48(rows, at + AT.number, job.number)
     write24(rows, at + AT.tag, job.tag)
     rows.setUint8(at + AT.stage, stageIndex(job.stage))
-    rows.setUint8(at + AT.priority, job.priority | (job.isResultDropped ? RESULT_DROPPED : 0))
+    const flags = (job.isIsolated ? ISOLATED : 0) | (job.isResultDropped ? RESULT_DROPPED : 0)
+    rows.setUint8(at + AT.priority, job.priority | flags)
+    rows.setUint16(at + AT.nameId, job.nameId)
+    rows.setUint16(at + AT.retryId, job.retryId)
     rows.setUint8(at + AT.attempt, job.attempt)
     write48(rows, at + AT.enqueuedMs, job.enqueuedMs)
     write48(rows, at + AT.atMs, job.atMs)
@@ -151,6 +169,7 @@ export function encodeJobs(jobs: readonly Job[]): Buffer {
 export const ROW_FIELDS = {
   number: (rows: DataView, at: number) => read48(rows, at + AT.number),
   stage: (rows: DataView, at: number) => STAGES[rows.getUint8(at + AT.stage)]!,
+  nameId: (rows: DataView, at: number) => rows.getUint16(at + AT.nameId),
   sequence: (rows: DataView, at: number) => rows.getUint8(at + AT.sequence),
   enqueuedMs: (rows: DataView, at: number) => read48(rows, at + AT.enqueuedMs),
   /** Undefined if the payload was removed. */
@@ -187,10 +206,36 @@ export function isPinned(stage: Stage): boolean {
 }
 
 export function isFinished(job: Job): boolean {
-  return job.stage !== 'waiting' && job.stage !== 'delayed' && job.stage !== 'blocked' && !isRunning(job)
+  const { stage } = job
+  return (
+    stage !== 'waiting' &&
+    stage !== 'delayed' &&
+    stage !== 'blocked' &&
+    stage !== 'debounced' &&
+    !isRunning(job)
+  )
 }
 
 /** Returns the job as available to workers after `delayMs`. */
 export function availableIn(job: Job, delayMs: number, wallMs: number): Job {
   return { ...job, stage: delayMs > 0 ? 'delayed' : 'waiting', atMs: wallMs + delayMs, delayMs }
+}
+
+/** Returns a blocked job as available to workers after the rest of its delay. */
+export function unblocked(job: Job, wallMs: number): Job {
+  // If the clock has stepped back, more than the job's full delay may seem to be left.
+  return availableIn(job, Math.max(0, Math.min(job.delayMs, job.atMs - wallMs)), wallMs)
+}
+
+/** Returns a waiting job's lane, a number below 4096. A worker can take either all jobs of a lane or none. */
+export function laneOf({ nameId, isIsolated }: Job): number {
+  return 2 * nameId + Number(isIsolated)
+}
+
+export function nameIdOfLane(lane: number): number {
+  return lane >> 1
+}
+
+export function isIsolatedLane(lane: number): boolean {
+  return lane % 2 === 1
 }

@@ -1,4 +1,4 @@
-import { addTo, isSameList } from '../../../base/collections.ts'
+import { addTo, getOrCreate, isSameList } from '../../../base/collections.ts'
 import { AttemptIndex } from './attempt-index.ts'
 import { DEPENDENCY_BYTES, DependencyIndex } from './dependencies/dependency-index.ts'
 import { JOB_STATES, type JobScan, type JobState } from './job-commands.ts'
@@ -9,6 +9,7 @@ import {
   type Job,
   jobIdOf,
   jobNumberOfId,
+  laneOf,
   ROW_BYTES,
   ROW_FIELDS,
   STAGES,
@@ -18,12 +19,13 @@ import {
   writePayloadOffset,
 } from './job-row.ts'
 import { jobNumberOfKey, recordKey, slotOfKey } from './job-values.ts'
-import { GROUP_BYTES, JobGroups } from './limits/job-groups.ts'
+import { GROUP_BYTES, type Group, JobGroups } from './limits/job-groups.ts'
 import { allocateRows, read48, write48 } from './row-fields.ts'
 import { SortedRows } from './sorted-rows.ts'
+import { type TextEntry, TextTable } from './text-table.ts'
 
 /** The memory of a job's row and its entry in the order index, including the unused space in their blocks. */
-export const JOB_BYTES = 89
+export const JOB_BYTES = 96
 /** The additional memory of a job with a deduplication ID. */
 export const HASH_BYTES = 11
 /** The memory of one second in which waiting jobs became available. */
@@ -36,11 +38,27 @@ const SCAN_ROWS_MAX = 100_000
 /** Layout: job number (6 bytes). */
 const NUMBER_KEY = allocateRows(6)
 const NUMBER_END_KEY = allocateRows(NUMBER_KEY.byteLength)
-/** Layout: stage (1 byte), rank in the stage (6), job number (6). */
-const ORDER_KEY = allocateRows(13)
+/** Layout: stage (1 byte), time or group (6), lane and priority of a waiting job (2), job number (6). */
+const ORDER_KEY = allocateRows(15)
+const NUMBER_COUNT = 2 ** 48
 const STAGE_END_KEY = allocateRows(ORDER_KEY.byteLength)
 /** Layout: first word of the deduplication hash (4 bytes), job number (6). */
 const HASH_KEY = allocateRows(10)
+
+/** The jobs of a queue that have one name. */
+export interface JobName extends TextEntry {
+  /** The number of jobs in each of `STAGES`. */
+  readonly counts: number[]
+  /** The monotonic time at which this leader last started one of the jobs. */
+  lastStartMs: number | null
+}
+
+/** The waiting jobs of one lane. */
+interface Lane {
+  count: number
+  /** Since when the lane has had jobs, in Unix milliseconds. */
+  sinceMs: number
+}
 
 /**
  * The jobs of one queue, with two indexes. The order index sorts each stage in the order in which its jobs
@@ -50,6 +68,16 @@ export class JobTable {
   readonly attempts = new AttemptIndex()
   readonly dependencies = new DependencyIndex()
   readonly groups = new JobGroups()
+  readonly names = new TextTable<JobName>(() => ({
+    text: null,
+    rowCount: 0,
+    counts: STAGES.map(() => 0),
+    lastStartMs: null,
+  }))
+  /** The jobs' own retry policies, as JSON. */
+  readonly retries = new TextTable<TextEntry>(() => ({ text: null, rowCount: 0 }))
+  /** The lanes that have waiting jobs. See `laneOf`. */
+  readonly lanes = new Map<number, Lane>()
   readonly #rows = new SortedRows(NUMBER_KEY.byteLength, ROW_BYTES)
   readonly #order = new SortedRows(ORDER_KEY.byteLength)
   readonly #hashes = new SortedRows(HASH_KEY.byteLength)
@@ -62,6 +90,8 @@ export class JobTable {
   get memoryBytes(): number {
     return (
       this.#rowBytes +
+      this.names.memoryBytes +
+      this.retries.memoryBytes +
       this.attempts.memoryBytes +
       this.dependencies.size * DEPENDENCY_BYTES +
       this.groups.size * GROUP_BYTES +
@@ -91,11 +121,13 @@ export class JobTable {
     return this.#order.countBetween(orderKey(stage, Math.floor(wallMs) + 1, 0), STAGE_END_KEY)
   }
 
-  countsByState(): Record<JobState, number> {
+  /** Counts all jobs, or those with one name. */
+  countsByState(nameId?: number): Record<JobState, number> {
+    const byStage = nameId === undefined ? this.#counts : this.names.get(nameId).counts
     const counts = Object.fromEntries(JOB_STATES.map((state) => [state, 0])) as Record<JobState, number>
     for (const stage of STAGES) {
       const state = STATE_OF_STAGE[stage]
-      if (state !== null) counts[state] += this.count(stage)
+      if (state !== null) counts[state] += byStage[stageIndex(stage)]!
     }
     return counts
   }
@@ -114,10 +146,11 @@ export class JobTable {
     return job !== undefined && job.stage !== 'tombstone' && jobIdOf(job) === id ? job : undefined
   }
 
-  findByHash(hash: DeduplicationHash): Job | undefined {
+  /** Returns the jobs with a deduplication ID, oldest first. There are two if one was debounced behind the other. */
+  findByHash(hash: DeduplicationHash): Job[] {
     return this.#hashes
       .range(hashKey(hash, 0), 4, Number.POSITIVE_INFINITY, (keys, at) => this.get(read48(keys, at + 4))!)
-      .find((job) => isSameList(job.hash!, hash))
+      .filter((job) => isSameList(job.hash!, hash))
   }
 
   /** Returns up to `countMax` jobs with a number above `number`, in order. */
@@ -128,42 +161,79 @@ export class JobTable {
   /** Returns up to `countMax` jobs from the front of a stage, ending before the first that is not accepted. */
   first(stage: Stage, countMax: number, accepts: (job: Job) => boolean): Job[] {
     if (this.count(stage) === 0) return []
-    return this.#inOrder(orderKey(stage, 0, 0), countMax, (job) => job.stage === stage && accepts(job))
+    return this.#order.range(orderKey(stage, 0, 0), 1, countMax, (keys, at) => {
+      const job = this.get(read48(keys, at + 9))!
+      return accepts(job) ? job : undefined
+    })
   }
 
-  /** Like `first`, for the waiting jobs of one group that follow the job `last`. */
-  waitingOf(group: number, last: Job | undefined, countMax: number, accepts: (job: Job) => boolean): Job[] {
-    const from = last
-      ? orderKey('waiting', rankOf(last), last.number + 1)
-      : orderKey('waiting', group * 256, 0)
-    return this.#inOrder(
-      from,
-      countMax,
-      (job) => job.stage === 'waiting' && job.group === group && accepts(job),
+  /** Like `first`, for the waiting jobs of one group that follow the job `last`. Merges `lanes` by priority and age. */
+  waitingOf(
+    group: Group,
+    lanes: readonly number[],
+    last: Job | undefined,
+    countMax: number,
+    accepts: (job: Job) => boolean,
+  ): Job[] {
+    const from = last === undefined ? 0 : placeOf(last) + 1
+    const heads = lanes.map((lane) => this.#firstPlace(group.id, lane, from))
+    if (last === undefined && heads.includes(Number.POSITIVE_INFINITY)) {
+      const empty = new Set(lanes.filter((_, index) => heads[index] === Number.POSITIVE_INFINITY))
+      group.lanes = group.lanes.filter((lane) => !empty.has(lane))
+    }
+    const jobs: Job[] = []
+    while (jobs.length < countMax) {
+      let best = 0
+      for (let index = 1; index < heads.length; index++) if (heads[index]! < heads[best]!) best = index
+      const place = heads[best]!
+      if (place === Number.POSITIVE_INFINITY) break
+      const job = this.get(place % NUMBER_COUNT)!
+      if (!accepts(job)) break
+      if (jobs.push(job) < countMax) heads[best] = this.#firstPlace(group.id, lanes[best]!, place + 1)
+    }
+    return jobs
+  }
+
+  /** Returns the lowest `placeOf` among a group's jobs in a lane that is at least `from`, or else infinity. */
+  #firstPlace(group: number, lane: number, from: number): number {
+    const [place = Number.POSITIVE_INFINITY] = this.#order.range(
+      waitingKey(group, lane, from),
+      7,
+      1,
+      (keys, at) => {
+        const bits = keys.getUint16(at + 7)
+        return bits >> 4 === lane ? (bits & 15) * NUMBER_COUNT + read48(keys, at + 9) : undefined
+      },
     )
+    return place
   }
 
   /** Returns the last record's key for up to `countMax` jobs of a finished stage, the last to end first. */
-  lastRecordKeys(stage: Stage, countMax: number): number[] {
+  lastRecordKeys(stage: Stage, countMax: number, nameId?: number): number[] {
     const found: number[] = []
-    const count = Math.min(countMax, this.count(stage))
+    let leftCount = Math.min(countMax, this.count(stage))
     STAGE_END_KEY.setUint8(0, stageIndex(stage) + 1)
-    if (count > 0)
+    if (leftCount > 0)
       this.#order.scan(STAGE_END_KEY, -1, (keys, at) => {
-        const number = read48(keys, at + 7)
-        const sequence = this.#rows.get(numberKey(number), ROW_FIELDS.sequence)!
-        return found.push(recordKey({ number, sequence }, 1)) < count
+        const number = read48(keys, at + 9)
+        this.#rows.get(numberKey(number), (rows, rowAt) => {
+          if (nameId === undefined || ROW_FIELDS.nameId(rows, rowAt) === nameId)
+            found.push(recordKey({ number, sequence: ROW_FIELDS.sequence(rows, rowAt) }, 1))
+        })
+        return --leftCount > 0
       })
     return found
   }
 
   /**
-   * Passes the jobs in a scan's range, state and time span to `visit`, until it returns false or the step has
+   * Passes the jobs in a scan's range, state, name and time span to `visit`, until it returns false or the step has
    * visited enough rows. Returns the number of the last visited row, or null if the range is complete.
    */
   scan(query: Omit<JobScan, 'kind' | 'queue' | 'limit'>, visit: (job: Job) => boolean): number | null {
     const { after, before, isOldestFirst, state, sinceMs = 0, untilMs = Number.POSITIVE_INFINITY } = query
-    if (state !== undefined && this.countsByState()[state] === 0) return null
+    const nameId = query.name === undefined ? undefined : (this.names.idOf(query.name) ?? null)
+    if (nameId === null) return null
+    if (state !== undefined && this.countsByState(nameId)[state] === 0) return null
     let leftCount = Math.min(SCAN_ROWS_MAX, this.countBetween(after, before))
     let last = 0
     if (leftCount === 0) return null
@@ -171,7 +241,10 @@ export class JobTable {
       const rowState = STATE_OF_STAGE[ROW_FIELDS.stage(rows, at)]
       const hasState = rowState !== null && rowState === (state ?? rowState)
       const enqueuedMs = hasState ? ROW_FIELDS.enqueuedMs(rows, at) : Number.NaN
-      const isMatch = enqueuedMs >= sinceMs && enqueuedMs < untilMs
+      const isMatch =
+        enqueuedMs >= sinceMs &&
+        enqueuedMs < untilMs &&
+        (nameId === undefined || ROW_FIELDS.nameId(rows, at) === nameId)
       if ((!isMatch || visit(decodeJob(rows, at))) && --leftCount > 0) return true
       last = ROW_FIELDS.number(rows, at)
       return false
@@ -197,13 +270,6 @@ export class JobTable {
     return newest
   }
 
-  #inOrder(from: DataView, countMax: number, accepts: (job: Job) => boolean): Job[] {
-    return this.#order.range(from, 0, countMax, (keys, at) => {
-      const job = this.get(read48(keys, at + 7))!
-      return accepts(job) ? job : undefined
-    })
-  }
-
   /** Adds, replaces or removes a job, given also as its row at the position `at`. Returns the job that it replaced. */
   set(job: Job, rows: DataView, at: number): Job | undefined {
     const before = this.get(job.number)
@@ -226,11 +292,21 @@ export class JobTable {
   }
 
   #tally(job: Job, sign: 1 | -1): void {
-    this.#counts[stageIndex(job.stage)]! += sign
+    const stage = stageIndex(job.stage)
+    const name = this.names.get(job.nameId)
+    this.#counts[stage]! += sign
+    name.counts[stage]! += sign
+    name.rowCount += sign
+    if (job.retryId > 0) this.retries.get(job.retryId).rowCount += sign
     this.#rowBytes += sign * (job.hash === null ? JOB_BYTES : JOB_BYTES + HASH_BYTES)
     this.#payloadBytes += sign * job.payloadBytes
     this.groups.tally(job, sign)
-    if (job.stage === 'waiting') addTo(this.#waitingBySecond, Math.floor(job.atMs / 1_000), sign)
+    if (job.stage !== 'waiting') return
+    addTo(this.#waitingBySecond, Math.floor(job.atMs / 1_000), sign)
+    const lane = getOrCreate(this.lanes, laneOf(job), () => ({ count: 0, sinceMs: job.atMs }))
+    lane.count += sign
+    lane.sinceMs = Math.min(lane.sinceMs, job.atMs)
+    if (lane.count === 0) this.lanes.delete(laneOf(job))
   }
 
   valueOffset(key: number): number | undefined {
@@ -250,19 +326,26 @@ function numberKey(number: number, key = NUMBER_KEY): DataView {
 }
 
 function orderKeyOf(job: Job): DataView {
-  return orderKey(job.stage, rankOf(job), job.number)
+  const { stage, number } = job
+  if (stage === 'waiting') return waitingKey(job.group, laneOf(job), placeOf(job))
+  return orderKey(stage, stage === 'tombstone' ? job.enqueuedMs : isRunning(job) ? 0 : job.atMs, number)
 }
 
-function rankOf(job: Job): number {
-  if (job.stage === 'waiting') return job.group * 256 + PRIORITY_MAX - job.priority
-  if (job.stage === 'tombstone') return job.enqueuedMs
-  return isRunning(job) ? 0 : job.atMs
+/** Returns a number by which the waiting jobs of a group sort in the order of their starts. */
+function placeOf({ priority, number }: Job): number {
+  return (PRIORITY_MAX - priority) * NUMBER_COUNT + number
 }
 
-function orderKey(stage: Stage, rank: number, number: number): DataView {
+function waitingKey(group: number, lane: number, place: number): DataView {
+  const level = Math.floor(place / NUMBER_COUNT)
+  return orderKey('waiting', group, place - level * NUMBER_COUNT, (lane << 4) | level)
+}
+
+function orderKey(stage: Stage, rank: number, number: number, laneAndPriority = 0): DataView {
   ORDER_KEY.setUint8(0, stageIndex(stage))
   write48(ORDER_KEY, 1, rank)
-  write48(ORDER_KEY, 7, number)
+  ORDER_KEY.setUint16(7, laneAndPriority)
+  write48(ORDER_KEY, 9, number)
   return ORDER_KEY
 }
 

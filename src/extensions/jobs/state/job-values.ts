@@ -16,6 +16,7 @@ interface JobKeys {
 
 /** The fields that are stored with a job's payload, and passed on to its worker. */
 export interface JobHeader {
+  readonly deduplicationId?: string | undefined
   readonly group?: string | undefined
   readonly dependsOn?: readonly string[] | undefined
   /** The W3C trace context of the producer. */

@@ -104,7 +104,7 @@ export class QueueMaintenance {
     if (queue === undefined) return
     const { jobs, rates, stats } = queue
     const timers = this.#timersOf(name)
-    stats.lastStartMs ??= context.monotonicMs
+    stats.firstSeenMs ??= context.monotonicMs
     if (timers.clock.check(context) !== null) yield { events: [], timers: [recoveryTimer(queue, 0)] }
     if (jobs.dependencies.hasWork) {
       const changes = new JobChanges(queue, context.wallMs)

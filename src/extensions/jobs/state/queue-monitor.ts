@@ -1,8 +1,10 @@
 import type { ScrapeTime, ServiceSample } from '../../../state-machine/service/status/service-metric.ts'
 import { JOB_COUNTERS, JOB_HISTOGRAMS, QUEUE_GAUGES } from '../metrics.ts'
 import type { QueueStatus } from './job-commands.ts'
+import { nameIdOfLane } from './job-row.ts'
 import type { WaitingWorkers } from './leases/waiting-workers.ts'
 import type { WorkSource } from './leases/work-source.ts'
+import { hasHandler } from './leases/worker-lanes.ts'
 import type { Queue, QueueStore } from './queue-store.ts'
 
 /**
@@ -34,20 +36,64 @@ export class QueueMonitor {
     this.#waiting = waiting
   }
 
-  statusOf({ stored, jobs, leases, stats }: Queue, { wallMs, monotonicMs }: ScrapeTime): QueueStatus {
+  /** Returns the names of the waiting jobs for which none of a queue's workers has a handler. Empty without workers. */
+  unhandledNames(queue: Queue): ReadonlySet<number> {
+    const all = Array.from(queue.jobs.lanes.keys(), nameIdOfLane)
+    let left = all
+    const polling = new Set<unknown>()
+    for (const waiter of this.#waiting.of(queue.stored.name)) {
+      if (left.length === 0) break
+      left = left.filter((nameId) => !hasHandler(queue, waiter, nameId))
+      polling.add(queue.workers.get({ user: waiter.user, owner: waiter.take.owner }))
+    }
+    for (const worker of queue.workers.all()) {
+      if (left.length === 0) break
+      const unknown = new Set(worker.unknownNameIds)
+      if (!polling.has(worker)) left = left.filter((nameId) => unknown.has(nameId))
+    }
+    return new Set(left === all ? [] : left)
+  }
+
+  /** Counts the jobs without a handler, and returns the longest time for which one of their names has had no start. */
+  #unhandledJobs(queue: Queue, { wallMs, monotonicMs }: ScrapeTime) {
+    const names = this.unhandledNames(queue)
+    let [count, idleMs] = [0, 0]
+    for (const [id, lane] of queue.jobs.lanes) {
+      if (!names.has(nameIdOfLane(id))) continue
+      const startMs =
+        queue.jobs.names.get(nameIdOfLane(id)).lastStartMs ?? queue.stats.firstSeenMs ?? monotonicMs
+      count += lane.count
+      idleMs = Math.max(idleMs, Math.min(wallMs - lane.sinceMs, monotonicMs - startMs))
+    }
+    return { count, idleMs }
+  }
+
+  statusOf(queue: Queue, time: ScrapeTime): QueueStatus {
+    const { stored, jobs, stats } = queue
+    const { wallMs, monotonicMs } = time
     const { name, isPaused = false } = stored
     const workers = new Set<string>()
-    for (const { owner } of leases.values()) workers.add(owner)
+    for (const { owner } of queue.workers.all()) workers.add(owner)
     for (const { owner } of this.#runs.leasesOf(name).values()) workers.add(owner)
     const isBusy = workers.size > 0
     for (const { take } of this.#waiting.of(name)) workers.add(take.owner)
     const oldestWaitingMs =
       jobs.count('waiting') === 0 ? null : Math.max(0, Math.round(wallMs - jobs.waitingSinceMs()))
-    const idleMs = Math.min(oldestWaitingMs ?? 0, monotonicMs - (stats.lastStartMs ?? monotonicMs))
+    const idleMs = Math.min(
+      oldestWaitingMs ?? 0,
+      monotonicMs - (stats.lastStartMs ?? stats.firstSeenMs ?? monotonicMs),
+    )
     // If all workers are idle, the jobs wait for a rate limit.
     const isStalled =
       workers.size === 0 ? idleMs > STALL_WITHOUT_WORKERS_MS : isBusy && idleMs > STALL_WITH_WORKERS_MS
-    return { isPaused, workerCount: workers.size, oldestWaitingMs, isStalled: isStalled && !isPaused }
+    const unhandled = this.#unhandledJobs(queue, time)
+    return {
+      isPaused,
+      workerCount: workers.size,
+      oldestWaitingMs,
+      unhandledCount: unhandled.count,
+      isStalled: (isStalled || unhandled.idleMs > STALL_WITHOUT_WORKERS_MS) && !isPaused,
+    }
   }
 
   /** Yields the samples of one of `JOB_METRICS`. The broker adds up samples that have the same labels. */

@@ -10,6 +10,8 @@ export class QueueStats {
   readonly waitTime = new Histogram(DURATION_BOUNDS_SECONDS)
   /** From the start of an attempt until its end, in seconds. */
   readonly runTime = new Histogram(DURATION_BOUNDS_SECONDS)
-  /** The monotonic time at which an attempt last started, or at which this leader first saw the queue. */
+  /** The monotonic time at which this leader first saw the queue. */
+  firstSeenMs: number | null = null
+  /** The monotonic time at which an attempt last started. */
   lastStartMs: number | null = null
 }

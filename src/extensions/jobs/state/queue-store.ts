@@ -12,17 +12,19 @@ import type { JobDependencies } from './dependencies/dependency-index.ts'
 import { decodeJob, encodeJobs, isRunning, type Job, jobIdOf, ROW_BYTES } from './job-row.ts'
 import { JobTable } from './job-table.ts'
 import { jobNumberOfKey } from './job-values.ts'
+import { BusyWorkers } from './leases/busy-workers.ts'
 import type { Lease, LeaseIndex } from './leases/lease-index.ts'
 import { type ReceiptsEvent, ReportReceipts } from './leases/report-receipts.ts'
 import { RATE_SCOPES, type RateChange, type RateScope, RateUsage } from './limits/rate-usage.ts'
 import { QueueHasher } from './queue-hasher.ts'
 import { QueueStats } from './queue-stats.ts'
 import { rowsOf } from './row-fields.ts'
+import { TEXTS_MAX, type TextDefinition } from './text-table.ts'
 
 /** The additional memory of a running job: its lease and timer. */
 export const LEASE_BYTES = 1_500
 /** The estimated memory of an empty queue, excluding strings. */
-const QUEUE_BYTES = 10_000
+const QUEUE_BYTES = 12_000
 /** The memory of the largest usage of a queue's own rate limit. */
 const RATE_BYTES_MAX = 3_000
 /**
@@ -31,6 +33,7 @@ const RATE_BYTES_MAX = 3_000
  */
 const RANGE_SIZE = 2 ** 16
 const CHECKPOINT_EVENT_JOBS = 500
+const CHECKPOINT_EVENT_TEXTS = 200
 /** A checkpoint event ends with the job that takes it past this many attempt values and dependencies. */
 const CHECKPOINT_EVENT_DETAILS = 2_000
 /** A result up to this size is always stored. It adds no more to the log than the job's rows. */
@@ -57,6 +60,7 @@ export type QueueEvent =
   | { readonly kind: 'queue-saved'; readonly queue: StoredQueue }
   | { readonly kind: 'queue-deleted'; readonly queue: string }
   | JobsEvent
+  | TextsEvent
   | ReceiptsEvent
   | ({ readonly kind: 'rate-usage'; readonly queue: string; readonly scope: RateScope } & RateChange)
   /** Records the last range of job numbers in use, and the highest fencing token. Written by checkpoints. */
@@ -73,6 +77,17 @@ interface JobsEvent {
   readonly dependencies?: readonly JobDependencies[]
 }
 
+/** Defines the numbers by which later rows refer to names and retry policies. */
+interface TextsEvent {
+  readonly kind: 'texts'
+  readonly queue: string
+  readonly table: TextTableName
+  readonly definitions: readonly TextDefinition[]
+}
+
+export const TEXT_TABLES = ['names', 'retries'] as const
+export type TextTableName = (typeof TEXT_TABLES)[number]
+
 /** A job queue in memory. Only `QueueStore` changes it. */
 export interface Queue {
   stored: StoredQueue
@@ -83,6 +98,7 @@ export interface Queue {
   readonly rates: { [Scope in RateScope]?: RateUsage | undefined }
   /** The leases of the running jobs, by job ID. */
   readonly leases: Map<string, Lease>
+  readonly workers: BusyWorkers
   /** Divides the limit on running jobs between the users of the workers. */
   readonly leaseSlots: SlotPool
   /** The number of jobs in each of the queue's ranges of job numbers. */
@@ -178,6 +194,10 @@ export class QueueStore implements ValueCapability {
 
   apply(event: QueueEvent): void {
     if (event.kind === 'jobs') this.#applyJobs(event)
+    else if (event.kind === 'texts')
+      this.#change(event.queue, ({ jobs }) => {
+        for (const definition of event.definitions) jobs[event.table].define(definition)
+      })
     else if (event.kind === 'receipts') this.receipts.apply(event)
     else if (event.kind === 'rate-usage')
       this.#change(event.queue, ({ rates }) => rates[event.scope]?.apply(event))
@@ -200,6 +220,7 @@ export class QueueStore implements ValueCapability {
         stats: new QueueStats(),
         rates: {},
         leases: new Map(),
+        workers: new BusyWorkers(),
         leaseSlots,
         ranges: new Map(),
         lastNumber: 0,
@@ -278,6 +299,7 @@ export class QueueStore implements ValueCapability {
   #setLease(queue: Queue, id: string, lease: Lease): void {
     this.#removeLease(queue, id)
     queue.leases.set(id, lease)
+    queue.workers.add(lease)
     queue.leaseSlots.of(lease.user).add(1)
     this.#leaseIndex.add(id, lease)
   }
@@ -286,6 +308,7 @@ export class QueueStore implements ValueCapability {
     const lease = queue.leases.get(id)
     if (lease === undefined) return
     queue.leases.delete(id)
+    queue.workers.remove(lease)
     queue.leaseSlots.of(lease.user).add(-1)
     this.#leaseIndex.remove(id, lease)
   }
@@ -297,6 +320,11 @@ export class QueueStore implements ValueCapability {
       // Later jobs follow the queue's event in the log.
       const lastNumber = queue.lastNumber || (this.#lastRange + 1) * RANGE_SIZE
       yield { kind: 'queue-saved', queue: queue.stored }
+      for (const table of TEXT_TABLES)
+        for (let first = 1; first <= TEXTS_MAX && this.get(name) === queue; first += CHECKPOINT_EVENT_TEXTS) {
+          const definitions = queue.jobs[table].definitions(first, CHECKPOINT_EVENT_TEXTS)
+          if (definitions.length > 0) yield { kind: 'texts', queue: name, table, definitions }
+        }
       for (const scope of RATE_SCOPES) {
         const usage = queue.rates[scope]
         for (const change of usage?.checkpoint() ?? [])

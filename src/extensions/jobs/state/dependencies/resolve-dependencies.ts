@@ -1,6 +1,6 @@
 import type { JobChanges } from '../job-changes.ts'
 import type { JobState } from '../job-commands.ts'
-import { availableIn, isPinned, type Job, jobIdOf, STATE_OF_STAGE } from '../job-row.ts'
+import { isPinned, type Job, jobIdOf, STATE_OF_STAGE, unblocked } from '../job-row.ts'
 
 /** The work of one step, counted in dependencies. It takes a few milliseconds. */
 const STEP_COST_MAX = 5_000
@@ -75,11 +75,8 @@ function check(number: number, changes: JobChanges): number {
 }
 
 function unblock(job: Job, dependencies: readonly number[], changes: JobChanges): void {
-  const { wallMs } = changes
   const { state, reason } = dependencyState(dependencies, changes)
-  // If the clock has stepped back, more than the job's full delay may seem to be left.
-  const leftMs = Math.max(0, Math.min(job.delayMs, job.atMs - wallMs))
-  if (state === 'completed') changes.set(availableIn(job, leftMs, wallMs))
+  if (state === 'completed') changes.set(unblocked(job, changes.wallMs))
   if (state !== 'failed' && state !== 'cancelled') return
   const errorType = state === 'failed' ? 'DependencyFailed' : 'DependencyCancelled'
   const error = `the job did not start, because ${reason}`

@@ -15,7 +15,7 @@ export const SHORT_ERROR_LENGTH = 100
 /** The delay before retrying work that is blocked, such as by a missing topic or a full queue. */
 export const BLOCKED_RETRY_MS = 1_000
 
-type RetryPolicy = QueueSettings['retry']
+export type RetryPolicy = QueueSettings['retry']
 
 /** Returns whether another attempt may follow the failed attempt with this number. */
 export function hasAttemptsLeft(attempt: number, retry: RetryPolicy): boolean {

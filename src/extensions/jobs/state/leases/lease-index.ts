@@ -9,10 +9,12 @@ const TIMEOUT_GRACE_MS = 2_000
 export interface Lease {
   readonly token: number
   /** The user that took the lease. */
-  readonly user?: string | null
+  readonly user?: string | null | undefined
   /** The name that the worker gave itself. */
   readonly owner: string
   readonly leaseMs: number
+  /** Set for an isolated job. Its worker gets no other job meanwhile. */
+  readonly isExclusive?: boolean
   /** When the attempt started, in Unix milliseconds. */
   readonly startedMs?: number | undefined
   /** Identifies the request that took the lease, including its retries. */

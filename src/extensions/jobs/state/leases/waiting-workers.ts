@@ -11,6 +11,8 @@ export interface Waiter {
   readonly queue: string
   readonly user: string | null
   readonly take: TakeRequest
+  /** `take.names` as a set. Null if the worker takes all jobs. */
+  readonly names: ReadonlySet<string | null> | null
   readonly requestId: number
   /** See `Lease.request`. */
   readonly request: string

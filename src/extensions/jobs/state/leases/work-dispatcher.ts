@@ -15,6 +15,7 @@ import { type ExpireCommand, expiryTimer, type Interruption } from './attempts.t
 import type { LeaseIndex } from './lease-index.ts'
 import type { Waiter, WaitingWorkers } from './waiting-workers.ts'
 import { Allowance, type WorkSource } from './work-source.ts'
+import { lanesFor } from './worker-lanes.ts'
 
 /**
  * A command continues in a timer after this much work, counted in jobs. That bounds its time and the size of
@@ -23,6 +24,8 @@ import { Allowance, type WorkSource } from './work-source.ts'
 const STEP_COST_MAX = 500
 const RUN_COST = 50
 const WAITER_COST = 10
+/** An offer ends after this many searches without a result. The other workers search with their next request. */
+const LIMITED_SEARCHES_MAX = 16
 /** How long after an outage a worker gets to send the reports that it could not deliver. */
 const RECONNECT_MS_MAX = 10_000
 
@@ -58,14 +61,13 @@ export class WorkDispatcher {
   *offer(queue: string, context: ServiceContext): Steps {
     yield* this.#maintenance.sweep(queue, context)
     let cost = 0
-    const usersWithoutSlots = new Set<string | null>()
+    /** The users and lanes for which a limit allows no start. */
+    const limited = new Set<string>()
     for (const waiter of this.#waiting.of(queue)) {
-      if (usersWithoutSlots.has(waiter.user)) continue
       if (cost >= STEP_COST_MAX) return yield { events: [], timers: this.#waiting.offerTimers(queue) }
-      const leased = yield* this.#lease(waiter, context)
+      const leased = yield* this.#lease(waiter, context, limited)
       if (leased.length === 0) {
-        if (!this.#jobs.hasWork(queue)) return
-        usersWithoutSlots.add(waiter.user)
+        if (!this.#jobs.hasWork(queue) || limited.size === LIMITED_SEARCHES_MAX) return
         continue
       }
       yield this.#reply(waiter, leased)
@@ -101,7 +103,8 @@ export class WorkDispatcher {
       return yield replyWith(requestId, queueNotFound(queue))
     if (take === undefined) return yield replyWith(requestId, { kind: 'polled', statuses, jobs: [] })
     const request = take.retryId === undefined ? take.id : JSON.stringify([queue, user, take.retryId])
-    yield* this.#take({ queue, user, take, requestId, request, statuses }, context)
+    const names = take.names === undefined ? null : new Set(take.names)
+    yield* this.#take({ queue, user, take, names, requestId, request, statuses }, context)
   }
 
   *#take(waiter: Waiter, context: ServiceContext): Steps {
@@ -119,20 +122,28 @@ export class WorkDispatcher {
   }
 
   /** Leases as much work to a worker as it has requested and the queue's limits allow. */
-  *#lease({ queue: name, user, take, request }: Waiter, context: ServiceContext): Steps<LeasedJob[]> {
+  *#lease(waiter: Waiter, context: ServiceContext, limited?: Set<string>): Steps<LeasedJob[]> {
+    const { queue: name, user, take, request } = waiter
     const queue = this.#queues.get(name)
     if (queue === undefined || !(this.#jobs.hasWork(name) || this.#runs.hasWork(name))) return []
     const { wallMs: startedMs } = context
     const { owner, leaseMs, countMax } = take
+    const lanes = lanesFor(queue, waiter, startedMs)
+    const search = () => `${lanes.isolated} ${lanes.ordinary} ${user}`
+    if (limited?.size && limited.has(search())) return []
     const lease = { token: this.#index.lastToken + 1, user, owner, leaseMs, startedMs, request }
     const allowance = new Allowance(
       Math.min(countMax, startCountMax(queue, this.#runs.leasesOf(name).size, startedMs)),
+      lanes,
     )
     const leased: LeasedJob[] = []
     for (const source of [this.#runs, this.#jobs])
       if (allowance.count > 0 && source.hasWork(name))
         leased.push(...(yield* source.lease(name, lease, allowance, context)))
+    const worker = queue.workers.get(lease)
+    if (worker !== undefined) worker.unknownNameIds = lanes.unknownNameIds
     if (leased.length === 0) {
+      limited?.add(search())
       const waitMs = queue.rates.rate_limit?.waitMs(0, startedMs) || allowance.retryMs
       yield* this.#maintenance.sweepWithin(queue, waitMs, context)
       return leased

@@ -3,6 +3,7 @@ import type { JobReport, LeasedJob, ReportStatus } from '../job-commands.ts'
 import type { JobDecision, Steps } from '../job-decision.ts'
 import type { ExpireCommand, Interruption } from './attempts.ts'
 import type { Lease } from './lease-index.ts'
+import type { WorkerLanes } from './worker-lanes.ts'
 
 /** The maximum size of the payloads that one request leases. Any single payload is smaller. */
 export const TAKE_BYTES_MAX = 1024 * 1024
@@ -12,15 +13,20 @@ export class Allowance {
   count: number
   /** The time after which a group's rate limit allows more jobs than this request got. */
   retryMs = Number.POSITIVE_INFINITY
+  /** Whether a payload did not fit. */
+  isFull = false
+  readonly lanes: WorkerLanes
   #bytes = TAKE_BYTES_MAX
 
-  constructor(count: number) {
+  constructor(count: number, lanes: WorkerLanes) {
+    this.lanes = lanes
     this.count = count
   }
 
   /** Deducts one payload, or returns false if it does not fit. */
   take(bytes: number): boolean {
-    if (this.count === 0 || bytes > this.#bytes) return false
+    this.isFull = this.count === 0 || bytes > this.#bytes
+    if (this.isFull) return false
     this.count--
     this.#bytes -= bytes
     return true

@@ -1,15 +1,16 @@
-import { isFinished, isRunning, type Job } from '../job-row.ts'
+import { isFinished, isRunning, type Job, laneOf } from '../job-row.ts'
 import { allocateRows, read40, write40, write48 } from '../row-fields.ts'
 import { SortedRows } from '../sorted-rows.ts'
 
 /** The maximum number of groups with unfinished jobs in one queue. It bounds the work of a settings change. */
 export const GROUPS_MAX = 100_000
 /** The memory of a group: its counts and its place in the rotation. */
-export const GROUP_BYTES = 200
+export const GROUP_BYTES = 270
 /** The maximum number of throttled groups that rejoin the rotation at once. */
 const WAKE_GROUPS_MAX = 1_000
 /** Layout: wake time (6 bytes), group (5). */
 const WAKE_KEY = allocateRows(11)
+const NO_LANES: readonly number[] = []
 
 /** The unfinished jobs of one group. The jobs without a group form the group 0. */
 export interface Group {
@@ -17,6 +18,8 @@ export interface Group {
   unfinishedCount: number
   waitingCount: number
   runningCount: number
+  /** Every lane in which the group has waiting jobs, and possibly others. */
+  lanes: readonly number[]
   /** The monotonic time at which the group rejoins the rotation, or 0 if it is not throttled. */
   wakeMs: number
 }
@@ -51,6 +54,9 @@ export class JobGroups {
     group.unfinishedCount += sign
     if (job.stage === 'waiting') group.waitingCount += sign
     else if (isRunning(job)) group.runningCount += sign
+    if (group.waitingCount === 0) group.lanes = NO_LANES
+    else if (job.stage === 'waiting' && !group.lanes.includes(laneOf(job)))
+      group.lanes = group.lanes.concat(laneOf(job))
     if (group.waitingCount > 0 && group.wakeMs === 0) this.#rotation.add(group)
     if (group.unfinishedCount > 0 || group === this.#ungrouped) return
     this.#unthrottle(group)
@@ -106,7 +112,7 @@ export class JobGroups {
 }
 
 function createGroup(id: number): Group {
-  return { id, unfinishedCount: 0, waitingCount: 0, runningCount: 0, wakeMs: 0 }
+  return { id, unfinishedCount: 0, waitingCount: 0, runningCount: 0, lanes: NO_LANES, wakeMs: 0 }
 }
 
 function wakeKey({ wakeMs, id }: Pick<Group, 'wakeMs' | 'id'>): DataView {

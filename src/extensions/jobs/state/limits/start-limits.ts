@@ -6,7 +6,7 @@ import type { Queue, QueueEvent } from '../queue-store.ts'
 import type { Group } from './job-groups.ts'
 import type { RateScope } from './rate-usage.ts'
 
-/** The maximum number of turns that one request gives to groups, including groups that are at a limit. */
+/** The maximum number of turns that one request gives to groups, including groups that are at a limit. Each lane counts. */
 const TURNS_MAX = 3_000
 
 /** Returns how many more attempts a queue's pause and limits allow. `runCount` is its running schedule runs. */
@@ -18,11 +18,12 @@ export function startCountMax({ stored, leases, rates }: Queue, runCount: number
 }
 
 /**
- * Chooses up to `countMax` waiting jobs. The groups take turns, and each stays within its limits. Sets
+ * Chooses up to `countMax` waiting jobs from `lanes`. The groups take turns, and each stays within its limits. Sets
  * `allowance.retryMs` if more jobs may become available without any other change.
  */
 export function chooseJobs(
   queue: Queue,
+  lanes: readonly number[],
   countMax: number,
   allowance: Allowance,
   { wallMs, monotonicMs }: DecisionContext,
@@ -32,9 +33,15 @@ export function chooseJobs(
   const chosen: Job[] = []
   const turns = new Map<Group, { readonly count: number; readonly last: Job }>()
   groups.wake(monotonicMs)
+  const wanted = new Set(lanes)
+  const isWanted = (lane: number) => wanted.has(lane)
   let turnCount = 0
   for (const group of groups.turns()) {
-    if (chosen.length >= countMax || ++turnCount === TURNS_MAX) break
+    if (chosen.length >= countMax || turnCount >= TURNS_MAX) break
+    // The group keeps its turn for a worker that has the handlers.
+    if (group.waitingCount > 0 && !group.lanes.some(isWanted)) continue
+    const own = group.lanes.filter(isWanted)
+    turnCount += Math.max(1, own.length)
     const { count = 0, last } = turns.get(group) ?? {}
     const freeCount = groupCountMax(queue, group, wallMs) - count
     if (freeCount <= 0) {
@@ -44,15 +51,17 @@ export function chooseJobs(
       continue
     }
     const share = Math.min(freeCount, Math.ceil((countMax - chosen.length) / groups.rotationSize))
-    const next = jobs.waitingOf(group.id, last, share, (job) => allowance.take(job.payloadBytes))
+    const next = jobs.waitingOf(group, own, last, share, (job) => allowance.take(job.payloadBytes))
     chosen.push(...next)
     // A group whose first payload does not fit keeps its turn for the next request.
-    if (next.length > 0) groups.endTurn(group)
-    if (next.length < share) break
-    turns.set(group, { count: count + share, last: next.at(-1)! })
+    if (next.length > 0) {
+      groups.endTurn(group)
+      turns.set(group, { count: count + next.length, last: next.at(-1)! })
+    }
+    if (allowance.isFull) break
   }
   const wakeMs = groups.wake(monotonicMs)
-  allowance.retryMs = turnCount === TURNS_MAX ? 0 : wakeMs
+  allowance.retryMs = Math.min(allowance.retryMs, turnCount >= TURNS_MAX ? 0 : wakeMs)
   return chosen
 }
 

@@ -1,0 +1,174 @@
+import { beforeEach, describe, expect, it } from 'vitest'
+import {
+  change,
+  counts,
+  enqueue,
+  enqueueCommand,
+  fixture,
+  idsOf,
+  MINUTE,
+  many,
+  put,
+  queue,
+  queueState,
+  replyOf,
+  report,
+  scan,
+  show,
+  startQueue,
+  take,
+  takeCommand,
+} from '../../../../test/support/fixtures/queue-fixture.ts'
+import { TEXTS_MAX } from './text-table.ts'
+
+beforeEach(() => startQueue())
+
+describe('jobs with names', () => {
+  it('start by priority and age across names, and only on a worker with the handler', () => {
+    const [a, b, unnamed, c, urgent] = enqueue(
+      { name: 'a' },
+      { name: 'b' },
+      {},
+      { name: 'c' },
+      { name: 'c', priority: 9 },
+    )
+    fixture.restart()
+    expect(idsOf(take({ names: ['c', 'a'] }))).toEqual([urgent, a, c])
+    expect(idsOf(take({ names: [''] }))).toEqual([unnamed])
+    expect(take()).toMatchObject([{ id: b, name: 'b', attempt: 1 }])
+  })
+
+  it('pass thousands of groups that have no handler', () => {
+    for (let batch = 0; batch < 4; batch++)
+      enqueue(...many(1_000).map((_, index) => ({ name: 'new', group: `${batch} ${index}` })))
+    const ids = enqueue({ name: 'old', group: '3 999' }, { name: 'old' })
+    expect(idsOf(take({ names: ['old'] }))).toEqual(ids)
+  })
+
+  it('reach a waiting worker behind many that lack the handler', () => {
+    for (let index = 0; index < 50; index++)
+      fixture.submit(takeCommand({ names: [`old ${index}`], waitMs: 1_000 }))
+    fixture.submit(takeCommand({ names: ['new'], owner: 'upgraded', waitMs: 1_000 }))
+    expect(show(enqueue({ name: 'new' })[0]).owner).toBe('upgraded')
+  })
+
+  it('show that they lack a handler, and stall a queue whose other jobs run', () => {
+    const [id] = enqueue({ name: 'new' })
+    fixture.pass(MINUTE + 1_000)
+    enqueue({ name: 'old' })
+    take({ names: ['old'] })
+    expect(show(id)).toMatchObject({ state: 'waiting', attempt: 0, waiting_reason: 'no-handler' })
+    expect(queueState().status).toMatchObject({ unhandledCount: 1, isStalled: true })
+    take({ names: ['new'], owner: 'upgraded' })
+    expect(queueState().status).toMatchObject({ unhandledCount: 0, isStalled: false })
+  })
+
+  it('are listed and have their errors grouped by name', () => {
+    const [, b] = enqueue({ name: 'a' }, { name: 'b' })
+    report('fail', take(), { isRetryable: false })
+    expect(scan({ name: 'b' }).jobs.map(({ job }) => job.id)).toEqual([b])
+    expect(scan({ name: 'c' }).jobs).toEqual([])
+    expect(fixture.query({ kind: 'list-errors', queue, name: 'b' })).toMatchObject({
+      failedCount: 1,
+      errors: [{ count: 1 }],
+    })
+  })
+
+  it('are limited in their number of names, until the jobs of one are gone', () => {
+    const [first] = enqueue(...many(TEXTS_MAX).map((_, index) => ({ name: `name ${index}` })))
+    expect(fixture.execute(enqueueCommand({ name: 'more' }))).toMatchObject({ reason: 'too-many-names' })
+    change('delete', first)
+    enqueue({ name: 'more' })
+    fixture.restart()
+    expect(take({ names: ['name 0'] })).toEqual([])
+    expect(take({ names: ['more'] })).toMatchObject([{ name: 'more' }])
+  })
+})
+
+it("applies a job's retry policy over that of its queue", () => {
+  put({ retry: { attempts: 1, delay_ms: 0 } })
+  const [own] = enqueue({ retry: { attempts: 2 } }, {})
+  report('fail', take())
+  expect(idsOf(take())).toEqual([own])
+})
+
+describe('a debounced job', () => {
+  const debounced = (payload: string, delayMs = 0) => ({
+    deduplicationId: 'acme',
+    debounces: true,
+    payload,
+    delayMs,
+  })
+
+  it('replaces the payload and restarts the delay of a job that has not started', () => {
+    const [id] = enqueue(debounced('1', 1_000))
+    fixture.pass(900)
+    expect(enqueue(debounced('2'), debounced('3', 1_000))).toEqual([id, id])
+    fixture.pass(900)
+    expect(show(id)).toMatchObject({ state: 'delayed', payload: 3, deduplication_id: 'acme' })
+  })
+
+  it.each(['complete', 'fail', 'delete'] as const)(
+    'runs once after a running job, which ends with %s',
+    (end) => {
+      const [first] = enqueue(debounced('1'))
+      const running = take()
+      const [second] = enqueue(debounced('2'), debounced('3'))
+      fixture.restart()
+      expect(enqueue(debounced('4'))).toEqual([second])
+      expect([take(), show(second).waiting_reason]).toEqual([[], 'debounced'])
+      if (end === 'delete') change(end, first)
+      else report(end, running, { isRetryable: false })
+      expect([idsOf(take()), show(second).payload]).toEqual([[second], 4])
+      expect(change('retry', first).kind).toBe('job-rejected')
+    },
+  )
+
+  it('is not a duplicate of a finished job', () => {
+    enqueue(debounced('1'))
+    report('complete', take())
+    enqueue(debounced('2'))
+    expect(counts()).toMatchObject({ completed: 1, waiting: 1 })
+  })
+
+  it('is found and cancelled by its deduplication ID, with the running job', () => {
+    const [first] = enqueue(debounced('1'))
+    take()
+    const [second] = enqueue(debounced('2'), {})
+    expect(scan({ deduplicationId: 'acme' }).jobs.map(({ job }) => job.id)).toEqual([second, first])
+    const command = { queue, deduplicationId: 'acme', ids: [], state: undefined, next: null, end: 0 }
+    expect(
+      replyOf('jobs-changed', fixture.execute({ kind: 'change-jobs', action: 'cancel', ...command }))
+        .changedCount,
+    ).toBe(2)
+    expect([show(first).stopping, show(second).state]).toEqual([true, 'cancelled'])
+  })
+})
+
+describe('jobs that kill their worker', () => {
+  it.each([1, 3])('fail alone (attempts: %i)', (attempts) => {
+    put({ retry: { attempts, delay_ms: 0 } })
+    enqueue(...many(20).map((_, index) => ({ name: index % 7 === 3 ? 'fatal' : 'healthy' })))
+    for (let life = 0; life < 60; life++) {
+      const jobs = take({ owner: `worker ${life}`, countMax: 10 })
+      if (jobs.some(({ name }) => name === 'fatal')) fixture.pass(31_000)
+      else report('complete', jobs)
+    }
+    expect(counts()).toMatchObject({ completed: 17, failed: 3 })
+  })
+
+  it('get a worker for themselves, without stopping the queue for a long job', () => {
+    const [suspect] = enqueue({}, {})
+    take()
+    fixture.pass(31_000)
+    take()
+    enqueue(...many(5))
+    const busy = { owner: 'busy', countMax: 1, leaseMs: 60 * MINUTE }
+    const long = take(busy)
+    fixture.pass(31_000)
+    expect([show(suspect).waiting_reason, take(busy)]).toEqual(['isolated', []])
+    fixture.pass(31_000)
+    expect(report('complete', [...long, ...take(busy)])).toHaveLength(2)
+    expect([idsOf(take({ owner: 'busy' })), take(busy)]).toEqual([[suspect], []])
+  })
+})
