@@ -37,6 +37,7 @@ import { SegmentIndexCache } from '../log/segment-index-cache.ts'
 import { SegmentSummaryStore } from '../log/segment-summary-store.ts'
 import type { TailCache } from '../log/tail-cache.ts'
 import type { RecoveryReport } from '../recovery/log-loader.ts'
+import { removeHeldEntries } from '../wal/held-entries.ts'
 import { replayWal } from '../wal/wal-replay.ts'
 import { type WalLimits, WriteAheadLog } from '../wal/write-ahead-log.ts'
 import { checkDirectoryFormat, ensureFormatFile } from './directory-format.ts'
@@ -368,6 +369,11 @@ export class DataDirectory {
       // Rename first: startup would import a partition directory that the journal no longer lists.
       await this.#operations.retryOnExhaustion(() => fileSystem.rename(log.path, target), target)
       await this.#operations.retryOnExhaustion(this.#syncDirectory, target)
+      if (group.damagedFrom !== null)
+        await this.#operations.retryOnExhaustion(
+          () => removeHeldEntries(fileSystem, this.path, group.ref),
+          target,
+        )
       return journal.append({ type: 'delete', ref: log.group.ref })
     })
     await journal.durable(lsn)

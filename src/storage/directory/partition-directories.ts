@@ -1,12 +1,11 @@
 import type { Uuid } from '../../base/uuid.ts'
 import { hasOtherVoters } from '../../raft/model/term-marks.ts'
-import { isDeletedPartitionName } from '../files/file-names.ts'
+import { isDeletedPartitionName, PARTITION_METADATA_NAME } from '../files/file-names.ts'
 import { type FileSystem, replaceFileAtomically } from '../files/file-system.ts'
 import type { JournalGroup } from '../journal/journal-record.ts'
 import type { LogContext } from '../log/log-context.ts'
+import { removeHeldEntries } from '../wal/held-entries.ts'
 import { formatPartitionMetadata } from './checkpoint-files.ts'
-
-const PARTITION_METADATA_NAME = 'partition.metadata'
 
 /**
  * Creates a partition directory with Kafka's `partition.metadata` file. The caller must fsync the parent
@@ -40,6 +39,7 @@ export async function handleMissingPartitions(
     const { ref, topic, partition, topicId } = group
     const directory = `${path}/${name}`
     if (deleted.some((deletedName) => isDeletedPartitionName(deletedName, topic, partition))) {
+      await removeHeldEntries(fileSystem, path, ref)
       journal.append({ type: 'delete', ref })
       continue
     }

@@ -108,6 +108,22 @@ it('encrypts a file in which a full disk ended the first write', async () => {
   expect(disk.peek(PATH).includes('marker')).toBe(false)
 })
 
+it('appends without a sync after a rewrite has reached the end of the file', async () => {
+  const { disk, fileSystem } = await restarted()
+  const file = await fileSystem.open(PATH, 'update')
+  let syncCount = 0
+  disk.onOperation = ({ kind }) => {
+    if (kind === 'sync') syncCount++
+    return null
+  }
+  for (let position = 0; position < 30_000; position += 3000) {
+    await writeFully(file, [CONTENT.subarray(0, 3000)], position)
+    const stored = (await readFileIfExists(encryptSegments(disk, keys, randomBytes), PATH))!
+    expect(stored.equals(Buffer.alloc(Math.max(9000, position + 3000), 'marker'))).toBe(true)
+  }
+  expect(syncCount).toBe(3)
+})
+
 it('does not let a failed fsync of the header be retried', async () => {
   const { disk, fileSystem } = await restarted()
   const file = await fileSystem.open(PATH, 'update')

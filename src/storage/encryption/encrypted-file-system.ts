@@ -127,5 +127,6 @@ function encryptedFile(file: OpenFile, cipher: SegmentCipher): OpenFile {
     byteLength: () => cipher.byteLength(file),
     close: () => file.close(),
     isAppendable: () => cipher.isAppendable,
+    isEncrypted: () => cipher.isEncrypted(file),
   }
 }

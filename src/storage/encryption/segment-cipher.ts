@@ -117,6 +117,11 @@ export class SegmentCipher {
     if (this.#own !== null && !streams?.at(-1)?.salt.equals(this.#own.salt)) this.#own = null
   }
 
+  async isEncrypted(file: OpenFile): Promise<boolean> {
+    if (!this.#isLoaded) await this.#changes.run(() => this.#load(file))
+    return this.#streams !== null
+  }
+
   async byteLength(file: OpenFile): Promise<number> {
     if (!this.#isLoaded) await this.load(file)
     return this.plainLength(await file.byteLength())
@@ -210,7 +215,10 @@ export class SegmentCipher {
     if (own !== null && (own.unusedFrom === position || isRetry(own, bytes, position))) {
       own.unusedFrom = end
       own.failed = null
-      if (end > last!.end) await this.#storeStreams(file, streams.with(-1, { ...last!, end }))
+      if (end <= last!.end) return own
+      // An open end saves later appends a sync of the header.
+      const streamEnd = end >= (await this.byteLength(file)) ? OPEN_END : end
+      await this.#storeStreams(file, streams.with(-1, { ...last!, end: streamEnd }))
       return own
     }
     const isAtEnd = end >= (await this.byteLength(file))

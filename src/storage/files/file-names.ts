@@ -103,9 +103,11 @@ export function baseName(path: string): string {
 /** The last known addresses of the other brokers. Only a member of a cluster has this file. */
 export const ADDRESS_BOOK_NAME = 'peer-addresses.json'
 
-/** The start of the name of a write-ahead log file in a data directory. Its salt follows in hex. */
+export const PARTITION_METADATA_NAME = 'partition.metadata'
+
+/** The start of the name of a write-ahead log file in a data directory. */
 export const WAL_PREFIX = 'wal.'
 
 export function isWalName(name: string): boolean {
-  return /^wal\.[0-9a-f]{32}$/.test(name)
+  return /^wal\.([0-9a-f]{32}|held\.\d+)$/.test(name)
 }

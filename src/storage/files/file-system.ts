@@ -105,6 +105,8 @@ export interface OpenFile {
    * encryption key. Also works after `close`. Default: true.
    */
   readonly isAppendable?: (() => boolean) | undefined
+  /** Resolves to whether a write would be encrypted. Default: false. */
+  readonly isEncrypted?: (() => Promise<boolean>) | undefined
   /**
    * Writes bytes that were just read at `position`, so that the next fsync includes them. A crash never damages them. Do not
    * pass other bytes: an encrypted file would reuse a key stream. Default: `writeFully`.
@@ -150,6 +152,7 @@ export function wrapFile(inner: OpenFile, overrides: Partial<OpenFile>): OpenFil
     byteLength: () => inner.byteLength(),
     close: () => inner.close(),
     isAppendable: inner.isAppendable,
+    isEncrypted: inner.isEncrypted,
     readStored: inner.readStored,
     writeBack: inner.writeBack,
     decodeCached: inner.decodeCached,

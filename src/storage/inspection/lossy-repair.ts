@@ -29,6 +29,7 @@ import { createEmptyBatches } from '../log/empty-batches.ts'
 import { removeSnapshotsAfter } from '../log/log-snapshots.ts'
 import { toNonTransactionalBatch } from '../log/non-transactional-batch.ts'
 import { findValidBatches, isZeroFilledFrom, scanSegment } from '../recovery/segment-scan.ts'
+import { removeHeldEntries } from '../wal/held-entries.ts'
 import { otherVotersOf } from './force-single-voter.ts'
 import {
   listSegments,
@@ -136,6 +137,7 @@ class LossyRepair {
    * @throws StorageError on I/O errors.
    */
   async accept(): Promise<void> {
+    if (this.lostRanges.length > 0) await removeHeldEntries(this.#fileSystem, this.directory, this.group.ref)
     if (this.isMissing) {
       await createPartitionDirectory(this.#fileSystem, this.#target.path, this.group.topicId)
       await this.#fileSystem.syncDirectory(this.directory)

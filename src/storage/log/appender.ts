@@ -480,7 +480,7 @@ export class Appender implements WalClient {
   #appendToWal(buffers: readonly Buffer[], bytes: number, endOffset: number): boolean {
     const { wal, group } = this.#options
     const { baseOffset } = this.#segment
-    // The first write also stores the encryption header. If that were torn, a replay would write plaintext.
+    // The first write also stores the encryption header. If that were torn, a replay could not restore it.
     if (this.#writtenPosition === 0 && this.#options.fileSystem.cipher !== undefined) return false
     if (bytes === 0 || bytes >= OVERLAP_BYTES_MIN || !this.#isCovered || !wal.admit(this)) return false
     const append = {

@@ -7,7 +7,7 @@ import {
 import { comparePositions, type LogPosition } from '../../raft/model/log-position.ts'
 import type { EpochStart } from '../../raft/model/term-marks.ts'
 import { throwIfEncryptedSegment } from '../encryption/unencrypted-directory.ts'
-import { isCorruptOrUnreadable, StorageError } from '../files/storage-error.ts'
+import { ignoreResourceExhaustion, isCorruptOrUnreadable, StorageError } from '../files/storage-error.ts'
 import type { JournalGroup } from '../journal/journal-record.ts'
 import { walkHeadersAndMarkers } from '../log/batch-header-scan.ts'
 import { Log } from '../log/log.ts'
@@ -364,9 +364,9 @@ export class LogLoader {
         ? { position: 0, error: 'bad-offset' as const }
         : await this.#scanSegment(segment, start, fileBytes, this.#segments[index + 1]?.baseOffset)
       this.#scannedBytes += result.position - start
+      const { group } = this.#request
       // A killed process may have truncated or removed files in the page cache only.
-      const isUnsynced =
-        result.position > start || (this.#request.group?.pendingTruncationOffset ?? null) !== null
+      const isUnsynced = result.position > start || group === null || group.pendingTruncationOffset !== null
       this.#needsDirectorySync ||= isUnsynced || result.position === 0
       if (result.error !== null) return this.#handleScanError(index, result.position, result.error)
       if (isUnsynced) await segment.file.sync()
@@ -524,7 +524,9 @@ export class LogLoader {
     const { group } = this.#request
     if (group === null || group.pendingTruncationOffset !== null) return
     const change = { keep: this.#endPosition(last), append: [], truncatesBatches: true, keepsClaim: true }
-    await journal.durableUnlessFull(journal.append({ type: 'marks', ref: group.ref, ...change }))
+    const lsn = journal.append({ type: 'marks', ref: group.ref, ...change })
+    // The truncation may free the disk space that the journal waits for.
+    await journal.durableUnlessFull(lsn).catch(ignoreResourceExhaustion)
   }
 
   /** Deletes the segments from `index` on, and makes the preceding segment active. */

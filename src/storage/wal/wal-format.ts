@@ -42,9 +42,11 @@ export interface WalEntry {
   readonly position: number
 }
 
-/** An entry that was read from a WAL file. The entries of a summary have no bytes. */
+/** An entry that was read from a WAL file. An entry that repeats the place of an earlier one has no bytes. */
 export interface StoredEntry extends WalEntry {
   readonly bytes: Buffer
+  /** Whether the round was encrypted. The segment was then encrypted too. */
+  readonly isEncrypted: boolean
 }
 
 /** A round that passed its checksum. */
@@ -126,8 +128,12 @@ export class RoundEncoder {
  * Returns the valid rounds in the contents of the WAL file at `path`, including those after damage. Decrypts in place.
  * @throws StorageError `unsupported-format` if a round's key is missing
  */
-export function decodeRounds(path: string, bytes: Buffer, cipher: BlockCipher | undefined): StoredRound[] {
-  const salt = Buffer.from(path.slice(-2 * SALT_BYTES), 'hex')
+export function decodeRounds(
+  path: string,
+  bytes: Buffer,
+  cipher: BlockCipher | undefined,
+  salt: Buffer = Buffer.from(path.slice(-2 * SALT_BYTES), 'hex'),
+): StoredRound[] {
   const rounds: StoredRound[] = []
   for (let position = 0; position + ROUND_HEADER_BYTES <= bytes.length; position += PAGE_BYTES) {
     if (bytes[position] !== salt[0] || salt.compare(bytes, position, position + SALT_BYTES) !== 0) continue
@@ -137,7 +143,8 @@ export function decodeRounds(path: string, bytes: Buffer, cipher: BlockCipher | 
     const number = readInt64(round, 24)
     const flags = readInt32(round, 36)
     const body = round.subarray(ROUND_HEADER_BYTES)
-    if (flags & ENCRYPTED) {
+    const isEncrypted = (flags & ENCRYPTED) !== 0
+    if (isEncrypted) {
       if (cipher === undefined)
         throw new StorageError(
           'unsupported-format',
@@ -146,13 +153,18 @@ export function decodeRounds(path: string, bytes: Buffer, cipher: BlockCipher | 
         )
       cipher.apply(readInt32(round, 32) >>> 0, salt, number, body)
     }
-    rounds.push({ number, position, hasSummary: (flags & HAS_SUMMARY) !== 0, entries: decodeEntries(body) })
+    rounds.push({
+      number,
+      position,
+      hasSummary: (flags & HAS_SUMMARY) !== 0,
+      entries: decodeEntries(body, isEncrypted),
+    })
     position += alignToPage(round.length) - PAGE_BYTES
   }
   return rounds
 }
 
-function decodeEntries(body: Buffer): StoredEntry[] {
+function decodeEntries(body: Buffer, isEncrypted: boolean): StoredEntry[] {
   const entries: StoredEntry[] = []
   for (let at = 0; at < body.length; ) {
     const end = at + ENTRY_HEADER_BYTES + (readInt32(body, at + 28) >>> 0)
@@ -165,6 +177,7 @@ function decodeEntries(body: Buffer): StoredEntry[] {
       partition: readInt32(body, at + 32),
       topicId: body.toString('latin1', at + 36, at + ENTRY_HEADER_BYTES) as Uuid,
       bytes: body.subarray(at + ENTRY_HEADER_BYTES, end),
+      isEncrypted,
     })
     at = end
   }

@@ -7,13 +7,17 @@ import {
   openDirectory,
   readAll,
 } from '../../../test/support/fixtures/storage.ts'
-import { settled } from '../../../test/support/runtime/wait.ts'
+import { advanceUntilSettled, settled } from '../../../test/support/runtime/wait.ts'
+import { ManualEnvironment } from '../../base/environment.ts'
 import { uuidFromRandom } from '../../base/uuid.ts'
 import { replicaIdOf } from '../../raft/model/replica-id.ts'
+import { createPartitionDirectory } from '../directory/partition-directories.ts'
 import { HEADER_BYTES, STREAMS_MAX } from '../encryption/segment-header.ts'
-import { withFile, writeFileAndSync } from '../files/file-system.ts'
+import { deletedPartitionName } from '../files/file-names.ts'
+import { type FileSystem, withFile, writeFileAndSync } from '../files/file-system.ts'
 import { MemoryFileSystem } from '../files/memory-file-system.ts'
 import { replayWalOffline } from '../inspection/inspection-target.ts'
+import { planLossyRepairs } from '../inspection/lossy-repair.ts'
 import { listWalFiles } from './wal-replay.ts'
 
 const SEGMENT = '/data/t-0/00000000000000000000.log'
@@ -107,15 +111,112 @@ it('keeps the appends that directly follow a clean shutdown', async () => {
   expect((await openDirectory(disk.crash())).get('t', 0)!.endOffset).toBe(4)
 })
 
-it.each([
-  ['crash', true],
-  ['kill', false],
-] as const)('verifies a directory that was missing during the replay after a %s', async (end, isDamaged) => {
-  const disk = (await start()).disk[end]()
-  await disk.rename('/data/t-0', '/aside')
+describe.each(['missing', 'an empty mount point'])('a partition directory that is %s', (state) => {
+  async function crashAndMove(keyStreams?: KeyStreamMonitor) {
+    const { disk: first, log } = await start(keyStreams)
+    const batch = append(log)
+    await log.flushAll()
+    const disk = first.crash()
+    await disk.rename('/data/t-0', '/data/aside')
+    if (state !== 'missing') await disk.makeDirectory('/data/t-0')
+    await disk.syncDirectory('/data')
+    return { disk, batch }
+  }
+
+  async function expectRestored(disk: FileSystem): Promise<void> {
+    if (state !== 'missing') await disk.removeDirectory('/data/t-0')
+    await disk.rename('/data/aside', '/data/t-0')
+    const { damage, endOffset } = (await openDirectory(disk)).get('t', 0)!
+    expect([damage, endOffset, await listWalFiles(disk, '/data')]).toEqual([null, 4, []])
+  }
+
+  it('gets its records when it is back, and they stay encrypted meanwhile', async () => {
+    const keyStreams = new KeyStreamMonitor()
+    const { disk, batch } = await crashAndMove(keyStreams)
+    for (let count = 0; count < 2; count++) await (await openDirectory(keyStreams.encrypt(disk))).close()
+    for (const path of await listWalFiles(disk, '/data')) expect(disk.peek(path).includes(batch)).toBe(false)
+    await expectRestored(keyStreams.encrypt(disk.crash()))
+  })
+
+  it.each(['crash', 'kill'] as const)(
+    'keeps its records after a %s at any step of the replay',
+    async (end) => {
+      for (let stepsMax = 0, isDone = false; !isDone; stepsMax++) {
+        const { disk } = await crashAndMove()
+        let stepCount = 0
+        isDone = await new Promise<boolean>((resolve) => {
+          disk.delay = () => (stepCount++ < stepsMax ? Promise.resolve() : new Promise(() => resolve(false)))
+          void openDirectory(disk).then(() => resolve(true))
+        })
+        const next = disk[end]()
+        await openDirectory(next)
+        await expectRestored(next.crash())
+      }
+    },
+  )
+
+  it('leaves no records after its deletion', async () => {
+    const { disk } = await crashAndMove()
+    const directory = await openDirectory(disk)
+    await directory.deletePartition(directory.get('t', 0)!)
+    expect(await listWalFiles(disk.crash(), '/data')).toEqual([])
+  })
+
+  it('leaves no records after the operator accepts the loss', async () => {
+    const { disk } = await crashAndMove()
+    await replayWalOffline(disk, '/data', true)
+    for (const repair of await planLossyRepairs(disk, '/data')) await repair.accept()
+    const next = disk.crash()
+    expect(await listWalFiles(next, '/data')).toEqual([])
+    const { damage, endOffset } = (await openDirectory(next)).get('t', 0)!
+    expect([damage, endOffset]).toEqual([null, 4])
+  })
+})
+
+it('keeps no records of a partition whose deletion was interrupted', async () => {
+  const disk = (await start()).disk.crash()
+  await disk.rename('/data/t-0', `/data/${deletedPartitionName('t', 0, '0'.repeat(32))}`)
+  expect([(await openDirectory(disk)).logs.size, await listWalFiles(disk, '/data')]).toEqual([0, []])
+})
+
+it('writes no plaintext to a segment whose encryption header was destroyed', async () => {
+  const keyStreams = new KeyStreamMonitor()
+  const disk = (await start(keyStreams)).disk.crash()
+  disk.poke(SEGMENT, 0, Buffer.alloc(HEADER_BYTES))
+  const { damage, replica } = (await openDirectory(keyStreams.encrypt(disk))).get('t', 0)!
+  keyStreams.check()
+  expect([damage?.kind, replica.claim?.offset]).toEqual(['corrupt', 3])
+})
+
+it('restores a plain segment if encryption is enabled after the crash, and continues in an encrypted one', async () => {
+  const keyStreams = new KeyStreamMonitor()
+  const disk = (await start()).disk.crash()
+  const log = (await openDirectory(keyStreams.encrypt(disk), { walLimits })).get('t', 0)!
+  for (let count = 0; count < 3; count++) await appendFlushed(log)
+  expect((await openDirectory(keyStreams.encrypt(disk.crash()))).get('t', 0)!.endOffset).toBe(6)
+})
+
+it('waits for disk space to record the removal of a torn write', async () => {
+  const disk = (await start()).disk.kill()
+  disk.poke(SEGMENT, disk.peek(SEGMENT).length, Buffer.from('torn'))
+  let failureCount = 0
+  disk.onOperation = ({ kind, path }) => {
+    if (kind === 'unlink' && path.includes('/wal.')) failureCount = 3
+    return kind === 'write' && path === JOURNAL && failureCount-- > 0 ? 'no-space' : null
+  }
+  const environment = new ManualEnvironment()
+  const { recoveryReports } = await advanceUntilSettled(environment, openDirectory(disk, { environment }))
+  expect(recoveryReports).toMatchObject([{ outcome: 'truncated', endOffset: 3 }])
+})
+
+it('syncs an imported segment that a killed recovery has emptied in the page cache', async () => {
+  const disk = new MemoryFileSystem()
   await (await openDirectory(disk)).close()
-  await disk.rename('/aside', '/data/t-0')
-  expect((await openDirectory(disk)).get('t', 0)!.damage !== null).toBe(isDamaged)
+  await createPartitionDirectory(disk, '/data/t-0', OTHER_ID)
+  await writeFileAndSync(disk, SEGMENT, Buffer.from('torn'))
+  await withFile(disk, SEGMENT, 'update', (file) => file.truncate(0))
+  await openDirectory(disk)
+  expect(disk.crash().peek(SEGMENT)).toHaveLength(0)
 })
 
 it('writes no plaintext to a segment whose encryption header was torn', async () => {

@@ -1,11 +1,13 @@
 import { getOrCreate } from '../../base/collections.ts'
 import { TimeSlice } from '../../base/time-slice.ts'
 import type { Uuid } from '../../base/uuid.ts'
+import { hasOtherVoters } from '../../raft/model/term-marks.ts'
 import { throwIfEncryptedSegment } from '../encryption/unencrypted-directory.ts'
 import type { DiskContext } from '../files/disk-space-monitor.ts'
 import {
   formatFileOffset,
   isWalName,
+  PARTITION_METADATA_NAME,
   parentDirectory,
   parseFileOffset,
   parsePartitionName,
@@ -24,7 +26,8 @@ import {
 } from '../files/storage-error.ts'
 import type { Journal } from '../journal/journal.ts'
 import type { JournalGroup } from '../journal/journal-record.ts'
-import { decodeRounds, PAGE_BYTES, type StoredEntry, type StoredRound } from './wal-format.ts'
+import { heldPath, isHeldPath, writeHeldEntries } from './held-entries.ts'
+import { decodeRounds, PAGE_BYTES, SALT_BYTES, type StoredEntry, type StoredRound } from './wal-format.ts'
 
 /** A power failure leaves one run of a segment to restore. More are damage, and must not use up its key streams. */
 const NEW_KEY_STREAMS_MAX = 8
@@ -52,7 +55,7 @@ interface ReplayOptions {
   readTopicId?(name: string): Promise<Uuid | null>
 }
 
-/** Returns the paths of the WAL files in a data directory. A clean shutdown leaves none. */
+/** Returns the paths of the WAL files in a data directory. A clean shutdown leaves only held files. */
 export async function listWalFiles(fileSystem: FileSystem, directory: string): Promise<string[]> {
   return (await fileSystem.list(directory)).filter(isWalName).map((name) => `${directory}/${name}`)
 }
@@ -62,7 +65,8 @@ export async function listWalFiles(fileSystem: FileSystem, directory: string): P
  * opened, with the directory's lock. It can be interrupted and repeated.
  *
  * If rounds are damaged, the journal records how far each log may have acknowledged. Log recovery then verifies the segment,
- * and treats what is missing like any other lost records.
+ * and treats what is missing like any other lost records. The entries of an absent partition without other replicas move
+ * to a held file, for a later replay.
  * @throws StorageError `corrupt` if it is unknown which logs a damaged round covered
  */
 export async function replayWal(
@@ -70,11 +74,12 @@ export async function replayWal(
   directory: string,
   options: ReplayOptions,
 ): Promise<void> {
-  const { fileSystem, environment, journal, logger, health } = context
+  const { fileSystem, environment, journal, logger } = context
   const paths = await listWalFiles(fileSystem, directory)
   if (paths.length === 0) return
+  const sharedPaths = paths.filter((path) => !isHeldPath(path))
   // A version without a WAL, or a repeated copy of the directory, has left these files. The segments may have changed since.
-  const files = journal.endsWithCleanShutdown ? [] : await readFiles(fileSystem, paths)
+  const files = journal.endsWithCleanShutdown ? [] : await readFiles(fileSystem, sharedPaths)
   const damage = findDamage(files)
   if (damage !== null) {
     const { path, position, isAttributed } = damage
@@ -85,7 +90,11 @@ export async function replayWal(
       position,
     })
   }
-  const entries = files.flatMap(({ rounds }) => rounds).flatMap((round) => round.entries)
+  const held = await readHeldEntries(fileSystem, paths.filter(isHeldPath), journal)
+  const entries = files
+    .flatMap(({ rounds }) => rounds)
+    .flatMap((round) => round.entries)
+    .concat(...held.values())
   const segments =
     journal.lastLsn === 0
       ? await groupWithoutJournal(entries, fileSystem, directory, options)
@@ -97,25 +106,52 @@ export async function replayWal(
       await throwIfEncryptedSegment(fileSystem, path)
     }),
   )
+  const toHold = new Map<string, StoredEntry[][]>()
   await forEachConcurrently([...segments], timeSlice, async ([path, segment]) => {
     if (damage !== null) requireVerification(journal, segment)
     const replay = () =>
       replaySegment(context, path, segment).catch(async (error: unknown) => {
-        // This lets the disk space monitor release its reserve.
-        if (isResourceExhaustion(error)) health.reportExhaustion(path, error.kind)
         if (isCorruptOrUnreadable(error)) return requireVerification(journal, segment)
         // The claim reveals a file that was lost, as opposed to deleted with its records.
         nullIfMissing(error)
-        // The operator may put the directory back, without the records that only the WAL had.
-        if ((await fileSystem.stat(parentDirectory(path))) === null) requireVerification(journal, segment)
+        if ((await fileSystem.stat(`${parentDirectory(path)}/${PARTITION_METADATA_NAME}`)) !== null) return
+        // The directory was moved, or its mount has failed. The operator may put it back.
+        requireVerification(journal, segment)
+        const { group } = segment
+        if (
+          group !== null &&
+          group.damagedFrom !== null &&
+          !hasOtherVoters(group.marks.last(), group.replicaId)
+        )
+          getOrCreate(toHold, heldPath(directory, group.ref), () => []).push(segment.entries)
       })
-    await retryOnExhaustion(environment, replay, () => !options.waitsForSpace)
-    health.clearExhaustion(path)
+    await retryWrite(context, path, options, replay)
   })
+  for (const [path, lists] of toHold)
+    await retryWrite(context, path, options, () =>
+      writeHeldEntries(context, path, held.has(path) ? null : lists.flat()),
+    )
+  if (toHold.size > 0) await fileSystem.syncDirectory(directory)
   await journal.durable(journal.lastLsn)
-  for (const path of paths) await fileSystem.unlink(path)
+  for (const path of paths) if (!toHold.has(path)) await fileSystem.unlink(path)
   await fileSystem.syncDirectory(directory)
   logger.info('write-ahead log replayed', { path: directory, segments: segments.size })
+}
+
+async function retryWrite(
+  { environment, health }: DiskContext,
+  path: string,
+  { waitsForSpace }: ReplayOptions,
+  write: () => Promise<void>,
+): Promise<void> {
+  const attempt = () =>
+    write().catch((error: unknown) => {
+      // This lets the disk space monitor release its reserve.
+      if (isResourceExhaustion(error)) health.reportExhaustion(path, error.kind)
+      throw error
+    })
+  await retryOnExhaustion(environment, attempt, () => !waitsForSpace)
+  health.clearExhaustion(path)
 }
 
 function unattributedDamageMessage(directory: string): string {
@@ -136,6 +172,18 @@ async function readFiles(fileSystem: FileSystem, paths: readonly string[]): Prom
   return files.sort((a, b) => (a.rounds[0]?.number ?? 0) - (b.rounds[0]?.number ?? 0))
 }
 
+/** Returns the entries of the valid held files, by path. A log that is no longer damaged may have changed since. */
+async function readHeldEntries(fileSystem: FileSystem, paths: readonly string[], journal: Journal) {
+  const held = new Map<string, readonly StoredEntry[]>()
+  for (const path of paths) {
+    const bytes = await withFile(fileSystem, path, 'read', readReadablePages)
+    const [round] = decodeRounds(path, bytes, fileSystem.cipher, Buffer.from(bytes.subarray(0, SALT_BYTES)))
+    if (round?.position === 0 && journal.groups.get(round.entries[0]!.ref)?.damagedFrom !== null)
+      held.set(path, round.entries)
+  }
+  return held
+}
+
 /** Reads a whole file. A bad sector reads as zeros. */
 async function readReadablePages(file: OpenFile): Promise<Buffer> {
   const bytes = Buffer.alloc(await file.byteLength())
@@ -147,19 +195,22 @@ async function readReadablePages(file: OpenFile): Promise<Buffer> {
 
 /**
  * Finds the last valid round that follows a lost one. A round starts only after the previous one is durable, so that loss
- * is not a torn write.
+ * is not a torn write. The next round shows the logs of one lost round, and a summary those of all.
  */
 function findDamage(files: readonly StoredFile[]) {
-  let damage: { path: string; position: number; isAttributed: boolean } | null = null
+  let damage: { path: string; position: number } | null = null
+  let isAttributed = true
   let previous: number | null = null
   for (const { path, rounds } of files)
     for (const { number, position, hasSummary } of rounds) {
-      if (previous === null ? position > 0 : number !== previous + 1)
-        damage = { path, position, isAttributed: false }
-      if (damage !== null && hasSummary) damage.isAttributed = true
+      if (previous === null ? position > 0 : number !== previous + 1) {
+        damage = { path, position }
+        isAttributed &&= previous === number - 2
+      }
+      isAttributed ||= hasSummary
       previous = number
     }
-  return damage
+  return damage && { ...damage, isAttributed }
 }
 
 /** Returns the entries by segment path, without those of deleted logs and earlier epochs. */
@@ -228,6 +279,9 @@ function replaySegment(
   segment: SegmentEntries,
 ): Promise<void> {
   return withFile(fileSystem, path, 'update', async (file) => {
+    // A file that has lost its encryption header passes for a plain one.
+    if (segment.entries.some(({ isEncrypted }) => isEncrypted) && !(await file.isEncrypted?.()))
+      return requireVerification(journal, segment)
     let keyStreamCount = 0
     for (const { position, parts } of contiguousRuns(segment.entries)) {
       if (keyStreamCount === NEW_KEY_STREAMS_MAX) {

@@ -70,6 +70,7 @@ export class WriteAheadLog {
   /** The latest append of each log that a replay could find. */
   readonly #latest = new Map<WalClient, WalAppend>()
   #appendsSinceSummary = 0
+  #previousAppends: readonly WalAppend[] = []
   /** The next round. */
   #appends: WalAppend[] = []
   #encoder = new RoundEncoder()
@@ -214,7 +215,8 @@ export class WriteAheadLog {
     this.#cachedTimer?.cancel()
     this.#cachedTimer = null
     if (this.#failedFile === null && health.failure === null) {
-      this.#addSummaryIfDue(encoder, appends.length)
+      this.#repeatPlaces(encoder, appends.length)
+      this.#previousAppends = appends
       const file = this.#current ?? this.#startFile()
       try {
         await file.write(encoder, ++this.#roundNumber)
@@ -234,15 +236,24 @@ export class WriteAheadLog {
     if (this.#isCheckpointUrgent) this.#checkpointPause.wake()
   }
 
-  /** A summary shows which logs a damaged round can have affected. It costs at most one entry header per append. */
-  #addSummaryIfDue(encoder: RoundEncoder, appendCount: number): void {
+  /**
+   * Shows a replay which logs a damaged round has affected: each round covers the previous one, and a summary covers all.
+   * Each of the two costs about one entry header per append.
+   */
+  #repeatPlaces(encoder: RoundEncoder, appendCount: number): void {
     this.#appendsSinceSummary += appendCount
-    if (this.#appendsSinceSummary < this.#latest.size) return
+    if (this.#appendsSinceSummary < this.#latest.size) {
+      for (const append of this.#previousAppends)
+        if (this.#latest.get(append.client) === append) encoder.add(append, [], 0)
+      return
+    }
     this.#appendsSinceSummary = 0
     encoder.addSummary(this.#latest.values())
   }
 
   #startFile(): WalFile {
+    // A replay cannot count the lost rounds at the start of the WAL, so the second round needs a summary.
+    this.#appendsSinceSummary = Infinity
     this.#current = this.#spare ?? new WalFile(this.#context, this.#directory)
     this.#spare = null
     this.#files.add(this.#current)
@@ -274,6 +285,7 @@ export class WriteAheadLog {
     for (const append of finished)
       if (this.#latest.get(append.client) === append) this.#latest.delete(append.client)
     if (this.#failedFile !== null && !this.#files.has(this.#failedFile)) this.#failedFile = null
+    if (this.isEmpty) this.#previousAppends = []
     if (this.isEmpty) [this.#encoder, this.#otherEncoder] = [new RoundEncoder(), new RoundEncoder()]
   })
 

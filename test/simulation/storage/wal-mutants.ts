@@ -50,6 +50,8 @@ export const WAL_MUTANTS: readonly Mutant[] = [
   ),
   mutant(4, 'a torn round is replayed', FORMAT, 'if (crc32c(round', 'if (false && crc32c(round'),
   mutant(4, 'damage passes for a torn write', REPLAY, '= findDamage(files)', '= null'),
+  mutant(4, 'a round does not repeat the previous one', WAL, 'of this.#previousAppends', 'of []'),
+  mutant(4, 'one round accounts for several lost ones', REPLAY, 'previous === number - 2', 'true'),
   mutant(5, 'a purge keeps the spare file', WAL, 'isPurge || file ===', 'file ==='),
   mutant(5, 'rounds are not encrypted', FILE, 'fileSystem.cipher', 'undefined'),
   mutant(

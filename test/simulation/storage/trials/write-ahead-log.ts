@@ -58,11 +58,11 @@ async function recoveredEnds(disk: MemoryFileSystem): Promise<(number | 'damaged
   return logs.map((log) => (log.damage === null ? log.endOffset : 'damaged'))
 }
 
-/** Writes one round for each of `partitions`, and overwrites a byte in the round at `damagedIndex`. */
-async function damageRound(partitions: readonly number[], damagedIndex: number): Promise<MemoryFileSystem> {
-  const { disk, logs, walFiles } = await start(3)
+/** Writes one round for each of `partitions`, and overwrites a byte in the rounds at `indexes`. */
+async function damageRound(partitions: readonly number[], ...indexes: number[]): Promise<MemoryFileSystem> {
+  const { disk, logs, walFiles } = await start(Math.max(...partitions) + 1)
   for (const partition of partitions) await appendFlushed(logs[partition]!)
-  disk.poke((await walFiles())[0]!, damagedIndex * PAGE_BYTES + 100, Buffer.from('x'))
+  for (const index of indexes) disk.poke((await walFiles())[0]!, index * PAGE_BYTES + 100, Buffer.from('x'))
   return disk
 }
 
@@ -141,11 +141,23 @@ const SCENARIOS: Record<string, () => Promise<void>> = {
   async 'a damaged round is harmless if its segment is intact'() {
     assert.deepEqual(await recoveredEnds((await damageRound([0, 1, 2, 2, 2, 2], 1)).kill()), [2, 2, 5])
   },
+  async 'the next round shows the logs of any one damaged round'() {
+    const partitions = [0, 1, 2, 3, 4]
+    for (const damaged of partitions.slice(0, -1))
+      assert.deepEqual(
+        await recoveredEnds((await damageRound(partitions, damaged)).crash()),
+        partitions.map((partition) => (partition === damaged ? 'damaged' : 2)),
+      )
+  },
+  async 'a summary shows the logs of consecutive damaged rounds'() {
+    const disk = (await damageRound([0, 1, 2, 3, 4, 4, 4], 2, 3)).crash()
+    assert.deepEqual(await recoveredEnds(disk), [2, 2, 'damaged', 'damaged', 4])
+  },
   async 'damage to unknown logs needs the operator'() {
-    const disk = (await damageRound([0, 1, 2], 1)).crash()
+    const disk = (await damageRound([0, 1, 2, 3, 4, 5, 6], 2, 3, 5)).crash()
     await assert.rejects(openDirectory(disk), /write-ahead log is corrupt.*--accept-loss/)
     await replayWalOffline(disk, '/data', true)
-    assert.deepEqual(await recoveredEnds(disk), [2, 1, 2])
+    assert.deepEqual(await recoveredEnds(disk), [2, 2, 1, 'damaged', 2, 'damaged', 2])
   },
   async 'a purge removes the records from the current and the spare file'() {
     const { directory, logs, appendToAll, walBytes } = await start(1)
