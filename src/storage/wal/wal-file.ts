@@ -1,6 +1,7 @@
 import type { DiskContext } from '../files/disk-space-monitor.ts'
 import { WAL_PREFIX } from '../files/file-names.ts'
 import { type OpenFile, syncDirectoryStrict, unlinkIfExists, writeFully } from '../files/file-system.ts'
+import { nullIfMissing } from '../files/storage-error.ts'
 import { type RoundEncoder, SALT_BYTES } from './wal-format.ts'
 
 /** A file doubles by at most this many zeros at a time. A write that overwrites them syncs no file metadata. */
@@ -43,10 +44,20 @@ export class WalFile {
   async recycle(): Promise<void> {
     const { fileSystem, environment } = this.#context
     const salt = environment.randomBytes(SALT_BYTES)
-    await fileSystem.rename(this.#pathOf(this.#salt), this.#pathOf(salt))
+    const renamed = await fileSystem.rename(this.#pathOf(this.#salt), this.#pathOf(salt)).catch(nullIfMissing)
+    if (renamed === null) {
+      // Another process has deleted the file. The next round creates a new one.
+      await this.close()
+      this.byteLength = 0
+    }
     this.#salt = salt
     this.position = 0
     await syncDirectoryStrict(fileSystem, this.#directory)
+  }
+
+  /** Resolves to whether the file has rounds that a replay would not find, because another process has deleted it. */
+  async isLost(): Promise<boolean> {
+    return this.position > 0 && (await this.#context.fileSystem.stat(this.#pathOf(this.#salt))) === null
   }
 
   /** Durably deletes the file. */

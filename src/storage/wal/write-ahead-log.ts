@@ -1,4 +1,4 @@
-import { assert } from '../../base/assert.ts'
+import { assert, rethrowAssertion } from '../../base/assert.ts'
 import type { Timer } from '../../base/environment.ts'
 import { coalesce, SerialQueue } from '../../base/serial-queue.ts'
 import { TimeSlice } from '../../base/time-slice.ts'
@@ -24,7 +24,7 @@ const LOGS_PER_FILE_UNIT = 256
 /** The time between the syncs of a checkpoint that is on schedule. It leaves most of the disk's IOPS to the rounds. */
 const CHECKPOINT_PAUSE_MS = 5
 const RATE_WINDOW_MS = 1000
-const IDLE_CHECK_MS = 10_000
+const CHECK_INTERVAL_MS = 10_000
 
 /** The thresholds of the write-ahead log. Simulations lower them. */
 export interface WalLimits {
@@ -91,7 +91,7 @@ export class WriteAheadLog {
   #failedFile: WalFile | null = null
   readonly #closing = new AbortController()
   #window = { startMs: 0, writeCount: 0 }
-  readonly #idleTask: PeriodicTask
+  readonly #checkTask: PeriodicTask
 
   constructor(
     context: WalContext,
@@ -103,7 +103,10 @@ export class WriteAheadLog {
     this.#directory = directory
     this.#fileSlots = fileSlots
     this.#limits = limits
-    this.#idleTask = new PeriodicTask(context.environment, IDLE_CHECK_MS, () => this.#stopIfIdle())
+    this.#checkTask = new PeriodicTask(context.environment, CHECK_INTERVAL_MS, () => {
+      this.#stopIfIdle()
+      return this.#replaceIfLost()
+    })
   }
 
   /** Whether the WAL has no records, in a file or on their way to one. */
@@ -171,7 +174,7 @@ export class WriteAheadLog {
   /** Deletes the files, unless the data directory has failed. Close all logs first. */
   async close(): Promise<void> {
     this.#closing.abort()
-    this.#idleTask.close()
+    this.#checkTask.close()
     this.#checkpointPause.wake()
     await this.purge()
     for (const file of this.#files) await file.close()
@@ -182,7 +185,7 @@ export class WriteAheadLog {
       const nowMs = this.#context.environment.monotonicMs()
       if (nowMs - this.#window.startMs > RATE_WINDOW_MS) this.#window = { startMs: nowMs, writeCount: 0 }
       this.#isActive = this.#window.writeCount >= this.#limits.writeRateMin
-      if (this.#isActive) this.#idleTask.start()
+      if (this.#isActive) this.#checkTask.start()
     }
     this.#window.writeCount++
   }
@@ -192,7 +195,19 @@ export class WriteAheadLog {
     this.#isActive = this.#window.writeCount > this.#limits.writeRateMin
     this.#window.writeCount = 0
     if (this.#isActive) return
-    this.#idleTask.stop()
+    this.#checkTask.stop()
+    void this.purge()
+  }
+
+  /** Writes to a deleted file succeed, but do not survive a power failure. */
+  async #replaceIfLost(): Promise<void> {
+    const file = this.#current
+    // Ignore disk errors: the next round detects them.
+    if (!(await file?.isLost().catch(rethrowAssertion)) || file !== this.#current) return
+    this.#context.logger.warn('another process deleted the write-ahead log; syncing its segments', {
+      path: this.#directory,
+      action: 'never delete wal.* files: they can hold the only durable copy of acknowledged records',
+    })
     void this.purge()
   }
 
