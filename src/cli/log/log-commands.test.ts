@@ -76,6 +76,15 @@ describe('log check', () => {
     expect(exitCode).toBe(0)
   })
 
+  it('explains that a replay needs disk space, and keeps the write-ahead log', async () => {
+    const { fileSystem, log } = await openTestLog()
+    for (let batch = 0; batch < 60; batch++) await appendFlushed(log)
+    const disk = fileSystem.crash()
+    disk.onOperation = ({ kind, path }) => (kind === 'write' && path === LOG ? 'no-space' : null)
+    await expect(check(disk)).rejects.toThrow('keep the wal.* files')
+    expect((await check(disk.kill())).out).toContain('60 records')
+  })
+
   it('replays an encrypted write-ahead log', async () => {
     const [io, disk, options] = [new FakeIo(), new MemoryFileSystem(), { dataKeyFile: '/key' }]
     await writeFileAndSync(disk, '/key', Buffer.from(randomBytes(32).toString('hex')))

@@ -4,7 +4,7 @@ import { nodeOfReplica } from '../../raft/model/replica-id.ts'
 import { checkDirectoryFormat } from '../../storage/directory/directory-format.ts'
 import { readMetaProperties } from '../../storage/directory/directory-identity.ts'
 import type { FileLock, FileSystem } from '../../storage/files/file-system.ts'
-import { StorageError } from '../../storage/files/storage-error.ts'
+import { isStorageError, StorageError } from '../../storage/files/storage-error.ts'
 import { CORRUPT_JOURNAL_ADVICE, isJournalPath } from '../../storage/inspection/corrupt-journal-advice.ts'
 import type { Finding, FindingKind, RepairAction } from '../../storage/inspection/finding.ts'
 import {
@@ -127,8 +127,14 @@ async function replayAfterCrash(
 ): Promise<void> {
   if (directory === null || (await listWalFiles(fileSystem, directory)).length === 0) return
   const withKeys = (await fileSystem.forDirectory?.(directory)) ?? fileSystem
+  const isReplayed = await replayWalOffline(withKeys, directory, acceptsLoss).catch((error: unknown) => {
+    if (!isStorageError(error, 'no-space')) throw error
+    throw new CliError(
+      `cannot replay the write-ahead log in ${directory}: the disk is full; free some space, but keep the wal.* files, which hold acknowledged records`,
+    )
+  })
   io.log(
-    (await replayWalOffline(withKeys, directory, acceptsLoss))
+    isReplayed
       ? 'the broker did not shut down cleanly: replayed its write-ahead log'
       : 'cannot replay the write-ahead log without an intact journal: after a power failure, the last records may be missing',
   )
