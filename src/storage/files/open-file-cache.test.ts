@@ -10,7 +10,7 @@ import {
   TOPIC_ID,
 } from '../../../test/support/fixtures/storage.ts'
 import { settled } from '../../../test/support/runtime/wait.ts'
-import { releaseSource } from '../../base/byte-source.ts'
+import { type ByteSource, releaseSource } from '../../base/byte-source.ts'
 import { ManualEnvironment } from '../../base/environment.ts'
 import type { DataDirectory } from '../directory/data-directory.ts'
 import type { Log } from '../log/log.ts'
@@ -85,6 +85,22 @@ describe('OpenFileCache with more logs than file descriptors', () => {
     expect(slots.peak).toBe(SLOTS)
   })
 
+  it('copies records while descriptors are scarce, so that one fetch can read all logs', async () => {
+    const { directory } = await opened(diskSlots(SLOTS))
+    const logs = await openLeaderLogs(directory, 2 * SLOTS)
+    for (const log of logs) await appendFlushed(log)
+    for (let fetch = 0; fetch < 2; fetch++) {
+      const sources: ByteSource[] = []
+      for (const log of logs) {
+        const read = await log.read(0, 1 << 20, 1, true)
+        if ('source' in read) sources.push(read.source)
+        expect(Buffer.isBuffer(sources.at(-1)!.parts[0])).toBe(sources.length > 6)
+      }
+      await appendFlushed(logs[SLOTS]!)
+      for (const source of sources) releaseSource(source)
+    }
+  })
+
   it('closes the files of idle logs', async () => {
     const slots = diskSlots(100)
     const { directory } = await opened(slots)
@@ -100,7 +116,7 @@ describe('OpenFileCache with more logs than file descriptors', () => {
 })
 
 it('keeps files open for readers, and fails other logs with no-descriptors until they are released', async () => {
-  const slots = diskSlots(SLOTS)
+  const slots = { ...diskSlots(SLOTS), cachedFilesMax: Number.POSITIVE_INFINITY }
   const { directory, environment } = await opened(slots)
   const logs = await openLeaderLogs(directory, SLOTS + 1)
   for (const log of logs) {

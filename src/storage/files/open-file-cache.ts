@@ -37,12 +37,16 @@ const WAIT_MS_MAX = 1000
  * burst.
  */
 const EVICTIONS_PER_TOUCH_MAX = 2
+/** The fraction of the cache that may be busy before descriptors are scarce. The write-ahead log keeps up to half busy. */
+const BUSY_FRACTION_MAX = 3 / 4
 
 /**
  * An LRU cache of the open segment files of a data directory. Busy files are never evicted. Unused files are
  * also closed periodically, so idle logs hold no file descriptors.
  */
 export class OpenFileCache {
+  /** The number of open files that are busy. Their holders update it. */
+  busyCount = 0
   readonly #fileSystem: FileSystem
   readonly #slots: FileDescriptorSlots
   readonly #holders = new Set<FileHolder>()
@@ -66,6 +70,11 @@ export class OpenFileCache {
   /** The number of open files, including evicted files that readers still use. */
   get count(): number {
     return this.#count
+  }
+
+  /** Whether so many files are busy that a response must not keep another one open. */
+  get isScarce(): boolean {
+    return this.busyCount > this.#slots.cachedFilesMax * BUSY_FRACTION_MAX
   }
 
   /**

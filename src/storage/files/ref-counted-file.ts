@@ -10,25 +10,25 @@ export class RefCountedFile {
   readonly file: OpenFile
   readonly #path: string
   readonly #onReadError: () => void
-  readonly #onIdle: () => void
+  readonly #onSharedChange: () => void
   readonly #onClose: () => void
   #refCount = 1
 
   /**
-   * Wraps an open file with a reference count of one. Calls `onReadError` when `read` fails, `onIdle` when
-   * the count drops to one, and `onClose` when it drops to zero.
+   * Wraps an open file with a reference count of one. Calls `onReadError` when `read` fails, `onSharedChange` when
+   * `isShared` changes, and `onClose` when the count drops to zero.
    */
   constructor(
     file: OpenFile,
     path: string,
     onReadError: () => void,
-    onIdle: () => void,
+    onSharedChange: () => void,
     onClose: () => void,
   ) {
     this.file = file
     this.#path = path
     this.#onReadError = onReadError
-    this.#onIdle = onIdle
+    this.#onSharedChange = onSharedChange
     this.#onClose = onClose
   }
 
@@ -50,12 +50,13 @@ export class RefCountedFile {
   retain(): void {
     assert(this.#refCount > 0, 'a closed file must not get a new reference')
     this.#refCount++
+    if (this.#refCount === 2) this.#onSharedChange()
   }
 
   release(): void {
     assert(this.#refCount > 0, "a file's reference count must not become negative")
     this.#refCount--
-    if (this.#refCount === 1) this.#onIdle()
+    if (this.#refCount === 1) this.#onSharedChange()
     if (this.#refCount > 0) return
     // A failed close loses no data, because everything that must be durable was already fsynced.
     this.file.close().catch(() => {})

@@ -46,10 +46,7 @@ import type { LogTailCache } from './tail-cache.ts'
 /** The largest read that is served from memory. For larger reads, sendfile from the page cache is cheaper. */
 const MEMORY_READ_BYTES_MAX = 65536
 const MEMORY_READ_BATCHES_MAX = 64
-/**
- * The size limit of a read from a file that has had a read error, since such reads are buffered in memory. A
- * single batch may exceed it.
- */
+/** The size limit of a read that is copied to memory (see `SegmentFile.allowsRegions`). A single batch may exceed it. */
 const BUFFERED_READ_BYTES_MAX = 1048576
 
 /** The offset, timestamp and leader epoch of a record that was looked up by timestamp. */
@@ -173,7 +170,8 @@ export class LogReader {
       end - from <= MEMORY_READ_BATCHES_MAX && byteLength <= MEMORY_READ_BYTES_MAX
         ? this.#cachedBuffers(from, end)
         : null
-    if (parts === null && first.segment.file.shared === null) return null
+    if (parts === null && (first.segment.file.shared === null || !first.segment.file.allowsRegions))
+      return null
     const source: ByteSource =
       parts === null
         ? { byteLength, parts: [first.segment.file.region(first.position, byteLength)] }
@@ -197,8 +195,8 @@ export class LogReader {
     if (fromOffset < this.#log.gapsEnd) return null
     const segment = this.#segmentOf(fromOffset)
     const { offsetIndex } = segment
-    const { shared, hasHadReadError } = segment.file
-    if (offsetIndex === null || shared === null || hasHadReadError) return null
+    const { shared, allowsRegions } = segment.file
+    if (offsetIndex === null || shared === null || !allowsRegions) return null
     const start = this.#cachedStartPosition(segment, offsetIndex, fromOffset)
     if (start < 0 || !segment.isRecent(start)) return null
     this.#touch(segment)
@@ -278,7 +276,7 @@ export class LogReader {
     shouldSkip: BatchSkipPredicate,
   ): Promise<LogReadResult | 'past-end'> {
     const fileEnd = this.#log.writtenBytes(segment)
-    const bytesMax = segment.file.hasHadReadError ? Math.min(maxBytes, BUFFERED_READ_BYTES_MAX) : maxBytes
+    const bytesMax = segment.file.allowsRegions ? maxBytes : Math.min(maxBytes, BUFFERED_READ_BYTES_MAX)
     const found = await this.#findBatch(segment, shared, offset, fileEnd, shouldSkip)
     if (found === null) return 'past-end'
     if (found.baseOffset > offset) this.#checkGap(segment, offset, found.position)
@@ -315,7 +313,7 @@ export class LogReader {
   /**
    * Creates the read result for the bytes from batch `first` to position `end`. Normally that is a file
    * region. If the file has had a read error, the bytes are read now, so that an error surfaces before the
-   * response is sent.
+   * response is sent. The same applies while file descriptors are scarce.
    */
   async #createResult(
     segment: Segment,
@@ -325,7 +323,7 @@ export class LogReader {
     endOffset: number,
   ): Promise<LogReadResult> {
     const { position } = first
-    if (!segment.file.hasHadReadError) return regionReadResult(shared, position, end, endOffset)
+    if (segment.file.allowsRegions) return regionReadResult(shared, position, end, endOffset)
     const firstEnd = position + first.byteLength
     try {
       return bufferReadResult(await readExactly(shared.file, segment.logPath, position, end), endOffset)

@@ -24,6 +24,7 @@ export class SegmentFile implements FileHolder {
   /** `OpenFile.isAppendable` of the last handle. A segment's file is always opened before it becomes the active one. */
   isAppendable: OpenFile['isAppendable']
   #isInUse = false
+  #isCountedAsBusy = false
   readonly #openFiles: OpenFileCache
   readonly #preallocatedBytes: number
   /** Whether the segment was replaced. The file cannot be reopened, but existing readers may continue. */
@@ -49,15 +50,30 @@ export class SegmentFile implements FileHolder {
   set isInUse(isInUse: boolean) {
     if (this.#isInUse === isInUse) return
     this.#isInUse = isInUse
-    if (!isInUse) this.#notifyIfIdle()
+    this.#onUseChange()
   }
 
   get isBusy(): boolean {
     return this.#isInUse || this.#shared?.isShared === true
   }
 
-  readonly #notifyIfIdle = (): void => {
+  /**
+   * Whether a read may return a region instead of a copy. A fetch keeps its regions until it has read all partitions, so it
+   * could otherwise take every descriptor, and then wait for one.
+   */
+  get allowsRegions(): boolean {
+    return !this.hasHadReadError && !this.#openFiles.isScarce
+  }
+
+  readonly #onUseChange = (): void => {
+    this.#updateBusyCount()
     if (!this.isBusy) this.#openFiles.markIdle(this)
+  }
+
+  #updateBusyCount(): void {
+    const isBusy = this.#shared !== null && this.isBusy
+    if (isBusy !== this.#isCountedAsBusy) this.#openFiles.busyCount += isBusy ? 1 : -1
+    this.#isCountedAsBusy = isBusy
   }
 
   /** The reference-counted file handle, or null if the file is closed. `acquire` opens it. */
@@ -119,10 +135,10 @@ export class SegmentFile implements FileHolder {
   }
 
   #attach(file: OpenFile): RefCountedFile {
-    const shared = new RefCountedFile(file, this.path, this.#onReadError, this.#notifyIfIdle, this.#onClosed)
+    const shared = new RefCountedFile(file, this.path, this.#onReadError, this.#onUseChange, this.#onClosed)
+    this.#shared = shared
     // Take the waiters' references now, or the file could be closed before they resume.
     for (; this.#openWaiterCount > 0; this.#openWaiterCount--) shared.retain()
-    this.#shared = shared
     this.isAppendable = file.isAppendable
     this.#opening = null
     this.#openFiles.touch(this)
@@ -189,6 +205,7 @@ export class SegmentFile implements FileHolder {
     this.#openFiles.remove(this)
     this.#shared.release()
     this.#shared = null
+    this.#updateBusyCount()
   }
 
   /** Returns a byte range of the open file. The file stays open until the region is released. */
