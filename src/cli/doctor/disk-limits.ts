@@ -19,6 +19,7 @@ export async function checkDiskLimits(
   path: string,
   fileSystem: FileSystem,
   environment: Environment,
+  interrupted: AbortSignal,
 ): Promise<Diagnosis> {
   const folder = `${nearestExistingParent(path)}/.millrace-doctor-${environment.randomBytes(4).toString('hex')}.tmp`
 
@@ -28,7 +29,9 @@ export async function checkDiskLimits(
     const startMs = environment.monotonicMs()
     let count = 0
     const isDone = () =>
-      environment.monotonicMs() - startMs >= PHASE_MS || count * byteLength >= PHASE_BYTES_MAX
+      interrupted.aborted ||
+      environment.monotonicMs() - startMs >= PHASE_MS ||
+      count * byteLength >= PHASE_BYTES_MAX
     const write = (_: unknown, index: number) =>
       withFile(fileSystem, `${folder}/${index}`, 'append-or-create', async (file) => {
         for (let at = 0; !isDone(); at = (at + byteLength) % FILE_BYTES, count++)
@@ -54,8 +57,11 @@ export async function checkDiskLimits(
 /** Leaves half of the throughput to compaction and catch-up replication. Small batches are written twice, with padding. */
 function diagnoseDiskLimits(bytesPerSecond: number, writesPerSecond: number): Diagnosis {
   const share = (divisor: number) => `${Math.round(bytesPerSecond / 1e6 / divisor)} MB/s`
-  const message = `${Math.round(writesPerSecond)} synced writes/s and ${share(1)}: plan for up to ${share(5)} of small batches or ${share(2)} of large ones, including replicas`
+  const message = `${Math.round(writesPerSecond)} synced writes/s and ${share(1)}: plan for up to ${share(5)} of small batches or ${share(2)} of 1 MiB batches, including replicas`
   return writesPerSecond >= SYNCED_WRITE_RATE_MIN
     ? ok(CHECK, message)
-    : warn(CHECK, `${message}; producers will wait for this disk, so choose one with at least 3,000 IOPS`)
+    : warn(
+        CHECK,
+        `${message}; producers will wait for this disk, so choose one with at least 3,000 IOPS (1,500 synced writes/s)`,
+      )
 }

@@ -1,7 +1,7 @@
 import { mkdirSync, readdirSync, writeFileSync } from 'node:fs'
 import { createServer } from 'node:net'
 import { join } from 'node:path'
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { FakeIo } from '../../../test/support/fakes/fake-cli-io.ts'
 import { loadPackagesExcept } from '../../../test/support/fakes/missing-packages.ts'
 import { testDirectory } from '../../../test/support/runtime/test-directory.ts'
@@ -129,11 +129,31 @@ describe('individual doctor checks', () => {
   })
 })
 
+it('stops measuring the disk after Ctrl-C, deletes its files and prints no result', async () => {
+  const data = testDirectory()
+  const io = new FakeIo(new ManualEnvironment())
+  const makeDirectory = vi.spyOn(nodeFileSystem, 'makeDirectory').mockImplementation(async (path) => {
+    mkdirSync(path)
+    io.interrupt()
+  })
+  onTestFinished(() => makeDirectory.mockRestore())
+  expect(await runCli(['doctor', '--data', data, '--listen', '127.0.0.1:0', '--disk-limits'], io)).toBe(1)
+  expect(makeDirectory).toHaveBeenCalledOnce()
+  expect(io.outText).toBe('')
+  expect(readdirSync(data)).toEqual([])
+})
+
+it('does not measure the disk if the data directory is unusable', async () => {
+  const { results } = await doctor('/dev/null', undefined, '--disk-limits')
+  expect(statusOf(results, 'data directory')).toBe('fail')
+  expect(statusOf(results, 'disk limits')).toBeUndefined()
+})
+
 it('measures the limits of a disk, and warns if it has few IOPS', async () => {
   const environment = new ManualEnvironment()
   const disk = new MemoryFileSystem()
   disk.delay = async ({ kind }) => environment.advance(kind === 'sync' ? 100 : 0)
-  expect(await checkDiskLimits('/', disk, environment)).toMatchObject({
+  expect(await checkDiskLimits('/', disk, environment, new AbortController().signal)).toMatchObject({
     status: 'warn',
     message: expect.stringMatching(
       /^10 synced writes\/s and 10 MB\/s: plan for up to 2 MB\/s of small batches or 5 MB/,

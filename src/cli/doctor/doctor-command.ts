@@ -1,5 +1,5 @@
 import type { FileSystem } from '../../storage/files/file-system.ts'
-import { EXIT_FAILED, EXIT_OK } from '../common/cli-error.ts'
+import { CliError, EXIT_FAILED, EXIT_OK } from '../common/cli-error.ts'
 import type { CommandContext } from '../common/command-context.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import { formatCount } from '../common/io/format-quantities.ts'
@@ -41,7 +41,7 @@ const COLOURS: Readonly<Record<DiagnosisStatus, number>> = { ok: 32, warn: 33, f
  * fails.
  */
 async function doctor(
-  { io, json, output }: CommandContext,
+  { io, json, output, interruptSignal }: CommandContext,
   options: DoctorOptions,
   fileSystem: FileSystem,
 ): Promise<number> {
@@ -65,9 +65,16 @@ async function doctor(
   const file = options.config ?? null
   const { values } = settings
   results.push(...checkSecurity({ options: brokerOptions, values, file, nowMs: io.environment.wallMs() }))
-  results.push(...(await checkDataDirectory(dataDirectory, fileSystem, io.environment)))
-  results.push(...(await checkEncryption(brokerOptions, fileSystem, io.environment)))
-  if (options.diskLimits) results.push(await checkDiskLimits(dataDirectory, fileSystem, io.environment))
+  const encryption = await checkEncryption(brokerOptions, fileSystem, io.environment)
+  // The remaining checks write temporary files, which they must delete after Ctrl-C too.
+  const interrupted = interruptSignal()
+  results.push(...(await checkDataDirectory(dataDirectory, fileSystem, io.environment)), ...encryption)
+  if (
+    options.diskLimits &&
+    !results.some(({ check, status }) => check === 'data directory' && status === 'fail')
+  )
+    results.push(await checkDiskLimits(dataDirectory, fileSystem, io.environment, interrupted))
+  if (interrupted.aborted) throw new CliError('interrupted before the checks finished')
   const failedCount = results.filter(({ status }) => status === 'fail').length
   if (json) for (const diagnosis of results) await output.json(diagnosis)
   else await io.out(results.map((diagnosis) => formatDiagnosis(io, diagnosis)).join(''))
@@ -97,7 +104,10 @@ export function addDoctorCommand(program: CliCommand): void {
       'set a broker config, overriding the file and other options; repeatable',
       collectKeyValues,
     )
-    .option('--disk-limits', "measure the disk's IOPS and throughput; slows down a running broker for 6 s")
+    .option(
+      '--disk-limits',
+      "measure the disk's sync rate and throughput; slows down a running broker for 6 s",
+    )
     .localAction(async (context, options: DoctorOptions) => {
       const { nodeFileSystem } = await import('../../storage/files/node-file-system.ts')
       return doctor(context, options, nodeFileSystem)
