@@ -1,5 +1,6 @@
 import { existsSync, readFileSync } from 'node:fs'
 import { expect, onTestFinished, vi } from 'vitest'
+import { sleep } from '../../src/base/timing.ts'
 import { StateMachinePartition } from '../../src/broker/partition/state-machine-partition.ts'
 import { runCli as runProgram } from '../../src/cli/program.ts'
 import { jobService } from '../../src/extensions/jobs/service.ts'
@@ -40,7 +41,7 @@ function worsening(first: Snapshot, second: Snapshot): Samples {
   const at = (minute: number): Snapshot =>
     new Map(
       [...second].map(([name, value]) => {
-        const isGrowing = /_(total|lag_seconds)\{/.test(name)
+        const isGrowing = /_(total|sum|count|lag_seconds)\{/.test(name)
         return [name, isGrowing ? value + minute * (value - (first.get(name) ?? 0)) : value]
       }),
     )
@@ -155,6 +156,19 @@ export const FAILURES: readonly Failure[] = [
       const after = await scrapeAfter(20_000).finally(repaired.resolve)
       await fixture.cluster.done(write)
       return lasting(before, after)
+    },
+  },
+  {
+    name: 'a producer always waits for a throttled disk',
+    alerts: ['DiskSaturated'],
+    async record() {
+      const { fixture, disk, tryWrite, scrapeAfter } = await startBroker()
+      const { environment } = fixture.cluster
+      const before = await scrapeAfter(SETTLE_MS)
+      disk.delay = async ({ kind }) => (kind === 'sync' ? sleep(environment, 500) : undefined)
+      const endMs = environment.monotonicMs() + 60_000
+      while (environment.monotonicMs() < endMs) await fixture.cluster.done(tryWrite())
+      return worsening(before, await scrapeAfter(0))
     },
   },
   {

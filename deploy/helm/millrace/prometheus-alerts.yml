@@ -256,7 +256,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "The disk of {{ $labels.instance }} is the bottleneck for writes"
-          description: "Compare the output of iostat -x with the limits of the volume. Raise its IOPS or throughput, compress in the producers, or add a host."
+          description: "Compare the output of iostat -x with the limits of the volume. Raise its IOPS or throughput, compress in the producers, or add a host. See docs/operations/troubleshooting.md#the-disk-is-the-bottleneck."
       - alert: MillracePartitionsUnwritable
         expr: sum by (job, instance, process, reason) (millrace_partitions_unwritable) > 0
         for: 1m
