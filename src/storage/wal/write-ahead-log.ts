@@ -1,4 +1,4 @@
-import { assert } from '../../base/assert.ts'
+import { assert, rethrowAssertion } from '../../base/assert.ts'
 import type { Timer } from '../../base/environment.ts'
 import { coalesce, SerialQueue } from '../../base/serial-queue.ts'
 import { TimeSlice } from '../../base/time-slice.ts'
@@ -24,7 +24,7 @@ const LOGS_PER_FILE_UNIT = 256
 /** The time between the syncs of a checkpoint that is on schedule. It leaves most of the disk's IOPS to the rounds. */
 const CHECKPOINT_PAUSE_MS = 5
 const RATE_WINDOW_MS = 1000
-const IDLE_CHECK_MS = 10_000
+const CHECK_INTERVAL_MS = 10_000
 
 /** The thresholds of the write-ahead log. Simulations lower them. */
 export interface WalLimits {
@@ -70,6 +70,7 @@ export class WriteAheadLog {
   /** The latest append of each log that a replay could find. */
   readonly #latest = new Map<WalClient, WalAppend>()
   #appendsSinceSummary = 0
+  #previousAppends: readonly WalAppend[] = []
   /** The next round. */
   #appends: WalAppend[] = []
   #encoder = new RoundEncoder()
@@ -91,7 +92,7 @@ export class WriteAheadLog {
   #failedFile: WalFile | null = null
   readonly #closing = new AbortController()
   #window = { startMs: 0, writeCount: 0 }
-  readonly #idleTask: PeriodicTask
+  readonly #checkTask: PeriodicTask
 
   constructor(
     context: WalContext,
@@ -103,7 +104,10 @@ export class WriteAheadLog {
     this.#directory = directory
     this.#fileSlots = fileSlots
     this.#limits = limits
-    this.#idleTask = new PeriodicTask(context.environment, IDLE_CHECK_MS, () => this.#stopIfIdle())
+    this.#checkTask = new PeriodicTask(context.environment, CHECK_INTERVAL_MS, () => {
+      this.#stopIfIdle()
+      return this.#replaceIfLost()
+    })
   }
 
   /** Whether the WAL has no records, in a file or on their way to one. */
@@ -171,7 +175,7 @@ export class WriteAheadLog {
   /** Deletes the files, unless the data directory has failed. Close all logs first. */
   async close(): Promise<void> {
     this.#closing.abort()
-    this.#idleTask.close()
+    this.#checkTask.close()
     this.#checkpointPause.wake()
     await this.purge()
     for (const file of this.#files) await file.close()
@@ -182,7 +186,7 @@ export class WriteAheadLog {
       const nowMs = this.#context.environment.monotonicMs()
       if (nowMs - this.#window.startMs > RATE_WINDOW_MS) this.#window = { startMs: nowMs, writeCount: 0 }
       this.#isActive = this.#window.writeCount >= this.#limits.writeRateMin
-      if (this.#isActive) this.#idleTask.start()
+      if (this.#isActive) this.#checkTask.start()
     }
     this.#window.writeCount++
   }
@@ -192,7 +196,19 @@ export class WriteAheadLog {
     this.#isActive = this.#window.writeCount > this.#limits.writeRateMin
     this.#window.writeCount = 0
     if (this.#isActive) return
-    this.#idleTask.stop()
+    this.#checkTask.stop()
+    void this.purge()
+  }
+
+  /** Writes to a deleted file succeed, but do not survive a power failure. */
+  async #replaceIfLost(): Promise<void> {
+    const file = this.#current
+    // Ignore disk errors: the next round detects them.
+    if (!(await file?.isLost().catch(rethrowAssertion)) || file !== this.#current) return
+    this.#context.logger.warn('another process deleted the write-ahead log; syncing its segments', {
+      path: this.#directory,
+      action: 'never delete wal.* files: they can hold the only durable copy of acknowledged records',
+    })
     void this.purge()
   }
 
@@ -214,7 +230,8 @@ export class WriteAheadLog {
     this.#cachedTimer?.cancel()
     this.#cachedTimer = null
     if (this.#failedFile === null && health.failure === null) {
-      this.#addSummaryIfDue(encoder, appends.length)
+      this.#repeatPlaces(encoder, appends.length)
+      this.#previousAppends = appends
       const file = this.#current ?? this.#startFile()
       try {
         await file.write(encoder, ++this.#roundNumber)
@@ -234,15 +251,24 @@ export class WriteAheadLog {
     if (this.#isCheckpointUrgent) this.#checkpointPause.wake()
   }
 
-  /** A summary shows which logs a damaged round can have affected. It costs at most one entry header per append. */
-  #addSummaryIfDue(encoder: RoundEncoder, appendCount: number): void {
+  /**
+   * Shows a replay which logs a damaged round has affected: each round covers the previous one, and a summary covers all.
+   * Each of the two costs about one entry header per append.
+   */
+  #repeatPlaces(encoder: RoundEncoder, appendCount: number): void {
     this.#appendsSinceSummary += appendCount
-    if (this.#appendsSinceSummary < this.#latest.size) return
+    if (this.#appendsSinceSummary < this.#latest.size) {
+      for (const append of this.#previousAppends)
+        if (this.#latest.get(append.client) === append) encoder.add(append, [], 0)
+      return
+    }
     this.#appendsSinceSummary = 0
     encoder.addSummary(this.#latest.values())
   }
 
   #startFile(): WalFile {
+    // A replay cannot count the lost rounds at the start of the WAL, so the second round needs a summary.
+    this.#appendsSinceSummary = Infinity
     this.#current = this.#spare ?? new WalFile(this.#context, this.#directory)
     this.#spare = null
     this.#files.add(this.#current)
@@ -274,6 +300,7 @@ export class WriteAheadLog {
     for (const append of finished)
       if (this.#latest.get(append.client) === append) this.#latest.delete(append.client)
     if (this.#failedFile !== null && !this.#files.has(this.#failedFile)) this.#failedFile = null
+    if (this.isEmpty) this.#previousAppends = []
     if (this.isEmpty) [this.#encoder, this.#otherEncoder] = [new RoundEncoder(), new RoundEncoder()]
   })
 
