@@ -90,8 +90,12 @@ it('passes the handler test in docs/guides/sdk-javascript.md', async () => {
   expect(await outputOf(guideCode('js', 'createTestJob'))).toMatch(/pass 1\n/)
 })
 
-it('runs the example with dependencies in docs/guides/jobs.md', async () => {
-  expect(await outputOf(guideCode('js', 'dependsOn', 'jobs'))).toBe('25\n')
+it.each([
+  ['dependsOn', '25\n'],
+  ['welcome', 'Hello, Ann\n'],
+  ['debounce', 'second\n'],
+])('runs the example with %s in docs/guides/jobs.md', async (text, output) => {
+  expect(await outputOf(guideCode('js', text, 'jobs'))).toBe(output)
 })
 
 it('has a single file that a browser can load directly', () => {

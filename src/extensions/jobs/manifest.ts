@@ -7,7 +7,7 @@ export const jobManifest = {
   name: 'jobs',
   partitionCount: 1,
   partitionsPerProcess: 1,
-  memoryWeight: 36,
+  memoryWeight: 39,
   callsTopics: [RUN_MESSAGES_TOPIC],
   resourceTypes: [{ name: 'queue', description: 'job queue name', order: 3 }],
   openApiTags: [

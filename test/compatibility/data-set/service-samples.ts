@@ -160,7 +160,7 @@ const jobs: Sample = async (site) => {
   const leased = await take(site, 'emails')
   ids.push(await enqueue('dependent', { depends_on: [leased.id] }))
   ids.push(await enqueue('waiting', { priority: 3, deduplication_id: 'once', timeout_ms: HOUR_MS }))
-  ids.push(await enqueue('delayed', { delay_ms: HOUR_MS }))
+  ids.push(await enqueue('delayed', { delay_ms: HOUR_MS, name: 'remind', retry: { attempts: 7 } }))
   await site.http('PUT queues/deleted', {})
   await site.http('DELETE queues/deleted')
   return [

@@ -157,3 +157,27 @@ it('rejects a rate limit that the rate limiter would reject', async () => {
       detail: expect.stringContaining('in group_rate_limit'),
     })
 })
+
+it('retries cancelled jobs only if the filter names them, and counts without a change', async () => {
+  await createQueue('retry-all', 3)
+  await call('POST /retry-all/job-actions', { action: 'cancel', search: 'job 1' })
+  await failAll('retry-all', () => ({}))
+  const retry = async (fields: object) => (await call('POST /retry-all/job-actions', { action: 'retry', ...fields })).changed
+  expect([await retry({ dry_run: true }), await retry({}), await retry({})]).toEqual([2, 2, 0])
+  expect(await retry({ state: 'cancelled' })).toBe(1)
+})
+
+it('replaces, finds and cancels a job by its deduplication ID', async () => {
+  await createQueue('own-id', 2)
+  const job = { name: 'größe 😀', deduplication_id: 'trial/acme', debounce: true }
+  await call('POST /own-id/jobs', { ...job, payload: 1 })
+  await call('POST /own-id/job-batches', { jobs: [2, 3].map((payload) => ({ ...job, payload })) })
+  expect((await call('POST /own-id/take', { names: [job.name], max_jobs: 9 })).jobs).toMatchObject([{ payload: 3 }])
+  await call('POST /own-id/jobs', { ...job, payload: 4 })
+  expect(await payloadsOf('own-id', 'deduplication_id=trial/acme&limit=1')).toEqual([4, 3])
+  expect(await payloadsOf('own-id', 'name=')).toEqual(['job 1', 'job 0'])
+  const cancel = { action: 'cancel', deduplication_id: job.deduplication_id }
+  expect(await call('POST /own-id/job-actions', cancel)).toMatchObject({ changed: 2, next: null })
+  for (const fields of [{ debounce: true }, { name: 'a\nb' }, { name: '\ud800' }])
+    expect((await call('POST /own-id/jobs', { payload: 1, ...fields })).status).toBe(400)
+})

@@ -100,7 +100,7 @@ describe.each([1, 3])('jobs on %i broker(s)', (brokerCount) => {
     expect(await call('POST /huge/job-batches', { jobs })).toMatchObject(problem(413, 'body-too-large'))
   })
 
-  it('rejects an oversized result without affecting its lease or the other reports', async () => {
+  it('completes a job without its oversized result, and does not affect the other reports', async () => {
     await createQueue('results', { payload: 1 }, { payload: 2 })
     const [first, second] = (await call('POST /results/take', { max_jobs: 2 })).jobs
     const reports = [
@@ -109,7 +109,8 @@ describe.each([1, 3])('jobs on %i broker(s)', (brokerCount) => {
       reportOn(second, 'complete', { result: LARGEST }),
       reportOn(first, 'fail', { error: LARGEST }),
     ]
-    expect(await statusesOf('results', ...reports)).toEqual(['result-too-large', 'lease-lost', 'ok', 'ok'])
+    expect(await statusesOf('results', ...reports)).toEqual(['result-dropped', 'lease-lost', 'ok', 'lease-lost'])
+ expect(await call(`GET /results/jobs/${first.id}`)).toMatchObject({ state: 'completed', result: null, error: expect.stringContaining('262145 bytes') })
     expect((await call(`GET /results/jobs/${second.id}`)).result).toBe(LARGEST)
   })
 
