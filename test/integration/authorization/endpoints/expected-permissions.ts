@@ -465,11 +465,7 @@ export const EXPECTATIONS: readonly Expectation[] = [
       'alter schedule $, write webhook $',
       { body: schedule({ webhook: '$', value: '1' }) },
     ],
-    [
-      'PUT /v1/schedules/$',
-      'alter schedule $, write queue $, write topic $.out',
-      { body: schedule({ worker: '$' }, { dead_letter: '$.out' }) },
-    ],
+    ['PUT /v1/schedules/$', 'alter schedule $, write queue $', { body: schedule({ queue: '$' }) }],
     [
       'PUT /v1/schedules/$',
       'alter schedule $, write topic $.out, describe schedule parent',
@@ -480,7 +476,7 @@ export const EXPECTATIONS: readonly Expectation[] = [
       'alter schedule $, write topic $.out, alter schedule second, write queue second',
       {
         body: {
-          schedules: [schedule(TO_TOPIC, { id: '$' }), schedule({ worker: 'second' }, { id: 'second' })],
+          schedules: [schedule(TO_TOPIC, { id: '$' }), schedule({ queue: 'second' }, { id: 'second' })],
         },
       },
     ],
