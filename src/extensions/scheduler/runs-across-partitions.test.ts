@@ -41,10 +41,10 @@ async function start(
     broker,
     take,
     create: () =>
-      forEachQueue(async (worker) => {
-        await request('PUT', `queues/${worker}`, {})
-        const definition = { pattern: '@manually', overlap: 'allow_all', target: { worker } }
-        await request('PUT', `schedules/${worker}`, definition)
+      forEachQueue(async (queue) => {
+        await request('PUT', `queues/${queue}`, {})
+        const definition = { pattern: '@manually', overlap: 'allow_all', target: { queue } }
+        await request('PUT', `schedules/${queue}`, definition)
       }),
     trigger: () => forEachQueue(async (id) => (await request('POST', `schedules/${id}/trigger`)).run_id),
     async complete(runs: readonly LeasedJob[]) {
