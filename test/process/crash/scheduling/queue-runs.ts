@@ -38,7 +38,7 @@ export async function startQueueRuns({
   for (const queue of OVERLAP_POLICIES) {
     await millrace.queues.set(queue, { retry: { attempts: 2, delay_ms: 50 }, retention_jobs: 1_000_000 })
     await millrace.schedules.set(queue, { pattern: '@every 1s', overlap: queue, target: { queue } })
-    millrace.jobs.worker(queue, work, { concurrency: 8, leaseMs: 2_000, onError() {} })
+    millrace.jobs.worker(queue, work, { concurrency: 8, leaseMs: 2_000, onError() {}, onOutcome() {} })
   }
   // The first run creates the topic of the messages, whose leader the harness looks up.
   while (!hasStarted) await sleep(SETTLE_POLL_MS)
