@@ -41,10 +41,10 @@ async function start(
     broker,
     take,
     create: () =>
-      forEachQueue(async (worker) => {
-        await request('PUT', `queues/${worker}`, {})
-        const definition = { pattern: '@manually', overlap: 'allow_all', target: { worker } }
-        await request('PUT', `schedules/${worker}`, definition)
+      forEachQueue(async (queue) => {
+        await request('PUT', `queues/${queue}`, {})
+        const definition = { pattern: '@manually', overlap: 'allow_all', target: { queue } }
+        await request('PUT', `schedules/${queue}`, definition)
       }),
     trigger: () => forEachQueue(async (id) => (await request('POST', `schedules/${id}/trigger`)).run_id),
     async complete(runs: readonly LeasedJob[]) {
@@ -59,7 +59,7 @@ async function start(
   }
 }
 
-const idsOf = (runs: readonly LeasedJob[]) => runs.map(({ id }) => id)
+const idsOf = (runs: readonly LeasedJob[]) => runs.map(({ run_id: id }) => id)
 
 it('runs reach the queues of all partitions and finish once, across a restart and a restore', async () => {
   const original = await start()
