@@ -1,19 +1,13 @@
 package io.millrace;
 
 import com.fasterxml.jackson.annotation.JsonProperty;
+import java.time.Duration;
 import java.time.Instant;
 import java.util.Map;
 
 /** A stored schedule. A setting that has its default is null. */
 public record Schedule(
-    String id,
-    String pattern,
-    String zone,
-    Target target,
-    Overlap overlap,
-    Retry retry,
-    String deadLetter,
-    State state) {
+    String id, String pattern, String zone, Target target, Overlap overlap, State state) {
   /** What to do if a run is due while the previous run is unfinished. */
   public enum Overlap {
     SKIP,
@@ -26,12 +20,17 @@ public record Schedule(
 
   /** Where runs go. Exactly one of the queue, the topic and the webhook is set. */
   public record Target(
-      @JsonProperty("worker") String queue,
+      String queue,
       String topic,
       String webhook,
       String key,
       String value,
+      String name,
       Json payload,
+      Integer priority,
+      Retry retry,
+      @JsonProperty("timeout_ms") Duration timeout,
+      String group,
       Map<String, String> headers) {}
 
   /**
@@ -44,7 +43,10 @@ public record Schedule(
   public record State(
       boolean paused, Instant next, Instant last, long runs, long missed, String blockedReason) {}
 
-  /** The state of a run. A buffered run waits for the previous run to finish. */
+  /**
+   * The state of a run. A buffered run waits for the previous run to finish. A blocked run cannot
+   * enqueue its job yet.
+   */
   public enum RunState {
     BUFFERED,
     BLOCKED,
@@ -59,12 +61,15 @@ public record Schedule(
   /**
    * One run of a schedule.
    *
+   * @param jobId the ID of the run's job in {@code queue}, or null until it is enqueued
    * @param endedAt when the run finished, or null
-   * @param error the error of the latest failed attempt, or null
+   * @param error the start of the job's last error, why the run is blocked or failed, or null
    */
   public record Run(
       String runId,
       RunState state,
+      String queue,
+      String jobId,
       int attempt,
       Instant scheduledFor,
       Instant firedAt,

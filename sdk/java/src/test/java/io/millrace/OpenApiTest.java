@@ -2,6 +2,7 @@ package io.millrace;
 
 import static io.millrace.FakeBroker.inBackground;
 import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import com.fasterxml.jackson.databind.JsonNode;
 import io.millrace.FakeBroker.Request;
@@ -18,6 +19,8 @@ import java.util.HashMap;
 import java.util.List;
 import java.util.Locale;
 import java.util.Map;
+import java.util.Optional;
+import java.util.Set;
 import java.util.UUID;
 import java.util.stream.Stream;
 import org.junit.jupiter.api.AutoClose;
@@ -79,12 +82,19 @@ class OpenApiTest {
     Object service = Millrace.class.getMethod(accessor).invoke(broker.client);
     var pending = inBackground(() -> invoke(call, service));
     JsonNode response = serveNext();
+    if (call.getName().equals("find")) {
+      assertEquals(API.schema("Job"), serveNext());
+    }
     Object result = pending.get();
     if (result instanceof Stream<?> items) {
       assertEquals(1, items.count());
     }
     if (call.getReturnType() == long.class || call.getReturnType() == String.class) {
       assertEquals("1", String.valueOf(result));
+    } else if (call.getName().equals("cancelByDeduplicationId")) {
+      assertEquals(true, result);
+    } else if (result instanceof Optional<?> found) {
+      assertTrue(found.isPresent());
     } else if (result instanceof LimitResult) {
       API.checkType(LimitResult.class, response.at("/properties/results/items"));
     } else if (result instanceof WebhookEvent.Receipt) {
@@ -138,7 +148,7 @@ class OpenApiTest {
             HOUR,
             Codec.DEFAULT,
             true);
-    var api = new WorkerApi(transport, "emails", "ann", HOUR);
+    var api = new WorkerApi(transport, "emails", "ann", Set.of("a"), HOUR);
     var taken = inBackground(() -> api.poll(UUID.randomUUID(), 1).read(Reply.class));
     serveNext();
     LeasedJob job = taken.get().jobs().get(0);
@@ -150,6 +160,7 @@ class OpenApiTest {
             Report.release(job, HOUR),
             Report.abandon(job, Progress.NONE),
             Report.complete(job, job.payload(), progress),
+            Report.completeWithoutResult(job, failure, progress),
             Report.fail(job, failure, progress));
     var reported = inBackground(api.report(reports, 1)::send);
     API.checkType(Reply.class, serveNext());
@@ -190,6 +201,8 @@ class OpenApiTest {
             JobFilter.all()
                 .state(JobState.FAILED)
                 .id("a")
+                .name("a")
+                .deduplicationId("a")
                 .search("a")
                 .errorType("a")
                 .since(Instant.EPOCH)
