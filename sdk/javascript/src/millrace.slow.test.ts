@@ -24,6 +24,7 @@ import {
   type JobHandler,
   LockLostError,
   Millrace,
+  type RunningJob,
   SnoozeError,
   WaitTimeoutError,
 } from './node-client.ts'
@@ -228,7 +229,6 @@ describe('jobs', () => {
     ['null prototype', () => Promise.reject(Object.create(null))],
     ['cannot be converted', () => Promise.reject(Object.assign(new Error(), { toString: null }))],
     ['a snooze must be', () => Promise.reject(new SnoozeError(Number.NaN))],
-    ['nested too deeply', () => JSON.parse('['.repeat(200) + ']'.repeat(200))],
   ])('fails an attempt with an unusual outcome: %s', async (error, handler) => {
     const { queues, jobs, name } = connect()
     await queues.set(name, { retry: { attempts: 1 } })
@@ -238,6 +238,70 @@ describe('jobs', () => {
       state: 'failed',
       error: expect.stringContaining(error),
     })
+  })
+
+  it.each([
+    ['BigInt', 1n],
+    ['nested 200 levels', JSON.parse('['.repeat(200) + ']'.repeat(200))],
+    ['Invalid array length', { toJSON: () => Array(-1) }],
+  ])('completes a job once if its result cannot be stored: %s', async (error, result) => {
+    const { queues, jobs, name } = connect()
+    await queues.set(name, { retry: { delay_ms: 0 } })
+    jobs.worker(name, () => result, { onOutcome() {} })
+    expect(await jobs.waitFor(name, (await jobs.enqueue(name, null)).id)).toMatchObject({
+      state: 'completed',
+      attempt: 1,
+      error: expect.stringContaining(error),
+    })
+  })
+
+  it('selects handlers by their own keys, and leaves other jobs waiting', async () => {
+    const { queues, jobs, name: queue } = connect()
+    await queues.set(queue)
+    const names = ['constructor', 'double', 'toString', '__proto__', undefined]
+    const enqueued = await Promise.all(names.map((name) => jobs.enqueue(queue, 2, { name })))
+    jobs.worker(queue, {
+      double: ({ payload }: RunningJob<number>) => 2 * payload,
+      ['__proto__']: ({ name }: RunningJob<string>) => name,
+      '': (_, signal) => signal.aborted,
+    })
+    await jobs.waitFor(queue, enqueued.at(-1)!.id)
+    const waiting = { state: 'waiting', attempt: 0 }
+    const attempts = [{ owner: expect.stringMatching(`:${process.pid}:[0-9a-f]{8}$`) }]
+    expect(await Promise.all(enqueued.map(({ id }) => jobs.get(queue, id)))).toMatchObject([
+      waiting, { result: 4, attempts }, waiting, { result: '__proto__' }, { result: false },
+    ])
+    for (const invalid of [{}, { a: 1 }, null]) expect(() => jobs.worker(queue, invalid as never)).toThrow('one function per job name')
+  })
+
+  it('selects no job if the deduplication ID is undefined', async () => {
+    const { jobs, name } = connect()
+    for (const method of ['find', 'cancelByDeduplicationId'] as const)
+      await expect(jobs[method](name, undefined as never)).rejects.toThrow('must be a string')
+  })
+
+  it('runs a hook around each handler, and lets no callback change the outcome afterwards', async () => {
+    const log = vi.spyOn(console, 'error').mockImplementation(() => {})
+    onTestFinished(() => log.mockRestore())
+    const { queues, jobs, name } = connect()
+    await queues.set(name, { retry: { attempts: 1 } })
+    const storage = new AsyncLocalStorage()
+    jobs.worker(name, ({ payload }) => (payload === 'swallows' ? Promise.reject('boom') : storage.getStore()), {
+      async around({ payload }, run) {
+        if (payload === 'before') throw new Error('too early')
+        if (payload !== 'skips') await storage.run('context', run).catch(() => {})
+        if (payload === 'after') throw new Error('too late')
+      },
+      onOutcome: (_, outcome) => (outcome === 'failed' ? Promise.reject('broken') : Array(-1)),
+    })
+    const outcomes = ['after', 'before', 'swallows', 'skips'].map(async (payload) =>
+      jobs.waitFor(name, (await jobs.enqueue(name, payload)).id))
+    expect(await Promise.all(outcomes)).toMatchObject([
+      { state: 'completed', result: 'context' },
+      { state: 'failed', error: 'Error: too early' },
+      { state: 'failed', error: 'boom' },
+      { state: 'failed', error: expect.stringContaining('without calling run') },
+    ])
   })
 
   it.each<JobHandler>([
@@ -344,6 +408,17 @@ it('stores the trace context of a webhook event, and accepts a repeat from anoth
   const traceparent = { key: 'traceparent', value: `00-${'f'.repeat(32)}-${spans[0]!['spanId']}-01` }
   const page = await (await fetch(`${broker.httpUrl}/v1/topics/${topic}/records`)).json()
   expect(page).toMatchObject({ records: [{ headers: expect.arrayContaining([traceparent]) }] })
+})
+
+it('completes a job whose span cannot be ended', async () => {
+  recordSpans()
+  const log = vi.spyOn(console, 'error').mockImplementation(() => {})
+  onTestFinished(() => log.mockRestore())
+  const { queues, jobs, name } = connect()
+  await queues.set(name)
+  jobs.worker(name, () => void Object.assign(otel.trace.getActiveSpan()!, { end: () => Array(-1) }))
+  expect(await jobs.waitFor(name, (await jobs.enqueue(name, null)).id)).toMatchObject({ state: 'completed' })
+  expect(log).toHaveBeenCalledWith('millrace: failed to end a span:', expect.any(RangeError))
 })
 
 it('continues the trace of each coalesced enqueue in its handler', async () => {

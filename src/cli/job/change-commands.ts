@@ -1,15 +1,17 @@
 import type { BulkJobAction, BulkJobResult } from '../../../sdk/javascript/src/generated/paths.ts'
-import { Transport } from '../../../sdk/javascript/src/transport/transport.ts'
-import { usageError } from '../common/cli-error.ts'
+import { type Fence, Transport } from '../../../sdk/javascript/src/transport/transport.ts'
+import { CliError, usageError } from '../common/cli-error.ts'
 import type { HttpContext } from '../common/command-context.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import type { HttpOptions } from '../common/http/broker-http-client.ts'
 import { withLockOptions } from '../common/http/http-options.ts'
 import { formatCount } from '../common/io/format-quantities.ts'
 import { ProgressBar } from '../common/io/progress-bar.ts'
+import { splitLines } from '../common/io/split-lines.ts'
 import { jobList } from './inspect-commands.ts'
 import { type JobFilterOptions, toJobFilter, withJobFilterOptions } from './job-filter.ts'
 
+type BulkRequest = ReturnType<typeof toJobFilter> & Pick<BulkJobAction, 'action' | 'dry_run'>
 type Action = BulkJobAction['action']
 
 interface ChangeOptions extends JobFilterOptions, HttpOptions {
@@ -32,16 +34,49 @@ async function changeJob({ output, http }: HttpContext, action: Action, queue: s
   await output.status(data, action === 'delete' ? `deleted job ${id}` : `job ${id} is ${state}`)
 }
 
-/** Runs a bulk action. The transport repeats a step with the same Idempotency-Key, so no job changes twice. */
+/** Prints how many jobs match, asks for confirmation on a terminal, and then changes them. */
 async function changeMatches(context: HttpContext, action: Action, queue: string, options: ChangeOptions) {
-  const { io, output, http } = context
-  const { lock: name, token } = options
+  const { io, json, output, http } = context
+  const { lock: name, token, yes } = options
   if ((name === undefined) !== (token === undefined))
     throw usageError('--lock and --token require each other')
-  const policy = { fence: name === undefined ? undefined : { name, token: token! } }
-  const filter = toJobFilter(options, io.environment.wallMs())
+  const request = { action, ...toJobFilter(options, io.environment.wallMs()) }
   // The steps are retried for minutes, so detect a wrong address first.
   await http.selectBroker()
+  // A deduplication ID is as specific as a job ID, and counting would need the permission to read.
+  const isBulk = options.deduplicationId === undefined
+  const mustConfirm = isBulk && !yes && (io.isInteractive || action === 'delete')
+  if (mustConfirm || (isBulk && !json)) {
+    const count = await runSteps(context, queue, { ...request, dry_run: true })
+    if (count.changed === 0) return output.status(count, formatTotal(action, count))
+    io.log(`found ${formatCount(count.changed, 'job')} to ${action}`)
+  }
+  if (mustConfirm) {
+    if (action === 'delete') await jobList(context, queue, { ...options, count: PREVIEW_JOBS })
+    if (!io.isInteractive) return io.log('dry run: pass --yes to delete all selected jobs')
+    await confirm(context)
+  }
+  const total = await runSteps(context, queue, request, name === undefined ? undefined : { name, token: token! })
+  await output.status(total, formatTotal(action, total))
+}
+
+async function confirm({ io }: HttpContext): Promise<void> {
+  io.log('Continue? [y/N]')
+  for await (const line of splitLines(io.input())) {
+    if (/^y(es)?$/i.test(String(line).trim())) return
+    break
+  }
+  throw new CliError('not confirmed; no job was changed')
+}
+
+function formatTotal(action: Action, { changed, skipped }: Pick<BulkJobResult, 'changed' | 'skipped'>): string {
+  const others = skipped === 0 ? '' : `; skipped ${skipped} whose state does not allow it`
+  return `${PAST_TENSES[action]} ${formatCount(changed, 'job')}${others}`
+}
+
+/** Runs a bulk action. The transport repeats a step with the same Idempotency-Key, so no job changes twice. */
+async function runSteps({ io, http }: HttpContext, queue: string, request: BulkRequest, fence?: Fence) {
+  const { action, dry_run: isDryRun } = request
   const transport = new Transport({ ...http.sdkOptions, ...STEP_TIMEOUTS }, io.environment)
   const progress = new ProgressBar(io, action)
   const total = { changed: 0, skipped: 0 }
@@ -52,31 +87,30 @@ async function changeMatches(context: HttpContext, action: Action, queue: string
       const step: BulkJobResult = await transport.call(
         'post',
         '/v1/queues/{queue}/job-actions',
-        { path: { queue }, body: { action, ...filter, cursor } },
-        policy,
+        { path: { queue }, body: { ...request, cursor } },
+        { fence },
       )
       total.changed += step.changed
       total.skipped += step.skipped
       scanCount ??= step.changed + step.skipped + step.remaining
-      progress.update(Math.max(0, scanCount - step.remaining), scanCount, summary())
+      if (!isDryRun) progress.update(Math.max(0, scanCount - step.remaining), scanCount, summary())
       cursor = step.next
     }
   } catch (error) {
-    if (total.changed > 0) io.log(`${summary()} or more before the error; other jobs may still match`)
+    if (total.changed > 0 && !isDryRun) io.log(`${summary()} or more before the error; other jobs may still match`)
     throw http.explain(error)
   } finally {
     progress.clear()
     transport.close()
   }
-  const skipped = total.skipped === 0 ? '' : `; skipped ${total.skipped} whose state does not allow it`
-  await output.status(total, `${summary()}${skipped}`)
+  return total
 }
 
 /** Defines the options and action of a command that changes jobs, selected by ID or by filter. */
 export function defineJobChangeCommand(command: CliCommand, action: Action): CliCommand {
-  withJobFilterOptions(withLockOptions(command)).option('--all', 'select all jobs of the queue')
-  if (action === 'delete') command.option('--yes', 'delete the jobs that a filter or --all selects')
-  return command
+  return withJobFilterOptions(withLockOptions(command))
+    .option('--all', `select all ${action === 'retry' ? 'failed ' : ''}jobs of the queue`)
+    .option('--yes', `${action} the selected jobs without a confirmation prompt`)
     .httpAction(async (context: HttpContext, queue: string, ids: string[], options: ChangeOptions) => {
       const hasFilter = Object.values(toJobFilter(options, 0)).some((value) => value !== undefined)
       if ([ids.length > 0, hasFilter, options.all].filter(Boolean).length !== 1)
@@ -84,13 +118,9 @@ export function defineJobChangeCommand(command: CliCommand, action: Action): Cli
           `select the jobs to ${action} in one way: by ID, by filters such as --state, or with --all`,
         )
       if (ids.length > 0) for (const id of ids) await changeJob(context, action, queue, id)
-      else if (action !== 'delete' || options.yes) await changeMatches(context, action, queue, options)
-      else {
-        await jobList(context, queue, { ...options, count: PREVIEW_JOBS })
-        context.io.log('dry run: pass --yes to delete all selected jobs')
-      }
+      else await changeMatches(context, action, queue, options)
     })
     .details(
-      'Select jobs by ID, by filters or with --all. Without IDs, the command shows its progress, retries for up to 5 minutes if no broker is available, and ignores jobs that are enqueued after it started.',
+      'Select jobs by ID, by filters or with --all. Without a job ID or a deduplication ID, the command first counts the jobs, and asks for confirmation on a terminal. It then changes the jobs that match at that time. It shows its progress, retries for up to 5 minutes if no broker is available, and ignores jobs that are enqueued meanwhile.',
     )
 }

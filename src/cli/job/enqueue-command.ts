@@ -4,12 +4,15 @@ import type { HttpContext } from '../common/command-context.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import { splitLines } from '../common/io/split-lines.ts'
 import { collectStrings, parseDurationMs, parseNonNegative } from '../common/option-parsers.ts'
+import { type RetryOptions, toRetry, withRetryOptions } from './retry-options.ts'
 
-interface EnqueueOptions {
+interface EnqueueOptions extends RetryOptions {
+  readonly name?: string
   readonly text?: boolean
   readonly delay?: number
   readonly priority?: number
   readonly deduplicationId?: string
+  readonly debounce?: boolean
   readonly timeout?: number
   readonly group?: string
   readonly dependsOn?: readonly string[]
@@ -21,13 +24,16 @@ const NOT_JSON = 'is not valid JSON (use --text to enqueue it as a string)'
 /** Returns a job as JSON text that contains the payload unchanged, or null if the payload is not JSON. */
 function formatJob(
   payload: Buffer,
-  { text, delay = 0, priority, deduplicationId, timeout, group, dependsOn }: EnqueueOptions,
-): string | null {
+options: EnqueueOptions): string | null {
+  const { text, name, delay = 0, priority, deduplicationId, debounce, timeout, group, dependsOn } = options
   if (!text && !isJson(payload)) return null
   const settings = JSON.stringify({
+    name,
     delay_ms: delay,
     priority,
     deduplication_id: deduplicationId,
+    debounce,
+    retry: toRetry(options),
     timeout_ms: timeout,
     group,
     depends_on: dependsOn,
@@ -39,6 +45,7 @@ async function enqueueBatch(
   { output, http }: HttpContext,
   queue: string,
   jobs: readonly string[],
+  debounces = false,
 ): Promise<void> {
   if (jobs.length === 0) return
   const { data } = await http.POST('/v1/queues/{queue}/job-batches', {
@@ -47,7 +54,8 @@ async function enqueueBatch(
     bodySerializer: () => `{"jobs":[${jobs.join()}]}`,
   })
   for (const job of data.jobs) {
-    if (job.duplicate) output.info(`no job was added, because job ${job.id} has the same deduplication ID`)
+    if (job.duplicate && debounces) output.info(`replaced job ${job.id}`)
+    else if (job.duplicate) output.info(`no job was added, because job ${job.id} has the same deduplication ID`)
     await output.data(job, job.id)
   }
 }
@@ -84,20 +92,23 @@ async function jobEnqueue(
   payload: string | undefined,
   options: EnqueueOptions,
 ): Promise<void> {
+  if (options.debounce && options.deduplicationId === undefined) throw usageError('--debounce requires --deduplication-id')
   if (payload === undefined) return enqueueLines(context, queue, options)
   const job = formatJob(Buffer.from(payload), options)
   if (job === null) throw usageError(`the payload ${NOT_JSON}`)
-  await enqueueBatch(context, queue, [job])
+  await enqueueBatch(context, queue, [job], options.debounce)
 }
 
 /** Defines the options, help and action of `job enqueue` on a subcommand that the caller created. */
 export function defineJobEnqueueCommand(command: CliCommand): void {
   command
     .description('add jobs to a queue and print their IDs')
+    .option('--name <name>', 'kind of job, by which a worker selects its handler')
     .option('--text', 'treat each payload as a string instead of JSON')
     .option('--delay <duration>', 'time before a worker can take the job', parseDurationMs)
     .option('--priority <number>', 'priority from 0 to 9; higher runs first (default: 0)', parseNonNegative)
     .option('--deduplication-id <id>', 'add no job if an unfinished or recent job has this ID')
+    .option('--debounce', 'replace the job with this deduplication ID, or run after it if it is running')
     .option('--timeout <duration>', "time limit of each attempt (default: the queue's)", parseDurationMs)
     .option('--group <key>', "group of the job, such as a customer, for the queue's group limits")
     .option(
@@ -105,10 +116,12 @@ export function defineJobEnqueueCommand(command: CliCommand): void {
       'wait until this job of the same queue completes; repeatable',
       collectStrings,
     )
+  withRetryOptions(command, 'job')
     .httpAction(jobEnqueue)
     .details('The payload is any JSON value. If you omit it, each line of stdin becomes one job.')
     .examples(
       `millrace job enqueue emails '{"to":"ann@example.com"}' --delay 10m`,
+      'millrace job enqueue search 7 --name reindex --deduplication-id page:7 --debounce --delay 30s',
       'ls | millrace job enqueue thumbnails --text',
     )
 }

@@ -1,4 +1,4 @@
-import type { Job, JobAttempt, JobPage } from '../../../sdk/javascript/src/generated/paths.ts'
+import type { Job, JobAttempt, JobPage, ListedJob } from '../../../sdk/javascript/src/generated/paths.ts'
 import { extractRawJson } from '../../base/json-syntax.ts'
 import type { HttpContext } from '../common/command-context.ts'
 import { fetchPages } from '../common/http/fetch-pages.ts'
@@ -24,13 +24,22 @@ export async function jobList(
     const lines = rawTexts(data, paths)
     return { data: { next, jobs: jobs.map((job, index) => ({ ...job, line: lines[index]! })) } }
   })
+  const ifAny = (title: string, field: 'name' | 'waiting_reason' | 'schedule_id') => ({
+    title,
+    name: true,
+    isHidden: items.every((job) => job[field] === undefined),
+    value: (job: ListedJob) => job[field],
+  })
   if (json) for (const { line } of items) await io.out(`${line}\n`)
   else
     await output.list(items, {
       empty: 'no jobs',
       columns: [
         { title: 'ID', name: true, value: (job) => job.id },
+ifAny('NAME', 'name'),
         { title: 'STATE', name: true, value: (job) => job.state },
+ifAny('REASON', 'waiting_reason'),
+ifAny('SCHEDULE', 'schedule_id'),
         { title: 'PRIORITY', numeric: true, value: (job) => job.priority },
         { title: 'ATTEMPTS', numeric: true, value: (job) => job.attempt },
         { title: 'ENQUEUED-AT', value: (job) => job.enqueued_at },
@@ -57,8 +66,8 @@ export async function jobGet(
 }
 
 /** Implements `job errors`. */
-export async function jobErrors({ io, output, http, json }: HttpContext, queue: string): Promise<void> {
-  const { data } = await http.GET('/v1/queues/{queue}/job-errors', { params: { path: { queue } } })
+export async function jobErrors({ io, output, http, json }: HttpContext, queue: string, { name }: Pick<JobFilterOptions, 'name'>): Promise<void> {
+  const { data } = await http.GET('/v1/queues/{queue}/job-errors', { params: { path: { queue }, query: { name } } })
   const perMessage = data.errors.flatMap((group) =>
     group.messages.map((each) => ({ ...group, messages: [each] })),
   )

@@ -25,22 +25,23 @@ export function addJobCommands(program: CliCommand): void {
     .examples('millrace job get emails 262144-87zln')
   command('errors <queue>')
     .description('count the failed jobs of a queue by error type')
+    .option('--name <name>', 'count only jobs with this name')
     .httpAction(jobErrors)
     .examples('millrace job errors emails')
   defineJobChangeCommand(command('retry <queue> [id...]'), 'retry')
-    .description('return failed or cancelled jobs to their queue')
+    .description('run failed jobs again; select cancelled ones by ID or with --state cancelled')
     .examples(
       'millrace job retry emails 262144-87zln',
-      'millrace job retry emails --state failed --error-type TypeError',
+      'millrace job retry emails --error-type TypeError',
     )
   defineJobChangeCommand(command('cancel <queue> [id...]'), 'cancel')
     .description('cancel unfinished jobs')
-    .examples('millrace job cancel emails 262144-87zln', 'millrace job cancel emails --search ann@')
+    .examples('millrace job cancel emails 262144-87zln', 'millrace job cancel emails --search ann@', 'millrace job cancel emails --deduplication-id trial-reminder:acme')
   defineJobChangeCommand(command('promote <queue> [id...]'), 'promote')
     .description('run delayed jobs now')
     .examples('millrace job promote emails --all')
   defineJobChangeCommand(command('delete <queue> [id...]'), 'delete')
-    .description('delete jobs (without IDs, a dry run unless you pass --yes)')
+    .description('delete jobs (without IDs, a dry run unless you confirm it or pass --yes)')
     .examples('millrace job delete emails --state failed --until 2d --yes')
   defineWorkerCommand(command('worker <queue>'))
 }

@@ -8,6 +8,8 @@ import { parseZonedTime } from '../schedule/schedule-options.ts'
 /** The command-line options that select jobs. A job must match all of them. */
 export interface JobFilterOptions {
   readonly state?: Job['state']
+  readonly name?: string
+  readonly deduplicationId?: string
   readonly search?: string
   readonly errorType?: string
   readonly since?: string
@@ -18,14 +20,17 @@ export interface JobFilterOptions {
 export function withJobFilterOptions(command: CliCommand): CliCommand {
   return command
     .choiceOption('--state <state>', 'select jobs in this state', JOB_STATES)
-    .option('--search <text>', 'select jobs whose payload, group, trace ID, error or result has this text')
+    .option('--name <name>', "select jobs with this name; '' selects jobs without one")
+    .option('--deduplication-id <id>', 'select the latest job with this ID, and the job that it waits behind')
+    .option('--search <text>', 'select jobs whose payload, deduplication ID, group, trace ID, error or result has this text')
     .option('--error-type <type>', 'select jobs whose last error has this type (see `job errors`)')
     .option('--since <time>', 'select jobs enqueued since this UTC time or duration ago, such as 2h')
     .option('--until <time>', 'select jobs enqueued before this UTC time or duration ago')
 }
 
 /** Converts the options to the filter of the HTTP API. Durations count back from `nowMs`. */
-export function toJobFilter({ state, search, errorType, since, until }: JobFilterOptions, nowMs: number) {
+export function toJobFilter(options: JobFilterOptions, nowMs: number) {
+  const { state, name, deduplicationId, search, errorType, since, until } = options
   const toTime = (text: string | undefined, option: string) => {
     if (text === undefined) return undefined
     const agoMs = parseDuration(text)
@@ -33,6 +38,8 @@ export function toJobFilter({ state, search, errorType, since, until }: JobFilte
   }
   return {
     state,
+    name,
+    deduplication_id: deduplicationId,
     search,
     error_type: errorType,
     since: toTime(since, '--since'),

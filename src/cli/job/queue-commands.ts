@@ -8,11 +8,9 @@ import { withHttpOption, withLockOptions } from '../common/http/http-options.ts'
 import { formatFields } from '../common/io/output.ts'
 import { parseCount, parseDurationMs } from '../common/option-parsers.ts'
 import { formatDuration } from '../common/time-arguments.ts'
+import { type RetryOptions, toRetry, withRetryOptions } from './retry-options.ts'
 
-interface SetOptions {
-  readonly attempts?: number
-  readonly retryDelay?: number
-  readonly retryDelayMax?: number
+interface SetOptions extends RetryOptions {
   readonly timeout?: number
   readonly concurrency?: number
   readonly rateLimit?: JobRateLimit
@@ -25,13 +23,8 @@ interface SetOptions {
 }
 
 async function queueSet({ output, http }: HttpContext, queue: string, options: SetOptions): Promise<void> {
-  const retry = {
-    attempts: options.attempts,
-    delay_ms: options.retryDelay,
-    delay_max_ms: options.retryDelayMax,
-  }
   const body = {
-    retry: Object.values(retry).some((value) => value !== undefined) ? retry : undefined,
+    retry: toRetry(options),
     timeout_ms: options.timeout,
     concurrency: options.concurrency,
     rate_limit: options.rateLimit,
@@ -59,6 +52,7 @@ async function queueList({ io, output, http }: HttpContext, { prefix, count }: L
         numeric: true,
         value: (queue: Queue) => queue.counts[state],
       })),
+      { title: 'UNHANDLED', numeric: true, isHidden: items.every((queue) => queue.status.unhandled === 0), value: (queue) => queue.status.unhandled },
       { title: 'WORKERS', numeric: true, value: (queue) => queue.status.workers },
       { title: 'STATUS', name: true, value: statusOf },
     ],
@@ -68,6 +62,7 @@ async function queueList({ io, output, http }: HttpContext, { prefix, count }: L
 
 function statusOf({ status, counts }: Queue): string {
   if (status.paused) return 'paused'
+  if (status.unhandled > 0) return 'no-handler'
   if (status.stalled) return 'stalled'
   return counts.failed > 0 ? 'failing' : 'ok'
 }
@@ -80,6 +75,7 @@ async function queueGet({ output, http }: HttpContext, queues: readonly string[]
     const health = {
       status: statusOf(data),
       workers,
+      unhandled: status.unhandled,
       oldest_waiting: ageMs === null ? '-' : formatDuration(ageMs),
     }
     await output.data(data, formatFields(name, { ...settings, ...health, ...counts }))
@@ -110,19 +106,8 @@ function parseRateLimit(text: string): JobRateLimit {
 }
 
 function defineQueueSetCommand(command: CliCommand): void {
-  command
+  withRetryOptions(command, 'queue')
     .description('create a job queue, or replace its settings')
-    .option(
-      '--attempts <count>',
-      'maximum number of attempts per job, including the first (default: 3)',
-      parseCount,
-    )
-    .option(
-      '--retry-delay <duration>',
-      'delay before the first retry of a job; doubles with each retry (default: 10s)',
-      parseDurationMs,
-    )
-    .option('--retry-delay-max <duration>', 'maximum delay between retries (default: 1h)', parseDurationMs)
     .option('--timeout <duration>', 'time limit of each attempt (default: none)', parseDurationMs)
     .option('--concurrency <count>', 'maximum number of running jobs, across all workers', parseCount)
     .option(
@@ -166,7 +151,7 @@ export function addQueueCommands(program: CliCommand): void {
     .option('--count <count>', 'maximum number of queues to list', parseCount, 100)
     .httpAction(queueList)
     .details(
-      'The status is the first that applies: paused, stalled (jobs wait, but none starts), failing (the queue has failed jobs) or ok.',
+      'The status is the first that applies: paused, no-handler (jobs wait whose name none of the workers handles), stalled (jobs wait, but none starts), failing (the queue has failed jobs) or ok.',
     )
     .examples('millrace queue list')
   command('get <name...>')
@@ -175,7 +160,7 @@ export function addQueueCommands(program: CliCommand): void {
     .httpAction(queueGet)
     .examples('millrace queue get emails')
   withLockOptions(command('pause <name...>'))
-    .description('stop starting the jobs and schedule runs of queues; running ones continue')
+    .description('stop starting the jobs of queues; running ones continue')
     .httpAction(pauseOrResume('pause'))
     .examples('millrace queue pause emails')
   withLockOptions(command('resume <name...>'))

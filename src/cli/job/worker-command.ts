@@ -12,11 +12,12 @@ import { CliError, EXIT_FAILED, EXIT_NOT_FOUND, EXIT_UNREACHABLE } from '../comm
 import type { HttpContext } from '../common/command-context.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import { isTemporary } from '../common/http/broker-http-error.ts'
-import { parseCount, parseDurationMs } from '../common/option-parsers.ts'
+import { collectStrings, parseCount, parseDurationMs } from '../common/option-parsers.ts'
 import { runChildProcess } from '../common/run-child-process.ts'
 
 interface WorkerOptions {
   readonly run: string
+  readonly name?: readonly string[]
   readonly concurrency: number
   readonly lease: number
   readonly count: number
@@ -67,7 +68,7 @@ function parseLeases(text: string): object | null {
   return { ...body, jobs }
 }
 
-/** Executes the jobs and schedule runs of the SDK's worker loop as shell commands. */
+/** Executes the jobs of the SDK's worker loop as shell commands. */
 class ShellWorker {
   readonly #context: HttpContext
   readonly #options: WorkerOptions
@@ -86,6 +87,7 @@ class ShellWorker {
   async run(transport: Transport, queue: string): Promise<void> {
     if (this.#interrupted.aborted) return
     const { io, output } = this.#context
+    const { name: names } = this.#options
     const stopTaking = () => void worker.stop({ timeoutMs: Number.POSITIVE_INFINITY })
     const handle = (job: LeasedJob, lost: AbortSignal) => {
       if (++this.#startedCount >= this.#options.count) stopTaking()
@@ -94,14 +96,16 @@ class ShellWorker {
     const worker: Worker = new Worker(
       transport,
       queue,
-      handle,
+      names ? Object.fromEntries(names.map((name) => [name, handle])) : handle,
       {
         concurrency: Math.min(this.#options.concurrency, this.#options.count),
         leaseMs: this.#options.lease,
         onError: (error) =>
           io.log(messageOf(error) + (error instanceof HungHandlerError ? '' : '; retrying')),
-        onOutcome: ({ id, schedule_id: schedule }, state) =>
-          void output.status({ [schedule ? 'run_id' : 'id']: id, state }, `${id} ${state}`),
+        onOutcome({ id }, state, error) {
+          const note = state === 'completed' && error ? ' without its output, which exceeds 256 KiB as JSON' : ''
+          void output.status({ id, state }, `${id} ${state}${note}`)
+        },
       },
       () => {},
     )
@@ -160,6 +164,7 @@ function commandError(code: number, stderr: string): Error {
 
 function variablesOf({
   id,
+  name = '',
   attempt,
   token,
   traceparent,
@@ -168,6 +173,7 @@ function variablesOf({
 }: LeasedJob): Record<string, string> {
   return {
     MILLRACE_JOB_ID: id,
+    MILLRACE_JOB_NAME: name,
     MILLRACE_JOB_ATTEMPT: String(attempt),
     MILLRACE_JOB_TOKEN: String(token),
     ...(traceparent !== undefined && { TRACEPARENT: traceparent, TRACESTATE: tracestate }),
@@ -181,10 +187,11 @@ function variablesOf({
 /** Defines the options, help and action of `job worker`. */
 export function defineWorkerCommand(command: CliCommand): void {
   command
-    .description('start a worker that executes jobs and schedule runs with a shell command')
-    .requiredOption('--run <command>', 'shell command to execute for each job or schedule run')
+    .description('start a worker that executes jobs with a shell command')
+    .requiredOption('--run <command>', 'shell command to execute for each job')
+    .option('--name <name>', "take only jobs with this name, or '' for none; repeatable (default: all jobs)", collectStrings)
     .option('--concurrency <count>', 'maximum number of commands that run at the same time', parseCount, 1)
-    .option('--save-output', "store the command's stdout as the job's result (up to 256 KiB)")
+    .option('--save-output', "store the command's stdout as the job's result (dropped above 256 KiB)")
     .addOption(
       new Option(
         '--lease <duration>',
@@ -194,16 +201,16 @@ export function defineWorkerCommand(command: CliCommand): void {
         .default(30_000, '30s'),
     )
     .addOption(
-      new Option('--count <count>', 'exit after this many jobs or schedule runs')
+      new Option('--count <count>', 'exit after this many jobs')
         .argParser(parseCount)
         .default(Number.POSITIVE_INFINITY, 'no limit'),
     )
     .httpAction(runWorker)
     .details(
-      'The worker receives the jobs of the queue, and the runs of schedules that name the queue in --worker. Start it on several hosts to share the work. Exit code 0 completes the work, and any other code fails the attempt. The error type is then "exit code N", and the last 4,000 bytes of stderr are stored as the stack.',
+      'Start the worker on several hosts to share the work. Exit code 0 completes the work, and any other code fails the attempt. The error type is then "exit code N", and the last 4,000 bytes of stderr are stored as the stack.',
       "If a job is cancelled, times out or loses its lease, the command's process group receives SIGTERM, and SIGKILL within a second. If you interrupt the worker, SIGKILL follows after 30 s, and unfinished work returns to the queue.",
-      'The shell command reads the JSON payload of the job or schedule from stdin. A string payload arrives without quotes.',
-      'Its environment has MILLRACE_JOB_ID, MILLRACE_JOB_ATTEMPT and MILLRACE_JOB_TOKEN. A schedule run also sets MILLRACE_SCHEDULE_ID and MILLRACE_SCHEDULED_FOR. A job with a trace context sets TRACEPARENT and TRACESTATE.',
+      'The shell command reads the JSON payload of the job from stdin. A string payload arrives without quotes.',
+      'Its environment has MILLRACE_JOB_ID, MILLRACE_JOB_NAME, MILLRACE_JOB_ATTEMPT and MILLRACE_JOB_TOKEN. A job of a schedule also sets MILLRACE_SCHEDULE_ID and MILLRACE_SCHEDULED_FOR. A job with a trace context sets TRACEPARENT and TRACESTATE.',
     )
     .examples("millrace job worker emails --run './send-email' --concurrency 4")
 }

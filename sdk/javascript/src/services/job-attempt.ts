@@ -27,7 +27,7 @@ export interface AttemptContext {
   /** Counts a handler that has ignored its signal. Returns whether its slot is freed. */
   onHung(reason: string): boolean
   onHungReturned(): void
-  /** Called once, after the outcome has been reported. `error` is the cause of a failure. */
+  /** Called once, after the outcome has been reported. `error` is the cause of a failure or a dropped result. */
   onReported(attempt: JobAttempt, outcome: AttemptOutcome, error: unknown): void
 }
 
@@ -88,7 +88,7 @@ export class JobAttempt {
       if (timeoutMs !== undefined) this.#deadlineTimer = time.setTimer(timeoutMs, () => this.#timeOut())
       const job = Object.assign(new JobFunctions(this), this.job)
       const result = await (this.#span ? this.#span.run(() => handler(job, signal)) : handler(job, signal))
-      ending = { outcome: 'completed', fields: COMPLETE, result: toJobValue("the job's result", result) }
+      ending = completionOf(result)
     } catch (error) {
       ending = this.#interruption ?? endingOf(error)
     }
@@ -207,8 +207,6 @@ export class JobAttempt {
     this.#span?.end({ id: this.job.id, failure })
     this.#span = null
     const { status } = await this.#context.report({ json: this.#encode(ending), freesSlot })
-    if (status === 'result-too-large')
-      return this.#report(endingOf("the job's result is too large or nested too deeply"), false)
     this.#context.onReported(this, status === 'lease-lost' ? 'lost' : outcome, error)
   }
 
@@ -224,6 +222,15 @@ export class JobAttempt {
 }
 
 const LEASE_LOST = { error: 'the worker lost the lease', error_type: 'LeaseExpired' }
+
+/** The work is done, so a result that cannot be sent does not fail the attempt. */
+function completionOf(result: unknown): Ending {
+  try {
+    return { outcome: 'completed', fields: COMPLETE, result: toJobValue('the result', result) }
+  } catch (error) {
+    return { outcome: 'completed', fields: { ...COMPLETE, error: describeFailure(error).error! }, error }
+  }
+}
 
 function endingOf(error: unknown): Ending {
   // `instanceof` throws for a revoked Proxy.

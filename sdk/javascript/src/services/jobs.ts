@@ -1,5 +1,5 @@
 import { InvalidRequestError, WaitTimeoutError } from '../errors.ts'
-import type { EnqueuedJob, Job, JobSummary, ListedJob, NewJob } from '../generated/paths.ts'
+import type { EnqueuedJob, Job, JobSummary, ListedJob, NewJob, Retry } from '../generated/paths.ts'
 import type { RequestInput } from '../http-client.ts'
 import { backoffMs, sleep } from '../time.ts'
 import { Batcher } from '../transport/batcher.ts'
@@ -7,17 +7,24 @@ import { toJobValue, toJson } from '../transport/encoding.ts'
 import { rejectUnknownOptions } from '../transport/options.ts'
 import { type Fence, isPermanent, type ListFilter, type Transport } from '../transport/transport.ts'
 import { describeFailure } from './job-failure.ts'
+import type { JobHandler, JobHandlers } from './job-handlers.ts'
 import { isTracing, startSpan } from './tracing.ts'
-import { type JobHandler, Worker, type WorkerOptions } from './worker.ts'
+import { Worker, type WorkerOptions } from './worker.ts'
 
 /** The options of one job. */
 export interface EnqueueOptions {
+  /** The kind of job, such as `send-email`. A worker selects its handler by this name. */
+  readonly name?: string | undefined
   /** How long to wait before a worker can take the job. Default: 0. */
   readonly delayMs?: number | undefined
   /** From 0 to 9. Workers receive jobs with a higher priority first. Default: 0. */
   readonly priority?: number | undefined
   /** If a job with this ID is unfinished or was enqueued recently, you get that job instead of a new one. */
   readonly deduplicationId?: string | undefined
+  /** Replaces a job with the same `deduplicationId` that is not running, or runs after one that is. */
+  readonly debounce?: boolean | undefined
+  /** Overrides fields of the queue's retry policy, such as `{ attempts: 5, delay_ms: 1000 }`. */
+  readonly retry?: RequestInput<Retry> | undefined
   /** Each attempt fails after this time. Default: the queue's `timeout_ms`. */
   readonly timeoutMs?: number | undefined
   /** A key such as a customer ID. Groups take turns, and the queue's group limits apply to each. */
@@ -134,6 +141,23 @@ export class Jobs<Types extends QueueTypes<Types> = UntypedQueues> {
     return this.#transport.list('/v1/queues/{queue}/jobs', 'jobs', { path: { queue }, query: filter })
   }
 
+  /** Returns the latest job with a deduplication ID, or null. `get` adds its result and attempts. */
+  async find<Name extends keyof Types & string>(
+    queue: Name,
+    deduplicationId: string,
+  ): Promise<(ListedJob & { payload: Types[Name]['payload'] }) | null> {
+    for await (const job of this.list(queue, deduplicationFilter(deduplicationId))) return job
+    return null
+  }
+
+  /** Atomically cancels the unfinished jobs with a deduplication ID. Returns whether there were any. */
+  async cancelByDeduplicationId(queue: keyof Types & string, deduplicationId: string): Promise<boolean> {
+    const body = { action: 'cancel', ...deduplicationFilter(deduplicationId) } as const
+    const input = { path: { queue }, body }
+    const { changed } = await this.#transport.call('post', '/v1/queues/{queue}/job-actions', input, this.#policy)
+    return changed > 0
+  }
+
   /** Cancels an unfinished job. If the job is running, its handler's signal aborts at the next renewal. */
   cancel(queue: keyof Types & string, id: string): Promise<JobSummary> {
     return this.#change('cancel', queue, id)
@@ -199,27 +223,27 @@ export class Jobs<Types extends QueueTypes<Types> = UntypedQueues> {
   }
 
   /**
-   * Starts a worker that passes the jobs and schedule runs of a queue to `handler`. A job can run more than once,
-   * but the broker accepts only one result.
+   * Starts a worker. A single handler receives all jobs of the queue. With one handler per name, jobs with other
+   * names wait for another worker. A job can run more than once, but the broker accepts only one result.
    */
   worker<Payload = unknown>(
     queue: string extends keyof Types ? string : never,
-    handler: JobHandler<Payload>,
+    handler: JobHandler<Payload> | JobHandlers<NoInfer<Payload>>,
     options?: WorkerOptions<Payload>,
   ): Worker
   /** Starts a worker for a queue whose payload and result types the client declares. */
   worker<Name extends keyof Types & string>(
     queue: Name,
-    handler: JobHandler<Types[Name]['payload'], ResultOf<Types[Name]>>,
+    handler: JobHandler<Types[Name]['payload'], ResultOf<Types[Name]>> | JobHandlers<Types[Name]['payload'], ResultOf<Types[Name]>>,
     options?: WorkerOptions<Types[Name]['payload']>,
   ): Worker
-  worker(queue: string, handler: JobHandler<never>, options: WorkerOptions<never> = {}): Worker {
+  worker(queue: string, handler: JobHandler<never> | JobHandlers<never>, options: WorkerOptions<never> = {}): Worker {
     const { stoppers } = this.#transport
     const stop = () => worker.stop({ timeoutMs: 0 })
     const worker: Worker = new Worker(
       this.#transport,
       queue,
-      handler as JobHandler,
+      handler as JobHandler | JobHandlers,
       options as WorkerOptions,
       () => stoppers.delete(stop),
     )
@@ -238,14 +262,23 @@ export class Jobs<Types extends QueueTypes<Types> = UntypedQueues> {
   }
 }
 
+/** An undefined ID would be omitted from the request, which would then select every job. */
+function deduplicationFilter(id: string) {
+  if (typeof id === 'string') return { deduplication_id: id }
+  throw new InvalidRequestError(`the deduplication ID must be a string; got ${typeof id}`)
+}
+
 function encodeJob(payload: unknown, options: EnqueueOptions | undefined): string {
   const json = `{"payload":${toJobValue("the job's payload", payload)}}`
   if (options === undefined) return json
-  rejectUnknownOptions(options, ['delayMs', 'priority', 'deduplicationId', 'timeoutMs', 'group', 'dependsOn'])
+  rejectUnknownOptions(options, ['name', 'delayMs', 'priority', 'deduplicationId', 'debounce', 'retry', 'timeoutMs', 'group', 'dependsOn'])
   return withFields(json, {
+    name: options.name,
     delay_ms: options.delayMs,
     priority: options.priority,
     deduplication_id: options.deduplicationId,
+    debounce: options.debounce,
+    retry: options.retry,
     timeout_ms: options.timeoutMs,
     group: options.group,
     depends_on: options.dependsOn,

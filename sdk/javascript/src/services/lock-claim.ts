@@ -8,7 +8,7 @@ import { isPermanent, LONG_POLL_MS_MAX, type Transport } from '../transport/tran
 
 /** The options for acquiring a distributed lock. */
 export interface AcquireOptions {
-  /** The name of the holder, which other clients can read. Default: the host name and process ID. */
+  /** The name of the holder, which other clients can read. Default: the host name, process ID and a random suffix. */
   readonly owner?: string | undefined
   /** More information for other clients, such as the holder's address. */
   readonly data?: string | undefined

@@ -1,6 +1,6 @@
 import type { LeasedJob } from '../generated/paths.ts'
 
-/** The job or schedule run that a handler receives. You can destructure its functions. */
+/** The job that a handler receives. You can destructure its functions. */
 export interface RunningJob<Payload = unknown> extends LeasedJob {
   payload: Payload
   /** Reports the attempt's progress, from 0 to 100. The worker sends it in the background. */
@@ -25,7 +25,7 @@ export interface TestJob<Payload = unknown> extends RunningJob<Payload> {
   readonly logLines: readonly string[]
 }
 
-/** Creates a job that you can pass to a handler without a broker. `options` sets fields such as `attempt`. */
+/** Creates a job that you can pass to a handler without a broker. `options` sets fields such as `name`. */
 export function createTestJob<Payload>(
   payload: Payload,
   options: Partial<Omit<LeasedJob, 'payload'>> & { readonly dependencyResults?: readonly unknown[] } = {},

@@ -78,7 +78,12 @@ export async function startSpan(
         span.setAttribute('error.type', failure.error_type ?? '_OTHER')
         span.setStatus({ code: api.SpanStatusCode.ERROR, message: failure.error ?? '' })
       }
-      span.end()
+      try {
+        span.end()
+      } catch (error) {
+        // A span processor of the application must not change the outcome of finished work.
+        logError('failed to end a span', error)
+      }
     },
   }
 }

@@ -1,5 +1,6 @@
 import { HungHandlerError } from '../errors.ts'
 import type { JobReportResult, LeasedJob, LeasedJobs, NextJobsRequest } from '../generated/paths.ts'
+import type { RequestInput } from '../http-client.ts'
 import { DEFAULT_LEASE_MS, leaseTiming } from '../lease.ts'
 import { backoffMs, sleep } from '../time.ts'
 import { BATCH_ITEMS_MAX, Batcher } from '../transport/batcher.ts'
@@ -13,16 +14,7 @@ import {
   GRACE_MS,
   JobAttempt,
 } from './job-attempt.ts'
-import type { RunningJob } from './running-job.ts'
-
-/**
- * Processes one job or schedule run. The return value is the job's result, and a throw fails the attempt.
- * `signal` aborts with a `LeaseLostError` when the work must stop.
- */
-export type JobHandler<Payload = unknown, Result = unknown> = (
-  job: RunningJob<Payload>,
-  signal: AbortSignal,
-) => Result | PromiseLike<Result>
+import { combineHandlers, type JobHandler, type JobHandlers, type JobHook } from './job-handlers.ts'
 
 /** The options of a job worker. */
 export interface WorkerOptions<Payload = unknown> {
@@ -30,14 +22,19 @@ export interface WorkerOptions<Payload = unknown> {
   readonly concurrency?: number | undefined
   /** How long a job stays leased to a crashed worker, from 1 s to 1 day. Default: 30 s. */
   readonly leaseMs?: number | undefined
-  /** The name that is shown with this worker's jobs. Default: the host name and process ID. */
+  /** A unique name for this process, shown with its jobs. Default: host name, process ID and a random suffix. */
   readonly owner?: string | undefined
+  /** Wraps each handler. If it throws after the handler has succeeded, the job still completes. */
+  readonly around?: JobHook<Payload> | undefined
   /**
    * Receives the first error of each outage, during which the worker keeps retrying, and a `HungHandlerError` for
    * each handler that ignores its signal. Default: log it to stderr.
    */
   readonly onError?: ((error: unknown) => void) | undefined
-  /** Called after each attempt is reported, with the error if it failed. Default: log failures to stderr. */
+  /**
+   * Called after each attempt is reported, with the error if it failed or its result could not be sent. Default:
+   * log those errors to stderr.
+   */
   readonly onOutcome?:
     | ((job: LeasedJob & { payload: Payload }, outcome: AttemptOutcome, error?: unknown) => void)
     | undefined
@@ -49,11 +46,6 @@ const DAY_MS = 86_400_000
 const TOLERATED_HUNG_MIN = 10
 /** The fraction of its lease after which a running job gets a renewal timer. */
 const SHORT_JOB_FRACTION = 1 / 50
-/**
- * Matches the source of a handler such as `async ({ payload }) => ...`, which cannot access a signal. Creating one
- * takes a tenth of a busy client's CPU time on Node.js 20. `length` would miss rest parameters and `arguments`.
- */
-const SINGLE_PARAMETER_ARROW = /^(async\s*)?(\w+|\(\s*(\w*|{[\w\s,:]*})\s*\))\s*=>/
 
 /** A running job worker. It renews the leases of its jobs, and retries through outages of any length. */
 export class Worker {
@@ -65,6 +57,7 @@ export class Worker {
   readonly #transport: Transport
   readonly #path: { readonly queue: string }
   readonly #handler: JobHandler
+  readonly #names: string[] | undefined
   readonly #owner: string
   readonly #onError: (error: unknown) => void
   readonly #onOutcome: NonNullable<WorkerOptions['onOutcome']>
@@ -88,12 +81,12 @@ export class Worker {
   constructor(
     transport: Transport,
     queue: string,
-    handler: JobHandler,
+    handlers: JobHandler | JobHandlers,
     options: WorkerOptions,
     onStopped: () => void,
   ) {
-    if (typeof handler !== 'function') throw new TypeError("a worker's handler must be a function")
-    rejectUnknownOptions(options, ['concurrency', 'leaseMs', 'owner', 'onError', 'onOutcome'])
+    const { handler, names, needsSignal } = combineHandlers(handlers, options.around)
+    rejectUnknownOptions(options, ['concurrency', 'leaseMs', 'owner', 'around', 'onError', 'onOutcome'])
     const { runtime } = transport
     const leaseMs = validInteger('leaseMs', options.leaseMs ?? DEFAULT_LEASE_MS, 1_000, DAY_MS)
     const reports = new Batcher<JobReportResult, EncodedReport>({
@@ -104,6 +97,7 @@ export class Worker {
     this.#transport = transport
     this.#path = { queue }
     this.#handler = handler
+    this.#names = names
     this.#owner = options.owner ?? processName()
     this.#onError = options.onError ?? ((error) => logWorkerError(queue, error))
     this.#onOutcome = options.onOutcome ?? logFailure
@@ -111,7 +105,7 @@ export class Worker {
       time: runtime,
       queue,
       leaseMs,
-      needsSignal: !SINGLE_PARAMETER_ARROW.test(Function.prototype.toString.call(handler)),
+      needsSignal,
       report: (report) => reports.add(queue, report),
       readResult: async (id, signal) =>
         (await transport.call('get', '/v1/queues/{queue}/jobs/{id}', { path: { queue, id } }, { signal }))
@@ -121,7 +115,7 @@ export class Worker {
       onReported: (attempt, outcome, error) => {
         this.#attempts.delete(attempt)
         if (this.#attempts.size === 0) this.#wake()
-        this.#onOutcome(attempt.job, outcome, error)
+        this.#notify(attempt.job, outcome, error)
       },
     }
     this.#timing = leaseTiming(leaseMs)
@@ -235,6 +229,16 @@ export class Worker {
     else void attempt.run(this.#handler)
   }
 
+  /** An error in the callback would end the process, and repeat the finished jobs that are not yet reported. */
+  #notify(job: LeasedJob, outcome: AttemptOutcome, error: unknown): void {
+    try {
+      const returned: unknown = this.#onOutcome(job, outcome, error)
+      if (returned instanceof Promise) returned.catch(logCallbackError)
+    } catch (thrown) {
+      logCallbackError(thrown)
+    }
+  }
+
   #freeSlots(count: number): void {
     this.#freeSlotCount += count
     if (count > 0) this.#wake()
@@ -273,10 +277,11 @@ export class Worker {
     for (const attempt of this.#attempts) attempt.release()
   }
 
-  #takeRequest(slotCount: number): NextJobsRequest {
+  #takeRequest(slotCount: number): RequestInput<NextJobsRequest> {
     return {
       request_id: uniqueId(),
       owner: this.#owner,
+      names: this.#names,
       lease_ms: this.#context.leaseMs,
       max_jobs: slotCount,
     }
@@ -297,6 +302,11 @@ function logWorkerError(queue: string, error: unknown): void {
   else logError(`the worker for queue ${queue} will retry`, error)
 }
 
+function logCallbackError(error: unknown): void {
+  logError('the onOutcome callback failed', error)
+}
+
 function logFailure({ id, attempt }: LeasedJob, outcome: AttemptOutcome, error?: unknown): void {
   if (outcome === 'failed') logError(`attempt ${attempt} of job ${id} failed`, error)
+  else if (outcome === 'completed' && error) logError(`job ${id} completed without its result`, error)
 }

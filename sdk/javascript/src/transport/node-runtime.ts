@@ -21,9 +21,12 @@ export function sha256Hex(text: string): string {
   return createHash('sha256').update(text).digest('hex')
 }
 
+/** Containers can share both a host name and a process ID. */
+const PROCESS_SUFFIX = uniqueId().slice(0, 8)
+
 /** Returns the default owner of this process's locks and job leases. */
 export function processName(): string {
-  return `${hostname()}:${process.pid}`
+  return `${hostname()}:${process.pid}:${PROCESS_SUFFIX}`
 }
 
 /** Logs an error that no caller can catch, if the application has set no `onError` callback. */

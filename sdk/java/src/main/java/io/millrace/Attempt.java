@@ -19,7 +19,7 @@ final class Attempt {
 
   /** A job handler, together with the conversion of its payload. */
   interface Handler {
-    Object handle(Attempt attempt) throws Exception;
+    Object handle(Attempt attempt, JobHook hook) throws Exception;
   }
 
   final LeasedJob job;
@@ -32,7 +32,7 @@ final class Attempt {
   Report outcome;
   boolean isHung;
 
-  /** False if the report must not refill the slot: a hung handler or another job occupies it. */
+  /** False if the report must not refill the slot, because a hung handler occupies it. */
   boolean ownsSlot = true;
 
   // Only the thread that renews leases uses these two fields.
@@ -45,17 +45,17 @@ final class Attempt {
   }
 
   /** Runs the handler on the current thread, and returns the outcome. */
-  Report run(Handler handler, String queue, Codec codec) {
+  Report run(Handler handler, JobHook hook, String queue, Codec codec) {
     try {
       span = TraceSpan.process(queue, job);
-      Object result = call(handler);
+      Object result = call(handler, hook);
       // Jackson would serialize a future, and the job would complete before its work is done.
-      Arguments.require(
-          !(result instanceof Future || result instanceof CompletionStage),
-          "the job handler returned a future: wait for it, and return its value");
+      if (result instanceof Future || result instanceof CompletionStage) {
+        throw new NonRetryableException("the job handler returned a future: wait for it, and return its value");
+      }
       // A cancelled handler may have returned early, so its result does not count.
       if (lease.cancelReason() == null) {
-        return end(Report.complete(job, codec.writeValue("result", result), progress.get()), null);
+        return end(completion(result, codec), null);
       }
     } catch (Throwable thrown) {
       if (lease.cancelReason() == null) {
@@ -92,7 +92,7 @@ final class Attempt {
     }
   }
 
-  private Object call(Handler handler) throws Exception {
+  private Object call(Handler handler, JobHook hook) throws Exception {
     Thread thread = Thread.currentThread();
     Future<?> timer =
         job.timeout() == null
@@ -101,13 +101,24 @@ final class Attempt {
     Runnable leaveSpan = span.makeCurrent();
     lease.attach();
     try {
-      return lease.cancelReason() == null ? handler.handle(this) : null;
+      return lease.cancelReason() == null ? handler.handle(this, hook) : null;
     } finally {
       lease.detach();
       leaveSpan.run();
       if (timer != null) {
         timer.cancel(false);
       }
+    }
+  }
+
+  /** The work is done, so a result that cannot be sent does not fail the attempt. */
+  private Report completion(Object result, Codec codec) {
+    try {
+      return Report.complete(job, codec.writeValue("result", result), progress.get());
+    } catch (Throwable thrown) {
+      var reason = Failure.of(thrown);
+      Millrace.LOG.log(Level.WARNING, "job {0} completed without its result: {1}", job.id(), reason.summary());
+      return Report.completeWithoutResult(job, reason, progress.get());
     }
   }
 

@@ -48,7 +48,7 @@ public abstract class Fields<T> {
     return value instanceof Instant || value instanceof ZoneId ? value.toString() : value;
   }
 
-  private static Map<String, Object> copyWith(Map<?, ?> original, String field, Object value) {
+  static Map<String, Object> copyWith(Map<?, ?> original, String field, Object value) {
     Map<String, Object> copy = new LinkedHashMap<>();
     original.forEach((name, existing) -> copy.put(name.toString(), existing));
     copy.put(field, toApiValue(value));

@@ -19,13 +19,24 @@ public final class JobFilter extends Fields<JobFilter> {
     return with("state", state);
   }
 
+  /** Selects the jobs with this name. The empty name selects jobs without one. */
+  public JobFilter name(String name) {
+    return with("name", name);
+  }
+
+  /** Selects the latest job with this deduplication ID, and the job that it waits behind. */
+  public JobFilter deduplicationId(String id) {
+    Arguments.require(id != null, "the deduplication ID must not be null");
+return with("deduplication_id", id);
+  }
+
   /** Selects the job with this ID. */
   public JobFilter id(String id) {
     return with("id", id);
   }
 
   /**
-   * Selects jobs whose payload, group, trace ID, last error or result has this text, in any case.
+   * Selects jobs whose payload, deduplication ID, group, trace ID, last error or result has this text, in any case.
    */
   public JobFilter search(String text) {
     return with("search", text);

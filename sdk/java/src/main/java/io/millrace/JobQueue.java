@@ -33,13 +33,15 @@ public record JobQueue(
    *
    * @param workers the number of workers that wait for a job or hold a lease
    * @param oldestWaiting how long the oldest waiting job has been available, or null
+   * @param unhandled the number of waiting jobs for which none of the workers has a handler
    * @param stalled whether jobs wait, but none has started for 1 minute without workers, or for 15
-   *     minutes with busy workers
+   *     minutes with busy workers, or jobs have had no handler for 1 minute
    */
   public record Status(
       boolean paused,
       int workers,
       @JsonProperty("oldest_waiting_ms") Duration oldestWaiting,
+      long unhandled,
       boolean stalled) {}
 
   /** A limit on how many attempts start per window, such as {@code 1m}. */

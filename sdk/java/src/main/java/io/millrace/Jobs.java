@@ -6,6 +6,9 @@ import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Objects;
+import java.util.Optional;
+import java.util.Set;
+import java.util.function.Function;
 import java.util.stream.Stream;
 
 /**
@@ -16,6 +19,8 @@ public final class Jobs {
   private static final int PARALLEL_READS_MAX = 8;
 
   private record Batch(List<EnqueuedJob> jobs) {}
+
+  private record BulkResult(long changed) {}
 
   private final Transport transport;
   private final HeldLock fence;
@@ -93,6 +98,18 @@ public final class Jobs {
     return call.list("jobs", ListedJob.class);
   }
 
+  /** Returns the latest job with a deduplication ID. {@link #get} adds its result and attempts. */
+  public Optional<ListedJob> find(String queue, String deduplicationId) {
+    return list(queue, JobFilter.all().deduplicationId(deduplicationId)).findFirst();
+  }
+
+  /** Atomically cancels the unfinished jobs with a deduplication ID. Returns whether there were any. */
+  public boolean cancelByDeduplicationId(String queue, String deduplicationId) {
+    var body = JobFilter.all().deduplicationId(deduplicationId).with("action", "cancel").values;
+    Call call = call("POST", "/v1/queues/%s/job-actions", queue).body(body);
+    return call.read(BulkResult.class).changed() > 0;
+  }
+
   /**
    * Cancels a job. A running handler is interrupted at its next lease renewal.
    *
@@ -154,20 +171,28 @@ public final class Jobs {
   }
 
   /**
-   * Configures a worker for the jobs and schedule runs of a queue. Call {@link
+   * Configures a worker that passes all jobs of a queue to one handler. Call {@link
    * Worker.Builder#start} to run it.
    *
    * @param payloadType the class of the payloads, or {@link Json} to convert them yourself. A
    *     payload that does not fit fails its attempt.
    */
   public <P> Worker.Builder worker(String queue, Class<P> payloadType, JobHandler<P> handler) {
-    return new Worker.Builder(
-        transport,
-        queue,
-        attempt -> {
-          P payload = attempt.job.payload().as(payloadType);
+    var typed = new TypedHandler<>(payloadType, handler);
+    return workerFor(queue, null, name -> typed);
+  }
+
+  /** Configures a worker with one handler per job name. Jobs with other names wait for another worker, and use no attempt. */
+  public Worker.Builder worker(String queue, JobHandlers handlers) {
+    return workerFor(queue, handlers.byName.keySet(), handlers.byName::get);
+  }
+
+  private Worker.Builder workerFor(String queue, Set<String> names, Function<String, TypedHandler<?>> handlerOf) {
+    return new Worker.Builder(transport, queue, names,
+        (attempt, hook) -> {
+          String name = Objects.requireNonNullElse(attempt.job.name(), "");
           List<String> ids = Objects.requireNonNullElse(attempt.job.dependsOn(), List.of());
-          return handler.handle(new RunningJob<>(attempt, payload, () -> resultsOf(queue, ids)));
+          return handlerOf.apply(name).handle(attempt, hook, () -> resultsOf(queue, ids));
         });
   }
 

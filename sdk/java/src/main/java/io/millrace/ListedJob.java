@@ -10,7 +10,10 @@ import java.util.Objects;
 public record ListedJob(
     String id,
     String queue,
+    String name,
+    String deduplicationId,
     JobState state,
+    String waitingReason,
     int priority,
     int attempt,
     Json payload,
@@ -19,7 +22,11 @@ public record ListedJob(
     String group,
     List<String> dependsOn,
     @JsonProperty("timeout_ms") Duration timeout,
+    Retry retry,
     String traceparent,
+    String scheduleId,
+    Instant scheduledFor,
+    String runId,
     Instant enqueuedAt,
     Instant dueAt,
     Instant endedAt) {

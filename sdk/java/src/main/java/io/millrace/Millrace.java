@@ -13,6 +13,7 @@ import java.time.Duration;
 import java.util.Arrays;
 import java.util.Base64;
 import java.util.List;
+import java.util.UUID;
 import javax.net.ssl.SSLContext;
 
 /**
@@ -28,6 +29,9 @@ import javax.net.ssl.SSLContext;
  * <p>Calls block, fail over between brokers, and throw the unchecked {@link MillraceException}.
  */
 public final class Millrace implements AutoCloseable {
+  /** Containers can share both a host name and a process ID. */
+  private static final String PROCESS_SUFFIX = UUID.randomUUID().toString().substring(0, 8);
+
   static final Logger LOG = System.getLogger("io.millrace");
 
   private final Transport transport;
@@ -100,9 +104,9 @@ public final class Millrace implements AutoCloseable {
     transport.close();
   }
 
-  /** Returns the default owner of locks and jobs, such as {@code 4711@web-1}. */
+  /** Returns the default owner of locks and jobs, such as {@code 4711@web-1:9f3c01ab}. */
   static String processName() {
-    return ManagementFactory.getRuntimeMXBean().getName();
+    return ManagementFactory.getRuntimeMXBean().getName() + ":" + PROCESS_SUFFIX;
   }
 
   /** The settings of a client. An invalid value throws {@link InvalidRequestException}. */

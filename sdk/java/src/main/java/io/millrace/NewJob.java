@@ -16,6 +16,11 @@ public final class NewJob extends Fields<NewJob> {
     return new NewJob(Collections.singletonMap("payload", payload));
   }
 
+  /** Sets the kind of job, by which a worker selects one of its {@link JobHandlers}. */
+  public NewJob name(String name) {
+    return with("name", name);
+  }
+
   /** Sets how long the job waits before a worker can take it. Default: zero. */
   public NewJob delay(Duration delay) {
     return with("delay_ms", delay);
@@ -32,6 +37,26 @@ public final class NewJob extends Fields<NewJob> {
    */
   public NewJob deduplicationId(String id) {
     return with("deduplication_id", id);
+  }
+
+  /** Replaces a job with the same deduplication ID that is not running, or runs after one that is. */
+  public NewJob debounce() {
+    return with("debounce", true);
+  }
+
+  /** Sets the maximum number of attempts, including the first. Default: the queue's setting. */
+  public NewJob attempts(int count) {
+    return withNested("retry", "attempts", count);
+  }
+
+  /** Sets the delay before the first retry. It doubles with each retry. Default: the queue's setting. */
+  public NewJob retryDelay(Duration delay) {
+    return withNested("retry", "delay_ms", delay);
+  }
+
+  /** Sets the maximum delay between retries. Default: the queue's setting. */
+  public NewJob retryDelayMax(Duration delay) {
+    return withNested("retry", "delay_max_ms", delay);
   }
 
   /** Sets how long each attempt may run, up to 30 days. Default: the queue's timeout. */

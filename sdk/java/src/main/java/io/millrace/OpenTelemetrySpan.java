@@ -8,6 +8,7 @@ import io.opentelemetry.api.trace.StatusCode;
 import io.opentelemetry.api.trace.propagation.W3CTraceContextPropagator;
 import io.opentelemetry.context.Context;
 import io.opentelemetry.context.propagation.TextMapGetter;
+import java.lang.System.Logger.Level;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
@@ -85,6 +86,11 @@ record OpenTelemetrySpan(Span span, Context context) implements TraceSpan {
     if (errorType != null) {
       span.setAttribute("error.type", errorType).setStatus(StatusCode.ERROR);
     }
-    span.end();
+    try {
+      span.end();
+    } catch (RuntimeException thrown) {
+      // A span processor of the application must not change the outcome of finished work.
+      Millrace.LOG.log(Level.WARNING, "failed to end a span", thrown);
+    }
   }
 }

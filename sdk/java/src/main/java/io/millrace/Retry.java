@@ -4,7 +4,7 @@ import com.fasterxml.jackson.annotation.JsonProperty;
 import java.time.Duration;
 
 /**
- * The retry policy of a queue or schedule. A setting that has its default is null.
+ * The retry policy of a queue or job. A setting that has its default is null.
  *
  * @param attempts the maximum number of attempts, including the first
  * @param delay the delay before the first retry, which doubles up to {@code delayMax}

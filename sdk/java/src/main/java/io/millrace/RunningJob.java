@@ -4,13 +4,12 @@ import io.millrace.WorkerApi.LeasedJob;
 import java.time.Duration;
 import java.time.Instant;
 import java.util.List;
-import java.util.Map;
 import java.util.Objects;
 import java.util.Optional;
 import java.util.function.Supplier;
 
 /**
- * A job or schedule run that is leased to a handler. In a unit test, use a {@link TestJob}.
+ * A job that is leased to a handler. In a unit test, use a {@link TestJob}.
  *
  * @param <P> the type of the payload
  */
@@ -32,7 +31,12 @@ public sealed class RunningJob<P> permits TestJob {
     return job.id();
   }
 
-  /** Returns the payload of the job or schedule. */
+  /** Returns the name of the job, or the empty string if it has none. */
+  public String name() {
+    return Objects.requireNonNullElse(job.name(), "");
+  }
+
+  /** Returns the payload of the job. */
   public P payload() {
     return payload;
   }
@@ -84,19 +88,19 @@ public sealed class RunningJob<P> permits TestJob {
     attempt.progress.updateAndGet(progress -> progress.withLine(line));
   }
 
-  /** Returns the name of the schedule, if this is a schedule run. */
+  /** Returns the name of the schedule, if a schedule enqueued this job. */
   public Optional<String> scheduleId() {
     return Optional.ofNullable(job.scheduleId());
   }
 
-  /** Returns the planned time, if this is a schedule run. */
+  /** Returns the planned time, if a schedule enqueued this job. */
   public Optional<Instant> scheduledFor() {
     return Optional.ofNullable(job.scheduledFor());
   }
 
-  /** Returns the headers of a schedule run, or an empty map. */
-  public Map<String, String> headers() {
-    return Objects.requireNonNullElse(job.headers(), Map.of());
+  /** Returns the ID of the run, if a schedule enqueued this job. */
+  public Optional<String> runId() {
+    return Optional.ofNullable(job.runId());
   }
 
   /**

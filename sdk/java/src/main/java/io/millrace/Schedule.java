@@ -1,6 +1,7 @@
 package io.millrace;
 
 import com.fasterxml.jackson.annotation.JsonProperty;
+import java.time.Duration;
 import java.time.Instant;
 import java.util.Map;
 
@@ -11,8 +12,6 @@ public record Schedule(
     String zone,
     Target target,
     Overlap overlap,
-    Retry retry,
-    String deadLetter,
     State state) {
   /** What to do if a run is due while the previous run is unfinished. */
   public enum Overlap {
@@ -26,12 +25,17 @@ public record Schedule(
 
   /** Where runs go. Exactly one of the queue, the topic and the webhook is set. */
   public record Target(
-      @JsonProperty("worker") String queue,
+      String queue,
       String topic,
       String webhook,
       String key,
       String value,
+      String name,
       Json payload,
+      Integer priority,
+      Retry retry,
+      @JsonProperty("timeout_ms") Duration timeout,
+      String group,
       Map<String, String> headers) {}
 
   /**

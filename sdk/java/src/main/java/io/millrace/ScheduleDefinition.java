@@ -22,9 +22,9 @@ public final class ScheduleDefinition extends Fields<ScheduleDefinition> {
     return new ScheduleDefinition(Map.of()).with("pattern", pattern);
   }
 
-  /** Leases each run to a worker of an existing queue. */
+  /** Enqueues a job in an existing queue for each run. */
   public ScheduleDefinition queue(String name) {
-    return withNested("target", "worker", name);
+    return withNested("target", "queue", name);
   }
 
   /** Writes a record to an existing topic for each run. */
@@ -42,7 +42,7 @@ public final class ScheduleDefinition extends Fields<ScheduleDefinition> {
     return withNested("target", "key", key);
   }
 
-  /** Sets the payload that a worker receives with each run, like the payload of a job. */
+  /** Sets the payload of each run's job. */
   public ScheduleDefinition payload(Object payload) {
     return withNested("target", "payload", new Payload(payload));
   }
@@ -52,7 +52,7 @@ public final class ScheduleDefinition extends Fields<ScheduleDefinition> {
     return withNested("target", "value", value);
   }
 
-  /** Sets the headers of each run. */
+  /** Sets the headers of each run's record, for a topic or a webhook. */
   public ScheduleDefinition headers(Map<String, String> headers) {
     return withNested("target", "headers", Map.copyOf(headers));
   }
@@ -72,24 +72,44 @@ public final class ScheduleDefinition extends Fields<ScheduleDefinition> {
     return with("overlap", policy);
   }
 
-  /** Sets the maximum number of attempts, including the first. Default: 3. */
+  /** Sets the name of each run's job. */
+  public ScheduleDefinition name(String name) {
+    return withNested("target", "name", name);
+  }
+
+  /** Sets the priority of each run's job, from 0 to 9. Default: 0. */
+  public ScheduleDefinition priority(int priority) {
+    return withNested("target", "priority", priority);
+  }
+
+  /** Sets how long each attempt may run. Default: the queue's timeout. */
+  public ScheduleDefinition timeout(Duration timeout) {
+    return withNested("target", "timeout_ms", timeout);
+  }
+
+  /** Sets the group of each run's job. */
+  public ScheduleDefinition group(String group) {
+    return withNested("target", "group", group);
+  }
+
+  /** Sets the maximum number of attempts, including the first. Default: the queue's setting. */
   public ScheduleDefinition attempts(int count) {
-    return withNested("retry", "attempts", count);
+    return withRetry("attempts", count);
   }
 
-  /** Sets the delay before the first retry. It doubles with each retry. Default: 10 s. */
+  /** Sets the delay before the first retry. It doubles with each retry. Default: the queue's setting. */
   public ScheduleDefinition retryDelay(Duration delay) {
-    return withNested("retry", "delay_ms", delay);
+    return withRetry("delay_ms", delay);
   }
 
-  /** Sets the maximum delay between retries. Default: 1 hour. */
+  /** Sets the maximum delay between retries. Default: the queue's setting. */
   public ScheduleDefinition retryDelayMax(Duration delay) {
-    return withNested("retry", "delay_max_ms", delay);
+    return withRetry("delay_max_ms", delay);
   }
 
-  /** Sets the topic that receives a record for each permanent failure. Default: none. */
-  public ScheduleDefinition deadLetter(String topic) {
-    return with("dead_letter", topic);
+  private ScheduleDefinition withRetry(String field, Object value) {
+    Map<?, ?> retry = values.get("target") instanceof Map<?, ?> target && target.get("retry") instanceof Map<?, ?> existing ? existing : Map.of();
+    return withNested("target", "retry", copyWith(retry, field, value));
   }
 
   Map<String, Object> body(Codec codec) {

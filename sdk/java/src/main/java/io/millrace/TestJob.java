@@ -16,23 +16,28 @@ public final class TestJob<P> extends RunningJob<P> {
   private final List<Double> progressValues = new CopyOnWriteArrayList<>();
   private final List<String> logLines = new CopyOnWriteArrayList<>();
 
-  private TestJob(P payload, int attempt, String group, List<Json> results) {
-    super(attemptOf(attempt, group, results.size()), payload, () -> results);
+  private TestJob(String name, P payload, int attempt, String group, List<Json> results) {
+    super(attemptOf(name, attempt, group, results.size()), payload, () -> results);
   }
 
-  /** Creates the first attempt at a job without a group or dependencies. */
+  /** Creates the first attempt at a job without a name, a group or dependencies. */
   public static <P> TestJob<P> of(P payload) {
-    return new TestJob<>(payload, 1, null, List.of());
+    return new TestJob<>(null, payload, 1, null, List.of());
+  }
+
+  /** Returns a copy with a job name. */
+  public TestJob<P> withName(String name) {
+    return new TestJob<>(name, payload(), attempt(), group().orElse(null), dependencyResults());
   }
 
   /** Returns a copy with another attempt number. */
   public TestJob<P> withAttempt(int number) {
-    return new TestJob<>(payload(), number, group().orElse(null), dependencyResults());
+    return new TestJob<>(name(), payload(), number, group().orElse(null), dependencyResults());
   }
 
   /** Returns a copy that belongs to a group. */
   public TestJob<P> withGroup(String group) {
-    return new TestJob<>(payload(), attempt(), group, dependencyResults());
+    return new TestJob<>(name(), payload(), attempt(), group, dependencyResults());
   }
 
   /**
@@ -41,7 +46,7 @@ public final class TestJob<P> extends RunningJob<P> {
   public TestJob<P> withDependencyResults(Object... results) {
     List<Json> encoded =
         Arrays.stream(results).map(result -> Codec.DEFAULT.writeValue("result", result)).toList();
-    return new TestJob<>(payload(), attempt(), group().orElse(null), encoded);
+    return new TestJob<>(name(), payload(), attempt(), group().orElse(null), encoded);
   }
 
   @Override
@@ -64,10 +69,10 @@ public final class TestJob<P> extends RunningJob<P> {
     return List.copyOf(logLines);
   }
 
-  private static Attempt attemptOf(int number, String group, int dependencyCount) {
+  private static Attempt attemptOf(String name, int number, String group, int dependencyCount) {
     var ids = IntStream.range(0, dependencyCount).mapToObj(index -> "dependency-" + index).toList();
     return new Attempt(
-        new LeasedJob("test-job", 1, number, null, group, ids, null, null, null, null, null, null),
+        new LeasedJob("test-job", name, 1, number, null, group, ids, null, null, null, null, null, null),
         new Lease(Duration.ofDays(365), System.nanoTime()));
   }
 }

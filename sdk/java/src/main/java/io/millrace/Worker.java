@@ -36,6 +36,7 @@ public final class Worker extends BackgroundTask {
 
   private final WorkerApi api;
   private final Handler handler;
+  private final JobHook hook;
   private final int concurrency;
   private final Duration stopTimeout;
   private final Consumer<MillraceException> onError;
@@ -58,8 +59,10 @@ public final class Worker extends BackgroundTask {
             settings.transport,
             settings.queue,
             Objects.requireNonNullElseGet(settings.owner, Millrace::processName),
+            settings.names,
             settings.lease);
     handler = settings.handler;
+    hook = settings.hook;
     concurrency = settings.concurrency;
     stopTimeout = settings.stopTimeout;
     onError = settings.onError;
@@ -212,16 +215,7 @@ public final class Worker extends BackgroundTask {
 
   private void settle(Attempt attempt, String status) {
     held.remove(attempt);
-    if (status.equals("result-too-large")) {
-      var tooLarge =
-          Failure.of(
-              PayloadTooLargeException.class.getName(),
-              "the result is too large or nested too deeply");
-      attempt.outcome = Report.fail(attempt.job, tooLarge, attempt.progress.get());
-      attempt.ownsSlot = false;
-      held.add(attempt);
-      finished.add(attempt);
-    } else if (status.equals("lease-lost")) {
+    if (status.equals("lease-lost")) {
       Millrace.LOG.log(Level.WARNING, "lost the lease on job {0}", attempt.job.id());
     }
   }
@@ -274,7 +268,7 @@ public final class Worker extends BackgroundTask {
   }
 
   private void execute(Attempt attempt) {
-    Report outcome = attempt.run(handler, api.queue(), api.transport().codec);
+    Report outcome = attempt.run(handler, hook, api.queue(), api.transport().codec);
     synchronized (monitor) {
       finish(attempt, outcome);
       if (attempt.isHung) {
@@ -350,6 +344,8 @@ public final class Worker extends BackgroundTask {
     private final Transport transport;
     private final String queue;
     private final Handler handler;
+    private final Set<String> names;
+    private JobHook hook;
     private int concurrency = 1;
     private Duration lease = Duration.ofSeconds(30);
     private Duration stopTimeout = Duration.ofSeconds(30);
@@ -357,9 +353,10 @@ public final class Worker extends BackgroundTask {
     private Consumer<MillraceException> onError =
         error -> Millrace.LOG.log(Level.ERROR, error.detail());
 
-    Builder(Transport transport, String queue, Handler handler) {
+    Builder(Transport transport, String queue, Set<String> names, Handler handler) {
       this.transport = transport;
       this.queue = queue;
+      this.names = names;
       this.handler = handler;
     }
 
@@ -387,7 +384,7 @@ public final class Worker extends BackgroundTask {
       return this;
     }
 
-    /** Sets the name that is shown with running jobs. Default: the process ID and host name. */
+    /** Sets a unique name for this process, which is shown with its jobs. Default: the process ID, host name and a random suffix. */
     public Builder owner(String name) {
       owner = name;
       return this;
@@ -399,6 +396,12 @@ public final class Worker extends BackgroundTask {
      */
     public Builder onError(Consumer<MillraceException> callback) {
       onError = Objects.requireNonNull(callback);
+      return this;
+    }
+
+    /** Sets the code that runs around each handler. Default: none. */
+    public Builder around(JobHook hook) {
+      this.hook = Objects.requireNonNull(hook);
       return this;
     }
 

@@ -11,15 +11,20 @@ import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Objects;
+import java.util.Set;
 import java.util.UUID;
 
-/** The requests of one worker. Sending the same call again is safe, and returns the same leases. */
-record WorkerApi(Transport transport, String queue, String owner, Duration lease) {
+/** The requests of one worker. Sending the same call again is safe, and returns the same leases.
+ *
+ * @param names the job names that the worker takes, or null for all jobs
+ */
+record WorkerApi(Transport transport, String queue, String owner, Set<String> names, Duration lease) {
   static final int BATCH_JOBS_MAX = 1_000;
   private static final Duration POLL_WAIT_MAX = Duration.ofSeconds(10);
 
   record LeasedJob(
       String id,
+      String name,
       long token,
       int attempt,
       Json payload,
@@ -30,7 +35,7 @@ record WorkerApi(Transport transport, String queue, String owner, Duration lease
       String tracestate,
       String scheduleId,
       Instant scheduledFor,
-      Map<String, String> headers) {}
+      String runId) {}
 
   record Result(String status) {}
 
@@ -53,6 +58,10 @@ record WorkerApi(Transport transport, String queue, String owner, Duration lease
 
     static Report complete(LeasedJob job, Json result, Progress progress) {
       return of(job, "complete", progress, Map.of("result", result));
+    }
+
+    static Report completeWithoutResult(LeasedJob job, Failure reason, Progress progress) {
+      return of(job, "complete", progress, Map.of("error", reason.summary()));
     }
 
     static Report fail(LeasedJob job, Failure failure, Progress progress) {
@@ -90,7 +99,7 @@ record WorkerApi(Transport transport, String queue, String owner, Duration lease
   }
 
   Call take(UUID requestId, int jobCount, Duration wait) {
-    Map<String, Object> body = new HashMap<>(takeFields(requestId, jobCount));
+    Map<String, Object> body = takeFields(requestId, jobCount);
     body.put("wait_ms", wait.toMillis());
     return post("/v1/queues/%s/take", body).longPoll(wait);
   }
@@ -109,15 +118,15 @@ record WorkerApi(Transport transport, String queue, String owner, Duration lease
   }
 
   private Map<String, Object> takeFields(UUID requestId, int jobCount) {
-    return Map.of(
-        "request_id",
-        requestId,
-        "owner",
-        owner,
-        "lease_ms",
-        lease.toMillis(),
-        "max_jobs",
-        jobCount);
+    Map<String, Object> fields = new HashMap<>();
+    fields.put("request_id", requestId);
+    fields.put("owner", owner);
+    fields.put("lease_ms", lease.toMillis());
+    fields.put("max_jobs", jobCount);
+    if (names != null) {
+      fields.put("names", names);
+    }
+    return fields;
   }
 
   private Call post(String path, Map<String, ?> body) {

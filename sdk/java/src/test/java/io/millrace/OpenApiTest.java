@@ -18,6 +18,7 @@ import java.util.HashMap;
 import java.util.List;
 import java.util.Locale;
 import java.util.Map;
+import java.util.Set;
 import java.util.UUID;
 import java.util.stream.Stream;
 import org.junit.jupiter.api.AutoClose;
@@ -85,6 +86,8 @@ class OpenApiTest {
     }
     if (call.getReturnType() == long.class || call.getReturnType() == String.class) {
       assertEquals("1", String.valueOf(result));
+    } else if (call.getName().equals("cancelByDeduplicationId")) {
+ assertEquals(true, result);
     } else if (result instanceof LimitResult) {
       API.checkType(LimitResult.class, response.at("/properties/results/items"));
     } else if (result instanceof WebhookEvent.Receipt) {
@@ -138,7 +141,7 @@ class OpenApiTest {
             HOUR,
             Codec.DEFAULT,
             true);
-    var api = new WorkerApi(transport, "emails", "ann", HOUR);
+    var api = new WorkerApi(transport, "emails", "ann", Set.of("a"), HOUR);
     var taken = inBackground(() -> api.poll(UUID.randomUUID(), 1).read(Reply.class));
     serveNext();
     LeasedJob job = taken.get().jobs().get(0);
@@ -150,6 +153,7 @@ class OpenApiTest {
             Report.release(job, HOUR),
             Report.abandon(job, Progress.NONE),
             Report.complete(job, job.payload(), progress),
+Report.completeWithoutResult(job, failure, progress),
             Report.fail(job, failure, progress));
     var reported = inBackground(api.report(reports, 1)::send);
     API.checkType(Reply.class, serveNext());
@@ -189,7 +193,7 @@ class OpenApiTest {
             HOUR,
             JobFilter.all()
                 .state(JobState.FAILED)
-                .id("a")
+                .id("a").name("a").deduplicationId("a")
                 .search("a")
                 .errorType("a")
                 .since(Instant.EPOCH)

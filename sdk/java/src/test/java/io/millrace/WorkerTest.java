@@ -60,16 +60,53 @@ class WorkerTest {
   @Test
   void doesNotCompleteAJobWhoseHandlerReturnsAFuture() throws Exception {
     startWithJob(Integer.class, job -> new CompletableFuture<String>());
-    assertEquals("fail", nextReport(NO_JOB).path("action").asText());
+    JsonNode report = nextReport(NO_JOB);
+assertEquals("fail", report.path("action").asText());
+assertFalse(report.get("retryable").asBoolean());
   }
 
   @Test
-  void failsAnAttemptWhoseResultIsRejectedWithoutTakingAnExtraJob() throws Exception {
-    startWithJob(Integer.class, RunningJob::payload);
-    nextReport(NO_JOB.replace("ok", "result-too-large"));
-    JsonNode request = broker.next().respond(200, NO_JOB).json();
-    assertEquals("fail", request.at("/reports/0/action").asText());
-    assertFalse(request.has("take"));
+  void completesAJobWhoseResultThrowsAnErrorWhenItIsSerialized() throws Exception {
+    record Broken(int value) {
+      @Override
+      public int value() {
+        throw new AssertionError("boom");
+      }
+    }
+    startWithJob(Integer.class, job -> new Broken(1));
+    JsonNode report = nextReport(NO_JOB);
+    assertEquals("complete", report.path("action").asText());
+    assertTrue(report.path("error").asText().contains("boom"));
+    assertFalse(report.has("result"));
+  }
+
+  @Test
+  void selectsTheHandlerAndPayloadTypeByName() throws Exception {
+    var handlers = JobHandlers.of("", Integer.class, job -> job.payload() + 1).and("text", String.class, job -> job.name() + job.payload().length());
+    assertThrows(InvalidRequestException.class, () -> handlers.and("text", Json.class, job -> 1));
+    broker.client.jobs().worker("emails", handlers).start();
+    JsonNode take = broker.next().respond(200, JOB).json();
+    assertEquals(2, take.path("names").size());
+    assertTrue(take.path("owner").asText().matches(".+:[0-9a-f]{8}"));
+    JsonNode report = broker.next().respond(200, JOB.replace("'id'", "'name':'text','id'")).json();
+    assertEquals(take.get("names"), report.at("/take/names"));
+    assertEquals(6, report.at("/reports/0/result").asInt());
+    assertEquals("text1", nextReport(NO_JOB).path("result").asText());
+  }
+
+  @Test
+  void keepsTheOutcomeOfAHandlerWhoseHookFailsAfterwards() throws Exception {
+    JobHook hook = (job, handler) -> {
+      if (!job.payload().equals(1)) {
+        handler.call();
+        throw new IllegalStateException("too late");
+      }
+    };
+    broker.client.jobs().worker("emails", Integer.class, job -> 10 / job.payload()).around(hook).start();
+    broker.next().respond(200, JOB);
+    assertEquals(2, nextReport(JOB.replace('5', '0')).path("result").asInt());
+    assertEquals("java.lang.ArithmeticException", nextReport(JOB.replace('5', '1')).path("error_type").asText());
+    assertTrue(nextReport(NO_JOB).path("error").asText().contains("without calling"));
   }
 
   @Test

@@ -1,0 +1,43 @@
+package io.millrace;
+
+import java.lang.System.Logger.Level;
+import java.util.List;
+import java.util.concurrent.ExecutionException;
+import java.util.concurrent.FutureTask;
+import java.util.function.Supplier;
+
+/** A handler with the class of its payloads. */
+record TypedHandler<P>(Class<P> payloadType, JobHandler<P> handler) {
+  /** Converts the payload, and runs the handler inside the hook, which can be null. */
+  Object handle(Attempt attempt, JobHook hook, Supplier<List<Json>> dependencyResults) throws Exception {
+    var job = new RunningJob<>(attempt, attempt.job.payload().as(payloadType), dependencyResults);
+    if (hook == null) {
+      return handler.handle(job);
+    }
+    var task = new FutureTask<>(() -> handler.handle(job));
+    try {
+      hook.around(job, () -> runOnce(task));
+    } catch (Throwable thrown) {
+      if (!task.isDone()) {
+        throw thrown;
+      }
+      runOnce(task); // Throws if the handler has failed.
+      Millrace.LOG.log(Level.WARNING, "the hook failed after job {0} had succeeded: {1}", job.id(), Failure.of(thrown).stack());
+    }
+    Arguments.require(task.isDone(), "the worker's hook returned without calling the handler");
+    return runOnce(task);
+  }
+
+  /** Runs a task unless it has already run, and returns its result or throws its exception. */
+  private static Object runOnce(FutureTask<Object> task) throws Exception {
+    task.run();
+    try {
+      return task.get();
+    } catch (ExecutionException failed) {
+      if (failed.getCause() instanceof Error error) {
+        throw error;
+      }
+      throw failed.getCause() instanceof Exception cause ? cause : failed;
+    }
+  }
+}

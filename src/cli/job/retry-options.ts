@@ -1,0 +1,24 @@
+import type { CliCommand } from '../common/command-runner.ts'
+import { parseCount, parseDurationMs } from '../common/option-parsers.ts'
+
+/** The command-line options for the retry policy of a queue or job. */
+export interface RetryOptions {
+  readonly attempts?: number
+  readonly retryDelay?: number
+  readonly retryDelayMax?: number
+}
+
+/** Adds the options of `RetryOptions`. The scope selects the defaults that the help shows. */
+export function withRetryOptions(command: CliCommand, scope: 'queue' | 'job'): CliCommand {
+  const orElse = (value: string) => `(default: ${scope === 'queue' ? value : "the queue's"})`
+  return command
+    .option('--attempts <count>', `maximum number of attempts per job, including the first ${orElse('3')}`, parseCount)
+    .option('--retry-delay <duration>', `delay before the first retry of a job; doubles with each retry ${orElse('10s')}`, parseDurationMs)
+    .option('--retry-delay-max <duration>', `maximum delay between retries ${orElse('1h')}`, parseDurationMs)
+}
+
+/** Converts the options to the policy of the HTTP API. Returns undefined if none is set. */
+export function toRetry({ attempts, retryDelay, retryDelayMax }: RetryOptions) {
+  const retry = { attempts, delay_ms: retryDelay, delay_max_ms: retryDelayMax }
+  return Object.values(retry).some((value) => value !== undefined) ? retry : undefined
+}
