@@ -4,7 +4,6 @@ import { promisesSettled } from '../../test/support/runtime/wait.ts'
 import { ManualEnvironment } from '../base/environment.ts'
 import { silentLogger } from '../base/logger.ts'
 import type { Uuid } from '../base/uuid.ts'
-import { RUN_MESSAGES_TOPIC } from '../model/formats/runs-topic.ts'
 import type { Owner } from '../model/security/owner.ts'
 import { decodeRecords } from '../protocol/records.ts'
 import { ServiceRouter } from '../state-machine/service/host/service-router.ts'
@@ -66,7 +65,6 @@ async function hostMachine<Command, Event, Reply, Query>(
         const topic = topicId.trim()
         if (topic === 'dead' || topic === 'healthy')
           for (const { key } of decodeRecords(batch)) keys[topic].push(String(key))
-        if (topic === RUN_MESSAGES_TOPIC) failOffers(batch)
         return { kind: 'committed' }
       },
     },
@@ -91,19 +89,6 @@ async function hostMachine<Command, Event, Reply, Query>(
     sizes: { ...DEFAULT_SERVICE_SIZES, outboxBytesMax },
     budget: new MemoryBudget('test', ONE_REPLICA, config, { outbox: 50 }),
   })
-  let reportCount = 0
-  /** Acts as a queue whose workers fail every run. */
-  function failOffers(batch: Buffer): void {
-    for (const { value } of decodeRecords(batch)) {
-      const digest = [{ ...JSON.parse(String(value)), kind: 'failed', error: '', isRetryable: false }]
-      const range = { startOffset: 0, fromOffset: reportCount, endOffset: ++reportCount }
-      void host.input.consume(0, {
-        source: { topicId: idOf(RUN_MESSAGES_TOPIC), partition: 0 },
-        ...range,
-        digest,
-      })
-    }
-  }
   await host.partitions.lead(0, new MemoryMachineLog())
   const advance = async (seconds: number) => {
     for (let step = 0; step < seconds * 20; step++) {
@@ -243,15 +228,4 @@ it('a burst of triggers does not fill the outbox before the stalled target is de
   await advance(10)
   expect(keys.healthy.length).toBeGreaterThanOrEqual(9)
   expect([...host.partitions.machines()][0]!.outbox.byteLength).toBeLessThan(OUTBOX_BYTES / 2)
-})
-
-it("one user's dead letters for an unavailable topic do not block another user's schedules", async () => {
-  const failing: ScheduleDefinition = {
-    pattern: '@every 1s',
-    target: { worker: 'failing', value: VALUE },
-    dead_letter: 'dead',
-  }
-  const { keys, advance } = await sharedScheduler(Array.from({ length: 100 }, () => failing))
-  await advance(10)
-  expect(keys.healthy.length).toBeGreaterThanOrEqual(9)
 })

@@ -6,7 +6,7 @@ import { type ConsolePage, useBrowser } from '../support/browser/console-page.ts
 import { AdminApi } from '../support/fixtures/admin-api.ts'
 
 const WEBHOOK = { url: 'http://127.0.0.1:1/', topics: ['events'] }
-const SCHEDULE = { pattern: '@yearly', target: { worker: 'jobs' } }
+const SCHEDULE = { pattern: '@yearly', target: { queue: 'jobs' } }
 const open = useBrowser()
 let api: AdminApi
 beforeAll(async () => {
@@ -218,12 +218,9 @@ test('the CLI accepts the rarely used options of the forms', async () => {
     },
     'schedules/leased': {
       pattern: '@manually',
-      target: { worker: 'jobs', payload: [1, { a: null }] },
+      target: { queue: 'jobs', payload: [1, { a: null }], name: 'bill', group: 'a', priority: 0, retry: { attempts: 2, delay_ms: 1_000 }, timeout_ms: 5_000 },
       overlap: 'buffer_one',
-      priority: 0,
-      retry: { attempts: 2, delay_ms: 1_000 },
       deadline_ms: 60_000,
-      dead_letter: 'failed',
     },
     'queues/full': {
       retry: { jitter: 0.1, stalls: 2 },

@@ -66,7 +66,7 @@ const SETUP: readonly (readonly [method: string, path: string, body?: object])[]
   ['PUT', 'queues/emails', {}],
   ['POST', 'queues/emails/jobs', { payload: 'welcome' }],
   ['PUT', 'queues/reports', {}],
-  ['PUT', 'schedules/report', { pattern: '@yearly', target: { worker: 'reports' } }],
+  ['PUT', 'schedules/report', { pattern: '@yearly', target: { queue: 'reports' } }],
   ['POST', 'schedules/report/trigger'],
   ['PUT', 'limits/login', { limit: 5, window: '1h' }],
   ['POST', 'limit-checks', { name: 'login', key: 'ann' }],

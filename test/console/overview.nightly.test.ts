@@ -38,7 +38,7 @@ test('shows traffic, lag, and why webhooks and schedules fail', async () => {
     starts_at: 'earliest',
   })
   await api.call('PUT', '/v1/queues/reports', {})
-  await api.call('PUT', '/v1/schedules/report', { pattern: '@manually', target: { worker: 'reports' } })
+  await api.call('PUT', '/v1/schedules/report', { pattern: '@manually', target: { queue: 'reports' } })
   await api.call('POST', '/v1/schedules/report/trigger')
   const { id, token } = (await api.call<LeasedJobs>('POST', '/v1/queues/reports/take', { wait_ms: 10_000 }))
     .body.jobs[0]!

@@ -62,13 +62,12 @@ test('changes the target in an edit, keeps the other settings, and backfills', a
   const timing = { pattern: '0 0 1 1 *', start: '2020-01-01T01:00:00.5+01:00', jitter_ms: 1_234 }
   await put('report', {
     ...timing,
-    target: { worker: 'reports', payload: 1, headers: payload.headers },
-    retry: { attempts: 5 },
+    target: { queue: 'reports', payload: 1, retry: { attempts: 5 } },
   })
   await ui.goto('schedules/report')
   await ui.click('Edit')
   await ui.dialog.locator('summary', { hasText: 'Payload' }).click()
-  await ui.fill({ 'Each run': 'webhook', Webhook: 'shop', Value: payload.value })
+  await ui.fill({ 'Each run': 'webhook', Webhook: 'shop', Value: payload.value, Headers: `note: ${payload.headers.note}` })
   const command = await ui.submit()
   const expected = {
     id: 'report',
@@ -92,7 +91,7 @@ test('changes the target in an edit, keeps the other settings, and backfills', a
 test('explains a failed run, links its dependents, and deletes them in order', async () => {
   const { api, ui, put, read } = await start()
   await api.PUT('/v1/queues/{queue}', { params: { path: { queue: 'etl' } }, body: {} })
-  await put('extract', { target: { worker: 'etl' }, retry: { attempts: 1 } })
+  await put('extract', { target: { queue: 'etl', retry: { attempts: 1 } } })
   await put('load', { depends_on: { all: [{ id: 'extract' }] } })
   await put('report', { depends_on: { all: [{ id: 'extract' }, { id: 'load' }] } })
   await ui.act('Create schedule', {
@@ -103,14 +102,14 @@ test('explains a failed run, links its dependents, and deletes them in order', a
   })
   expect((await read('notify')).depends_on).toEqual({ any: [{ id: 'extract', on: 'failure' }] })
   await ui.page.getByRole('link', { name: 'extract. Active' }).press('Enter')
-  await ui.see('Worker queue etl')
+  await ui.see('Enqueues in etl')
   ui.allowFailures(409)
   await ui.click('Edit')
   await ui.dialog.locator('summary', { hasText: 'Payload' }).click()
-  await ui.fill({ 'Worker queue': 'missing', Payload: '{"table":"orders"}' })
+  await ui.fill({ 'Job queue': 'missing', Payload: '{"table":"orders"}' })
   await ui.click('Save')
   await ui.see(/queue.*missing/, ui.dialog.getByRole('alert'))
-  await ui.fill({ 'Worker queue': 'etl' })
+  await ui.fill({ 'Job queue': 'etl' })
   await ui.submit()
   await ui.see('{"table":"orders"}', ui.page.getByRole('region', { name: 'Settings' }))
   await ui.act('Run now')
@@ -129,6 +128,8 @@ test('explains a failed run, links its dependents, and deletes them in order', a
   await ui.see('The last run failed')
   await ui.row(MARKUP).getByText('Failed').click()
   await ui.audit('schedule-failed')
+  await ui.row(MARKUP).getByRole('link', { name: id }).click()
+  await ui.page.getByRole('heading', { name: id }).waitFor()
   await ui.click('Schedules')
   await ui.see('Completed', ui.row('notify'))
   await ui.audit('schedules')

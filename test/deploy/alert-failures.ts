@@ -282,6 +282,19 @@ export const FAILURES: readonly Failure[] = [
     },
   },
   {
+    name: "a schedule's queue is deleted",
+    alerts: ['ScheduleRunsBlocked'],
+    async record() {
+      const { cli, scrapeAfter } = await startBroker([scheduler, jobService])
+      await cli('queue set billing')
+      await cli('schedule set bill @manually --queue billing')
+      const before = await scrapeAfter(SETTLE_MS)
+      await cli('queue delete billing')
+      await cli('schedule trigger bill')
+      return lasting(before, await scrapeAfter(10_000))
+    },
+  },
+  {
     name: 'schedule runs are due during an outage of 30 minutes',
     alerts: ['ScheduleRunsMissed', 'ClusterMissing'],
     async record() {

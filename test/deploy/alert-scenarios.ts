@@ -101,6 +101,7 @@ export const WRITTEN_SCENARIOS: Readonly<Record<string, readonly Samples[]>> = {
   ),
   CoordinatorUnavailable: stays('millrace_coordinator_partitions{state="loading"}'),
   ScheduleRunsFailed: happensOnce('millrace_schedule_failed_total'),
+  ScheduleRunsBlocked: stays('millrace_schedule_blocked_runs'),
   ScheduleRunsMissed: happensOnce('millrace_schedule_missed_total'),
   WebhookFailing: [...stays('millrace_webhook_failing'), ...stays('millrace_webhook_open_circuit_breakers')],
   WebhookDisabled: stays('millrace_webhooks{status="disabled"}'),

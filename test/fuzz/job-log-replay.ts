@@ -2,7 +2,7 @@ import { isDeepStrictEqual } from 'node:util'
 import { AssertionError } from '../../src/base/assert.ts'
 import type { QueueSettings } from '../../src/extensions/jobs/queue-settings.ts'
 import { JOB_ACTIONS, JOB_STATES, type JobReport } from '../../src/extensions/jobs/state/job-commands.ts'
-import type { JobDecision, JobEvent } from '../../src/extensions/jobs/state/job-decision.ts'
+import type { JobDecision, QueueEvent } from '../../src/extensions/jobs/state/job-decision.ts'
 import { JobMachine } from '../../src/extensions/jobs/state/job-machine.ts'
 import { encodeBatch } from '../../src/protocol/records.ts'
 import { visitEventBatch } from '../../src/state-machine/log-replay.ts'
@@ -20,7 +20,7 @@ const QUEUES = ['a', 'b']
 /** More events than a checkpoint of any generated log can contain. */
 const CHECKPOINT_EVENTS_MAX = 1_000
 
-const codec = messagePackCodec<JobEvent>()
+const codec = messagePackCodec<QueueEvent>()
 
 /**
  * Runs random job commands during a checkpoint, and replays the log from the checkpoint's start. An intact log
@@ -65,7 +65,7 @@ export const jobLogs: FuzzTarget = {
 /** A job machine that receives random job commands. */
 class RandomLeader {
   readonly replica = createReplica()
-  readonly log: JobEvent[] = []
+  readonly log: QueueEvent[] = []
   readonly #random: Random
   /** Every job so far, again for each of its leases. Many of the tokens are stale. */
   readonly #known = [{ queue: 'a', id: 'unknown', token: 0 }]
@@ -179,7 +179,7 @@ function createReplica(): Replica {
   return { machine: new JobMachine({ add: () => {} }, 0, memory), memory }
 }
 
-function* checkpointOf(machine: JobMachine): Generator<JobEvent, void, undefined> {
+function* checkpointOf(machine: JobMachine): Generator<QueueEvent, void, undefined> {
   let eventCount = 0
   for (const event of machine.checkpoint()) {
     invariant(++eventCount < CHECKPOINT_EVENTS_MAX, 'a checkpoint must be finite')

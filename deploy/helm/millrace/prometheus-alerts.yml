@@ -441,6 +441,13 @@ groups:
         annotations:
           summary: "Schedule runs on {{ $labels.instance }} failed permanently"
           description: "Run `millrace schedule runs --state failed` to see the runs and their errors."
+      - alert: MillraceScheduleRunsBlocked
+        expr: millrace_schedule_blocked_runs > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Schedule runs on {{ $labels.instance }} cannot enqueue their jobs"
+          description: "A queue may be full or missing. Run `millrace schedule runs --state blocked` to see the cause."
       - alert: MillraceScheduleRunsMissed
         expr: |
           increase(millrace_schedule_missed_total[15m]) > 0

@@ -43,7 +43,7 @@ async function triggerRun(
   environment: ManualEnvironment,
   definition: object = {},
 ): Promise<void> {
-  await callApi('PUT', `schedules/${id}`, { pattern: '@manually', target: { worker: id }, ...definition })
+  await callApi('PUT', `schedules/${id}`, { pattern: '@manually', target: { queue: id }, ...definition })
   await callApi('POST', `schedules/${id}/trigger`)
   while (((await callApi('GET', `runs?schedule=${id}&state=running`))['runs'] as unknown[]).length === 0)
     environment.advance(100)
@@ -84,7 +84,7 @@ describe('millrace job worker', () => {
     await triggerRun(overlap, environment, { overlap })
     await callApi('POST', `schedules/${overlap}/trigger`)
     expect(await advanceUntilSettled(environment, exitCode, { stepMs: 100 })).toBe(0)
-    expect(io.notes.slice(1)).toEqual([expect.stringMatching(`^${overlap}@.* ${state}$`)])
+    expect(io.notes.slice(1)).toEqual([expect.stringMatching(`^[0-9]+-.* ${state}$`)])
   })
 
   it('forwards an interrupt to the program and releases the run for a retry', async () => {

@@ -23,7 +23,7 @@ async function scheduleList(context: HttpContext, { prefix, count }: ListOptions
       { title: 'ZONE', value: ({ zone, pattern }) => zone ?? ZONE_PREFIX.exec(pattern)?.[1] ?? 'UTC' },
       {
         title: 'TARGET',
-        value: ({ target }) => target.topic ?? target.worker ?? `webhook ${target.webhook}`,
+        value: ({ target }) => target.topic ?? target.queue ?? `webhook ${target.webhook}`,
       },
       { title: 'RUNS', numeric: true, value: (schedule) => schedule.state.runs },
       { title: 'MISSED', numeric: true, value: (schedule) => schedule.state.missed },
@@ -67,6 +67,8 @@ async function scheduleRuns(
       { title: 'SCHEDULED-FOR', value: (run) => run.scheduled_for },
       { title: 'FIRED-AT', value: (run) => run.fired_at },
       { title: 'STATE', value: (run) => run.state },
+      { title: 'QUEUE', value: (run) => run.queue ?? '' },
+      { title: 'JOB', value: (run) => run.job_id ?? '' },
       { title: 'ERROR', value: (run) => run.error ?? '' },
     ],
   })

@@ -238,9 +238,9 @@ describe('schedule management', () => {
   it('runs a schedule after its dependencies', async () => {
     await brokerCli('set first @manually --topic jobs')
     await runCli(broker.port, `queue set jobs --http ${broker.httpUrl}`)
-    await brokerCli('set leased @manually --worker jobs --attempts 2')
+    await brokerCli('set leased @manually --queue jobs --attempts 2 --name bill --group a --timeout 1s')
     expect(jsonOf(await brokerCli('get leased --json'))).toMatchObject([
-      { target: { worker: 'jobs' }, retry: { attempts: 2 } },
+      { target: { queue: 'jobs', retry: { attempts: 2 }, name: 'bill', group: 'a', timeout_ms: 1_000 } },
     ])
     expect((await brokerCli('set second --topic jobs --after first:completion --any')).notes).toEqual([
       'saved schedule second, next run: after its dependencies',
@@ -276,10 +276,10 @@ describe('schedule management', () => {
   })
 
   it.each([
-    ['--worker jobs --value tea', 'use --payload with --worker'],
-    ['--topic jobs --payload 1', 'use --payload with --worker'],
-    ['--worker jobs --payload tea', 'expected JSON'],
-    ['--worker nosuch', 'nosuch'],
+    ['--queue jobs --value tea', 'use --payload with --queue'],
+    ['--topic jobs --payload 1', 'use --payload with --queue'],
+    ['--queue jobs --payload tea', 'expected JSON'],
+    ['--queue nosuch', 'nosuch'],
   ])('rejects the target %s', async (target, message) => {
     const { exitCode, notes } = await brokerCli(`set wrong @manually ${target}`)
     expect(exitCode).not.toBe(0)
@@ -290,13 +290,13 @@ describe('schedule management', () => {
     const directory = testDirectory()
     const out = join(directory, 'out')
     await runCli(broker.port, `queue set jobs --http ${broker.httpUrl}`)
-    await brokerCli('set job @manually --worker jobs --payload {"tea":[1]} --attempts 1 --overlap buffer_all')
+    await brokerCli('set job @manually --queue jobs --payload {"tea":[1]} --attempts 1 --overlap buffer_all')
     for (let count = 0; count < 2; count++) await brokerCli('trigger job')
     const line = `'(cat; echo " $MILLRACE_SCHEDULE_ID $MILLRACE_JOB_TOKEN") >> ${out}'`
     const work = (command: string) =>
       runCli(broker.port, `job worker jobs --run ${command} --count 1 --http ${broker.httpUrl}`)
     const done = await work(line)
-    const completed = expect.stringMatching(/^job@20\S+ completed$/)
+    const completed = expect.stringMatching(/^\d+-\w+ completed$/)
     expect([done.exitCode, ...done.notes]).toEqual([0, 'worker jobs is waiting for jobs', completed])
     expect(await readFile(out, 'utf8')).toMatch(/^\{"tea":\[1\]\} job \d+\n$/)
     expect((await work("'exit 3'")).notes[1]).toMatch(/ failed$/)
@@ -304,7 +304,7 @@ describe('schedule management', () => {
       .poll(async () => jsonOf(await brokerCli('runs job --json')), { timeout: 10_000 })
       .toMatchObject([
         { state: 'failed', error: 'exit code 3' },
-        { state: 'completed', error: null },
+        { state: 'completed', error: null, queue: 'jobs', job_id: done.notes[1]!.split(' ')[0] },
       ])
     expect((await brokerCli('set job @manually')).notes[0]).toContain('needs exactly one target')
   })

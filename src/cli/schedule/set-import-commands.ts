@@ -38,7 +38,7 @@ import { formatNextRun } from './time-format.ts'
 interface SetOptions extends Omit<ScheduleTimingOptions, 'name'> {
   readonly topic?: string
   readonly webhook?: string
-  readonly worker?: string
+  readonly queue?: string
   readonly key?: string
   readonly value?: string
   /** JSON text. */
@@ -52,7 +52,9 @@ interface SetOptions extends Omit<ScheduleTimingOptions, 'name'> {
   readonly attempts?: number
   readonly retryDelay?: number
   readonly deadline?: number
-  readonly deadLetter?: string
+  readonly name?: string
+  readonly group?: string
+  readonly timeout?: number
   readonly after?: readonly string[]
   readonly any?: boolean
 }
@@ -82,12 +84,12 @@ function hasNoFutureRuns(saved: Schedule): boolean {
 }
 
 function buildDefinition(id: string, pattern: string, options: SetOptions): RequestInput<ScheduleBatchItem> {
-  const { zone, dst, jitter, exclude, start, end, limit, topic, webhook, worker, key, value, payload } =
+  const { zone, dst, jitter, exclude, start, end, limit, topic, webhook, queue, key, value, payload } =
     options
-  if ([topic, webhook, worker].filter((target) => target !== undefined).length !== 1)
-    throw usageError('a schedule needs exactly one target: specify --topic, --webhook or --worker')
-  if ((worker === undefined ? payload : value) !== undefined)
-    throw usageError('use --payload with --worker, and --value with --topic or --webhook')
+  if ([topic, webhook, queue].filter((target) => target !== undefined).length !== 1)
+    throw usageError('a schedule needs exactly one target: specify --topic, --webhook or --queue')
+  if ((queue === undefined ? payload : value) !== undefined)
+    throw usageError('use --payload with --queue, and --value with --topic or --webhook')
   const timetable = scheduleFromOptions(pattern, { ...options, name: id })
   const toIsoTime = (text: string | undefined, option: string) =>
     text === undefined ? undefined : new Date(parseZonedTime(text, timetable.zone, option)).toISOString()
@@ -111,17 +113,19 @@ function buildDefinition(id: string, pattern: string, options: SetOptions): Requ
     target: {
       topic,
       webhook,
-      worker,
+      queue,
       key,
       value,
       payload: payload && JSON.parse(payload),
       headers: options.header,
+      name: options.name,
+      priority: options.priority,
+      retry: unlessEmpty({ attempts: options.attempts, delay_ms: options.retryDelay }),
+      timeout_ms: options.timeout,
+      group: options.group,
     },
     overlap: options.overlap,
-    priority: options.priority,
-    retry: unlessEmpty({ attempts: options.attempts, delay_ms: options.retryDelay }),
     deadline_ms: options.deadline,
-    dead_letter: options.deadLetter,
     depends_on: parseDependencies(options),
   }
 }
@@ -194,22 +198,28 @@ function validateJson(text: string): string {
   throw new InvalidArgumentError(`expected JSON, such as '{"days":7}' or '"text"'.`)
 }
 
-/** Adds the options for a schedule's target and for the record that each run sends to it. */
+/** Adds the options for a schedule's target and for the record or job that each run sends to it. */
 function withTargetOptions(command: CliCommand): CliCommand {
   return command
     .option('--topic <name>', 'write a record to this topic each time the schedule runs')
     .option('--webhook <name>', 'send a record to this webhook each time the schedule runs')
     .option(
-      '--worker <name>',
-      'lease each schedule run to a worker of this existing job queue (see `job worker`)',
+      '--queue <name>',
+      'enqueue a job in this existing queue each time the schedule runs',
     )
     .option('--key <text>', 'key of the record that each schedule run writes')
     .option('--value <text>', 'value of the record that each schedule run writes')
     .option(
       '--payload <json>',
-      "with --worker: JSON value that the worker receives, like a job's",
+      "JSON payload of each run's job",
       validateJson,
     )
+    .option('--name <name>', "name of each run's job, by which a worker selects its handler")
+    .option('--group <name>', "group of each run's job")
+    .option('--priority <number>', "priority of each run's job, from 0 to 9; workers receive higher priorities first (default: 0)", parseNonNegative)
+    .option('--attempts <count>', "maximum number of attempts per job, including the first (default: the queue's)", parseCount)
+    .option('--retry-delay <duration>', "delay before the first retry of a job; doubles with each retry (default: the queue's)", parseDurationMs)
+    .option('--timeout <duration>', "fail each attempt after this time (default: the queue's)", parseDurationMs)
     .option(
       '--header <name=value>',
       'add a header to the record that each schedule run writes; repeatable',
@@ -242,26 +252,10 @@ export function defineScheduleSetCommand(command: CliCommand): void {
       OVERLAP_POLICIES,
     )
     .option(
-      '--priority <number>',
-      "priority of the schedule's runs, from 0 to 9; workers receive higher priorities first (default: 0)",
-      parseNonNegative,
-    )
-    .option(
-      '--attempts <count>',
-      'maximum number of attempts per schedule run, including the first (default: 3)',
-      parseCount,
-    )
-    .option(
-      '--retry-delay <duration>',
-      'delay before the first retry of a failed schedule run; doubles with each retry (default: 10s)',
-      parseDurationMs,
-    )
-    .option(
       '--deadline <duration>',
       'fail a schedule run that has not finished within this time, including retries',
       parseDurationMs,
     )
-    .option('--dead-letter <topic>', 'dead-letter topic for schedule runs that fail permanently')
     .option(
       '--after <name>',
       'run after the named schedule succeeds; use NAME:failure or NAME:completion for other outcomes; repeatable',
@@ -271,12 +265,12 @@ export function defineScheduleSetCommand(command: CliCommand): void {
     .httpAction(scheduleSet)
     .details(
       "The schedule's pattern is a cron expression, or a shorthand such as @daily, @every 90m, @at <time> or @manually. Quote it so that the shell does not expand *. With --after, omit the pattern.",
-      "Specify exactly one of --topic, --webhook and --worker as the schedule's target. The options --overlap, --priority, --attempts, --retry-delay and --deadline require --worker.",
+      "Specify exactly one of --topic, --webhook and --queue as the schedule's target. The options of a job, --overlap and --deadline require --queue.",
     )
     .examples(
       "millrace schedule set report '30 2 * * MON-FRI' --zone Europe/Berlin --topic jobs --value report",
-      'millrace schedule set backup @daily --worker backups --overlap buffer_one --deadline 1h',
-      `millrace schedule set tidy --after backup --worker backups --payload '{"days":7}'`,
+      'millrace schedule set backup @daily --queue backups --overlap buffer_one --deadline 1h',
+      `millrace schedule set tidy --after backup --queue backups --payload '{"days":7}'`,
       'millrace schedule set tick @every 10s --topic ticks --misfire skip',
     )
 }

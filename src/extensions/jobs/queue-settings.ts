@@ -23,21 +23,21 @@ export const TIMEOUT_BOUNDS = { minimum: 1, maximum: 30 * 86_400_000 } as const
 
 export const RETRY_SCHEMA = exactObject('Retry', {
   description:
-    'The retry policy for failed jobs and schedule runs. A schedule needs a target with `worker`, because only those runs report an outcome.',
+    'The retry policy for failed jobs.',
   properties: {
     attempts: integer(
-      'The maximum number of attempts per job or schedule run, including the first. Default: 3.',
+      'The maximum number of attempts per job, including the first. Default: 3.',
       {
         minimum: 1,
         maximum: 100,
       },
     ),
     delay_ms: integer(
-      'The delay before the first retry of a failed job or schedule run, in milliseconds. It doubles with each retry. Default: 10 seconds.',
+      'The delay before the first retry of a failed job, in milliseconds. It doubles with each retry. Default: 10 seconds.',
       { minimum: 0, maximum: YEAR_MS },
     ),
     delay_max_ms: integer(
-      'The maximum delay between retries of a failed job or schedule run, in milliseconds. Default: 1 hour.',
+      'The maximum delay between retries of a failed job, in milliseconds. Default: 1 hour.',
       { minimum: 0, maximum: YEAR_MS },
     ),
     jitter: number(
@@ -45,7 +45,7 @@ export const RETRY_SCHEMA = exactObject('Retry', {
       { minimum: 0, maximum: 1 },
     ),
     stalls: integer(
-      "How often a job or schedule run can lose its worker's lease without using an attempt. A lease that is lost during an outage of the queue's leader never counts. Default: 1.",
+      "How often a job can lose its worker's lease without using an attempt. A lease that is lost during an outage of the queue's leader never counts. Default: 1.",
       { minimum: 0, maximum: 100 },
     ),
   },
@@ -96,10 +96,10 @@ export function toLimitDefinition({
 export const QUEUE_FIELDS = {
   retry: RETRY_SCHEMA,
   timeout_ms: integer(
-    'An attempt at a job or schedule run fails after this many milliseconds, unless the job has its own timeout. Default: no timeout.',
+    'An attempt at a job fails after this many milliseconds, unless the job has its own timeout. Default: no timeout.',
     TIMEOUT_BOUNDS,
   ),
-  concurrency: integer('The maximum number of running jobs and schedule runs, across all workers.', {
+  concurrency: integer('The maximum number of running jobs, across all workers.', {
     minimum: 1,
     maximum: RUNNING_JOBS_MAX,
   }),

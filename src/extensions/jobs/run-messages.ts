@@ -1,5 +1,5 @@
 /*
- * The messages between the scheduler and the job queues (ADR 89). Each is a record in `RUN_MESSAGES_TOPIC` with a
+ * The messages between the scheduler and the job queues (ADR 115). Each is a record in `RUN_MESSAGES_TOPIC` with a
  * JSON value. Its key is the name of the receiving queue, or null if the scheduler receives it.
  */
 import { getOrCreate } from '../../base/collections.ts'
@@ -9,65 +9,77 @@ import type { SourceDigest } from '../../state-machine/service/input/source-dige
 import { routeOrWait } from '../../state-machine/service/outbox/placeholder-routes.ts'
 import { SERVICE_ACTOR } from '../../state-machine/service/service-access.ts'
 import type { Effect, EffectRecord, ServiceContext } from '../../state-machine/service/service-machine.ts'
-import type { RunOrigin } from './state/job-commands.ts'
-import type { Interruption } from './state/leases/attempts.ts'
+import type { JobState, NewJob } from './state/job-commands.ts'
+import type { DeduplicationHash } from './state/job-row.ts'
+import { QueueHasher } from './state/queue-hasher.ts'
 
 const KIND_HEADER = 'run-message'
 /** The limits of a digest, which bound the time and the events of one decision. */
 const DIGEST_MESSAGES_MAX = 100
 const DIGEST_BYTES_MAX = 512 * 1024
 
-/** Identifies one offer of a run. `offerId` is random, so a restore does not issue it again. */
-export interface OfferKey {
-  readonly runId: string
-  readonly offerId: string
+/** It needs no secret: a user who can target a queue can also cancel its jobs. */
+const KEY_HASHER = new QueueHasher('the-keys-of-the-runs-of-schedules')
+
+/**
+ * Returns the key by which messages refer to a run's job. Two of its three words are random, so a restore does not
+ * issue it again. The last is a hash of `exclusiveSchedule`, the name of a schedule that allows no overlap, or 0.
+ */
+export function newRunKey(exclusiveSchedule: string | null, { uniqueId }: ServiceContext): string {
+  const [first, second] = KEY_HASHER.deduplicationId(uniqueId())
+  return [first, second, exclusiveSchedule === null ? 0 : KEY_HASHER.deduplicationId(exclusiveSchedule)[0]].join()
 }
 
-/** Makes one attempt at a schedule run available to the workers of a queue. */
-export interface RunOffer extends OfferKey {
-  readonly kind: 'offer'
-  readonly queue: string
-  readonly schedule: RunOrigin
-  /** JSON text. */
-  readonly payload: string
-  readonly attempt: number
-  readonly priority: number
-  readonly firedMs: number
+/** A job's row stores its run's key in place of the hash of a deduplication ID, so the same index finds it. */
+export function hashOfRunKey(key: string): DeduplicationHash {
+  return key.split(',').map(Number) as [number, number, number]
 }
 
 /**
- * Takes an offer back. If a worker has leased the run, `lease` decides whether the attempt continues, its worker is
- * signalled to stop, or it ends at once.
+ * The ways to stop a run's job. `cancel` waits for its worker. `terminate` cancels it at once, and `expire` fails it
+ * at once.
  */
-export interface RunRecall extends OfferKey {
-  readonly kind: 'recall'
-  readonly queue: string
-  readonly lease: 'keep' | 'stop' | 'revoke'
+export type RunStop = 'cancel' | 'terminate' | 'expire'
+
+export const DEADLINE_ERROR = 'the schedule run exceeded its deadline'
+
+/** The scheduler's message to a queue. `check` only requests a report. */
+export type RunRequest = { readonly queue: string; readonly key: string } & (
+  | { readonly kind: 'enqueue'; readonly job: NewJob }
+  | { readonly kind: 'check' | RunStop }
+)
+
+/** The current state of a run's job. `owner` and `error` are set if an attempt has just started or failed. */
+export interface JobStatus {
+  readonly kind: 'status'
+  readonly key: string
+  readonly jobId: string
+  readonly state: JobState
+  readonly attempt: number
+  readonly owner?: string | undefined
+  readonly error?: string | undefined
 }
 
-/** The new status of an offer. Every kind but `started` ends it. `released` means that the attempt has no result. */
-export type OfferStatus =
-  | { readonly kind: 'started'; readonly owner: string }
-  | { readonly kind: 'completed' }
-  | { readonly kind: 'failed'; readonly error: string; readonly isRetryable: boolean }
-  | { readonly kind: 'interrupted'; readonly cause: Interruption }
-  | { readonly kind: 'released'; readonly delayMs: number }
-
 /** A queue's message to the scheduler. */
-export type RunReport = OfferKey & OfferStatus
+export type RunReport =
+  | JobStatus
+  /** The queue has rejected the job, or cannot find it. */
+  | { readonly kind: 'no-job'; readonly key: string; readonly error: string }
+  | { readonly kind: 'queue-deleted'; readonly name: string }
 
-/** Returns the effect (outbox entry) that sends a message. `user` is charged for it while it is in the outbox. */
-export function runMessageEffect(
-  message: RunOffer | RunRecall | RunReport,
+/** Returns the effects (outbox entries) that send messages. `user` is charged while they are in the outbox. */
+export function runMessageEffects(
+  messages: readonly (RunRequest | RunReport)[],
   context: ServiceContext,
   user?: string,
-): Effect {
-  const record = {
+): Effect[] {
+  if (messages.length === 0) return []
+  const records = messages.map((message) => ({
     key: 'queue' in message ? Buffer.from(message.queue) : null,
     value: Buffer.from(JSON.stringify(message)),
     headers: [textHeader(KIND_HEADER, message.kind)],
-  }
-  return { target: routeOrWait(RUN_MESSAGES_TOPIC, record, SERVICE_ACTOR, context), records: [record], user }
+  }))
+  return [{ target: routeOrWait(RUN_MESSAGES_TOPIC, records[0]!, SERVICE_ACTOR, context), records, user }]
 }
 
 /** Returns whether an outbox record is a run message. A schedule's custom headers never come last. */

@@ -6,13 +6,13 @@ import { queueRoutes } from './http/queue-routes.ts'
 import { jobManifest } from './manifest.ts'
 import { runMessageDigest } from './run-messages.ts'
 import type { DispatchCommand, JobCommand, JobQuery, JobReply, QueueLookup } from './state/job-commands.ts'
-import type { JobEvent } from './state/job-decision.ts'
+import type { QueueEvent } from './state/queue-store.ts'
 import { JobMachine } from './state/job-machine.ts'
 
 /** The job queue service. The routing key of a request is the name of its queue. See docs/guides/jobs.md. */
 export const jobService = defineService<
   JobCommand | DispatchCommand,
-  JobEvent,
+  QueueEvent,
   JobReply,
   JobQuery | QueueLookup
 >({

@@ -9,7 +9,7 @@ import {
   string,
 } from '../../endpoint/json-schemas.ts'
 import type { Owner } from '../../model/security/owner.ts'
-import { RETRY_SCHEMA, VALUE_DEPTH_MAX, YEAR_MS } from '../jobs/queue-settings.ts'
+import { JOB_NAME_SCHEMA, RETRY_SCHEMA, TIMEOUT_BOUNDS, VALUE_DEPTH_MAX, YEAR_MS } from '../jobs/queue-settings.ts'
 import { DIALECT_NAMES } from './cron/dialect.ts'
 import { nextRun } from './cron/next-run.ts'
 import { parseSchedule } from './cron/parse-schedule.ts'
@@ -72,8 +72,18 @@ const MISFIRE = exactObject('Misfire', {
   required: [],
 })
 
+/** The options of the job that each run enqueues. */
+const JOB_FIELDS = {
+  name: JOB_NAME_SCHEMA,
+  payload: { description: "The payload of each run's job: any JSON value. Default: null." },
+  priority: integer('Workers receive jobs with a higher priority first. Default: 0.', { minimum: 0, maximum: 9 }),
+  retry: RETRY_SCHEMA,
+  timeout_ms: integer("Each attempt fails after this many milliseconds. Default: the queue's `timeout_ms`.", TIMEOUT_BOUNDS),
+  group: string("The group of each run's job, to which the queue's group limits apply.", { minLength: 1, maxLength: 200 }),
+} as const
+
 const TARGET = exactObject('ScheduleTarget', {
-  description: 'What each run of the schedule does. Set exactly one of `topic`, `webhook` and `worker`.',
+  description: 'What each run of the schedule does. Set exactly one of `topic`, `webhook` and `queue`.',
   properties: {
     topic: string('The topic that each run of the schedule writes a record to.', {
       minLength: 1,
@@ -83,16 +93,10 @@ const TARGET = exactObject('ScheduleTarget', {
       minLength: 1,
       maxLength: 200,
     }),
-    worker: string(
-      'The name of an existing job queue. Each run of the schedule is leased to one of the workers that take jobs from it.',
-      { minLength: 1, maxLength: 200 },
-    ),
+    queue: string('The name of an existing job queue. Each run of the schedule enqueues one job.', { minLength: 1, maxLength: 200 }),
+    ...JOB_FIELDS,
     key: { type: ['string', 'null'], maxLength: TEXT_LENGTH_MAX },
     value: { type: ['string', 'null'], maxLength: TEXT_LENGTH_MAX },
-    payload: {
-      description:
-        "For a `worker` target: the JSON value that the handler receives, like a job's payload. Default: null.",
-    },
     headers: {
       type: 'object',
       maxProperties: 100,
@@ -140,22 +144,16 @@ export const SCHEDULE_FIELDS = {
     OVERLAP_POLICIES,
     'What to do if a schedule run is due while the previous run is unfinished. Default: `skip`.',
   ),
-  priority: integer('Workers receive schedule runs with a higher priority first. Default: 0.', {
-    minimum: 0,
-    maximum: 9,
-  }),
-  retry: RETRY_SCHEMA,
   deadline_ms: integer(
-    'A schedule run fails if it has not finished this many milliseconds after it became available to workers, including retries.',
+    'A schedule run and its job fail if they have not finished within this many milliseconds. The time includes retries, but not the wait for earlier runs.',
     { minimum: 1_000, maximum: YEAR_MS },
   ),
   depends_on: DEPENDENCIES_SCHEMA,
-  dead_letter: string('The dead-letter topic for schedule runs that fail permanently.'),
 } as const
 
 /**
  * The destination and content of the record that each run of a schedule produces. Exactly one of `topic`,
- * `webhook` and `worker` is set.
+ * `webhook` and `queue` is set.
  */
 export type ScheduleTarget = JsonOf<typeof TARGET>
 
@@ -220,7 +218,7 @@ export function validateSchedule(
 /** Returns a stored definition as the client sent it. See `validateSchedule`. */
 export function toSentDefinition(definition: ScheduleDefinition): ScheduleDefinition {
   const { value, ...target } = definition.target
-  if (target.worker === undefined || value == null) return definition
+  if (target.queue === undefined || value == null) return definition
   return { ...definition, target: { ...target, payload: JSON.parse(value) } }
 }
 
@@ -266,23 +264,24 @@ function parse(
   return parseSchedule(pattern, settings, zones)
 }
 
-/** The schedule fields that are valid only if runs are leased to a worker. */
-const WORKER_ONLY_FIELDS = ['overlap', 'priority', 'retry', 'deadline_ms'] as const
-
 function validateTarget(definition: ScheduleDefinition): string | null {
-  const { topic, webhook, worker, key, value, payload } = definition.target
-  if ([topic, webhook, worker].filter((item) => item !== undefined).length !== 1)
-    return "a schedule's target must have exactly one of topic, webhook and worker"
-  if (worker !== undefined) {
-    if (value !== undefined)
-      return 'a worker target takes a JSON payload: use target.payload instead of target.value'
-    return key === undefined ? null : 'in a schedule, target.key cannot be used with a worker target'
+  const { topic, webhook, queue, value, payload } = definition.target
+  const firstSet = (fields: Readonly<Record<string, unknown>>, names: readonly string[]) =>
+    names.find((name) => fields[name] !== undefined)
+  if ([topic, webhook, queue].filter((item) => item !== undefined).length !== 1)
+    return "a schedule's target must have exactly one of topic, webhook and queue"
+  if (queue !== undefined) {
+    if (value !== undefined) return 'a queue target takes a JSON payload: use target.payload instead of target.value'
+    const field = firstSet(definition.target, ['key', 'headers'])
+    return field ? `target.${field} cannot be used with a queue target: put the data into target.payload` : null
   }
-  if (payload !== undefined) return 'target.payload requires a worker target: use target.value for a record'
-  const field = WORKER_ONLY_FIELDS.find((item) => definition[item] !== undefined)
-  return field === undefined
-    ? null
-    : `the schedule field ${field} requires a worker target, because only a worker reports each run's outcome; other runs complete as soon as their record is written`
+  if (payload !== undefined) return 'target.payload requires a queue target: use target.value for a record'
+  const option = firstSet(definition.target, Object.keys(JOB_FIELDS))
+  if (option) return `target.${option} requires a queue target, because it is an option of a job`
+  const field = firstSet(definition, ['overlap', 'deadline_ms'])
+  return field
+    ? `the schedule field ${field} requires a queue target, because other runs complete as soon as their record is written`
+    : null
 }
 
 /** Returns why a parsed payload cannot be stored exactly, or null. */

@@ -6,8 +6,9 @@ export const SCHEDULER_METRICS = metricsByField({
   failed: [
     'millrace_schedule_failed_total',
     'counter',
-    'Schedule runs that failed permanently: the last attempt failed, the deadline passed, or the record could not be written.',
+    'Schedule runs that failed permanently: the job failed, the deadline passed, or the record could not be written.',
   ],
+  blocked: ['millrace_schedule_blocked_runs', 'gauge', 'Schedule runs that cannot enqueue their job, such as because the queue is full or missing.'],
   missed: [
     'millrace_schedule_missed_total',
     'counter',

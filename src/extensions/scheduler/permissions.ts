@@ -1,21 +1,18 @@
-import { autoCreatedTopicPermissions, type Owner } from '../../model/security/owner.ts'
+import type { Owner } from '../../model/security/owner.ts'
 import type { Permission } from '../../model/security/permissions.ts'
 import type { DenialOf } from '../../state-machine/service/service-access.ts'
 import type { ScheduleDefinition } from './definition.ts'
 import { type DependencyGraph, upstreamIdsOf } from './state/dag/dependencies.ts'
 
 /**
- * Returns the permissions that a schedule's owner needs for every run: on the target, the dead-letter topic
- * and upstream schedules.
+ * Returns the permissions that a schedule's owner needs for every run: on the target and upstream schedules.
  */
 export function scheduleOwnerPermissions(definition: ScheduleDefinition): readonly Permission[] {
-  const { topic, webhook, worker } = definition.target
-  const { dead_letter: deadLetterTopic } = definition
+  const { topic, webhook, queue } = definition.target
   return [
     ...(topic === undefined ? [] : [{ operation: 'write', type: 'topic', name: topic } as const]),
-    ...(deadLetterTopic === undefined ? [] : autoCreatedTopicPermissions(deadLetterTopic)),
     ...(webhook === undefined ? [] : [{ operation: 'write', type: 'webhook', name: webhook } as const]),
-    ...(worker === undefined ? [] : [{ operation: 'write', type: 'queue', name: worker } as const]),
+    ...(queue === undefined ? [] : [{ operation: 'write', type: 'queue', name: queue } as const]),
     ...upstreamIdsOf(definition).map(
       (name): Permission => ({ operation: 'describe', type: 'schedule', name }),
     ),

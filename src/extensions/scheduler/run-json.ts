@@ -15,6 +15,8 @@ export function runJson({ schedule, run }: ScheduledRun, formatTime = formatRunT
     attempt: work?.attempt ?? 1,
     owner: work?.owner ?? '',
     error: work?.error ?? null,
-    stopping: work?.isCancelled ?? false,
+    stopping: endedMs === null && work?.stop != null,
+    queue: work?.queue ?? null,
+    job_id: work?.jobId ?? null,
   }
 }

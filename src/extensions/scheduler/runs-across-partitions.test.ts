@@ -59,7 +59,7 @@ async function start(
   }
 }
 
-const idsOf = (runs: readonly LeasedJob[]) => runs.map(({ id }) => id)
+const idsOf = (runs: readonly LeasedJob[]) => runs.map(({ run_id: id }) => id)
 
 it('runs reach the queues of all partitions and finish once, across a restart and a restore', async () => {
   const original = await start()

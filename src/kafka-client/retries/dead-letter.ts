@@ -199,7 +199,7 @@ export function reasonFilter(text = ''): (record: ConsumedRecord) => boolean {
   return (letter) => text === '' || matches(Buffer.from(parseDeadLetterInfo(letter)?.reason ?? ''))
 }
 
-/** Returns what failed to process a dead letter: a named webhook, group, schedule, queue or topic. */
+/** Returns what failed to process a dead letter: a named webhook, group, queue or topic. */
 export function deadLetterSource(letter: ConsumedRecord) {
   const headers = failureHeadersOf(letter)
   const info = parseDeadLetterInfo(letter)
@@ -207,8 +207,6 @@ export function deadLetterSource(letter: ConsumedRecord) {
   if (webhook !== null && info?.group === `webhook ${webhook}`)
     return { kind: 'webhook', name: webhook } as const
   if (info?.group) return { kind: 'consumer', name: info.group } as const
-  const schedule = headerText(headers, SCHEDULE_ID)
-  if (info?.topic === null && schedule !== null) return { kind: 'schedule', name: schedule } as const
   const queue = headerText(headers, QUEUE_HEADER)
   if (info?.topic === null && queue !== null) return { kind: 'queue', name: queue } as const
   // The delayed records service sets neither a group nor an error class.

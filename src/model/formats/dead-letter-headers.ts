@@ -1,5 +1,4 @@
 import type { RecordHeader } from '../../protocol/records.ts'
-import { SCHEDULE_ID } from './delay-headers.ts'
 import { QUEUE_HEADER } from './job-headers.ts'
 import { WEBHOOK_ENDPOINT_HEADER } from './scheduled-webhook-records.ts'
 
@@ -37,7 +36,6 @@ const MESSAGE = `${CONNECT_PREFIX}exception.message`
 export const DEAD_LETTER_TRAILERS = [
   { kind: 'webhook', first: WEBHOOK_ENDPOINT_HEADER, last: [`${CONNECT_PREFIX}connector.name`, MESSAGE] },
   { kind: 'delayed', first: `${CONNECT_PREFIX}topic`, last: [`${CONNECT_PREFIX}offset`, MESSAGE] },
-  { kind: 'schedule', first: SCHEDULE_ID, last: ['run-attempts', MESSAGE] },
   { kind: 'queue', first: 'job-id', last: [MESSAGE, QUEUE_HEADER] },
   { kind: 'share', first: `${SHARE_PREFIX}topic`, last: [`${SHARE_PREFIX}topic.id`] },
   { kind: 'share', first: `${SHARE_PREFIX}topic`, last: [`${SHARE_PREFIX}record.omitted`] },

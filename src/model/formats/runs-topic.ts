@@ -4,5 +4,5 @@
  */
 export const RUNS_TOPIC = '__runs'
 
-/** The internal topic through which the scheduler offers runs to job queues, and the queues report on them. */
+/** The internal topic through which the scheduler enqueues jobs, and the queues report on them. */
 export const RUN_MESSAGES_TOPIC = '__run_messages'

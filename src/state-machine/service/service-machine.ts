@@ -325,7 +325,7 @@ export interface ValueCapability {
 /** The result of consuming input records. It is committed in one batch with the new input position. */
 export type InputDecision<Event, Command = never> = Pick<
   ServiceDecision<Command, Event, never>,
-  'events' | 'effects' | 'timers' | 'next'
+  'events' | 'effects' | 'values' | 'timers' | 'next'
 >
 
 /** Consumes the topics that a service selects with `sources`: each record once, in partition order. */

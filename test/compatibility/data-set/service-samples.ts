@@ -179,8 +179,13 @@ const schedules: Sample = async (site) => {
   const hourly = { pattern: `${dueMinute} * * * *`, zone: 'Europe/Berlin' }
   await site.http('PUT schedules/tick', { ...hourly, target: { topic: 'ticks', key: 'k', value: 'tick' } })
   await site.http('POST schedules/tick/trigger')
+  await site.http('PUT queues/orphans', {})
+  await site.http('PUT schedules/orphan', { pattern: '@manually', target: { queue: 'orphans' } })
+  await site.http('POST schedules/orphan/trigger')
+  await take(site, 'orphans')
+  await site.http('DELETE queues/orphans')
   await site.http('PUT queues/reports', {})
-  const target = { worker: 'reports', payload: 'daily' }
+  const target = { queue: 'reports', payload: 'daily' }
   for (const id of ['report', 'paused', 'deleted'])
     await site.http(`PUT schedules/${id}`, { pattern: '30 2 * * *', target, overlap: 'allow_all' })
   await site.http('POST schedules/paused/pause')

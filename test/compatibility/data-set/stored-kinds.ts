@@ -12,7 +12,7 @@ import { shareStateCodec } from '../../../src/broker/share/state/share-state-mac
 import type { ShareStateEvent } from '../../../src/broker/share/state/share-state-table.ts'
 import type { CounterEvent } from '../../../src/extensions/counters/state/counter-event.ts'
 import type { DelayedEvent } from '../../../src/extensions/delayed/state/delayed-event.ts'
-import type { JobEvent } from '../../../src/extensions/jobs/state/job-decision.ts'
+import type { QueueEvent } from '../../../src/extensions/jobs/state/queue-store.ts'
 import type { LockEvent } from '../../../src/extensions/locks/state/lock-holder-store.ts'
 import type { LimiterEvent } from '../../../src/extensions/rate-limiter/state/limiter-machine.ts'
 import type { SchedulerEvent } from '../../../src/extensions/scheduler/state/commands.ts'
@@ -64,11 +64,10 @@ const EVENT_KINDS = {
   locks: all<LockEvent['kind']>()(`granted removed last-token`),
   delayed: all<DelayedEvent['kind']>()(`pending copied completed deleted purged topic-deleted`),
   scheduler: all<SchedulerEvent['kind']>()(
-    `schedule-saved progress-updated schedule-deleted run-updated runs`,
+    `schedule-saved progress-updated schedule-deleted run-updated runs queue-deleted`,
   ),
-  jobs: all<JobEvent['kind']>()(
-    `queue-saved queue-deleted jobs texts receipts rate-usage job-counters run-offered run-leased
-      run-returned`,
+  jobs: all<QueueEvent['kind']>()(
+    `queue-saved queue-deleted jobs texts receipts rate-usage job-counters`,
   ),
   webhooks: all<WebhookEvent['kind']>()(
     `webhook changed failing reported cursor-updated cursor-dropped shared-offset source-removed

@@ -26,7 +26,7 @@ test('lists failing and disabled webhooks, but not healthy or paused ones', asyn
 })
 
 test('finds failing and linked schedules among more than one scan covers', async () => {
-  const definition = { pattern: '@manually', target: { worker: 'etl' }, retry: { attempts: 1 } }
+  const definition = { pattern: '@manually', target: { queue: 'etl', retry: { attempts: 1 } } }
   await fixture.request('PUT', '/v1/queues/etl', {})
   for (let batch = 0; batch < 6; batch++) {
     const schedules = Array.from({ length: 200 }, (_, index) => ({ id: `m${batch}-${index}`, ...definition }))

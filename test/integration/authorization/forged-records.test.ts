@@ -116,19 +116,6 @@ const FAILURES: Record<
       await write('later', STEERING)
     },
   },
-  schedule: {
-    dlq: 'runs.dlq',
-    source: null,
-    async cause() {
-      await call('PUT', 'queues/runs', {})
-      await runSchedule('runs', {
-        target: { worker: 'runs', payload: 1, headers: STEERING.headers },
-        retry: { attempts: 1 },
-        dead_letter: this.dlq,
-      })
-      await failNextJob('runs')
-    },
-  },
   queue: {
     dlq: 'mail.dlq',
     source: null,

@@ -30,7 +30,7 @@ it('a schedule fires exactly once per occurrence across a failover, and workers 
   }
   for (const member of cluster.members)
     expect(await request(member, 'PUT', 'schedules/tick', tick)).toMatchObject({ id: 'tick' })
-  const job = { pattern: '@manually', target: { worker: 'w' }, overlap: 'allow_all' }
+  const job = { pattern: '@manually', target: { queue: 'w' }, overlap: 'allow_all' }
   await request(cluster.members[1]!, 'PUT', 'queues/w', {})
   expect((await request(cluster.members[1]!, 'PUT', 'schedules/job', job)).status).toBe(201)
   const lost = await cluster.leaderOf('__millrace_scheduler')
@@ -63,7 +63,7 @@ it('a run is not leased to a waiting worker whose broker has stopped', async () 
   const cluster = await MemoryCluster.start({ 'http.listener': '127.0.0.1:0' }, 3, [scheduler, jobService])
   const request = httpClientFor(cluster)
   const { members } = cluster
-  const job = { pattern: '@manually', target: { worker: 'w' } }
+  const job = { pattern: '@manually', target: { queue: 'w' } }
   await request(members[0]!, 'PUT', 'queues/w', {})
   expect((await request(members[0]!, 'PUT', 'schedules/job', job)).status).toBe(201)
   const leader = await cluster.leaderOf('__millrace_jobs')

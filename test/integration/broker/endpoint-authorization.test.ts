@@ -69,7 +69,7 @@ it('schedules and webhooks cannot access resources that their creator may not ac
     request('ann', 'PUT', '/v1/schedules/mine', { pattern: '@manually', target })
   expect((await schedule({ topic: 'payments', value: 'x' })).status).toBe(403)
   expect((await schedule({ webhook: 'theirs', value: 'x' })).status).toBe(403)
-  expect((await schedule({ worker: 'theirs' })).status).toBe(403)
+  expect((await schedule({ queue: 'theirs' })).status).toBe(403)
   expect((await schedule({ topic: 'orders', value: 'x' })).status).toBe(201)
   const url = 'https://example.com/hook'
   const topics = ['payments']

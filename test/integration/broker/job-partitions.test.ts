@@ -58,9 +58,9 @@ it('creates no topic for jobs if schedules only write records', async () => {
 
 it('passes each run to its own queue once, although another queue is paused', async () => {
   const { http } = await startBroker()
-  for (const worker of QUEUES) {
-    await http('PUT', `queues/${worker}`, {})
-    await http('PUT', `schedules/${worker}`, { pattern: '@manually', target: { worker } })
+  for (const queue of QUEUES) {
+    await http('PUT', `queues/${queue}`, {})
+    await http('PUT', `schedules/${queue}`, { pattern: '@manually', target: { queue } })
   }
   const [paused, ...others] = QUEUES
   await http('POST', `queues/${paused}/pause`)
@@ -80,7 +80,7 @@ it('passes each run to its own queue once, although another queue is paused', as
 it('rejects a record that a client writes to the topic of run messages', async () => {
   const { http, internalTopics } = await startBroker()
   await http('PUT', 'queues/a', {})
-  await http('PUT', 'schedules/a', { pattern: '@manually', target: { worker: 'a' } })
+  await http('PUT', 'schedules/a', { pattern: '@manually', target: { queue: 'a' } })
   await http('POST', 'schedules/a/trigger')
   await expect.poll(internalTopics, PATIENCE).toContain('__run_messages')
   const response = await http('POST', 'topics/__run_messages/records', { key: 'a', value: '{}' })
@@ -90,7 +90,7 @@ it('rejects a record that a client writes to the topic of run messages', async (
 it('deletes processed run messages at a size limit, and keeps their runs', async () => {
   const { broker, http, internalTopics } = await startBroker({ 'log.retention.check.interval.ms': '50' })
   await http('PUT', 'queues/a', {})
-  await http('PUT', 'schedules/a', { pattern: '@manually', target: { worker: 'a', payload: 'kept' } })
+  await http('PUT', 'schedules/a', { pattern: '@manually', target: { queue: 'a', payload: 'kept' } })
   await http('POST', 'schedules/a/trigger')
   await expect.poll(internalTopics, PATIENCE).toContain('__run_messages')
   const client = await broker.connect()

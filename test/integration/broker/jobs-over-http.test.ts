@@ -174,12 +174,12 @@ describe.each([1, 3])('jobs on %i broker(s)', (brokerCount) => {
   })
 
   it('leases schedule runs like jobs, and accepts reports only through their own queue', async () => {
-    const target = { worker: 'runs', payload: { day: 1 }, headers: { a: 'b' } }
+    const target = { queue: 'runs', payload: { day: 1 }, name: 'report' }
     await call('PUT /runs', {})
     await api.call('PUT', '/v1/schedules/nightly', { pattern: '@manually', target })
     await api.call('POST', '/v1/schedules/nightly/trigger')
     const [run] = (await call('POST /runs/take', { wait_ms: 10_000 })).jobs
-    expect(run).toMatchObject({ schedule_id: 'nightly', payload: { day: 1 }, headers: { a: 'b' } })
+    expect(run).toMatchObject({ schedule_id: 'nightly', payload: { day: 1 }, name: 'report' })
     await createQueue('other', { payload: 1 })
     const [job] = (await call('POST /other/take', {})).jobs
     expect(await statusesOf('other', reportOn(run, 'complete'))).toEqual(['lease-lost'])
@@ -194,7 +194,7 @@ describe.each([1, 3])('jobs on %i broker(s)', (brokerCount) => {
     ['schedule run', () => api.call('POST', '/v1/schedules/secret/trigger')],
   ])('returns a %s to the queue if the worker lost its permission while it waited', async (_kind, add) => {
     await call('PUT /secret', {})
-    await api.call('PUT', '/v1/schedules/secret', { pattern: '@manually', target: { worker: 'secret' } })
+    await api.call('PUT', '/v1/schedules/secret', { pattern: '@manually', target: { queue: 'secret' } })
     const rules = [{ principal: 'User:alice', operation: 'read', type: 'queue', name: 'secret' }]
     await api.call('POST', '/v1/access/rules', { rules })
     await api.call('GET', '/v1/queues/secret', undefined, 'alice')

@@ -53,13 +53,13 @@ const PERIODS: Readonly<Record<string, Readonly<Record<string, Period>>>> = {
   scheduler: {
     async cron(cluster, name) {
       await cluster.http(`PUT queues/${name}`)
-      await cluster.http(`PUT schedules/${name}`, { pattern: '*/10 * * * *', target: { worker: name } })
+      await cluster.http(`PUT schedules/${name}`, { pattern: '*/10 * * * *', target: { queue: name } })
       return () => cluster.hasWork(name)
     },
     async backoff(cluster, name) {
       const retry = { delay_ms: PERIOD_MS, jitter: 0 }
       await cluster.http(`PUT queues/${name}`)
-      await cluster.http(`PUT schedules/${name}`, { pattern: '@manually', target: { worker: name }, retry })
+      await cluster.http(`PUT schedules/${name}`, { pattern: '@manually', target: { queue: name, retry } })
       await cluster.http(`POST schedules/${name}/trigger`)
       await cluster.work(name, { action: 'fail' })
       return () => cluster.hasWork(name)
@@ -340,7 +340,7 @@ describe.each([
   it('repeats no scheduled time while it is behind on a single broker', async () => {
     const cluster = await Cluster.start(1)
     await cluster.done(cluster.http('PUT queues/a'))
-    await cluster.done(cluster.http('PUT schedules/a', { pattern: '* * * * *', target: { worker: 'a' } }))
+    await cluster.done(cluster.http('PUT schedules/a', { pattern: '* * * * *', target: { queue: 'a' } }))
     const completeRun = async () => {
       await cluster.pass(60_000, 5_000)
       const { jobs } = await cluster.done(cluster.http('POST queues/a/take'))

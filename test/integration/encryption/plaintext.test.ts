@@ -56,7 +56,7 @@ it('never writes user data to the disk in plain text', async () => {
   await call('PUT', `webhooks/${MARKER}`, { url: `http://127.0.0.1:1/${MARKER}`, topics: ['t'] })
   // A full run has more timers than one block of the spill file holds.
   for (let page = 0; page < sized(1, 6); page++) {
-    const definition = { pattern: '0 0 29 2 *', target: { worker: 'q' } }
+    const definition = { pattern: '0 0 29 2 *', target: { queue: 'q' } }
     const schedules = Array.from({ length: sized(2, 200) }, (_, index) => ({
       id: `${MARKER}-${page}-${index}`,
       ...definition,

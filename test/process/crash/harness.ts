@@ -298,8 +298,8 @@ async function counters(plan: Plan): Promise<readonly Violation[]> {
 }
 
 async function scheduling(plan: Plan): Promise<readonly Violation[]> {
-  const { violations, kills, delayed, aborted, runs } = await runSchedulingRounds(plan)
-  console.log(`${kills} kills; ${delayed} delayed records, ${aborted} aborted records, ${runs} schedule runs`)
+  const { violations, kills, delayed, aborted, runs, jobs: jobCount } = await runSchedulingRounds(plan)
+  console.log(`${kills} kills; ${delayed} delayed records, ${aborted} aborted records, ${runs} schedule runs, ${jobCount} scheduled jobs`)
   console.log(
     violations.length === 0 ? 'everything was delivered exactly once, and never early' : 'violations found',
   )

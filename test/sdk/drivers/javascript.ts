@@ -225,7 +225,7 @@ const OPERATIONS: Record<string, (client: Millrace, request: Request) => unknown
   },
 
   'schedules.set': ({ schedules }, { name, pattern, queue, payload }) =>
-    schedules.set(name, { pattern, target: { worker: queue, payload } }),
+    schedules.set(name, { pattern, target: { queue, payload } }),
   'schedules.get': ({ schedules }, { name }) => schedules.get(name),
   'schedules.list': ({ schedules }) => all(schedules.list()),
   'schedules.delete': ({ schedules }, { name }) => schedules.delete(name),

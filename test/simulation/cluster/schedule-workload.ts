@@ -1,7 +1,11 @@
-import type { JobCommand, JobReply } from '../../../src/extensions/jobs/state/job-commands.ts'
+import type { JobCommand, JobReply, JobScan } from '../../../src/extensions/jobs/state/job-commands.ts'
 import type { SchedulerCommand, SchedulerReply } from '../../../src/extensions/scheduler/state/commands.ts'
 import type { StoredSchedule } from '../../../src/extensions/scheduler/state/schedules/schedule-store.ts'
+import { YEAR_MS } from '../../../src/extensions/jobs/queue-settings.ts'
 import { RUNS_TOPIC } from '../../../src/model/formats/runs-topic.ts'
+import { decodeValue, type JobHeader } from '../../../src/extensions/jobs/state/job-values.ts'
+import { checkRunHistory } from '../../support/checkers/run-history.ts'
+import type { Run } from '../../../sdk/javascript/src/generated/paths.ts'
 import { isRejected } from '../../../src/state-machine/pending-requests.ts'
 import type { ClusterClient } from './cluster-client.ts'
 import { type ClusterSimulation, PARTITIONS } from './cluster-simulation.ts'
@@ -25,6 +29,7 @@ const COMPLETE_PROBABILITY = 0.7
  * The scheduler workload: one schedule writes to a topic, and workers execute the runs of others. Each
  * scheduled time must produce one record, no run may complete twice, and no queue may issue a token twice. The
  * history must end each run once, and agree with every completion that a queue has acknowledged.
+ * `checkRunHistory` verifies the jobs and the overlap policies.
  */
 export class ScheduleClients {
   readonly #simulation: ClusterSimulation
@@ -84,8 +89,8 @@ export class ScheduleClients {
     for (let poll = 0; ; poll++) {
       const found = await readPartition(client, { topic: RUNS_TOPIC, partition: 0 }, COMMITTED)
       const outcomes = new Map<string, string>()
-      for (const { value } of found?.records ?? []) {
-        const { run_id: id, state, ended_at: endedAt, error } = JSON.parse(value)
+      const history = (found?.records ?? []).map(({ value }): Run => JSON.parse(value))
+      for (const { run_id: id, state, ended_at: endedAt, error } of history) {
         // A run completes when it fires, and fails later if its topic is deleted before its record is written.
         const isUnwritten = outcomes.get(id) === 'completed' && error?.startsWith(UNWRITTEN_ERROR)
         if (outcomes.has(id) && !isUnwritten)
@@ -93,12 +98,29 @@ export class ScheduleClients {
         if (endedAt !== null) outcomes.set(id, state)
       }
       const wrong = [...this.#completed].find((id) => outcomes.get(id) !== 'completed')
-      if (wrong === undefined) return
+      if (wrong === undefined) return this.#checkJobs(client, history)
       if (poll === SETTLE_POLLS_MAX)
         throw new Violation(
           `schedules: a worker completed ${wrong}, but it is ${outcomes.get(wrong) ?? 'unfinished'}`,
         )
       await client.process.sleep(1_000)
+    }
+  }
+
+  async #checkJobs(client: ClusterClient, history: readonly Run[]): Promise<void> {
+    for (const [queue, policy] of Object.entries(OVERLAP)) {
+      const found: { id: string; run_id: string }[] = []
+      for (let before: number | null = 2 ** 46; before !== null; ) {
+        const query: JobScan = { kind: 'list-jobs', queue, after: 0, before, limit: 1_000, values: 'errors' }
+        const reply = await this.#simulation.callRandomBroker(({ jobs }) => jobs.port.query(queue, query))
+        if (reply === null || isRejected(reply) || reply.kind !== 'jobs') await client.backOff()
+        else {
+          for (const { job, payload } of reply.jobs) found.push({ id: job.id, run_id: runIdOf(payload!.text) })
+          before = reply.next
+        }
+      }
+      const own = history.filter((run) => run.queue === queue)
+      for (const detail of checkRunHistory(own, found, policy)) throw new Violation(`schedules: ${detail}`)
     }
   }
 
@@ -110,12 +132,12 @@ export class ScheduleClients {
       { id: TOPIC, definition: { pattern, misfire, target: { topic: TOPIC } }, endMs: null },
       ...Object.entries(OVERLAP).map(([id, overlap]) => ({
         id,
-        definition: { pattern, target: { worker: id }, overlap },
+        definition: { pattern, target: { queue: id }, overlap },
         endMs: null,
       })),
     ]
     for (const queue of QUEUES)
-      while ((await this.#submitToQueue({ kind: 'put-queue', queue, settings: {} })) === null)
+      while ((await this.#submitToQueue({ kind: 'put-queue', queue, settings: { retention_ms: YEAR_MS } })) === null)
         await client.backOff()
     for (; ; await client.backOff()) {
       const reply = await submitToScheduler(this.#simulation, client, { kind: 'put', schedules })
@@ -130,9 +152,9 @@ export class ScheduleClients {
   async #work({ process }: ClusterClient, queue: string, owner: string): Promise<void> {
     const take = { id: owner, owner, leaseMs: LEASE_MS, countMax: 1, waitMs: 2_000 }
     const leased = await this.#submitToQueue({ kind: 'poll', queue, reports: [], take })
-    if (leased?.kind !== 'polled' || leased.jobs.length === 0)
+    if (leased?.kind !== 'polled' || !leased.jobs[0]?.payload.text)
       return process.sleep(this.#simulation.profile.pauseMs * process.random())
-    const { id, token } = leased.jobs[0]!
+    const { id, token, payload } = leased.jobs[0]!
     if (this.#tokens.has(`${queue} ${token}`))
       throw new Violation(`schedules: token ${token} was issued twice`)
     this.#tokens.add(`${queue} ${token}`)
@@ -141,8 +163,9 @@ export class ScheduleClients {
     const reports = [{ id, token, action: 'complete' } as const]
     const reply = await this.#submitToQueue({ kind: 'poll', queue, reports })
     if (reply?.kind !== 'polled' || reply.statuses[0] !== 'ok') return
-    if (this.#completed.has(id)) throw new Violation(`schedules: ${id} completed twice`)
-    this.#completed.add(id)
+    const runId = runIdOf(payload.text)
+    if (this.#completed.has(runId)) throw new Violation(`schedules: ${runId} completed twice`)
+    this.#completed.add(runId)
     this.#simulation.countEvent('a worker completes a run')
   }
 
@@ -165,6 +188,10 @@ export class ScheduleClients {
     }
     return ids
   }
+}
+
+function runIdOf(payloadText: string | null): string {
+  return decodeValue<JobHeader>(payloadText)[0].run!.id
 }
 
 /** Submits a command to random brokers until one returns a reply. */

@@ -11,8 +11,7 @@ export class Schedules {
   }
 
   /**
-   * Creates or replaces a schedule. With `target.worker`, the workers of that queue receive its runs, with
-   * `target.payload` as their payload.
+   * Creates or replaces a schedule. With `target.queue`, each run enqueues one job in that queue.
    * @throws ConflictError if that queue does not exist
    */
   set(id: string, schedule: RequestInput<NewSchedule>): Promise<Schedule> {

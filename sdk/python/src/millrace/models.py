@@ -8,7 +8,7 @@ from typing import Any, Literal
 from .settings import LimitSettings, QueueSettings, ScheduleSettings, WebhookSettings
 
 JobState = Literal["waiting", "delayed", "blocked", "running", "completed", "failed", "cancelled"]
-RunState = Literal["buffered", "available", "running", "retrying", "completed", "failed", "cancelled"]
+RunState = Literal["buffered", "blocked", "available", "running", "retrying", "completed", "failed", "cancelled"]
 
 
 @dataclass(frozen=True)

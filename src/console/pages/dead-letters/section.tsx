@@ -20,7 +20,6 @@ import { RedriveAction } from './redrive-action.tsx'
 const SOURCES = {
   consumer: ['Group', 'groups'],
   webhook: ['Webhook', 'webhooks'],
-  schedule: ['Schedule', 'schedules'],
   queue: ['Job queue', 'queues'],
   delayed: ['Delay topic', 'delayed'],
 } as const
@@ -59,7 +58,7 @@ function DeadLetterTopics() {
   return (
     <Page
       title="Dead letters"
-      description="Records that a consumer, webhook, job queue, schedule or delay topic could not process."
+      description="Records that a consumer, webhook, job queue or delay topic could not process."
     >
       <div class="row">
         <Filter label="Filter by name" />

@@ -1,5 +1,6 @@
 import type { Run } from '../../../../sdk/javascript/src/generated/paths.ts'
 import { formatDuration } from '../../lib/format.ts'
+import { href } from '../../lib/router.ts'
 import { Properties } from '../../ui/layout.tsx'
 import { Badge } from '../../ui/status.tsx'
 import { Table } from '../../ui/table.tsx'
@@ -7,6 +8,7 @@ import { Code, Time } from '../../ui/values.tsx'
 
 const RUN_STATES = {
   buffered: ['Queued', 'neutral'],
+  blocked: ['Blocked', 'bad'],
   available: ['Waiting for a worker', 'warning'],
   running: ['Running', 'info'],
   retrying: ['Retrying', 'warning'],
@@ -18,7 +20,12 @@ const RUN_STATES = {
 /** The state of a run, as a badge. */
 export function RunStatus({ run }: { readonly run: Run }) {
   const [label, tone] = RUN_STATES[run.state]
-  return <Badge tone={tone}>{run.stopping && run.ended_at === null ? 'Stopping' : label}</Badge>
+  return <Badge tone={tone}>{run.stopping ? 'Stopping' : label}</Badge>
+}
+
+/** The ID of a run's job, as a link to the job. */
+export function JobLink({ run: { queue, job_id: id } }: { readonly run: Run }) {
+  return id === null ? null : <a href={href(['queues', queue!, id])}>{id}</a>
 }
 
 /** A table of runs, with a timeline from the oldest run until now. */
@@ -60,6 +67,7 @@ export function RunHistory({ runs }: { readonly runs: readonly Run[] }) {
       columns={[
         { header: 'Scheduled for', cell: (run) => <Time value={run.scheduled_for} /> },
         { header: 'Status', cell: (run) => <RunStatus run={run} /> },
+runs.some((run) => run.job_id) && { header: 'Job', cell: (run) => <JobLink run={run} /> },
         { header: `Timeline (last ${formatDuration(nowMs - firstMs)})`, kind: 'fill', cell: bar },
         hasWork && { header: 'Duration', kind: 'number', cell: (run) => formatDuration(durationOf(run)) },
         hasWork && { header: 'Attempts', kind: 'number', cell: (run) => run.attempt },

@@ -19,7 +19,7 @@ import { FIELD_GROUPS, SCHEDULE_FIELDS, TARGET_FIELDS, TIMING_FIELDS } from './s
 const KINDS = {
   topic: 'Writes a record to a topic',
   webhook: 'Calls a webhook',
-  worker: 'Queues a job for a worker',
+  queue: 'Enqueues a job',
 }
 const TRIGGERS = {
   time: 'Custom pattern',
@@ -89,7 +89,7 @@ async function createIfMissing(name: string): Promise<void> {
 function ScheduleForm({ form, isNew }: { readonly form: Form<Texts>; readonly isNew: boolean }) {
   const { values, bind, set } = form
   const { trigger = '', pattern = '', kind = '' } = values
-  const find = kind === 'worker' ? findQueues : findWebhooks
+  const find = kind === 'queue' ? findQueues : findWebhooks
   const suggestions = useSuggestions(kind === 'topic' ? null : kind, values[`target.${kind}`]!, find) ?? []
   return (
     <>

@@ -21,7 +21,7 @@ const kindIs =
   (...values: string[]) =>
   ({ kind }: Texts) =>
     values.includes(kind!)
-const isLeased = kindIs('worker')
+const isJob = kindIs('queue')
 
 const DEPENDENCIES = {
   required: true,
@@ -65,12 +65,12 @@ export const TARGET_FIELDS: readonly Field[] = [
   },
   { path: 'target.webhook', label: 'Webhook', flag: 'webhook', required: true, when: kindIs('webhook') },
   {
-    path: 'target.worker',
-    label: 'Worker queue',
-    flag: 'worker',
+    path: 'target.queue',
+    label: 'Job queue',
+    flag: 'queue',
     required: true,
     hint: 'The name of an existing job queue.',
-    when: kindIs('worker'),
+    when: kindIs('queue'),
   },
 ]
 
@@ -85,13 +85,15 @@ export const FIELD_GROUPS: Readonly<Record<string, FieldRows>> = {
         flag: 'payload',
         codec: JSON_VALUE,
         rows: 3,
-        hint: "Any JSON value. The handler receives it like a job's payload.",
-        when: isLeased,
+        hint: "Any JSON value. The job's handler receives it.",
+        when: isJob,
       },
     ],
     [
       { path: 'target.key', label: 'Key', flag: 'key', when: kindIs('topic', 'webhook') },
-      { path: 'target.headers', label: 'Headers', codec: NAMED_VALUES, rows: 2, placeholder: 'name: value' },
+      { path: 'target.headers', label: 'Headers', codec: NAMED_VALUES, rows: 2, placeholder: 'name: value', when: kindIs('topic', 'webhook') },
+{ path: 'target.name', label: 'Job name', flag: 'name', hint: 'Selects the handler.', when: isJob },
+{ path: 'target.group', label: 'Group', flag: 'group', when: isJob },
     ],
   ],
   'Start, end and exclusions': [
@@ -159,7 +161,6 @@ export const FIELD_GROUPS: Readonly<Record<string, FieldRows>> = {
         placeholder: '100',
       },
     ],
-    [{ path: 'dead_letter', label: 'Dead-letter topic', flag: 'dead-letter' }],
     [
       {
         path: 'overlap',
@@ -173,19 +174,20 @@ export const FIELD_GROUPS: Readonly<Record<string, FieldRows>> = {
           terminate_other: 'Terminate the earlier run',
           allow_all: 'Run concurrently',
         },
-        when: isLeased,
+        when: isJob,
       },
-      { path: 'priority', label: 'Priority (0 to 9)', flag: 'priority', codec: NUMBER, when: isLeased },
-      { path: 'deadline_ms', label: 'Deadline', flag: 'deadline', codec: DURATION, when: isLeased },
+      { path: 'target.priority', label: 'Priority (0 to 9)', flag: 'priority', codec: NUMBER, when: isJob },
+{ path: 'target.timeout_ms', label: 'Timeout', flag: 'timeout', codec: DURATION, when: isJob },
+      { path: 'deadline_ms', label: 'Deadline', flag: 'deadline', codec: DURATION, when: isJob },
     ],
     [
-      ...RETRY_FIELDS.map((field) => ({ ...field, when: isLeased })),
+      ...RETRY_FIELDS.map((field) => ({ ...field, path: `target.${field.path}`, placeholder: "The queue's", when: isJob })),
       {
-        path: 'retry.delay_max_ms',
+        path: 'target.retry.delay_max_ms',
         label: 'Longest retry delay',
         codec: DURATION,
-        placeholder: '1h',
-        when: isLeased,
+        placeholder: "The queue's",
+        when: isJob,
       },
     ],
   ],

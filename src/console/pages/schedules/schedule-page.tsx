@@ -13,7 +13,7 @@ import { Change } from '../definitions/definition-actions.tsx'
 import { settingsOf } from '../definitions/definition-form.tsx'
 import { PRESETS, RunTimes, zoneOf } from './cron-editor.tsx'
 import { Dependencies, describeDependencies } from './dependency-graph.tsx'
-import { RunHistory } from './run-history.tsx'
+import { JobLink, RunHistory } from './run-history.tsx'
 import { Backfill, RunNow, SaveSchedule } from './schedule-actions.tsx'
 import { SCHEDULE_FIELDS } from './schedule-fields.ts'
 import { ScheduleStatus, scheduleStatus } from './schedule-status.tsx'
@@ -99,7 +99,7 @@ export function Timing({ schedule }: Props) {
 
 /** The target of a schedule, with a link to its topic, webhook or queue. */
 export function Target({ schedule }: Props) {
-  const { topic, webhook, worker } = schedule.target
+  const { topic, webhook, queue } = schedule.target
   if (topic)
     return (
       <>
@@ -114,14 +114,14 @@ export function Target({ schedule }: Props) {
     )
   return (
     <>
-      Worker queue <a href={href(['queues', worker!])}>{worker}</a>
+      Enqueues in <a href={href(['queues', queue!])}>{queue}</a>
     </>
   )
 }
 
 function Diagnosis({ schedule, runs }: HistoryProps) {
   const { blocked_reason: blockedReason, last_run: lastRun, backfill } = schedule.state
-  const { worker } = schedule.target
+  const { queue } = schedule.target
   return (
     <>
       {blockedReason && (
@@ -133,12 +133,13 @@ function Diagnosis({ schedule, runs }: HistoryProps) {
         <Notice tone="bad" title={lastRun.ended_at ? 'The last run failed' : 'An attempt failed'}>
           <p class="mono">{lastRun.error?.slice(0, 300)}</p>
           {lastRun.ended_at ? 'Fix the cause, then select Run now.' : 'The run is retried automatically.'}
+{lastRun.job_id && <p>Job <JobLink run={lastRun} /> has the attempts and their stack traces.</p>}
         </Notice>
       )}
-      {worker && runs.some(({ state }) => state === 'available') && (
+      {queue && runs.some(({ state }) => state === 'available') && (
         <Notice tone="warning" title="A run is waiting for a worker">
-          <p>No worker of the queue {worker} is free. To start one, run:</p>
-          <Code label="worker command" text={cliCommand('job worker', [worker], { run: './job.sh' })} />
+          <p>No worker of the queue {queue} is free. To start one, run:</p>
+          <Code label="worker command" text={cliCommand('job worker', [queue], { run: './job.sh' })} />
         </Notice>
       )}
       {backfill && (

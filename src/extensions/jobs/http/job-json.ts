@@ -46,8 +46,8 @@ export function jobText(
   return objectText(fields, { payload: payloadText || null, ...(attempts && { result: result || null }) })
 }
 
-function headerJson({ deduplicationId, group, dependsOn, traceparent, tracestate }: JobHeader) {
-  return { deduplication_id: deduplicationId, group, depends_on: dependsOn, traceparent, tracestate }
+function headerJson({ deduplicationId, group, dependsOn, traceparent, tracestate, run }: JobHeader) {
+  return { deduplication_id: deduplicationId, group, depends_on: dependsOn, traceparent, tracestate, schedule_id: run?.schedule, scheduled_for: run?.scheduledFor, run_id: run?.id }
 }
 
 function attemptJson({ record, progress }: StoredAttempt, job: JobSummary) {
@@ -72,20 +72,13 @@ function attemptJson({ record, progress }: StoredAttempt, job: JobSummary) {
 
 /** Returns the JSON text of an array of leased jobs. */
 export function leasedJobsText(jobs: readonly LeasedJob[]): string {
-  const texts = jobs.map(({ id, name, token, attempt, payload, timeoutMs, schedule }) => {
+  const texts = jobs.map(({ id, name, token, attempt, payload, timeoutMs }) => {
     const [header, payloadText] = decodeValue<JobHeader>(payload.text)
     // Most jobs have no optional fields, and a template is several times faster than `JSON.stringify`.
-    if ((name ?? schedule ?? timeoutMs) === undefined && payload.text?.startsWith('\n'))
+    if ((name ?? timeoutMs) === undefined && payload.text?.startsWith('\n'))
       return `{"id":"${id}","token":${token},"attempt":${attempt},"payload":${payloadText}}`
-    const origin = schedule
-      ? {
-          schedule_id: schedule.id,
-          scheduled_for: formatTime(schedule.scheduledMs),
-          headers: schedule.headers,
-        }
-      : headerJson(header)
     return objectText(
-      { id, name, token, attempt, timeout_ms: timeoutMs, ...origin },
+      { id, name, token, attempt, timeout_ms: timeoutMs, ...headerJson(header) },
       { payload: payloadText || null },
     )
   })

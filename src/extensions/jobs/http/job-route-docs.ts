@@ -63,13 +63,13 @@ export const JOB_ROUTE_DOCS = {
   pauseQueue: {
     summary: 'Pause a job queue',
     description:
-      'Stops leasing jobs and schedule runs to workers. Running jobs continue, and you can still enqueue.',
+      'Stops leasing jobs to workers. Running jobs continue, and you can still enqueue.',
     responses: { 200: 'The queue is paused.' },
     example: { parameters: OF_QUEUE, response: { ...QUEUE, status: { ...STATUS, paused: true } } },
   },
   resumeQueue: {
     summary: 'Resume a job queue',
-    description: 'Leases the jobs and schedule runs of a paused queue to workers again.',
+    description: 'Leases the jobs of a paused queue to workers again.',
     responses: { 200: 'The queue is not paused.' },
     example: { parameters: OF_QUEUE, response: QUEUE },
   },
@@ -174,7 +174,7 @@ export const JOB_ROUTE_DOCS = {
   takeJobs: {
     summary: 'Lease the next available jobs',
     description:
-      'Leases jobs, and the runs of schedules that target the queue, to the calling worker. Waits up to `wait_ms` for the first one. Report on each job with its fencing token before the lease expires.',
+      'Leases jobs to the calling worker. Waits up to `wait_ms` for the first one. Report on each job with its fencing token before the lease expires.',
     example: {
       parameters: OF_QUEUE,
       request: { request_id: 'c1f0a7e2', owner: 'host-1', max_jobs: 10, wait_ms: 10_000 },

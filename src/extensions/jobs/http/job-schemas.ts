@@ -67,6 +67,12 @@ const HEADER_FIELDS = {
   depends_on: arrayOf(JOB_ID, 'The IDs of the jobs that must complete before this job starts.'),
   ...TRACE_CONTEXT,
 } as const
+/** The fields of a job that a schedule has enqueued. A client cannot set them. */
+const RUN_FIELDS = {
+  schedule_id: string('The name of the schedule that enqueued the job.'),
+  scheduled_for: string('The time for which the schedule run was planned.'),
+  run_id: string('The ID of the schedule run that enqueued the job.'),
+} as const
 
 export const NEW_JOB_SCHEMA = exactObject('NewJob', {
   description: 'A job to enqueue.',
@@ -169,7 +175,7 @@ const LISTED_FIELDS = {
 
 const LISTED_JOB = object('ListedJob', {
   description: 'A job with its payload and last error.',
-  ...withOptional({ ...HEADER_FIELDS, ...OPTIONAL_JOB_FIELDS }, LISTED_FIELDS),
+  ...withOptional({ ...HEADER_FIELDS, ...RUN_FIELDS, ...OPTIONAL_JOB_FIELDS }, LISTED_FIELDS),
 })
 
 const ATTEMPT = object('JobAttempt', {
@@ -194,7 +200,7 @@ const ATTEMPT = object('JobAttempt', {
 export const JOB_SCHEMA = object('Job', {
   description: 'A job with its payload, result and attempts.',
   ...withOptional(
-    { ...HEADER_FIELDS, ...OPTIONAL_JOB_FIELDS },
+    { ...HEADER_FIELDS, ...RUN_FIELDS, ...OPTIONAL_JOB_FIELDS },
     {
       ...LISTED_FIELDS,
       result: {
@@ -348,20 +354,12 @@ export const TAKE_JOBS_SCHEMA = exactObject('TakeJobsRequest', {
 })
 
 const LEASED_JOB = object('LeasedJob', {
-  description: 'A job or schedule run that is leased to a worker.',
+  description: 'A job that is leased to a worker.',
   ...withOptional(
     {
       ...HEADER_FIELDS,
       timeout_ms: integer('The timeout of this attempt, in milliseconds. Stop the work when it has passed.'),
-      schedule_id: string(
-        "The name of the schedule, if this is a schedule run. The payload is the schedule's `target.payload`.",
-      ),
-      scheduled_for: string('The time for which a schedule run was planned.'),
-      headers: {
-        type: 'object',
-        additionalProperties: { type: 'string' },
-        description: 'The `target.headers` of a schedule run.',
-      },
+      ...RUN_FIELDS,
     },
     {
       id: JOB_ID,

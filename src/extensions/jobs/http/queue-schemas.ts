@@ -46,7 +46,7 @@ const COUNTS = object('JobCounts', {
 const STATUS = object('QueueStatus', {
   description: 'Whether the jobs of a queue are being processed.',
   properties: {
-    paused: boolean('True if an operator has paused the queue, so that no job or schedule run starts.'),
+    paused: boolean('True if an operator has paused the queue, so that no job starts.'),
     workers: nonNegativeInteger('The number of workers, by `owner`, that wait for a job or hold a lease.'),
     oldest_waiting_ms: nullableInteger(
       'How long the oldest waiting job has been available, to within a second. Null if no job waits.',

@@ -3,7 +3,7 @@ import { failWith, recheckAccess } from '../../../endpoint/http-problem.ts'
 import type { HttpRequest } from '../../../endpoint/http-route.ts'
 import type { JobCommand, JobQuery } from '../state/job-commands.ts'
 import { ERROR_MESSAGES_MAX, ERROR_TYPES_MAX, SCAN_BYTES_MAX } from '../state/job-queries.ts'
-import { TAKE_BYTES_MAX } from '../state/leases/work-source.ts'
+import { TAKE_BYTES_MAX } from '../state/leases/allowance.ts'
 import { VALUE_BYTES_MAX } from './job-schemas.ts'
 import { jobsUnavailableProblem } from './problems.ts'
 

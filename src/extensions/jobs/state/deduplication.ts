@@ -8,6 +8,6 @@ export function windowEndMs({ enqueuedMs }: Job, settings: QueueSettings): numbe
 
 /** Returns whether a new job with this job's deduplication ID is a duplicate. */
 export function holdsDeduplicationId(job: Job, settings: QueueSettings, wallMs: number): boolean {
-  if (job.hash === null || job.stage === 'cancelled' || job.stage === 'stopping') return false
+  if (job.hash === null || job.isScheduled || job.stage === 'cancelled' || job.stage === 'stopping') return false
   return !isFinished(job) || wallMs < windowEndMs(job, settings)
 }

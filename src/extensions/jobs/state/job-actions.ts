@@ -35,6 +35,7 @@ const ACTIONS: Record<JobAction, (job: Job, changes: JobChanges) => string | nul
       return 'the queue is too full for another group: wait for workers to finish jobs, or delete jobs'
     const other = changes.withSameHash(job).find((each) => !isFinished(each))
     if (other !== undefined) return `job ${jobIdOf(other)} has the same deduplication ID, and is unfinished`
+    if (changes.wouldOverlap(job)) return 'its schedule allows no overlap, and has an unfinished job: wait for that job, or cancel it'
     const upstream = dependencyState(dependencies.dependenciesOf(job.number), changes)
     if (upstream.reason !== undefined) return `it cannot start, because ${upstream.reason}`
     const retried = availableIn({ ...job, attempt: 0, stallCount: 0 }, 0, changes.wallMs)

@@ -1,10 +1,11 @@
-import type { ValueWrite } from '../../../state-machine/service/service-machine.ts'
+import type { ServiceContext, ValueWrite } from '../../../state-machine/service/service-machine.ts'
 import { type AttemptValue, encodeAttemptValues } from './attempt-index.ts'
 import type { JobDependencies } from './dependencies/dependency-index.ts'
 import type { JobTimer } from './job-commands.ts'
 import type { JobDecision } from './job-decision.ts'
 import {
   encodeJobs,
+  exclusiveScheduleOf,
   isFinished,
   type Job,
   jobIdOf,
@@ -25,6 +26,7 @@ import {
 import { SHORT_ERROR_LENGTH } from './leases/attempts.ts'
 import type { Lease } from './leases/lease-index.ts'
 import type { Queue } from './queue-store.ts'
+import { reportChanges } from './scheduled/run-reports.ts'
 
 /** An attempt's record up to this length is stored as it is, even in a full queue. */
 const SHORT_RECORD_LENGTH = 250
@@ -42,15 +44,19 @@ export class JobChanges {
   readonly wallMs: number
   readonly timers: JobTimer[] = []
   readonly values: ValueWrite[] = []
+  readonly #context: ServiceContext
+  /** The errors to report to the scheduler, by job number. */
+  readonly #runErrors = new Map<number, string | undefined>()
   readonly #jobs = new Map<number, Job>()
   readonly #attempts: AttemptValue[] = []
   readonly #dependencies: JobDependencies[] = []
   /** Jobs that were leased together mostly end with equal records, which are then encoded once. */
   #lastRecord: EncodedRecord | null = null
 
-  constructor(queue: Queue, wallMs: number) {
+  constructor(queue: Queue, context: ServiceContext) {
     this.queue = queue
-    this.wallMs = wallMs
+    this.wallMs = context.wallMs
+    this.#context = context
   }
 
   get size(): number {
@@ -83,6 +89,13 @@ export class JobChanges {
   withSameHash({ hash, number }: Job): Job[] {
     const jobs = hash === null ? [] : this.queue.jobs.findByHash(hash)
     return jobs.filter((job) => job.number !== number).map((job) => this.get(job.number)!)
+  }
+
+  /** Returns whether the retry of a finished job would break the overlap policy of its schedule. */
+  wouldOverlap(job: Job): boolean {
+    const schedule = exclusiveScheduleOf(job)
+    const isOpen = (other: Job) => exclusiveScheduleOf(other) === schedule && !isFinished(other)
+    return schedule !== 0 && (this.queue.jobs.busySchedules.has(schedule) || [...this.#jobs.values()].some(isOpen))
   }
 
   /** Ends a job in a finished state. */
@@ -124,6 +137,7 @@ export class JobChanges {
       last = this.#lastRecord = { lease, attempt, outcome, error, header }
     }
     this.store(recordKey(job, 0), last.header + result, error)
+    if (job.isScheduled) this.#runErrors.set(job.number, error?.error)
     if (job.sequence >= HISTORY_ATTEMPTS_MAX) this.#removeRecord(job, HISTORY_ATTEMPTS_MAX)
     if (job.sequence > 0 && queue.isFull()) this.#removeRecord(job, 1)
     return { ...job, sequence: nextSequence(job) }
@@ -147,17 +161,19 @@ export class JobChanges {
     if (text !== '') this.values.push({ key, text })
   }
 
-  toDecision(): JobDecision {
+  toDecision(): Omit<JobDecision, 'replies' | 'next'> {
     const { timers, values } = this
     if (this.#jobs.size + this.#dependencies.length === 0) return { events: [], timers }
+    const jobs = [...this.#jobs.values()]
     const event = {
       kind: 'jobs',
       queue: this.queue.stored.name,
-      rows: encodeJobs([...this.#jobs.values()]),
+      rows: encodeJobs(jobs),
       ...(this.#attempts.length > 0 && { attempts: encodeAttemptValues(this.#attempts) }),
       ...(this.#dependencies.length > 0 && { dependencies: this.#dependencies }),
     } as const
-    return { events: [event], timers, values }
+    const errorOf = ({ number }: Job) => ({ error: this.#runErrors.get(number) })
+    return { events: [event], timers, values, effects: reportChanges(this.queue, jobs, errorOf, this.#context) }
   }
 }
 

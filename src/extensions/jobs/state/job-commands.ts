@@ -35,6 +35,8 @@ export interface NewJob extends JobHeader {
   readonly delayMs?: number | undefined
   /** From 0 (the default) to 9. Workers receive higher priorities first. */
   readonly priority?: number | undefined
+  /** Set by the scheduler. See `newRunKey`. */
+  readonly runKey?: string
   /** Selects the handler. */
   readonly name?: string | undefined
   /** Replaces fields of the queue's retry policy. */
@@ -44,7 +46,7 @@ export interface NewJob extends JobHeader {
   readonly timeoutMs?: number | undefined
 }
 
-/** A worker's request to lease jobs and schedule runs. */
+/** A worker's request to lease jobs. */
 export interface TakeRequest {
   /** A unique ID of this attempt at the request, by which a `withdraw` command cancels it. */
   readonly id: string
@@ -58,7 +60,7 @@ export interface TakeRequest {
   readonly waitMs: number
 }
 
-/** A worker's report on a job or schedule run that it has leased. */
+/** A worker's report on a job that it has leased. */
 export interface JobReport extends AttemptError, AttemptProgress {
   readonly id: string
   readonly token: number
@@ -110,7 +112,7 @@ export type JobCommand = { readonly queue: string } & (
 
 /** A command from one of the timers of a queue. */
 export type DispatchCommand =
-  /** Ends the attempt at a job or run, because its lease expired or it timed out. */
+  /** Ends the attempt at a job, because its lease expired or it timed out. */
   | {
       readonly kind: 'expire'
       readonly queue: string
@@ -236,7 +238,7 @@ export interface StoredAttempt {
   readonly progress: StoredValue
 }
 
-/** A job or schedule run as its worker receives it. */
+/** A job as its worker receives it. */
 export interface LeasedJob {
   readonly id: string
   readonly name?: string | undefined
@@ -245,15 +247,6 @@ export interface LeasedJob {
   /** See `encodeValue`. The header is a `JobHeader`. */
   readonly payload: StoredValue
   readonly timeoutMs?: number | undefined
-  /** Set for a schedule run. */
-  readonly schedule?: RunOrigin
-}
-
-/** The schedule of a run, as its worker sees it. */
-export interface RunOrigin {
-  readonly id: string
-  readonly scheduledMs: number
-  readonly headers: Readonly<Record<string, string>>
 }
 
 /** Why a command or query for a job queue was rejected. Each value is also an HTTP problem type. */

@@ -12,8 +12,10 @@ import type { JobDecision } from './job-decision.ts'
 import { type Job, jobIdOf } from './job-row.ts'
 import { type AttemptRecord, decodeValue, type JobHeader, payloadKey, recordKey } from './job-values.ts'
 import { jobEvents, type Queue, type StoredQueue } from './queue-store.ts'
-import { deadLetterEffect, ERROR_HEADER } from './topic-effects.ts'
+import { routeOrWait } from '../../../state-machine/service/outbox/placeholder-routes.ts'
 
+/** The header that holds the error message, as in Kafka Connect. */
+const ERROR_HEADER = '__connect.errors.exception.message'
 const STEP_LETTERS_MAX = 100
 /** A step ends with the dead letter that takes it past this size. */
 const STEP_BYTES_MAX = 256 * 1024
@@ -48,9 +50,10 @@ export function writeDeadLetters(queue: Queue, timerId: number, context: Service
   const effects: Effect[] = []
   for (const [index, job] of jobs.entries()) {
     const record = deadLetter(queue, job, texts[2 * index], texts[2 * index + 1])
-    const effect = deadLetterEffect(settings.dead_letter, record, owner, context)
-    if (context.isBlocked(effect.target, effect.user)) break
-    effects.push(effect)
+    // The record waits in the outbox while the topic is missing.
+    const target = routeOrWait(settings.dead_letter, record, owner, context)
+    if (context.isBlocked(target, owner?.name)) break
+    effects.push({ target, records: [record], user: owner?.name })
   }
   return { events: jobEvents(queue, failed.slice(0, effects.length)), effects }
 }
@@ -68,6 +71,7 @@ function deadLetter(
   const headers = [
     textHeader('job-id', id),
     ...(jobName ? [textHeader('job-name', jobName)] : []),
+    ...(header.run ? [textHeader('run-id', header.run.id)] : []),
     textHeader('job-attempts', String(job.attempt)),
     textHeader(ERROR_HEADER, error),
     ...(['traceparent', 'tracestate'] as const).flatMap((name) =>

@@ -1,13 +1,9 @@
 import { NO_CHANGE, type ServiceDecision } from '../../../state-machine/service/service-machine.ts'
 import type { DispatchCommand, JobReply } from './job-commands.ts'
 import type { QueueEvent } from './queue-store.ts'
-import type { RunEvent } from './runs/offered-runs.ts'
-
-/** An event in the log of a partition of the job service. */
-export type JobEvent = QueueEvent | RunEvent
 
 /** One step of a decision about a queue. */
-export type JobDecision = ServiceDecision<DispatchCommand, JobEvent, JobReply>
+export type JobDecision = ServiceDecision<DispatchCommand, QueueEvent, JobReply>
 
 /** The steps of one atomic decision. The events of each step are applied before the generator continues. */
 export type Steps<Result = void> = Generator<JobDecision, Result, undefined>

@@ -1,5 +1,6 @@
 import { sumBy } from '../../../base/collections.ts'
 import { replyWith, type ServiceContext } from '../../../state-machine/service/service-machine.ts'
+import { hashOfRunKey } from '../run-messages.ts'
 import { holdsDeduplicationId } from './deduplication.ts'
 import { DEPENDENCY_BYTES } from './dependencies/dependency-index.ts'
 import { JobChanges } from './job-changes.ts'
@@ -37,7 +38,7 @@ export function enqueueJobs(
 ): JobDecision {
   const texts = planTexts(queue, newJobs)
   if ('kind' in texts) return replyWith(requestId, texts)
-  const changes = new JobChanges(queue, context.wallMs)
+  const changes = new JobChanges(queue, context)
   const firstNumber = store.reserveNumbers(queue, newJobs.length)
   const addedById = new Map<string, Job[]>()
   const added: Job[] = []
@@ -154,10 +155,10 @@ function resolveIds(
 }
 
 function payloadText(job: NewJob, dependsOn: readonly string[] | undefined): string {
-  const { deduplicationId, group, traceparent, tracestate } = job
-  const hasHeader = (deduplicationId ?? group ?? dependsOn ?? traceparent) !== undefined
+  const { deduplicationId, group, traceparent, tracestate, run } = job
+  const hasHeader = (deduplicationId ?? group ?? dependsOn ?? traceparent ?? run) !== undefined
   return encodeValue(
-    hasHeader ? { deduplicationId, group, dependsOn, traceparent, tracestate } : null,
+    hasHeader ? { deduplicationId, group, dependsOn, traceparent, tracestate, run } : null,
     job.payload,
   )
 }
@@ -168,7 +169,7 @@ function createJob(
   { number, hash, text, texts }: Pick<Job, 'number' | 'hash'> & { text: string; texts: PlannedTexts },
   { wallMs, random }: ServiceContext,
 ): Job {
-  const { delayMs = 0, priority = 0, timeoutMs = 0, group, dependsOn } = newJob
+  const { delayMs = 0, priority = 0, timeoutMs = 0, group, dependsOn, runKey } = newJob
   return {
     number,
     tag: Math.floor(random() * TAG_COUNT),
@@ -176,6 +177,7 @@ function createJob(
     priority,
     nameId: texts.names?.get(TEXT_OF.names(newJob)) ?? 0,
     retryId: texts.retries?.get(TEXT_OF.retries(newJob)) ?? 0,
+    isScheduled: runKey !== undefined,
     isIsolated: false,
     isResultDropped: false,
     attempt: 0,
@@ -189,7 +191,7 @@ function createJob(
     stallCount: 0,
     sequence: 0,
     reportedToken: 0,
-    hash,
+    hash: runKey === undefined ? hash : hashOfRunKey(runKey),
   }
 }
 

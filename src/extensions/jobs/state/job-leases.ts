@@ -20,7 +20,8 @@ import {
 } from './leases/attempts.ts'
 import { isHeldBy, type Lease, type LeaseIndex } from './leases/lease-index.ts'
 import { RECEIPT_RETENTION_MS, RECEIPTS_MAX } from './leases/report-receipts.ts'
-import type { Allowance, WorkSource } from './leases/work-source.ts'
+import type { Allowance } from './leases/allowance.ts'
+import { reportChanges } from './scheduled/run-reports.ts'
 import { chooseJobs, startEvents } from './limits/start-limits.ts'
 import { LEASE_BYTES, type Queue, type QueueStore } from './queue-store.ts'
 
@@ -35,7 +36,7 @@ function retryOf({ stored, jobs }: Queue, { retryId }: Job): RetryPolicy {
 }
 
 /** Leases jobs to workers, and applies the outcome of each attempt. */
-export class JobLeases implements WorkSource {
+export class JobLeases {
   readonly #queues: QueueStore
   readonly #index: LeaseIndex
 
@@ -44,10 +45,7 @@ export class JobLeases implements WorkSource {
     this.#index = index
   }
 
-  leasesOf(name: string): ReadonlyMap<string, Lease> {
-    return this.#queues.get(name)?.leases ?? new Map()
-  }
-
+  /** Returns whether a completed job stays long enough to confirm a repeated report without a receipt. */
   retainsCompleted(name: string): boolean {
     const {
       retention_ms: retentionMs = QUEUE_DEFAULTS.retention_ms,
@@ -89,6 +87,7 @@ export class JobLeases implements WorkSource {
         { kind: 'jobs', queue: name, rows: encodeJobs(jobs), leases: [[lease, ids]] },
         ...startEvents(queue, 'group_rate_limit', groups, context.wallMs),
       ],
+      effects: reportChanges(queue, jobs, () => lease, context),
       timers: jobs.map((job, index) => this.#timer(queue, job, ids[index]!, lease, context)),
     }
     return jobs.map((job, index) => leasedJob(queue, job, ids[index]!, lease, context))
@@ -116,6 +115,7 @@ export class JobLeases implements WorkSource {
     return leasedJob(queue, queue.jobs.find(id)!, id, queue.leases.get(id)!, context)
   }
 
+  /** Applies a user's reports in order, and returns one status for each. `lossOf` classifies an `abandon`. */
   *report(
     name: string,
     user: string | null,
@@ -125,7 +125,7 @@ export class JobLeases implements WorkSource {
   ): Steps<ReportStatus[]> {
     const queue = this.#queues.get(name)
     if (queue === undefined) return reports.map(() => 'lease-lost')
-    const changes = new JobChanges(queue, context.wallMs)
+    const changes = new JobChanges(queue, context)
     const statuses = reports.map((report): ReportStatus => {
       const { id, token, action } = report
       const job = changes.find(id)
@@ -194,7 +194,7 @@ export class JobLeases implements WorkSource {
     const queue = this.#queues.get(name)
     const lease = queue?.leases.get(id)
     if (queue === undefined || lease?.token !== token) return NO_CHANGE
-    const changes = new JobChanges(queue, context.wallMs)
+    const changes = new JobChanges(queue, context)
     interrupt(changes, queue.jobs.find(id)!, lease, cause, context)
     return changes.toDecision()
   }

@@ -23,10 +23,10 @@ import {
 import type { ScrapeTime, ServiceSample } from '../../../state-machine/service/status/service-metric.ts'
 import { NamedTimers } from '../../../state-machine/timers/named-timers.ts'
 import type { TimerQueue } from '../../../state-machine/timers/timer-queue.ts'
-import type { RunOffer, RunRecall } from '../run-messages.ts'
+import type { RunRequest } from '../run-messages.ts'
 import type { DispatchCommand, JobCommand, JobQuery, JobReply, QueueLookup } from './job-commands.ts'
 import { queueDenialReason, queueOfDeadLetter } from './job-dead-letters.ts'
-import { chainSteps, type JobDecision, type JobEvent, type Steps } from './job-decision.ts'
+import { chainSteps, type JobDecision, type Steps } from './job-decision.ts'
 import { JobLeases } from './job-leases.ts'
 import { JobQueues } from './job-queues.ts'
 import { LeaseIndex } from './leases/lease-index.ts'
@@ -34,24 +34,19 @@ import { WaitingWorkers } from './leases/waiting-workers.ts'
 import { WorkDispatcher } from './leases/work-dispatcher.ts'
 import { QueueMaintenance } from './queue-maintenance.ts'
 import { QueueMonitor } from './queue-monitor.ts'
-import { QueueStore } from './queue-store.ts'
-import { OfferedRuns } from './runs/offered-runs.ts'
-import { RunLeases } from './runs/run-leases.ts'
-import { rerouteDeadLetter } from './topic-effects.ts'
+import { type QueueEvent, QueueStore } from './queue-store.ts'
+import { receiveRunRequests } from './scheduled/run-requests.ts'
 
 type Command = JobCommand | DispatchCommand
 
 /** The state machine for the job queues of one partition. Every command and timer concerns one queue. */
-export class JobMachine implements ServiceMachine<Command, JobEvent, JobReply, JobQuery | QueueLookup> {
-  readonly timers: TimerCapability<Command, JobEvent, JobReply> = this
+export class JobMachine implements ServiceMachine<Command, QueueEvent, JobReply, JobQuery | QueueLookup> {
+  readonly timers: TimerCapability<Command, QueueEvent, JobReply> = this
   readonly values: ValueCapability
-  readonly input: InputCapability<JobEvent, Command> = this
-  readonly outbox: OutboxCapability<Command, JobEvent, JobReply> = this
+  readonly input: InputCapability<QueueEvent, Command> = this
+  readonly outbox: OutboxCapability<Command, QueueEvent, JobReply> = this
   readonly status: StatusCapability = this
   readonly #store: QueueStore
-  readonly #offered: OfferedRuns
-  readonly #runs: RunLeases
-  readonly #waiting: WaitingWorkers
   readonly #wallTimers: NamedTimers
   readonly #maintenance: QueueMaintenance
   readonly #monitor: QueueMonitor
@@ -67,19 +62,16 @@ export class JobMachine implements ServiceMachine<Command, JobEvent, JobReply, J
     const index = new LeaseIndex(tokenFloor)
     this.#store = new QueueStore(memory, index, shard)
     this.values = this.#store
-    this.#offered = new OfferedRuns(index)
-    this.#runs = new RunLeases(this.#offered, this.#store, index)
-    this.#waiting = new WaitingWorkers(memory.state.limits.userPercent)
+    const waiting = new WaitingWorkers(memory.state.limits.userPercent)
     this.#wallTimers = new NamedTimers(timerQueue)
-    this.#maintenance = new QueueMaintenance(this.#store, this.#wallTimers, index, this.#runs)
-    this.#monitor = new QueueMonitor(this.#store, this.#runs, this.#waiting, shard.partitionCount)
+    this.#maintenance = new QueueMaintenance(this.#store, this.#wallTimers, index)
+    this.#monitor = new QueueMonitor(this.#store, waiting, shard.partitionCount)
     this.#queues = new JobQueues(this.#store, this.#maintenance, this.#monitor)
     this.#dispatcher = new WorkDispatcher({
-      runs: this.#runs,
       jobs: new JobLeases(this.#store, index),
       queues: this.#store,
       maintenance: this.#maintenance,
-      waiting: this.#waiting,
+      waiting,
       index,
     })
   }
@@ -124,18 +116,11 @@ export class JobMachine implements ServiceMachine<Command, JobEvent, JobReply, J
     yield* this.#dispatcher.offer(command.queue, context)
   }
 
-  consumeDigest(digest: unknown, context: ServiceContext): InputDecision<JobEvent, Command> {
-    return chainSteps(this.#receive(digest as readonly (RunOffer | RunRecall)[], context))
+  consumeDigest(digest: unknown, context: ServiceContext): InputDecision<QueueEvent, Command> {
+    return chainSteps(receiveRunRequests(this.#store, digest as readonly RunRequest[], context))
   }
 
-  *#receive(messages: readonly (RunOffer | RunRecall)[], context: ServiceContext) {
-    for (const message of messages) {
-      const { timers = [], ...decision } = this.#runs.receive(message, context)
-      yield { ...decision, timers: [...timers, ...this.#waiting.offerTimers(message.queue)] }
-    }
-  }
-
-  /** The scheduler has reserved the memory of its offers, so one queue never blocks the messages for others. */
+  /** A full queue rejects the scheduler's jobs, so it never blocks the messages for other queues. */
   isFull(): boolean {
     return false
   }
@@ -146,17 +131,15 @@ export class JobMachine implements ServiceMachine<Command, JobEvent, JobReply, J
   }
 
   resume(context: ServiceContext): JobDecision {
-    return { events: [], timers: [...this.#runs.resume(context), ...this.#maintenance.resume(context)] }
+    return { events: [], timers: this.#maintenance.resume(context) }
   }
 
-  apply(event: JobEvent): void {
-    if ('queue' in event || event.kind === 'job-counters') this.#store.apply(event)
-    else this.#offered.apply(event)
+  apply(event: QueueEvent): void {
+    this.#store.apply(event)
   }
 
-  *checkpoint(): Generator<JobEvent, void, undefined> {
+  *checkpoint(): Generator<QueueEvent, void, undefined> {
     yield* this.#store.checkpoint()
-    yield* this.#offered.checkpoint()
   }
 
   timerName(timerId: number): string | undefined {
@@ -173,7 +156,9 @@ export class JobMachine implements ServiceMachine<Command, JobEvent, JobReply, J
     const queue = queueOfDeadLetter(record)
     if (queue === undefined) return routeOrCreateTopic(RUN_MESSAGES_TOPIC, record, SERVICE_ACTOR, context)
     const { settings, owner } = this.#store.get(queue)?.stored ?? {}
-    return rerouteDeadLetter(settings?.dead_letter, record, owner, context)
+    // A dead letter is discarded only if a client has deleted its queue, or removed `dead_letter`.
+    const topic = settings?.dead_letter
+    return topic === undefined ? NO_CHANGE : routeOrCreateTopic(topic, record, owner, context)
   }
 
   *statuses({ denialOf }: DenialChecks): Iterable<DefinitionStatus> {

@@ -2,6 +2,7 @@ import { isSameJson } from '../../../base/collections.ts'
 import type { PageRequest } from '../../../base/page-collector.ts'
 import { validateVersionCondition } from '../../../endpoint/version-condition.ts'
 import { replyWith, type ServiceContext } from '../../../state-machine/service/service-machine.ts'
+import { runMessageEffects } from '../run-messages.ts'
 import { changeJob, changeJobs } from './job-actions.ts'
 import { JobChanges } from './job-changes.ts'
 import type { JobCommand, JobQuery, JobReply, QueueState } from './job-commands.ts'
@@ -50,6 +51,7 @@ export class JobQueues {
       case 'delete-queue':
         return yield {
           events: [{ kind: 'queue-deleted', queue: command.queue }],
+ effects: queue.jobs.scheduledCount > 0 ? runMessageEffects([{ kind: 'queue-deleted', name: command.queue }], context) : [],
           replies: [
             { requestId, reply: { kind: 'queue', state: this.#describe(queue, context), isNew: false } },
           ],
@@ -61,9 +63,9 @@ export class JobQueues {
       case 'enqueue':
         return yield enqueueJobs(this.#queues, queue, command.jobs, requestId, context)
       case 'change-job':
-        return yield changeJob(new JobChanges(queue, context.wallMs), command, requestId)
+        return yield changeJob(new JobChanges(queue, context), command, requestId)
       case 'change-jobs':
-        return yield changeJobs(new JobChanges(queue, context.wallMs), command, requestId)
+        return yield changeJobs(new JobChanges(queue, context), command, requestId)
     }
   }
 

@@ -9,6 +9,7 @@ const JOB: Job = {
   priority: 9,
   nameId: 1_000,
   retryId: 999,
+  isScheduled: true,
   isIsolated: true,
   isResultDropped: true,
   attempt: 255,

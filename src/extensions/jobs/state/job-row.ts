@@ -53,6 +53,8 @@ export interface Job {
   readonly nameId: number
   /** The job's own retry policy in `JobTable.retries`, or 0. */
   readonly retryId: number
+  /** Whether the scheduler enqueued the job and gets reports on it. `hash` is then the key of its run. */
+  readonly isScheduled: boolean
   /** Whether the job may have killed its workers, and so must run alone. */
   readonly isIsolated: boolean
   /** A keyed 40-bit hash of the job's group, or 0 if it has none. */
@@ -102,6 +104,7 @@ const AT = {
 export const ROW_BYTES = 73
 /** The parts of the `priority` byte. */
 const PRIORITY = 0x0f
+const SCHEDULED = 0x20
 const ISOLATED = 0x40
 const RESULT_DROPPED = 0x80
 export const TAG_COUNT = 2 ** 24
@@ -118,6 +121,7 @@ export function decodeJob(rows: DataView, at: number): Job {
     priority: rows.getUint8(at + AT.priority) & PRIORITY,
     nameId: rows.getUint16(at + AT.nameId),
     retryId: rows.getUint16(at + AT.retryId),
+    isScheduled: (rows.getUint8(at + AT.priority) & SCHEDULED) !== 0,
     isIsolated: (rows.getUint8(at + AT.priority) & ISOLATED) !== 0,
     isResultDropped: rows.getUint8(at + AT.priority) >= RESULT_DROPPED,
     attempt: rows.getUint8(at + AT.attempt),
@@ -144,7 +148,7 @@ export function encodeJobs(jobs: readonly Job[]): Buffer {
     write48(rows, at + AT.number, job.number)
     write24(rows, at + AT.tag, job.tag)
     rows.setUint8(at + AT.stage, stageIndex(job.stage))
-    const flags = (job.isIsolated ? ISOLATED : 0) | (job.isResultDropped ? RESULT_DROPPED : 0)
+    const flags = (job.isScheduled ? SCHEDULED : 0) | (job.isIsolated ? ISOLATED : 0) | (job.isResultDropped ? RESULT_DROPPED : 0)
     rows.setUint8(at + AT.priority, job.priority | flags)
     rows.setUint16(at + AT.nameId, job.nameId)
     rows.setUint16(at + AT.retryId, job.retryId)
@@ -181,7 +185,7 @@ export function writePayloadOffset(rows: DataView, at: number, offset: number): 
   write48(rows, at + AT.payloadOffset, offset)
 }
 
-/** Returns the ID by which clients know a job. Unlike a run ID, it has no `@`. */
+/** Returns the ID by which clients know a job. */
 export function jobIdOf({ number, tag }: Job): string {
   // `tag.toString(36)` is several times slower, so it formats only the few tags with less than five digits.
   if (tag < 36 ** 4) return `${number}-${tag.toString(36)}`
@@ -214,6 +218,11 @@ export function isFinished(job: Job): boolean {
     stage !== 'debounced' &&
     !isRunning(job)
   )
+}
+
+/** Returns a hash of a job's schedule if that allows only one unfinished job, and otherwise 0. See `newRunKey`. */
+export function exclusiveScheduleOf({ isScheduled, hash }: Pick<Job, 'isScheduled' | 'hash'>): number {
+  return isScheduled ? hash![2] : 0
 }
 
 /** Returns the job as available to workers after `delayMs`. */

@@ -5,6 +5,8 @@ import { JOB_STATES, type JobScan, type JobState } from './job-commands.ts'
 import {
   type DeduplicationHash,
   decodeJob,
+  exclusiveScheduleOf,
+  isFinished,
   isRunning,
   type Job,
   jobIdOf,
@@ -28,8 +30,8 @@ import { type TextEntry, TextTable } from './text-table.ts'
 export const JOB_BYTES = 96
 /** The additional memory of a job with a deduplication ID. */
 export const HASH_BYTES = 11
-/** The memory of one second in which waiting jobs became available. */
-const SECOND_BYTES = 40
+/** The memory of one entry in a map of counts. */
+const COUNT_BYTES = 40
 const PRIORITY_MAX = 9
 /** The maximum number of rows that one step of a scan visits, which takes a few milliseconds. */
 const SCAN_ROWS_MAX = 100_000
@@ -84,6 +86,10 @@ export class JobTable {
   readonly #counts = STAGES.map(() => 0)
   /** The number of waiting jobs by the Unix second in which they became available. */
   readonly #waitingBySecond = new Map<number, number>()
+  /** The number of jobs that the scheduler has enqueued. */
+  scheduledCount = 0
+  /** The number of unfinished jobs by `exclusiveScheduleOf`. */
+  readonly busySchedules = new Map<number, number>()
   #rowBytes = 0
   #payloadBytes = 0
 
@@ -95,7 +101,7 @@ export class JobTable {
       this.attempts.memoryBytes +
       this.dependencies.size * DEPENDENCY_BYTES +
       this.groups.size * GROUP_BYTES +
-      this.#waitingBySecond.size * SECOND_BYTES
+      (this.#waitingBySecond.size + this.busySchedules.size) * COUNT_BYTES
     )
   }
 
@@ -297,6 +303,8 @@ export class JobTable {
     this.#counts[stage]! += sign
     name.counts[stage]! += sign
     name.rowCount += sign
+    if (job.isScheduled) this.scheduledCount += sign
+    if (exclusiveScheduleOf(job) !== 0 && !isFinished(job)) addTo(this.busySchedules, exclusiveScheduleOf(job), sign)
     if (job.retryId > 0) this.retries.get(job.retryId).rowCount += sign
     this.#rowBytes += sign * (job.hash === null ? JOB_BYTES : JOB_BYTES + HASH_BYTES)
     this.#payloadBytes += sign * job.payloadBytes

@@ -19,6 +19,8 @@ export interface JobHeader {
   readonly deduplicationId?: string | undefined
   readonly group?: string | undefined
   readonly dependsOn?: readonly string[] | undefined
+  /** The schedule run that enqueued the job. Only the scheduler can set it. */
+  readonly run?: { readonly id: string; readonly schedule: string; readonly scheduledFor: string } | undefined
   /** The W3C trace context of the producer. */
   readonly traceparent?: string | undefined
   readonly tracestate?: string | undefined

@@ -27,7 +27,7 @@ import {
   triggerRun,
 } from '../../../../test/support/fixtures/queue-fixture.ts'
 import { stepsOf } from '../../../../test/support/fixtures/scheduler-fixture.ts'
-import type { JobEvent } from './job-decision.ts'
+import type { QueueEvent } from './queue-store.ts'
 import { JobMachine } from './job-machine.ts'
 import { ROW_BYTES } from './job-row.ts'
 import { decodeValue, encodeValue } from './job-values.ts'
@@ -194,10 +194,10 @@ describe.each(WORK_KINDS)('the lease on a %s', (_kind, add) => {
 })
 
 describe('a queue', () => {
-  it('leases schedule runs first, and then jobs by priority and age', () => {
+  it('leases jobs by priority and age, including those of schedules', () => {
     enqueue(...[0, 9, 0, 9].map((priority, index) => ({ priority, payload: `${index}` })))
     triggerRun()
-    expect(take().map(({ payload }) => decodeValue(payload.text)[1])).toEqual(['"v"', '1', '3', '0', '2'])
+    expect(take().map(({ payload }) => decodeValue(payload.text)[1])).toEqual(['1', '3', '0', '2', '"v"'])
   })
 
   it('leases a job to an idle worker in the decision that enqueues it', () => {
@@ -219,14 +219,6 @@ describe('a queue', () => {
   it('limits the payload bytes of one take', () => {
     enqueue(...many(5, { payload: '1'.repeat(256 * 1024 - 1) }))
     expect(take()).toHaveLength(4)
-  })
-
-  it('keeps the runs of a schedule while it is deleted', () => {
-    triggerRun()
-    fixture.execute({ kind: 'delete-queue', queue })
-    expect(fixture.execute(takeCommand())).toMatchObject({ reason: 'queue-not-found' })
-    put()
-    expect(take()).toHaveLength(1)
   })
 
   it('reuses no job ID after it is deleted and created again', () => {
@@ -630,7 +622,7 @@ describe('a checkpoint', () => {
       change('cancel', ids[4])
       fixture.pass(1_000)
       if (isDeleted) fixture.execute({ kind: 'delete-queue', queue })
-      expectCheckpointEquivalence<JobEvent, JobMachine>(create, fixture.jobs.events, observe)
+      expectCheckpointEquivalence<QueueEvent, JobMachine>(create, fixture.jobs.events, observe)
     }
   })
 
@@ -640,7 +632,7 @@ describe('a checkpoint', () => {
       enqueue(...many(1_000, { priority: round % 2 }))
       report('complete', take({ countMax: 300 }).slice(10))
     }
-    const { original, replayed } = replayFromCheckpoint<JobEvent, JobMachine>(
+    const { original, replayed } = replayFromCheckpoint<QueueEvent, JobMachine>(
       create,
       fixture.jobs.events,
       6,
@@ -670,7 +662,7 @@ it.each(['renew', 'release', 'complete', 'fail'] as const)(
   'lets only the user that took a job or run %s it',
   (action) => {
     enqueue({})
-    fixture.put('daily', { target: { worker: queue } })
+    fixture.put('daily', { target: { queue } })
     fixture.execute({ kind: 'trigger', id: 'daily' })
     fixture.context = { principal: 'ann' }
     const jobs = take()

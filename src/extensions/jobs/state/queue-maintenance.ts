@@ -14,7 +14,6 @@ import { timeoutMsOf } from './job-leases.ts'
 import { availableIn, isFinished, isRunning, type Job, jobIdOf } from './job-row.ts'
 import { BLOCKED_RETRY_MS } from './leases/attempts.ts'
 import type { LeaseIndex } from './leases/lease-index.ts'
-import type { WorkSource } from './leases/work-source.ts'
 import { jobEvents, type Queue, type QueueStore } from './queue-store.ts'
 
 /** The time between sweeps of a queue that has leases. A sweep that is this much late indicates an outage. */
@@ -46,19 +45,16 @@ export class QueueMaintenance {
   readonly #queues: QueueStore
   readonly #wallTimers: NamedTimers
   readonly #index: LeaseIndex
-  readonly #runs: Pick<WorkSource, 'leasesOf'>
   readonly #timers = new Map<string, QueueTimers>()
 
   constructor(
     queues: QueueStore,
     wallTimers: NamedTimers,
     index: LeaseIndex,
-    runs: Pick<WorkSource, 'leasesOf'>,
   ) {
     this.#queues = queues
     this.#wallTimers = wallTimers
     this.#index = index
-    this.#runs = runs
   }
 
   /** Returns the timers that start the recovery of each queue on a new leader. */
@@ -107,7 +103,7 @@ export class QueueMaintenance {
     stats.firstSeenMs ??= context.monotonicMs
     if (timers.clock.check(context) !== null) yield { events: [], timers: [recoveryTimer(queue, 0)] }
     if (jobs.dependencies.hasWork) {
-      const changes = new JobChanges(queue, context.wallMs)
+      const changes = new JobChanges(queue, context)
       resolveDependencies(changes)
       yield changes.toDecision()
     }
@@ -121,7 +117,7 @@ export class QueueMaintenance {
       timers.deadLetterTimerId ??= this.#wallTimers.add(0, name)
       delayMs = Math.min(delayMs, BLOCKED_RETRY_MS)
     } else this.#cancelDeadLetterTimer(timers)
-    if (queue.leases.size + this.#runs.leasesOf(name).size > 0) delayMs = Math.min(delayMs, LEASE_WATCH_MS)
+    if (queue.leases.size > 0) delayMs = Math.min(delayMs, LEASE_WATCH_MS)
     yield* this.sweepWithin(queue, delayMs, context)
   }
 

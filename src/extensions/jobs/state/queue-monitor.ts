@@ -3,7 +3,6 @@ import { JOB_COUNTERS, JOB_HISTOGRAMS, QUEUE_GAUGES } from '../metrics.ts'
 import type { QueueStatus } from './job-commands.ts'
 import { nameIdOfLane } from './job-row.ts'
 import type { WaitingWorkers } from './leases/waiting-workers.ts'
-import type { WorkSource } from './leases/work-source.ts'
 import { hasHandler } from './leases/worker-lanes.ts'
 import type { Queue, QueueStore } from './queue-store.ts'
 
@@ -20,19 +19,16 @@ const STALL_WITH_WORKERS_MS = 900_000
 /** Computes the health and the metrics of job queues. */
 export class QueueMonitor {
   readonly #queues: QueueStore
-  readonly #runs: Pick<WorkSource, 'leasesOf'>
   readonly #waiting: WaitingWorkers
   readonly #seriesDivisor: number
 
   constructor(
     queues: QueueStore,
-    runs: Pick<WorkSource, 'leasesOf'>,
     waiting: WaitingWorkers,
     partitionCount: number,
   ) {
     this.#seriesDivisor = Math.min(partitionCount, 10)
     this.#queues = queues
-    this.#runs = runs
     this.#waiting = waiting
   }
 
@@ -74,7 +70,6 @@ export class QueueMonitor {
     const { name, isPaused = false } = stored
     const workers = new Set<string>()
     for (const { owner } of queue.workers.all()) workers.add(owner)
-    for (const { owner } of this.#runs.leasesOf(name).values()) workers.add(owner)
     const isBusy = workers.size > 0
     for (const { take } of this.#waiting.of(name)) workers.add(take.owner)
     const oldestWaitingMs =

@@ -10,7 +10,7 @@ const REJECTION_MESSAGES = rejectionMessages(
 /** Builds an RFC 9457 error response for the scheduler API. */
 export const schedulerProblem = defineProblems({
   'not-found': { status: 404, title: 'Schedule not found' },
-  'invalid-target': { status: 409, title: "The schedule's target or dead-letter topic is unusable" },
+  'invalid-target': { status: 409, title: "The schedule's target is unusable" },
   'owner-denied': { status: 409, title: 'The schedule is paused because its owner lacks a permission' },
   'already-running': { status: 409, title: 'A run or backfill of the schedule is already in progress' },
   'dependency-conflict': { status: 409, title: 'Schedule dependency conflict' },

@@ -3,7 +3,7 @@ const LAST = '2026-12-24T01:30:00.000Z'
 const DEFINITION = {
   pattern: '30 2 * * *',
   zone: 'Europe/Berlin',
-  target: { worker: 'reports', payload: 'daily' },
+  target: { queue: 'reports', payload: 'daily' },
 }
 const STATE = {
   paused: false,
@@ -27,6 +27,8 @@ const RUN = {
   owner: 'host-1',
   error: null,
   stopping: false,
+  queue: 'reports',
+  job_id: '65536-3k9x2',
 }
 
 /** Summaries, descriptions and examples of the schedule operations in the OpenAPI document. */
@@ -40,7 +42,7 @@ export const SCHEDULER_ROUTE_DOCS = {
   putSchedules: {
     summary: 'Create or replace several schedules',
     description:
-      'Saves up to 200 schedules atomically: if one is invalid, none is saved. Requires the `alter` permission on each schedule and access to its target (topic, webhook or worker).',
+      'Saves up to 200 schedules atomically: if one is invalid, none is saved. Requires the `alter` permission on each schedule and access to its target (topic, webhook or queue).',
     example: {
       request: { schedules: [{ id: 'report', ...DEFINITION }] },
       response: { schedules: [SCHEDULE] },
@@ -55,14 +57,14 @@ export const SCHEDULER_ROUTE_DOCS = {
   putSchedule: {
     summary: 'Create or replace a schedule',
     description:
-      'Saves a schedule that writes to a topic, calls a webhook or queues work for workers. A target topic must already exist, and you need access to the target.',
+      'Saves a schedule that writes to a topic, calls a webhook or enqueues a job. A target topic or queue must already exist, and you need access to the target.',
     responses: { 200: 'The schedule was replaced.', 201: 'The schedule was created.' },
     example: { parameters: { id: 'report' }, request: DEFINITION, response: SCHEDULE },
   },
   deleteSchedule: {
     summary: 'Delete a schedule',
     description:
-      'Deletes a schedule and cancels its unfinished runs. Fails with 409 if another schedule that you may delete depends on it.',
+      'Deletes a schedule and cancels its unfinished runs and their jobs. Fails with 409 if another schedule that you may delete depends on it.',
     responses: { 200: 'The schedule was deleted. The body shows its last state.' },
     example: { parameters: { id: 'report' }, response: SCHEDULE },
   },

@@ -40,25 +40,26 @@ const runs = async (state: string) => (await request('GET', `/runs?state=${state
 
 it('a worker takes a run, renews its lease and reports the outcome', async () => {
   await request('PUT', '/queues/reports', {})
-  const target = { worker: 'reports', payload: { pages: [1] }, headers: { a: 'b' } }
-  await request('PUT', '/schedules/report', { pattern: '@manually', target, retry: { attempts: 1 } })
+  const options = { name: 'print', group: 'a', timeout_ms: 60_000 }
+  const target = { queue: 'reports', payload: { pages: [1] }, retry: { attempts: 1 }, ...options }
+  await request('PUT', '/schedules/report', { pattern: '@manually', target })
   expect((await request('GET', '/schedules/report')).body['target']).toEqual(target)
   expect(await take('reports')).toEqual([])
   const waiting = take('reports', { owner: 'ann', wait_ms: 10_000 })
   const { body: triggered } = await request('POST', '/schedules/report/trigger')
   const run = (await waiting)[0]!
   expect(run).toMatchObject({
-    id: triggered['run_id'],
+    ...triggered,
     schedule_id: 'report',
     attempt: 1,
     payload: { pages: [1] },
-    headers: { a: 'b' },
+    ...options,
   })
   expect(await request('POST', '/schedules/report/trigger')).toMatchObject({ status: 409 })
   expect(await report(run, 'renew')).toEqual([{ status: 'ok' }])
   await expect
     .poll(() => runs('running'), { timeout: 10_000 })
-    .toMatchObject([{ ...triggered, owner: 'ann', stopping: false }])
+    .toMatchObject([{ ...triggered, owner: 'ann', stopping: false, queue: 'reports', job_id: run.id }])
   expect(await runs('failed')).toEqual([])
   await report(run, 'fail', { error: 'no paper' })
   await expect.poll(() => runs('failed'), { timeout: 10_000 }).toMatchObject([{ error: 'no paper' }])
@@ -67,11 +68,11 @@ it('a worker takes a run, renews its lease and reports the outcome', async () =>
 
 it.each([
   [{ topic: '__run_messages', key: 'reports' }, 409, 'only brokers can write to it'],
-  [{ worker: 'typo' }, 409, 'queue typo does not exist'],
-  [{ worker: 'reports', value: 'text' }, 400, 'use target.payload'],
-  [{ topic: 'runs', payload: 1 }, 400, 'requires a worker target'],
-  [{ worker: 'reports', payload: { id: 2 ** 60 } }, 400, 'send it as a string'],
-  [{ worker: 'reports', payload: Array(1_000).fill(0) }, 400, 'more than 1000 values'],
+  [{ queue: 'typo' }, 409, 'queue typo does not exist'],
+  [{ queue: 'reports', value: 'text' }, 400, 'use target.payload'],
+  [{ topic: 'runs', payload: 1 }, 400, 'requires a queue target'],
+  [{ queue: 'reports', payload: { id: 2 ** 60 } }, 400, 'send it as a string'],
+  [{ queue: 'reports', payload: Array(1_000).fill(0) }, 400, 'more than 1000 values'],
 ])('a schedule is rejected for its target (%#)', async (target, status, text) => {
   expect(await request('PUT', '/schedules/invalid', { pattern: '@manually', target })).toMatchObject({
     status,
@@ -79,10 +80,14 @@ it.each([
   })
 })
 
+it.each(['schedule_id', 'scheduled_for', 'run_id', 'run', 'runKey'])('a client cannot enqueue a job with %s', async (field) => {
+  expect((await request('POST', '/queues/reports/jobs', { payload: 1, [field]: 'report' })).status).toBe(400)
+})
+
 it('a schedule is listed as failing while its queue is missing', async () => {
   for (const queue of ['kept', 'gone']) await request('PUT', `/queues/${queue}`, {})
-  for (const [id, worker] of Object.entries({ q1: 'kept', q2: 'kept', q3: 'gone', q4: 'kept', q5: 'gone' }))
-    await request('PUT', `/schedules/${id}`, { pattern: '@manually', target: { worker } })
+  for (const [id, queue] of Object.entries({ q1: 'kept', q2: 'kept', q3: 'gone', q4: 'kept', q5: 'gone' }))
+    await request('PUT', `/schedules/${id}`, { pattern: '@manually', target: { queue } })
   await request('DELETE', '/queues/gone')
   const state = { blocked_reason: 'target queue gone does not exist: create it first' }
   expect((await request('GET', '/schedules/q3')).body).toMatchObject({ state })
@@ -96,7 +101,7 @@ it('a schedule is listed as failing while its queue is missing', async () => {
 
 it('a run goes to the next worker if a waiting worker disconnects', async () => {
   await request('PUT', '/queues/left', {})
-  await request('PUT', '/schedules/left', { pattern: '@manually', target: { worker: 'left' } })
+  await request('PUT', '/schedules/left', { pattern: '@manually', target: { queue: 'left' } })
   const controller = new AbortController()
   const first = take('left', { wait_ms: 10_000 }, { signal: controller.signal })
   controller.abort()
@@ -108,7 +113,7 @@ it('a run goes to the next worker if a waiting worker disconnects', async () => 
 it('a worker cannot report on a run through another queue', async () => {
   await request('PUT', '/queues/reports', {})
   await request('PUT', '/queues/other', {})
-  await request('PUT', '/schedules/other', { pattern: '@manually', target: { worker: 'other' } })
+  await request('PUT', '/schedules/other', { pattern: '@manually', target: { queue: 'other' } })
   await request('POST', '/schedules/other/trigger')
   const [run] = await take('other', { wait_ms: 10_000 })
   for (const action of ['renew', 'complete', 'fail', 'release'])
@@ -118,7 +123,7 @@ it('a worker cannot report on a run through another queue', async () => {
 it('the runs and the cursor of a page name only schedules that the client may describe', async () => {
   await request('PUT', '/queues/pages', {})
   for (const id of ['a-hidden', 'b-hidden', 'c', 'd-hidden', 'e']) {
-    await request('PUT', `/schedules/${id}`, { pattern: '@manually', target: { worker: 'pages' } })
+    await request('PUT', `/schedules/${id}`, { pattern: '@manually', target: { queue: 'pages' } })
     await request('POST', `/schedules/${id}/trigger`)
   }
   const route = runRoutes(new SchedulerFacade(service.port)).find(({ path }) => path === '/v1/runs')!
@@ -134,10 +139,12 @@ it('the runs and the cursor of a page name only schedules that the client may de
 })
 
 it.each([
-  [{ target: {} }, 'target must have exactly one of topic, webhook and worker'],
-  [{ target: { topic: 'a', worker: 'b' } }, 'target must have exactly one of topic, webhook and worker'],
-  [{ target: { worker: 'b', key: 'c' } }, 'target.key cannot be used with a worker target'],
-  [{ target: { topic: 'a' }, overlap: 'skip' }, 'overlap requires a worker target'],
+  [{ target: {} }, 'target must have exactly one of topic, webhook and queue'],
+  [{ target: { topic: 'a', queue: 'b' } }, 'target must have exactly one of topic, webhook and queue'],
+  [{ target: { queue: 'b', key: 'c' } }, 'target.key cannot be used with a queue target'],
+  [{ target: { queue: 'b', headers: {} } }, 'target.headers cannot be used with a queue target'],
+  [{ target: { topic: 'a', retry: {} } }, 'target.retry requires a queue target'],
+  [{ target: { topic: 'a' }, overlap: 'skip' }, 'overlap requires a queue target'],
 ])('rejects an invalid definition: %j', async (definition, detail) => {
   expect(await request('PUT', '/schedules/wrong', { pattern: '@daily', ...definition })).toMatchObject({
     status: 400,

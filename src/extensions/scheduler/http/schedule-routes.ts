@@ -239,7 +239,7 @@ const previewCron = defineRoute('GET', '/v1/cron/preview', {
   async handle({ query: { name, exclude, ...timing } }, { port, zones }: SchedulerFacade) {
     const { environment } = port
     if (environment === null) return schedulerProblem('not-ready', 'the broker is starting: try again')
-    const definition = { ...timing, exclude: exclude.split('\n').filter(Boolean), target: { worker: name } }
+    const definition = { ...timing, exclude: exclude.split('\n').filter(Boolean), target: { queue: name } }
     const named = validateSchedule(name, definition, zones)
     if (named instanceof ScheduleError) return jsonResponse(200, { times: [], error: named.message })
     const times = nextRuns(parseStoredSchedule(named, zones), calendarMs(environment), CRON_PREVIEW_COUNT)

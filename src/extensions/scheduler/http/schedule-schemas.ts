@@ -35,10 +35,12 @@ const RUN_SCHEMA = exactObject('Run', {
     fired_at: string('When the scheduler fired the run.'),
     state: { type: 'string', enum: RUN_STATES },
     ended_at: nullableString('When the schedule run finished, or null if it is unfinished.'),
-    attempt: nonNegativeInteger('The number of attempts at the schedule run started so far.'),
-    owner: string('The worker that holds, or last held, the lease on the schedule run.'),
-    error: nullableString('The error from the most recent failed attempt at the schedule run, or null.'),
-    stopping: boolean('True if the schedule run is being cancelled and its worker should stop.'),
+    attempt: nonNegativeInteger("The number of attempts at the run's job started so far."),
+    owner: string("The worker that holds, or last held, the lease on the run's job."),
+    error: nullableString("The start of the job's last error message, or why the run is blocked or failed. Otherwise null."),
+    stopping: boolean("True while the overlap policy or the deadline is stopping the run's job."),
+    queue: nullableString("The queue of the run's job. Null if the run writes a record."),
+    job_id: nullableString("The ID of the run's job. Null until the job is enqueued."),
   },
 })
 
@@ -60,7 +62,7 @@ const STATE = exactObject('ScheduleState', {
         "The next scheduled time that the schedule's current backfill (a run for each time in a past range) will run, or null if no backfill is in progress.",
       ),
       blocked_reason: nullableString(
-        'Why a due schedule run cannot fire, such as a deleted target topic, dependencies that share no scheduled time, or a permission that the owner has lost. Null if the schedule is not blocked.',
+        'Why a due schedule run cannot fire, such as a deleted target topic, a full or missing queue, dependencies that share no scheduled time, or a permission that the owner has lost. Null if the schedule is not blocked.',
       ),
     },
   ),
@@ -128,7 +130,7 @@ export const TRIGGERED_RUN_SCHEMA = exactObject('TriggeredRun', {
   description: 'The schedule run that was triggered manually.',
   properties: {
     run_id: string(
-      'The ID of the schedule run. It is also in the `run-id` header of the record that the run writes.',
+      'The ID of the schedule run. It is also in the `run-id` header of the record that the run writes, or in the `run_id` of its job.',
     ),
   },
 })

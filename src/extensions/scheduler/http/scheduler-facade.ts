@@ -89,7 +89,7 @@ export class SchedulerFacade {
 
   /** Looks up the target queues of schedules. Resolves to a function that returns why one is unusable. */
   async #checkQueues(schedules: readonly NamedSchedule[], request: HttpRequest) {
-    const targets = new Set(schedules.flatMap(({ definition }) => definition.target.worker ?? []))
+    const targets = new Set(schedules.flatMap(({ definition }) => definition.target.queue ?? []))
     const problems = new Map([...targets].map((name) => [name, queueProblem(name, true)]))
     const jobs = this.port.peerOf<JobReply, QueueLookup>('jobs')
     if (targets.size > 0 && jobs !== undefined && !(await jobs.isUnused()))
@@ -103,7 +103,7 @@ export class SchedulerFacade {
           },
         ),
       )
-    return ({ definition }: NamedSchedule) => problems.get(definition.target.worker ?? '')
+    return ({ definition }: NamedSchedule) => problems.get(definition.target.queue ?? '')
   }
 }
 

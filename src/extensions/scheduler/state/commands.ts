@@ -7,7 +7,7 @@ import type { Run, RunEvent, RunState } from './runs/run-store.ts'
 import type { ScheduleEvent, StoredSchedule } from './schedules/schedule-store.ts'
 
 /** An event in the log of the scheduler's state machine. */
-export type SchedulerEvent = ScheduleEvent | RunEvent
+export type SchedulerEvent = ScheduleEvent | RunEvent | { readonly kind: 'queue-deleted'; readonly queue: string }
 
 /** A command to the scheduler's state machine, from a client or a timer. */
 export type SchedulerCommand = ScheduleCommand | ClockCommand

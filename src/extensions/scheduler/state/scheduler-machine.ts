@@ -79,7 +79,7 @@ export class SchedulerMachine
   ): InputDecision<SchedulerEvent, SchedulerCommand> | null {
     this.#clock.observe(context)
     const reports = digest as readonly RunReport[]
-    const bytes = sumBy(reports, ({ runId }) => this.#dispatcher.reportBytesMax(runId))
+    const bytes = sumBy(reports, (report) => this.#dispatcher.reportBytesMax(report))
     if (reports.length > REPORTS_PER_COMMIT_MIN && bytes > REPORTS_BYTES_MAX) return null
     return chainSteps(this.#receive(reports, context))
   }
@@ -141,6 +141,7 @@ export class SchedulerMachine
       ...this.#starter.counts,
       lateness: this.#starter.counts.latenessMs / 1_000,
       failed: this.#stores.history.failedCount,
+      blocked: this.#stores.runs.blockedCount,
       schedules: this.#stores.schedules.count,
       setBack: this.#clock.setBackCount,
     }

@@ -27,11 +27,8 @@ export class SchedulerStores {
   }
 
   apply(event: SchedulerEvent): void {
-    if (event.kind === 'schedule-saved') {
-      const { id, version } = event.schedule
-      if ((this.schedules.get(id)?.version ?? version) !== version) this.runs.recallAvailable(id)
-    }
-    if (event.kind === 'run-updated' || event.kind === 'runs') this.runs.apply(event)
+    if (event.kind === 'queue-deleted') this.runs.checkJobsIn(event.queue)
+    else if (event.kind === 'run-updated' || event.kind === 'runs') this.runs.apply(event)
     else this.schedules.apply(event)
     if (event.kind === 'schedule-deleted') this.runs.deleteRunsOf(event.id)
     if (event.kind === 'run-updated' || event.kind === 'runs')

@@ -54,8 +54,8 @@ const DEAD_LETTER = object('DeadLetter', {
       source: object('DeadLetterSource', {
         description: 'What failed to process the record. Omitted if unknown.',
         properties: {
-          kind: enumOf(['consumer', 'webhook', 'schedule', 'queue', 'delayed'], 'The kind of source.'),
-          name: string('The name of the group, connector, webhook, schedule or delay topic.'),
+          kind: enumOf(['consumer', 'webhook', 'queue', 'delayed'], 'The kind of source.'),
+          name: string('The name of the group, connector, webhook, job queue or delay topic.'),
         },
       }),
       original: object('OriginalRecord', {

@@ -467,8 +467,8 @@ export const EXPECTATIONS: readonly Expectation[] = [
     ],
     [
       'PUT /v1/schedules/$',
-      'alter schedule $, write queue $, write topic $.out',
-      { body: schedule({ worker: '$' }, { dead_letter: '$.out' }) },
+      'alter schedule $, write queue $',
+      { body: schedule({ queue: '$' }) },
     ],
     [
       'PUT /v1/schedules/$',
@@ -480,7 +480,7 @@ export const EXPECTATIONS: readonly Expectation[] = [
       'alter schedule $, write topic $.out, alter schedule second, write queue second',
       {
         body: {
-          schedules: [schedule(TO_TOPIC, { id: '$' }), schedule({ worker: 'second' }, { id: 'second' })],
+          schedules: [schedule(TO_TOPIC, { id: '$' }), schedule({ queue: 'second' }, { id: 'second' })],
         },
       },
     ],

@@ -116,7 +116,7 @@ export const FIXTURES = {
       await fixture.admin(`PUT ${path}`, {
         pattern: YEARLY,
         overlap: 'allow_all',
-        target: { worker: name, payload: PRIVATE },
+        target: { queue: name, payload: PRIVATE },
       })
       // One run is leased, and one waits for a worker.
       const { run_id: run } = await fixture.admin<{ run_id: string }>(`POST ${path}/trigger`)
@@ -124,10 +124,11 @@ export const FIXTURES = {
       const take = { lease_ms: HOUR_MS, wait_ms: 1_000 }
       let leased: LeasedJobs['jobs'][number] | undefined
       // The queue can still hold a run of the deleted schedule.
-      while (leased?.id !== run)
+      while (leased?.run_id !== run)
         [leased] = (await fixture.admin<LeasedJobs>(`POST /v1/queues/${name}/take`, take)).jobs
-      while (!JSON.stringify(await fixture.admin(`GET /v1/runs?schedule=${name}`)).includes('running'));
-      return { run, token: leased.token }
+      for (let runs = ''; !runs.includes('running') || runs.includes('"job_id":null'); )
+        runs = JSON.stringify(await fixture.admin(`GET /v1/runs?schedule=${name}`))
+      return { run: leased.id, token: leased.token }
     },
   },
   queue: {
@@ -224,5 +225,5 @@ export async function createSharedResources(fixture: EndpointFixture): Promise<v
   await fixture.createTopics(NAMES.flatMap((name) => ['in', 'in.dlq', 'out'].map((end) => `${name}.${end}`)))
   for (const name of NAMES) await fixture.createTopics([name], { 'delayed.target': `${name}.out` })
   for (const name of [...NAMES, 'parent', 'second']) await fixture.admin(`PUT /v1/queues/${name}`, {})
-  await fixture.admin('PUT /v1/schedules/parent', { pattern: YEARLY, target: { worker: 'parent' } })
+  await fixture.admin('PUT /v1/schedules/parent', { pattern: YEARLY, target: { queue: 'parent' } })
 }

@@ -19,7 +19,6 @@ const SETTLE_MS_MAX = 60_000
 const SCHEDULE = {
   pattern: '@manually',
   overlap: 'allow_all',
-  retry: { attempts: 100, delay_ms: 50, delay_max_ms: 200 },
 } as const
 
 /**
@@ -42,14 +41,14 @@ export async function startSdkWorkload({
   let roundCount = 0
   let isStopped = false
   for (const name of NAMES) {
-    await millrace.queues.set(name, {})
-    await millrace.schedules.set(name, { ...SCHEDULE, target: { worker: name } })
+    await millrace.queues.set(name, { retry: { attempts: 100, delay_ms: 50, delay_max_ms: 200 } })
+    await millrace.schedules.set(name, { ...SCHEDULE, target: { queue: name } })
     millrace.jobs.worker(name, () => {}, {
       concurrency: 4,
       leaseMs: 2_000,
       onError() {},
       // A run may start again after its lease expires, but only one completion may be accepted.
-      onOutcome({ id }, outcome) {
+      onOutcome({ run_id: id = '' }, outcome) {
         if (outcome !== 'completed') return
         if (completed.has(id)) violations.report('run-repeated', `${id} was completed twice`)
         completed.add(id)

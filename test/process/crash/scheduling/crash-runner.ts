@@ -1,3 +1,6 @@
+import { serviceTopic } from '../../../../src/broker/metadata/internal-topics.ts'
+import { RUN_MESSAGES_TOPIC } from '../../../../src/model/formats/runs-topic.ts'
+import { startQueueRuns } from './queue-runs.ts'
 import { seededRandom } from '../../../support/data/seeded-random.ts'
 import { clusterServer } from '../brokers-under-test.ts'
 import { CrashingBroker, type MillraceCrashPlan } from '../crashing-broker.ts'
@@ -7,6 +10,8 @@ import { DUE_TOPICS, type SchedulingWorkload, startSchedulingWorkload } from './
 
 interface DueReport extends Pick<SchedulingWorkload, 'delayed' | 'aborted' | 'runs'> {
   readonly kills: number
+  /** The jobs that schedules have enqueued. */
+  readonly jobs: number
   readonly violations: readonly Violation[]
 }
 
@@ -20,18 +25,21 @@ const LOAD_MS_MAX = 1_500
 export async function runSchedulingRounds(plan: MillraceCrashPlan): Promise<DueReport> {
   const random = seededRandom(plan.seed)
   const server = await clusterServer(plan.directory, {}, BROKERS, plan.seed, {
-    choose: (bootstrap) => randomLeader(bootstrap, DUE_TOPICS, random),
+    choose: (bootstrap) => randomLeader(bootstrap, [...DUE_TOPICS, serviceTopic('jobs'), RUN_MESSAGES_TOPIC], random),
   })
   const broker = await CrashingBroker.start(plan.directory, server)
   try {
+    const queueRuns = await startQueueRuns(broker.workloadContext(random))
     const due = await startSchedulingWorkload(broker.workloadContext(random))
     try {
       await broker.killRepeatedly(plan, due, { random, loadMsMax: LOAD_MS_MAX })
-      await due.settle()
+      await Promise.all([due.settle(), queueRuns.settle()])
+      const violations = [...(await due.check()), ...(await queueRuns.check())]
       const { delayed, aborted, runs } = due
-      return { kills: broker.stopTimesMs.length, delayed, aborted, runs, violations: await due.check() }
+      return { kills: broker.stopTimesMs.length, delayed, aborted, runs, jobs: queueRuns.completed, violations }
     } finally {
       due.abandon()
+      queueRuns.abandon()
     }
   } finally {
     await broker.stop()

@@ -1,3 +1,4 @@
+import type { Run } from '../../../../sdk/javascript/src/generated/paths.ts'
 import { serviceTopic } from '../../../../src/broker/metadata/internal-topics.ts'
 import type { ConsumedRecord } from '../../../../src/kafka-client/record.ts'
 import { RUNS_TOPIC } from '../../../../src/model/formats/runs-topic.ts'
@@ -103,7 +104,7 @@ async function checkWhenSettled(
   bootstrap: string,
   topic: string,
   due: readonly DueRecord[],
-  parse: (record: ConsumedRecord) => DeliveredRecord,
+  parse: (record: ConsumedRecord) => DeliveredRecord | null,
 ): Promise<readonly Violation[]> {
   const compare = async () => checkDeliveries(due, await readDelivered(bootstrap, topic, parse))
   const endMs = performance.now() + SETTLE_MS_MAX
@@ -116,12 +117,12 @@ async function checkWhenSettled(
 async function readDelivered(
   bootstrap: string,
   topic: string,
-  parse: (record: ConsumedRecord) => DeliveredRecord,
+  parse: (record: ConsumedRecord) => DeliveredRecord | null,
 ): Promise<DeliveredRecord[]> {
   const cluster = await openCluster(bootstrap)
   try {
     const read = await readCommittedRecords(cluster, topic, parse)
-    return [...read.values()].flat()
+    return [...read.values()].flat().filter((record) => record !== null)
   } finally {
     cluster.close()
   }
@@ -137,10 +138,12 @@ function toDelivery(name: string, record: ConsumedRecord): DeliveredRecord {
 }
 
 /**
- * Parses a record of the scheduler's run history. The test's runs finish immediately, so each has one record.
+ * Parses a record of the scheduler's run history. This workload's runs finish immediately, so each has one record.
+ * Returns null for a run that targets a queue.
  */
-function parseHistoryRecord({ key, value, timestampMs }: ConsumedRecord): DeliveredRecord {
-  const run = JSON.parse(String(value)) as Readonly<Record<'scheduled_for' | 'fired_at', string>>
+function parseHistoryRecord({ key, value, timestampMs }: ConsumedRecord): DeliveredRecord | null {
+  const run = JSON.parse(String(value)) as Run
+  if (run.queue !== null) return null
   return {
     name: String(key),
     scheduledForMs: Date.parse(run.scheduled_for),

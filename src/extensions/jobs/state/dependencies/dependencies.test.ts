@@ -1,4 +1,5 @@
 import { beforeEach, expect, it, onTestFinished, vi } from 'vitest'
+import { fakeServiceContext } from '../../../../../test/support/fakes/service-context.ts'
 import { limitedMemory } from '../../../../../test/support/fakes/service-memory-budget.ts'
 import {
   change,
@@ -80,7 +81,7 @@ it('takes several steps for the many finished jobs that a replay finds', () => {
   queues.apply(fixture.jobs.events[0] as QueueEvent)
   const { dependencies } = queues.get(queue)!.jobs
   for (let number = 1; number <= 10_000; number++) dependencies.finished.set(number, 0)
-  resolveDependencies(new JobChanges(queues.get(queue)!, fixture.wallMs))
+  resolveDependencies(new JobChanges(queues.get(queue)!, fakeServiceContext(fixture.wallMs)))
   expect(dependencies.finished.size).toBe(5_000)
 })
 

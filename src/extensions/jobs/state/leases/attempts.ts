@@ -72,7 +72,7 @@ export function repeatedReportStatus(
 export type ExpireCommand = Extract<DispatchCommand, { kind: 'expire' }>
 
 /**
- * Returns the timer that ends the attempt at a job or schedule run. Expiries are time-sliced, because all leases
+ * Returns the timer that ends the attempt at a job. Expiries are time-sliced, because all leases
  * of a crashed worker expire together.
  */
 export function expiryTimer(command: ExpireCommand, delayMs: number): JobTimer {

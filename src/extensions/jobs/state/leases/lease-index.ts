@@ -5,7 +5,7 @@ import { expiryTimer } from './attempts.ts'
 /** The time that a worker gets to report a timeout itself, with the handler's stack and last log lines. */
 const TIMEOUT_GRACE_MS = 2_000
 
-/** A worker's lease on a job or schedule run. */
+/** A worker's lease on a job. */
 export interface Lease {
   readonly token: number
   /** The user that took the lease. */
@@ -28,7 +28,7 @@ export function isHeldBy(lease: Lease, user: string | null, token: number): bool
 
 /** The live leases that one request took. */
 interface Grant {
-  /** The token of each lease, by job or run ID. */
+  /** The token of each lease, by job ID. */
   readonly tokens: Map<string, number>
   /** The ID by which the request can be withdrawn, until the worker may have received the leases. */
   takeId: string | null
@@ -36,7 +36,7 @@ interface Grant {
   startMs?: number
 }
 
-/** Issues the fencing tokens of all jobs and schedule runs, and indexes their live leases by request. */
+/** Issues the fencing tokens of all jobs, and indexes their live leases by request. */
 export class LeaseIndex {
   readonly #grants = new Map<string, Grant>()
   readonly #withdrawable = new Map<string, Grant>()
@@ -88,7 +88,7 @@ export class LeaseIndex {
     return expiryTimer(command, Math.max(0, Math.min(leaseMs, leftMs)))
   }
 
-  /** Returns the IDs of the jobs and runs that a request still holds. */
+  /** Returns the IDs of the jobs that a request still holds. */
   idsOf(request: string): readonly string[] {
     return [...(this.#grants.get(request)?.tokens.keys() ?? [])]
   }

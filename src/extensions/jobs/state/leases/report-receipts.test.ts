@@ -15,7 +15,7 @@ describe.each([
     (count) => {
       const fixture = new SchedulerFixture(Date.UTC(2026, 11, 24))
       fixture.execute({ kind: 'put-queue', queue: 'w', settings: { retry, retention_jobs: count } })
-      fixture.put('a', { pattern: '@manually', target: { worker: 'w' }, retry })
+      fixture.put('a', { pattern: '@manually', target: { queue: 'w', retry } })
       fixture.execute(addWork)
       const attempts = (['fail', 'expire', 'release', 'fail', 'complete'] as const).map((end) => {
         const lease = fixture.take('w')!

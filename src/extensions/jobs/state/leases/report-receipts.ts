@@ -32,7 +32,7 @@ export interface ReceiptsEvent extends Reporter {
 
 /**
  * Remembers recent reports that ended a lease, so that their repetition gets the same status. A job stores only
- * its last result until it is removed, and a schedule run leaves its queue when the attempt ends.
+ * its last result until it is removed.
  */
 export class ReportReceipts {
   readonly #memory: MemoryPool

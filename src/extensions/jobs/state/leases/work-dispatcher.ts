@@ -1,4 +1,3 @@
-import { groupBy, sumBy } from '../../../../base/collections.ts'
 import {
   replyWith,
   type ServiceContext,
@@ -14,15 +13,15 @@ import type { QueueStore } from '../queue-store.ts'
 import { type ExpireCommand, expiryTimer, type Interruption } from './attempts.ts'
 import type { LeaseIndex } from './lease-index.ts'
 import type { Waiter, WaitingWorkers } from './waiting-workers.ts'
-import { Allowance, type WorkSource } from './work-source.ts'
+import { Allowance } from './allowance.ts'
+import type { JobLeases } from '../job-leases.ts'
 import { lanesFor } from './worker-lanes.ts'
 
 /**
  * A command continues in a timer after this much work, counted in jobs. That bounds its time and the size of
- * its events. A schedule run counts as many jobs, because it writes records that can be large.
+ * its events.
  */
 const STEP_COST_MAX = 500
-const RUN_COST = 50
 const WAITER_COST = 10
 /** An offer ends after this many searches without a result. The other workers search with their next request. */
 const LIMITED_SEARCHES_MAX = 16
@@ -31,25 +30,22 @@ const RECONNECT_MS_MAX = 10_000
 
 /** The parts of a `JobMachine` that its dispatcher uses. */
 interface DispatcherParts {
-  readonly runs: WorkSource
-  readonly jobs: WorkSource
+  readonly jobs: JobLeases
   readonly queues: QueueStore
   readonly maintenance: QueueMaintenance
   readonly waiting: WaitingWorkers
   readonly index: LeaseIndex
 }
 
-/** Connects workers with jobs and schedule runs. Runs are leased first, so a backlog cannot delay a schedule. */
+/** Connects workers with jobs. */
 export class WorkDispatcher {
-  readonly #runs: WorkSource
-  readonly #jobs: WorkSource
+  readonly #jobs: JobLeases
   readonly #queues: QueueStore
   readonly #maintenance: QueueMaintenance
   readonly #waiting: WaitingWorkers
   readonly #index: LeaseIndex
 
-  constructor({ runs, jobs, queues, maintenance, waiting, index }: DispatcherParts) {
-    this.#runs = runs
+  constructor({ jobs, queues, maintenance, waiting, index }: DispatcherParts) {
     this.#jobs = jobs
     this.#queues = queues
     this.#maintenance = maintenance
@@ -71,7 +67,7 @@ export class WorkDispatcher {
         continue
       }
       yield this.#reply(waiter, leased)
-      cost += WAITER_COST + sumBy(leased, costOf)
+      cost += WAITER_COST + leased.length
     }
   }
 
@@ -82,11 +78,7 @@ export class WorkDispatcher {
   ): Steps {
     const { poll, requestId, user } = progress
     const { queue, reports, take } = poll
-    let cost = 0
-    const slice = reports.slice(progress.statuses.length).filter((report) => {
-      cost += costOf(report)
-      return cost <= STEP_COST_MAX
-    })
+    const slice = reports.slice(progress.statuses.length, progress.statuses.length + STEP_COST_MAX)
     const statuses = [...progress.statuses, ...(yield* this.#reportRepeatably(queue, user, slice, context))]
     yield* this.offer(queue, context)
     if (statuses.length < reports.length) {
@@ -98,7 +90,7 @@ export class WorkDispatcher {
         command,
       })
     }
-    // A run keeps its lease if its queue is deleted, so a report can succeed without a queue.
+    // A receipt confirms a repeated report even after its queue was deleted.
     if (this.#queues.get(queue) === undefined && statuses.every((status) => status === 'lease-lost'))
       return yield replyWith(requestId, queueNotFound(queue))
     if (take === undefined) return yield replyWith(requestId, { kind: 'polled', statuses, jobs: [] })
@@ -125,7 +117,7 @@ export class WorkDispatcher {
   *#lease(waiter: Waiter, context: ServiceContext, limited?: Set<string>): Steps<LeasedJob[]> {
     const { queue: name, user, take, request } = waiter
     const queue = this.#queues.get(name)
-    if (queue === undefined || !(this.#jobs.hasWork(name) || this.#runs.hasWork(name))) return []
+    if (queue === undefined || !this.#jobs.hasWork(name)) return []
     const { wallMs: startedMs } = context
     const { owner, leaseMs, countMax } = take
     const lanes = lanesFor(queue, waiter, startedMs)
@@ -133,13 +125,10 @@ export class WorkDispatcher {
     if (limited?.size && limited.has(search())) return []
     const lease = { token: this.#index.lastToken + 1, user, owner, leaseMs, startedMs, request }
     const allowance = new Allowance(
-      Math.min(countMax, startCountMax(queue, this.#runs.leasesOf(name).size, startedMs)),
+      Math.min(countMax, startCountMax(queue, startedMs)),
       lanes,
     )
-    const leased: LeasedJob[] = []
-    for (const source of [this.#runs, this.#jobs])
-      if (allowance.count > 0 && source.hasWork(name))
-        leased.push(...(yield* source.lease(name, lease, allowance, context)))
+    const leased = allowance.count > 0 ? yield* this.#jobs.lease(name, lease, allowance, context) : []
     const worker = queue.workers.get(lease)
     if (worker !== undefined) worker.unknownNameIds = lanes.unknownNameIds
     if (leased.length === 0) {
@@ -169,7 +158,7 @@ export class WorkDispatcher {
     const outageEndMs = this.#maintenance.outageEndMs(queue, token) ?? Number.NEGATIVE_INFINITY
     const leftMs = outageEndMs + Math.min(leaseMs, RECONNECT_MS_MAX) - context.monotonicMs
     if (leftMs > 0) return timerOnly(expiryTimer(command, leftMs))
-    return this.#sourceOf(id).expire(command, isTimeout ? 'timeout' : this.#lossOf(queue, token), context)
+    return this.#jobs.expire(command, isTimeout ? 'timeout' : this.#lossOf(queue, token), context)
   }
 
   #lossOf(queue: string, token: number): Interruption {
@@ -178,7 +167,7 @@ export class WorkDispatcher {
 
   /** Renews and returns the leases that an earlier attempt at the same request took. */
   *#repeat({ queue, user, request }: Waiter, context: ServiceContext): Steps<LeasedJob[]> {
-    const leased = this.#index.idsOf(request).map((id) => this.#sourceOf(id).describe(queue, id, context))
+    const leased = this.#index.idsOf(request).map((id) => this.#jobs.describe(queue, id, context))
     const renewals = leased.map(({ id, token }): JobReport => ({ id, token, action: 'renew' }))
     yield* this.#report(queue, user, renewals, context)
     return leased
@@ -202,8 +191,8 @@ export class WorkDispatcher {
     context: ServiceContext,
   ): Steps<ReportStatus[]> {
     const statuses = yield* this.#report(queue, user, reports, context)
-    const needsReceipt = ({ id, action }: JobReport) =>
-      action === 'complete' ? !this.#sourceOf(id).retainsCompleted(queue) : action !== 'renew'
+    const needsReceipt = ({ action }: JobReport) =>
+      action === 'complete' ? !this.#jobs.retainsCompleted(queue) : action !== 'renew'
     const earlierStatusOf = (report: JobReport) => this.#queues.receipts.statusOf({ queue, user }, report)
     const accepted = reports
       .map((report, index) => [report, statuses[index]!] as const)
@@ -222,14 +211,8 @@ export class WorkDispatcher {
     reports: readonly JobReport[],
     context: ServiceContext,
   ): Steps<ReportStatus[]> {
-    const statuses: ReportStatus[] = []
-    const lossOf = (token: number) => this.#lossOf(queue, token)
-    for (const [source, indexes] of groupBy(reports.keys(), (index) => this.#sourceOf(reports[index]!.id))) {
-      const own = indexes.map((index) => reports[index]!)
-      for (const [at, status] of (yield* source.report(queue, user, own, lossOf, context)).entries())
-        statuses[indexes[at]!] = status
-    }
-    return statuses
+    if (reports.length === 0) return []
+    return yield* this.#jobs.report(queue, user, reports, (token) => this.#lossOf(queue, token), context)
   }
 
   /** Replies without jobs to a request that is still waiting. */
@@ -247,17 +230,4 @@ export class WorkDispatcher {
       timers: [{ key: `wait ${request}`, delayMs: null }],
     }
   }
-
-  #sourceOf(id: string): WorkSource {
-    return isRunId(id) ? this.#runs : this.#jobs
-  }
-}
-
-/** Distinguishes the ID of a schedule run from the ID of a job. */
-function isRunId(id: string): boolean {
-  return id.includes('@')
-}
-
-function costOf({ id }: { readonly id: string }): number {
-  return isRunId(id) ? RUN_COST : 1
 }

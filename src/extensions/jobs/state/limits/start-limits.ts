@@ -1,7 +1,7 @@
 import { countBy } from '../../../../base/collections.ts'
 import type { DecisionContext } from '../../../../state-machine/state-machine.ts'
 import type { Job } from '../job-row.ts'
-import type { Allowance } from '../leases/work-source.ts'
+import type { Allowance } from '../leases/allowance.ts'
 import type { Queue, QueueEvent } from '../queue-store.ts'
 import type { Group } from './job-groups.ts'
 import type { RateScope } from './rate-usage.ts'
@@ -9,12 +9,12 @@ import type { RateScope } from './rate-usage.ts'
 /** The maximum number of turns that one request gives to groups, including groups that are at a limit. Each lane counts. */
 const TURNS_MAX = 3_000
 
-/** Returns how many more attempts a queue's pause and limits allow. `runCount` is its running schedule runs. */
-export function startCountMax({ stored, leases, rates }: Queue, runCount: number, wallMs: number): number {
+/** Returns how many more attempts a queue's pause and limits allow. */
+export function startCountMax({ stored, leases, rates }: Queue, wallMs: number): number {
   if (stored.isPaused) return 0
   const { concurrency = Number.POSITIVE_INFINITY } = stored.settings
   const rateCount = rates.rate_limit?.available(0, wallMs) ?? Number.POSITIVE_INFINITY
-  return Math.max(0, Math.min(concurrency - leases.size - runCount, rateCount))
+  return Math.max(0, Math.min(concurrency - leases.size, rateCount))
 }
 
 /**

@@ -22,16 +22,16 @@ function depends(id: string, dependencies: ScheduleDependencies): string {
   return fixture.put(id, { pattern: '@manually', depends_on: dependencies }).kind
 }
 
-/** Takes the next run for `worker` and completes or fails it. */
-function finishRun(worker: string, isSuccess = true): void {
-  fixture.report(worker, isSuccess ? 'complete' : 'fail', fixture.take(worker)!)
+/** Takes the next run for `queue` and completes or fails it. */
+function finishRun(queue: string, isSuccess = true): void {
+  fixture.report(queue, isSuccess ? 'complete' : 'fail', fixture.take(queue)!)
   fixture.pass(0)
 }
 
 describe('a schedule with dependencies', () => {
   it('runs when every "all" dependency has succeeded for the same scheduled time', () => {
-    for (const worker of ['a', 'b'])
-      fixture.put(worker, { target: { worker }, overlap: 'allow_all', retry: { attempts: 1 } })
+    for (const queue of ['a', 'b'])
+      fixture.put(queue, { target: { queue, retry: { attempts: 1 } }, overlap: 'allow_all' })
     expect(depends('c', { all: [{ id: 'a' }, { id: 'b' }] })).toBe('put')
     fixture.pass(2 * MINUTE)
     finishRun('a')
@@ -44,7 +44,7 @@ describe('a schedule with dependencies', () => {
   })
 
   it('runs once per scheduled time when the first "any" dependency is met', () => {
-    for (const worker of ['a', 'b']) fixture.put(worker, { target: { worker }, retry: { attempts: 1 } })
+    for (const queue of ['a', 'b']) fixture.put(queue, { target: { queue, retry: { attempts: 1 } } })
     depends('c', { any: [{ id: 'a' }, { id: 'b', on: 'failure' }] })
     depends('d', { all: [{ id: 'a', on: 'completion' }] })
     fixture.pass(MINUTE)
@@ -71,9 +71,9 @@ describe('a schedule with dependencies', () => {
   })
 
   it('waits and reports the reason if its topic is deleted, without blocking other schedules', () => {
-    fixture.put('a', { target: { worker: 'a' }, overlap: 'allow_all' })
+    fixture.put('a', { target: { queue: 'a' }, overlap: 'allow_all' })
     depends('b', { all: [{ id: 'a' }] })
-    fixture.put('c', { pattern: '@manually', target: { worker: 'c' }, depends_on: { all: [{ id: 'a' }] } })
+    fixture.put('c', { pattern: '@manually', target: { queue: 'c' }, depends_on: { all: [{ id: 'a' }] } })
     fixture.pass(2 * MINUTE)
     fixture.hasTopic = false
     finishRun('a')
@@ -96,7 +96,7 @@ describe('a schedule with dependencies', () => {
   })
 
   it('drops its oldest blocked runs if there are too many, and all of them when paused', () => {
-    fixture.put('a', { pattern: '@manually', target: { worker: 'a' }, overlap: 'allow_all' })
+    fixture.put('a', { pattern: '@manually', target: { queue: 'a' }, overlap: 'allow_all' })
     depends('b', { all: [{ id: 'a' }] })
     fixture.hasTopic = false
     for (let count = 0; count < 102; count++) {
@@ -150,7 +150,7 @@ it('runs a DAG of 1,000 schedules once each, in topological order', () => {
 })
 
 it('restores the same dependencies from a checkpoint taken at any point', () => {
-  fixture.put('a', { target: { worker: 'a' }, overlap: 'allow_all' })
+  fixture.put('a', { target: { queue: 'a' }, overlap: 'allow_all' })
   fixture.put('b', {})
   depends('c', { all: [{ id: 'a' }, { id: 'b' }] })
   fixture.pass(2 * MINUTE)

@@ -1,5 +1,5 @@
 import type { OverlapPolicy } from '../../definition.ts'
-import { isActiveRun, isOffered, type Run, type WorkerRun } from './run-store.ts'
+import { isActiveRun, isSent, type Run, type QueueRun } from './run-store.ts'
 
 /** The maximum number of unfinished runs per schedule. */
 const ACTIVE_RUNS_MAX = 100
@@ -10,13 +10,13 @@ const ACTIVE_RUNS_MAX = 100
  */
 export function applyOverlapPolicy(
   runs: readonly Run[],
-  run: WorkerRun,
+  run: QueueRun,
   policy: OverlapPolicy,
   nowMs: number,
-): readonly WorkerRun[] | null {
+): readonly QueueRun[] | null {
   const active = runs.filter(isActiveRun)
   if (active.length === 0) return [run]
-  const buffered: WorkerRun = { ...run, state: 'buffered', work: { ...run.work, deadlineMs: null } }
+  const buffered: QueueRun = { ...run, state: 'buffered', work: { ...run.work, deadlineMs: null } }
   const hasCapacity = active.length < ACTIVE_RUNS_MAX
   switch (policy) {
     case 'skip':
@@ -26,12 +26,12 @@ export function applyOverlapPolicy(
     case 'buffer_all':
       return hasCapacity ? [buffered] : null
     case 'cancel_other': {
-      const earlierRuns = stopRuns(active, false, nowMs)
-      return [...earlierRuns, active.some(isOffered) ? buffered : run]
+      const earlierRuns = stopRuns(active, 'cancel', nowMs)
+      return [...earlierRuns, active.some(isSent) ? buffered : run]
     }
     case 'terminate_other':
-      return active.filter(isOffered).length < ACTIVE_RUNS_MAX
-        ? [...stopRuns(active, true, nowMs), run]
+      return active.filter(isSent).length < ACTIVE_RUNS_MAX
+        ? [...stopRuns(active, 'terminate', nowMs), run]
         : null
     case 'allow_all':
       return hasCapacity ? [run] : null
@@ -39,12 +39,12 @@ export function applyOverlapPolicy(
 }
 
 /** Cancels runs, and returns those that change. A run that is in its queue ends only when the queue has reported. */
-function stopRuns(runs: readonly WorkerRun[], isRevoked: boolean, nowMs: number): WorkerRun[] {
+function stopRuns(runs: readonly QueueRun[], stop: 'cancel' | 'terminate', nowMs: number): QueueRun[] {
   return runs.flatMap((run) => {
     const { work } = run
-    if (!isOffered(run)) return cancelRun(run, nowMs)
-    if (work.isRevoked || (work.isCancelled && !isRevoked)) return []
-    return { ...run, work: { ...work, isCancelled: true, isRevoked } }
+    if (!isSent(run)) return cancelRun(run, nowMs)
+    const isStronger = work.stop === null || (work.stop === 'cancel' && stop === 'terminate')
+    return isStronger ? { ...run, work: { ...work, stop } } : []
   })
 }
 
@@ -52,12 +52,12 @@ function stopRuns(runs: readonly WorkerRun[], isRevoked: boolean, nowMs: number)
  * Returns the buffered run that can start after a run has finished, or undefined if none can. `runs` excludes
  * the finished run.
  */
-export function nextBufferedRun(runs: readonly Run[]): WorkerRun | undefined {
+export function nextBufferedRun(runs: readonly Run[]): QueueRun | undefined {
   const active = runs.filter(isActiveRun)
   return active.every(({ state }) => state === 'buffered') ? active[0] : undefined
 }
 
 /** Returns the run in state `cancelled`, even if a worker holds its lease. */
-export function cancelRun(run: WorkerRun, nowMs: number): WorkerRun {
-  return { ...run, state: 'cancelled', work: { ...run.work, endedMs: nowMs, retryMs: null, offerId: null } }
+export function cancelRun(run: QueueRun, nowMs: number): QueueRun {
+  return { ...run, state: 'cancelled', work: { ...run.work, endedMs: nowMs, retryMs: null, key: null } }
 }

@@ -4,9 +4,9 @@ import { fakeServiceContext } from '../../../../../test/support/fakes/service-co
 import { limitedMemory } from '../../../../../test/support/fakes/service-memory-budget.ts'
 import { SchedulerFixture, stepsOf } from '../../../../../test/support/fixtures/scheduler-fixture.ts'
 import type { LeasedJob } from '../../../jobs/state/job-commands.ts'
-import type { JobEvent } from '../../../jobs/state/job-decision.ts'
+import type { QueueEvent } from '../../../jobs/state/queue-store.ts'
 import { JobMachine } from '../../../jobs/state/job-machine.ts'
-import type { OverlapPolicy, ScheduleDefinition } from '../../definition.ts'
+import type { OverlapPolicy, ScheduleDefinition, ScheduleTarget } from '../../definition.ts'
 import type { SchedulerEvent } from '../commands.ts'
 import { REPORTS_PER_COMMIT_MIN, SchedulerMachine } from '../scheduler-machine.ts'
 import type { Run } from './run-store.ts'
@@ -19,9 +19,11 @@ beforeEach(() => {
   fixture = new SchedulerFixture(NOON)
 })
 
-function put(id: string, definition: Partial<ScheduleDefinition> = {}): void {
-  fixture.put(id, { target: { worker: 'w', value: id }, ...definition })
+function put(id: string, { retry = {}, priority = 0, ...definition }: Partial<ScheduleDefinition> & Pick<ScheduleTarget, 'retry' | 'priority'> = {}): void {
+  fixture.put(id, { target: { queue: 'w', value: id, retry, priority }, ...definition })
 }
+
+const putQueue = (settings = {}) => fixture.execute({ kind: 'put-queue', queue: 'w', settings })
 
 /** Requests a run and returns the request ID. */
 function take(owner: string, waitMs = 0, leaseMs = 30_000): number {
@@ -46,7 +48,7 @@ function runsOf(id: string): readonly string[] {
   return runs.toReversed().map(({ run }) => `${(run.scheduledMs - NOON) / MINUTE} ${run.state}`)
 }
 
-describe('a worker run', () => {
+describe('the job of a run', () => {
   it('keeps its retry delay and deadline when the clock is set back', () => {
     put('a', { pattern: '@manually', retry: { delay_ms: MINUTE }, deadline_ms: 5 * MINUTE })
     fixture.execute({ kind: 'trigger', id: 'a' })
@@ -63,7 +65,7 @@ describe('a worker run', () => {
     expect(leaseOf(take('ann'))).toBeNull()
     fixture.pass(MINUTE)
     const run = leaseOf(take('ann'))!
-    expect(run).toMatchObject({ id: 'a@2026-12-24T12:01:00.000Z', token: 1 })
+    expect(run).toMatchObject({ payload: { text: expect.stringContaining('a@2026-12-24T12:01:00.000Z') }, token: 1 })
     expect(leaseOf(take('bob'))).toBeNull()
     expect(fixture.report('w', 'renew', run)).toBe('ok')
     expect(fixture.report('w', 'complete', run)).toBe('ok')
@@ -96,7 +98,7 @@ describe('a worker run', () => {
     put('a')
     put('b', { priority: 5 })
     fixture.pass(MINUTE)
-    expect(leaseOf(take('ann'))!.id).toMatch(/^b@/)
+    expect(leaseOf(take('ann'))!.payload.text).toMatch(/\nb$/)
   })
 
   it('is retried with a new token if its lease expires', () => {
@@ -119,7 +121,8 @@ describe('a worker run', () => {
 
   it('is retried with exponential backoff and dead-lettered after the last attempt', () => {
     const retry = { attempts: 4, delay_ms: 1_000, delay_max_ms: 3_000 }
-    put('a', { pattern: '@hourly', retry, dead_letter: 'dead' })
+    put('a', { pattern: '@hourly', retry })
+    putQueue({ dead_letter: 'dead' })
     fixture.pass(60 * MINUTE)
     for (const pauseMs of [1_000, 2_000, 3_000]) {
       expect(fixture.report('w', 'fail', leaseOf(take('ann'))!)).toBe('ok')
@@ -129,7 +132,8 @@ describe('a worker run', () => {
     }
     expect(fixture.fired).toEqual([])
     fixture.report('w', 'fail', leaseOf(take('ann'))!, 'no paper')
-    expect(fixture.fired).toMatchObject([{ id: 'a', runId: 'a@2026-12-24T13:00:00.000Z' }])
+    fixture.pass(0)
+    expect(fixture.fired).toMatchObject([{ runId: 'a@2026-12-24T13:00:00.000Z' }])
   })
 
   it('fails at its deadline even while leased', () => {
@@ -165,7 +169,7 @@ describe('a worker run', () => {
     expect(leaseOf(take('cid'))).toMatchObject({ attempt: 1 })
   })
 
-  it('is deleted with its schedule', () => {
+  it('is cancelled with its schedule', () => {
     fixture.execute({ kind: 'put-queue', queue: 'w', settings: {} })
     put('a')
     fixture.pass(MINUTE)
@@ -239,7 +243,7 @@ it('restores the same runs from a checkpoint taken at any point', () => {
     fixture.scheduler.events,
     (machine) => machine.query(query, context),
   )
-  expectCheckpointEquivalence<JobEvent, JobMachine>(
+  expectCheckpointEquivalence<QueueEvent, JobMachine>(
     () => new JobMachine({ add: () => {} }),
     fixture.jobs.events,
     (machine) => [
@@ -257,7 +261,8 @@ describe('a run whose messages are delayed or lost', () => {
   }
 
   it('keeps an outcome that its queue accepted before the deadline', () => {
-    put('a', { pattern: '@manually', deadline_ms: 10_000, dead_letter: 'dead' })
+    put('a', { pattern: '@manually', deadline_ms: 10_000 })
+    putQueue({ dead_letter: 'dead' })
     trigger()
     fixture.scheduler.isReachable = false
     expect(fixture.report('w', 'complete', fixture.take('w')!)).toBe('ok')
@@ -290,19 +295,41 @@ describe('a run whose messages are delayed or lost', () => {
     expect(runsOf('a').filter((run) => !run.endsWith('cancelled'))).toEqual(['100 available'])
   })
 
-  it.each(['offered', 'leased'])('starts again if its queue loses it after it was %s', (step) => {
+  it('fails if its queue loses the job, which may have run', () => {
     put('a', { pattern: '@manually' })
     const { length } = fixture.jobs.events
     trigger()
-    if (step === 'leased') fixture.take('w')
     fixture.jobs.events.length = length
     fixture.restart([fixture.jobs])
-    expect(fixture.take('w')).toBeUndefined()
-    fixture.pass(60 * MINUTE)
-    expect(fixture.take('w')).toMatchObject({ attempt: 1 })
+    fixture.pass(61 * MINUTE)
+    expect([runsOf('a'), fixture.take('w')]).toEqual([['0 failed'], undefined])
   })
 
-  it('keeps its lease through the hourly recall, and gets no history record from it', () => {
+  it.each(['jobs', 'scheduler'] as const)('has one job if the messages to the %s are lost', (receiver) => {
+    put('a', { pattern: '@manually' })
+    fixture[receiver].isReachable = false
+    trigger()
+    fixture[receiver].inbox.length = 0
+    reconnect()
+    fixture.pass(61 * MINUTE)
+    fixture.scheduler.isReachable = false
+    fixture.report('w', 'complete', fixture.take('w')!)
+    fixture.scheduler.inbox.length = 0
+    reconnect()
+    fixture.pass(61 * MINUTE)
+    expect([runsOf('a'), fixture.take('w')]).toEqual([['0 completed'], undefined])
+  })
+
+  it('has one job if its message is repeated', () => {
+    put('a', { pattern: '@manually', overlap: 'allow_all' })
+    fixture.jobs.isReachable = false
+    trigger()
+    fixture.jobs.inbox.push(...Array(15).fill(fixture.jobs.inbox[0]))
+    reconnect()
+    expect([fixture.take('w')?.attempt, fixture.take('w')]).toEqual([1, undefined])
+  })
+
+  it('keeps its lease through the hourly check, and gets no history record from it', () => {
     put('a', { pattern: '@manually' })
     trigger()
     fixture.pass(90 * MINUTE)
@@ -312,7 +339,7 @@ describe('a run whose messages are delayed or lost', () => {
     expect(fixture.history.map(({ state }) => state)).toEqual(['available', 'running', 'completed'])
   })
 
-  it('ignores reports on an offer of a deleted schedule with the same name', () => {
+  it('ignores reports on a job of a deleted schedule with the same name', () => {
     put('a')
     fixture.pass(MINUTE)
     fixture.scheduler.isReachable = false
@@ -329,7 +356,7 @@ describe('a run whose messages are delayed or lost', () => {
     put('a', { pattern: '@manually' })
     fixture.context = { isBlocked: () => true }
     trigger()
-    expect(runsOf('a')).toEqual(['0 retrying'])
+    expect(runsOf('a')).toEqual(['0 blocked'])
     fixture.context = {}
     fixture.pass(1_000)
     expect(fixture.take('w')).toMatchObject({ attempt: 1 })
@@ -337,7 +364,7 @@ describe('a run whose messages are delayed or lost', () => {
 })
 
 it('requests smaller digests if the reports could exceed a batch', () => {
-  put('a', { pattern: '@manually', overlap: 'allow_all', target: { worker: 'w', value: '1'.repeat(90_000) } })
+  put('a', { pattern: '@manually', overlap: 'allow_all', target: { queue: 'w', value: '1'.repeat(90_000) } })
   fixture.scheduler.isReachable = false
   for (let count = 0; count < 30; count++) {
     fixture.execute({ kind: 'trigger', id: 'a' })
@@ -358,50 +385,30 @@ describe('a run that is queued when the target changes', () => {
     fixture.execute({ kind: 'trigger', id: 'a' })
   })
 
-  it.each(['never leased', 'requeued'])('goes only to the new worker group if it was %s', (history) => {
-    if (history === 'requeued') fixture.take('w')
-    put('a', { ...manual, target: { worker: 'payroll', value: 'private' } })
-    if (history === 'requeued') withdraw('w')
-    fixture.pass(0)
-    expect(fixture.take('w')).toBeUndefined()
-    fixture.pass(1_000)
-    expect(fixture.take('w')).toBeUndefined()
-    expect(fixture.take('payroll')).toMatchObject({ attempt: 1, payload: { text: '\nprivate' } })
-  })
-
-  it('has the old payload if a worker of the old queue leases it before the recall arrives', () => {
-    put('a', { ...manual, target: { worker: 'payroll', value: 'private' } })
-    expect(fixture.take('w')).toMatchObject({ payload: { text: '\na' } })
+  it('keeps its job, and only buffered runs get the new target', () => {
+    fixture.execute({ kind: 'trigger', id: 'a' })
+    put('a', { ...manual, target: { queue: 'payroll', value: 'private' } })
     fixture.pass(1_000)
     expect(fixture.take('payroll')).toBeUndefined()
+    const job = fixture.take('w')!
+    expect(job.payload.text).toMatch(/\na$/)
+    fixture.report('w', 'complete', job)
+    expect(fixture.take('w')).toBeUndefined()
+    expect(fixture.take('payroll')!.payload.text).toMatch(/\nprivate$/)
   })
-
-  it.each(['retrying', 'fail', 'release', 'expire'] as const)(
-    'reaches a webhook after a lease: %s',
-    (end) => {
-      fixture.execute({ kind: 'trigger', id: 'a' })
-      const run = fixture.take('w')!
-      if (end === 'retrying') fixture.report('w', 'fail', run)
-      put('a', { ...manual, target: { webhook: 'shop' } })
-      if (end === 'fail' || end === 'release') fixture.report('w', end, run)
-      fixture.restart()
-      fixture.pass(MINUTE)
-      expect(runsOf('a')).toEqual(['0 completed', '0 completed'])
-      expect(fixture.fired).toHaveLength(2)
-    },
-  )
 
   it.each([{ topic: 'jobs' }, { webhook: 'shop' }])('is written once to %j, if its owner may', (target) => {
     for (let count = 0; count < 2; count++) fixture.execute({ kind: 'trigger', id: 'a' })
     put('a', { ...manual, target })
     fixture.context = { denialOf: () => 'denied' }
+    fixture.report('w', 'complete', fixture.take('w')!)
     fixture.pass(5_000)
     expect(fixture.take('w')).toBeUndefined()
     expect(fixture.fired).toEqual([])
     fixture.context = {}
     fixture.pass(1_000)
     expect(runsOf('a')).toEqual(['0 completed', '0 completed', '0 completed'])
-    expect(fixture.fired).toHaveLength(3)
+    expect(fixture.fired).toHaveLength(2)
   })
 })
 
@@ -409,7 +416,7 @@ it('starts runs although another queue of the same owner has no workers', () => 
   const memory = limitedMemory(50_000, 100, 80)
   fixture = new SchedulerFixture(NOON, { scheduler: memory })
   put('a', { pattern: '@manually' })
-  put('b', { overlap: 'allow_all', target: { worker: 'idle' } })
+  put('b', { overlap: 'allow_all', target: { queue: 'idle' } })
   fixture.pass(100 * MINUTE)
   expect(fixture.execute({ kind: 'trigger', id: 'a' }).kind).toBe('triggered')
   put('b')

@@ -31,9 +31,9 @@ describe('run history', () => {
     expect(publishedStates(fixture)).toEqual(Array(4).fill('a completed'))
   })
 
-  it('publishes each state change of a worker run, but not lease renewals', () => {
+  it('publishes each state change of a queue run, but not lease renewals', () => {
     const fixture = new SchedulerFixture(NOON)
-    fixture.put('a', { pattern: '@manually', target: { worker: 'w' }, retry: { attempts: 2 } })
+    fixture.put('a', { pattern: '@manually', target: { queue: 'w', retry: { attempts: 2 } } })
     fixture.execute({ kind: 'trigger', id: 'a' })
     const first = fixture.take('w')!
     fixture.report('w', 'renew', first)
@@ -41,12 +41,12 @@ describe('run history', () => {
     expect(publishedStates(fixture)).toEqual(['a available', 'a running', 'a retrying'])
     fixture.pass(MINUTE)
     fixture.report('w', 'complete', fixture.take('w')!)
-    expect(publishedStates(fixture)).toEqual(['a available', 'a running', 'a completed'])
+    expect(publishedStates(fixture)).toEqual(['a running', 'a completed'])
   })
 
   it('publishes a cancellation when the schedule is deleted', () => {
     const fixture = new SchedulerFixture(NOON)
-    fixture.put('a', { target: { worker: 'w' } })
+    fixture.put('a', { target: { queue: 'w' } })
     fixture.pass(MINUTE)
     fixture.execute({ kind: 'delete', id: 'a' })
     expect(publishedStates(fixture)).toEqual(['a available', 'a cancelled'])
@@ -54,7 +54,7 @@ describe('run history', () => {
 
   it('keeps entries in order if the history topic is created while some are pending', () => {
     const fixture = new SchedulerFixture(NOON)
-    fixture.put('a', { pattern: '@manually', target: { worker: 'w' } })
+    fixture.put('a', { pattern: '@manually', target: { queue: 'w' } })
     fixture.hasTopic = false
     fixture.execute({ kind: 'trigger', id: 'a' })
     fixture.hasTopic = true
@@ -70,9 +70,9 @@ describe('run history', () => {
 })
 
 describe('a run whose target topic is deleted before its record is written', () => {
-  it('is published as failed and dead-lettered', () => {
+  it('is published as failed', () => {
     const fixture = new SchedulerFixture(NOON)
-    fixture.put('a', { dead_letter: 'dead' })
+    fixture.put('a', {})
     fixture.pass(MINUTE)
     fixture.hasTopic = false
     expect(fixture.bounceEffects()).toEqual(['__runs'])
@@ -80,7 +80,7 @@ describe('a run whose target topic is deleted before its record is written', () 
     expect(fixture.history.at(-1)).toMatchObject({ state: 'failed', error, attempt: 1 })
     const listed = fixture.query({ kind: 'runs', schedule: 'a', state: 'failed', after: '', limit: 10 })
     expect(listed).toMatchObject({ runs: [{ run: { id: 'a@2026-12-24T12:01:00.000Z' } }] })
-    expect(fixture.bounceEffects()).toEqual(['dead', '__runs'])
+    expect(fixture.bounceEffects()).toEqual(['__runs'])
   })
 
   it('is published as failed even if its schedule was deleted', () => {
@@ -138,8 +138,8 @@ describe('run history on a broker', () => {
   })
 
   it('recreates a deleted dead-letter topic when a run fails', async () => {
-    await request('PUT', 'queues/w', {})
-    const definition = { target: { worker: 'w' }, retry: { attempts: 1 }, dead_letter: 'dead' }
+    await request('PUT', 'queues/w', { dead_letter: 'dead' })
+    const definition = { target: { queue: 'w', retry: { attempts: 1 } } }
     await request('PUT', 'schedules/report', { pattern: '@manually', ...definition })
     await request('POST', 'schedules/report/trigger')
     const { jobs } = (await request('POST', 'queues/w/take', { wait_ms: 10_000 })) as {

@@ -7,14 +7,13 @@ import type {
   ServiceContext,
 } from '../../../../state-machine/service/service-machine.ts'
 import { calendarMsOf } from '../../../../state-machine/state-machine.ts'
-import { deadLetterEffect, topicEffect } from '../../../jobs/state/topic-effects.ts'
+import { topicEffect } from '../../../jobs/state/topic-effects.ts'
 import type { NamedSchedule } from '../../definition.ts'
 import { scheduleOwnerPermissions } from '../../permissions.ts'
 import type { ScheduleState } from '../commands.ts'
 import type { DependencyChecker } from '../dag/dependency-checker.ts'
 import type { StoredSchedule } from '../schedules/schedule-store.ts'
-import { runDeadLetter, runRecord } from './run-record.ts'
-import type { WorkerRun } from './run-store.ts'
+import { runRecord } from './run-record.ts'
 
 /** Stands in for a run when a schedule's target is only checked. */
 const PROBE_RUN = { id: '', scheduledMs: 0, firedMs: 0 }
@@ -53,35 +52,15 @@ export function runEffect(
   return isBlocked ? OUTBOX_FULL_REASON : effect
 }
 
-/** Returns why a schedule cannot write to its target topic or dead-letter topic, or null if it can. */
-export function checkTargetTopics(
+/** Returns why a schedule cannot write to its target topic, or null if it can. */
+export function checkTargetTopic(
   { id, definition, owner }: NamedSchedule,
   context: ServiceContext,
 ): string | null {
-  const { target, dead_letter: deadLetterTopic } = definition
-  const record = runRecord(target, id, PROBE_RUN)
-  const effect = target.topic === undefined ? null : topicEffect(target.topic, record, owner, context)
-  if (typeof effect === 'string') return effect
-  if (deadLetterTopic === undefined) return null
-  // A dead letter always has a key.
-  const routed = topicEffect(deadLetterTopic, { ...record, key: Buffer.from(id) }, owner, context)
-  return typeof routed === 'string' ? routed : null
-}
-
-/**
- * Returns the effect (outbox entry) that dead-letters a permanently failed run, or null if the schedule has
- * no dead-letter topic. The record waits in the outbox while the topic is missing or access is denied.
- */
-export function runDeadLetterEffect(
-  { definition: { dead_letter: topic, target }, owner }: NamedSchedule,
-  run: WorkerRun,
-  context: ServiceContext,
-): Effect | null {
-  if (topic === undefined) return null
-  // A failure cannot be postponed, so a full outbox gets the dead letter without its payload. The schedule
-  // still has that payload.
-  const record = runDeadLetter(context.isOutboxFull(owner?.name) ? {} : target, run)
-  return deadLetterEffect(topic, record, owner, context)
+  const { target } = definition
+  if (target.topic === undefined) return null
+  const effect = topicEffect(target.topic, runRecord(target, id, PROBE_RUN), owner, context)
+  return typeof effect === 'string' ? effect : null
 }
 
 /** Returns a schedule together with the reason, if any, why its runs are blocked. */
@@ -97,25 +76,14 @@ export function describeSchedule(
   return {
     schedule,
     blockedReason: isDue
-      ? (checkTargetTopics(schedule, context) ?? outboxBlockedReason(schedule, context))
+      ? (checkTargetTopic(schedule, context) ?? outboxBlockedReason(schedule, context))
       : (dependencyChecker?.blockedReason(schedule, context) ?? null),
   }
 }
 
-/**
- * Returns whether a schedule's new runs must wait because the outbox has no capacity for their dead letters.
- */
-export function isDeadLetterOutboxFull(
-  { definition, owner }: NamedSchedule,
-  context: ServiceContext,
-): boolean {
-  return definition.dead_letter !== undefined && context.isOutboxFull(owner?.name)
-}
-
 function outboxBlockedReason(named: NamedSchedule, context: ServiceContext): string | null {
   const { target } = named.definition
-  if (isDeadLetterOutboxFull(named, context)) return OUTBOX_FULL_REASON
-  if (target.worker !== undefined) return null
+  if (target.queue !== undefined) return null
   const effect = runEffect(named, runRecord(target, named.id, PROBE_RUN), context)
   return effect === OUTBOX_FULL_REASON ? OUTBOX_FULL_REASON : null
 }

@@ -6,9 +6,8 @@ import {
 } from '../../../../model/formats/scheduled-webhook-records.ts'
 import { textHeader } from '../../../../protocol/record-fields.ts'
 import type { EffectRecord } from '../../../../state-machine/service/service-machine.ts'
-import { ERROR_HEADER } from '../../../jobs/state/topic-effects.ts'
 import type { ScheduleTarget } from '../../definition.ts'
-import { type FiredRun, scheduleIdOfRun, type WorkerRun } from './run-store.ts'
+import type { FiredRun } from './run-store.ts'
 
 /**
  * Returns the ID of a run. It is derived from the schedule name and the scheduled time, so each time has
@@ -46,7 +45,6 @@ export function runRecord(
   { key = null, value = null, headers: customHeaders, webhook }: ScheduleTarget,
   scheduleId: string,
   { id, scheduledMs, firedMs }: FiredRun,
-  extraHeaders: Readonly<Record<string, string>> = {},
   formatTime = formatRunTime,
 ): EffectRecord {
   const headers = [
@@ -60,7 +58,6 @@ export function runRecord(
       textHeader(WEBHOOK_ID_HEADER, webhookMessageId(id)),
       textHeader(WEBHOOK_ENDPOINT_HEADER, webhook),
     )
-  for (const name in extraHeaders) headers.push(textHeader(name, extraHeaders[name]!))
   const custom = Object.entries(customHeaders ?? {})
     .filter(([name]) => !headers.some((header) => header.key === name))
     .map(([name, text]) => textHeader(name, text))
@@ -77,24 +74,6 @@ export function runRecord(
  */
 function webhookMessageId(runId: string): string {
   return runId.replaceAll('.', '~')
-}
-
-/**
- * Builds the dead letter for a permanently failed run. The error message goes in the header that Kafka
- * Connect uses.
- */
-export function runDeadLetter(target: ScheduleTarget, run: WorkerRun): EffectRecord {
-  const { attempt, error } = run.work
-  const schedule = scheduleIdOfRun(run.id)
-  return runRecord({ ...target, key: schedule }, schedule, run, {
-    'run-attempts': String(attempt),
-    [ERROR_HEADER]: error ?? '',
-  })
-}
-
-/** Returns whether a scheduler record is the dead letter of a failed run. */
-export function isDeadLetter({ headers = [] }: EffectRecord): boolean {
-  return headers.at(-1)?.key === ERROR_HEADER
 }
 
 /** Returns whether a scheduler record is addressed to a webhook. */

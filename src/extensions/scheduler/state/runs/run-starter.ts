@@ -21,7 +21,7 @@ import {
   withPendingRun,
 } from '../schedules/schedule-store.ts'
 import type { RunDispatcher } from './run-dispatcher.ts'
-import { isDeadLetterOutboxFull, OUTBOX_FULL_REASON, runEffect, scheduleDenialReason } from './run-output.ts'
+import { runEffect, scheduleDenialReason } from './run-output.ts'
 import { runIdOf, runRecord } from './run-record.ts'
 import { isActiveRun, type Run, scheduleIdOfRun } from './run-store.ts'
 
@@ -144,12 +144,11 @@ export class RunStarter {
     const denial = scheduleDenialReason(stored, context.denialOf)
     if (denial !== null) return denial
     const { target } = stored.definition
-    if (target.worker !== undefined) {
-      if (isDeadLetterOutboxFull(stored, context)) return OUTBOX_FULL_REASON
+    if (target.queue !== undefined) {
       const decision = this.#dispatcher.startRun(stored, run, context, overlap)
       return decision === null ? null : this.withNotifications(decision)
     }
-    const effect = runEffect(stored, runRecord(target, stored.id, run, {}, this.#stores.formatTime), context)
+    const effect = runEffect(stored, runRecord(target, stored.id, run, this.#stores.formatTime), context)
     if (typeof effect === 'string') return effect
     const event = { kind: 'run-updated', schedule: stored.id, run: { ...run, state: 'completed' } } as const
     return { events: [this.#markForNotification(event)], effects: [effect] }
@@ -188,9 +187,9 @@ export class RunStarter {
     return { ...rest, events: [event, ...events] }
   }
 
-  /** If the event finishes a run, marks the run so that dependent schedules are notified. */
+  /** If the event finishes a run for the first time, marks the run so that dependent schedules are notified. */
   #markForNotification(event: SchedulerEvent): SchedulerEvent {
-    if (event.kind !== 'run-updated' || isActiveRun(event.run)) return event
+    if (event.kind !== 'run-updated' || event.run.work?.isReopened || isActiveRun(event.run)) return event
     if (!this.#stores.schedules.dependents.has(event.schedule)) return event
     return { ...event, run: { ...event.run, lastNotified: '' } }
   }

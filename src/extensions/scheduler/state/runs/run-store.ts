@@ -1,14 +1,16 @@
 import { sumBy } from '../../../../base/collections.ts'
 import { StateMap } from '../../../../state-machine/state-map.ts'
 import type { NamedTimers } from '../../../../state-machine/timers/named-timers.ts'
+import type { RunStop } from '../../../jobs/run-messages.ts'
 
 /**
- * The states of a schedule run. A run that only writes a record is `completed` immediately. A run that a
- * worker executes is `buffered` while it waits for earlier runs, then `available`, `running` and possibly
- * `retrying`. It ends as `completed`, `failed` or `cancelled`.
+ * The states of a schedule run. A run that only writes a record is `completed` immediately. A run for a
+ * queue is `buffered` while it waits for earlier runs, and `blocked` while it cannot enqueue its job. The other
+ * states follow the job.
  */
 export const RUN_STATES = [
   'buffered',
+  'blocked',
   'available',
   'running',
   'retrying',
@@ -34,55 +36,45 @@ export interface Run extends FiredRun {
    * notified, initially empty.
    */
   readonly lastNotified?: string
-  /** Set if a worker executes the run, or if the run's record could not be written. */
+  /** Set if the run targets a queue, or if the run's record could not be written. */
   readonly work?: WorkState
 }
 
-/** The state of the attempts at a run that a worker executes. */
+/** The scheduler's knowledge of a run's job. `jobId`, `owner` and `attempt` are copied from the queue's reports. */
 interface WorkState {
-  /** The queue to which the run was last offered. */
-  readonly worker: string
-  /** Identifies the attempt that the queue holds. Null unless the run is `available` or `running`. */
-  readonly offerId: string | null
-  /** The memory that is reserved for the queue's copy of the run, until the run ends. */
-  readonly offerBytes: number
-  /** The worker that holds, or last held, the lease. */
+  readonly queue: string | null
+  /** See `newRunKey`. Null unless a report can follow. A failed job keeps it, because an operator can retry the job. */
+  readonly key: string | null
+  readonly jobId: string | null
   readonly owner: string
-  readonly priority: number
-  /** The number of attempts started so far. */
   readonly attempt: number
-  /** The number of lost leases that used no attempt. */
-  readonly stallCount?: number
-  /** The duration of the latest snooze. */
-  readonly delayMs?: number
-  /** Whether the worker has been signalled to stop. */
-  readonly isCancelled: boolean
-  /** Whether the queue has been asked to end the attempt at once. No other attempt follows. */
-  readonly isRevoked?: boolean
+  /** The strongest request so far to stop the job. */
+  readonly stop: RunStop | null
+  /** Set if an operator has retried the job after the run ended. */
+  readonly isReopened?: true
   readonly deadlineMs: number | null
-  /** When the next attempt is offered, or the current offer is recalled. */
+  /** When to check the job, or to try again to enqueue it. */
   readonly retryMs: number | null
   readonly endedMs: number | null
   readonly error: string | null
 }
 
-/** The state of a run that has never been offered. */
+/** The state of a run before it has a job. */
 export const INITIAL_WORK_STATE = {
-  worker: '',
-  priority: 0,
-  attempt: 0,
-  offerId: null,
-  offerBytes: 0,
+  queue: null,
+  key: null,
+  jobId: null,
   owner: '',
-  isCancelled: false,
+  attempt: 0,
+  stop: null,
   deadlineMs: null,
   retryMs: null,
   endedMs: null,
   error: null,
 }
 
-/** A schedule run that a worker executes. */
-export type WorkerRun = Run & { readonly work: WorkState }
+/** A schedule run that targets a queue. */
+export type QueueRun = Run & { readonly work: WorkState }
 
 /** The log events that change schedule runs. */
 export type RunEvent =
@@ -105,7 +97,7 @@ interface RunList {
   readonly latestMs: number
   /** The number of runs that must not be evicted. See `isPinned`. */
   readonly pinnedCount: number
-  /** The memory used by the worker runs in `runs`. */
+  /** The memory used by the queue runs in `runs`. */
   readonly byteLength: number
 }
 
@@ -115,17 +107,20 @@ const EMPTY_RUN_LIST: RunList = createRunList([])
 export class RunStore {
   readonly #timers: NamedTimers
   readonly #runs = new StateMap<string, RunList>()
+  readonly #byKey = new Map<string, QueueRun>()
   /** The pending timer of each run, by run ID. */
   readonly #timerIds = new Map<string, number>()
   /** The latest `DecisionContext.leadMs`. It converts retry times and deadlines to the time of the timers. */
   leadMs = 0
+  /** The number of runs in the state `blocked`. */
+  blockedCount = 0
 
   constructor(timers: NamedTimers) {
     this.#timers = timers
   }
 
   /**
-   * Returns the memory used by a schedule's worker runs. Other runs are included in the schedule's fixed
+   * Returns the memory used by a schedule's queue runs. Other runs are included in the schedule's fixed
    * overhead.
    */
   bytesOf(schedule: string): number {
@@ -151,25 +146,24 @@ export class RunStore {
     return list.runs[indexIn(list, run)]
   }
 
-  /** Returns the run with this ID, or undefined if it does not exist or has no `work`. */
-  getWorkerRun(id: string): WorkerRun | undefined {
-    const run = this.get(id)
-    return run?.work === undefined ? undefined : (run as WorkerRun)
+  /** Returns the run that a queue's report refers to. */
+  withKey(key: string): QueueRun | undefined {
+    return this.#byKey.get(key)
   }
 
   apply(event: RunEvent): void {
     const { schedule } = event
     const list = this.#listOf(schedule)
     if (event.kind === 'runs') {
-      for (const run of list.runs) this.#updateTimer(run, null)
-      for (const run of event.runs) this.#updateTimer(null, run)
+      for (const run of list.runs) this.#updateIndexes(run, null)
+      for (const run of event.runs) this.#updateIndexes(null, run)
       this.#runs.set(schedule, createRunList(event.runs))
       return
     }
     const { run } = event
     const index = indexIn(list, run)
     const before = list.runs[index] ?? null
-    this.#updateTimer(before, run)
+    this.#updateIndexes(before, run)
     this.#runs.set(schedule, {
       runs: index < 0 ? [...list.runs, run] : list.runs.with(index, run),
       latestMs: Math.max(list.latestMs, run.scheduledMs),
@@ -179,12 +173,12 @@ export class RunStore {
     this.#evictFinished(schedule)
   }
 
-  /** Makes a schedule's available runs due for a recall, so that they are offered again with a new definition. */
-  recallAvailable(schedule: string): void {
-    for (const run of this.runsOf(schedule)) {
-      if (run.state !== 'available') continue
-      const work = { ...run.work!, retryMs: run.firedMs }
-      this.apply({ kind: 'run-updated', schedule, run: { ...run, work } })
+  /** Makes the unfinished runs of a deleted queue due for a check. They may be too many to end in one commit. */
+  checkJobsIn(queue: string): void {
+    for (const run of [...this.#byKey.values()]) {
+      if (run.work.queue !== queue || !isSent(run)) continue
+      const work = { ...run.work, retryMs: 0 }
+      this.apply({ kind: 'run-updated', schedule: scheduleIdOfRun(run.id), run: { ...run, work } })
     }
   }
 
@@ -196,13 +190,14 @@ export class RunStore {
     if (surplus <= 0) return
     const retained =
       pinnedCount === 0 ? runs.slice(surplus) : runs.filter((run) => isPinned(run) || --surplus < 0)
+    if (list.byteLength > 0) for (const run of runs) if (!retained.includes(run)) this.#updateIndexes(run, null)
     const byteLength = list.byteLength === 0 ? 0 : sumBy(retained, runBytes)
     this.#runs.set(schedule, { ...list, runs: retained, byteLength })
   }
 
   /** Removes the runs of a deleted schedule. */
   deleteRunsOf(schedule: string): void {
-    for (const run of this.runsOf(schedule)) this.#updateTimer(run, null)
+    for (const run of this.runsOf(schedule)) this.#updateIndexes(run, null)
     this.#runs.delete(schedule)
   }
 
@@ -210,9 +205,12 @@ export class RunStore {
     for (const [schedule, { runs }] of this.#runs.checkpointEntries()) yield { kind: 'runs', schedule, runs }
   }
 
-  /** Updates the timer of a changed run. `before` is null for a new run, and `after` for a removed run. */
-  #updateTimer(before: Run | null, after: Run | null): void {
+  /** Updates the timer and key of a changed run. `before` is null for a new run, and `after` for a removed run. */
+  #updateIndexes(before: Run | null, after: Run | null): void {
     if (needsNoTimer(before) && needsNoTimer(after)) return
+    this.blockedCount += Number(after?.state === 'blocked') - Number(before?.state === 'blocked')
+    if (before?.work?.key && before.work.key !== after?.work?.key) this.#byKey.delete(before.work.key)
+    if (after?.work?.key) this.#byKey.set(after.work.key, after as QueueRun)
     const [oldMs, wakeMs] = [before, after].map((run) => (run ? runWakeTimeMs(run) : null))
     if (oldMs !== wakeMs) this.#setTimer((after ?? before)!.id, wakeMs ?? null)
   }
@@ -231,25 +229,25 @@ export class RunStore {
   }
 }
 
-/** Returns the estimated memory of a worker run including its timers, or 0 for any other run. */
+/** Returns the estimated memory of a queue run including its timers, or 0 for any other run. */
 export function runBytes({ id, work }: Run): number {
   if (work === undefined) return 0
-  const offerBytes = work.endedMs === null ? work.offerBytes : 0
-  return 700 + 2 * (id.length + work.owner.length + (work.error?.length ?? 0)) + offerBytes
+  const textLength = id.length + work.owner.length + (work.error?.length ?? 0)
+  return (work.endedMs === null ? 1_200 : work.key === null ? 700 : 850) + 2 * textLength
 }
 
 /** Returns whether a run is unfinished. */
-export function isActiveRun(run: Run): run is WorkerRun {
+export function isActiveRun(run: Run): run is QueueRun {
   return run.work !== undefined && run.work.endedMs === null
 }
 
-/** Returns whether a run's queue holds an attempt at it. */
-export function isOffered({ work }: Run): boolean {
-  return work !== undefined && work.offerId !== null
+/** Returns whether a run is unfinished, and its job is in the queue or on the way there. */
+export function isSent(run: Run): boolean {
+  return isActiveRun(run) && run.work.key !== null
 }
 
 /**
- * Returns when a run's timer must fire, for a retry, a recall, its deadline or notifying dependent schedules.
+ * Returns when a run's timer must fire, for a retry, a check, its deadline or notifying dependent schedules.
  * Returns null if it needs no timer.
  */
 export function runWakeTimeMs({ work, lastNotified }: Run): number | null {

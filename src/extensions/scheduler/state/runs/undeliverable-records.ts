@@ -8,17 +8,16 @@ import {
   type ServiceContext,
 } from '../../../../state-machine/service/service-machine.ts'
 import { isRunMessage } from '../../../jobs/run-messages.ts'
-import { rerouteDeadLetter, topicEffect } from '../../../jobs/state/topic-effects.ts'
+import { topicEffect } from '../../../jobs/state/topic-effects.ts'
 import type { SchedulerDecision } from '../commands.ts'
 import type { SchedulerStores } from '../scheduler-stores.ts'
 import { isRunHistoryRecord } from './run-history.ts'
-import { runDeadLetterEffect } from './run-output.ts'
-import { isDeadLetter, isWebhookCall, parseRunRecord } from './run-record.ts'
-import { INITIAL_WORK_STATE, scheduleIdOfRun, type WorkerRun } from './run-store.ts'
+import { isWebhookCall, parseRunRecord } from './run-record.ts'
+import { INITIAL_WORK_STATE, scheduleIdOfRun, type QueueRun } from './run-store.ts'
 
 /**
  * Handles a scheduler record whose topic was deleted before the record was written. Reroutes the record if a
- * topic with that name exists now. Otherwise it creates an internal or dead-letter topic, or fails the run.
+ * topic with that name exists now. Otherwise it creates an internal topic, or fails the run.
  */
 export function handleUndeliverableRecord(
   record: EffectRecord,
@@ -31,22 +30,16 @@ export function handleUndeliverableRecord(
   const run = parseRunRecord(record)
   const schedule = scheduleIdOfRun(run.id)
   const stored = stores.schedules.get(schedule)
-  const { target, dead_letter: deadLetterTopic } = stored?.definition ?? { target: {} }
-  if (isDeadLetter(record)) return rerouteDeadLetter(deadLetterTopic, record, stored?.owner, context)
+  const topic = stored?.definition.target.topic
   const effect =
-    target.topic === undefined
+    topic === undefined
       ? 'the target topic was deleted'
-      : topicEffect(target.topic, record, stored?.owner, context)
+      : topicEffect(topic, record, stored?.owner, context)
   if (typeof effect === 'object') return { events: [], effects: [effect] }
   const error = `failed to write the schedule run's record: ${effect}`
   const work = { ...INITIAL_WORK_STATE, attempt: 1, endedMs: context.wallMs, error }
   // Dependent schedules already treat this run as finished, and are not notified again.
-  const failed: WorkerRun = { ...stores.runs.get(run.id), ...run, state: 'failed', work }
+  const failed: QueueRun = { ...stores.runs.get(run.id), ...run, state: 'failed', work }
   if (stored === undefined) return stores.history.recordRuns([{ schedule, run: failed }], NO_CHANGE, context)
-  const deadLetter = runDeadLetterEffect(stored, failed, context)
-  const decision: SchedulerDecision = {
-    events: [{ kind: 'run-updated', schedule, run: failed }],
-    effects: deadLetter === null ? [] : [deadLetter],
-  }
-  return stores.history.recordTransitions(decision, context)
+  return stores.history.recordTransitions({ events: [{ kind: 'run-updated', schedule, run: failed }] }, context)
 }

@@ -59,7 +59,7 @@ it('applies an explicit misfire policy to a time that has long passed', () => {
 })
 
 it('a run counts as failed once, after its last attempt', () => {
-  fixture.put('a', { pattern: at(NOON), target: { worker: 'w' }, retry: { attempts: 2, stalls: 0 } })
+  fixture.put('a', { pattern: at(NOON), target: { queue: 'w', retry: { attempts: 2, stalls: 0 } } })
   fixture.pass(0)
   fixture.take('w')
   fixture.pass(1.5 * MINUTE)

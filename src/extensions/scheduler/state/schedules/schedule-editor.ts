@@ -12,8 +12,8 @@ import {
   scheduleNotFound,
 } from '../commands.ts'
 import { validateDependencyGraph } from '../dag/dependencies.ts'
-import { revokeOffers } from '../runs/run-dispatcher.ts'
-import { checkTargetTopics, describeSchedule, scheduleDenialReason } from '../runs/run-output.ts'
+import { terminateJobs } from '../runs/run-dispatcher.ts'
+import { checkTargetTopic, describeSchedule, scheduleDenialReason } from '../runs/run-output.ts'
 import { formatRunTime, runIdOf } from '../runs/run-record.ts'
 import type { RunStarter } from '../runs/run-starter.ts'
 import type { SchedulerStores } from '../scheduler-stores.ts'
@@ -59,7 +59,7 @@ export class ScheduleEditor {
         const reply = { kind: 'schedule', state: describeSchedule(existing, context) } as const
         return {
           ...replyWith(requestId, reply, [{ kind: 'schedule-deleted', id: existing.id }]),
-          effects: revokeOffers(existing, this.#stores.runs.runsOf(existing.id), context),
+          effects: terminateJobs(existing, this.#stores.runs.runsOf(existing.id), context),
         }
       }
       case 'trigger':
@@ -87,7 +87,7 @@ export class ScheduleEditor {
       if (error !== null) return replyWith(requestId, { kind: 'version-conflict', error })
       // The route has authorized the owner. If this broker's ACLs lag behind, the schedule starts paused.
       const targetError =
-        scheduleDenialReason(named, context.denialOf) === null ? checkTargetTopics(named, context) : null
+        scheduleDenialReason(named, context.denialOf) === null ? checkTargetTopic(named, context) : null
       if (targetError !== null)
         return reject(requestId, 'invalid-target', `schedule ${named.id}: ${targetError}`)
       const stored = this.#toStoredSchedule(named, existing, context)

@@ -32,17 +32,17 @@ export function querySchedules(
     if (query.only === 'linked')
       return item.definition.depends_on !== undefined || stores.schedules.dependents.has(item.id)
     if (query.only === undefined) return true
-    return item.definition.target.worker !== undefined || isFailing(describe(stores, item, context))
+    return item.definition.target.queue !== undefined || isFailing(describe(stores, item, context))
   })
   return { kind: 'schedules', states: found.map((item) => describe(stores, item, context)), ...position }
 }
 
 function describe(stores: SchedulerStores, schedule: StoredSchedule, context: ServiceContext): ScheduleState {
   const state = describeSchedule(schedule, context, stores.dependencyChecker)
-  const lastRun = stores.runs
-    .runsOf(schedule.id)
-    .findLast((run) => !isActiveRun(run) || run.work?.error != null)
-  return lastRun === undefined ? state : { ...state, lastRun }
+  const runs = stores.runs.runsOf(schedule.id)
+  const lastRun = runs.findLast((run) => !isActiveRun(run) || run.work?.error != null)
+  const blockedReason = state.blockedReason ?? runs.find((run) => run.state === 'blocked')?.work?.error ?? null
+  return lastRun === undefined ? state : { ...state, blockedReason, lastRun }
 }
 
 /** Returns one page of the runs that match a query. The runs of one schedule are never split across pages. */

@@ -175,7 +175,7 @@ interface Entry {
  */
 export class ScheduleStore {
   readonly #memory: MemoryPool
-  /** The memory used by worker runs, by schedule name. See `RunStore.bytesOf`. */
+  /** The memory used by queue runs, by schedule name. See `RunStore.bytesOf`. */
   readonly #runBytes = new Map<string, number>()
   readonly #timers: NamedTimers
   readonly #entries = new StateMap<string, Entry>()
@@ -205,7 +205,7 @@ export class ScheduleStore {
     return this.#entries.get(id)?.schedule
   }
 
-  /** Returns the estimated memory of a schedule without its worker runs, or 0 if it does not exist. */
+  /** Returns the estimated memory of a schedule without its queue runs, or 0 if it does not exist. */
   bytesOf(id: string): number {
     return this.#entries.get(id)?.byteLength ?? 0
   }
@@ -265,7 +265,7 @@ export class ScheduleStore {
 
   /** Runs pile up in a queue without workers, and must leave memory for the owner's other queues. */
   #runMemoryOf({ owner, definition }: NamedSchedule): MemoryAccount {
-    return this.#memory.of(owner?.name).resource(`queue ${definition.target.worker ?? ''}`)
+    return this.#memory.of(owner?.name).resource(`queue ${definition.target.queue ?? ''}`)
   }
 
   /** Charges a schedule's owner for the current size of its runs. */

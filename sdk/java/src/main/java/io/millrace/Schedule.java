@@ -47,6 +47,7 @@ public record Schedule(
   /** The state of a run. A buffered run waits for the previous run to finish. */
   public enum RunState {
     BUFFERED,
+    BLOCKED,
     AVAILABLE,
     RUNNING,
     RETRYING,

@@ -1,0 +1,29 @@
+import type { WorkerLanes } from './worker-lanes.ts'
+
+/** The maximum size of the payloads that one request leases. Any single payload is smaller. */
+export const TAKE_BYTES_MAX = 1024 * 1024
+
+/** How much more work one request may lease. */
+export class Allowance {
+  count: number
+  /** The time after which a group's rate limit allows more jobs than this request got. */
+  retryMs = Number.POSITIVE_INFINITY
+  /** Whether a payload did not fit. */
+  isFull = false
+  readonly lanes: WorkerLanes
+  #bytes = TAKE_BYTES_MAX
+
+  constructor(count: number, lanes: WorkerLanes) {
+    this.lanes = lanes
+    this.count = count
+  }
+
+  /** Deducts one payload, or returns false if it does not fit. */
+  take(bytes: number): boolean {
+    this.isFull = this.count === 0 || bytes > this.#bytes
+    if (this.isFull) return false
+    this.count--
+    this.#bytes -= bytes
+    return true
+  }
+}
