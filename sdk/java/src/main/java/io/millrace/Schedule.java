@@ -51,6 +51,7 @@ public record Schedule(
   /** The state of a run. A buffered run waits for the previous run to finish. */
   public enum RunState {
     BUFFERED,
+    BLOCKED,
     AVAILABLE,
     RUNNING,
     RETRYING,
