@@ -175,7 +175,7 @@ it('runs and filters jobs by name, and shows those that no worker handles', asyn
   const worker = cli("job worker named --name a --name b --run 'echo $MILLRACE_JOB_NAME >&2; false' --count 2")
   const outputOf = (line: string) => expect.poll(async () => (await cli(line)).out, { timeout: 10_000 })
   await outputOf('job list named --name new').toMatch(/^ID +NAME +STATE +REASON .*\n\S+ +new +waiting +no-handler .*\n$/)
-  await outputOf('queue get named').toMatch(/status no-handler\n.*\n {2}unhandled 1\n/)
+  await outputOf('queue get named').toMatch(/\n {2}unhandled 1\n/)
   await cli('job enqueue named 1 --name b')
   await worker
   expect((await cli('job errors named --name b')).lines.slice(1)).toEqual([expect.stringMatching(/: b$/)])

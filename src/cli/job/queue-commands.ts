@@ -62,7 +62,6 @@ async function queueList({ io, output, http }: HttpContext, { prefix, count }: L
 
 function statusOf({ status, counts }: Queue): string {
   if (status.paused) return 'paused'
-  if (status.unhandled > 0) return 'no-handler'
   if (status.stalled) return 'stalled'
   return counts.failed > 0 ? 'failing' : 'ok'
 }
@@ -151,13 +150,14 @@ export function addQueueCommands(program: CliCommand): void {
     .option('--count <count>', 'maximum number of queues to list', parseCount, 100)
     .httpAction(queueList)
     .details(
-      'The status is the first that applies: paused, no-handler (jobs wait whose name none of the workers handles), stalled (jobs wait, but none starts), failing (the queue has failed jobs) or ok.',
+      'The status is the first that applies: paused, stalled (jobs wait, but none starts), failing (the queue has failed jobs) or ok.',
     )
     .examples('millrace queue list')
   command('get <name...>')
     .alias('show')
     .description('show the settings, status and job counts of queues')
     .httpAction(queueGet)
+    .details('"unhandled" counts the waiting jobs whose name none of the workers has a handler for.')
     .examples('millrace queue get emails')
   withLockOptions(command('pause <name...>'))
     .description('stop starting the jobs of queues; running ones continue')

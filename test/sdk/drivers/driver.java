@@ -10,6 +10,7 @@ import io.millrace.BackgroundTask;
 import io.millrace.Counters;
 import io.millrace.HeldLock;
 import io.millrace.JobFilter;
+import io.millrace.JobHandlers;
 import io.millrace.JobState;
 import io.millrace.Jobs;
 import io.millrace.LimitDefinition;
@@ -149,6 +150,9 @@ final class Driver {
       case "jobs.get" -> client.jobs().get(queue, text("job"));
       case "jobs.wait_for" -> client.jobs().waitFor(queue, text("job"), Duration.ofHours(1));
       case "jobs.cancel" -> client.jobs().cancel(queue, text("job"));
+      case "jobs.find" -> client.jobs().find(queue, text("deduplication_id")).orElse(null);
+      case "jobs.cancel_by_deduplication_id" ->
+          client.jobs().cancelByDeduplicationId(queue, text("deduplication_id"));
       case "jobs.retry" -> client.jobs().retry(queue, text("job"));
       case "jobs.promote" -> client.jobs().promote(queue, text("job"));
       case "jobs.delete" -> run(() -> client.jobs().delete(queue, text("job")));
@@ -312,7 +316,7 @@ final class Driver {
   }
 
   private JobFilter jobFilter() {
-    var filter = JobFilter.all().search(text("search"));
+    var filter = JobFilter.all().name(name).search(text("search"));
     return optional("state")
         .map(state -> JobState.valueOf(state.toUpperCase(Locale.ROOT)))
         .map(filter::state)
@@ -328,6 +332,9 @@ final class Driver {
 
   private NewJob newJob() {
     var job = NewJob.of(request.get("payload"));
+    job = optional("name").map(job::name).orElse(job);
+    job = request.has("retry") ? job.attempts(request.at("/retry/attempts").asInt()) : job;
+    job = request.has("debounce") ? job.debounce() : job;
     job = duration("delay_ms").map(job::delay).orElse(job);
     job = integer("priority").map(job::priority).orElse(job);
     job = duration("timeout_ms").map(job::timeout).orElse(job);
@@ -336,8 +343,19 @@ final class Driver {
     return optional("deduplication_id").map(job::deduplicationId).orElse(job);
   }
 
+  private JobHandlers handlers(String[] names) {
+    var handlers = JobHandlers.of(names[0], JsonNode.class, this::handle);
+    for (int index = 1; index < names.length; index++) {
+      handlers = handlers.and(names[index], JsonNode.class, this::handle);
+    }
+    return handlers;
+  }
+
   private Worker startWorker() {
-    var builder = client.jobs().worker(text("queue"), JsonNode.class, this::handle);
+    var builder =
+        request.has("names")
+            ? client.jobs().worker(text("queue"), handlers(texts("names")))
+            : client.jobs().worker(text("queue"), JsonNode.class, this::handle);
     integer("concurrency").ifPresent(builder::concurrency);
     duration("lease_ms").ifPresent(builder::lease);
     duration("stop_timeout_ms").ifPresent(builder::stopTimeout);
@@ -357,6 +375,7 @@ final class Driver {
         object()
             .put("token", job.token())
             .put("job", job.id())
+            .put("name", job.name())
             .put("attempt", job.attempt())
             .put("group", job.group().orElse(null))
             .put("schedule_id", job.scheduleId().orElse(null))

@@ -26,10 +26,10 @@ type Request = Fields<'id' | 'client' | 'target' | 'work' | 'limit' | 'attempts'
   Fields<'token' | 'username' | 'password' | `${string}_file`, string> &
   Fields<'urls' | 'topics' | 'payloads' | 'depends_on' | 'last_depends_on', string[]> &
   Fields<'tenant' | 'type' | 'topic' | 'integer' | 'idempotency_key' | 'status_topic' | 'link', string> &
-  Fields<'event_types', string[]> &
-  Fields<'endpoint_settings', object> &
+  Fields<'event_types' | 'names', string[]> &
+  Fields<'endpoint_settings' | 'retry', object> &
   Fields<'payload' | 'result', unknown> &
-  Fields<'fail_closed' | 'unserializable' | 'hangs' | 'routing', boolean> &
+  Fields<'fail_closed' | 'unserializable' | 'hangs' | 'routing' | 'debounce', boolean> &
   Fields<'match' | 'descriptor', Record<string, string>> &
   Fields<'descriptor_header', string> &
   Fields<'unit', 'domain' | 'key'> &
@@ -194,6 +194,9 @@ const OPERATIONS: Record<string, (client: Millrace, request: Request) => unknown
 
   'jobs.enqueue': ({ jobs }, request) =>
     fenced(jobs, request.fence).enqueue(request.queue, request.payload, {
+name: request.name,
+retry: request.retry,
+debounce: request.debounce,
       delayMs: request.delay_ms,
       priority: request.priority,
       deduplicationId: request.deduplication_id,
@@ -209,7 +212,9 @@ const OPERATIONS: Record<string, (client: Millrace, request: Request) => unknown
       ),
     ),
   'jobs.get': ({ jobs }, { queue, job }) => jobs.get(queue, job),
-  'jobs.list': ({ jobs }, { queue, state, search }) => all(jobs.list(queue, { state, search })),
+  'jobs.list': ({ jobs }, { queue, state, name, search }) => all(jobs.list(queue, { state, name, search })),
+'jobs.find': ({ jobs }, { queue, deduplication_id: id }) => jobs.find(queue, id),
+'jobs.cancel_by_deduplication_id': ({ jobs }, { queue, deduplication_id: id }) => jobs.cancelByDeduplicationId(queue, id),
   'jobs.wait_for': ({ jobs }, { queue, job }) => jobs.waitFor(queue, job),
   'jobs.cancel': ({ jobs }, { queue, job }) => jobs.cancel(queue, job),
   'jobs.retry': ({ jobs }, { queue, job }) => jobs.retry(queue, job),
@@ -219,7 +224,9 @@ const OPERATIONS: Record<string, (client: Millrace, request: Request) => unknown
     const { id, queue, concurrency, lease_ms: leaseMs, stop_timeout_ms: timeoutMs } = request
     const onError = (error: unknown) => emit({ id, event: 'worker-error', ...describeError(error) })
     const options = { concurrency, leaseMs, onError }
-    const worker = jobs.worker(queue, (job, signal) => runJob(request, job, signal), options)
+const handler = (job: RunningJob, signal: AbortSignal) => runJob(request, job, signal)
+const byName = request.names && Object.fromEntries(request.names.map((name) => [name, handler]))
+const worker = jobs.worker(queue, byName ?? handler, options)
     stoppers.set(id, () => void worker.stop({ timeoutMs }))
     return worker.done
   },

@@ -66,6 +66,7 @@ def start_work(id: int, options: Json, handle: HeldLock | LeasedJob, results: ob
             handle.log(options["log"])
         job = {
             "job": handle.id,
+            "name": handle.name,
             "attempt": handle.attempt,
             "payload": handle.payload,
             "schedule_id": handle.schedule_id,
@@ -230,7 +231,8 @@ async def execute(id: int, op: str, client: Any, arguments: Json) -> object:
             await call(client.close)
         case "jobs.work":
             arguments["on_error"] = lambda error: emit(id, event="worker-error", message=str(error))
-            created[id] = client.jobs.worker(handler=work, **arguments)
+            handler = dict.fromkeys(arguments.pop("names", ()), work) or work
+            created[id] = client.jobs.worker(handler=handler, **arguments)
             await call(created[id].run)
         case "locks.elect":
             created[id] = client.locks.elect(lead=work, **arguments)
@@ -252,7 +254,7 @@ async def execute(id: int, op: str, client: Any, arguments: Json) -> object:
             if "fence" in arguments:
                 calls = calls.fenced_by(handles[arguments.pop("fence")])
             result = await call(getattr(calls, method), **arguments)
-            return str(result) if isinstance(result, int) else result
+            return str(result) if type(result) is int else result
     return None
 
 

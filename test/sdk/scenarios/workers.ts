@@ -142,6 +142,37 @@ export const WORKER_SCENARIOS: Scenarios = {
     }
   },
 
+  async 'takes only the jobs whose name it has a handler for'({ client, name: queue }) {
+    await client.call('queues.set', { name: queue })
+    const unknown = await client.enqueue(queue, { name: 'new' })
+    const worker = client.start('jobs.work', { queue, names: ['mail', 'bill'] })
+    for (const name of ['bill', 'mail']) {
+      const job = await client.enqueue(queue, { name, retry: { attempts: 1 } })
+      const handler = await worker.next('started')
+      expect(handler).toMatchObject({ job: job.job, name })
+      await client.finish(handler, { throw: 'retryable' })
+      expect(await client.call('jobs.wait_for', job)).toMatchObject({ state: 'failed', attempt: 1, name })
+    }
+    expect(await client.call('jobs.list', { queue, name: 'new' })).toMatchObject([{ id: unknown.job, state: 'waiting', attempt: 0 }])
+  },
+
+  async 'debounces, finds and cancels jobs by their deduplication ID'({ client, name: queue }) {
+    await client.call('queues.set', { name: queue })
+    const key = { queue, deduplication_id: 'reminder:a&b +é' }
+    const other = await client.enqueue(queue, { delay_ms: HOUR_MS })
+    expect(await client.call('jobs.find', key)).toBeNull()
+    for (const payload of [1, 2]) await client.enqueue(queue, { ...key, payload, debounce: true })
+    const handler = await client.start('jobs.work', { queue }).next('started')
+    expect(handler.payload).toBe(2)
+    await client.enqueue(queue, { ...key, payload: 3, debounce: true, delay_ms: HOUR_MS })
+    expect(await client.call('jobs.find', key)).toMatchObject({ payload: 3, state: 'blocked', attempts: [] })
+    await client.finish(handler)
+    await client.call('jobs.wait_for', { queue, job: handler.job })
+    for (const wasCancelled of [true, false])
+      expect(await client.call('jobs.cancel_by_deduplication_id', key)).toBe(wasCancelled)
+    expect(await client.call('jobs.get', other)).toMatchObject({ state: 'delayed' })
+  },
+
   async 'runs jobs by priority, then in order'({ client, name }) {
     await client.call('queues.set', { name })
     await client.call('jobs.enqueue_many', { queue: name, payloads: ['first', 'second'] })
@@ -189,15 +220,16 @@ export const WORKER_SCENARIOS: Scenarios = {
     })
   },
 
-  async 'fails an attempt whose result is too large or not serializable'({ client, name }) {
+  async 'completes a job whose result is too large or not serializable'({ client, name }) {
     await client.call('queues.set', { name, attempts: 1 })
     const worker = client.start('jobs.work', { queue: name })
     for (const outcome of [{ result: 'x'.repeat(2_000_000) }, { unserializable: true }]) {
       const job = await client.enqueue(name)
       await client.finish(await worker.next('started'), outcome)
       expect(await client.call('jobs.wait_for', job)).toMatchObject({
-        state: 'failed',
-        error: expect.stringMatching(/result|JSON|serializ/),
+        state: 'completed',
+        attempt: 1,
+        error: expect.stringMatching(/result was dropped: .*(large|JSON|serializ)/),
       })
     }
   },

@@ -44,7 +44,7 @@ export function combineHandlers(handlers: JobHandler | JobHandlers, around: JobH
   }
 }
 
-/** Once the handler has started, it alone decides the outcome, so that a broken hook repeats no work. */
+/** A hook can replace the handler's error, but can neither suppress it nor fail work that has succeeded. */
 function withHook(handler: JobHandler, around: JobHook): JobHandler {
   return async (job, signal) => {
     let running: Promise<unknown> | undefined
@@ -58,7 +58,7 @@ function withHook(handler: JobHandler, around: JobHook): JobHandler {
       await around(job, run)
     } catch (error) {
       if (running === undefined) throw error
-      await running
+      await running.catch(() => Promise.reject(error))
       logError(`the hook failed after job ${job.id} had succeeded`, error)
     }
     running ??= Promise.reject(new TypeError("the worker's hook returned without calling run()"))

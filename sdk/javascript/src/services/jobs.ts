@@ -1,4 +1,4 @@
-import { InvalidRequestError, WaitTimeoutError } from '../errors.ts'
+import { InvalidRequestError, NotFoundError, WaitTimeoutError } from '../errors.ts'
 import type { EnqueuedJob, Job, JobSummary, ListedJob, NewJob, Retry } from '../generated/paths.ts'
 import type { RequestInput } from '../http-client.ts'
 import { backoffMs, sleep } from '../time.ts'
@@ -141,12 +141,18 @@ export class Jobs<Types extends QueueTypes<Types> = UntypedQueues> {
     return this.#transport.list('/v1/queues/{queue}/jobs', 'jobs', { path: { queue }, query: filter })
   }
 
-  /** Returns the latest job with a deduplication ID, or null. `get` adds its result and attempts. */
+  /** Returns the latest job with a deduplication ID, or null. */
   async find<Name extends keyof Types & string>(
     queue: Name,
     deduplicationId: string,
-  ): Promise<(ListedJob & { payload: Types[Name]['payload'] }) | null> {
-    for await (const job of this.list(queue, deduplicationFilter(deduplicationId))) return job
+  ): Promise<TypedJob<Types[Name]> | null> {
+    for await (const { id } of this.list(queue, deduplicationFilter(deduplicationId))) {
+      try {
+        return await this.get(queue, id)
+      } catch (error) {
+        if (!(error instanceof NotFoundError)) throw error
+      }
+    }
     return null
   }
 

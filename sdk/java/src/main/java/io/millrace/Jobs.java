@@ -98,9 +98,10 @@ public final class Jobs {
     return call.list("jobs", ListedJob.class);
   }
 
-  /** Returns the latest job with a deduplication ID. {@link #get} adds its result and attempts. */
-  public Optional<ListedJob> find(String queue, String deduplicationId) {
-    return list(queue, JobFilter.all().deduplicationId(deduplicationId)).findFirst();
+  /** Returns the latest job with a deduplication ID. */
+  public Optional<Job> find(String queue, String deduplicationId) {
+    var latest = list(queue, JobFilter.all().deduplicationId(deduplicationId)).findFirst();
+try { return latest.map(job -> get(queue, job.id())); } catch (NotFoundException deleted) { return Optional.empty(); }
   }
 
   /** Atomically cancels the unfinished jobs with a deduplication ID. Returns whether there were any. */

@@ -48,9 +48,10 @@ public record Schedule(
   public record State(
       boolean paused, Instant next, Instant last, long runs, long missed, String blockedReason) {}
 
-  /** The state of a run. A buffered run waits for the previous run to finish. */
+  /** The state of a run. A buffered run waits for the previous run to finish. A blocked run cannot enqueue its job yet. */
   public enum RunState {
     BUFFERED,
+    BLOCKED,
     BLOCKED,
     AVAILABLE,
     RUNNING,
@@ -63,12 +64,15 @@ public record Schedule(
   /**
    * One run of a schedule.
    *
+   * @param jobId the ID of the run's job in {@code queue}, or null until it is enqueued
    * @param endedAt when the run finished, or null
-   * @param error the error of the latest failed attempt, or null
+   * @param error the start of the job's last error, why the run is blocked or failed, or null
    */
   public record Run(
       String runId,
       RunState state,
+      String queue,
+      String jobId,
       int attempt,
       Instant scheduledFor,
       Instant firedAt,

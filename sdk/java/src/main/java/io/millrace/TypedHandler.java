@@ -4,6 +4,7 @@ import java.lang.System.Logger.Level;
 import java.util.List;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.FutureTask;
+import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.function.Supplier;
 
 /** A handler with the class of its payloads. */
@@ -14,14 +15,14 @@ record TypedHandler<P>(Class<P> payloadType, JobHandler<P> handler) {
     if (hook == null) {
       return handler.handle(job);
     }
-    var task = new FutureTask<>(() -> handler.handle(job));
+    var hasSucceeded = new AtomicBoolean();
+var task = new FutureTask<>(() -> { Object result = handler.handle(job); hasSucceeded.set(true); return result; });
     try {
       hook.around(job, () -> runOnce(task));
     } catch (Throwable thrown) {
-      if (!task.isDone()) {
+      if (!hasSucceeded.get()) {
         throw thrown;
       }
-      runOnce(task); // Throws if the handler has failed.
       Millrace.LOG.log(Level.WARNING, "the hook failed after job {0} had succeeded: {1}", job.id(), Failure.of(thrown).stack());
     }
     Arguments.require(task.isDone(), "the worker's hook returned without calling the handler");

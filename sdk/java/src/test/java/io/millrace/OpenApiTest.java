@@ -2,6 +2,7 @@ package io.millrace;
 
 import static io.millrace.FakeBroker.inBackground;
 import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import com.fasterxml.jackson.databind.JsonNode;
 import io.millrace.FakeBroker.Request;
@@ -18,6 +19,7 @@ import java.util.HashMap;
 import java.util.List;
 import java.util.Locale;
 import java.util.Map;
+import java.util.Optional;
 import java.util.Set;
 import java.util.UUID;
 import java.util.stream.Stream;
@@ -80,6 +82,7 @@ class OpenApiTest {
     Object service = Millrace.class.getMethod(accessor).invoke(broker.client);
     var pending = inBackground(() -> invoke(call, service));
     JsonNode response = serveNext();
+if (call.getName().equals("find")) { assertEquals(API.schema("Job"), serveNext()); }
     Object result = pending.get();
     if (result instanceof Stream<?> items) {
       assertEquals(1, items.count());
@@ -88,6 +91,7 @@ class OpenApiTest {
       assertEquals("1", String.valueOf(result));
     } else if (call.getName().equals("cancelByDeduplicationId")) {
  assertEquals(true, result);
+} else if (result instanceof Optional<?> found) { assertTrue(found.isPresent());
     } else if (result instanceof LimitResult) {
       API.checkType(LimitResult.class, response.at("/properties/results/items"));
     } else if (result instanceof WebhookEvent.Receipt) {
