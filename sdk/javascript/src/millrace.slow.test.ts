@@ -269,9 +269,14 @@ describe('jobs', () => {
     const waiting = { state: 'waiting', attempt: 0 }
     const attempts = [{ owner: expect.stringMatching(`:${process.pid}:[0-9a-f]{8}$`) }]
     expect(await Promise.all(enqueued.map(({ id }) => jobs.get(queue, id)))).toMatchObject([
-      waiting, { result: 4, attempts }, waiting, { result: '__proto__' }, { result: false },
+      waiting,
+      { result: 4, attempts },
+      waiting,
+      { result: '__proto__' },
+      { result: false },
     ])
-    for (const invalid of [{}, { a: 1 }, null]) expect(() => jobs.worker(queue, invalid as never)).toThrow('one function per job name')
+    for (const invalid of [{}, { a: 1 }, null])
+      expect(() => jobs.worker(queue, invalid as never)).toThrow('one function per job name')
   })
 
   it('selects no job if the deduplication ID is undefined', async () => {
@@ -286,16 +291,21 @@ describe('jobs', () => {
     const { queues, jobs, name } = connect()
     await queues.set(name, { retry: { attempts: 1 } })
     const storage = new AsyncLocalStorage()
-    jobs.worker(name, ({ payload }) => (payload === 'swallows' ? Promise.reject('boom') : storage.getStore()), {
-      async around({ payload }, run) {
-        if (payload === 'before') throw new Error('too early')
-        if (payload !== 'skips') await storage.run('context', run).catch(() => {})
-        if (payload === 'after') throw new Error('too late')
+    jobs.worker(
+      name,
+      ({ payload }) => (payload === 'swallows' ? Promise.reject('boom') : storage.getStore()),
+      {
+        async around({ payload }, run) {
+          if (payload === 'before') throw new Error('too early')
+          if (payload !== 'skips') await storage.run('context', run).catch(() => {})
+          if (payload === 'after') throw new Error('too late')
+        },
+        onOutcome: (_, outcome) => (outcome === 'failed' ? Promise.reject('broken') : Array(-1)),
       },
-      onOutcome: (_, outcome) => (outcome === 'failed' ? Promise.reject('broken') : Array(-1)),
-    })
+    )
     const outcomes = ['after', 'before', 'swallows', 'skips'].map(async (payload) =>
-      jobs.waitFor(name, (await jobs.enqueue(name, payload)).id))
+      jobs.waitFor(name, (await jobs.enqueue(name, payload)).id),
+    )
     expect(await Promise.all(outcomes)).toMatchObject([
       { state: 'completed', result: 'context' },
       { state: 'failed', error: 'Error: too early' },

@@ -56,7 +56,12 @@ async function changeMatches(context: HttpContext, action: Action, queue: string
     if (!io.isInteractive) return io.log('dry run: pass --yes to delete all selected jobs')
     await confirm(context)
   }
-  const total = await runSteps(context, queue, request, name === undefined ? undefined : { name, token: token! })
+  const total = await runSteps(
+    context,
+    queue,
+    request,
+    name === undefined ? undefined : { name, token: token! },
+  )
   await output.status(total, formatTotal(action, total))
 }
 
@@ -69,7 +74,10 @@ async function confirm({ io }: HttpContext): Promise<void> {
   throw new CliError('not confirmed; no job was changed')
 }
 
-function formatTotal(action: Action, { changed, skipped }: Pick<BulkJobResult, 'changed' | 'skipped'>): string {
+function formatTotal(
+  action: Action,
+  { changed, skipped }: Pick<BulkJobResult, 'changed' | 'skipped'>,
+): string {
   const others = skipped === 0 ? '' : `; skipped ${skipped} whose state does not allow it`
   return `${PAST_TENSES[action]} ${formatCount(changed, 'job')}${others}`
 }
@@ -97,7 +105,8 @@ async function runSteps({ io, http }: HttpContext, queue: string, request: BulkR
       cursor = step.next
     }
   } catch (error) {
-    if (total.changed > 0 && !isDryRun) io.log(`${summary()} or more before the error; other jobs may still match`)
+    if (total.changed > 0 && !isDryRun)
+      io.log(`${summary()} or more before the error; other jobs may still match`)
     throw http.explain(error)
   } finally {
     progress.clear()

@@ -22,9 +22,7 @@ const BATCH_JOBS_MAX = 1_000
 const NOT_JSON = 'is not valid JSON (use --text to enqueue it as a string)'
 
 /** Returns a job as JSON text that contains the payload unchanged, or null if the payload is not JSON. */
-function formatJob(
-  payload: Buffer,
-options: EnqueueOptions): string | null {
+function formatJob(payload: Buffer, options: EnqueueOptions): string | null {
   const { text, name, delay = 0, priority, deduplicationId, debounce, timeout, group, dependsOn } = options
   if (!text && !isJson(payload)) return null
   const settings = JSON.stringify({
@@ -55,7 +53,8 @@ async function enqueueBatch(
   })
   for (const job of data.jobs) {
     if (job.duplicate && debounces) output.info(`replaced job ${job.id}`)
-    else if (job.duplicate) output.info(`no job was added, because job ${job.id} has the same deduplication ID`)
+    else if (job.duplicate)
+      output.info(`no job was added, because job ${job.id} has the same deduplication ID`)
     await output.data(job, job.id)
   }
 }
@@ -92,7 +91,8 @@ async function jobEnqueue(
   payload: string | undefined,
   options: EnqueueOptions,
 ): Promise<void> {
-  if (options.debounce && options.deduplicationId === undefined) throw usageError('--debounce requires --deduplication-id')
+  if (options.debounce && options.deduplicationId === undefined)
+    throw usageError('--debounce requires --deduplication-id')
   if (payload === undefined) return enqueueLines(context, queue, options)
   const job = formatJob(Buffer.from(payload), options)
   if (job === null) throw usageError(`the payload ${NOT_JSON}`)

@@ -36,10 +36,10 @@ export async function jobList(
       empty: 'no jobs',
       columns: [
         { title: 'ID', name: true, value: (job) => job.id },
-ifAny('NAME', 'name'),
+        ifAny('NAME', 'name'),
         { title: 'STATE', name: true, value: (job) => job.state },
-ifAny('REASON', 'waiting_reason'),
-ifAny('SCHEDULE', 'schedule_id'),
+        ifAny('REASON', 'waiting_reason'),
+        ifAny('SCHEDULE', 'schedule_id'),
         { title: 'PRIORITY', numeric: true, value: (job) => job.priority },
         { title: 'ATTEMPTS', numeric: true, value: (job) => job.attempt },
         { title: 'ENQUEUED-AT', value: (job) => job.enqueued_at },
@@ -66,8 +66,14 @@ export async function jobGet(
 }
 
 /** Implements `job errors`. */
-export async function jobErrors({ io, output, http, json }: HttpContext, queue: string, { name }: Pick<JobFilterOptions, 'name'>): Promise<void> {
-  const { data } = await http.GET('/v1/queues/{queue}/job-errors', { params: { path: { queue }, query: { name } } })
+export async function jobErrors(
+  { io, output, http, json }: HttpContext,
+  queue: string,
+  { name }: Pick<JobFilterOptions, 'name'>,
+): Promise<void> {
+  const { data } = await http.GET('/v1/queues/{queue}/job-errors', {
+    params: { path: { queue }, query: { name } },
+  })
   const perMessage = data.errors.flatMap((group) =>
     group.messages.map((each) => ({ ...group, messages: [each] })),
   )

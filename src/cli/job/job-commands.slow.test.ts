@@ -126,10 +126,11 @@ it('shows why jobs failed, and retries those with one type of error', async () =
   expect((await cli(`job get broken ${ids[0]}`)).out).toMatch(
     /\nattempt 1: failed\n {2}worker .+\n {2}started_at .+\n {2}ended_at [\s\S]+ {2}error_stack\n {4}first\n {4}\\x1b\[0mlast\n/,
   )
-  expect((await cli("job retry broken --error-type 'exit code 3'")).notes).toEqual(['found 2 jobs to retry', 'retried 2 jobs'])
-  expect((await cli('job retry broken --all')).notes).toEqual([
-    'found 1 job to retry', 'retried 1 job'
+  expect((await cli("job retry broken --error-type 'exit code 3'")).notes).toEqual([
+    'found 2 jobs to retry',
+    'retried 2 jobs',
   ])
+  expect((await cli('job retry broken --all')).notes).toEqual(['found 1 job to retry', 'retried 1 job'])
 })
 
 it('changes jobs only if they are selected in one way, and deletes by filter only with --yes', async () => {
@@ -140,8 +141,14 @@ it('changes jobs only if they are selected in one way, and deletes by filter onl
   expect((await cli('job cancel swept --all --token 1')).exitCode).toBe(2)
   expect((await cli('job cancel nosuch --all')).exitCode).toBe(3)
   expect((await cli(`job promote swept ${ids[0]}`)).notes).toEqual([`job ${ids[0]} is waiting`])
-  expect((await cli('job delete swept --state delayed')).notes).toEqual(['found 2 jobs to delete', expect.stringMatching(/^dry run/)])
-  expect((await cli('job delete swept --state delayed --yes')).notes).toEqual(['found 2 jobs to delete', 'deleted 2 jobs'])
+  expect((await cli('job delete swept --state delayed')).notes).toEqual([
+    'found 2 jobs to delete',
+    expect.stringMatching(/^dry run/),
+  ])
+  expect((await cli('job delete swept --state delayed --yes')).notes).toEqual([
+    'found 2 jobs to delete',
+    'deleted 2 jobs',
+  ])
   expect((await cli(`job delete swept ${ids[0]}`)).notes).toEqual([`deleted job ${ids[0]}`])
   expect((await cli('job list swept')).notes).toEqual(['no jobs'])
 })
@@ -153,7 +160,10 @@ it('retries cancelled jobs only if their state is selected', async () => {
   expect((await cli('job cancel revived --deduplication-id a')).notes).toEqual(['cancelled 1 job'])
   await cli('job worker revived --run false --count 1')
   await cli('job retry revived --all')
-  expect(jsonOf(await cli('job list revived --json'))).toMatchObject([{ state: 'waiting' }, { state: 'cancelled' }])
+  expect(jsonOf(await cli('job list revived --json'))).toMatchObject([
+    { state: 'waiting' },
+    { state: 'cancelled' },
+  ])
   expect((await cli('job retry revived --state cancelled')).notes).toContain('retried 1 job')
 })
 
@@ -172,9 +182,13 @@ it('asks on a terminal before a bulk action that has jobs to change', async () =
 it('runs and filters jobs by name, and shows those that no worker handles', async () => {
   await cli('queue set named --attempts 1')
   for (const name of ['new', 'a']) await cli(`job enqueue named 1 --name ${name}`)
-  const worker = cli("job worker named --name a --name b --run 'echo $MILLRACE_JOB_NAME >&2; false' --count 2")
+  const worker = cli(
+    "job worker named --name a --name b --run 'echo $MILLRACE_JOB_NAME >&2; false' --count 2",
+  )
   const outputOf = (line: string) => expect.poll(async () => (await cli(line)).out, { timeout: 10_000 })
-  await outputOf('job list named --name new').toMatch(/^ID +NAME +STATE +REASON .*\n\S+ +new +waiting +no-handler .*\n$/)
+  await outputOf('job list named --name new').toMatch(
+    /^ID +NAME +STATE +REASON .*\n\S+ +new +waiting +no-handler .*\n$/,
+  )
   await outputOf('queue get named').toMatch(/\n {2}unhandled 1\n/)
   await cli('job enqueue named 1 --name b')
   await worker
@@ -189,7 +203,9 @@ it('replaces a debounced job', async () => {
   const [id] = (await cli('job enqueue debounced 1 --deduplication-id a')).lines
   const { notes } = await cli('job enqueue debounced 2 --deduplication-id a --debounce --retry-delay 1s')
   expect(notes).toEqual([`replaced job ${id}`])
-  expect(jsonOf(await cli('job list debounced --deduplication-id a --json'))).toMatchObject([{ payload: 2, retry: { delay_ms: 1_000 } }])
+  expect(jsonOf(await cli('job list debounced --deduplication-id a --json'))).toMatchObject([
+    { payload: 2, retry: { delay_ms: 1_000 } },
+  ])
 })
 
 it('completes a job whose output is too large to save', async () => {
@@ -197,7 +213,9 @@ it('completes a job whose output is too large to save', async () => {
   const [id] = (await cli('job enqueue verbose 1')).lines
   const { notes } = await cli("job worker verbose --run 'seq 100000' --save-output --count 1")
   expect(notes[1]).toContain('completed without its output')
-  expect(jsonOf(await cli(`job get verbose ${id} --json`))).toMatchObject([{ state: 'completed', error: expect.stringContaining('too large') }])
+  expect(jsonOf(await cli(`job get verbose ${id} --json`))).toMatchObject([
+    { state: 'completed', error: expect.stringContaining('too large') },
+  ])
 })
 
 it('continues a bulk action with the right count if the response to each step is lost once', async () => {

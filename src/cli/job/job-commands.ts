@@ -30,13 +30,14 @@ export function addJobCommands(program: CliCommand): void {
     .examples('millrace job errors emails')
   defineJobChangeCommand(command('retry <queue> [id...]'), 'retry')
     .description('run failed jobs again; select cancelled ones by ID or with --state cancelled')
-    .examples(
-      'millrace job retry emails 262144-87zln',
-      'millrace job retry emails --error-type TypeError',
-    )
+    .examples('millrace job retry emails 262144-87zln', 'millrace job retry emails --error-type TypeError')
   defineJobChangeCommand(command('cancel <queue> [id...]'), 'cancel')
     .description('cancel unfinished jobs')
-    .examples('millrace job cancel emails 262144-87zln', 'millrace job cancel emails --search ann@', 'millrace job cancel emails --deduplication-id trial-reminder:acme')
+    .examples(
+      'millrace job cancel emails 262144-87zln',
+      'millrace job cancel emails --search ann@',
+      'millrace job cancel emails --deduplication-id trial-reminder:acme',
+    )
   defineJobChangeCommand(command('promote <queue> [id...]'), 'promote')
     .description('run delayed jobs now')
     .examples('millrace job promote emails --all')

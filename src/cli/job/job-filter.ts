@@ -22,7 +22,10 @@ export function withJobFilterOptions(command: CliCommand): CliCommand {
     .choiceOption('--state <state>', 'select jobs in this state', JOB_STATES)
     .option('--name <name>', "select jobs with this name; '' selects jobs without one")
     .option('--deduplication-id <id>', 'select the latest job with this ID, and the job that it waits behind')
-    .option('--search <text>', 'select jobs whose payload, deduplication ID, group, trace ID, error or result has this text')
+    .option(
+      '--search <text>',
+      'select jobs whose payload, deduplication ID, group, trace ID, error or result has this text',
+    )
     .option('--error-type <type>', 'select jobs whose last error has this type (see `job errors`)')
     .option('--since <time>', 'select jobs enqueued since this UTC time or duration ago, such as 2h')
     .option('--until <time>', 'select jobs enqueued before this UTC time or duration ago')

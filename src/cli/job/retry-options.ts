@@ -12,8 +12,16 @@ export interface RetryOptions {
 export function withRetryOptions(command: CliCommand, scope: 'queue' | 'job'): CliCommand {
   const orElse = (value: string) => `(default: ${scope === 'queue' ? value : "the queue's"})`
   return command
-    .option('--attempts <count>', `maximum number of attempts per job, including the first ${orElse('3')}`, parseCount)
-    .option('--retry-delay <duration>', `delay before the first retry of a job; doubles with each retry ${orElse('10s')}`, parseDurationMs)
+    .option(
+      '--attempts <count>',
+      `maximum number of attempts per job, including the first ${orElse('3')}`,
+      parseCount,
+    )
+    .option(
+      '--retry-delay <duration>',
+      `delay before the first retry of a job; doubles with each retry ${orElse('10s')}`,
+      parseDurationMs,
+    )
     .option('--retry-delay-max <duration>', `maximum delay between retries ${orElse('1h')}`, parseDurationMs)
 }
 

@@ -103,7 +103,8 @@ class ShellWorker {
         onError: (error) =>
           io.log(messageOf(error) + (error instanceof HungHandlerError ? '' : '; retrying')),
         onOutcome({ id }, state, error) {
-          const note = state === 'completed' && error ? ' without its output, which exceeds 256 KiB as JSON' : ''
+          const note =
+            state === 'completed' && error ? ' without its output, which exceeds 256 KiB as JSON' : ''
           void output.status({ id, state }, `${id} ${state}${note}`)
         },
       },
@@ -189,7 +190,11 @@ export function defineWorkerCommand(command: CliCommand): void {
   command
     .description('start a worker that executes jobs with a shell command')
     .requiredOption('--run <command>', 'shell command to execute for each job')
-    .option('--name <name>', "take only jobs with this name, or '' for none; repeatable (default: all jobs)", collectStrings)
+    .option(
+      '--name <name>',
+      "take only jobs with this name, or '' for none; repeatable (default: all jobs)",
+      collectStrings,
+    )
     .option('--concurrency <count>', 'maximum number of commands that run at the same time', parseCount, 1)
     .option('--save-output', "store the command's stdout as the job's result (dropped above 256 KiB)")
     .addOption(

@@ -194,9 +194,9 @@ const OPERATIONS: Record<string, (client: Millrace, request: Request) => unknown
 
   'jobs.enqueue': ({ jobs }, request) =>
     fenced(jobs, request.fence).enqueue(request.queue, request.payload, {
-name: request.name,
-retry: request.retry,
-debounce: request.debounce,
+      name: request.name,
+      retry: request.retry,
+      debounce: request.debounce,
       delayMs: request.delay_ms,
       priority: request.priority,
       deduplicationId: request.deduplication_id,
@@ -213,8 +213,9 @@ debounce: request.debounce,
     ),
   'jobs.get': ({ jobs }, { queue, job }) => jobs.get(queue, job),
   'jobs.list': ({ jobs }, { queue, state, name, search }) => all(jobs.list(queue, { state, name, search })),
-'jobs.find': ({ jobs }, { queue, deduplication_id: id }) => jobs.find(queue, id),
-'jobs.cancel_by_deduplication_id': ({ jobs }, { queue, deduplication_id: id }) => jobs.cancelByDeduplicationId(queue, id),
+  'jobs.find': ({ jobs }, { queue, deduplication_id: id }) => jobs.find(queue, id),
+  'jobs.cancel_by_deduplication_id': ({ jobs }, { queue, deduplication_id: id }) =>
+    jobs.cancelByDeduplicationId(queue, id),
   'jobs.wait_for': ({ jobs }, { queue, job }) => jobs.waitFor(queue, job),
   'jobs.cancel': ({ jobs }, { queue, job }) => jobs.cancel(queue, job),
   'jobs.retry': ({ jobs }, { queue, job }) => jobs.retry(queue, job),
@@ -224,9 +225,9 @@ debounce: request.debounce,
     const { id, queue, concurrency, lease_ms: leaseMs, stop_timeout_ms: timeoutMs } = request
     const onError = (error: unknown) => emit({ id, event: 'worker-error', ...describeError(error) })
     const options = { concurrency, leaseMs, onError }
-const handler = (job: RunningJob, signal: AbortSignal) => runJob(request, job, signal)
-const byName = request.names && Object.fromEntries(request.names.map((name) => [name, handler]))
-const worker = jobs.worker(queue, byName ?? handler, options)
+    const handler = (job: RunningJob, signal: AbortSignal) => runJob(request, job, signal)
+    const byName = request.names && Object.fromEntries(request.names.map((name) => [name, handler]))
+    const worker = jobs.worker(queue, byName ?? handler, options)
     stoppers.set(id, () => void worker.stop({ timeoutMs }))
     return worker.done
   },

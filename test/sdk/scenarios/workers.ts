@@ -153,7 +153,9 @@ export const WORKER_SCENARIOS: Scenarios = {
       await client.finish(handler, { throw: 'retryable' })
       expect(await client.call('jobs.wait_for', job)).toMatchObject({ state: 'failed', attempt: 1, name })
     }
-    expect(await client.call('jobs.list', { queue, name: 'new' })).toMatchObject([{ id: unknown.job, state: 'waiting', attempt: 0 }])
+    expect(await client.call('jobs.list', { queue, name: 'new' })).toMatchObject([
+      { id: unknown.job, state: 'waiting', attempt: 0 },
+    ])
   },
 
   async 'debounces, finds and cancels jobs by their deduplication ID'({ client, name: queue }) {

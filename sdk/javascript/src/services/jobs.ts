@@ -160,7 +160,12 @@ export class Jobs<Types extends QueueTypes<Types> = UntypedQueues> {
   async cancelByDeduplicationId(queue: keyof Types & string, deduplicationId: string): Promise<boolean> {
     const body = { action: 'cancel', ...deduplicationFilter(deduplicationId) } as const
     const input = { path: { queue }, body }
-    const { changed } = await this.#transport.call('post', '/v1/queues/{queue}/job-actions', input, this.#policy)
+    const { changed } = await this.#transport.call(
+      'post',
+      '/v1/queues/{queue}/job-actions',
+      input,
+      this.#policy,
+    )
     return changed > 0
   }
 
@@ -240,10 +245,16 @@ export class Jobs<Types extends QueueTypes<Types> = UntypedQueues> {
   /** Starts a worker for a queue whose payload and result types the client declares. */
   worker<Name extends keyof Types & string>(
     queue: Name,
-    handler: JobHandler<Types[Name]['payload'], ResultOf<Types[Name]>> | JobHandlers<Types[Name]['payload'], ResultOf<Types[Name]>>,
+    handler:
+      | JobHandler<Types[Name]['payload'], ResultOf<Types[Name]>>
+      | JobHandlers<Types[Name]['payload'], ResultOf<Types[Name]>>,
     options?: WorkerOptions<Types[Name]['payload']>,
   ): Worker
-  worker(queue: string, handler: JobHandler<never> | JobHandlers<never>, options: WorkerOptions<never> = {}): Worker {
+  worker(
+    queue: string,
+    handler: JobHandler<never> | JobHandlers<never>,
+    options: WorkerOptions<never> = {},
+  ): Worker {
     const { stoppers } = this.#transport
     const stop = () => worker.stop({ timeoutMs: 0 })
     const worker: Worker = new Worker(
@@ -277,7 +288,17 @@ function deduplicationFilter(id: string) {
 function encodeJob(payload: unknown, options: EnqueueOptions | undefined): string {
   const json = `{"payload":${toJobValue("the job's payload", payload)}}`
   if (options === undefined) return json
-  rejectUnknownOptions(options, ['name', 'delayMs', 'priority', 'deduplicationId', 'debounce', 'retry', 'timeoutMs', 'group', 'dependsOn'])
+  rejectUnknownOptions(options, [
+    'name',
+    'delayMs',
+    'priority',
+    'deduplicationId',
+    'debounce',
+    'retry',
+    'timeoutMs',
+    'group',
+    'dependsOn',
+  ])
   return withFields(json, {
     name: options.name,
     delay_ms: options.delayMs,

@@ -51,7 +51,8 @@ final class Attempt {
       Object result = call(handler, hook);
       // Jackson would serialize a future, and the job would complete before its work is done.
       if (result instanceof Future || result instanceof CompletionStage) {
-        throw new NonRetryableException("the job handler returned a future: wait for it, and return its value");
+        throw new NonRetryableException(
+            "the job handler returned a future: wait for it, and return its value");
       }
       // A cancelled handler may have returned early, so its result does not count.
       if (lease.cancelReason() == null) {
@@ -117,7 +118,8 @@ final class Attempt {
       return Report.complete(job, codec.writeValue("result", result), progress.get());
     } catch (Throwable thrown) {
       var reason = Failure.of(thrown);
-      Millrace.LOG.log(Level.WARNING, "job {0} completed without its result: {1}", job.id(), reason.summary());
+      Millrace.LOG.log(
+          Level.WARNING, "job {0} completed without its result: {1}", job.id(), reason.summary());
       return Report.completeWithoutResult(job, reason, progress.get());
     }
   }

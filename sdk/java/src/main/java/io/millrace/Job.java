@@ -10,7 +10,8 @@ import java.util.Objects;
  * A stored job with its payload and outcome.
  *
  * @param name the kind of job, or null
- * @param waitingReason why the job does not start: {@code no-handler}, {@code isolated}, {@code debounced} or null
+ * @param waitingReason why the job does not start: {@code no-handler}, {@code isolated}, {@code
+ *     debounced} or null
  * @param attempt the number of attempts started so far
  * @param result the handler's return value, or JSON null if the job has not completed
  * @param error the error of the last attempt, the reason why the result was dropped, or null

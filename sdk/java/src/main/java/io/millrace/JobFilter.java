@@ -27,7 +27,7 @@ public final class JobFilter extends Fields<JobFilter> {
   /** Selects the latest job with this deduplication ID, and the job that it waits behind. */
   public JobFilter deduplicationId(String id) {
     Arguments.require(id != null, "the deduplication ID must not be null");
-return with("deduplication_id", id);
+    return with("deduplication_id", id);
   }
 
   /** Selects the job with this ID. */
@@ -36,7 +36,8 @@ return with("deduplication_id", id);
   }
 
   /**
-   * Selects jobs whose payload, deduplication ID, group, trace ID, last error or result has this text, in any case.
+   * Selects jobs whose payload, deduplication ID, group, trace ID, last error or result has this
+   * text, in any case.
    */
   public JobFilter search(String text) {
     return with("search", text);

@@ -22,7 +22,8 @@ public final class JobHandlers {
    * @throws InvalidRequestException if the name already has a handler
    */
   public <P> JobHandlers and(String name, Class<P> payloadType, JobHandler<P> handler) {
-    Arguments.require(!byName.containsKey(name), "the job name '" + name + "' already has a handler");
+    Arguments.require(
+        !byName.containsKey(name), "the job name '" + name + "' already has a handler");
     var copy = new HashMap<>(byName);
     copy.put(name, new TypedHandler<>(payloadType, handler));
     return new JobHandlers(copy);

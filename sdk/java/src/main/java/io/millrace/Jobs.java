@@ -101,10 +101,16 @@ public final class Jobs {
   /** Returns the latest job with a deduplication ID. */
   public Optional<Job> find(String queue, String deduplicationId) {
     var latest = list(queue, JobFilter.all().deduplicationId(deduplicationId)).findFirst();
-try { return latest.map(job -> get(queue, job.id())); } catch (NotFoundException deleted) { return Optional.empty(); }
+    try {
+      return latest.map(job -> get(queue, job.id()));
+    } catch (NotFoundException deleted) {
+      return Optional.empty();
+    }
   }
 
-  /** Atomically cancels the unfinished jobs with a deduplication ID. Returns whether there were any. */
+  /**
+   * Atomically cancels the unfinished jobs with a deduplication ID. Returns whether there were any.
+   */
   public boolean cancelByDeduplicationId(String queue, String deduplicationId) {
     var body = JobFilter.all().deduplicationId(deduplicationId).with("action", "cancel").values;
     Call call = call("POST", "/v1/queues/%s/job-actions", queue).body(body);
@@ -183,13 +189,20 @@ try { return latest.map(job -> get(queue, job.id())); } catch (NotFoundException
     return workerFor(queue, null, name -> typed);
   }
 
-  /** Configures a worker with one handler per job name. Jobs with other names wait for another worker, and use no attempt. */
+  /**
+   * Configures a worker with one handler per job name. Jobs with other names wait for another
+   * worker, and use no attempt.
+   */
   public Worker.Builder worker(String queue, JobHandlers handlers) {
     return workerFor(queue, handlers.byName.keySet(), handlers.byName::get);
   }
 
-  private Worker.Builder workerFor(String queue, Set<String> names, Function<String, TypedHandler<?>> handlerOf) {
-    return new Worker.Builder(transport, queue, names,
+  private Worker.Builder workerFor(
+      String queue, Set<String> names, Function<String, TypedHandler<?>> handlerOf) {
+    return new Worker.Builder(
+        transport,
+        queue,
+        names,
         (attempt, hook) -> {
           String name = Objects.requireNonNullElse(attempt.job.name(), "");
           List<String> ids = Objects.requireNonNullElse(attempt.job.dependsOn(), List.of());

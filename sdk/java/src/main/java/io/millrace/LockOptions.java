@@ -17,7 +17,10 @@ public final class LockOptions extends Fields<LockOptions> {
         .waitTimeout(Deadline.FOREVER);
   }
 
-  /** Sets the holder's name, which other clients see. Default: the process ID, host name and a random suffix. */
+  /**
+   * Sets the holder's name, which other clients see. Default: the process ID, host name and a
+   * random suffix.
+   */
   public LockOptions owner(String name) {
     return with("owner", name);
   }

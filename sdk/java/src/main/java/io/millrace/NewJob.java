@@ -39,7 +39,9 @@ public final class NewJob extends Fields<NewJob> {
     return with("deduplication_id", id);
   }
 
-  /** Replaces a job with the same deduplication ID that is not running, or runs after one that is. */
+  /**
+   * Replaces a job with the same deduplication ID that is not running, or runs after one that is.
+   */
   public NewJob debounce() {
     return with("debounce", true);
   }
@@ -49,7 +51,10 @@ public final class NewJob extends Fields<NewJob> {
     return withNested("retry", "attempts", count);
   }
 
-  /** Sets the delay before the first retry. It doubles with each retry. Default: the queue's setting. */
+  /**
+   * Sets the delay before the first retry. It doubles with each retry. Default: the queue's
+   * setting.
+   */
   public NewJob retryDelay(Duration delay) {
     return withNested("retry", "delay_ms", delay);
   }

@@ -7,12 +7,7 @@ import java.util.Map;
 
 /** A stored schedule. A setting that has its default is null. */
 public record Schedule(
-    String id,
-    String pattern,
-    String zone,
-    Target target,
-    Overlap overlap,
-    State state) {
+    String id, String pattern, String zone, Target target, Overlap overlap, State state) {
   /** What to do if a run is due while the previous run is unfinished. */
   public enum Overlap {
     SKIP,
@@ -48,10 +43,12 @@ public record Schedule(
   public record State(
       boolean paused, Instant next, Instant last, long runs, long missed, String blockedReason) {}
 
-  /** The state of a run. A buffered run waits for the previous run to finish. A blocked run cannot enqueue its job yet. */
+  /**
+   * The state of a run. A buffered run waits for the previous run to finish. A blocked run cannot
+   * enqueue its job yet.
+   */
   public enum RunState {
     BUFFERED,
-    BLOCKED,
     BLOCKED,
     AVAILABLE,
     RUNNING,

@@ -97,7 +97,10 @@ public final class ScheduleDefinition extends Fields<ScheduleDefinition> {
     return withRetry("attempts", count);
   }
 
-  /** Sets the delay before the first retry. It doubles with each retry. Default: the queue's setting. */
+  /**
+   * Sets the delay before the first retry. It doubles with each retry. Default: the queue's
+   * setting.
+   */
   public ScheduleDefinition retryDelay(Duration delay) {
     return withRetry("delay_ms", delay);
   }
@@ -108,7 +111,11 @@ public final class ScheduleDefinition extends Fields<ScheduleDefinition> {
   }
 
   private ScheduleDefinition withRetry(String field, Object value) {
-    Map<?, ?> retry = values.get("target") instanceof Map<?, ?> target && target.get("retry") instanceof Map<?, ?> existing ? existing : Map.of();
+    Map<?, ?> retry =
+        values.get("target") instanceof Map<?, ?> target
+                && target.get("retry") instanceof Map<?, ?> existing
+            ? existing
+            : Map.of();
     return withNested("target", "retry", copyWith(retry, field, value));
   }
 

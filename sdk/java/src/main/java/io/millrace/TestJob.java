@@ -72,7 +72,8 @@ public final class TestJob<P> extends RunningJob<P> {
   private static Attempt attemptOf(String name, int number, String group, int dependencyCount) {
     var ids = IntStream.range(0, dependencyCount).mapToObj(index -> "dependency-" + index).toList();
     return new Attempt(
-        new LeasedJob("test-job", name, 1, number, null, group, ids, null, null, null, null, null, null),
+        new LeasedJob(
+            "test-job", name, 1, number, null, group, ids, null, null, null, null, null, null),
         new Lease(Duration.ofDays(365), System.nanoTime()));
   }
 }

@@ -384,7 +384,10 @@ public final class Worker extends BackgroundTask {
       return this;
     }
 
-    /** Sets a unique name for this process, which is shown with its jobs. Default: the process ID, host name and a random suffix. */
+    /**
+     * Sets a unique name for this process, which is shown with its jobs. Default: the process ID,
+     * host name and a random suffix.
+     */
     public Builder owner(String name) {
       owner = name;
       return this;

@@ -14,11 +14,13 @@ import java.util.Objects;
 import java.util.Set;
 import java.util.UUID;
 
-/** The requests of one worker. Sending the same call again is safe, and returns the same leases.
+/**
+ * The requests of one worker. Sending the same call again is safe, and returns the same leases.
  *
  * @param names the job names that the worker takes, or null for all jobs
  */
-record WorkerApi(Transport transport, String queue, String owner, Set<String> names, Duration lease) {
+record WorkerApi(
+    Transport transport, String queue, String owner, Set<String> names, Duration lease) {
   static final int BATCH_JOBS_MAX = 1_000;
   private static final Duration POLL_WAIT_MAX = Duration.ofSeconds(10);
 

@@ -82,7 +82,9 @@ class OpenApiTest {
     Object service = Millrace.class.getMethod(accessor).invoke(broker.client);
     var pending = inBackground(() -> invoke(call, service));
     JsonNode response = serveNext();
-if (call.getName().equals("find")) { assertEquals(API.schema("Job"), serveNext()); }
+    if (call.getName().equals("find")) {
+      assertEquals(API.schema("Job"), serveNext());
+    }
     Object result = pending.get();
     if (result instanceof Stream<?> items) {
       assertEquals(1, items.count());
@@ -90,8 +92,9 @@ if (call.getName().equals("find")) { assertEquals(API.schema("Job"), serveNext()
     if (call.getReturnType() == long.class || call.getReturnType() == String.class) {
       assertEquals("1", String.valueOf(result));
     } else if (call.getName().equals("cancelByDeduplicationId")) {
- assertEquals(true, result);
-} else if (result instanceof Optional<?> found) { assertTrue(found.isPresent());
+      assertEquals(true, result);
+    } else if (result instanceof Optional<?> found) {
+      assertTrue(found.isPresent());
     } else if (result instanceof LimitResult) {
       API.checkType(LimitResult.class, response.at("/properties/results/items"));
     } else if (result instanceof WebhookEvent.Receipt) {
@@ -157,7 +160,7 @@ if (call.getName().equals("find")) { assertEquals(API.schema("Job"), serveNext()
             Report.release(job, HOUR),
             Report.abandon(job, Progress.NONE),
             Report.complete(job, job.payload(), progress),
-Report.completeWithoutResult(job, failure, progress),
+            Report.completeWithoutResult(job, failure, progress),
             Report.fail(job, failure, progress));
     var reported = inBackground(api.report(reports, 1)::send);
     API.checkType(Reply.class, serveNext());
@@ -197,7 +200,9 @@ Report.completeWithoutResult(job, failure, progress),
             HOUR,
             JobFilter.all()
                 .state(JobState.FAILED)
-                .id("a").name("a").deduplicationId("a")
+                .id("a")
+                .name("a")
+                .deduplicationId("a")
                 .search("a")
                 .errorType("a")
                 .since(Instant.EPOCH)

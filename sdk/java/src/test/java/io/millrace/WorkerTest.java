@@ -61,8 +61,8 @@ class WorkerTest {
   void doesNotCompleteAJobWhoseHandlerReturnsAFuture() throws Exception {
     startWithJob(Integer.class, job -> new CompletableFuture<String>());
     JsonNode report = nextReport(NO_JOB);
-assertEquals("fail", report.path("action").asText());
-assertFalse(report.get("retryable").asBoolean());
+    assertEquals("fail", report.path("action").asText());
+    assertFalse(report.get("retryable").asBoolean());
   }
 
   @Test
@@ -82,7 +82,9 @@ assertFalse(report.get("retryable").asBoolean());
 
   @Test
   void selectsTheHandlerAndPayloadTypeByName() throws Exception {
-    var handlers = JobHandlers.of("", Integer.class, job -> job.payload() + 1).and("text", String.class, job -> job.name() + job.payload().length());
+    var handlers =
+        JobHandlers.of("", Integer.class, job -> job.payload() + 1)
+            .and("text", String.class, job -> job.name() + job.payload().length());
     assertThrows(InvalidRequestException.class, () -> handlers.and("text", Json.class, job -> 1));
     broker.client.jobs().worker("emails", handlers).start();
     JsonNode take = broker.next().respond(200, JOB).json();
@@ -96,16 +98,24 @@ assertFalse(report.get("retryable").asBoolean());
 
   @Test
   void keepsTheOutcomeOfAHandlerWhoseHookFailsAfterwards() throws Exception {
-    JobHook hook = (job, handler) -> {
-      if (!job.payload().equals(1)) {
-        handler.call();
-        throw new IllegalStateException("too late");
-      }
-    };
-    broker.client.jobs().worker("emails", Integer.class, job -> 10 / job.payload()).around(hook).start();
+    JobHook hook =
+        (job, handler) -> {
+          if (!job.payload().equals(1)) {
+            handler.call();
+            throw new IllegalStateException("too late");
+          }
+        };
+    broker
+        .client
+        .jobs()
+        .worker("emails", Integer.class, job -> 10 / job.payload())
+        .around(hook)
+        .start();
     broker.next().respond(200, JOB);
     assertEquals(2, nextReport(JOB.replace('5', '0')).path("result").asInt());
-    assertEquals("java.lang.ArithmeticException", nextReport(JOB.replace('5', '1')).path("error_type").asText());
+    assertEquals(
+        "java.lang.ArithmeticException",
+        nextReport(JOB.replace('5', '1')).path("error_type").asText());
     assertTrue(nextReport(NO_JOB).path("error").asText().contains("without calling"));
   }
 
