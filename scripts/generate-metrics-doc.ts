@@ -72,6 +72,8 @@ restarts. For scraping, alerts and the dashboard, see [Monitoring](../operations
 - \`metrics.groups.max\` limits the groups that have their own series. The remaining lag is summed under \`__other\`.
 - Job metrics have series for the first 500 queues by name, and their histograms for the first 100. The rest are
   summed under \`__other\`, where \`millrace_jobs_oldest_waiting_seconds\` is their maximum.
+- Metrics by job name have series for 1,000 names in those 500 queues, and for 200 per queue. The rest of each queue
+  are summed under the name \`__other\`.
 - HTTP metrics have series for each route that has had a request. Requests that reach no route, because of an
   unknown path or failed authentication for example, share the method and route \`__other\`.
 - Each other service metric and each quota metric has at most 100 series. The rest are summed under \`__other\`.`,

@@ -115,11 +115,14 @@ test('leads from the overview to the cause of 600 failed jobs, and retries them 
   let requestCount = 0
   ui.allowFailures('network')
   await ui.page.route('**/job-actions', async (route) => {
+    if (route.request().postDataJSON().dry_run) return route.continue()
     if (++requestCount === 1) return route.fetch().then(() => route.abort())
     if (requestCount === 3) await ui.see('500 jobs changed so far')
     await route.continue()
   })
-  await ui.act('Retry these')
+  await ui.click('Retry these')
+  await ui.see('This changes 600 jobs')
+  await ui.submit()
   await ui.see('600 jobs changed')
   expect(requestCount).toBe(3)
   expect(await counts()).toMatchObject({ failed: 0, waiting: 600 })
@@ -200,4 +203,53 @@ test('finds jobs by error type, text, ID and time, and changes only those that m
   ui.allowFailures(404)
   await ui.act('Delete job')
   await ui.see('DependencyFailed')
+})
+
+test('shows the history and workers of a queue, and leads to the jobs without a handler', async () => {
+  const { api, post } = await startWithFailures([FETCH_FAILURE])
+  await post('jobs', { name: 'welcome', payload: 1 })
+  const ui = await open(api.httpUrl, 'queues/emails')
+  await ui.see(/Enqueued \d/, ui.page.getByRole('figure', { name: 'Throughput' }))
+  await ui.act('Enqueue job', { Name: MARKUP })
+  await post('take', { owner: 'mailer-2', names: ['welcome'], lease_ms: 600_000 })
+  await ui.see("No worker has a handler for this job's name")
+  await ui.click('emails')
+  await ui.click('Workers')
+  await ui.see(MARKUP, ui.row('mailer-2'))
+  await ui.audit('queue-workers')
+  await ui.click('their names')
+  await ui.see('No handler', ui.row(MARKUP))
+  await ui.audit('queue-names')
+  await ui.click(MARKUP)
+  await ui.see('No errors')
+  await ui.act('Cancel all')
+  await ui.see('1 job changed')
+})
+
+test('cancels a job by its deduplication ID, and retries it only from the cancelled jobs', async () => {
+  const { api, post, counts } = await startWithFailures([FETCH_FAILURE, FETCH_FAILURE])
+  for (const id of ['trial:acme', 'trial:zenith']) await post('jobs', { payload: 1, deduplication_id: id })
+  const ui = await open(api.httpUrl, null)
+  for (const [query, button, count, after] of [
+    ['deduplication_id=trial:acme', 'Cancel all', 1, { cancelled: 1, failed: 2 }],
+    ['', 'Retry all', 2, { cancelled: 1, failed: 0 }],
+    ['state=cancelled', 'Retry all', 1, { cancelled: 0, waiting: 4 }],
+  ] as const) {
+    await ui.goto(`queues/emails?${query}`)
+    await ui.click(button)
+    await ui.see(`This changes ${count} job`)
+    await ui.submit()
+    await ui.click('Done')
+    expect(await counts()).toMatchObject(after)
+  }
+})
+
+test('links a job to its schedule', async () => {
+  const { api, post } = await startWithFailures([FETCH_FAILURE])
+  await api.call('PUT', '/v1/schedules/digest', { pattern: '@manually', target: { queue: 'emails' } })
+  await api.call('POST', '/v1/schedules/digest/trigger')
+  const { jobs } = await post<LeasedJobs>('take', { wait_ms: 10_000 })
+  const ui = await open(api.httpUrl, `queues/emails/${jobs[0]!.id}`)
+  await ui.click('digest')
+  await ui.page.getByRole('heading', { name: 'digest' }).waitFor()
 })

@@ -1,5 +1,6 @@
 import { existsSync, readFileSync } from 'node:fs'
 import { expect, onTestFinished, vi } from 'vitest'
+import type { LeasedJobs } from '../../sdk/javascript/src/generated/paths.ts'
 import { sleep } from '../../src/base/timing.ts'
 import { StateMachinePartition } from '../../src/broker/partition/state-machine-partition.ts'
 import { runCli as runProgram } from '../../src/cli/program.ts'
@@ -69,6 +70,12 @@ async function startBroker(services: readonly BuiltInService[] = [], settings = 
     async cli(line: string): Promise<void> {
       const result = await cluster.done(runCli(broker().port, `${line} --http ${broker().httpUrl}`))
       expect(result).toMatchObject({ exitCode: 0 })
+    },
+    async http<Body>(method: string, path: string, body: object): Promise<Body> {
+      const init = { method, headers: { 'content-type': 'application/json' }, body: JSON.stringify(body) }
+      const response = await cluster.done(fetch(`${broker().httpUrl}/v1/${path}`, init))
+      expect(response.status).toBeLessThan(300)
+      return (await response.json()) as Body
     },
     async scrapeAfter(ms: number): Promise<Snapshot> {
       const endMs = environment.monotonicMs() + ms
@@ -265,6 +272,44 @@ export const FAILURES: readonly Failure[] = [
       return lasting(await scrapeAfter(SETTLE_MS), await scrapeAfter(70_000))
     },
   },
+  {
+    name: 'no worker runs at the time of a schedule',
+    alerts: ['JobQueueStalled'],
+    async record() {
+      const { cli, http, scrapeAfter } = await startBroker([scheduler, jobService])
+      await cli('queue set mail')
+      await http('PUT', 'schedules/digest', { pattern: '* * * * *', target: { queue: 'mail' } })
+      return lasting(await scrapeAfter(SETTLE_MS), await scrapeAfter(130_000))
+    },
+  },
+  {
+    name: 'no worker has the handler of a job',
+    alerts: ['JobsWithoutHandler', 'JobQueueStalled'],
+    async record() {
+      const { cli, http, scrapeAfter } = await startBroker([jobService])
+      await cli('queue set mail')
+      for (const name of ['old', 'new']) await http('POST', 'queues/mail/jobs', { name, payload: 1 })
+      const before = await scrapeAfter(SETTLE_MS)
+      await http('POST', 'queues/mail/take', { names: ['old'], lease_ms: 600_000 })
+      return lasting(before, await scrapeAfter(70_000))
+    },
+  },
+  ...[
+    { name: 'job attempts fail while a database restarts', alerts: ['JobAttemptsFailing'], action: 'fail' },
+    { name: 'the results of jobs cannot be serialized', alerts: ['JobResultsDropped'], action: 'complete' },
+  ].map(({ action, ...failure }) => ({
+    ...failure,
+    async record() {
+      const { cli, http, scrapeAfter } = await startBroker([jobService])
+      await cli('queue set mail')
+      await http('POST', 'queues/mail/job-batches', { jobs: Array(6).fill({ payload: 1 }) })
+      const before = await scrapeAfter(SETTLE_MS)
+      const { jobs } = await http<LeasedJobs>('POST', 'queues/mail/take', { max_jobs: 6 })
+      const reports = jobs.map(({ id, token }) => ({ id, token, action, error: 'injected' }))
+      await http('POST', 'queues/mail/reports', { reports })
+      return lasting(before, await scrapeAfter(SETTLE_MS))
+    },
+  })),
   {
     name: 'records are deleted while their webhook is paused',
     alerts: ['WebhookRecordsMissed'],

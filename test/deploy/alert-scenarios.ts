@@ -114,6 +114,7 @@ export const WRITTEN_SCENARIOS: Readonly<Record<string, readonly Samples[]>> = {
     ...happensOnce('millrace_jobs{queue="a",state="failed"}'),
   ],
   JobQueueStalled: moves('millrace_jobs_queue_stalled', 1),
+  JobsWithoutHandler: moves('millrace_jobs_unhandled', 1),
   JobBacklogOld: moves('millrace_jobs_oldest_waiting_seconds', 1_000),
   JobBacklogGrowing: grows('millrace_jobs{queue="a",state="waiting"}', 100),
   JobMetricsMissing: [{ 'millrace_jobs_workers{queue="a"}': '1x30 stale' }],
@@ -141,6 +142,14 @@ const FOLLOWERS = byLabel('millrace_standby_lag_seconds', 'instance', {
 })
 
 export const TIMELINES: readonly Timeline[] = [
+  {
+    alert: 'JobAttemptsFailing',
+    samples: {
+      ...byLabel('millrace_jobs_retried_total', 'queue', { usual: growing(5), once: '0x60 1x40', burst: '0x60 20x40', down: growing(50) }),
+      ...byLabel('millrace_jobs_completed_total', 'queue', { usual: growing(100), burst: growing(1_000), down: constant(0) }),
+    },
+    firing: { 55: 1, 62: 2, 70: 1 },
+  },
   {
     // No scheduler, then one without a backup, then backups, and then no scheduler again.
     alert: 'BackupMissing',

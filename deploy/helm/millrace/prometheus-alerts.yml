@@ -521,13 +521,40 @@ groups:
         annotations:
           summary: "Jobs in queue {{ $labels.queue }} failed permanently"
           description: "Run `millrace job errors {{ $labels.queue }}` to see why. Fix the cause, then run `millrace job retry {{ $labels.queue }} --state failed`."
+      - alert: MillraceJobAttemptsFailing
+        # A burst, or more failures than successes. A queue's usual rate of retries does not count.
+        expr: |
+          sum by (job, queue) (increase(millrace_jobs_retried_total[5m])) >= 5
+            and (
+              sum by (job, queue) (rate(millrace_jobs_retried_total[5m]))
+                > 3 * sum by (job, queue) (rate(millrace_jobs_retried_total[1h]))
+              or sum by (job, queue) (rate(millrace_jobs_retried_total[5m]))
+                > sum by (job, queue) (rate(millrace_jobs_completed_total[5m]))
+            )
+        labels: { severity: warning }
+        annotations:
+          summary: "Unusually many attempts failed in queue {{ $labels.queue }}"
+          description: "Run `millrace job list {{ $labels.queue }} --state delayed` to see the errors. If a database or API is down, `millrace queue pause {{ $labels.queue }}` saves the remaining attempts. See docs/operations/troubleshooting.md#many-job-attempts-fail."
+      - alert: MillraceJobsWithoutHandler
+        expr: max by (job, queue) (max_over_time(millrace_jobs_unhandled[3m])) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "No worker of queue {{ $labels.queue }} has a handler for {{ $value }} waiting jobs"
+          description: "The queue's Names tab in the console shows their names. Deploy a worker that handles them, or cancel them. See docs/operations/troubleshooting.md#jobs-do-not-start."
+      - alert: MillraceJobResultsDropped
+        expr: sum by (job, queue) (increase(millrace_jobs_results_dropped_total[15m])) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "Jobs in queue {{ $labels.queue }} completed, but their results were not stored"
+          description: "Run `millrace job list {{ $labels.queue }} --error-type ResultDropped` to find results that were too large or not serializable, and fix their handlers. If there are none, the queue had no disk space: shorten its retention."
       - alert: MillraceJobQueueStalled
         expr: max by (job, queue) (max_over_time(millrace_jobs_queue_stalled[3m])) > 0
         for: 5m
         labels: { severity: critical }
         annotations:
-          summary: "Jobs wait in queue {{ $labels.queue }}, but none starts"
-          description: "Run `millrace queue list`. If the queue has no workers, start them. Otherwise find the hung jobs with `millrace job list {{ $labels.queue }} --state running`, cancel them, and give the queue a timeout."
+          summary: "Jobs wait in queue {{ $labels.queue }}, but do not start"
+          description: "Run `millrace queue list`. If the queue has no workers, start them: the jobs of schedules wait too. If MillraceJobsWithoutHandler also fires, deploy the handler. Otherwise find the hung jobs with `millrace job list {{ $labels.queue }} --state running`, cancel them, and give the queue a timeout. See docs/operations/troubleshooting.md#jobs-do-not-start."
       - alert: MillraceJobBacklogOld
         # One paused queue must not hide the others that share the series __other.
         expr: |

@@ -66,10 +66,10 @@ async function queueList({ io, output, http }: HttpContext, { prefix, count }: L
   if (hasMore) io.log(`showing the first ${count} queues; use --count to show more`)
 }
 
-function statusOf({ status, counts }: Queue): string {
+function statusOf({ status }: Queue): string {
   if (status.paused) return 'paused'
   if (status.stalled) return 'stalled'
-  return counts.failed > 0 ? 'failing' : 'ok'
+  return status.recently_failed > 0 ? 'failing' : 'ok'
 }
 
 async function queueGet({ output, http }: HttpContext, queues: readonly string[]): Promise<void> {
@@ -166,7 +166,7 @@ export function addQueueCommands(program: CliCommand): void {
     .option('--count <count>', 'maximum number of queues to list', parseCount, 100)
     .httpAction(queueList)
     .details(
-      'The status is the first that applies: paused, stalled (jobs wait, but none starts), failing (the queue has failed jobs) or ok.',
+      'The status is the first that applies: paused, stalled (jobs wait, but none starts), failing (jobs failed in the last hour) or ok.',
     )
     .examples('millrace queue list')
   command('get <name...>')

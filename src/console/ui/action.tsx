@@ -37,6 +37,8 @@ interface ActionProps<Values, Result> {
   /** Text that the user must type to confirm, such as the name of the resource to delete. */
   readonly confirmText?: string
   readonly initial?: Values
+  /** Disables the submit button while it returns false, for example until a preview has loaded. */
+  readonly isReady?: (values: Values) => boolean
   /** Renders the fields. It runs as a component, so it can use hooks to load a preview. */
   readonly fields?: (form: Form<Values>) => ComponentChildren
   /** Returns the equivalent command line. It may throw while the values are invalid. Only the portal omits it. */
@@ -137,7 +139,7 @@ function ActionForm<Values extends object, Result>(props: ActionProps<Values, Re
         <button
           type="submit"
           class={props.variant ?? 'primary'}
-          disabled={!isConfirmed}
+          disabled={!isConfirmed || props.isReady?.(values) === false}
           aria-busy={state.isPending}
         >
           {props.submitLabel ?? props.label}

@@ -21,6 +21,8 @@ interface ChartProps<Point> {
   readonly format: (value: number) => string
   /** Places the grid lines at powers of two. */
   readonly isBytes?: boolean
+  /** The shortest time that the x axis covers. Default: 10 s. */
+  readonly spanMsMin?: number
 }
 
 /** A time series chart. The legend shows the values under the pointer, or else the latest ones. */
@@ -67,7 +69,7 @@ export function Chart<Point extends { readonly timeMs: number }>(props: ChartPro
   )
 }
 
-function plotOptions<Point>({ series, format, isBytes }: ChartProps<Point>): uPlot.Options {
+function plotOptions<Point>({ series, format, isBytes, spanMsMin = SPAN_MS_MIN }: ChartProps<Point>): uPlot.Options {
   const color =
     (name: string, alpha = '') =>
     () =>
@@ -91,7 +93,7 @@ function plotOptions<Point>({ series, format, isBytes }: ChartProps<Point>): uPl
       x: {
         range({ data: [times] }) {
           const lastMs = times[times.length - 1] ?? Date.now()
-          const firstMs = Math.min(times[0] ?? lastMs, lastMs - SPAN_MS_MIN)
+          const firstMs = Math.min(times[0] ?? lastMs, lastMs - spanMsMin)
           return [firstMs, lastMs]
         },
       },
@@ -119,10 +121,16 @@ function plotOptions<Point>({ series, format, isBytes }: ChartProps<Point>): uPl
         stroke: color(tone),
         fill: color(tone, '14'),
         width: 1.5,
-        points: { show: ({ data: [times] }: uPlot) => times.length === 1 },
+        points: { show: false, filter: isolatedPoints },
       })),
     ],
   }
+}
+
+/** Returns the indexes of the values of a series that have no neighbour, and so are on no line. */
+function isolatedPoints({ data }: uPlot, series: number): number[] {
+  const has = (index: number) => typeof data[series]![index] === 'number'
+  return [...data[0].keys()].filter((index) => has(index) && !has(index - 1) && !has(index + 1))
 }
 
 /** Collects the recent results of a polled query for a live chart, each with its arrival time. */

@@ -26,7 +26,7 @@ export const JOB_COUNTERS = metricsByField(
     resultDropped: [
       'millrace_jobs_results_dropped_total',
       'counter',
-      'Completed jobs whose result was not stored, because the queue had no disk space.',
+      'Completed jobs whose result was not stored, because it was too large or not serializable, or the queue had no disk space.',
     ],
   },
   ['queue'],
@@ -40,11 +40,12 @@ export const QUEUE_GAUGES = metricsByField(
       'How long the oldest waiting job has been available to workers, or 0 if no job waits.',
     ],
     workerCount: ['millrace_jobs_workers', 'gauge', 'Number of workers that wait for a job or hold a lease.'],
+    unhandledCount: ['millrace_jobs_unhandled', 'gauge', 'Number of waiting jobs for which none of the workers has a handler, or 0 without workers.'],
     isPaused: ['millrace_jobs_queue_paused', 'gauge', '1 if the queue is paused.'],
     isStalled: [
       'millrace_jobs_queue_stalled',
       'gauge',
-      '1 if jobs wait, but none has started for 1 minute without workers, or for 15 minutes with busy workers.',
+      '1 if jobs wait, but none has started for 1 minute without workers or without a handler, or for 15 minutes with busy workers.',
     ],
   },
   ['queue'],
@@ -62,10 +63,30 @@ export const JOB_HISTOGRAMS = metricsByField(
   ['queue'],
 )
 
-/** All metrics of the job queues. `queueSamples` bounds their series. */
+/** Its name is the prefix of all metrics by job name. */
+export const JOBS_BY_NAME_METRIC: ServiceMetric = {
+  name: 'millrace_jobs_by_name',
+  type: 'gauge',
+  labels: ['queue', 'name', 'state'],
+  help: 'Number of jobs with each name and state. Only queues that use job names have the metrics by name.',
+}
+
+export const NAME_COUNTERS = metricsByField(
+  {
+    completed: ['millrace_jobs_by_name_completed_total', 'counter', 'Completed jobs with each name.'],
+    failed: ['millrace_jobs_by_name_failed_total', 'counter', 'Permanently failed jobs with each name.'],
+    retried: ['millrace_jobs_by_name_retried_total', 'counter', 'Failed attempts at jobs with each name that had attempts left.'],
+    runSeconds: ['millrace_jobs_by_name_run_seconds_total', 'counter', 'Total duration of the attempts at jobs with each name.'],
+  },
+  ['queue', 'name'],
+)
+
+/** All metrics of the job queues. `QueueMonitor` bounds their series. */
 export const JOB_METRICS: readonly ServiceMetric[] = [
   JOBS_METRIC,
   ...JOB_COUNTERS,
   ...QUEUE_GAUGES,
   ...JOB_HISTOGRAMS,
+  JOBS_BY_NAME_METRIC,
+  ...NAME_COUNTERS,
 ].map((metric) => ({ ...metric, isBounded: true }))

@@ -50,7 +50,7 @@ async function loadFailures(signal: AbortSignal) {
   ])
   const worst = queues.queues
     .toSorted(
-      (a, b) => Number(b.status.stalled) - Number(a.status.stalled) || b.counts.failed - a.counts.failed,
+      (a, b) => Number(b.status.stalled) - Number(a.status.stalled) || b.status.recently_failed - a.status.recently_failed,
     )
     .slice(0, PER_KIND_MAX)
   const failures = [
@@ -70,8 +70,9 @@ async function loadFailures(signal: AbortSignal) {
 function queueProblem({ counts, status }: Queue): string {
   const waiting = `${formatCount(counts.waiting, 'waiting job')} and ${formatCount(status.workers, 'worker')}`
   return [
-    counts.failed > 0 && formatCount(counts.failed, 'failed job'),
+    status.recently_failed > 0 && `${formatCount(status.recently_failed, 'failed job')} in the last hour`,
     status.stalled && `Stalled with ${waiting}`,
+    status.unhandled > 0 && `No worker has a handler for ${formatCount(status.unhandled, 'job')}`,
   ]
     .filter(Boolean)
     .join('. ')

@@ -11,7 +11,7 @@ export function TrafficCharts({ rates }: { readonly rates: Query<ClusterRates> }
   return (
     <>
       <QueryError of={rates} />
-      <div class="traffic-charts">
+      <div class="charts">
         <Card title="Records">
           <Chart
             label="Records per second"

@@ -5,17 +5,21 @@ import { api, isTemporary } from '../../lib/api.ts'
 import type { IdempotencyHeader } from '../../lib/bulk.ts'
 import { cliCommand } from '../../lib/cli-command.ts'
 import { confirmationOf, formatCount } from '../../lib/format.ts'
+import { useQuery } from '../../lib/use-query.ts'
 import { Action } from '../../ui/action.tsx'
 import { Properties } from '../../ui/layout.tsx'
-import { Bar, Notice } from '../../ui/status.tsx'
+import { Bar, Loaded, Notice } from '../../ui/status.tsx'
 import { Time } from '../../ui/values.tsx'
 import { CHANGES, type JobChangeName } from './job-actions.tsx'
+import { NO_NAME } from './job-status.tsx'
 
 /** A step is sent this often, one second apart, which outlasts a failover. */
 const STEP_TRIES_MAX = 30
+/** How long the dialog counts jobs before it shows a lower bound. */
+const COUNT_MS_MAX = 5_000
 
 /** The conditions that select jobs, all of which must hold. */
-export type JobFilter = Omit<BulkJobAction, 'action' | 'cursor'>
+export type JobFilter = Omit<BulkJobAction, 'action' | 'cursor' | 'dry_run'>
 
 /** The position of a bulk action. `total` estimates the number of jobs to scan. */
 const START = { cursor: '', changed: 0, skipped: 0, remaining: 0, total: 0 }
@@ -30,9 +34,10 @@ interface Props {
 }
 
 /** The button that changes all jobs that match a filter. Closing its dialog stops after the current step. */
-export function BulkJobChange({ queue, change, filter, subject }: Props) {
+export function BulkJobChange({ queue, change, subject, ...props }: Props) {
+  const filter: JobFilter = { ...(change === 'retry' && { state: 'failed' }), ...props.filter }
   const { label, states, effect, success } = CHANGES[change]
-  const { state, id, search, error_type: errorType, since, until } = filter
+  const { state, id, name, search, error_type: errorType, since, until } = filter
   const progress: Progress = useSignal(null)
   return (
     <Action
@@ -46,36 +51,28 @@ export function BulkJobChange({ queue, change, filter, subject }: Props) {
       disabledReason={
         state && !states.includes(state) ? `This applies only to jobs that are ${states.join(' or ')}.` : null
       }
-      fields={() => (
+      initial={{ isCounted: false }}
+      isReady={({ isCounted }) => isCounted}
+      fields={({ set }) => (
         <>
           <Properties
             of={{
               Queue: queue,
               State: state ?? states.join(', '),
               ID: id,
+              Name: name === '' ? NO_NAME : name,
+              'Deduplication ID': filter.deduplication_id,
               Contains: search,
               'Error type': errorType === '' ? 'None' : errorType,
               'Enqueued from': since && <Time value={since} />,
               'Enqueued until': until && <Time value={until} />,
             }}
           />
+          <MatchCount queue={queue} action={{ action: change, ...filter }} onCounted={() => set({ isCounted: true })} />
           <ProgressBar progress={progress} />
         </>
       )}
-      command={() =>
-        id
-          ? cliCommand(`job ${change}`, [queue, id])
-          : cliCommand(`job ${change}`, [queue], {
-              all: Object.keys(filter).length === 0,
-              state,
-              search,
-              // `cliCommand` omits an empty value, which would select every error type.
-              ...(errorType === '' ? { 'error-type=': true } : { 'error-type': errorType }),
-              since,
-              until,
-              yes: change === 'delete',
-            })
-      }
+      command={() => commandOf(queue, change, filter)}
       submit={(_, header) => runSteps(queue, { action: change, ...filter }, header, progress)}
       success={success}
       result={({ changed, skipped }) => (
@@ -85,6 +82,49 @@ export function BulkJobChange({ queue, change, filter, subject }: Props) {
       )}
     />
   )
+}
+
+function commandOf(queue: string, change: JobChangeName, { id, ...filter }: JobFilter): string {
+  if (id) return cliCommand(`job ${change}`, [queue, id])
+  const flags = Object.entries(filter).map(([field, value]) => {
+    const flag = field.replace('_', '-')
+    // `cliCommand` omits an empty value, which would select every name or error type.
+    return value === '' ? [`${flag}=`, true] : [flag, value]
+  })
+  return cliCommand(`job ${change}`, [queue], { all: flags.length === 0, ...Object.fromEntries(flags), yes: change === 'delete' })
+}
+
+interface CountProps {
+  readonly queue: string
+  readonly action: BulkJobAction
+  readonly onCounted: () => void
+}
+
+/** The number of jobs that a bulk action would change, from a dry run. */
+function MatchCount({ queue, action, onCounted }: CountProps) {
+  const query = useQuery([queue, action], (signal) => countMatches(queue, action, signal), { refreshMs: null })
+  const isCounted = query.data !== undefined
+  useLayoutEffect(() => {
+    if (isCounted) onCounted()
+  }, [isCounted])
+  return (
+    <Loaded query={query}>
+      {({ count, isComplete }) => <Notice title={`This changes ${isComplete ? '' : 'at least '}${formatCount(count, 'job')}`} />}
+    </Loaded>
+  )
+}
+
+async function countMatches(queue: string, action: BulkJobAction, signal: AbortSignal) {
+  const endMs = performance.now() + COUNT_MS_MAX
+  let count = 0
+  let cursor: string | null = ''
+  while (cursor !== null && performance.now() < endMs) {
+    const body: BulkJobAction = { ...action, dry_run: true, cursor }
+    const { data } = await api.POST('/v1/queues/{queue}/job-actions', { params: { path: { queue } }, body, signal })
+    count += data.changed
+    cursor = data.next
+  }
+  return { data: { count, isComplete: cursor === null } }
 }
 
 function ProgressBar({ progress }: { readonly progress: Progress }) {

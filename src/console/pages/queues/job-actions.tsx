@@ -27,6 +27,7 @@ const PAYLOAD: Field = {
   hint: 'Any JSON value.',
 }
 const OPTIONS: readonly Field[] = [
+  { path: 'name', label: 'Name', flag: 'name', placeholder: 'Selects the handler' },
   { path: 'delay_ms', label: 'Delay', flag: 'delay', codec: DURATION, placeholder: '0s' },
   { path: 'priority', label: 'Priority (0 to 9)', flag: 'priority', codec: NUMBER, placeholder: '0' },
   { path: 'deduplication_id', label: 'Deduplication ID', flag: 'deduplication-id' },

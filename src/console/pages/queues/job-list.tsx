@@ -12,7 +12,7 @@ import { type Column, LoadedTable, listParameters, PagedTable } from '../../ui/t
 import { memberJson, splitJson, Time } from '../../ui/values.tsx'
 import { BulkJobChange, type JobFilter } from './bulk-job-change.tsx'
 import { CHANGE_NAMES, JobChanges } from './job-actions.tsx'
-import { JOB_STATES, JobStatus, STATE_LABELS } from './job-status.tsx'
+import { JOB_STATES, JobStatus, NO_NAME, STATE_LABELS } from './job-status.tsx'
 
 /** How long one page follows the cursor of a search before it shows what it has found. */
 const SEARCH_MS_MAX = 3_000
@@ -26,11 +26,12 @@ type Row = ListedJob & { readonly payload: string }
 
 /** The failed jobs of a queue, grouped by the type of their error. */
 export function ErrorGroups({ queue }: { readonly queue: string }) {
-  const query = useGet('/v1/queues/{queue}/job-errors', { path: { queue } })
+  const byName = nameFilter()
+  const query = useGet('/v1/queues/{queue}/job-errors', { path: { queue }, query: byName }, { debounceMs: byName.name ? 250 : 0 })
   const other = query.data?.other ?? 0
   return (
     <Card
-      title="Failed jobs by error"
+      title={byName.name === undefined ? 'Failed jobs by error' : 'Failed jobs with this name, by error'}
       description={other > 0 && `This table omits ${formatCount(other, 'failed job')}.`}
     >
       <LoadedTable
@@ -42,7 +43,7 @@ export function ErrorGroups({ queue }: { readonly queue: string }) {
           <BulkJobChange
             queue={queue}
             change="retry"
-            filter={{ state: 'failed', error_type: type }}
+            filter={{ ...byName, state: 'failed', error_type: type }}
             subject="these"
           />
         )}
@@ -50,7 +51,7 @@ export function ErrorGroups({ queue }: { readonly queue: string }) {
           {
             header: 'Error type',
             cell: ({ error_type: type }) => (
-              <a href={href(['queues', queue], { state: 'failed', error_type: type || NO_TYPE })}>
+              <a href={href(['queues', queue], { name: parameter('name'), state: 'failed', error_type: type || NO_TYPE })}>
                 {type || NO_TYPE}
               </a>
             ),
@@ -74,8 +75,15 @@ export function ErrorGroups({ queue }: { readonly queue: string }) {
   )
 }
 
+interface ListProps {
+  readonly queue: string
+  /** The suggestions for the name filter. */
+  readonly names: readonly string[] | undefined
+  readonly isBusy: boolean
+}
+
 /** The jobs of a queue, newest first, with filters and with the actions on all jobs that match them. */
-export function JobList({ queue, isBusy }: { readonly queue: string; readonly isBusy: boolean }) {
+export function JobList({ queue, names, isBusy }: ListProps) {
   const { cursor, limit } = listParameters()
   const filter = currentFilter()
   const list = useQuery(
@@ -94,7 +102,7 @@ export function JobList({ queue, isBusy }: { readonly queue: string; readonly is
   const { data } = list
   return (
     <>
-      <SearchFields />
+      <SearchFields names={names} />
       <div class="toolbar">
         <Segmented<string>
           label="State"
@@ -134,20 +142,22 @@ export function JobList({ queue, isBusy }: { readonly queue: string; readonly is
           />
         }
         bulkActions={(rows) => <JobChanges queue={queue} jobs={rows} />}
-        columns={COLUMNS}
+        columns={COLUMNS.filter(({ header }) => header !== 'Name' || data?.jobs.some(({ name }) => name))}
       />
     </>
   )
 }
 
-function SearchFields() {
+function SearchFields({ names }: Pick<ListProps, 'names'>) {
   return (
     <div class="toolbar stretch">
       <TextField
         label="Search"
-        placeholder="Job ID, or text in the payload, group, error or result"
+        placeholder="Job ID or any text"
         {...bindParameter('search')}
       />
+      <TextField label="Job name" suggestions={names} {...bindParameter('name')} />
+      <TextField label="Deduplication ID" {...bindParameter('deduplication_id')} />
       <TimeField label="Enqueued from" {...bindParameter('since')} />
       <TimeField label="Enqueued until" {...bindParameter('until')} />
     </div>
@@ -156,6 +166,7 @@ function SearchFields() {
 
 const COLUMNS: readonly Column<Row>[] = [
   { header: 'Job', cell: ({ queue, id }) => <a href={href(['queues', queue, id])}>{id}</a> },
+  { header: 'Name', cell: ({ name }) => name },
   {
     header: 'Status',
     cell: (job) => (
@@ -170,6 +181,11 @@ const COLUMNS: readonly Column<Row>[] = [
   { header: 'Enqueued', cell: (job) => <Time value={job.enqueued_at} isRelative /> },
 ]
 
+function nameFilter(): Pick<JobFilter, 'name'> {
+  const name = parameter('name')
+  return name === '' ? {} : { name: name === NO_NAME ? '' : name }
+}
+
 function currentFilter(): JobFilter {
   const state = JOB_STATES.find((each) => each === parameter('state'))
   const [search, since, until, type] = ['search', 'since', 'until', 'error_type'].map((name) =>
@@ -177,6 +193,8 @@ function currentFilter(): JobFilter {
   )
   return {
     ...(state && { state }),
+    ...nameFilter(),
+    ...(parameter('deduplication_id') && { deduplication_id: parameter('deduplication_id') }),
     ...(search && { search }),
     ...(since && { since }),
     ...(until && { until }),

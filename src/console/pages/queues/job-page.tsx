@@ -4,11 +4,11 @@ import { formatDuration } from '../../lib/format.ts'
 import { href } from '../../lib/router.ts'
 import { useQuery } from '../../lib/use-query.ts'
 import { Card, Page, Properties } from '../../ui/layout.tsx'
-import { Badge, Loaded } from '../../ui/status.tsx'
+import { Badge, Loaded, Notice } from '../../ui/status.tsx'
 import { Table } from '../../ui/table.tsx'
 import { Code, memberJson, Time } from '../../ui/values.tsx'
 import { JobChanges } from './job-actions.tsx'
-import { JobStatus } from './job-status.tsx'
+import { JobStatus, WAITING_REASONS } from './job-status.tsx'
 
 const OUTCOMES = {
   running: ['Running', 'info'],
@@ -38,13 +38,17 @@ export function JobPage({ queue, id }: { readonly queue: string; readonly id: st
         [queue, href(['queues', queue])],
       ]}
       status={query.data && <JobStatus job={query.data} />}
+      description={query.data?.name}
       actions={query.data && <JobChanges queue={queue} jobs={[query.data]} />}
     >
       <Loaded query={query}>
         {(job) => (
           <>
+            {job.waiting_reason && (
+              <Notice tone={WAITING_REASONS[job.waiting_reason].tone}>{WAITING_REASONS[job.waiting_reason].text}</Notice>
+            )}
             {job.error && (
-              <Card title="Last error">
+              <Card title={job.state === 'completed' ? 'The result was not stored' : 'Last error'}>
                 <AttemptDetails {...job.attempts.findLast(({ ended_at }) => ended_at)} error={job.error} />
               </Card>
             )}
@@ -52,7 +56,7 @@ export function JobPage({ queue, id }: { readonly queue: string; readonly id: st
               <Card title="Payload">
                 <Code label="payload" text={job.payload} isJson />
               </Card>
-              {job.state === 'completed' && (
+              {job.state === 'completed' && !job.error && (
                 <Card title="Result">
                   <Code label="result" text={job.result} isJson />
                 </Card>
@@ -72,7 +76,13 @@ function Details({ job }: { readonly job: Job }) {
     <Card title="Details">
       <Properties
         of={{
-          Attempts: job.attempt,
+          Name: job.name && <a href={href(['queues', job.queue], { name: job.name })}>{job.name}</a>,
+          'Deduplication ID': job.deduplication_id && (
+            <a href={href(['queues', job.queue], { deduplication_id: job.deduplication_id })}>{job.deduplication_id}</a>
+          ),
+          Schedule: job.schedule_id && <a href={href(['schedules', job.schedule_id])}>{job.schedule_id}</a>,
+          'Scheduled for': job.scheduled_for && <Time value={job.scheduled_for} />,
+          Attempts: job.retry?.attempts ? `${job.attempt} of ${job.retry.attempts}` : job.attempt,
           Priority: job.priority,
           Group: job.group,
           'Timeout per attempt': job.timeout_ms && formatDuration(job.timeout_ms),

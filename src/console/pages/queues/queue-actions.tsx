@@ -171,11 +171,11 @@ export function SaveQueue({ saved }: { readonly saved?: Saved<Queue> }) {
 /** The button that pauses a queue, or resumes it if it is paused. */
 export function PauseQueue({ queue: { name, status } }: { readonly queue: Queue }) {
   const [verb, label, effect] = status.paused
-    ? (['resume', 'Resume', 'Workers receive the waiting jobs and schedule runs again.'] as const)
+    ? (['resume', 'Resume', 'Workers receive the waiting jobs again.'] as const)
     : ([
         'pause',
         'Pause',
-        'No job or schedule run starts. Running jobs continue, and you can still enqueue.',
+        'No job starts. Running jobs continue, and you can still enqueue.',
       ] as const)
   return (
     <Action

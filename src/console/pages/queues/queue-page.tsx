@@ -3,7 +3,7 @@ import { api } from '../../lib/api.ts'
 import { cliCommand } from '../../lib/cli-command.ts'
 import { formatCount, formatDuration, formatNumber } from '../../lib/format.ts'
 import { href } from '../../lib/router.ts'
-import { useQuery } from '../../lib/use-query.ts'
+import { useGet, useQuery } from '../../lib/use-query.ts'
 import { withVersion } from '../../lib/versions.ts'
 import { Card, Page, Properties, Stat, Stats, Tabs } from '../../ui/layout.tsx'
 import { Requires } from '../../ui/requires.tsx'
@@ -12,14 +12,15 @@ import { Code } from '../../ui/values.tsx'
 import { settingsOf } from '../definitions/definition-form.tsx'
 import { EnqueueJob } from './job-actions.tsx'
 import { ErrorGroups, JobList } from './job-list.tsx'
-import { JOB_STATES, QueueStatus, STATE_LABELS } from './job-status.tsx'
+import { JOB_STATES, NO_NAME, QueueStatus, STATE_LABELS } from './job-status.tsx'
 import { DeleteQueues, PauseQueue, QUEUE_FIELDS, SaveQueue } from './queue-actions.tsx'
+import { JobNames, QueueCharts, QueueWorkers } from './queue-activity.tsx'
 
 const DEFAULT_SETTINGS = Object.fromEntries(
   QUEUE_FIELDS.map(({ label, when, placeholder = 'None' }) => [label, !when && `${placeholder} (default)`]),
 )
 
-/** The page of one queue, with its jobs and settings. */
+/** The page of one queue, with its charts, jobs, workers and settings. */
 export function QueuePage({ queue }: { readonly queue: string }) {
   const query = useQuery([queue], (signal) =>
     api.GET('/v1/queues/{queue}', { params: { path: { queue } }, signal }).then(withVersion),
@@ -41,38 +42,36 @@ export function QueuePage({ queue }: { readonly queue: string }) {
         )
       }
     >
-      <Loaded query={query}>
-        {({ definition }) => (
-          <>
-            <Summary queue={definition} />
-            <Tabs
-              tabs={{
-                Jobs: (
-                  <Requires permission={['read', 'queue', queue]}>
-                    {definition.counts.failed > 0 && <ErrorGroups queue={queue} />}
-                    <JobList
-                      queue={queue}
-                      isBusy={definition.counts.waiting + definition.counts.running > 0}
-                    />
-                  </Requires>
-                ),
-                Settings: (
-                  <Card title="Settings">
-                    <Properties
-                      of={{
-                        ...DEFAULT_SETTINGS,
-                        ...settingsOf(QUEUE_FIELDS, definition),
-                        Owner: definition.owner,
-                      }}
-                    />
-                  </Card>
-                ),
-              }}
-            />
-          </>
-        )}
-      </Loaded>
+      <Loaded query={query}>{({ definition }) => <Content queue={definition} />}</Loaded>
     </Page>
+  )
+}
+
+function Content({ queue }: { readonly queue: Queue }) {
+  const { name, counts, status, owner } = queue
+  const activity = useGet('/v1/queues/{queue}/activity', { path: { queue: name } })
+  return (
+    <>
+      <Summary queue={queue} />
+      <Loaded query={activity}>{({ history }) => <QueueCharts history={history} />}</Loaded>
+      <Tabs
+        tabs={{
+          Jobs: (
+            <Requires permission={['read', 'queue', name]}>
+              {counts.failed > 0 && <ErrorGroups queue={name} />}
+              <JobList queue={name} names={activity.data?.names.map((each) => each.name || NO_NAME)} isBusy={counts.waiting + counts.running > 0} />
+            </Requires>
+          ),
+          Names: <JobNames queue={name} activity={activity} />,
+          Workers: <QueueWorkers activity={activity} count={status.workers} />,
+          Settings: (
+            <Card title="Settings">
+              <Properties of={{ ...DEFAULT_SETTINGS, ...settingsOf(QUEUE_FIELDS, queue), Owner: owner }} />
+            </Card>
+          ),
+        }}
+      />
+    </>
   )
 }
 
@@ -92,10 +91,15 @@ function Summary({ queue }: { readonly queue: Queue }) {
       )}
       {status.paused && (
         <Notice tone="warning" title="The queue is paused">
-          No job or schedule run starts until you resume the queue.
+          No job starts until you resume the queue.
         </Notice>
       )}
-      {status.stalled && status.workers > 0 && (
+      {status.unhandled > 0 && (
+        <Notice tone={status.stalled ? 'bad' : 'warning'} title={`No worker has a handler for ${formatCount(status.unhandled, 'waiting job')}`}>
+          <p>Such jobs use no attempts. Deploy a worker that handles <a href={href(['queues', name], { tab: 'names' })}>their names</a>, or cancel them.</p>
+        </Notice>
+      )}
+      {status.stalled && status.workers > 0 && status.unhandled === 0 && (
         <Notice tone="bad" title="Jobs are waiting, but none has started recently">
           Check whether the running jobs hang. To end such jobs automatically, set a timeout.
         </Notice>
@@ -112,7 +116,7 @@ function Summary({ queue }: { readonly queue: Queue }) {
             key={state}
             label={STATE_LABELS[state]}
             value={formatNumber(counts[state])}
-            tone={state === 'failed' && counts.failed > 0 ? 'bad' : undefined}
+            tone={state === 'failed' && status.recently_failed > 0 ? 'bad' : undefined}
           />
         ))}
       </Stats>

@@ -7,10 +7,10 @@ import type { Section } from '../../lib/section.ts'
 import { useGet } from '../../lib/use-query.ts'
 import { Page } from '../../ui/layout.tsx'
 import { Empty } from '../../ui/status.tsx'
-import { type Column, EmptyList, PagedTable } from '../../ui/table.tsx'
+import { EmptyList, PagedTable } from '../../ui/table.tsx'
 import { DefinitionFilter, definitionQuery } from '../definitions/definition-filter.tsx'
 import { JobPage } from './job-page.tsx'
-import { JOB_STATES, QueueStatus, STATE_LABELS } from './job-status.tsx'
+import { countColumns, QueueStatus } from './job-status.tsx'
 import { DeleteQueues, SaveQueue } from './queue-actions.tsx'
 import { QueuePage } from './queue-page.tsx'
 
@@ -31,19 +31,6 @@ export async function findQueues(prefix: string, signal: AbortSignal): Promise<s
   const { data } = await api.GET('/v1/queues', { params: { query: { prefix, limit: 5 } }, signal })
   return data.queues.map(({ name }) => name)
 }
-
-const COUNT_COLUMNS = JOB_STATES.filter((state) => state !== 'cancelled').map(
-  (state): Column<Queue> => ({
-    header: STATE_LABELS[state],
-    kind: 'number',
-    cell: ({ name, counts }) =>
-      counts[state] === 0 ? (
-        <span class="muted">0</span>
-      ) : (
-        <a href={href(['queues', name], { state })}>{formatNumber(counts[state])}</a>
-      ),
-  }),
-)
 
 function QueueList() {
   const query = definitionQuery()
@@ -84,7 +71,7 @@ function QueueList() {
             cell: ({ status: { oldest_waiting_ms: ageMs } }) =>
               ageMs === null ? null : formatDuration(ageMs),
           },
-          ...COUNT_COLUMNS,
+          ...countColumns<Queue>(({ name }, state) => href(['queues', name], { state })),
         ]}
       />
     </Page>

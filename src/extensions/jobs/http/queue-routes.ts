@@ -7,18 +7,20 @@ import { enumOf } from '../../../endpoint/json-schemas.ts'
 import { ownershipFields } from '../../../model/security/owner.ts'
 import { defineCrudRoutes, defineListRoute } from '../../../state-machine/service/requests/crud-routes.ts'
 import { type QueueSettings, queueOwnerPermissions, toLimitDefinition } from '../queue-settings.ts'
-import type { QueueState } from '../state/job-commands.ts'
+import type { QueueActivity, QueueState } from '../state/job-commands.ts'
 import { RATE_SCOPES } from '../state/limits/rate-usage.ts'
+import { formatTime } from './job-json.ts'
 import { JOB_ROUTE_DOCS } from './job-route-docs.ts'
 import { jobProblem } from './problems.ts'
 import type { QueueFacade } from './queue-facade.ts'
-import { QUEUE_NAME, QUEUE_PAGE_SCHEMA, QUEUE_SCHEMA, QUEUE_SETTINGS_SCHEMA } from './queue-schemas.ts'
+import { QUEUE_ACTIVITY_SCHEMA, QUEUE_NAME, QUEUE_PAGE_SCHEMA, QUEUE_SCHEMA, QUEUE_SETTINGS_SCHEMA } from './queue-schemas.ts'
 
 /** Returns the HTTP routes that manage job queues. */
 export function queueRoutes(queues: QueueFacade): readonly HttpRoute[] {
   return bindRoutes('Jobs', JOB_ROUTE_DOCS, queues, {
     listQueues,
     getQueue: crud.get,
+    getQueueActivity,
     putQueue: { ...crud.put, isBodyOptional: true },
     deleteQueue: crud.delete,
     pauseQueue: pauseRoute('pause'),
@@ -30,7 +32,7 @@ const listQueues = defineListRoute('/v1/queues', {
   plural: 'queues',
   resourceType: 'queue',
   schema: QUEUE_PAGE_SCHEMA,
-  only: enumOf(['failing'], '`failing` returns only queues that have failed jobs or are stalled.'),
+  only: enumOf(['failing'], '`failing` returns only queues that are stalled, or have jobs that failed in the last hour.'),
   read: (queues: QueueFacade, page, request, only) =>
     queues.list({ kind: 'list-queues', page, only }, request),
   nameOf: ({ name }) => name,
@@ -74,6 +76,15 @@ const crud = defineCrudRoutes('/v1/queues/:queue', {
   },
 })
 
+const getQueueActivity = defineRoute('GET', '/v1/queues/:queue/activity', {
+  ...access('describe'),
+  responseSchemas: { 200: QUEUE_ACTIVITY_SCHEMA },
+  async handle(request, queues: QueueFacade) {
+    const activity = await queues.query({ kind: 'show-activity', ...request.parameters }, 'activity', request)
+    return jsonResponse(200, activityJson(activity))
+  },
+})
+
 function pauseRoute(action: 'pause' | 'resume') {
   return defineRoute('POST', `/v1/queues/:queue/${action}`, {
     ...access('alter'),
@@ -107,7 +118,27 @@ function queueJson({ name, settings, counts, status, owner, denial }: QueueState
       oldest_waiting_ms: oldestWaitingMs,
       unhandled: status.unhandledCount,
       stalled,
+      recently_failed: status.recentlyFailedCount,
     },
     ...ownershipFields(owner, denial),
+  }
+}
+
+function activityJson({ workers, names, minutes }: QueueActivity) {
+  return {
+    workers: workers.map((worker) => ({
+      owner: worker.owner,
+      running: worker.runningCount,
+      longest_running_ms: worker.longestRunningMs,
+      polling: worker.isPolling,
+      missing_handlers: worker.missingHandlers,
+    })),
+    names,
+    history: minutes.map(({ startMs, started, waitMsSum, waitMsMax, ...counts }) => ({
+      started_at: formatTime(startMs),
+      ...counts,
+      wait_mean_ms: started === 0 ? null : Math.round(Math.min(waitMsSum / started, waitMsMax)),
+      wait_max_ms: started === 0 ? null : Math.round(waitMsMax),
+    })),
   }
 }

@@ -2,6 +2,7 @@ import {
   arrayOf,
   boolean,
   definitionName,
+  enumOf,
   exactObject,
   NEXT_PAGE_SCHEMA,
   nonNegativeInteger,
@@ -12,6 +13,7 @@ import {
   withOptional,
 } from '../../../endpoint/json-schemas.ts'
 import { QUEUE_FIELDS } from '../queue-settings.ts'
+import { LISTED_WORKERS_MAX, MISSING_HANDLERS_MAX } from '../state/queue-activity.ts'
 
 const IGNORED = 'Ignored. Accepted so that you can send back a queue exactly as you read it.'
 
@@ -57,6 +59,7 @@ const STATUS = object('QueueStatus', {
     stalled: boolean(
       'True if jobs wait, but none has started for 1 minute without workers, or for 15 minutes with busy workers. Also true if jobs have had no handler for 1 minute.',
     ),
+    recently_failed: nonNegativeInteger('The number of failed jobs that ended in the last hour. Jobs that were retried or removed do not count.'),
   },
 })
 
@@ -71,4 +74,55 @@ export const QUEUE_SCHEMA = object('Queue', {
 export const QUEUE_PAGE_SCHEMA = object('QueuePage', {
   description: 'A page of job queues.',
   properties: { queues: arrayOf(QUEUE_SCHEMA, 'The queues, sorted by name.'), next: NEXT_PAGE_SCHEMA },
+})
+
+const WORKER = object('QueueWorker', {
+  description: 'A worker that waits for a job or holds a lease.',
+  properties: {
+    owner: string('The name that the worker gave itself.'),
+    running: nonNegativeInteger('The number of jobs that are leased to the worker.'),
+    longest_running_ms: nullableInteger('How long its oldest attempt has run. Null if it runs no job.'),
+    polling: boolean('True if the worker is waiting for another job.'),
+    missing_handlers: arrayOf(
+      { type: 'string' },
+      `The first ${MISSING_HANDLERS_MAX} of the queue's job names for which the worker is known to have no handler.`,
+    ),
+  },
+})
+
+const JOB_NAME = object('QueueJobName', {
+  description: 'The jobs of a queue that have one name.',
+  properties: {
+    name: string('The name. Empty for jobs without one.'),
+    counts: COUNTS,
+    handler: enumOf(
+      ['present', 'missing', 'unknown'],
+      'Whether any worker has a handler for the name. It is `unknown` without workers, and can be while workers are busy.',
+    ),
+  },
+})
+
+const MINUTE = object('QueueMinute', {
+  description: 'The events of a queue in one minute.',
+  properties: {
+    started_at: string('The start of the minute, as an RFC 3339 timestamp.'),
+    enqueued: nonNegativeInteger('The number of jobs that were added.'),
+    completed: nonNegativeInteger('The number of jobs that succeeded.'),
+    failed: nonNegativeInteger('The number of jobs that failed permanently.'),
+    retried: nonNegativeInteger('The number of failed attempts at jobs that had attempts left.'),
+    wait_mean_ms: nullableInteger('How long the jobs that started had waited for a worker, on average. Null if none started.'),
+    wait_max_ms: nullableInteger('The longest of those waits. Null if no job started.'),
+  },
+})
+
+export const QUEUE_ACTIVITY_SCHEMA = object('QueueActivity', {
+  description: 'The workers, job names and recent history of a queue.',
+  properties: {
+    workers: arrayOf(WORKER, `The first ${LISTED_WORKERS_MAX} workers, sorted by \`owner\`.`),
+    names: arrayOf(JOB_NAME, 'The names of the jobs in the queue, sorted.'),
+    history: arrayOf(
+      MINUTE,
+      'Up to 60 minutes, oldest first. The minutes before a failover, restart or clock step are unknown and omitted. The first and the last can be partial.',
+    ),
+  },
 })

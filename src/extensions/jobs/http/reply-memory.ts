@@ -4,6 +4,8 @@ import type { HttpRequest } from '../../../endpoint/http-route.ts'
 import type { JobCommand, JobQuery } from '../state/job-commands.ts'
 import { ERROR_MESSAGES_MAX, ERROR_TYPES_MAX, SCAN_BYTES_MAX } from '../state/job-queries.ts'
 import { TAKE_BYTES_MAX } from '../state/leases/work-source.ts'
+import { LISTED_WORKERS_MAX, MISSING_HANDLERS_MAX } from '../state/queue-activity.ts'
+import { TEXTS_MAX } from '../state/text-table.ts'
 import { VALUE_BYTES_MAX } from './job-schemas.ts'
 import { jobsUnavailableProblem } from './problems.ts'
 
@@ -34,8 +36,9 @@ export async function withReplyMemory<Reply>(
   return budget.run(bytes, async () => {
     await traffic.nextSlice(bytes)
     if (request.aborted.aborted) failWith(jobsUnavailableProblem({ rejected: 'overloaded' }))
+    const operation = message.kind === 'show-activity' ? 'describe' : 'read'
     const denial =
-      'queue' in message && recheckAccess(request, { operation: 'read', type: 'queue', name: message.queue })
+      'queue' in message && recheckAccess(request, { operation, type: 'queue', name: message.queue })
     return denial ? failWith(denial) : send()
   })
 }
@@ -48,6 +51,8 @@ function replyBytesMax(message: JobCommand | JobQuery): number {
       return message.take?.waitMs === 0 ? TAKE_BYTES_MAX : 0
     case 'show-job':
       return 4 * VALUE_BYTES_MAX
+    case 'show-activity':
+      return (TEXTS_MAX + LISTED_WORKERS_MAX * (1 + MISSING_HANDLERS_MAX)) * LIST_ENTRY_BYTES
     case 'list-errors':
       return ERROR_TYPES_MAX * ERROR_MESSAGES_MAX * ERROR_RECORD_BYTES_MAX
     case 'list-jobs':

@@ -88,8 +88,17 @@ export class JobChanges {
   /** Ends a job in a finished state. */
   finish(job: Job, state: 'completed' | 'failed' | 'cancelled'): void {
     const hasDeadLetter = state === 'failed' && this.queue.stored.settings.dead_letter !== undefined
-    this.queue.stats.counts[state]++
+    this.countOutcome(job, state)
     this.set({ ...job, stage: hasDeadLetter ? 'dead-lettering' : state, atMs: this.wallMs })
+  }
+
+  /** Adds an outcome to the metrics and the history of the queue. */
+  countOutcome({ nameId }: Job, outcome: 'completed' | 'failed' | 'cancelled' | 'retried'): void {
+    const { stats, jobs } = this.queue
+    stats.counts[outcome]++
+    if (outcome === 'cancelled') return
+    stats.history.add(outcome, 1, this.wallMs)
+    jobs.names.get(nameId).totals[outcome]++
   }
 
   setDependencies(dependent: number, dependencies: readonly number[]): void {
@@ -110,7 +119,11 @@ export class JobChanges {
   ): Job {
     const { wallMs: endedMs, queue } = this
     const { owner = '', startedMs = endedMs } = lease ?? {}
-    if (lease !== undefined) queue.stats.runTime.record(Math.max(0, endedMs - startedMs) / 1_000)
+    if (lease !== undefined) {
+      const runSeconds = Math.max(0, endedMs - startedMs) / 1_000
+      queue.stats.runTime.record(runSeconds)
+      queue.jobs.names.get(job.nameId).totals.runSeconds += runSeconds
+    }
     const { attempt } = job
     let last = this.#lastRecord
     if (

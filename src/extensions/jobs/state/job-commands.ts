@@ -5,6 +5,7 @@ import type { StoredValue } from '../../../state-machine/service/service-machine
 import type { TimerChange } from '../../../state-machine/state-machine.ts'
 import type { QueueSettings } from '../queue-settings.ts'
 import type { AttemptError, AttemptProgress, JobHeader } from './job-values.ts'
+import type { QueueMinute } from './queue-history.ts'
 
 /**
  * The states of a job. A job that waits for a retry is `delayed`, and one that waits for its dependencies is
@@ -141,6 +142,7 @@ export type JobTimer = TimerChange<DispatchCommand>
 
 export type JobQuery =
   | { readonly kind: 'show-queue'; readonly queue: string }
+  | { readonly kind: 'show-activity'; readonly queue: string }
   | { readonly kind: 'list-queues'; readonly page: PageRequest; readonly only?: 'failing' | undefined }
   | { readonly kind: 'show-job'; readonly queue: string; readonly id: string }
   | { readonly kind: 'list-errors'; readonly queue: string; readonly name?: string | undefined }
@@ -184,6 +186,31 @@ export interface QueueStatus {
   readonly unhandledCount: number
   /** Whether jobs wait, but none has started for a long time, or some have long had no handler. */
   readonly isStalled: boolean
+  /** The number of failed jobs that ended in the last hour. */
+  readonly recentlyFailedCount: number
+}
+
+/** A worker that waits for a job or holds a lease. */
+export interface WorkerActivity {
+  readonly owner: string
+  readonly runningCount: number
+  readonly longestRunningMs: number | null
+  readonly isPolling: boolean
+  /** The first job names for which the worker is known to have no handler. */
+  readonly missingHandlers: readonly string[]
+}
+
+/** The jobs of a queue that have one name, and whether any worker has a handler for them. */
+export interface NameActivity {
+  readonly name: string
+  readonly counts: Readonly<Record<JobState, number>>
+  readonly handler: 'present' | 'missing' | 'unknown'
+}
+
+export interface QueueActivity {
+  readonly workers: readonly WorkerActivity[]
+  readonly names: readonly NameActivity[]
+  readonly minutes: readonly QueueMinute[]
 }
 
 /** A job queue's settings and the number of its jobs in each state. */
@@ -279,6 +306,7 @@ export type JobReply =
   | { readonly kind: 'queues-found'; readonly names: readonly string[] }
   /** One ID for each job of an `enqueue`. `duplicates` has the indexes of the jobs that already existed, or were replaced. */
   | { readonly kind: 'enqueued'; readonly ids: readonly string[]; readonly duplicates: readonly number[] }
+  | ({ readonly kind: 'activity' } & QueueActivity)
   /** The reply to `change-job`. For `delete`, it has the state before the deletion. */
   | { readonly kind: 'job-changed'; readonly job: JobSummary }
   /** The reply to `change-jobs`. The scan continues between the job numbers `next` and `end`. */

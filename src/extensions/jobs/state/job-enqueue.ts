@@ -73,6 +73,7 @@ export function enqueueJobs(
   const rejection = added.length === 0 ? null : capacityRejection(store, queue, added, otherBytes)
   if (rejection !== null) return replyWith(requestId, rejection)
   queue.stats.counts.enqueued += ids.length - duplicates.length
+  queue.stats.history.add('enqueued', ids.length - duplicates.length, context.wallMs)
   const decision = changes.toDecision()
   const events = added.length === 0 ? [] : [...texts.events, ...decision.events]
   return { ...decision, events, replies: [{ requestId, reply: { kind: 'enqueued', ids, duplicates } }] }

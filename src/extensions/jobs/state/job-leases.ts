@@ -79,7 +79,9 @@ export class JobLeases implements WorkSource {
     )
     if (jobs.length === 0) return []
     for (const { atMs, nameId } of jobs) {
-      queue.stats.waitTime.record(Math.max(0, context.wallMs - atMs) / 1_000)
+      const waitMs = Math.max(0, context.wallMs - atMs)
+      queue.stats.waitTime.record(waitMs / 1_000)
+      queue.stats.history.addStart(waitMs, context.wallMs)
       queue.jobs.names.get(nameId).lastStartMs = context.monotonicMs
     }
     const ids = jobs.map(jobIdOf)
@@ -256,7 +258,7 @@ function failAttempt(
   if (outcome === 'cancelled') changes.finish(ended, 'cancelled')
   else if (!failure.isRetryable || !hasAttemptsLeft(job.attempt, retry)) changes.finish(ended, 'failed')
   else {
-    stats.counts.retried++
+    changes.countOutcome(job, 'retried')
     changes.set(availableIn(ended, retryDelayMs(job.attempt, retry, context.random()), changes.wallMs))
   }
 }

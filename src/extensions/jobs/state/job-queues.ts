@@ -73,6 +73,7 @@ export class JobQueues {
     if (queue === undefined) return queueNotFound(query.queue)
     if (query.kind === 'show-queue')
       return { kind: 'queue', state: this.#describe(queue, context), isNew: false }
+    if (query.kind === 'show-activity') return { kind: 'activity', ...this.#monitor.activityOf(queue, context) }
     if (query.kind === 'list-errors') return groupErrors(queue, query.name, context)
     const unhandled = this.#monitor.unhandledNames(queue)
     if (query.kind === 'list-jobs') return scanJobs(queue, query, unhandled, context)
@@ -88,17 +89,11 @@ export class JobQueues {
     const states: QueueState[] = []
     for (const queue of this.#queues.from(after > prefix ? after : prefix)) {
       if (!queue.stored.name.startsWith(prefix)) break
-      if (queue.stored.name === after || (only === 'failing' && !this.#isFailing(queue, context))) continue
+      if (queue.stored.name === after || (only === 'failing' && !this.#monitor.isFailing(queue, context))) continue
       if (states.length === limit) return { kind: 'queues', states, hasMore: true }
       states.push(this.#describe(queue, context))
     }
     return { kind: 'queues', states, hasMore: false }
-  }
-
-  #isFailing(queue: Queue, context: ServiceContext): boolean {
-    const { jobs } = queue
-    if (jobs.count('failed') + jobs.count('dead-lettering') + jobs.count('pinned-failed') > 0) return true
-    return jobs.count('waiting') > 0 && this.#monitor.statusOf(queue, context).isStalled
   }
 
   /** Returns why a queue cannot be saved as `stored`, or null if it can. */

@@ -51,6 +51,8 @@ export interface JobName extends TextEntry {
   readonly counts: number[]
   /** The monotonic time at which this leader last started one of the jobs. */
   lastStartMs: number | null
+  /** The values of `NAME_COUNTERS` since this broker became the leader. */
+  readonly totals: Record<'completed' | 'failed' | 'retried' | 'runSeconds', number>
 }
 
 /** The waiting jobs of one lane. */
@@ -73,6 +75,7 @@ export class JobTable {
     rowCount: 0,
     counts: STAGES.map(() => 0),
     lastStartMs: null,
+    totals: { completed: 0, failed: 0, retried: 0, runSeconds: 0 },
   }))
   /** The jobs' own retry policies, as JSON. */
   readonly retries = new TextTable<TextEntry>(() => ({ text: null, rowCount: 0 }))

@@ -105,6 +105,7 @@ export class QueueMaintenance {
     const { jobs, rates, stats } = queue
     const timers = this.#timersOf(name)
     stats.firstSeenMs ??= context.monotonicMs
+    stats.history.observeClock(context)
     if (timers.clock.check(context) !== null) yield { events: [], timers: [recoveryTimer(queue, 0)] }
     if (jobs.dependencies.hasWork) {
       const changes = new JobChanges(queue, context.wallMs)

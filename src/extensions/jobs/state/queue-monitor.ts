@@ -1,10 +1,12 @@
+import { sumBy } from '../../../base/collections.ts'
 import type { ScrapeTime, ServiceSample } from '../../../state-machine/service/status/service-metric.ts'
-import { JOB_COUNTERS, JOB_HISTOGRAMS, QUEUE_GAUGES } from '../metrics.ts'
-import type { QueueStatus } from './job-commands.ts'
+import { JOB_COUNTERS, JOB_HISTOGRAMS, JOBS_BY_NAME_METRIC, NAME_COUNTERS, QUEUE_GAUGES } from '../metrics.ts'
+import { JOB_STATES, type QueueActivity, type QueueStatus } from './job-commands.ts'
 import { nameIdOfLane } from './job-row.ts'
 import type { WaitingWorkers } from './leases/waiting-workers.ts'
 import type { WorkSource } from './leases/work-source.ts'
 import { hasHandler } from './leases/worker-lanes.ts'
+import { describeActivity } from './queue-activity.ts'
 import type { Queue, QueueStore } from './queue-store.ts'
 
 /**
@@ -13,6 +15,11 @@ import type { Queue, QueueStore } from './queue-store.ts'
  */
 const METRIC_QUEUES_MAX = 500
 const HISTOGRAM_QUEUES_MAX = 100
+/** The number of job names with their own series: in all queues, divided in the same way, and in one queue. */
+const METRIC_NAMES_MAX = 1_000
+const METRIC_NAMES_PER_QUEUE_MAX = 200
+/** How long a failed job marks its queue as failing. */
+const FAILING_MS = 3_600_000
 /** How long jobs must wait without any start until a queue is stalled, if it has no workers or only busy ones. */
 const STALL_WITHOUT_WORKERS_MS = 60_000
 const STALL_WITH_WORKERS_MS = 900_000
@@ -93,11 +100,52 @@ export class QueueMonitor {
       oldestWaitingMs,
       unhandledCount: unhandled.count,
       isStalled: (isStalled || unhandled.idleMs > STALL_WITHOUT_WORKERS_MS) && !isPaused,
+      recentlyFailedCount: countRecentlyFailed(queue, wallMs),
+    }
+  }
+
+  isFailing(queue: Queue, time: ScrapeTime): boolean {
+    if (countRecentlyFailed(queue, time.wallMs) > 0) return true
+    return queue.jobs.count('waiting') > 0 && this.statusOf(queue, time).isStalled
+  }
+
+  activityOf(queue: Queue, time: ScrapeTime): QueueActivity {
+    return describeActivity(queue, [...this.#waiting.of(queue.stored.name)], this.unhandledNames(queue), time)
+  }
+
+  /** Yields the samples of a metric by job name, for the queues that use names. */
+  *#samplesByName(metric: string): Generator<ServiceSample, void, undefined> {
+    const counter = NAME_COUNTERS.find(({ name }) => name === metric)?.field
+    let freeQueueCount = Math.floor(METRIC_QUEUES_MAX / this.#seriesDivisor)
+    let freeNameCount = Math.floor(METRIC_NAMES_MAX / this.#seriesDivisor)
+    for (const { stored, jobs, stats } of this.#queues.from()) {
+      if (freeQueueCount-- === 0) return
+      if (jobs.names.size === 1) continue
+      const samplesOf = (name: string, values: readonly number[]) =>
+        values.map((value, index) => ({
+          labels: { queue: stored.name, name, ...(!counter && { state: JOB_STATES[index]! }) },
+          value,
+        }))
+      // Subtracting from the queue's totals avoids a visit to each name without a series.
+      let rest = counter
+        ? [counter === 'runSeconds' ? stats.runTime.sum : stats.counts[counter]]
+        : Object.values(jobs.countsByState())
+      let leftCount = Math.min(freeNameCount, METRIC_NAMES_PER_QUEUE_MAX)
+      for (const [id, { text, totals }] of jobs.names.entries()) {
+        if (leftCount-- === 0) break
+        freeNameCount--
+        const values = counter ? [totals[counter]] : Object.values(jobs.countsByState(id))
+        rest = rest.map((value, index) => value - values[index]!)
+        yield* samplesOf(text ?? '', values)
+      }
+      // Prometheus would take a rounding error that lowers a counter for a reset.
+      if (leftCount < 0) yield* samplesOf('__other', rest.map((value) => Math.round(value * 1_000) / 1_000))
     }
   }
 
   /** Yields the samples of one of `JOB_METRICS`. The broker adds up samples that have the same labels. */
   *samples(metric: string, time: ScrapeTime): Generator<ServiceSample, void, undefined> {
+    if (metric.startsWith(JOBS_BY_NAME_METRIC.name)) return yield* this.#samplesByName(metric)
     const [counter, gauge, histogram] = [
       JOB_COUNTERS.find(({ name }) => name === metric)?.field,
       QUEUE_GAUGES.find(({ name }) => name === metric)?.field,
@@ -122,4 +170,13 @@ export class QueueMonitor {
     if (gauge === 'oldestWaitingMs' && freeCount < 0)
       yield { labels: { queue: '__other' }, value: oldestOtherMs / 1_000 }
   }
+}
+
+/** Ignores end times far in the future, which a wrong clock has left. */
+function countRecentlyFailed({ jobs }: Queue, wallMs: number): number {
+  return sumBy(['failed', 'dead-lettering', 'pinned-failed'] as const, (stage) =>
+    jobs.count(stage) === 0
+      ? 0
+      : jobs.countEndedAfter(stage, Math.max(0, wallMs - FAILING_MS)) - jobs.countEndedAfter(stage, wallMs + FAILING_MS),
+  )
 }

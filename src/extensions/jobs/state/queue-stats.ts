@@ -1,5 +1,6 @@
 import { Histogram } from '../../../base/histogram.ts'
 import { DURATION_BOUNDS_SECONDS, JOB_COUNTERS } from '../metrics.ts'
+import { QueueHistory } from './queue-history.ts'
 
 type Counts = Record<(typeof JOB_COUNTERS)[number]['field'], number>
 
@@ -10,6 +11,7 @@ export class QueueStats {
   readonly waitTime = new Histogram(DURATION_BOUNDS_SECONDS)
   /** From the start of an attempt until its end, in seconds. */
   readonly runTime = new Histogram(DURATION_BOUNDS_SECONDS)
+  readonly history = new QueueHistory()
   /** The monotonic time at which this leader first saw the queue. */
   firstSeenMs: number | null = null
   /** The monotonic time at which an attempt last started. */

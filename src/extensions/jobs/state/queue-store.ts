@@ -23,8 +23,8 @@ import { TEXTS_MAX, type TextDefinition } from './text-table.ts'
 
 /** The additional memory of a running job: its lease and timer. */
 export const LEASE_BYTES = 1_500
-/** The estimated memory of an empty queue, excluding strings. */
-const QUEUE_BYTES = 12_000
+/** The estimated memory of an empty queue with its history, excluding strings. */
+const QUEUE_BYTES = 14_000
 /** The memory of the largest usage of a queue's own rate limit. */
 const RATE_BYTES_MAX = 3_000
 /**

@@ -6,7 +6,7 @@ export const TEXTS_MAX = 1_000
 /** A smaller table keeps its unused texts, so that the counters of a job name outlive its jobs. */
 const REUSE_SIZE_MIN = 200
 /** The memory of an entry without its text. */
-const ENTRY_BYTES = 600
+const ENTRY_BYTES = 700
 
 /** Assigns a text to a number in the rows of a queue. */
 export type TextDefinition = readonly [id: number, text: string]
@@ -28,6 +28,11 @@ export class TextTable<Entry extends TextEntry> {
   constructor(create: () => Entry) {
     this.#create = create
     this.get(0).text = ''
+  }
+
+  /** The number of entries, including that of the empty text. */
+  get size(): number {
+    return this.#entries.size
   }
 
   get(id: number): Entry {

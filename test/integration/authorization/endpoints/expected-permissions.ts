@@ -520,6 +520,7 @@ export const EXPECTATIONS: readonly Expectation[] = [
     ['POST /v1/queues/$.jobs/jobs/%cancelled/retry', 'write queue $.jobs'],
     ['POST /v1/queues/$.jobs/jobs/%delayed/promote', 'write queue $.jobs'],
     ['DELETE /v1/queues/$.jobs/jobs/%job', 'delete queue $.jobs'],
+    ['GET /v1/queues/$.jobs/activity', 'describe queue $.jobs'],
     ['GET /v1/queues/$.jobs/job-errors', 'read queue $.jobs'],
     ...['retry', 'cancel', 'promote', 'delete'].map(
       (action): Row => [
