@@ -115,6 +115,7 @@ export const WRITTEN_SCENARIOS: Readonly<Record<string, readonly Samples[]>> = {
   ],
   JobQueueStalled: moves('millrace_jobs_queue_stalled', 1),
   JobsWithoutHandler: moves('millrace_jobs_unhandled', 1),
+  JobResultsDropped: happensOnce('millrace_jobs_results_dropped_total{queue="a"}'),
   JobBacklogOld: moves('millrace_jobs_oldest_waiting_seconds', 1_000),
   JobBacklogGrowing: grows('millrace_jobs{queue="a",state="waiting"}', 100),
   JobMetricsMissing: [{ 'millrace_jobs_workers{queue="a"}': '1x30 stale' }],

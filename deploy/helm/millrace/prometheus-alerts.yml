@@ -543,7 +543,10 @@ groups:
           summary: "No worker of queue {{ $labels.queue }} has a handler for {{ $value }} waiting jobs"
           description: "The queue's Names tab in the console shows their names. Deploy a worker that handles them, or cancel them. See docs/operations/troubleshooting.md#jobs-do-not-start."
       - alert: MillraceJobResultsDropped
-        expr: sum by (job, queue) (increase(millrace_jobs_results_dropped_total[15m])) > 0
+        expr: |
+          increase(millrace_jobs_results_dropped_total[10m]) > 0
+          or (last_over_time(millrace_jobs_results_dropped_total[1m]) > 0
+            unless last_over_time(millrace_jobs_results_dropped_total[5m] offset 10m))
         labels: { severity: warning }
         annotations:
           summary: "Jobs in queue {{ $labels.queue }} completed, but their results were not stored"
