@@ -147,8 +147,17 @@ export const TIMELINES: readonly Timeline[] = [
   {
     alert: 'JobAttemptsFailing',
     samples: {
-      ...byLabel('millrace_jobs_retried_total', 'queue', { usual: growing(5), once: '0x60 1x40', burst: '0x60 20x40', down: growing(50) }),
-      ...byLabel('millrace_jobs_completed_total', 'queue', { usual: growing(100), burst: growing(1_000), down: constant(0) }),
+      ...byLabel('millrace_jobs_retried_total', 'queue', {
+        usual: growing(5),
+        once: '0x60 1x40',
+        burst: '0x60 20x40',
+        down: growing(50),
+      }),
+      ...byLabel('millrace_jobs_completed_total', 'queue', {
+        usual: growing(100),
+        burst: growing(1_000),
+        down: constant(0),
+      }),
     },
     firing: { 55: 1, 62: 2, 70: 1 },
   },

@@ -52,7 +52,12 @@ async function queueList({ io, output, http }: HttpContext, { prefix, count }: L
         numeric: true,
         value: (queue: Queue) => queue.counts[state],
       })),
-      { title: 'UNHANDLED', numeric: true, isHidden: items.every((queue) => queue.status.unhandled === 0), value: (queue) => queue.status.unhandled },
+      {
+        title: 'UNHANDLED',
+        numeric: true,
+        isHidden: items.every((queue) => queue.status.unhandled === 0),
+        value: (queue) => queue.status.unhandled,
+      },
       { title: 'WORKERS', numeric: true, value: (queue) => queue.status.workers },
       { title: 'STATUS', name: true, value: statusOf },
     ],

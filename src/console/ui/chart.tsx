@@ -69,7 +69,12 @@ export function Chart<Point extends { readonly timeMs: number }>(props: ChartPro
   )
 }
 
-function plotOptions<Point>({ series, format, isBytes, spanMsMin = SPAN_MS_MIN }: ChartProps<Point>): uPlot.Options {
+function plotOptions<Point>({
+  series,
+  format,
+  isBytes,
+  spanMsMin = SPAN_MS_MIN,
+}: ChartProps<Point>): uPlot.Options {
   const color =
     (name: string, alpha = '') =>
     () =>

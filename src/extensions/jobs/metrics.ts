@@ -40,7 +40,11 @@ export const QUEUE_GAUGES = metricsByField(
       'How long the oldest waiting job has been available to workers, or 0 if no job waits.',
     ],
     workerCount: ['millrace_jobs_workers', 'gauge', 'Number of workers that wait for a job or hold a lease.'],
-    unhandledCount: ['millrace_jobs_unhandled', 'gauge', 'Number of waiting jobs for which none of the workers has a handler, or 0 without workers.'],
+    unhandledCount: [
+      'millrace_jobs_unhandled',
+      'gauge',
+      'Number of waiting jobs for which none of the workers has a handler, or 0 without workers.',
+    ],
     isPaused: ['millrace_jobs_queue_paused', 'gauge', '1 if the queue is paused.'],
     isStalled: [
       'millrace_jobs_queue_stalled',
@@ -75,8 +79,16 @@ export const NAME_COUNTERS = metricsByField(
   {
     completed: ['millrace_jobs_by_name_completed_total', 'counter', 'Completed jobs with each name.'],
     failed: ['millrace_jobs_by_name_failed_total', 'counter', 'Permanently failed jobs with each name.'],
-    retried: ['millrace_jobs_by_name_retried_total', 'counter', 'Failed attempts at jobs with each name that had attempts left.'],
-    runSeconds: ['millrace_jobs_by_name_run_seconds_total', 'counter', 'Total duration of the attempts at jobs with each name.'],
+    retried: [
+      'millrace_jobs_by_name_retried_total',
+      'counter',
+      'Failed attempts at jobs with each name that had attempts left.',
+    ],
+    runSeconds: [
+      'millrace_jobs_by_name_run_seconds_total',
+      'counter',
+      'Total duration of the attempts at jobs with each name.',
+    ],
   },
   ['queue', 'name'],
 )

@@ -967,8 +967,8 @@ export type DeadLetterSummary = {
 /** What failed to process the record. Omitted if unknown. */
 export type DeadLetterSource = {
   /** The kind of source. */
-  "kind": "consumer" | "webhook" | "schedule" | "queue" | "delayed"
-  /** The name of the group, connector, webhook, schedule or delay topic. */
+  "kind": "consumer" | "webhook" | "queue" | "delayed"
+  /** The name of the group, connector, webhook, job queue or delay topic. */
   "name": string
 }
 
@@ -2969,36 +2969,45 @@ export type Misfire = {
   "max"?: number
 }
 
-/** What each run of the schedule does. Set exactly one of `topic`, `webhook` and `worker`. */
+/** The retry policy for failed jobs. */
+export type Retry = {
+  /** The maximum number of attempts per job, including the first. Default: 3. */
+  "attempts"?: number
+  /** The delay before the first retry of a failed job, in milliseconds. It doubles with each retry. Default: 10 seconds. */
+  "delay_ms"?: number
+  /** The maximum delay between retries of a failed job, in milliseconds. Default: 1 hour. */
+  "delay_max_ms"?: number
+  /** The largest fraction by which a retry delay is shortened at random, so that failed jobs do not all retry together. Default: 0.5. */
+  "jitter"?: number
+  /** How often a job can lose its worker's lease without using an attempt. A lease that is lost during an outage of the queue's leader never counts. Default: 1. */
+  "stalls"?: number
+}
+
+/** What each run of the schedule does. Set exactly one of `topic`, `webhook` and `queue`. */
 export type ScheduleTarget = {
   /** The topic that each run of the schedule writes a record to. */
   "topic"?: string
   /** The name of the webhook that each run of the schedule sends a record to. */
   "webhook"?: string
-  /** The name of an existing job queue. Each run of the schedule is leased to one of the workers that take jobs from it. */
-  "worker"?: string
+  /** The name of an existing job queue. Each run of the schedule enqueues one job. */
+  "queue"?: string
+  /** The kind of job, such as `send-email`. A worker selects its handler by this name. */
+  "name"?: string
+  /** The payload of each run's job: any JSON value. Default: null. */
+  "payload"?: unknown
+  /** Workers receive jobs with a higher priority first. Default: 0. */
+  "priority"?: number
+  "retry"?: Retry
+  /** Each attempt fails after this many milliseconds. Default: the queue's `timeout_ms`. */
+  "timeout_ms"?: number
+  /** The group of each run's job, to which the queue's group limits apply. */
+  "group"?: string
   "key"?: string | null
   "value"?: string | null
-  /** For a `worker` target: the JSON value that the handler receives, like a job's payload. Default: null. */
-  "payload"?: unknown
   /** Headers for the record that each schedule run writes, in addition to those that the scheduler adds, such as `run-id`. */
   "headers"?: {
     [name: string]: string
   }
-}
-
-/** The retry policy for failed jobs and schedule runs. A schedule needs a target with `worker`, because only those runs report an outcome. */
-export type Retry = {
-  /** The maximum number of attempts per job or schedule run, including the first. Default: 3. */
-  "attempts"?: number
-  /** The delay before the first retry of a failed job or schedule run, in milliseconds. It doubles with each retry. Default: 10 seconds. */
-  "delay_ms"?: number
-  /** The maximum delay between retries of a failed job or schedule run, in milliseconds. Default: 1 hour. */
-  "delay_max_ms"?: number
-  /** The largest fraction by which a retry delay is shortened at random, so that failed jobs do not all retry together. Default: 0.5. */
-  "jitter"?: number
-  /** How often a job or schedule run can lose its worker's lease without using an attempt. A lease that is lost during an outage of the queue's leader never counts. Default: 1. */
-  "stalls"?: number
 }
 
 /** A schedule that must run before this one, and its required outcome. */
@@ -3024,17 +3033,21 @@ export type Run = {
   "scheduled_for": string
   /** When the scheduler fired the run. */
   "fired_at": string
-  "state": "buffered" | "available" | "running" | "retrying" | "completed" | "failed" | "cancelled"
+  "state": "buffered" | "blocked" | "available" | "running" | "retrying" | "completed" | "failed" | "cancelled"
   /** When the schedule run finished, or null if it is unfinished. */
   "ended_at": string | null
-  /** The number of attempts at the schedule run started so far. */
+  /** The number of attempts at the run's job started so far. */
   "attempt": number
-  /** The worker that holds, or last held, the lease on the schedule run. */
+  /** The worker that holds, or last held, the lease on the run's job. */
   "owner": string
-  /** The error from the most recent failed attempt at the schedule run, or null. */
+  /** The start of the job's last error message, or why the run is blocked or failed. Otherwise null. */
   "error": string | null
-  /** True if the schedule run is being cancelled and its worker should stop. */
+  /** True while the overlap policy or the deadline is stopping the run's job. */
   "stopping": boolean
+  /** The queue of the run's job. Null if the run writes a record. */
+  "queue": string | null
+  /** The ID of the run's job. Null until the job is enqueued. */
+  "job_id": string | null
 }
 
 /** The current state of a schedule and its run counts. In responses to GET, `last_run` is the newest run that has finished or has a failed attempt. */
@@ -3053,7 +3066,7 @@ export type ScheduleState = {
   "missed": number
   /** The next scheduled time that the schedule's current backfill (a run for each time in a past range) will run, or null if no backfill is in progress. */
   "backfill": string | null
-  /** Why a due schedule run cannot fire, such as a deleted target topic, dependencies that share no scheduled time, or a permission that the owner has lost. Null if the schedule is not blocked. */
+  /** Why a due schedule run cannot fire, such as a deleted target topic, a full or missing queue, dependencies that share no scheduled time, or a permission that the owner has lost. Null if the schedule is not blocked. */
   "blocked_reason": string | null
   /** The user who last saved the definition, and with whose permissions it runs. Omitted if that client was not authenticated. */
   "owner"?: string
@@ -3086,14 +3099,9 @@ export type Schedule = {
   "target": ScheduleTarget
   /** What to do if a schedule run is due while the previous run is unfinished. Default: `skip`. */
   "overlap"?: "skip" | "buffer_one" | "buffer_all" | "cancel_other" | "terminate_other" | "allow_all"
-  /** Workers receive schedule runs with a higher priority first. Default: 0. */
-  "priority"?: number
-  "retry"?: Retry
-  /** A schedule run fails if it has not finished this many milliseconds after it became available to workers, including retries. */
+  /** A schedule run and its job fail if they have not finished within this many milliseconds. The time includes retries, but not the wait for earlier runs. */
   "deadline_ms"?: number
   "depends_on"?: Dependencies
-  /** The dead-letter topic for schedule runs that fail permanently. */
-  "dead_letter"?: string
   "state": ScheduleState
 }
 
@@ -3131,14 +3139,9 @@ export type ScheduleBatchItem = {
   "target": ScheduleTarget
   /** What to do if a schedule run is due while the previous run is unfinished. Default: `skip`. */
   "overlap"?: "skip" | "buffer_one" | "buffer_all" | "cancel_other" | "terminate_other" | "allow_all"
-  /** Workers receive schedule runs with a higher priority first. Default: 0. */
-  "priority"?: number
-  "retry"?: Retry
-  /** A schedule run fails if it has not finished this many milliseconds after it became available to workers, including retries. */
+  /** A schedule run and its job fail if they have not finished within this many milliseconds. The time includes retries, but not the wait for earlier runs. */
   "deadline_ms"?: number
   "depends_on"?: Dependencies
-  /** The dead-letter topic for schedule runs that fail permanently. */
-  "dead_letter"?: string
   /** Ignored. Accepted so that you can send back a schedule exactly as you read it. */
   "state"?: {
     [name: string]: unknown
@@ -3181,14 +3184,9 @@ export type NewSchedule = {
   "target": ScheduleTarget
   /** What to do if a schedule run is due while the previous run is unfinished. Default: `skip`. */
   "overlap"?: "skip" | "buffer_one" | "buffer_all" | "cancel_other" | "terminate_other" | "allow_all"
-  /** Workers receive schedule runs with a higher priority first. Default: 0. */
-  "priority"?: number
-  "retry"?: Retry
-  /** A schedule run fails if it has not finished this many milliseconds after it became available to workers, including retries. */
+  /** A schedule run and its job fail if they have not finished within this many milliseconds. The time includes retries, but not the wait for earlier runs. */
   "deadline_ms"?: number
   "depends_on"?: Dependencies
-  /** The dead-letter topic for schedule runs that fail permanently. */
-  "dead_letter"?: string
   /** Ignored. Accepted so that you can send back a schedule exactly as you read it. */
   "state"?: {
     [name: string]: unknown
@@ -3219,7 +3217,7 @@ export type CronPreview = {
 
 /** The schedule run that was triggered manually. */
 export type TriggeredRun = {
-  /** The ID of the schedule run. It is also in the `run-id` header of the record that the run writes. */
+  /** The ID of the schedule run. It is also in the `run-id` header of the record that the run writes, or in the `run_id` of its job. */
   "run_id": string
 }
 
@@ -3265,7 +3263,7 @@ export type JobCounts = {
 
 /** Whether the jobs of a queue are being processed. */
 export type QueueStatus = {
-  /** True if an operator has paused the queue, so that no job or schedule run starts. */
+  /** True if an operator has paused the queue, so that no job starts. */
   "paused": boolean
   /** The number of workers, by `owner`, that wait for a job or hold a lease. */
   "workers": number
@@ -3275,6 +3273,8 @@ export type QueueStatus = {
   "unhandled": number
   /** True if jobs wait, but none has started for 1 minute without workers, or for 15 minutes with busy workers. Also true if jobs have had no handler for 1 minute. */
   "stalled": boolean
+  /** The number of failed jobs that ended in the last hour. Jobs that were retried or removed do not count. */
+  "recently_failed": number
 }
 
 /** A limit on how many attempts start per window. */
@@ -3296,9 +3296,9 @@ export type Queue = {
   "counts": JobCounts
   "status": QueueStatus
   "retry"?: Retry
-  /** An attempt at a job or schedule run fails after this many milliseconds, unless the job has its own timeout. Default: no timeout. */
+  /** An attempt at a job fails after this many milliseconds, unless the job has its own timeout. Default: no timeout. */
   "timeout_ms"?: number
-  /** The maximum number of running jobs and schedule runs, across all workers. */
+  /** The maximum number of running jobs, across all workers. */
   "concurrency"?: number
   "rate_limit"?: JobRateLimit
   /** The maximum number of running jobs of each group, across all workers. */
@@ -3329,9 +3329,9 @@ export type QueuePage = {
 /** The settings of a job queue. All are optional. */
 export type QueueSettings = {
   "retry"?: Retry
-  /** An attempt at a job or schedule run fails after this many milliseconds, unless the job has its own timeout. Default: no timeout. */
+  /** An attempt at a job fails after this many milliseconds, unless the job has its own timeout. Default: no timeout. */
   "timeout_ms"?: number
-  /** The maximum number of running jobs and schedule runs, across all workers. */
+  /** The maximum number of running jobs, across all workers. */
   "concurrency"?: number
   "rate_limit"?: JobRateLimit
   /** The maximum number of running jobs of each group, across all workers. */
@@ -3359,6 +3359,57 @@ export type QueueSettings = {
   "owner"?: string
   /** Ignored. Accepted so that you can send back a queue exactly as you read it. */
   "blocked_reason"?: string
+}
+
+/** A worker that waits for a job or holds a lease. */
+export type QueueWorker = {
+  /** The name that the worker gave itself. */
+  "owner": string
+  /** The number of jobs that are leased to the worker. */
+  "running": number
+  /** How long its oldest attempt has run. Null if it runs no job. */
+  "longest_running_ms": number | null
+  /** True if the worker is waiting for another job. */
+  "polling": boolean
+  /** The first 5 of the queue's job names for which the worker is known to have no handler. */
+  "missing_handlers": (string)[]
+}
+
+/** The jobs of a queue that have one name. */
+export type QueueJobName = {
+  /** The name. Empty for jobs without one. */
+  "name": string
+  "counts": JobCounts
+  /** Whether any worker has a handler for the name. It is `unknown` without workers, and can be while workers are busy. */
+  "handler": "present" | "missing" | "unknown"
+}
+
+/** The events of a queue in one minute. */
+export type QueueMinute = {
+  /** The start of the minute, as an RFC 3339 timestamp. */
+  "started_at": string
+  /** The number of jobs that were added. */
+  "enqueued": number
+  /** The number of jobs that succeeded. */
+  "completed": number
+  /** The number of jobs that failed permanently. */
+  "failed": number
+  /** The number of failed attempts at jobs that had attempts left. */
+  "retried": number
+  /** How long the jobs that started had waited for a worker, on average. Null if none started. */
+  "wait_mean_ms": number | null
+  /** The longest of those waits. Null if no job started. */
+  "wait_max_ms": number | null
+}
+
+/** The workers, job names and recent history of a queue. */
+export type QueueActivity = {
+  /** The first 200 workers, sorted by `owner`. */
+  "workers": (QueueWorker)[]
+  /** The names of the jobs in the queue, sorted. */
+  "names": (QueueJobName)[]
+  /** Up to 60 minutes, oldest first. The minutes before a failover, restart or clock step are unknown and omitted. The first and the last can be partial. */
+  "history": (QueueMinute)[]
 }
 
 /** A job to enqueue. */
@@ -3438,6 +3489,12 @@ export type ListedJob = {
   "traceparent"?: string
   /** The W3C `tracestate` that belongs to `traceparent`. */
   "tracestate"?: string
+  /** The name of the schedule that enqueued the job. */
+  "schedule_id"?: string
+  /** The time for which the schedule run was planned. */
+  "scheduled_for"?: string
+  /** The ID of the schedule run that enqueued the job. */
+  "run_id"?: string
   "retry"?: Retry
   /** Why the job does not start. `no-handler`: none of the queue's workers has a handler for its name. `isolated`: its workers have died, so it needs one that runs no other job. `debounced`: an earlier job with its deduplication ID is unfinished. */
   "waiting_reason"?: "no-handler" | "isolated" | "debounced"
@@ -3603,6 +3660,12 @@ export type Job = {
   "traceparent"?: string
   /** The W3C `tracestate` that belongs to `traceparent`. */
   "tracestate"?: string
+  /** The name of the schedule that enqueued the job. */
+  "schedule_id"?: string
+  /** The time for which the schedule run was planned. */
+  "scheduled_for"?: string
+  /** The ID of the schedule run that enqueued the job. */
+  "run_id"?: string
   "retry"?: Retry
   /** Why the job does not start. `no-handler`: none of the queue's workers has a handler for its name. `isolated`: its workers have died, so it needs one that runs no other job. `debounced`: an earlier job with its deduplication ID is unfinished. */
   "waiting_reason"?: "no-handler" | "isolated" | "debounced"
@@ -3655,7 +3718,7 @@ export type TakeJobsRequest = {
   "wait_ms"?: number
 }
 
-/** A job or schedule run that is leased to a worker. */
+/** A job that is leased to a worker. */
 export type LeasedJob = {
   /** The ID of the job. Treat it as an opaque string. */
   "id": string
@@ -3679,14 +3742,12 @@ export type LeasedJob = {
   "tracestate"?: string
   /** The timeout of this attempt, in milliseconds. Stop the work when it has passed. */
   "timeout_ms"?: number
-  /** The name of the schedule, if this is a schedule run. The payload is the schedule's `target.payload`. */
+  /** The name of the schedule that enqueued the job. */
   "schedule_id"?: string
-  /** The time for which a schedule run was planned. */
+  /** The time for which the schedule run was planned. */
   "scheduled_for"?: string
-  /** The `target.headers` of a schedule run. */
-  "headers"?: {
-    [name: string]: string
-  }
+  /** The ID of the schedule run that enqueued the job. */
+  "run_id"?: string
 }
 
 /** The jobs that are now leased to the worker. */
@@ -7571,7 +7632,7 @@ export interface Paths {
         /** Return only the runs of this schedule. */
         "schedule"?: string
         /** Return only schedule runs in this state. */
-        "state"?: "buffered" | "available" | "running" | "retrying" | "completed" | "failed" | "cancelled"
+        "state"?: "buffered" | "blocked" | "available" | "running" | "retrying" | "completed" | "failed" | "cancelled"
         /** The `next` value of the previous page. Omit it for the first page. */
         "cursor"?: string
         /** The target number of schedule runs per page. A page can be longer, because one schedule's runs are never split. */
@@ -7599,7 +7660,7 @@ export interface Paths {
         "cursor"?: string
         /** The maximum number of queues per page. */
         "limit"?: number
-        /** `failing` returns only queues that have failed jobs or are stalled. */
+        /** `failing` returns only queues that are stalled, or have jobs that failed in the last hour. */
         "only"?: "failing"
       }; header?: never; path?: never; cookie?: never }
       requestBody?: never
@@ -7685,6 +7746,25 @@ export interface Paths {
         default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
       }
     }
+  }
+  "/v1/queues/{queue}/activity": {
+    /** Get the activity of a job queue */
+    get: {
+      parameters: { query?: never; header?: never; path: {
+        /** The queue name: up to 200 letters, digits, dots, hyphens and underscores. */
+        "queue": string
+      }; cookie?: never }
+      requestBody?: never
+      responses: {
+        200: { headers: { [name: string]: unknown }; content: { "application/json": QueueActivity } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
+    put?: never
+    post?: never
+    delete?: never
   }
   "/v1/queues/{queue}/pause": {
     get?: never

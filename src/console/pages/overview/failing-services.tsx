@@ -50,7 +50,9 @@ async function loadFailures(signal: AbortSignal) {
   ])
   const worst = queues.queues
     .toSorted(
-      (a, b) => Number(b.status.stalled) - Number(a.status.stalled) || b.status.recently_failed - a.status.recently_failed,
+      (a, b) =>
+        Number(b.status.stalled) - Number(a.status.stalled) ||
+        b.status.recently_failed - a.status.recently_failed,
     )
     .slice(0, PER_KIND_MAX)
   const failures = [

@@ -68,7 +68,11 @@ export function BulkJobChange({ queue, change, subject, ...props }: Props) {
               'Enqueued until': until && <Time value={until} />,
             }}
           />
-          <MatchCount queue={queue} action={{ action: change, ...filter }} onCounted={() => set({ isCounted: true })} />
+          <MatchCount
+            queue={queue}
+            action={{ action: change, ...filter }}
+            onCounted={() => set({ isCounted: true })}
+          />
           <ProgressBar progress={progress} />
         </>
       )}
@@ -91,7 +95,11 @@ function commandOf(queue: string, change: JobChangeName, { id, ...filter }: JobF
     // `cliCommand` omits an empty value, which would select every name or error type.
     return value === '' ? [`${flag}=`, true] : [flag, value]
   })
-  return cliCommand(`job ${change}`, [queue], { all: flags.length === 0, ...Object.fromEntries(flags), yes: change === 'delete' })
+  return cliCommand(`job ${change}`, [queue], {
+    all: flags.length === 0,
+    ...Object.fromEntries(flags),
+    yes: change === 'delete',
+  })
 }
 
 interface CountProps {
@@ -102,14 +110,18 @@ interface CountProps {
 
 /** The number of jobs that a bulk action would change, from a dry run. */
 function MatchCount({ queue, action, onCounted }: CountProps) {
-  const query = useQuery([queue, action], (signal) => countMatches(queue, action, signal), { refreshMs: null })
+  const query = useQuery([queue, action], (signal) => countMatches(queue, action, signal), {
+    refreshMs: null,
+  })
   const isCounted = query.data !== undefined
   useLayoutEffect(() => {
     if (isCounted) onCounted()
   }, [isCounted])
   return (
     <Loaded query={query}>
-      {({ count, isComplete }) => <Notice title={`This changes ${isComplete ? '' : 'at least '}${formatCount(count, 'job')}`} />}
+      {({ count, isComplete }) => (
+        <Notice title={`This changes ${isComplete ? '' : 'at least '}${formatCount(count, 'job')}`} />
+      )}
     </Loaded>
   )
 }
@@ -120,7 +132,11 @@ async function countMatches(queue: string, action: BulkJobAction, signal: AbortS
   let cursor: string | null = ''
   while (cursor !== null && performance.now() < endMs) {
     const body: BulkJobAction = { ...action, dry_run: true, cursor }
-    const { data } = await api.POST('/v1/queues/{queue}/job-actions', { params: { path: { queue } }, body, signal })
+    const { data } = await api.POST('/v1/queues/{queue}/job-actions', {
+      params: { path: { queue } },
+      body,
+      signal,
+    })
     count += data.changed
     cursor = data.next
   }

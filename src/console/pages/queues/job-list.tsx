@@ -27,7 +27,11 @@ type Row = ListedJob & { readonly payload: string }
 /** The failed jobs of a queue, grouped by the type of their error. */
 export function ErrorGroups({ queue }: { readonly queue: string }) {
   const byName = nameFilter()
-  const query = useGet('/v1/queues/{queue}/job-errors', { path: { queue }, query: byName }, { debounceMs: byName.name ? 250 : 0 })
+  const query = useGet(
+    '/v1/queues/{queue}/job-errors',
+    { path: { queue }, query: byName },
+    { debounceMs: byName.name ? 250 : 0 },
+  )
   const other = query.data?.other ?? 0
   return (
     <Card
@@ -51,7 +55,13 @@ export function ErrorGroups({ queue }: { readonly queue: string }) {
           {
             header: 'Error type',
             cell: ({ error_type: type }) => (
-              <a href={href(['queues', queue], { name: parameter('name'), state: 'failed', error_type: type || NO_TYPE })}>
+              <a
+                href={href(['queues', queue], {
+                  name: parameter('name'),
+                  state: 'failed',
+                  error_type: type || NO_TYPE,
+                })}
+              >
                 {type || NO_TYPE}
               </a>
             ),
@@ -151,11 +161,7 @@ export function JobList({ queue, names, isBusy }: ListProps) {
 function SearchFields({ names }: Pick<ListProps, 'names'>) {
   return (
     <div class="toolbar stretch">
-      <TextField
-        label="Search"
-        placeholder="Job ID or any text"
-        {...bindParameter('search')}
-      />
+      <TextField label="Search" placeholder="Job ID or any text" {...bindParameter('search')} />
       <TextField label="Job name" suggestions={names} {...bindParameter('name')} />
       <TextField label="Deduplication ID" {...bindParameter('deduplication_id')} />
       <TimeField label="Enqueued from" {...bindParameter('since')} />

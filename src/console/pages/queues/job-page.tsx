@@ -45,7 +45,9 @@ export function JobPage({ queue, id }: { readonly queue: string; readonly id: st
         {(job) => (
           <>
             {job.waiting_reason && (
-              <Notice tone={WAITING_REASONS[job.waiting_reason].tone}>{WAITING_REASONS[job.waiting_reason].text}</Notice>
+              <Notice tone={WAITING_REASONS[job.waiting_reason].tone}>
+                {WAITING_REASONS[job.waiting_reason].text}
+              </Notice>
             )}
             {job.error && (
               <Card title={job.state === 'completed' ? 'The result was not stored' : 'Last error'}>
@@ -78,7 +80,9 @@ function Details({ job }: { readonly job: Job }) {
         of={{
           Name: job.name && <a href={href(['queues', job.queue], { name: job.name })}>{job.name}</a>,
           'Deduplication ID': job.deduplication_id && (
-            <a href={href(['queues', job.queue], { deduplication_id: job.deduplication_id })}>{job.deduplication_id}</a>
+            <a href={href(['queues', job.queue], { deduplication_id: job.deduplication_id })}>
+              {job.deduplication_id}
+            </a>
           ),
           Schedule: job.schedule_id && <a href={href(['schedules', job.schedule_id])}>{job.schedule_id}</a>,
           'Scheduled for': job.scheduled_for && <Time value={job.scheduled_for} />,

@@ -65,11 +65,17 @@ export function QueueStatus({ queue: { status } }: { readonly queue: Queue }) {
 }
 
 /** Returns the table columns with the number of jobs in each state. Each number links to its jobs. */
-export function countColumns<Row extends Pick<Queue, 'counts'>>(urlOf: (row: Row, state: string) => string): Column<Row>[] {
+export function countColumns<Row extends Pick<Queue, 'counts'>>(
+  urlOf: (row: Row, state: string) => string,
+): Column<Row>[] {
   return JOB_STATES.filter((state) => state !== 'cancelled').map((state) => ({
     header: STATE_LABELS[state],
     kind: 'number',
     cell: (row) =>
-      row.counts[state] === 0 ? <span class="muted">0</span> : <a href={urlOf(row, state)}>{formatNumber(row.counts[state])}</a>,
+      row.counts[state] === 0 ? (
+        <span class="muted">0</span>
+      ) : (
+        <a href={urlOf(row, state)}>{formatNumber(row.counts[state])}</a>
+      ),
   }))
 }

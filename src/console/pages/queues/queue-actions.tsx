@@ -172,11 +172,7 @@ export function SaveQueue({ saved }: { readonly saved?: Saved<Queue> }) {
 export function PauseQueue({ queue: { name, status } }: { readonly queue: Queue }) {
   const [verb, label, effect] = status.paused
     ? (['resume', 'Resume', 'Workers receive the waiting jobs again.'] as const)
-    : ([
-        'pause',
-        'Pause',
-        'No job starts. Running jobs continue, and you can still enqueue.',
-      ] as const)
+    : (['pause', 'Pause', 'No job starts. Running jobs continue, and you can still enqueue.'] as const)
   return (
     <Action
       label={label}

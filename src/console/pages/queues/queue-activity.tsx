@@ -13,7 +13,11 @@ const SPAN_MS_MIN = 10 * 60_000
 /** The limits of the broker's response. */
 const HISTORY_MINUTES = 60
 const LISTED_WORKERS_MAX = 200
-const HANDLERS = { present: ['Available', 'good'], missing: ['No handler', 'bad'], unknown: ['Unknown', 'neutral'] } as const
+const HANDLERS = {
+  present: ['Available', 'good'],
+  missing: ['No handler', 'bad'],
+  unknown: ['Unknown', 'neutral'],
+} as const
 
 interface Props {
   readonly activity: Query<QueueActivity>
@@ -27,7 +31,10 @@ export function QueueCharts({ history }: Pick<QueueActivity, 'history'>) {
     <>
       <div class="charts">
         <Card title="Jobs per minute">
-          <Chart label="Throughput" {...shared} format={formatCompact}
+          <Chart
+            label="Throughput"
+            {...shared}
+            format={formatCompact}
             series={[
               { label: 'Enqueued', tone: 'info', value: ({ enqueued }) => enqueued },
               { label: 'Completed', tone: 'good', value: ({ completed }) => completed },
@@ -35,7 +42,10 @@ export function QueueCharts({ history }: Pick<QueueActivity, 'history'>) {
           />
         </Card>
         <Card title="Failed attempts per minute">
-          <Chart label="Failures" {...shared} format={formatCompact}
+          <Chart
+            label="Failures"
+            {...shared}
+            format={formatCompact}
             series={[
               { label: 'Retried', tone: 'warning', value: ({ retried }) => retried },
               { label: 'Permanent', tone: 'bad', value: ({ failed }) => failed },
@@ -43,7 +53,10 @@ export function QueueCharts({ history }: Pick<QueueActivity, 'history'>) {
           />
         </Card>
         <Card title="Waiting time of started jobs">
-          <Chart label="Waiting time" {...shared} format={formatDuration}
+          <Chart
+            label="Waiting time"
+            {...shared}
+            format={formatDuration}
             series={[
               { label: 'Mean', tone: 'info', value: (minute) => minute.wait_mean_ms },
               { label: 'Longest', tone: 'warning', value: (minute) => minute.wait_max_ms },
@@ -54,7 +67,9 @@ export function QueueCharts({ history }: Pick<QueueActivity, 'history'>) {
       <p class="muted small">
         The last minute is incomplete.{' '}
         {points[0] && points.length < HISTORY_MINUTES && (
-          <>The queue's leader has no data from before <Time value={points[0].timeMs} />.</>
+          <>
+            The queue's leader has no data from before <Time value={points[0].timeMs} />.
+          </>
         )}
       </p>
     </>
@@ -79,11 +94,23 @@ export function QueueWorkers({ activity, count }: Props & { readonly count: numb
           {
             header: 'Status',
             cell: ({ running, polling }) =>
-              polling ? <Badge tone="good">{running > 0 ? 'Ready for more' : 'Idle'}</Badge> : <Badge tone="info">Busy</Badge>,
+              polling ? (
+                <Badge tone="good">{running > 0 ? 'Ready for more' : 'Idle'}</Badge>
+              ) : (
+                <Badge tone="info">Busy</Badge>
+              ),
           },
           { header: 'Running jobs', kind: 'number', cell: ({ running }) => formatNumber(running) },
-          { header: 'Longest running', kind: 'number', cell: ({ longest_running_ms: runMs }) => (runMs === null ? null : formatDuration(runMs)) },
-          { header: 'Has no handler for', kind: 'wrap', cell: (worker) => worker.missing_handlers.map((name) => name || NO_NAME).join(', ') || null },
+          {
+            header: 'Longest running',
+            kind: 'number',
+            cell: ({ longest_running_ms: runMs }) => (runMs === null ? null : formatDuration(runMs)),
+          },
+          {
+            header: 'Has no handler for',
+            kind: 'wrap',
+            cell: (worker) => worker.missing_handlers.map((name) => name || NO_NAME).join(', ') || null,
+          },
         ]}
       />
     </>
@@ -93,7 +120,8 @@ export function QueueWorkers({ activity, count }: Props & { readonly count: numb
 /** The job counts of a queue by name. Names without a handler come first, and then those with failed jobs. */
 export function JobNames({ queue, activity }: Props & { readonly queue: string }) {
   const filter = parameter('filter').toLowerCase()
-  const urlOf = ({ name }: QueueJobName, state?: string) => href(['queues', queue], { name: name || NO_NAME, state })
+  const urlOf = ({ name }: QueueJobName, state?: string) =>
+    href(['queues', queue], { name: name || NO_NAME, state })
   return (
     <>
       <Filter label="Filter names" />
@@ -103,13 +131,20 @@ export function JobNames({ queue, activity }: Props & { readonly queue: string }
         rows={({ names }) =>
           names
             .filter(({ name }) => name.toLowerCase().includes(filter))
-            .sort((a, b) => Number(b.handler === 'missing') - Number(a.handler === 'missing') || b.counts.failed - a.counts.failed)
+            .sort(
+              (a, b) =>
+                Number(b.handler === 'missing') - Number(a.handler === 'missing') ||
+                b.counts.failed - a.counts.failed,
+            )
         }
         rowKey={({ name }) => name}
         empty={<EmptyList title="No jobs" />}
         columns={[
           { header: 'Name', kind: 'fill', cell: (row) => <a href={urlOf(row)}>{row.name || NO_NAME}</a> },
-          { header: 'Handler', cell: ({ handler }) => <Badge tone={HANDLERS[handler][1]}>{HANDLERS[handler][0]}</Badge> },
+          {
+            header: 'Handler',
+            cell: ({ handler }) => <Badge tone={HANDLERS[handler][1]}>{HANDLERS[handler][0]}</Badge>,
+          },
           ...countColumns(urlOf),
         ]}
       />

@@ -59,7 +59,11 @@ function Content({ queue }: { readonly queue: Queue }) {
           Jobs: (
             <Requires permission={['read', 'queue', name]}>
               {counts.failed > 0 && <ErrorGroups queue={name} />}
-              <JobList queue={name} names={activity.data?.names.map((each) => each.name || NO_NAME)} isBusy={counts.waiting + counts.running > 0} />
+              <JobList
+                queue={name}
+                names={activity.data?.names.map((each) => each.name || NO_NAME)}
+                isBusy={counts.waiting + counts.running > 0}
+              />
             </Requires>
           ),
           Names: <JobNames queue={name} activity={activity} />,
@@ -95,8 +99,14 @@ function Summary({ queue }: { readonly queue: Queue }) {
         </Notice>
       )}
       {status.unhandled > 0 && (
-        <Notice tone={status.stalled ? 'bad' : 'warning'} title={`No worker has a handler for ${formatCount(status.unhandled, 'waiting job')}`}>
-          <p>Such jobs use no attempts. Deploy a worker that handles <a href={href(['queues', name], { tab: 'names' })}>their names</a>, or cancel them.</p>
+        <Notice
+          tone={status.stalled ? 'bad' : 'warning'}
+          title={`No worker has a handler for ${formatCount(status.unhandled, 'waiting job')}`}
+        >
+          <p>
+            Such jobs use no attempts. Deploy a worker that handles{' '}
+            <a href={href(['queues', name], { tab: 'names' })}>their names</a>, or cancel them.
+          </p>
         </Notice>
       )}
       {status.stalled && status.workers > 0 && status.unhandled === 0 && (

@@ -2,7 +2,14 @@ const OF_QUEUE = { queue: 'emails' }
 const OF_JOB = { ...OF_QUEUE, id: '262144-87zln' }
 const SETTINGS = { retry: { attempts: 5 }, dead_letter: 'emails.dlq' }
 const COUNTS = { waiting: 2, delayed: 0, blocked: 0, running: 1, completed: 14, failed: 0, cancelled: 0 }
-const STATUS = { paused: false, workers: 1, oldest_waiting_ms: 1_200, unhandled: 0, stalled: false, recently_failed: 0 }
+const STATUS = {
+  paused: false,
+  workers: 1,
+  oldest_waiting_ms: 1_200,
+  unhandled: 0,
+  stalled: false,
+  recently_failed: 0,
+}
 const QUEUE = { name: 'emails', ...SETTINGS, counts: COUNTS, status: STATUS }
 const PAYLOAD = { to: 'ann@example.com' }
 const ENQUEUED = { id: '262144-87zln', duplicate: false }
@@ -49,13 +56,26 @@ export const JOB_ROUTE_DOCS = {
   },
   getQueueActivity: {
     summary: 'Get the activity of a job queue',
-    description: 'Returns the live workers of a queue, its job counts by name, and the throughput, failures and waiting time of the last hour.',
+    description:
+      'Returns the live workers of a queue, its job counts by name, and the throughput, failures and waiting time of the last hour.',
     example: {
       parameters: OF_QUEUE,
       response: {
-        workers: [{ owner: 'host-1', running: 1, longest_running_ms: 250, polling: false, missing_handlers: [] }],
+        workers: [
+          { owner: 'host-1', running: 1, longest_running_ms: 250, polling: false, missing_handlers: [] },
+        ],
         names: [{ name: 'welcome', counts: COUNTS, handler: 'present' }],
-        history: [{ started_at: JOB.enqueued_at, enqueued: 17, completed: 14, failed: 0, retried: 1, wait_mean_ms: 40, wait_max_ms: 900 }],
+        history: [
+          {
+            started_at: JOB.enqueued_at,
+            enqueued: 17,
+            completed: 14,
+            failed: 0,
+            retried: 1,
+            wait_mean_ms: 40,
+            wait_max_ms: 900,
+          },
+        ],
       },
     },
   },
@@ -74,8 +94,7 @@ export const JOB_ROUTE_DOCS = {
   },
   pauseQueue: {
     summary: 'Pause a job queue',
-    description:
-      'Stops leasing jobs to workers. Running jobs continue, and you can still enqueue.',
+    description: 'Stops leasing jobs to workers. Running jobs continue, and you can still enqueue.',
     responses: { 200: 'The queue is paused.' },
     example: { parameters: OF_QUEUE, response: { ...QUEUE, status: { ...STATUS, paused: true } } },
   },

@@ -13,7 +13,13 @@ import { formatTime } from './job-json.ts'
 import { JOB_ROUTE_DOCS } from './job-route-docs.ts'
 import { jobProblem } from './problems.ts'
 import type { QueueFacade } from './queue-facade.ts'
-import { QUEUE_ACTIVITY_SCHEMA, QUEUE_NAME, QUEUE_PAGE_SCHEMA, QUEUE_SCHEMA, QUEUE_SETTINGS_SCHEMA } from './queue-schemas.ts'
+import {
+  QUEUE_ACTIVITY_SCHEMA,
+  QUEUE_NAME,
+  QUEUE_PAGE_SCHEMA,
+  QUEUE_SCHEMA,
+  QUEUE_SETTINGS_SCHEMA,
+} from './queue-schemas.ts'
 
 /** Returns the HTTP routes that manage job queues. */
 export function queueRoutes(queues: QueueFacade): readonly HttpRoute[] {
@@ -32,7 +38,10 @@ const listQueues = defineListRoute('/v1/queues', {
   plural: 'queues',
   resourceType: 'queue',
   schema: QUEUE_PAGE_SCHEMA,
-  only: enumOf(['failing'], '`failing` returns only queues that are stalled, or have jobs that failed in the last hour.'),
+  only: enumOf(
+    ['failing'],
+    '`failing` returns only queues that are stalled, or have jobs that failed in the last hour.',
+  ),
   read: (queues: QueueFacade, page, request, only) =>
     queues.list({ kind: 'list-queues', page, only }, request),
   nameOf: ({ name }) => name,

@@ -59,7 +59,9 @@ const STATUS = object('QueueStatus', {
     stalled: boolean(
       'True if jobs wait, but none has started for 1 minute without workers, or for 15 minutes with busy workers. Also true if jobs have had no handler for 1 minute.',
     ),
-    recently_failed: nonNegativeInteger('The number of failed jobs that ended in the last hour. Jobs that were retried or removed do not count.'),
+    recently_failed: nonNegativeInteger(
+      'The number of failed jobs that ended in the last hour. Jobs that were retried or removed do not count.',
+    ),
   },
 })
 
@@ -110,7 +112,9 @@ const MINUTE = object('QueueMinute', {
     completed: nonNegativeInteger('The number of jobs that succeeded.'),
     failed: nonNegativeInteger('The number of jobs that failed permanently.'),
     retried: nonNegativeInteger('The number of failed attempts at jobs that had attempts left.'),
-    wait_mean_ms: nullableInteger('How long the jobs that started had waited for a worker, on average. Null if none started.'),
+    wait_mean_ms: nullableInteger(
+      'How long the jobs that started had waited for a worker, on average. Null if none started.',
+    ),
     wait_max_ms: nullableInteger('The longest of those waits. Null if no job started.'),
   },
 })

@@ -95,7 +95,9 @@ export class JobChanges {
   wouldOverlap(job: Job): boolean {
     const schedule = exclusiveScheduleOf(job)
     const isOpen = (other: Job) => exclusiveScheduleOf(other) === schedule && !isFinished(other)
-    return schedule !== 0 && (this.queue.jobs.busySchedules.has(schedule) || [...this.#jobs.values()].some(isOpen))
+    return (
+      schedule !== 0 && (this.queue.jobs.busySchedules.has(schedule) || [...this.#jobs.values()].some(isOpen))
+    )
   }
 
   /** Ends a job in a finished state. */
@@ -186,7 +188,12 @@ export class JobChanges {
       ...(this.#dependencies.length > 0 && { dependencies: this.#dependencies }),
     } as const
     const errorOf = ({ number }: Job) => ({ error: this.#runErrors.get(number) })
-    return { events: [event], timers, values, effects: reportChanges(this.queue, jobs, errorOf, this.#context) }
+    return {
+      events: [event],
+      timers,
+      values,
+      effects: reportChanges(this.queue, jobs, errorOf, this.#context),
+    }
   }
 }
 

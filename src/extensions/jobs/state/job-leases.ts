@@ -6,6 +6,7 @@ import type { JobReport, JobTimer, LeasedJob, ReportStatus } from './job-command
 import type { JobDecision, Steps } from './job-decision.ts'
 import { availableIn, encodeJobs, isRunning, type Job, jobIdOf, STATE_OF_STAGE } from './job-row.ts'
 import { type AttemptError, type AttemptRecord, encodeValue, payloadKey, progressKey } from './job-values.ts'
+import type { Allowance } from './leases/allowance.ts'
 import {
   cancelLeaseTimer,
   type ExpireCommand,
@@ -20,10 +21,9 @@ import {
 } from './leases/attempts.ts'
 import { isHeldBy, type Lease, type LeaseIndex } from './leases/lease-index.ts'
 import { RECEIPT_RETENTION_MS, RECEIPTS_MAX } from './leases/report-receipts.ts'
-import type { Allowance } from './leases/allowance.ts'
-import { reportChanges } from './scheduled/run-reports.ts'
 import { chooseJobs, startEvents } from './limits/start-limits.ts'
 import { LEASE_BYTES, type Queue, type QueueStore } from './queue-store.ts'
+import { reportChanges } from './scheduled/run-reports.ts'
 
 /** Returns the timeout of each attempt at a job, or undefined if it has none. */
 export function timeoutMsOf({ stored }: Queue, job: Job): number | undefined {

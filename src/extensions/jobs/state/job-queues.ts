@@ -51,7 +51,10 @@ export class JobQueues {
       case 'delete-queue':
         return yield {
           events: [{ kind: 'queue-deleted', queue: command.queue }],
- effects: queue.jobs.scheduledCount > 0 ? runMessageEffects([{ kind: 'queue-deleted', name: command.queue }], context) : [],
+          effects:
+            queue.jobs.scheduledCount > 0
+              ? runMessageEffects([{ kind: 'queue-deleted', name: command.queue }], context)
+              : [],
           replies: [
             { requestId, reply: { kind: 'queue', state: this.#describe(queue, context), isNew: false } },
           ],
@@ -75,7 +78,8 @@ export class JobQueues {
     if (queue === undefined) return queueNotFound(query.queue)
     if (query.kind === 'show-queue')
       return { kind: 'queue', state: this.#describe(queue, context), isNew: false }
-    if (query.kind === 'show-activity') return { kind: 'activity', ...this.#monitor.activityOf(queue, context) }
+    if (query.kind === 'show-activity')
+      return { kind: 'activity', ...this.#monitor.activityOf(queue, context) }
     if (query.kind === 'list-errors') return groupErrors(queue, query.name, context)
     const unhandled = this.#monitor.unhandledNames(queue)
     if (query.kind === 'list-jobs') return scanJobs(queue, query, unhandled, context)
@@ -91,7 +95,8 @@ export class JobQueues {
     const states: QueueState[] = []
     for (const queue of this.#queues.from(after > prefix ? after : prefix)) {
       if (!queue.stored.name.startsWith(prefix)) break
-      if (queue.stored.name === after || (only === 'failing' && !this.#monitor.isFailing(queue, context))) continue
+      if (queue.stored.name === after || (only === 'failing' && !this.#monitor.isFailing(queue, context)))
+        continue
       if (states.length === limit) return { kind: 'queues', states, hasMore: true }
       states.push(this.#describe(queue, context))
     }

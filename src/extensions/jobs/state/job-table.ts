@@ -307,7 +307,8 @@ export class JobTable {
     name.counts[stage]! += sign
     name.rowCount += sign
     if (job.isScheduled) this.scheduledCount += sign
-    if (exclusiveScheduleOf(job) !== 0 && !isFinished(job)) addTo(this.busySchedules, exclusiveScheduleOf(job), sign)
+    if (exclusiveScheduleOf(job) !== 0 && !isFinished(job))
+      addTo(this.busySchedules, exclusiveScheduleOf(job), sign)
     if (job.retryId > 0) this.retries.get(job.retryId).rowCount += sign
     this.#rowBytes += sign * (job.hash === null ? JOB_BYTES : JOB_BYTES + HASH_BYTES)
     this.#payloadBytes += sign * job.payloadBytes

@@ -1,5 +1,21 @@
 import { beforeEach, expect, it } from 'vitest'
-import { change, enqueue, enqueueCommand, fixture, MINUTE, many, NOON, put, queue, queueState, replyOf, report, startQueue, take, takeCommand } from '../../../../test/support/fixtures/queue-fixture.ts'
+import {
+  change,
+  enqueue,
+  enqueueCommand,
+  fixture,
+  MINUTE,
+  many,
+  NOON,
+  put,
+  queue,
+  queueState,
+  replyOf,
+  report,
+  startQueue,
+  take,
+  takeCommand,
+} from '../../../../test/support/fixtures/queue-fixture.ts'
 import { sumBy } from '../../../base/collections.ts'
 import { LISTED_WORKERS_MAX } from './queue-activity.ts'
 
@@ -17,7 +33,13 @@ it('lists busy and idle workers, and the names for which they have no handler', 
   fixture.pass(2_000)
   expect(activity().workers).toEqual([
     { owner: 'busy', runningCount: 1, longestRunningMs: 2_000, isPolling: false, missingHandlers: ['new'] },
-    { owner: 'idle', runningCount: 0, longestRunningMs: null, isPolling: true, missingHandlers: ['later', 'new'] },
+    {
+      owner: 'idle',
+      runningCount: 0,
+      longestRunningMs: null,
+      isPolling: true,
+      missingHandlers: ['later', 'new'],
+    },
   ])
   expect(handlers()).toEqual({ old: 'present', new: 'missing', later: 'unknown' })
   expect(fixture.samples('millrace_jobs_unhandled')).toMatchObject([{ value: 1 }])
@@ -40,7 +62,14 @@ it('keeps the events of each minute for an hour', () => {
   report('complete', [a!])
   report('fail', [b!])
   report('fail', [c!], { isRetryable: false })
-  const busy = { completed: 1, retried: 1, failed: 1, started: 3, waitMsMax: 2 * MINUTE, waitMsSum: 5 * MINUTE }
+  const busy = {
+    completed: 1,
+    retried: 1,
+    failed: 1,
+    started: 3,
+    waitMsMax: 2 * MINUTE,
+    waitMsSum: 5 * MINUTE,
+  }
   expect(activity().minutes).toMatchObject([{ startMs: NOON, enqueued: 3 }, { enqueued: 0 }, busy])
   fixture.pass(59 * MINUTE)
   expect(activity().minutes).toMatchObject([busy, ...Array(59).fill({ enqueued: 0, started: 0 })])
@@ -59,7 +88,8 @@ it.each([
 
 it('counts a queue as failing for an hour after a failure, also on a new leader', () => {
   const page = { prefix: '', after: '', limit: 9 }
-  const failing = () => replyOf('queues', fixture.query({ kind: 'list-queues', page, only: 'failing' })).states
+  const failing = () =>
+    replyOf('queues', fixture.query({ kind: 'list-queues', page, only: 'failing' })).states
   const [id] = enqueue({}, {})
   report('fail', take(), { isRetryable: false })
   fixture.pass(59 * MINUTE)
@@ -80,7 +110,10 @@ it('reports metrics by name', () => {
   report('fail', jobs.slice(1, 3), { isRetryable: false })
   report('fail', jobs.slice(3))
   for (const [metric, value] of Object.entries({ completed: 1, failed: 2, retried: 3, run_seconds: 12 }))
-    expect(fixture.samples(`millrace_jobs_by_name_${metric}_total`)).toContainEqual({ labels: { queue, name: 'a' }, value })
+    expect(fixture.samples(`millrace_jobs_by_name_${metric}_total`)).toContainEqual({
+      labels: { queue, name: 'a' },
+      value,
+    })
 })
 
 it('combines the names beyond the limits under __other', () => {
@@ -89,7 +122,9 @@ it('combines the names beyond the limits under __other', () => {
     put({}, name)
     fixture.execute({ ...enqueueCommand(...jobs), queue: name })
   }
-  const waiting = fixture.samples('millrace_jobs_by_name').filter(({ labels }) => labels['state'] === 'waiting')
+  const waiting = fixture
+    .samples('millrace_jobs_by_name')
+    .filter(({ labels }) => labels['state'] === 'waiting')
   expect([waiting.length, sumBy(waiting, ({ value }) => value)]).toEqual([1_006, 1_800])
   expect(waiting.at(-1)).toMatchObject({ labels: { queue: 'f', name: '__other' }, value: 300 })
 })

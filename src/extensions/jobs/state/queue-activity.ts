@@ -38,7 +38,10 @@ export function describeActivity(
     const [held = [], poll] = [leases.get(owner), polls.get(owner)?.at(-1)]
     const unknown = new Set(held[0] && queue.workers.get(held[0])?.unknownNameIds)
     const missing = used.filter(({ id }) => (poll ? !hasHandler(queue, poll, id) : unknown.has(id)))
-    const firstStartMs = held.reduce((first, { startedMs = first }) => Math.min(first, startedMs), time.wallMs)
+    const firstStartMs = held.reduce(
+      (first, { startedMs = first }) => Math.min(first, startedMs),
+      time.wallMs,
+    )
     return {
       owner,
       runningCount: held.length,

@@ -47,11 +47,7 @@ export class QueueMaintenance {
   readonly #index: LeaseIndex
   readonly #timers = new Map<string, QueueTimers>()
 
-  constructor(
-    queues: QueueStore,
-    wallTimers: NamedTimers,
-    index: LeaseIndex,
-  ) {
+  constructor(queues: QueueStore, wallTimers: NamedTimers, index: LeaseIndex) {
     this.#queues = queues
     this.#wallTimers = wallTimers
     this.#index = index

@@ -29,11 +29,7 @@ export class QueueMonitor {
   readonly #waiting: WaitingWorkers
   readonly #seriesDivisor: number
 
-  constructor(
-    queues: QueueStore,
-    waiting: WaitingWorkers,
-    partitionCount: number,
-  ) {
+  constructor(queues: QueueStore, waiting: WaitingWorkers, partitionCount: number) {
     this.#seriesDivisor = Math.min(partitionCount, 10)
     this.#queues = queues
     this.#waiting = waiting
@@ -134,7 +130,11 @@ export class QueueMonitor {
         yield* samplesOf(text ?? '', values)
       }
       // Prometheus would take a rounding error that lowers a counter for a reset.
-      if (leftCount < 0) yield* samplesOf('__other', rest.map((value) => Math.round(value * 1_000) / 1_000))
+      if (leftCount < 0)
+        yield* samplesOf(
+          '__other',
+          rest.map((value) => Math.round(value * 1_000) / 1_000),
+        )
     }
   }
 
@@ -172,6 +172,7 @@ function countRecentlyFailed({ jobs }: Queue, wallMs: number): number {
   return sumBy(['failed', 'dead-lettering', 'pinned-failed'] as const, (stage) =>
     jobs.count(stage) === 0
       ? 0
-      : jobs.countEndedAfter(stage, Math.max(0, wallMs - FAILING_MS)) - jobs.countEndedAfter(stage, wallMs + FAILING_MS),
+      : jobs.countEndedAfter(stage, Math.max(0, wallMs - FAILING_MS)) -
+        jobs.countEndedAfter(stage, wallMs + FAILING_MS),
   )
 }

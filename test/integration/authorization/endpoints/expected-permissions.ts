@@ -465,11 +465,7 @@ export const EXPECTATIONS: readonly Expectation[] = [
       'alter schedule $, write webhook $',
       { body: schedule({ webhook: '$', value: '1' }) },
     ],
-    [
-      'PUT /v1/schedules/$',
-      'alter schedule $, write queue $',
-      { body: schedule({ queue: '$' }) },
-    ],
+    ['PUT /v1/schedules/$', 'alter schedule $, write queue $', { body: schedule({ queue: '$' }) }],
     [
       'PUT /v1/schedules/$',
       'alter schedule $, write topic $.out, describe schedule parent',
