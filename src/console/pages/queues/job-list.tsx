@@ -152,7 +152,7 @@ export function JobList({ queue, names, isBusy }: ListProps) {
           />
         }
         bulkActions={(rows) => <JobChanges queue={queue} jobs={rows} />}
-        columns={COLUMNS.filter(({ header }) => header !== 'Name' || data?.jobs.some(({ name }) => name))}
+        columns={COLUMNS}
       />
     </>
   )
@@ -171,8 +171,15 @@ function SearchFields({ names }: Pick<ListProps, 'names'>) {
 }
 
 const COLUMNS: readonly Column<Row>[] = [
-  { header: 'Job', cell: ({ queue, id }) => <a href={href(['queues', queue, id])}>{id}</a> },
-  { header: 'Name', cell: ({ name }) => name },
+  {
+    header: 'Job',
+    cell: ({ queue, id, name }) => (
+      <>
+        <a href={href(['queues', queue, id])}>{id}</a>
+        {name && <div class="small">{name}</div>}
+      </>
+    ),
+  },
   {
     header: 'Status',
     cell: (job) => (

@@ -34,10 +34,12 @@ export function QueueCharts({ history }: Pick<QueueActivity, 'history'>) {
           <Chart
             label="Throughput"
             {...shared}
+            // The incomplete minute would look like a drop.
+            points={points.length > 1 ? points.slice(0, -1) : points}
             format={formatCompact}
             series={[
               { label: 'Enqueued', tone: 'info', value: ({ enqueued }) => enqueued },
-              { label: 'Completed', tone: 'good', value: ({ completed }) => completed },
+              { label: 'Completed', tone: 'warning', value: ({ completed }) => completed },
             ]}
           />
         </Card>
@@ -64,14 +66,11 @@ export function QueueCharts({ history }: Pick<QueueActivity, 'history'>) {
           />
         </Card>
       </div>
-      <p class="muted small">
-        The last minute is incomplete.{' '}
-        {points[0] && points.length < HISTORY_MINUTES && (
-          <>
-            The queue's leader has no data from before <Time value={points[0].timeMs} />.
-          </>
-        )}
-      </p>
+      {points[0] && points.length < HISTORY_MINUTES && (
+        <p class="muted small">
+          The queue's leader has no data from before <Time value={points[0].timeMs} />.
+        </p>
+      )}
     </>
   )
 }
