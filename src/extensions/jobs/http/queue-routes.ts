@@ -89,8 +89,8 @@ const getQueueActivity = defineRoute('GET', '/v1/queues/:queue/activity', {
   ...access('describe'),
   responseSchemas: { 200: QUEUE_ACTIVITY_SCHEMA },
   async handle(request, queues: QueueFacade) {
-    const activity = await queues.query({ kind: 'show-activity', ...request.parameters }, 'activity', request)
-    return jsonResponse(200, activityJson(activity))
+    const reply = await queues.query({ kind: 'show-activity', ...request.parameters }, 'activity', request)
+    return jsonResponse(200, activityJson(reply.activity))
   },
 })
 

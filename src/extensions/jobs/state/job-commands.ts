@@ -142,6 +142,7 @@ export type DispatchCommand =
 
 export type JobTimer = TimerChange<DispatchCommand>
 
+/** A client's request that changes no job or queue. */
 export type JobQuery =
   | { readonly kind: 'show-queue'; readonly queue: string }
   | { readonly kind: 'show-activity'; readonly queue: string }
@@ -299,7 +300,7 @@ export type JobReply =
   | { readonly kind: 'queues-found'; readonly names: readonly string[] }
   /** One ID for each job of an `enqueue`. `duplicates` has the indexes of the jobs that already existed, or were replaced. */
   | { readonly kind: 'enqueued'; readonly ids: readonly string[]; readonly duplicates: readonly number[] }
-  | ({ readonly kind: 'activity' } & QueueActivity)
+  | { readonly kind: 'activity'; readonly activity: QueueActivity }
   /** The reply to `change-job`. For `delete`, it has the state before the deletion. */
   | { readonly kind: 'job-changed'; readonly job: JobSummary }
   /** The reply to `change-jobs`. The scan continues between the job numbers `next` and `end`. */

@@ -79,7 +79,7 @@ export class JobQueues {
     if (query.kind === 'show-queue')
       return { kind: 'queue', state: this.#describe(queue, context), isNew: false }
     if (query.kind === 'show-activity')
-      return { kind: 'activity', ...this.#monitor.activityOf(queue, context) }
+      return { kind: 'activity', activity: this.#monitor.activityOf(queue, context) }
     if (query.kind === 'list-errors') return groupErrors(queue, query.name, context)
     const unhandled = this.#monitor.unhandledNames(queue)
     if (query.kind === 'list-jobs') return scanJobs(queue, query, unhandled, context)

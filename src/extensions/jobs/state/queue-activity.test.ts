@@ -22,7 +22,7 @@ import { LISTED_WORKERS_MAX } from './queue-activity.ts'
 beforeEach(() => startQueue())
 
 const DAY = 24 * 60 * MINUTE
-const activity = () => replyOf('activity', fixture.query({ kind: 'show-activity', queue }))
+const activity = () => replyOf('activity', fixture.query({ kind: 'show-activity', queue })).activity
 const handlers = () => Object.fromEntries(activity().names.map(({ name, handler }) => [name, handler]))
 
 it('lists busy and idle workers, and the names for which they have no handler', () => {
