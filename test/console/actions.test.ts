@@ -218,7 +218,15 @@ test('the CLI accepts the rarely used options of the forms', async () => {
     },
     'schedules/leased': {
       pattern: '@manually',
-      target: { queue: 'jobs', payload: [1, { a: null }], name: 'bill', group: 'a', priority: 0, retry: { attempts: 2, delay_ms: 1_000 }, timeout_ms: 5_000 },
+      target: {
+        queue: 'jobs',
+        payload: [1, { a: null }],
+        name: 'bill',
+        group: 'a',
+        priority: 0,
+        retry: { attempts: 2, delay_ms: 1_000 },
+        timeout_ms: 5_000,
+      },
       overlap: 'buffer_one',
       deadline_ms: 60_000,
     },

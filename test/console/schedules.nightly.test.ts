@@ -67,7 +67,12 @@ test('changes the target in an edit, keeps the other settings, and backfills', a
   await ui.goto('schedules/report')
   await ui.click('Edit')
   await ui.dialog.locator('summary', { hasText: 'Payload' }).click()
-  await ui.fill({ 'Each run': 'webhook', Webhook: 'shop', Value: payload.value, Headers: `note: ${payload.headers.note}` })
+  await ui.fill({
+    'Each run': 'webhook',
+    Webhook: 'shop',
+    Value: payload.value,
+    Headers: `note: ${payload.headers.note}`,
+  })
   const command = await ui.submit()
   const expected = {
     id: 'report',

@@ -203,23 +203,32 @@ function withTargetOptions(command: CliCommand): CliCommand {
   return command
     .option('--topic <name>', 'write a record to this topic each time the schedule runs')
     .option('--webhook <name>', 'send a record to this webhook each time the schedule runs')
-    .option(
-      '--queue <name>',
-      'enqueue a job in this existing queue each time the schedule runs',
-    )
+    .option('--queue <name>', 'enqueue a job in this existing queue each time the schedule runs')
     .option('--key <text>', 'key of the record that each schedule run writes')
     .option('--value <text>', 'value of the record that each schedule run writes')
-    .option(
-      '--payload <json>',
-      "JSON payload of each run's job",
-      validateJson,
-    )
+    .option('--payload <json>', "JSON payload of each run's job", validateJson)
     .option('--name <name>', "name of each run's job, by which a worker selects its handler")
     .option('--group <name>', "group of each run's job")
-    .option('--priority <number>', "priority of each run's job, from 0 to 9; workers receive higher priorities first (default: 0)", parseNonNegative)
-    .option('--attempts <count>', "maximum number of attempts per job, including the first (default: the queue's)", parseCount)
-    .option('--retry-delay <duration>', "delay before the first retry of a job; doubles with each retry (default: the queue's)", parseDurationMs)
-    .option('--timeout <duration>', "fail each attempt after this time (default: the queue's)", parseDurationMs)
+    .option(
+      '--priority <number>',
+      "priority of each run's job, from 0 to 9; workers receive higher priorities first (default: 0)",
+      parseNonNegative,
+    )
+    .option(
+      '--attempts <count>',
+      "maximum number of attempts per job, including the first (default: the queue's)",
+      parseCount,
+    )
+    .option(
+      '--retry-delay <duration>',
+      "delay before the first retry of a job; doubles with each retry (default: the queue's)",
+      parseDurationMs,
+    )
+    .option(
+      '--timeout <duration>',
+      "fail each attempt after this time (default: the queue's)",
+      parseDurationMs,
+    )
     .option(
       '--header <name=value>',
       'add a header to the record that each schedule run writes; repeatable',

@@ -22,16 +22,12 @@ export const VALUE_DEPTH_MAX = 128
 export const TIMEOUT_BOUNDS = { minimum: 1, maximum: 30 * 86_400_000 } as const
 
 export const RETRY_SCHEMA = exactObject('Retry', {
-  description:
-    'The retry policy for failed jobs.',
+  description: 'The retry policy for failed jobs.',
   properties: {
-    attempts: integer(
-      'The maximum number of attempts per job, including the first. Default: 3.',
-      {
-        minimum: 1,
-        maximum: 100,
-      },
-    ),
+    attempts: integer('The maximum number of attempts per job, including the first. Default: 3.', {
+      minimum: 1,
+      maximum: 100,
+    }),
     delay_ms: integer(
       'The delay before the first retry of a failed job, in milliseconds. It doubles with each retry. Default: 10 seconds.',
       { minimum: 0, maximum: YEAR_MS },

@@ -27,7 +27,11 @@ const KEY_HASHER = new QueueHasher('the-keys-of-the-runs-of-schedules')
  */
 export function newRunKey(exclusiveSchedule: string | null, { uniqueId }: ServiceContext): string {
   const [first, second] = KEY_HASHER.deduplicationId(uniqueId())
-  return [first, second, exclusiveSchedule === null ? 0 : KEY_HASHER.deduplicationId(exclusiveSchedule)[0]].join()
+  return [
+    first,
+    second,
+    exclusiveSchedule === null ? 0 : KEY_HASHER.deduplicationId(exclusiveSchedule)[0],
+  ].join()
 }
 
 /** A job's row stores its run's key in place of the hash of a deduplication ID, so the same index finds it. */

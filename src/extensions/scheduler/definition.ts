@@ -9,7 +9,13 @@ import {
   string,
 } from '../../endpoint/json-schemas.ts'
 import type { Owner } from '../../model/security/owner.ts'
-import { JOB_NAME_SCHEMA, RETRY_SCHEMA, TIMEOUT_BOUNDS, VALUE_DEPTH_MAX, YEAR_MS } from '../jobs/queue-settings.ts'
+import {
+  JOB_NAME_SCHEMA,
+  RETRY_SCHEMA,
+  TIMEOUT_BOUNDS,
+  VALUE_DEPTH_MAX,
+  YEAR_MS,
+} from '../jobs/queue-settings.ts'
 import { DIALECT_NAMES } from './cron/dialect.ts'
 import { nextRun } from './cron/next-run.ts'
 import { parseSchedule } from './cron/parse-schedule.ts'
@@ -76,10 +82,19 @@ const MISFIRE = exactObject('Misfire', {
 const JOB_FIELDS = {
   name: JOB_NAME_SCHEMA,
   payload: { description: "The payload of each run's job: any JSON value. Default: null." },
-  priority: integer('Workers receive jobs with a higher priority first. Default: 0.', { minimum: 0, maximum: 9 }),
+  priority: integer('Workers receive jobs with a higher priority first. Default: 0.', {
+    minimum: 0,
+    maximum: 9,
+  }),
   retry: RETRY_SCHEMA,
-  timeout_ms: integer("Each attempt fails after this many milliseconds. Default: the queue's `timeout_ms`.", TIMEOUT_BOUNDS),
-  group: string("The group of each run's job, to which the queue's group limits apply.", { minLength: 1, maxLength: 200 }),
+  timeout_ms: integer(
+    "Each attempt fails after this many milliseconds. Default: the queue's `timeout_ms`.",
+    TIMEOUT_BOUNDS,
+  ),
+  group: string("The group of each run's job, to which the queue's group limits apply.", {
+    minLength: 1,
+    maxLength: 200,
+  }),
 } as const
 
 const TARGET = exactObject('ScheduleTarget', {
@@ -93,7 +108,10 @@ const TARGET = exactObject('ScheduleTarget', {
       minLength: 1,
       maxLength: 200,
     }),
-    queue: string('The name of an existing job queue. Each run of the schedule enqueues one job.', { minLength: 1, maxLength: 200 }),
+    queue: string('The name of an existing job queue. Each run of the schedule enqueues one job.', {
+      minLength: 1,
+      maxLength: 200,
+    }),
     ...JOB_FIELDS,
     key: { type: ['string', 'null'], maxLength: TEXT_LENGTH_MAX },
     value: { type: ['string', 'null'], maxLength: TEXT_LENGTH_MAX },
@@ -271,9 +289,12 @@ function validateTarget(definition: ScheduleDefinition): string | null {
   if ([topic, webhook, queue].filter((item) => item !== undefined).length !== 1)
     return "a schedule's target must have exactly one of topic, webhook and queue"
   if (queue !== undefined) {
-    if (value !== undefined) return 'a queue target takes a JSON payload: use target.payload instead of target.value'
+    if (value !== undefined)
+      return 'a queue target takes a JSON payload: use target.payload instead of target.value'
     const field = firstSet(definition.target, ['key', 'headers'])
-    return field ? `target.${field} cannot be used with a queue target: put the data into target.payload` : null
+    return field
+      ? `target.${field} cannot be used with a queue target: put the data into target.payload`
+      : null
   }
   if (payload !== undefined) return 'target.payload requires a queue target: use target.value for a record'
   const option = firstSet(definition.target, Object.keys(JOB_FIELDS))

@@ -66,9 +66,7 @@ const EVENT_KINDS = {
   scheduler: all<SchedulerEvent['kind']>()(
     `schedule-saved progress-updated schedule-deleted run-updated runs queue-deleted`,
   ),
-  jobs: all<QueueEvent['kind']>()(
-    `queue-saved queue-deleted jobs texts receipts rate-usage job-counters`,
-  ),
+  jobs: all<QueueEvent['kind']>()(`queue-saved queue-deleted jobs texts receipts rate-usage job-counters`),
   webhooks: all<WebhookEvent['kind']>()(
     `webhook changed failing reported cursor-updated cursor-dropped shared-offset source-removed
       deleted link link-removed`,

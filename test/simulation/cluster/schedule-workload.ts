@@ -1,12 +1,12 @@
+import type { Run } from '../../../sdk/javascript/src/generated/paths.ts'
+import { YEAR_MS } from '../../../src/extensions/jobs/queue-settings.ts'
 import type { JobCommand, JobReply, JobScan } from '../../../src/extensions/jobs/state/job-commands.ts'
+import { decodeValue, type JobHeader } from '../../../src/extensions/jobs/state/job-values.ts'
 import type { SchedulerCommand, SchedulerReply } from '../../../src/extensions/scheduler/state/commands.ts'
 import type { StoredSchedule } from '../../../src/extensions/scheduler/state/schedules/schedule-store.ts'
-import { YEAR_MS } from '../../../src/extensions/jobs/queue-settings.ts'
 import { RUNS_TOPIC } from '../../../src/model/formats/runs-topic.ts'
-import { decodeValue, type JobHeader } from '../../../src/extensions/jobs/state/job-values.ts'
-import { checkRunHistory } from '../../support/checkers/run-history.ts'
-import type { Run } from '../../../sdk/javascript/src/generated/paths.ts'
 import { isRejected } from '../../../src/state-machine/pending-requests.ts'
+import { checkRunHistory } from '../../support/checkers/run-history.ts'
 import type { ClusterClient } from './cluster-client.ts'
 import { type ClusterSimulation, PARTITIONS } from './cluster-simulation.ts'
 import { COMMITTED, readPartition } from './consumers.ts'
@@ -115,7 +115,8 @@ export class ScheduleClients {
         const reply = await this.#simulation.callRandomBroker(({ jobs }) => jobs.port.query(queue, query))
         if (reply === null || isRejected(reply) || reply.kind !== 'jobs') await client.backOff()
         else {
-          for (const { job, payload } of reply.jobs) found.push({ id: job.id, run_id: runIdOf(payload!.text) })
+          for (const { job, payload } of reply.jobs)
+            found.push({ id: job.id, run_id: runIdOf(payload!.text) })
           before = reply.next
         }
       }
@@ -137,7 +138,10 @@ export class ScheduleClients {
       })),
     ]
     for (const queue of QUEUES)
-      while ((await this.#submitToQueue({ kind: 'put-queue', queue, settings: { retention_ms: YEAR_MS } })) === null)
+      while (
+        (await this.#submitToQueue({ kind: 'put-queue', queue, settings: { retention_ms: YEAR_MS } })) ===
+        null
+      )
         await client.backOff()
     for (; ; await client.backOff()) {
       const reply = await submitToScheduler(this.#simulation, client, { kind: 'put', schedules })

@@ -33,7 +33,8 @@ export function* checkRunHistory(
     if (run.ended_at === null) open.set(id, state)
     else open.delete(id)
     const bufferedCount = [...open.values()].filter((each) => each === 'buffered').length
-    if (bufferedCount > bufferedMax || open.size - bufferedCount > startedMax) yield `${policy} allowed ${[...open]}`
+    if (bufferedCount > bufferedMax || open.size - bufferedCount > startedMax)
+      yield `${policy} allowed ${[...open]}`
   }
   const jobIds = new Map<string | undefined, string>()
   for (const { id, run_id: runId } of jobs) {
@@ -42,6 +43,7 @@ export function* checkRunHistory(
   }
   for (const { run_id: id, job_id: jobId, state, ended_at: endedAt } of latest.values()) {
     const isRight = jobId === null ? state === 'cancelled' && !jobIds.has(id) : jobId === jobIds.get(id)
-    if (endedAt !== null && !isRight) yield `${id} is ${state} with the job ${jobId}, but its queue has ${jobIds.get(id)}`
+    if (endedAt !== null && !isRight)
+      yield `${id} is ${state} with the job ${jobId}, but its queue has ${jobIds.get(id)}`
   }
 }

@@ -67,7 +67,7 @@ export function RunHistory({ runs }: { readonly runs: readonly Run[] }) {
       columns={[
         { header: 'Scheduled for', cell: (run) => <Time value={run.scheduled_for} /> },
         { header: 'Status', cell: (run) => <RunStatus run={run} /> },
-runs.some((run) => run.job_id) && { header: 'Job', cell: (run) => <JobLink run={run} /> },
+        runs.some((run) => run.job_id) && { header: 'Job', cell: (run) => <JobLink run={run} /> },
         { header: `Timeline (last ${formatDuration(nowMs - firstMs)})`, kind: 'fill', cell: bar },
         hasWork && { header: 'Duration', kind: 'number', cell: (run) => formatDuration(durationOf(run)) },
         hasWork && { header: 'Attempts', kind: 'number', cell: (run) => run.attempt },

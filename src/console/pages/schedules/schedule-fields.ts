@@ -91,9 +91,16 @@ export const FIELD_GROUPS: Readonly<Record<string, FieldRows>> = {
     ],
     [
       { path: 'target.key', label: 'Key', flag: 'key', when: kindIs('topic', 'webhook') },
-      { path: 'target.headers', label: 'Headers', codec: NAMED_VALUES, rows: 2, placeholder: 'name: value', when: kindIs('topic', 'webhook') },
-{ path: 'target.name', label: 'Job name', flag: 'name', hint: 'Selects the handler.', when: isJob },
-{ path: 'target.group', label: 'Group', flag: 'group', when: isJob },
+      {
+        path: 'target.headers',
+        label: 'Headers',
+        codec: NAMED_VALUES,
+        rows: 2,
+        placeholder: 'name: value',
+        when: kindIs('topic', 'webhook'),
+      },
+      { path: 'target.name', label: 'Job name', flag: 'name', hint: 'Selects the handler.', when: isJob },
+      { path: 'target.group', label: 'Group', flag: 'group', when: isJob },
     ],
   ],
   'Start, end and exclusions': [
@@ -177,11 +184,16 @@ export const FIELD_GROUPS: Readonly<Record<string, FieldRows>> = {
         when: isJob,
       },
       { path: 'target.priority', label: 'Priority (0 to 9)', flag: 'priority', codec: NUMBER, when: isJob },
-{ path: 'target.timeout_ms', label: 'Timeout', flag: 'timeout', codec: DURATION, when: isJob },
+      { path: 'target.timeout_ms', label: 'Timeout', flag: 'timeout', codec: DURATION, when: isJob },
       { path: 'deadline_ms', label: 'Deadline', flag: 'deadline', codec: DURATION, when: isJob },
     ],
     [
-      ...RETRY_FIELDS.map((field) => ({ ...field, path: `target.${field.path}`, placeholder: "The queue's", when: isJob })),
+      ...RETRY_FIELDS.map((field) => ({
+        ...field,
+        path: `target.${field.path}`,
+        placeholder: "The queue's",
+        when: isJob,
+      })),
       {
         path: 'target.retry.delay_max_ms',
         label: 'Longest retry delay',

@@ -133,7 +133,11 @@ function Diagnosis({ schedule, runs }: HistoryProps) {
         <Notice tone="bad" title={lastRun.ended_at ? 'The last run failed' : 'An attempt failed'}>
           <p class="mono">{lastRun.error?.slice(0, 300)}</p>
           {lastRun.ended_at ? 'Fix the cause, then select Run now.' : 'The run is retried automatically.'}
-{lastRun.job_id && <p>Job <JobLink run={lastRun} /> has the attempts and their stack traces.</p>}
+          {lastRun.job_id && (
+            <p>
+              Job <JobLink run={lastRun} /> has the attempts and their stack traces.
+            </p>
+          )}
         </Notice>
       )}
       {queue && runs.some(({ state }) => state === 'available') && (

@@ -47,7 +47,16 @@ export function jobText(
 }
 
 function headerJson({ deduplicationId, group, dependsOn, traceparent, tracestate, run }: JobHeader) {
-  return { deduplication_id: deduplicationId, group, depends_on: dependsOn, traceparent, tracestate, schedule_id: run?.schedule, scheduled_for: run?.scheduledFor, run_id: run?.id }
+  return {
+    deduplication_id: deduplicationId,
+    group,
+    depends_on: dependsOn,
+    traceparent,
+    tracestate,
+    schedule_id: run?.schedule,
+    scheduled_for: run?.scheduledFor,
+    run_id: run?.id,
+  }
 }
 
 function attemptJson({ record, progress }: StoredAttempt, job: JobSummary) {

@@ -1,5 +1,6 @@
 import { QUEUE_HEADER } from '../../../model/formats/job-headers.ts'
 import { textHeader } from '../../../protocol/record-fields.ts'
+import { routeOrWait } from '../../../state-machine/service/outbox/placeholder-routes.ts'
 import type { DenialOf } from '../../../state-machine/service/service-access.ts'
 import {
   type Effect,
@@ -12,7 +13,6 @@ import type { JobDecision } from './job-decision.ts'
 import { type Job, jobIdOf } from './job-row.ts'
 import { type AttemptRecord, decodeValue, type JobHeader, payloadKey, recordKey } from './job-values.ts'
 import { jobEvents, type Queue, type StoredQueue } from './queue-store.ts'
-import { routeOrWait } from '../../../state-machine/service/outbox/placeholder-routes.ts'
 
 /** The header that holds the error message, as in Kafka Connect. */
 const ERROR_HEADER = '__connect.errors.exception.message'

@@ -148,7 +148,10 @@ export function encodeJobs(jobs: readonly Job[]): Buffer {
     write48(rows, at + AT.number, job.number)
     write24(rows, at + AT.tag, job.tag)
     rows.setUint8(at + AT.stage, stageIndex(job.stage))
-    const flags = (job.isScheduled ? SCHEDULED : 0) | (job.isIsolated ? ISOLATED : 0) | (job.isResultDropped ? RESULT_DROPPED : 0)
+    const flags =
+      (job.isScheduled ? SCHEDULED : 0) |
+      (job.isIsolated ? ISOLATED : 0) |
+      (job.isResultDropped ? RESULT_DROPPED : 0)
     rows.setUint8(at + AT.priority, job.priority | flags)
     rows.setUint16(at + AT.nameId, job.nameId)
     rows.setUint16(at + AT.retryId, job.retryId)

@@ -27,10 +27,10 @@ import {
   triggerRun,
 } from '../../../../test/support/fixtures/queue-fixture.ts'
 import { stepsOf } from '../../../../test/support/fixtures/scheduler-fixture.ts'
-import type { QueueEvent } from './queue-store.ts'
 import { JobMachine } from './job-machine.ts'
 import { ROW_BYTES } from './job-row.ts'
 import { decodeValue, encodeValue } from './job-values.ts'
+import type { QueueEvent } from './queue-store.ts'
 
 beforeEach(() => startQueue())
 

@@ -80,9 +80,14 @@ it.each([
   })
 })
 
-it.each(['schedule_id', 'scheduled_for', 'run_id', 'run', 'runKey'])('a client cannot enqueue a job with %s', async (field) => {
-  expect((await request('POST', '/queues/reports/jobs', { payload: 1, [field]: 'report' })).status).toBe(400)
-})
+it.each(['schedule_id', 'scheduled_for', 'run_id', 'run', 'runKey'])(
+  'a client cannot enqueue a job with %s',
+  async (field) => {
+    expect((await request('POST', '/queues/reports/jobs', { payload: 1, [field]: 'report' })).status).toBe(
+      400,
+    )
+  },
+)
 
 it('a schedule is listed as failing while its queue is missing', async () => {
   for (const queue of ['kept', 'gone']) await request('PUT', `/queues/${queue}`, {})

@@ -37,7 +37,9 @@ const RUN_SCHEMA = exactObject('Run', {
     ended_at: nullableString('When the schedule run finished, or null if it is unfinished.'),
     attempt: nonNegativeInteger("The number of attempts at the run's job started so far."),
     owner: string("The worker that holds, or last held, the lease on the run's job."),
-    error: nullableString("The start of the job's last error message, or why the run is blocked or failed. Otherwise null."),
+    error: nullableString(
+      "The start of the job's last error message, or why the run is blocked or failed. Otherwise null.",
+    ),
     stopping: boolean("True while the overlap policy or the deadline is stopping the run's job."),
     queue: nullableString("The queue of the run's job. Null if the run writes a record."),
     job_id: nullableString("The ID of the run's job. Null until the job is enqueued."),

@@ -1,11 +1,11 @@
 import { serviceTopic } from '../../../../src/broker/metadata/internal-topics.ts'
 import { RUN_MESSAGES_TOPIC } from '../../../../src/model/formats/runs-topic.ts'
-import { startQueueRuns } from './queue-runs.ts'
 import { seededRandom } from '../../../support/data/seeded-random.ts'
 import { clusterServer } from '../brokers-under-test.ts'
 import { CrashingBroker, type MillraceCrashPlan } from '../crashing-broker.ts'
 import { randomLeader } from '../random-leader.ts'
 import type { Violation } from '../violations.ts'
+import { startQueueRuns } from './queue-runs.ts'
 import { DUE_TOPICS, type SchedulingWorkload, startSchedulingWorkload } from './workload.ts'
 
 interface DueReport extends Pick<SchedulingWorkload, 'delayed' | 'aborted' | 'runs'> {
@@ -25,7 +25,8 @@ const LOAD_MS_MAX = 1_500
 export async function runSchedulingRounds(plan: MillraceCrashPlan): Promise<DueReport> {
   const random = seededRandom(plan.seed)
   const server = await clusterServer(plan.directory, {}, BROKERS, plan.seed, {
-    choose: (bootstrap) => randomLeader(bootstrap, [...DUE_TOPICS, serviceTopic('jobs'), RUN_MESSAGES_TOPIC], random),
+    choose: (bootstrap) =>
+      randomLeader(bootstrap, [...DUE_TOPICS, serviceTopic('jobs'), RUN_MESSAGES_TOPIC], random),
   })
   const broker = await CrashingBroker.start(plan.directory, server)
   try {
@@ -36,7 +37,14 @@ export async function runSchedulingRounds(plan: MillraceCrashPlan): Promise<DueR
       await Promise.all([due.settle(), queueRuns.settle()])
       const violations = [...(await due.check()), ...(await queueRuns.check())]
       const { delayed, aborted, runs } = due
-      return { kills: broker.stopTimesMs.length, delayed, aborted, runs, jobs: queueRuns.completed, violations }
+      return {
+        kills: broker.stopTimesMs.length,
+        delayed,
+        aborted,
+        runs,
+        jobs: queueRuns.completed,
+        violations,
+      }
     } finally {
       due.abandon()
       queueRuns.abandon()

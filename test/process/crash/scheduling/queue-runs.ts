@@ -19,8 +19,15 @@ const SETTLE_POLL_MS = 500
  * Starts a schedule, a queue and a worker for each overlap policy, named after it. Each run must give exactly one
  * job and end as that job does. Only the jobs of `allow_all` may overlap. `completed` counts the checked jobs.
  */
-export async function startQueueRuns({ bootstrap, http, random }: ServiceWorkloadContext): Promise<ServiceWorkload> {
-  const millrace = new Millrace({ url: http.map((address) => `http://${address}`), retryTimeoutMs: SETTLE_MS_MAX })
+export async function startQueueRuns({
+  bootstrap,
+  http,
+  random,
+}: ServiceWorkloadContext): Promise<ServiceWorkload> {
+  const millrace = new Millrace({
+    url: http.map((address) => `http://${address}`),
+    retryTimeoutMs: SETTLE_MS_MAX,
+  })
   const violations = new Violations()
   let [jobCount, workMsMax, hasStarted] = [0, WORK_MS_MAX, false]
   const work = async () => {
@@ -31,7 +38,7 @@ export async function startQueueRuns({ bootstrap, http, random }: ServiceWorkloa
   for (const queue of OVERLAP_POLICIES) {
     await millrace.queues.set(queue, { retry: { attempts: 2, delay_ms: 50 }, retention_jobs: 1_000_000 })
     await millrace.schedules.set(queue, { pattern: '@every 1s', overlap: queue, target: { queue } })
-    millrace.jobs.worker(queue, work, { concurrency: 8, leaseMs: 2_000, onError() {} })
+    millrace.jobs.worker(queue, work, { concurrency: 8, leaseMs: 2_000, onError() {}, onOutcome() {} })
   }
   // The first run creates the topic of the messages, whose leader the harness looks up.
   while (!hasStarted) await sleep(SETTLE_POLL_MS)
@@ -45,11 +52,15 @@ export async function startQueueRuns({ bootstrap, http, random }: ServiceWorkloa
       for (const id of OVERLAP_POLICIES) runCount += (await millrace.schedules.pause(id)).state.runs
       let history: Run[] = []
       const ended = () => history.filter((run) => run.ended_at !== null)
-      for (const endMs = performance.now() + SETTLE_MS_MAX; ended().length < runCount && performance.now() < endMs; ) {
+      for (
+        const endMs = performance.now() + SETTLE_MS_MAX;
+        ended().length < runCount && performance.now() < endMs;
+      ) {
         await sleep(SETTLE_POLL_MS)
         history = await readQueueRuns(bootstrap)
       }
-      if (ended().length !== runCount) violations.report('run-outcome', `${ended().length} of ${runCount} runs ended`)
+      if (ended().length !== runCount)
+        violations.report('run-outcome', `${ended().length} of ${runCount} runs ended`)
       const outcomes = new Map(ended().map((run) => [run.run_id, run.state]))
       for (const policy of OVERLAP_POLICIES) {
         const jobs: ListedJob[] = []
@@ -58,7 +69,8 @@ export async function startQueueRuns({ bootstrap, http, random }: ServiceWorkloa
         const own = history.filter((run) => run.queue === policy)
         for (const detail of checkRunHistory(own, jobs, policy)) violations.report('run-history', detail)
         for (const [index, { id, run_id: runId, state, enqueued_at: enqueuedAt }] of jobs.entries()) {
-          if (outcomes.get(runId!) !== state) violations.report('run-outcome', `job ${id} is ${state}, unlike ${runId}`)
+          if (outcomes.get(runId!) !== state)
+            violations.report('run-outcome', `job ${id} is ${state}, unlike ${runId}`)
           if (policy !== 'allow_all' && enqueuedAt < (jobs[index - 1]?.ended_at ?? ''))
             violations.report('overlap', `the job of ${runId} overlaps the previous one`)
         }

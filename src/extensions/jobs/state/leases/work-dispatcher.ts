@@ -6,15 +6,15 @@ import {
 import { END_OF_ITERATION } from '../../../../state-machine/state-machine.ts'
 import type { DispatchCommand, JobReport, LeasedJob, ReportStatus } from '../job-commands.ts'
 import type { JobDecision, Steps } from '../job-decision.ts'
+import type { JobLeases } from '../job-leases.ts'
 import { jobRejection, queueNotFound } from '../job-rejections.ts'
 import { startCountMax, startEvents } from '../limits/start-limits.ts'
 import { LEASE_WATCH_MS, type QueueMaintenance } from '../queue-maintenance.ts'
 import type { QueueStore } from '../queue-store.ts'
+import { Allowance } from './allowance.ts'
 import { type ExpireCommand, expiryTimer, type Interruption } from './attempts.ts'
 import type { LeaseIndex } from './lease-index.ts'
 import type { Waiter, WaitingWorkers } from './waiting-workers.ts'
-import { Allowance } from './allowance.ts'
-import type { JobLeases } from '../job-leases.ts'
 import { lanesFor } from './worker-lanes.ts'
 
 /**
@@ -124,10 +124,7 @@ export class WorkDispatcher {
     const search = () => `${lanes.isolated} ${lanes.ordinary} ${user}`
     if (limited?.size && limited.has(search())) return []
     const lease = { token: this.#index.lastToken + 1, user, owner, leaseMs, startedMs, request }
-    const allowance = new Allowance(
-      Math.min(countMax, startCountMax(queue, startedMs)),
-      lanes,
-    )
+    const allowance = new Allowance(Math.min(countMax, startCountMax(queue, startedMs)), lanes)
     const leased = allowance.count > 0 ? yield* this.#jobs.lease(name, lease, allowance, context) : []
     const worker = queue.workers.get(lease)
     if (worker !== undefined) worker.unknownNameIds = lanes.unknownNameIds
@@ -154,7 +151,7 @@ export class WorkDispatcher {
 
   /** Ends an attempt whose timer has fired, unless its worker has had no time to report since an outage. */
   expire(command: ExpireCommand, context: ServiceContext): JobDecision {
-    const { queue, id, token, leaseMs, isTimeout } = command
+    const { queue, token, leaseMs, isTimeout } = command
     const outageEndMs = this.#maintenance.outageEndMs(queue, token) ?? Number.NEGATIVE_INFINITY
     const leftMs = outageEndMs + Math.min(leaseMs, RECONNECT_MS_MAX) - context.monotonicMs
     if (leftMs > 0) return timerOnly(expiryTimer(command, leftMs))

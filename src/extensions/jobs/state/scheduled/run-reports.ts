@@ -37,7 +37,8 @@ export function reportChanges(
     if (!job.isScheduled) continue
     const before = queue.jobs.get(job.number)
     const isRequired = before === undefined || isFinished(before) !== isFinished(job)
-    if (!isRequired && (isFinished(job) || STATE_OF_STAGE[before.stage] === STATE_OF_STAGE[job.stage])) continue
+    if (!isRequired && (isFinished(job) || STATE_OF_STAGE[before.stage] === STATE_OF_STAGE[job.stage]))
+      continue
     all.push(jobStatus(job, detailsOf(job)))
     if (isRequired) required.push(all.at(-1)!)
   }

@@ -1,7 +1,18 @@
 import { groupBy } from '../../../../base/collections.ts'
-import { type InputDecision, type ServiceContext, timerOnly } from '../../../../state-machine/service/service-machine.ts'
+import {
+  type InputDecision,
+  type ServiceContext,
+  timerOnly,
+} from '../../../../state-machine/service/service-machine.ts'
 import { END_OF_ITERATION } from '../../../../state-machine/state-machine.ts'
-import { DEADLINE_ERROR, hashOfRunKey, type RunReport, type RunRequest, type RunStop, runMessageEffects } from '../../run-messages.ts'
+import {
+  DEADLINE_ERROR,
+  hashOfRunKey,
+  type RunReport,
+  type RunRequest,
+  type RunStop,
+  runMessageEffects,
+} from '../../run-messages.ts'
 import { JobChanges } from '../job-changes.ts'
 import type { DispatchCommand } from '../job-commands.ts'
 import { enqueueJobs } from '../job-enqueue.ts'
@@ -13,7 +24,8 @@ import { jobStatus } from './run-reports.ts'
 type Step = InputDecision<QueueEvent, DispatchCommand>
 type EnqueueRequest = Extract<RunRequest, { kind: 'enqueue' }>
 
-const OVERLAP_ERROR = 'an earlier job of the schedule was retried and is unfinished: wait for it, or cancel it'
+const OVERLAP_ERROR =
+  'an earlier job of the schedule was retried and is unfinished: wait for it, or cancel it'
 
 /** Handles the scheduler's messages. A full or missing queue rejects a job, so it never delays other queues. */
 export function* receiveRunRequests(
@@ -25,7 +37,10 @@ export function* receiveRunRequests(
     const queue = store.get(name)
     if (queue === undefined) {
       const error = `target queue ${name} does not exist: create it first`
-      yield send(requests.map(({ key }) => ({ kind: 'no-job', key, error })), context)
+      yield send(
+        requests.map(({ key }) => ({ kind: 'no-job', key, error })),
+        context,
+      )
       continue
     }
     const batch: EnqueueRequest[] = []
@@ -43,7 +58,11 @@ export function* receiveRunRequests(
       else yield stop(new JobChanges(queue, context), job, kind)
     }
     yield* enqueue(store, queue, batch, context)
-    yield timerOnly({ key: `offer ${name}`, delayMs: END_OF_ITERATION, command: { kind: 'offer', queue: name } })
+    yield timerOnly({
+      key: `offer ${name}`,
+      delayMs: END_OF_ITERATION,
+      command: { kind: 'offer', queue: name },
+    })
   }
 }
 
@@ -72,7 +91,8 @@ function* enqueue(
   const { replies, next: _, ...step } = enqueueJobs(store, queue, jobs, -1, context)
   const { reply } = replies![0]!
   if (reply.kind !== 'job-rejected') yield step
-  else if (requests.length > 1) for (const request of requests) yield* enqueue(store, queue, [request], context)
+  else if (requests.length > 1)
+    for (const request of requests) yield* enqueue(store, queue, [request], context)
   else yield send([{ kind: 'no-job', key: requests[0]!.key, error: reply.detail }], context)
 }
 

@@ -1,5 +1,5 @@
 import type { OverlapPolicy } from '../../definition.ts'
-import { isActiveRun, isSent, type Run, type QueueRun } from './run-store.ts'
+import { isActiveRun, isSent, type QueueRun, type Run } from './run-store.ts'
 
 /** The maximum number of unfinished runs per schedule. */
 const ACTIVE_RUNS_MAX = 100

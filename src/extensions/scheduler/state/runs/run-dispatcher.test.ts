@@ -4,8 +4,8 @@ import { fakeServiceContext } from '../../../../../test/support/fakes/service-co
 import { limitedMemory } from '../../../../../test/support/fakes/service-memory-budget.ts'
 import { SchedulerFixture, stepsOf } from '../../../../../test/support/fixtures/scheduler-fixture.ts'
 import type { LeasedJob } from '../../../jobs/state/job-commands.ts'
-import type { QueueEvent } from '../../../jobs/state/queue-store.ts'
 import { JobMachine } from '../../../jobs/state/job-machine.ts'
+import type { QueueEvent } from '../../../jobs/state/queue-store.ts'
 import type { OverlapPolicy, ScheduleDefinition, ScheduleTarget } from '../../definition.ts'
 import type { SchedulerEvent } from '../commands.ts'
 import { REPORTS_PER_COMMIT_MIN, SchedulerMachine } from '../scheduler-machine.ts'
@@ -19,7 +19,14 @@ beforeEach(() => {
   fixture = new SchedulerFixture(NOON)
 })
 
-function put(id: string, { retry = {}, priority = 0, ...definition }: Partial<ScheduleDefinition> & Pick<ScheduleTarget, 'retry' | 'priority'> = {}): void {
+function put(
+  id: string,
+  {
+    retry = {},
+    priority = 0,
+    ...definition
+  }: Partial<ScheduleDefinition> & Pick<ScheduleTarget, 'retry' | 'priority'> = {},
+): void {
   fixture.put(id, { target: { queue: 'w', value: id, retry, priority }, ...definition })
 }
 
@@ -65,7 +72,10 @@ describe('the job of a run', () => {
     expect(leaseOf(take('ann'))).toBeNull()
     fixture.pass(MINUTE)
     const run = leaseOf(take('ann'))!
-    expect(run).toMatchObject({ payload: { text: expect.stringContaining('a@2026-12-24T12:01:00.000Z') }, token: 1 })
+    expect(run).toMatchObject({
+      payload: { text: expect.stringContaining('a@2026-12-24T12:01:00.000Z') },
+      token: 1,
+    })
     expect(leaseOf(take('bob'))).toBeNull()
     expect(fixture.report('w', 'renew', run)).toBe('ok')
     expect(fixture.report('w', 'complete', run)).toBe('ok')

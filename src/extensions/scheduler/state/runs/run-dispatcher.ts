@@ -4,7 +4,13 @@ import {
   type ServiceContext,
 } from '../../../../state-machine/service/service-machine.ts'
 import type { NamedTimers } from '../../../../state-machine/timers/named-timers.ts'
-import { DEADLINE_ERROR, type JobStatus, newRunKey, type RunReport, runMessageEffects } from '../../../jobs/run-messages.ts'
+import {
+  DEADLINE_ERROR,
+  type JobStatus,
+  newRunKey,
+  type RunReport,
+  runMessageEffects,
+} from '../../../jobs/run-messages.ts'
 import type { JobState, NewJob } from '../../../jobs/state/job-commands.ts'
 import { BLOCKED_RETRY_MS, SHORT_ERROR_LENGTH, truncateError } from '../../../jobs/state/leases/attempts.ts'
 import type { SchedulerDecision } from '../commands.ts'
@@ -18,6 +24,7 @@ import {
   INITIAL_WORK_STATE,
   isActiveRun,
   isSent,
+  type QueueRun,
   type Run,
   type RunEvent,
   type RunState,
@@ -25,7 +32,6 @@ import {
   runBytes,
   runWakeTimeMs,
   scheduleIdOfRun,
-  type QueueRun,
 } from './run-store.ts'
 
 /** How often an unfinished job is checked. This recovers a run after its messages or its job were lost. */
@@ -89,7 +95,12 @@ export class RunDispatcher {
     if (stop !== null) return this.#finishRun(unsent, 'cancelled', null, context)
     // The job may have run, so it is not enqueued again.
     if (jobId !== null)
-      return this.#finishRun(unsent, 'failed', `the job no longer exists: queue ${queue} was deleted or has lost data`, context)
+      return this.#finishRun(
+        unsent,
+        'failed',
+        `the job no longer exists: queue ${queue} was deleted or has lost data`,
+        context,
+      )
     const delayMs = Math.min(REJECTED_RETRY_MS_MAX, Math.round((context.wallMs - run.firedMs) / 4))
     return postpone(unsent, context.wallMs + Math.max(BLOCKED_RETRY_MS, delayMs), report.error)
   }
@@ -244,12 +255,22 @@ export function terminateJobs(
   context: ServiceContext,
 ): Effect[] {
   const sent = runs.filter(isActiveRun).filter(isSent)
-  return requestEffects(stored, sent.map((run) => withState(run, run.state, { stop: 'terminate' })), context)
+  return requestEffects(
+    stored,
+    sent.map((run) => withState(run, run.state, { stop: 'terminate' })),
+    context,
+  )
 }
 
 /** Returns the effects that stop the jobs of runs that have `stop`, and check those of the others. */
-function requestEffects({ owner }: StoredSchedule, runs: readonly QueueRun[], context: ServiceContext): Effect[] {
-  const requests = runs.map(({ work }) => ({ kind: work.stop ?? 'check', queue: work.queue!, key: work.key! }) as const)
+function requestEffects(
+  { owner }: StoredSchedule,
+  runs: readonly QueueRun[],
+  context: ServiceContext,
+): Effect[] {
+  const requests = runs.map(
+    ({ work }) => ({ kind: work.stop ?? 'check', queue: work.queue!, key: work.key! }) as const,
+  )
   return runMessageEffects(requests, context, owner?.name)
 }
 

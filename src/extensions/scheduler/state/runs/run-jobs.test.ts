@@ -1,6 +1,20 @@
 import { beforeEach, describe, expect, it } from 'vitest'
 import { limitedMemory } from '../../../../../test/support/fakes/service-memory-budget.ts'
-import { change, counts, enqueueCommand, fixture, MINUTE, put, queue, queueState, replyOf, report, show, startQueue, take } from '../../../../../test/support/fixtures/queue-fixture.ts'
+import {
+  change,
+  counts,
+  enqueueCommand,
+  fixture,
+  MINUTE,
+  put,
+  queue,
+  queueState,
+  replyOf,
+  report,
+  show,
+  startQueue,
+  take,
+} from '../../../../../test/support/fixtures/queue-fixture.ts'
 import type { ScheduleDefinition } from '../../definition.ts'
 import { runJson } from '../../run-json.ts'
 import { FINISHED_RUNS_MAX } from './run-store.ts'
@@ -39,7 +53,12 @@ it('a failed run links to a job that has the stack and links back', () => {
   const job = show(failRun())
   const { run_id, scheduled_for, ...run } = runs()[0]!
   expect(run).toMatchObject({ state: 'failed', error: 'no paper', queue })
-  expect(job).toMatchObject({ schedule_id: 'a', run_id, scheduled_for, attempts: [{ error_stack: 'at print' }] })
+  expect(job).toMatchObject({
+    schedule_id: 'a',
+    run_id,
+    scheduled_for,
+    attempts: [{ error_stack: 'at print' }],
+  })
 })
 
 it('a deadline fails a waiting job', () => {
@@ -84,7 +103,10 @@ it('deleting a queue fails the runs of its jobs, even if it is created again at 
   put()
   fixture.restart()
   fixture.pass(0)
-  expect(runs()).toMatchObject([{ state: 'available' }, { state: 'failed', error: expect.stringContaining('deleted') }])
+  expect(runs()).toMatchObject([
+    { state: 'available' },
+    { state: 'failed', error: expect.stringContaining('deleted') },
+  ])
   expect(take()).toHaveLength(1)
 })
 
@@ -115,10 +137,21 @@ describe("an operator's retry of a job", () => {
     expect(fixture.newRuns('b')).toHaveLength(1)
   })
 
-  it.each([['skip', 1], ['allow_all', 2]] as const)('follows the overlap policy %s', (overlap, changedCount) => {
+  it.each([
+    ['skip', 1],
+    ['allow_all', 2],
+  ] as const)('follows the overlap policy %s', (overlap, changedCount) => {
     save({ overlap })
     const ids = [failRun(), failRun()]
-    const command = { kind: 'change-jobs', action: 'retry', queue, ids, state: 'failed', next: null, end: 0 } as const
+    const command = {
+      kind: 'change-jobs',
+      action: 'retry',
+      queue,
+      ids,
+      state: 'failed',
+      next: null,
+      end: 0,
+    } as const
     expect(fixture.execute(command)).toMatchObject({ changedCount })
     fixture.restart()
     expect(fixture.execute(command)).toMatchObject({ changedCount: 0 })

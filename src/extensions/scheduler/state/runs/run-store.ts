@@ -190,7 +190,8 @@ export class RunStore {
     if (surplus <= 0) return
     const retained =
       pinnedCount === 0 ? runs.slice(surplus) : runs.filter((run) => isPinned(run) || --surplus < 0)
-    if (list.byteLength > 0) for (const run of runs) if (!retained.includes(run)) this.#updateIndexes(run, null)
+    if (list.byteLength > 0)
+      for (const run of runs) if (!retained.includes(run)) this.#updateIndexes(run, null)
     const byteLength = list.byteLength === 0 ? 0 : sumBy(retained, runBytes)
     this.#runs.set(schedule, { ...list, runs: retained, byteLength })
   }

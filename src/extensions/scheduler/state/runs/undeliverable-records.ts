@@ -13,7 +13,7 @@ import type { SchedulerDecision } from '../commands.ts'
 import type { SchedulerStores } from '../scheduler-stores.ts'
 import { isRunHistoryRecord } from './run-history.ts'
 import { isWebhookCall, parseRunRecord } from './run-record.ts'
-import { INITIAL_WORK_STATE, scheduleIdOfRun, type QueueRun } from './run-store.ts'
+import { INITIAL_WORK_STATE, type QueueRun, scheduleIdOfRun } from './run-store.ts'
 
 /**
  * Handles a scheduler record whose topic was deleted before the record was written. Reroutes the record if a
@@ -32,14 +32,15 @@ export function handleUndeliverableRecord(
   const stored = stores.schedules.get(schedule)
   const topic = stored?.definition.target.topic
   const effect =
-    topic === undefined
-      ? 'the target topic was deleted'
-      : topicEffect(topic, record, stored?.owner, context)
+    topic === undefined ? 'the target topic was deleted' : topicEffect(topic, record, stored?.owner, context)
   if (typeof effect === 'object') return { events: [], effects: [effect] }
   const error = `failed to write the schedule run's record: ${effect}`
   const work = { ...INITIAL_WORK_STATE, attempt: 1, endedMs: context.wallMs, error }
   // Dependent schedules already treat this run as finished, and are not notified again.
   const failed: QueueRun = { ...stores.runs.get(run.id), ...run, state: 'failed', work }
   if (stored === undefined) return stores.history.recordRuns([{ schedule, run: failed }], NO_CHANGE, context)
-  return stores.history.recordTransitions({ events: [{ kind: 'run-updated', schedule, run: failed }] }, context)
+  return stores.history.recordTransitions(
+    { events: [{ kind: 'run-updated', schedule, run: failed }] },
+    context,
+  )
 }

@@ -41,7 +41,8 @@ function describe(stores: SchedulerStores, schedule: StoredSchedule, context: Se
   const state = describeSchedule(schedule, context, stores.dependencyChecker)
   const runs = stores.runs.runsOf(schedule.id)
   const lastRun = runs.findLast((run) => !isActiveRun(run) || run.work?.error != null)
-  const blockedReason = state.blockedReason ?? runs.find((run) => run.state === 'blocked')?.work?.error ?? null
+  const blockedReason =
+    state.blockedReason ?? runs.find((run) => run.state === 'blocked')?.work?.error ?? null
   return lastRun === undefined ? state : { ...state, blockedReason, lastRun }
 }
 
