@@ -43,12 +43,13 @@ test('shows traffic, lag, and why webhooks and schedules fail', async () => {
   const { id, token } = (await api.call<LeasedJobs>('POST', '/v1/queues/reports/take', { wait_ms: 10_000 }))
     .body.jobs[0]!
   await api.call('POST', '/v1/queues/reports/reports', {
-    reports: [{ id, token, action: 'fail', error: MARKUP }],
+    reports: [{ id, token, action: 'fail', error: MARKUP, retryable: false }],
   })
   const ui = await open(api.httpUrl)
   await ui.see(MARKUP, ui.row('No members'))
   await ui.see('waiting for a retry', ui.row('crm'))
-  await ui.see(MARKUP, ui.row('report'))
+  await ui.see('1 failed job in the last hour', ui.row('reports'))
+  await ui.see(MARKUP, ui.row('Schedule'))
   const legend = (name: string) => ui.page.getByRole('figure', { name }).innerText()
   await vi.waitFor(async () => {
     await produce()
