@@ -3273,6 +3273,8 @@ export type QueueStatus = {
   "unhandled": number
   /** True if jobs wait, but none has started for 1 minute without workers, or for 15 minutes with busy workers. Also true if jobs have had no handler for 1 minute. */
   "stalled": boolean
+  /** The number of failed jobs that ended in the last hour. Jobs that were retried or removed do not count. */
+  "recently_failed": number
 }
 
 /** A limit on how many attempts start per window. */
@@ -3357,6 +3359,57 @@ export type QueueSettings = {
   "owner"?: string
   /** Ignored. Accepted so that you can send back a queue exactly as you read it. */
   "blocked_reason"?: string
+}
+
+/** A worker that waits for a job or holds a lease. */
+export type QueueWorker = {
+  /** The name that the worker gave itself. */
+  "owner": string
+  /** The number of jobs that are leased to the worker. */
+  "running": number
+  /** How long its oldest attempt has run. Null if it runs no job. */
+  "longest_running_ms": number | null
+  /** True if the worker is waiting for another job. */
+  "polling": boolean
+  /** The first 5 of the queue's job names for which the worker is known to have no handler. */
+  "missing_handlers": (string)[]
+}
+
+/** The jobs of a queue that have one name. */
+export type QueueJobName = {
+  /** The name. Empty for jobs without one. */
+  "name": string
+  "counts": JobCounts
+  /** Whether any worker has a handler for the name. It is `unknown` without workers, and can be while workers are busy. */
+  "handler": "present" | "missing" | "unknown"
+}
+
+/** The events of a queue in one minute. */
+export type QueueMinute = {
+  /** The start of the minute, as an RFC 3339 timestamp. */
+  "started_at": string
+  /** The number of jobs that were added. */
+  "enqueued": number
+  /** The number of jobs that succeeded. */
+  "completed": number
+  /** The number of jobs that failed permanently. */
+  "failed": number
+  /** The number of failed attempts at jobs that had attempts left. */
+  "retried": number
+  /** How long the jobs that started had waited for a worker, on average. Null if none started. */
+  "wait_mean_ms": number | null
+  /** The longest of those waits. Null if no job started. */
+  "wait_max_ms": number | null
+}
+
+/** The workers, job names and recent history of a queue. */
+export type QueueActivity = {
+  /** The first 200 workers, sorted by `owner`. */
+  "workers": (QueueWorker)[]
+  /** The names of the jobs in the queue, sorted. */
+  "names": (QueueJobName)[]
+  /** Up to 60 minutes, oldest first. The minutes before a failover, restart or clock step are unknown and omitted. The first and the last can be partial. */
+  "history": (QueueMinute)[]
 }
 
 /** A job to enqueue. */
@@ -7607,7 +7660,7 @@ export interface Paths {
         "cursor"?: string
         /** The maximum number of queues per page. */
         "limit"?: number
-        /** `failing` returns only queues that have failed jobs or are stalled. */
+        /** `failing` returns only queues that are stalled, or have jobs that failed in the last hour. */
         "only"?: "failing"
       }; header?: never; path?: never; cookie?: never }
       requestBody?: never
@@ -7693,6 +7746,25 @@ export interface Paths {
         default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
       }
     }
+  }
+  "/v1/queues/{queue}/activity": {
+    /** Get the activity of a job queue */
+    get: {
+      parameters: { query?: never; header?: never; path: {
+        /** The queue name: up to 200 letters, digits, dots, hyphens and underscores. */
+        "queue": string
+      }; cookie?: never }
+      requestBody?: never
+      responses: {
+        200: { headers: { [name: string]: unknown }; content: { "application/json": QueueActivity } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
+    put?: never
+    post?: never
+    delete?: never
   }
   "/v1/queues/{queue}/pause": {
     get?: never
