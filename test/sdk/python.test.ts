@@ -1,5 +1,5 @@
-import { existsSync, readFileSync, writeFileSync } from 'node:fs'
-import { join } from 'node:path'
+import { cpSync, existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { dirname, join } from 'node:path'
 import { beforeAll, describe, expect, it } from 'vitest'
 import { findPythonWith } from '../support/clients/external-clients.ts'
 import { Child, run } from '../support/runtime/child-process.ts'
@@ -8,6 +8,7 @@ import { testDirectory } from '../support/runtime/test-directory.ts'
 import { startHttpBroker } from './brokers.ts'
 import { describeExamples } from './describe-examples.ts'
 import { describeScenarios } from './describe-scenarios.ts'
+import { eventually } from './scenarios/scenario.ts'
 
 const systemPython = findPythonWith('ensurepip', 'python3-venv')
 /** Kept between runs. pip reinstalls the SDK itself each time. */
@@ -63,6 +64,26 @@ worker = AsyncMillrace().jobs.worker("swallow", swallow, stop_timeout=0)
 for timeout in (1, None):
     sleep_in_thread.options(timeout=timeout).enqueue()
 client.jobs.enqueue("swallow", None)`
+const SEND_TASK = `
+import sys
+from pathlib import Path
+from millrace import Millrace
+
+@Millrace().task
+def send():
+    return Path(__file__).stem
+
+if __name__ == "__main__":
+    print({send.enqueue().result(30) for _ in range(6)}, {"django", "pydantic"} & set(sys.modules))`
+const DJANGO_SETTINGS = `
+INSTALLED_APPS = ["django.contrib.auth", "django.contrib.contenttypes", "django_tasks", "shop", "search", "checks"]
+DATABASES = {"default": {"ENGINE": "django.db.backends.sqlite3", "NAME": "shop.db"}}
+TIME_ZONE = "Europe/Berlin"`
+
+function filesOfGuide(name: string) {
+  const guide = readFileSync(join(packageRoot, `docs/guides/${name}.md`), 'utf8')
+  return guide.matchAll(/```python file=(\S+)\n(.*?)```/gs)
+}
 
 describe.skipIf(systemPython.missing)(`the Python SDK, with ${systemPython.title}`, () => {
   beforeAll(async () => {
@@ -78,11 +99,10 @@ describe.skipIf(systemPython.missing)(`the Python SDK, with ${systemPython.title
   it('runs the programs of its guide', async ({ onTestFinished }) => {
     const broker = await startHttpBroker()
     onTestFinished(broker.kill)
-    const guide = readFileSync(join(packageRoot, 'docs/guides/sdk-python.md'), 'utf8')
     const directory = testDirectory()
     const options = { directory, environment: { MILLRACE_URL: broker.url } }
     const outputs: Record<string, string> = {}
-    for (const [, file, code] of guide.matchAll(/```python file=(\S+)\n(.*?)```/gs)) {
+    for (const [, file, code] of filesOfGuide('sdk-python')) {
       writeFileSync(join(directory, file!), `${code}${REQUEST_FOUR_TIMES[file!] ?? ''}`)
       if (file === 'shop.py') {
         const worker = new Child(join(VENV, 'bin/millrace-worker'), ['shop'], options)
@@ -92,6 +112,7 @@ describe.skipIf(systemPython.missing)(`the Python SDK, with ${systemPython.title
     expect(outputs).toEqual({
       'hello.py': 'Hello, Ann\n',
       'checkout.py': '3.30 2027-01-31\n',
+      'pipeline.py': 'pipeline.square\npipeline.square\npipeline.add_up\n13\n',
       'test_shop.py': '',
       'web.py': '[200, 200, 200, 429]\n',
       'flask_web.py': '[200, 200, 200, 429]\n',
@@ -99,6 +120,49 @@ describe.skipIf(systemPython.missing)(`the Python SDK, with ${systemPython.title
       'lock.py': expect.stringMatching(/page 2 with fencing token \d+\ncleaning up\n$/),
       'calls.py': 'mail 2\n',
     })
+  })
+
+  it('names tasks by module, also in a script, and imports no optional package', async ({ onTestFinished }) => {
+    const broker = await startHttpBroker()
+    onTestFinished(broker.kill)
+    const options = { directory: testDirectory(), environment: { MILLRACE_URL: broker.url } }
+    for (const name of ['sms', 'emails']) {
+      writeFileSync(join(options.directory, `${name}.py`), SEND_TASK)
+      const worker = new Child(PYTHON, ['-m', 'millrace', name], options)
+      onTestFinished(() => void worker.process.kill('SIGKILL'))
+      await worker.waitFor('stderr', /started a worker/)
+    }
+    expect((await run(PYTHON, ['emails.py'], options)).stdout).toBe("{'emails'} set()\n")
+    expect((await run(PYTHON, ['-m', 'sms'], options)).stdout).toBe("{'sms'} set()\n")
+  })
+
+  it('runs the project of its Django guide', async ({ onTestFinished }) => {
+    const broker = await startHttpBroker()
+    onTestFinished(broker.kill)
+    const directory = testDirectory()
+    cpSync(join(packageRoot, 'test/sdk/django'), directory, { recursive: true })
+    for (const [, file, code] of filesOfGuide('django')) {
+      mkdirSync(join(directory, dirname(file!)), { recursive: true })
+      writeFileSync(join(directory, file!), code + (file!.endsWith('settings.py') ? DJANGO_SETTINGS : ''))
+    }
+    const options = { directory, environment: { MILLRACE_URL: broker.url } }
+    const worker = new Child(join(VENV, 'bin/millrace-worker'), ['--settings', 'mysite.settings'], options)
+    onTestFinished(() => void worker.process.kill('SIGKILL'))
+    await worker.waitFor('stderr', /started a worker/)
+    await eventually(async () =>
+      expect(await broker.send('GET /v1/queues/default')).toMatchObject({ status: { workers: 1 } }),
+    )
+
+    await run('env', ['DJANGO_SETTINGS_MODULE=mysite.settings', PYTHON, '-m', 'pytest'], options)
+
+    expect(await broker.send('GET /v1/schedules/weekly-report')).toMatchObject({ zone: 'Europe/Berlin' })
+    await broker.send('POST /v1/schedules/weekly-report/trigger')
+    await eventually(async () =>
+      expect(await broker.send('GET /v1/queues/reports/jobs?search=for%207%20days')).toMatchObject({
+        jobs: [{ state: 'completed', schedule_id: 'weekly-report' }],
+      }),
+    )
+    expect(await worker.kill('SIGTERM')).toMatchObject({ code: 0 })
   })
 
   it('releases the jobs of hung handlers on SIGTERM, and exits', async ({ onTestFinished }) => {
@@ -113,7 +177,7 @@ describe.skipIf(systemPython.missing)(`the Python SDK, with ${systemPython.title
     await worker.waitFor('stdout', /thread.*thread/s)
 
     expect(await worker.kill('SIGTERM')).toMatchObject({ code: 0 })
-    for (const queue of ['sleep_in_thread', 'swallow'])
+    for (const queue of ['default', 'swallow'])
       expect(await broker.send(`GET /v1/queues/${queue}/jobs?state=waiting`)).toMatchObject({
         jobs: [{ attempt: 0 }],
       })

@@ -43,6 +43,10 @@ class FakeBroker(httpx.AsyncBaseTransport):
         self.outcomes: dict[str, Any] = {}
         self.is_locked = False
 
+    def add(self, id: str, name: str, payload: object = None) -> None:
+        self.waiting.append(id)
+        self.fields[id] = {"name": name, "payload": payload}
+
     async def handle_async_request(self, request: httpx.Request) -> httpx.Response:
         operation = openapi.validate(request)["operationId"]
         body = json.loads(request.content or "{}")

@@ -1,5 +1,4 @@
 from collections.abc import Callable
-from datetime import timedelta
 from typing import Any
 
 import pytest
@@ -12,7 +11,7 @@ from millrace import InvalidRequestError, Millrace
     ("call", "message"),
     [
         (lambda jobs: jobs.enqueue("mail", 1, delay="5s"), "number of seconds"),
-        (lambda jobs: jobs.enqueue("mail", 1, delay=timedelta(1)), "number of seconds"),
+        (lambda jobs: jobs.find("mail", None), "non-empty string"),
         (lambda jobs: jobs.enqueue_many("mail", [{"to": "ann"}]), "NewJob"),
         (lambda jobs: jobs.get("mail", 17), "17 is not a valid name or ID"),
     ],

@@ -3,9 +3,9 @@
 import inspect
 from collections.abc import AsyncIterator, Mapping, Sequence
 from dataclasses import is_dataclass
-from datetime import datetime
+from datetime import datetime, timedelta
 from types import NoneType, UnionType
-from typing import Any, Literal, get_args, get_origin
+from typing import Any, Literal, Union, get_args, get_origin
 
 import pytest
 from fake_broker import FakeBroker
@@ -69,7 +69,7 @@ CALLS = [
 ]
 REQUIRED_SETTINGS: dict[str, dict[str, object]] = {
     "limits": {"limit": 1},
-    "schedules": {"pattern": "@daily", "target": {"worker": "x"}},
+    "schedules": {"pattern": "@daily", "target": {"queue": "x"}},
     "webhooks": {"url": "https://example.com", "topics": ["x"]},
 }
 
@@ -79,7 +79,7 @@ def compare(annotation: Any, schema: Any) -> None:
         return
     types = {schema["type"]} if isinstance(schema["type"], str) else set(schema["type"])
     origin, arguments = get_origin(annotation), get_args(annotation)
-    if origin is UnionType:
+    if origin in (Union, UnionType):
         return compare(arguments[0], {**schema, "type": types - {"null"}})
     if origin is Literal:
         assert set(arguments) == set(schema["enum"])
@@ -141,8 +141,10 @@ async def test_call_matches_its_operation(
         int: 1,
         int | None: 1,
         Mapping[str, str]: {"a": "b"},
-        float: 1.5,
-        float | None: 1.5,
+        bool: True,
+        settings.Duration: 1.5,
+        settings.Duration | None: timedelta(1),
+        settings.Retry | None: {"delay_ms": timedelta(1)},
         Sequence[NewJob]: [NewJob(None)],
         Sequence[str] | None: ["1"],
         datetime | None: datetime(2026, 1, 1),
@@ -168,6 +170,7 @@ async def test_call_matches_its_operation(
     response = sample(SCHEMAS["BatchCheckResponse"] if is_check else schema)
     if is_check and not name.startswith("check"):
         del response["results"][0]["error"]
+    broker.always["getJob"] = sample(SCHEMAS["Job"])
     broker.always[operation["operationId"]] = response
     assert await call() or get_type_hints(method)["return"] is NoneType
 

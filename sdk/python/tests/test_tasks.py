@@ -1,7 +1,7 @@
 import asyncio
 from contextlib import suppress
 from dataclasses import dataclass, field
-from datetime import date, datetime, timezone
+from datetime import date, datetime, timedelta, timezone
 from decimal import Decimal
 from enum import Enum
 from typing import Any, Literal
@@ -9,9 +9,18 @@ from uuid import UUID
 
 import pytest
 from fake_broker import FakeBroker, problem
+from pydantic import BaseModel, Field
 from typing_extensions import assert_type
 
-from millrace import AsyncMillrace, JobFailedError, LeasedJob, LeaseLostError, MillraceError, current_job
+from millrace import (
+    AsyncMillrace,
+    JobFailedError,
+    LeasedJob,
+    LeaseLostError,
+    Millrace,
+    MillraceError,
+    current_job,
+)
 from millrace.testing import FakeJob
 
 ID = UUID(int=7)
@@ -38,7 +47,7 @@ class Order:
 async def test_arguments_and_results_are_plain_json_and_regain_their_types(
     client: AsyncMillrace, broker: FakeBroker
 ) -> None:
-    @client.task
+    @client.task(name="bill")
     async def bill(
         id: UUID, /, item: Refund | Order, *days: date, at: datetime | None, **tags: set[UUID]
     ) -> Order:
@@ -63,8 +72,8 @@ async def test_arguments_and_results_are_plain_json_and_regain_their_types(
         "x": [str(ID)],
     }
 
-    broker.waiting, broker.fields["a"] = ["a"], {"payload": sent["payload"]}
-    async with bill.async_worker():
+    broker.add("a", sent["name"], sent["payload"])
+    async with client.task_worker():
         await asyncio.sleep(1)
     assert calls == [(ID, order, (at.date(),), at, {"x": {ID}}, "a")]
     broker.once["getJob"] = [
@@ -88,42 +97,71 @@ async def test_arguments_and_results_are_plain_json_and_regain_their_types(
 async def test_a_payload_that_does_not_fit_fails_permanently(
     client: AsyncMillrace, broker: FakeBroker, payload: object, message: str
 ) -> None:
-    @client.task
+    @client.task(name="bill")
     async def bill(price: Decimal, count: int = 1) -> None: ...
 
     broker.always["getQueue"] = {"name": "bill"}
-    broker.waiting, broker.fields["a"] = ["a"], {"payload": payload}
-    async with bill.async_worker():
+    broker.add("a", "bill", payload)
+    async with client.task_worker():
         await asyncio.sleep(1)
     outcome = broker.outcomes["a"]
     assert (outcome["error_type"], outcome["retryable"]) == ("InvalidPayloadError", False)
     assert message in outcome["error"]
 
 
-async def test_a_worker_declares_its_queue_after_an_outage_and_keeps_other_settings(
+class Trial(BaseModel, strict=True):
+    starts_on: date = Field(serialization_alias="startsOn")
+    seats: int = Field(alias="Seats", gt=0)
+
+
+async def test_pydantic_models_are_restored_and_validated(client: AsyncMillrace, broker: FakeBroker) -> None:
+    @client.task(name="extend")
+    async def extend(trials: list[Trial], by: timedelta) -> date:
+        return trials[0].starts_on + by
+
+    job = extend.new_job([Trial(starts_on=date(2027, 1, 1), Seats=2)], timedelta(days=1))
+    assert job.payload == {"trials": [{"starts_on": "2027-01-01", "seats": 2}], "by": 86_400}
+    broker.always["getQueue"] = {"name": "default"}
+    broker.add("a", "extend", job.payload)
+    broker.add("b", "extend", {"trials": [{"starts_on": "2027-01-01", "seats": 0}], "by": 1})
+    async with client.task_worker():
+        await asyncio.sleep(1)
+    assert broker.outcomes["a"]["result"] == "2027-01-02"
+    assert broker.outcomes["b"]["error_type"] == "InvalidPayloadError"
+
+
+async def test_a_worker_creates_its_queue_after_an_outage_and_never_changes_it(
     client: AsyncMillrace, broker: FakeBroker
 ) -> None:
-    task = client.task(queue="mail", timeout_ms=5)(asyncio.sleep)
+    client.task(queue="mail", timeout=5)(asyncio.sleep)
     broker.always |= {"getQueue": problem(503, "unavailable"), "putQueue": {"name": "mail"}}
-    async with task.async_worker():
+    async with client.task_worker("mail"):
         await asyncio.sleep(60)
-        broker.always["getQueue"] = {"name": "mail", "timeout_ms": 9, "concurrency": 2}
+        broker.always["getQueue"] = problem(404, "queue-not-found")
         await asyncio.sleep(5)
-    broker.always["getQueue"] = {"name": "mail", "timeout_ms": 5}
-    await task.declare_queue_async()
-    assert [each.body for each in broker.received["putQueue"]] == [{"timeout_ms": 5, "concurrency": 2}]
+    broker.always["getQueue"] = {"name": "mail", "timeout_ms": 9}
+    async with client.task_worker("mail"):
+        await asyncio.sleep(1)
+    assert [each.body for each in broker.received["putQueue"]] == [{}]
 
 
 def test_mistakes_fail_before_any_request(client: AsyncMillrace) -> None:
     task: Any = client.task(asyncio.sleep)
+    blocking = Millrace("http://a")
+    blocking.task(asyncio.sleep)
     decorator: Any = client.task
-    for mistake in (lambda: decorator(max_retries=3), lambda: task.options(eta=1), task.enqueue, task.worker):
+    for mistake in (
+        lambda: decorator(max_retries=3),
+        lambda: task.options(eta=1),
+        task.enqueue,
+        blocking.task_worker,
+    ):
         with pytest.raises(TypeError):
             mistake()
 
 
 async def test_depends_on_takes_enqueued_jobs_and_ids(client: AsyncMillrace, broker: FakeBroker) -> None:
-    @client.task
+    @client.task(name="bill")
     async def bill() -> None: ...
 
     broker.always |= {"getQueue": {"name": "bill"}, "enqueueJob": {"id": "1-a"}}

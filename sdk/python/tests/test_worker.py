@@ -166,3 +166,27 @@ async def test_a_failure_has_its_causes_and_last_frames(client: AsyncMillrace, b
 def test_an_invalid_snooze_is_rejected(delay: float) -> None:
     with pytest.raises(InvalidRequestError):
         SnoozeError(delay)
+
+
+async def test_a_job_runs_only_with_the_handler_of_its_name(
+    client: AsyncMillrace, broker: FakeBroker
+) -> None:
+    broker.waiting = ["a"]
+    broker.add("b", "sms")
+    broker.add("c", "fax")
+    async with client.jobs.worker(
+        "mail", {"": lambda _: asyncio.sleep(0, 1), "sms": lambda _: asyncio.sleep(0, 2)}
+    ):
+        await asyncio.sleep(1)
+    assert [each.get("result", each["action"]) for each in broker.outcomes.values()] == [1, 2, "release"]
+
+
+@pytest.mark.parametrize("result", [object(), math.nan, "x" * 2**18], ids=["object", "nan", "large"])
+async def test_an_unstorable_result_completes_its_job(
+    client: AsyncMillrace, broker: FakeBroker, result: object
+) -> None:
+    broker.waiting = ["a"]
+    async with client.jobs.worker("mail", lambda _: asyncio.sleep(0, result)):
+        await asyncio.sleep(1)
+    assert broker.outcomes["a"]["action"] == "complete"
+    assert "the result" in broker.outcomes["a"]["error"]

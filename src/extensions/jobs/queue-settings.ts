@@ -52,7 +52,8 @@ export const JOB_NAME_SCHEMA = withRequirement(
   string('The kind of job, such as `send-email`. A worker selects its handler by this name.', {
     minLength: 1,
     maxLength: 200,
-    pattern: '^[^\\p{Cc}\\p{Cs}]*$',
+    // Python's validators of the OpenAPI document cannot compile Unicode property escapes.
+    pattern: '^[^\\u0000-\\u001f\\u007f-\\u009f\\ud800-\\udfff]*$',
   }),
   'be valid Unicode without control characters',
 )

@@ -208,7 +208,7 @@ def sdk_arguments(op: str, fields: Json) -> Json:
             last_job = NewJob(last, depends_on=arguments.pop("last_depends_on", None))
             arguments["jobs"] = [*map(NewJob, payloads), last_job]
         case "schedules.set":
-            arguments["target"] = {"worker": arguments.pop("queue"), "payload": arguments.pop("payload")}
+            arguments["target"] = {"queue": arguments.pop("queue"), "payload": arguments.pop("payload")}
         case "webhooks.send" if "integer" in arguments:
             arguments["payload"]["integer"] = int(arguments.pop("integer"))
         case "webhooks.create_portal_link":

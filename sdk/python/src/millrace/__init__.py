@@ -2,6 +2,7 @@
 
 Start with `Millrace` or `AsyncMillrace`. Result types are in `millrace.models`, the rate limit middleware
 is in `millrace.asgi`, `millrace.wsgi` and `millrace.django`, and a job for tests is in `millrace.testing`.
+The backend for Django's Tasks API is in `millrace.django_tasks`.
 """
 
 from ._client import AsyncMillrace, Millrace

@@ -8,12 +8,13 @@ import os
 import signal
 import sys
 import threading
-from collections import Counter
 from typing import Any
 
 from ._codec import present
+from ._django import backend_tasks, set_up_django
 from ._runner import logger
 from ._sync import Worker
+from ._task_workers import task_workers
 from ._tasks import declared_tasks
 from ._worker import AsyncWorker
 from .errors import MillraceError
@@ -29,12 +30,19 @@ def main() -> int:
         epilog="SIGTERM or Ctrl-C starts a graceful shutdown; a second signal cancels the running jobs",
     )
     add = parser.add_argument
-    add("modules", nargs="+", metavar="MODULE", help="a module to import, such as shop.tasks")
+    add("modules", nargs="*", metavar="MODULE", help="a module to import, such as shop.tasks")
+    add("--settings", metavar="MODULE", help="Django's settings (default: $DJANGO_SETTINGS_MODULE)")
     add("-Q", "--queues", metavar="A,B", help="run only these queues")
-    add("-c", "--concurrency", type=int, metavar="N", help="jobs at a time for each task (default: 1)")
+    add("-c", "--concurrency", type=int, metavar="N", help="tasks at a time in this process (default: 1)")
     add("--stop-timeout", type=float, metavar="SECONDS", help="time for tasks to finish (default: 30)")
     arguments = parser.parse_args()
     sys.path.insert(0, os.getcwd())
+    if arguments.settings:
+        os.environ["DJANGO_SETTINGS_MODULE"] = arguments.settings
+    if os.environ.get("DJANGO_SETTINGS_MODULE"):
+        set_up_django()
+    elif not arguments.modules:
+        parser.error("name the modules that define your tasks, or pass Django's --settings")
     values = [value for name in arguments.modules for value in vars(importlib.import_module(name)).values()]
     # This has no effect if the application has configured logging.
     logging.basicConfig(level=logging.INFO, format="%(asctime)s %(levelname)s %(name)s: %(message)s")
@@ -49,21 +57,19 @@ def main() -> int:
 
 
 def _find_workers(values: list[object], queues: str | None, options: Any) -> list[AsyncWorker]:
-    for queue, count in Counter(task.queue for task in declared_tasks).items():
-        if count > 1:
-            raise MillraceError(f"{count} tasks use the queue {queue}: give each its own with queue=NAME")
+    tasks = [*declared_tasks, *backend_tasks()]
     # Unlike `isinstance`, `type` does not evaluate lazy proxies, such as Flask's `request`.
     inner = [value._inner if type(value) is Worker else value for value in values]
-    workers = [task.async_worker(**options) for task in declared_tasks]
-    workers += dict.fromkeys(value for value in inner if type(value) is AsyncWorker)
-    if not workers:
+    workers = list(dict.fromkeys(value for value in inner if type(value) is AsyncWorker))
+    known = {task.queue for task in tasks} | {worker.queue for worker in workers}
+    if not known:
         raise MillraceError(
             "found no task or worker: use @client.task, or assign jobs.worker() to a variable"
         )
-    known = {worker.queue for worker in workers}
     selected = set(queues.split(",")) if queues else known
     if unknown := selected - known:
         raise MillraceError(f"no task or worker has the queue {min(unknown)}: use {', '.join(sorted(known))}")
+    workers += task_workers([task for task in tasks if task.queue in selected], options)
     return [worker for worker in workers if worker.queue in selected]
 
 

@@ -10,7 +10,7 @@ from contextlib import suppress
 from typing import Any
 
 from ._bridge import frame_working_on
-from ._codec import PAYLOAD_BYTES_MAX, JsonObject, decode, encode, milliseconds, parse, present
+from ._codec import JsonObject, decode, json_copy, milliseconds, present
 from ._failure import current_stack, failure_of
 from ._job import LeasedJob, running_job
 from ._lease import Lease
@@ -27,6 +27,14 @@ LOG_LENGTH_MAX = 4000
 DEPENDENCY_REQUESTS_MAX = 10
 
 AsyncHandler = Callable[[LeasedJob], Awaitable[object]]
+
+
+def _completion(result: object) -> JsonObject:
+    """Returns the `complete` report. The work is done, so a result without a JSON form is only dropped."""
+    try:
+        return {"action": "complete", "result": json_copy(result, "result")}
+    except Exception as error:
+        return {"action": "complete", "error": failure_of(error)["error"]}
 
 
 class Attempt:
@@ -82,9 +90,7 @@ class Attempt:
         try:
             self._end_span = process_span(self._queue, job.id, job.traceparent, job.tracestate)
             self._awaitable = handler(job)
-            result = encode(await self._drive(self._awaitable), "result", PAYLOAD_BYTES_MAX)
-            # The copy protects the report from later changes to the returned object.
-            outcome = {"action": "complete", "result": parse(result)}
+            outcome = _completion(await self._drive(self._awaitable))
         except SnoozeError as snooze:
             outcome = {"action": "release", "delay_ms": milliseconds(snooze.delay)}
         except KeyboardInterrupt:
@@ -92,7 +98,8 @@ class Attempt:
         except BaseException as error:
             if self.lease.reason:
                 return
-            logger.warning("attempt %d of job %s failed", job.attempt, job.id, exc_info=error)
+            label = f"{job.id} ({job.name})" if job.name else job.id
+            logger.warning("attempt %d of job %s failed", job.attempt, label, exc_info=error)
             outcome = failure_of(error)
         # Cancelled work may have returned early, so its own outcome does not count.
         if not self.lease.reason:

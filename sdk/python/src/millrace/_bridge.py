@@ -8,7 +8,7 @@ import threading
 from collections import defaultdict
 from collections.abc import Awaitable, Callable, Coroutine
 from concurrent.futures import Future, ThreadPoolExecutor, wait
-from contextlib import suppress
+from contextlib import AbstractContextManager, nullcontext, suppress
 from contextvars import copy_context
 from functools import partial
 from queue import SimpleQueue
@@ -87,7 +87,9 @@ def block_on(coroutine: Coroutine[Any, Any, T]) -> T:
         future.cancel()
 
 
-def in_thread(work: Callable[[Handle], object]) -> Callable[[Handle], Awaitable[object]]:
+def in_thread(
+    work: Callable[[Handle], object], scope: Callable[[], AbstractContextManager[None]] = nullcontext
+) -> Callable[[Handle], Awaitable[object]]:
     """Adapts blocking work to asyncio. A thread cannot be interrupted, so a cancellation waits for it."""
     if inspect.iscoroutinefunction(work):
         raise TypeError("Millrace cannot run an async function: use AsyncMillrace")
@@ -95,7 +97,8 @@ def in_thread(work: Callable[[Handle], object]) -> Callable[[Handle], Awaitable[
     def call(handle: Handle) -> object:
         _handles_by_thread[threading.get_ident()] = handle
         try:
-            return work(handle)
+            with scope():
+                return work(handle)
         finally:
             del _handles_by_thread[threading.get_ident()]
 

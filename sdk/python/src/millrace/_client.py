@@ -6,11 +6,13 @@ from typing_extensions import Self, Unpack
 
 from ._bridge import block_on
 from ._locks import AsyncLocks
-from ._options import ClientOptions
+from ._options import ClientOptions, WorkerOptions
 from ._services import AsyncCounters, AsyncJobs, AsyncLimits, AsyncQueues, AsyncSchedules, AsyncWebhooks
-from ._sync import Counters, Jobs, Limits, Locks, Queues, Schedules, Webhooks
-from ._tasks import TaskDeclarations
+from ._sync import Counters, Jobs, Limits, Locks, Queues, Schedules, Webhooks, Worker
+from ._task_workers import task_workers
+from ._tasks import DEFAULT_QUEUE, TaskDeclarations
 from ._transport import Transport
+from ._worker import AsyncWorker
 
 
 class AsyncMillrace(TaskDeclarations):
@@ -22,7 +24,7 @@ class AsyncMillrace(TaskDeclarations):
     """
 
     def __init__(self, urls: str | Sequence[str] | None = None, **options: Unpack[ClientOptions]) -> None:
-        self._transport = Transport(urls, options)
+        super().__init__(Transport(urls, options))
         self.limits = AsyncLimits(self._transport)
         self.counters = AsyncCounters(self._transport)
         self.locks = AsyncLocks(self._transport)
@@ -30,6 +32,10 @@ class AsyncMillrace(TaskDeclarations):
         self.jobs = AsyncJobs(self._transport)
         self.schedules = AsyncSchedules(self._transport)
         self.webhooks = AsyncWebhooks(self._transport)
+
+    def task_worker(self, queue: str = DEFAULT_QUEUE, **options: Unpack[WorkerOptions]) -> AsyncWorker:
+        """Creates a worker for this client's tasks in one queue. Start it with `run` or `async with`."""
+        return task_workers(self._tasks_of(queue), options)[0]
 
     async def close(self) -> None:
         """Stops workers and elections without a grace period, fails pending calls, and disconnects."""
@@ -52,7 +58,7 @@ class Millrace(TaskDeclarations):
 
     def __init__(self, urls: str | Sequence[str] | None = None, **options: Unpack[ClientOptions]) -> None:
         self._inner = AsyncMillrace(urls, **options)
-        self._transport = self._inner._transport
+        super().__init__(self._inner._transport)
         self.limits = Limits(self._inner.limits)
         self.counters = Counters(self._inner.counters)
         self.locks = Locks(self._inner.locks)
@@ -60,6 +66,16 @@ class Millrace(TaskDeclarations):
         self.jobs = Jobs(self._inner.jobs)
         self.schedules = Schedules(self._inner.schedules)
         self.webhooks = Webhooks(self._inner.webhooks)
+
+    def task_worker(self, queue: str = DEFAULT_QUEUE, **options: Unpack[WorkerOptions]) -> Worker:
+        """Creates a worker for this client's tasks in one queue. Start it with `run` or `with`."""
+        tasks = self._tasks_of(queue)
+        for task in tasks:
+            if task._is_async:
+                raise TypeError(
+                    f"task {task.name} is an async function: use AsyncMillrace or millrace-worker"
+                )
+        return Worker(task_workers(tasks, options)[0])
 
     def close(self) -> None:
         """Stops workers and elections without a grace period, fails pending calls, and disconnects."""

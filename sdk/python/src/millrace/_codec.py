@@ -1,8 +1,10 @@
 """Conversion between Python values and the JSON of the HTTP API."""
 
 import json
+import math
+from collections.abc import Mapping
 from dataclasses import fields, is_dataclass
-from datetime import date, datetime, time
+from datetime import date, datetime, time, timedelta
 from decimal import Decimal
 from enum import Enum
 from types import UnionType
@@ -10,6 +12,7 @@ from typing import Any, TypeVar, get_args, get_origin
 from uuid import UUID
 
 from .errors import InvalidRequestError, PayloadTooLargeError
+from .settings import Duration
 
 PAYLOAD_BYTES_MAX = 256 * 1024
 BODY_BYTES_MAX = 1024 * 1024
@@ -32,12 +35,22 @@ def encode(value: object, role: str, bytes_max: int) -> bytes:
     return data
 
 
-def _plain(value: object) -> object:
+def json_copy(value: object, role: str) -> Any:
+    """Returns a payload or result as plain JSON values, which later changes to the original do not affect."""
+    return parse(encode(value, role, PAYLOAD_BYTES_MAX))
+
+
+def _plain(value: Any) -> object:
     """Returns a form that other languages can read. `from_json` converts it back."""
     if isinstance(value, UUID | Decimal):
         return str(value)
     if isinstance(value, date | time):
         return value.isoformat()
+    if isinstance(value, timedelta):
+        return value.total_seconds()
+    if hasattr(type(value), "model_dump"):
+        # A Pydantic field can have one alias for writing and another for reading, so names are safer.
+        return value.model_dump(mode="json", by_alias=False, round_trip=True)
     if isinstance(value, Enum):
         return value.value
     if isinstance(value, set | frozenset):
@@ -95,8 +108,29 @@ def present(**values: object) -> JsonObject:
     return {name: value for name, value in values.items() if value is not None}
 
 
-def milliseconds(seconds: float) -> int:
+def seconds(duration: Duration | None) -> float:
+    """Converts a duration. None means no limit."""
+    if duration is None:
+        return math.inf
+    return duration.total_seconds() if isinstance(duration, timedelta) else duration
+
+
+def milliseconds(duration: Duration) -> int:
     try:
-        return round(seconds * 1000)
+        return round(seconds(duration) * 1000)
     except (TypeError, ValueError, OverflowError):
-        raise InvalidRequestError(f"a duration must be a finite number of seconds; got {seconds!r}") from None
+        detail = f"a duration must be a timedelta or a finite number of seconds; got {duration!r}"
+        raise InvalidRequestError(detail) from None
+
+
+def settings_body(value: object, name: str = "") -> Any:
+    """Converts each `timedelta` in settings to the unit of its field."""
+    if name == "payload":
+        return value
+    if isinstance(value, Mapping):
+        return {key: settings_body(item, key) for key, item in value.items()}
+    if isinstance(value, list | tuple):
+        return [settings_body(item, name) for item in value]
+    if isinstance(value, timedelta):
+        return milliseconds(value) if name.endswith("_ms") else f"{milliseconds(value)}ms"
+    return value

@@ -1,8 +1,9 @@
 """Conversion from plain JSON to the types that a task's hints declare."""
 
+import json
 from collections import abc
 from dataclasses import fields, is_dataclass
-from datetime import date, datetime, time
+from datetime import date, datetime, time, timedelta
 from decimal import Decimal
 from enum import Enum
 from functools import cache
@@ -38,6 +39,11 @@ def from_json(hint: Any, value: Any) -> Any:
         return UUID(_expect(str, value))
     if kind in (datetime, date, time):
         return kind.fromisoformat(_expect(str, value).replace("Z", "+00:00"))
+    if kind is timedelta:
+        return timedelta(seconds=value)
+    if hasattr(kind, "model_validate_json"):
+        # A strict Pydantic model accepts a string for a date only in JSON mode.
+        return kind.model_validate_json(json.dumps(value), by_name=True)
     if kind is Decimal:
         return Decimal(str(value))
     if kind is tuple and arguments and arguments[-1] is not ...:

@@ -25,9 +25,11 @@ class JobRuntime(Protocol):
 
 @dataclass(frozen=True)
 class LeasedJob:
-    """A job or schedule run, as a worker's handler receives it."""
+    """A job, as a worker's handler receives it."""
 
     id: str
+    name: str | None
+    deduplication_id: str | None
     payload: Any
     """The enqueued JSON value, or the `payload` of the schedule's target."""
     attempt: int
@@ -42,7 +44,7 @@ class LeasedJob:
     tracestate: str | None
     schedule_id: str | None
     scheduled_for: datetime | None
-    headers: dict[str, str] | None
+    run_id: str | None
     _runtime: JobRuntime = field(repr=False)
 
     @property

@@ -12,7 +12,7 @@ from typing import TypedDict
 
 from typing_extensions import Unpack
 
-from ._codec import decode, milliseconds
+from ._codec import decode, milliseconds, seconds
 from ._lease import (
     FRESH_FRACTION,
     LONG_POLL_SECONDS_MAX,
@@ -29,6 +29,7 @@ from ._services import Service
 from ._transport import Transport
 from .errors import ConflictError, LockLostError, LockTimeoutError, MillraceError, UnavailableError
 from .models import Lock
+from .settings import Duration
 
 RELEASE_WAIT_SECONDS = 3
 # Longer than one poll, so that the broker keeps the waiter's position for the next poll.
@@ -38,7 +39,7 @@ AsyncLeader = Callable[[HeldLock], Awaitable[object]]
 
 
 class LockOptions(TypedDict, total=False):
-    ttl: float
+    ttl: Duration
     """The duration of the lease, in seconds. Default: 30."""
     owner: str
     """A name for the holder. Default: the host name and process ID."""
@@ -46,7 +47,7 @@ class LockOptions(TypedDict, total=False):
     """Text that other clients can read with `locks.get`, such as a leader's address."""
     limit: int
     """The maximum number of holders, for a semaphore. Default: 1."""
-    delay: float
+    delay: Duration
     """How long the lock stays unavailable after its lease expires, in seconds. Default: 0."""
 
 
@@ -58,16 +59,16 @@ class Acquisition:
         transport: Transport,
         name: str,
         *,
-        ttl: float = 30,
+        ttl: Duration = 30,
         owner: str = "",
         data: str = "",
         limit: int = 1,
-        delay: float = 0,
+        delay: Duration = 0,
     ) -> None:
         self._transport = transport
         self._name = name
         self._path = path("/v1/locks/{}", name)
-        self._ttl = ttl
+        self._ttl = seconds(ttl)
         self._body = {
             "request_id": str(uuid.uuid4()),
             "owner": owner or default_owner(),
@@ -81,8 +82,10 @@ class Acquisition:
         self._has_reached_broker = False
         self._cleanup = ExitStack()
 
-    async def acquire(self, timeout: float | None, on_lost: Callable[[], object] = lambda: None) -> HeldLock:
-        deadline = time.monotonic() + (math.inf if timeout is None else timeout)
+    async def acquire(
+        self, timeout: Duration | None, on_lost: Callable[[], object] = lambda: None
+    ) -> HeldLock:
+        deadline = time.monotonic() + seconds(timeout)
         for delay in backoff(0.25):
             sent_at = time.monotonic()
             try:
@@ -99,7 +102,9 @@ class Acquisition:
             if time.monotonic() >= deadline:
                 break
             await asyncio.sleep(delay)
-        raise LockTimeoutError(f"lock {self._name} was still held after {timeout} s", 409, "lock-held")
+        raise LockTimeoutError(
+            f"lock {self._name} was still held after {seconds(timeout)} s", 409, "lock-held"
+        )
 
     def _hold(self, token: int, lease: Lease) -> HeldLock:
         leases = self._transport.session.lock_leases
@@ -197,7 +202,7 @@ class AsyncLocks(Service):
 
     @asynccontextmanager
     async def acquire(
-        self, name: str, *, timeout: float | None = None, **options: Unpack[LockOptions]
+        self, name: str, *, timeout: Duration | None = None, **options: Unpack[LockOptions]
     ) -> AsyncIterator[HeldLock]:
         """Waits for a lock, renews it during an `async with` block, and then releases it.
 

@@ -11,6 +11,7 @@ import httpx
 
 from .errors import InvalidRequestError, MillraceError
 from .models import EnqueuedJob
+from .settings import Duration, Retry
 
 
 class ClientOptions(TypedDict, total=False):
@@ -24,11 +25,11 @@ class ClientOptions(TypedDict, total=False):
     """A PEM file with the client certificate, for mutual TLS."""
     key_file: str | os.PathLike[str] | None
     """A PEM file with the client certificate's key, unless `cert_file` contains it."""
-    request_timeout: float
+    request_timeout: Duration
     """The timeout of one attempt, in seconds. Default: 5."""
-    retry_timeout: float
+    retry_timeout: Duration
     """How long to retry a call, in seconds. Default: 15."""
-    check_timeout: float
+    check_timeout: Duration
     """How long a rate limit check may take, including its retries, in seconds. Default: 1."""
     routing: bool
     """Whether calls go directly to the leader of their partition. Default: True."""
@@ -37,23 +38,25 @@ class ClientOptions(TypedDict, total=False):
 class WorkerOptions(TypedDict, total=False):
     concurrency: int
     """The number of jobs that this worker runs at a time. Default: 1."""
-    lease: float
+    lease: Duration
     """The time in seconds after which the broker retries the jobs of a crashed worker. Default: 30."""
-    stop_timeout: float
+    stop_timeout: Duration
     """How long a stop waits before it cancels and releases the running jobs, in seconds. Default: 30."""
     owner: str | None
-    """The name that is shown with the worker's jobs. Default: the host and process ID."""
+    """A name that no other worker process has. Default: the host, the process ID and a random suffix."""
     on_error: Callable[[MillraceError], object] | None
     """Called for an outage, a lost lease or a hung handler. It must not block. Default: log a warning."""
 
 
 class JobOptions(TypedDict, total=False):
-    """The options of `jobs.enqueue`."""
+    """The options of `jobs.enqueue` that a task can set."""
 
-    delay: float
+    delay: Duration
     priority: int
     deduplication_id: str | None
-    timeout: float | None
+    timeout: Duration | None
+    retry: Retry | None
+    debounce: bool
     group: str | None
     depends_on: Sequence[str | EnqueuedJob] | None
 

@@ -14,8 +14,10 @@ from typing import Any
 
 from typing_extensions import Self
 
+from ._codec import seconds
 from ._transport import Transport
 from .errors import MillraceError
+from .settings import Duration
 
 logger = logging.getLogger("millrace")
 
@@ -23,7 +25,7 @@ logger = logging.getLogger("millrace")
 class AsyncRunner(ABC):
     """A loop that runs once, either in `run` or in the background of an `async with` block."""
 
-    def __init__(self, transport: Transport, stop_timeout: float) -> None:
+    def __init__(self, transport: Transport, stop_timeout: Duration) -> None:
         self._transport = transport
         self._stop_timeout = stop_timeout
         self._stop_at: float | None = None
@@ -40,12 +42,12 @@ class AsyncRunner(ABC):
             self._start()
             await self._join()
 
-    def stop(self, timeout: float | None = None) -> None:
+    def stop(self, timeout: Duration | None = None) -> None:
         """Starts a graceful stop and returns. You can call it from any thread or signal handler.
 
         Work is cancelled after `timeout` seconds. Default: a worker's `stop_timeout`; 0 for an election.
         """
-        stop_at = time.monotonic() + (self._stop_timeout if timeout is None else timeout)
+        stop_at = time.monotonic() + seconds(self._stop_timeout if timeout is None else timeout)
         self._stop_at = stop_at if self._stop_at is None else min(stop_at, self._stop_at)
         if self._task and not self._task.done():
             self._task.get_loop().call_soon_threadsafe(self._notify)

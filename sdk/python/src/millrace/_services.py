@@ -2,10 +2,10 @@
 
 import asyncio
 import hashlib
-import math
 import re
 import time
 from collections.abc import AsyncIterator, Mapping, Sequence
+from contextlib import suppress
 from datetime import datetime, timezone
 from functools import partial
 from typing import Literal
@@ -14,14 +14,24 @@ from typing_extensions import Self, Unpack
 
 from ._attempt import AsyncHandler
 from ._batcher import Send
-from ._codec import PAYLOAD_BYTES_MAX, JsonObject, decode, encode, milliseconds, present
+from ._codec import (
+    PAYLOAD_BYTES_MAX,
+    JsonObject,
+    decode,
+    encode,
+    milliseconds,
+    present,
+    seconds,
+    settings_body,
+)
+from ._django import with_async_connections
 from ._lease import HeldLock
 from ._options import WorkerOptions
 from ._request import Policy, backoff, error_for, is_transient, path
 from ._router import Route
 from ._tracing import send_span
 from ._transport import Transport
-from ._worker import AsyncWorker
+from ._worker import AsyncWorker, wrap_handlers
 from .errors import InvalidRequestError, MillraceError, NotFoundError, QuotaExceededError, UnavailableError
 from .models import (
     Counter,
@@ -45,10 +55,12 @@ from .models import (
     WebhookTest,
 )
 from .settings import (
+    Duration,
     LimitSettings,
     PortalLinkSettings,
     QueueSettings,
     ReplaySelection,
+    Retry,
     ScheduleSettings,
     WebhookSettings,
 )
@@ -85,7 +97,10 @@ class AsyncLimits(Service):
 
     async def set(self, name: str, *, domain: str | None = None, **settings: Unpack[LimitSettings]) -> Limit:
         """Creates or replaces a rate limit, as in `set("login", limit=3, window="1m")`."""
-        return decode(Limit, await self._call("PUT", path("/v1/limits/{}", name, domain=domain), settings))
+        return decode(
+            Limit,
+            await self._call("PUT", path("/v1/limits/{}", name, domain=domain), settings_body(settings)),
+        )
 
     async def get(self, name: str, *, domain: str | None = None) -> Limit:
         """Returns a rate limit, or raises `NotFoundError`."""
@@ -260,7 +275,7 @@ class AsyncQueues(Service):
 
     async def set(self, name: str, **settings: Unpack[QueueSettings]) -> Queue:
         """Creates a queue or replaces its settings. Existing jobs are kept."""
-        return decode(Queue, await self._call("PUT", path("/v1/queues/{}", name), settings))
+        return decode(Queue, await self._call("PUT", path("/v1/queues/{}", name), settings_body(settings)))
 
     async def get(self, name: str) -> Queue:
         """Returns a queue with its job counts, or raises `QueueNotFoundError`."""
@@ -275,7 +290,7 @@ class AsyncQueues(Service):
         await self._call("DELETE", path("/v1/queues/{}", name))
 
     async def pause(self, name: str) -> Queue:
-        """Stops jobs and schedule runs from starting. Running jobs continue, and you can still enqueue."""
+        """Stops jobs from starting. Running jobs continue, and you can still enqueue."""
         return decode(Queue, await self._call("POST", path("/v1/queues/{}/pause", name)))
 
     async def resume(self, name: str) -> Queue:
@@ -291,21 +306,30 @@ class AsyncJobs(FenceableService):
         queue: str,
         payload: object,
         *,
-        delay: float = 0,
+        name: str | None = None,
+        delay: Duration = 0,
         priority: int = 0,
         deduplication_id: str | None = None,
-        timeout: float | None = None,
+        timeout: Duration | None = None,
+        retry: Retry | None = None,
+        debounce: bool = False,
         group: str | None = None,
         depends_on: Sequence[str | EnqueuedJob] | None = None,
     ) -> EnqueuedJob:
         """Stores a job that is due after `delay` seconds. A higher `priority` (0 to 9) runs first.
 
         If an unfinished or recent job has the same `deduplication_id`, that job is returned instead.
+        With `debounce`, the new job replaces that job if it waits, and runs after it if it is running.
+        A worker selects its handler by `name`. The fields of `retry` replace those of the queue's policy.
         An attempt fails after `timeout` seconds. `group` is a key for the queue's limits, such as a customer.
         The job starts only after the jobs or job IDs in `depends_on`, in the same queue, have completed.
         Raises `QueueNotFoundError`, or `PayloadTooLargeError` if the payload exceeds 256 KiB as JSON.
         """
-        body = _job_body(NewJob(payload, delay, priority, deduplication_id, timeout, group, depends_on))
+        body = job_body(
+            NewJob(
+                payload, delay, priority, deduplication_id, timeout, group, depends_on, name, retry, debounce
+            )
+        )
         with send_span(queue, [body]) as set_attribute:
             job = decode(EnqueuedJob, await self._call("POST", path("/v1/queues/{}/jobs", queue), body))
             set_attribute("messaging.message.id", job.id)
@@ -315,7 +339,7 @@ class AsyncJobs(FenceableService):
         """Atomically stores up to 1,000 jobs, of 1 MiB in total. Raises the same errors as `enqueue`."""
         if not jobs:
             return []
-        bodies = [_job_body(job) for job in jobs]
+        bodies = [job_body(job) for job in jobs]
         with send_span(queue, bodies) as set_attribute:
             set_attribute("messaging.batch.message_count", len(bodies))
             response = await self._call("POST", path("/v1/queues/{}/job-batches", queue), {"jobs": bodies})
@@ -325,10 +349,24 @@ class AsyncJobs(FenceableService):
         """Returns a job with its result. Raises `NotFoundError` if it is unknown or past its retention."""
         return decode(Job, await self._call("GET", path("/v1/queues/{}/jobs/{}", queue, id)))
 
+    async def find(self, queue: str, deduplication_id: str) -> Job | None:
+        """Returns the latest job with a deduplication ID, or None if the queue has no such job."""
+        target = path("/v1/queues/{}/jobs", queue, deduplication_id=_lookup_key(deduplication_id))
+        for job in (await self._call("GET", target))["jobs"]:
+            with suppress(NotFoundError):
+                return await self.get(queue, job["id"])
+        return None
+
+    async def cancel_by_deduplication_id(self, queue: str, deduplication_id: str) -> bool:
+        """Atomically cancels the unfinished jobs with a deduplication ID. Returns whether there were any."""
+        body = {"action": "cancel", "deduplication_id": _lookup_key(deduplication_id)}
+        return bool((await self._call("POST", path("/v1/queues/{}/job-actions", queue), body))["changed"])
+
     def list(
         self,
         queue: str,
         *,
+        name: str | None = None,
         state: JobState | None = None,
         id: str | None = None,
         search: str | None = None,
@@ -341,9 +379,9 @@ class AsyncJobs(FenceableService):
         `search` is text in the payload, group, trace ID, last error or result. `since` and `until` bound
         the time of enqueueing.
         """
-        filters = present(state=state, id=id, search=search, error_type=error_type)
-        for name, moment in present(since=since, until=until).items():
-            filters[name] = moment.astimezone(timezone.utc).isoformat(timespec="milliseconds")
+        filters = present(name=name, state=state, id=id, search=search, error_type=error_type)
+        for bound, moment in present(since=since, until=until).items():
+            filters[bound] = moment.astimezone(timezone.utc).isoformat(timespec="milliseconds")
         return self._transport.paginate(ListedJob, "jobs", "/v1/queues/{}/jobs", queue, **filters)
 
     async def cancel(self, queue: str, id: str) -> JobSummary:
@@ -362,12 +400,12 @@ class AsyncJobs(FenceableService):
         """Deletes a job in any state. Its worker loses the lease, and jobs that still wait for it fail."""
         await self._call("DELETE", path("/v1/queues/{}/jobs/{}", queue, id))
 
-    async def wait_for(self, queue: str, id: str, *, timeout: float | None = None) -> Job:
+    async def wait_for(self, queue: str, id: str, *, timeout: Duration | None = None) -> Job:
         """Polls a job until its `state` is completed, failed or cancelled, and returns it.
 
         Raises the built-in `TimeoutError` if it is unfinished after `timeout` seconds. Default: no limit.
         """
-        deadline = time.monotonic() + (math.inf if timeout is None else timeout)
+        deadline = time.monotonic() + seconds(timeout)
         delays = backoff()
         target = path("/v1/queues/{}/jobs/{}", queue, id)
         while True:
@@ -376,22 +414,34 @@ class AsyncJobs(FenceableService):
                 if job.state in ("completed", "failed", "cancelled"):
                     return job
                 if time.monotonic() >= deadline:
-                    raise TimeoutError(f"job {id} was still {job.state} after {timeout} s")
+                    raise TimeoutError(f"job {id} was still {job.state} after {seconds(timeout)} s")
             except MillraceError as error:
                 if not is_transient(error) or time.monotonic() >= deadline:
                     raise
             await asyncio.sleep(min(next(delays), deadline - time.monotonic()))
 
-    def worker(self, queue: str, handler: AsyncHandler, **options: Unpack[WorkerOptions]) -> AsyncWorker:
-        """Creates a worker for a queue's jobs and schedule runs. Start it with `run` or `async with`.
+    def worker(
+        self, queue: str, handler: AsyncHandler | Mapping[str, AsyncHandler], **options: Unpack[WorkerOptions]
+    ) -> AsyncWorker:
+        """Creates a worker for a queue's jobs. Start it with `run` or `async with`.
 
         The handler's return value is the job's result, and an exception fails the attempt. The handler is
         cancelled if its job is cancelled or times out, its lease is lost, or a stop's timeout ends.
+        With a mapping of job names to handlers, the worker takes only those jobs. "" selects unnamed jobs.
         """
-        return AsyncWorker(self._transport, queue, handler, options)
+        return AsyncWorker(self._transport, queue, wrap_handlers(handler, with_async_connections), options)
 
 
-def _job_body(job: NewJob) -> JsonObject:
+def _lookup_key(deduplication_id: str) -> str:
+    """Rejects None, which would remove the filter and select every job."""
+    if not isinstance(deduplication_id, str) or not deduplication_id:
+        raise InvalidRequestError(
+            f"the deduplication ID must be a non-empty string; got {deduplication_id!r}"
+        )
+    return deduplication_id
+
+
+def job_body(job: NewJob) -> JsonObject:
     if not isinstance(job, NewJob):
         raise InvalidRequestError(f"each job must be a NewJob(payload); got {type(job).__name__}")
     encode(job.payload, "payload", PAYLOAD_BYTES_MAX)
@@ -399,6 +449,9 @@ def _job_body(job: NewJob) -> JsonObject:
     return body | present(
         deduplication_id=job.deduplication_id,
         timeout_ms=None if job.timeout is None else milliseconds(job.timeout),
+        name=job.name,
+        retry=settings_body(job.retry),
+        debounce=job.debounce or None,
         group=job.group,
         depends_on=job.depends_on
         and [each.id if isinstance(each, EnqueuedJob) else each for each in job.depends_on],
@@ -409,8 +462,10 @@ class AsyncSchedules(Service):
     """Cron schedules."""
 
     async def set(self, name: str, **settings: Unpack[ScheduleSettings]) -> Schedule:
-        """Creates or replaces a schedule, such as `pattern="@daily", target={"worker": "mail"}`."""
-        return decode(Schedule, await self._call("PUT", path("/v1/schedules/{}", name), settings))
+        """Creates or replaces a schedule, such as `pattern="@daily", target={"queue": "mail"}`."""
+        return decode(
+            Schedule, await self._call("PUT", path("/v1/schedules/{}", name), settings_body(settings))
+        )
 
     async def get(self, name: str) -> Schedule:
         """Returns a schedule, or raises `NotFoundError`."""
@@ -480,7 +535,9 @@ class AsyncWebhooks(Service):
 
     async def set(self, name: str, **settings: Unpack[WebhookSettings]) -> Webhook:
         """Creates or replaces a webhook. Store the `secret` of a new webhook: it is returned only once."""
-        return decode(Webhook, await self._call("PUT", path("/v1/webhooks/{}", name), settings))
+        return decode(
+            Webhook, await self._call("PUT", path("/v1/webhooks/{}", name), settings_body(settings))
+        )
 
     async def get(self, name: str) -> Webhook:
         """Returns a webhook, or raises `NotFoundError`."""
@@ -529,7 +586,7 @@ class AsyncWebhooks(Service):
     async def create_portal_link(self, tenant: str, **settings: Unpack[PortalLinkSettings]) -> PortalLink:
         """Creates a short-lived link to a tenant's portal."""
         target = path("/v1/tenants/{}/portal-links", tenant)
-        return decode(PortalLink, await self._call("POST", target, settings, Policy("freely")))
+        return decode(PortalLink, await self._call("POST", target, settings_body(settings), Policy("freely")))
 
     async def revoke_portal_links(self, tenant: str, id: str | None = None) -> None:
         """Revokes the portal link with this ID, or without an ID all links of the tenant."""

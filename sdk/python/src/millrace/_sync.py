@@ -2,7 +2,7 @@
 
 import os
 import warnings
-from collections.abc import AsyncIterator, Callable, Coroutine, Iterator
+from collections.abc import AsyncIterator, Callable, Coroutine, Iterator, Mapping
 from contextlib import AbstractContextManager, ExitStack, contextmanager, suppress
 from functools import wraps
 from typing import Any, Concatenate, Generic, ParamSpec, TypeVar
@@ -10,17 +10,21 @@ from typing import Any, Concatenate, Generic, ParamSpec, TypeVar
 from typing_extensions import Self, Unpack
 
 from ._bridge import block_on, in_thread
+from ._django import connection_scope
 from ._job import LeasedJob
 from ._lease import HeldLock
 from ._locks import Acquisition, AsyncLocks, LockOptions, lost_before_release
 from ._options import WorkerOptions
 from ._runner import AsyncRunner, stop_on_signals
 from ._services import AsyncCounters, AsyncJobs, AsyncLimits, AsyncQueues, AsyncSchedules, AsyncWebhooks
+from ._worker import AsyncWorker, wrap_handlers
 from .errors import LockTimeoutError
+from .settings import Duration
 
 P = ParamSpec("P")
 T = TypeVar("T")
 Inner = TypeVar("Inner")
+Handler = Callable[[LeasedJob], object]
 FenceableInner = TypeVar("FenceableInner", AsyncCounters, AsyncJobs)
 
 
@@ -103,7 +107,7 @@ class _Runner(_Blocking[AsyncRunner]):
         with stop_on_signals(self._inner):
             self._wait(self._inner.run())
 
-    def stop(self, timeout: float | None = None) -> None:
+    def stop(self, timeout: Duration | None = None) -> None:
         """Starts a graceful stop and returns. You can call it from any thread or signal handler.
 
         Work is cancelled after `timeout` seconds. Default: a worker's `stop_timeout`; 0 for an election.
@@ -216,21 +220,25 @@ class Jobs(_Fenceable[AsyncJobs]):
     get = _blocking(AsyncJobs.get)
     list = _iterating(AsyncJobs.list)
     cancel = _blocking(AsyncJobs.cancel)
+    find = _blocking(AsyncJobs.find)
+    cancel_by_deduplication_id = _blocking(AsyncJobs.cancel_by_deduplication_id)
     retry = _blocking(AsyncJobs.retry)
     promote = _blocking(AsyncJobs.promote)
     delete = _blocking(AsyncJobs.delete)
     wait_for = _blocking(AsyncJobs.wait_for)
 
     def worker(
-        self, queue: str, handler: Callable[[LeasedJob], object], **options: Unpack[WorkerOptions]
+        self, queue: str, handler: Handler | Mapping[str, Handler], **options: Unpack[WorkerOptions]
     ) -> Worker:
-        """Creates a worker for a queue's jobs and schedule runs. Start it with `run` or `with`.
+        """Creates a worker for a queue's jobs. Start it with `run` or `with`.
 
         The handler runs in a thread. It returns the job's result, and an exception fails the attempt.
         A long handler should call `job.check()` regularly. That raises if the job is cancelled or times out,
         its lease is lost, or a stop's timeout ends.
+        With a mapping of job names to handlers, the worker takes only those jobs. "" selects unnamed jobs.
         """
-        return Worker(self._inner.worker(queue, in_thread(handler), **options))
+        handlers = wrap_handlers(handler, lambda each: in_thread(each, connection_scope))
+        return Worker(AsyncWorker(self._inner._transport, queue, handlers, options))
 
 
 class Locks(_Blocking[AsyncLocks]):
@@ -241,7 +249,7 @@ class Locks(_Blocking[AsyncLocks]):
 
     @_lock_scope
     def acquire(
-        self, name: str, *, timeout: float | None = None, **options: Unpack[LockOptions]
+        self, name: str, *, timeout: Duration | None = None, **options: Unpack[LockOptions]
     ) -> Iterator[HeldLock]:
         """Waits for a lock, renews it during a `with` block, and then releases it.
 

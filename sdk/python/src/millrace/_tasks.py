@@ -1,57 +1,82 @@
-"""Tasks: functions that are enqueued with their own arguments. Each task has one queue."""
+"""Tasks: functions that are enqueued with their own arguments."""
 
 import asyncio
 import copy
 import inspect
-from collections.abc import Callable, Coroutine
+import sys
+from collections.abc import Callable, Coroutine, Mapping
 from dataclasses import dataclass, field
+from datetime import timedelta
 from functools import cached_property, update_wrapper
+from itertools import takewhile
+from pathlib import Path
 from typing import Any, Generic, ParamSpec, TypeVar, overload
 
 from typing_extensions import Self, Unpack, get_type_hints
 
-from ._bridge import block_on, in_thread
-from ._codec import JsonObject
+from ._bridge import block_on
+from ._codec import JsonObject, json_copy, milliseconds, settings_body
+from ._django import on_commit
 from ._hints import CONVERSION_ERRORS, from_json
+from ._hooks import Hook, Hooks
 from ._job import LeasedJob
-from ._options import JobOptions, WorkerOptions, check_names
-from ._services import AsyncJobs, AsyncQueues
-from ._sync import Worker
+from ._options import JobOptions, check_names
+from ._services import AsyncJobs, AsyncQueues, job_body
 from ._transport import Transport
-from ._worker import AsyncWorker
-from .errors import InvalidPayloadError, JobFailedError, QueueNotFoundError
-from .models import EnqueuedJob
-from .settings import QueueSettings
+from .errors import InvalidPayloadError, InvalidRequestError, JobFailedError, QueueNotFoundError
+from .models import EnqueuedJob, NewJob
+from .settings import Duration, ScheduleOptions, ScheduleSettings, ScheduleTarget
+
+DEFAULT_QUEUE = "default"
 
 P = ParamSpec("P")
 R = TypeVar("R", covariant=True)
 T = TypeVar("T")
+H = TypeVar("H", bound=Hook)
 
 declared_tasks: list["Task[..., Any]"] = []
 """Every task of this process, for the worker command."""
+
+
+def _name_of(function: Callable[..., object]) -> str:
+    """Returns `module.function`, with the module's name as another process would import it."""
+    name = getattr(function, "__qualname__", "<unnamed>")
+    if "<" in name:
+        raise TypeError(
+            f"the task {name} is not a module-level function, so its name may not be unique: "
+            "pass name=NAME, or use functools.wraps in your decorator"
+        )
+    module = function.__module__
+    if module in ("__main__", "__mp_main__"):
+        main = sys.modules[module]
+        if main.__spec__:
+            module = main.__spec__.name
+        elif file := getattr(main, "__file__", None):
+            script = Path(file).absolute()
+            packages = list(takewhile(lambda each: (each / "__init__.py").exists(), script.parents))
+            module = ".".join(each.stem for each in [*reversed(packages), script])
+    return f"{module}.{name}"
 
 
 class Task(Generic[P, R]):
     """A function that workers can run as a job. Create it with `@client.task`. A call runs it directly."""
 
     def __init__(
-        self,
-        transport: Transport,
-        function: Callable[P, R],
-        queue: str | None,
-        worker: WorkerOptions,
-        settings: QueueSettings,
+        self, client: "TaskDeclarations", function: Callable[P, R], name: str, queue: str, options: JobOptions
     ) -> None:
+        check_names(options, JobOptions)
         update_wrapper(self, function)
-        self.queue = queue or function.__name__
+        self.name = name
+        """The name of the task's jobs."""
+        self.queue = queue
         """The name of the task's queue."""
-        self._transport = transport
-        self._jobs = AsyncJobs(transport)
+        self._client = client
+        self._jobs = AsyncJobs(client._transport)
         self._function = function
+        self._is_async = inspect.iscoroutinefunction(function)
         self._signature = inspect.signature(function)
-        self._worker_options = worker
-        self._settings = settings
-        self._job_options: JobOptions = {}
+        self._job_options = options
+        self._schedules: list[tuple[str, ScheduleSettings]] = []
 
     def __call__(self, /, *args: P.args, **kwargs: P.kwargs) -> R:
         return self._function(*args, **kwargs)
@@ -63,60 +88,59 @@ class Task(Generic[P, R]):
         task._job_options = self._job_options | options
         return task
 
-    def payload(self, /, *args: P.args, **kwargs: P.kwargs) -> JsonObject:
-        """Returns the payload of a call: its arguments by name. Raises `TypeError` if they do not fit."""
+    def new_job(self, /, *args: P.args, **kwargs: P.kwargs) -> NewJob:
+        """Returns a call as a job for `jobs.enqueue_many`. Raises `TypeError` if the arguments do not fit."""
         payload: JsonObject = {}
         for name, value in self._signature.bind(*args, **kwargs).arguments.items():
             is_rest = self._signature.parameters[name].kind is inspect.Parameter.VAR_KEYWORD
             payload |= value if is_rest else {name: value}
-        return payload
+        return NewJob(json_copy(payload, "payload"), name=self.name, **self._job_options)
 
     def enqueue(self, /, *args: P.args, **kwargs: P.kwargs) -> "TaskJob[R]":
         """Stores a job that calls the function with these arguments. Creates the queue if it is missing."""
-        return block_on(self.enqueue_async(*args, **kwargs))
+        return block_on(self._enqueue(self.new_job(*args, **kwargs)))
 
     async def enqueue_async(self, /, *args: P.args, **kwargs: P.kwargs) -> "TaskJob[R]":
         """Like `enqueue`, for asyncio."""
-        payload = self.payload(*args, **kwargs)
+        return await self._enqueue(self.new_job(*args, **kwargs))
+
+    def enqueue_on_commit(self, /, *args: P.args, **kwargs: P.kwargs) -> None:
+        """Enqueues when Django's transaction commits, or at once outside one. A rollback discards the job."""
+        job = self.new_job(*args, **kwargs)
+        on_commit(lambda: block_on(self._enqueue(job)), "default")
+
+    async def _enqueue(self, new_job: NewJob) -> "TaskJob[R]":
         try:
-            job = await self._jobs.enqueue(self.queue, payload, **self._job_options)
+            job = await self._jobs.enqueue(self.queue, **vars(new_job))
         except QueueNotFoundError:
-            await self.declare_queue_async()
-            job = await self._jobs.enqueue(self.queue, payload, **self._job_options)
+            await self._create_queue()
+            job = await self._jobs.enqueue(self.queue, **vars(new_job))
         return TaskJob(job.id, job.duplicate, self)
 
-    def declare_queue(self) -> None:
-        """Creates the queue, or applies the decorator's settings to it. Its other settings are kept."""
-        block_on(self.declare_queue_async())
-
-    async def declare_queue_async(self) -> None:
-        """Like `declare_queue`, for asyncio."""
-        queues = AsyncQueues(self._transport)
+    async def _create_queue(self) -> None:
+        queues = AsyncQueues(self._client._transport)
         try:
-            current = (await queues.get(self.queue)).settings
+            await queues.get(self.queue)
         except QueueNotFoundError:
-            current = None
-        # Without a change, the caller needs no permission to alter the queue.
-        if (settings := (current or {}) | self._settings) != current:
-            await queues.set(self.queue, **settings)
+            await queues.set(self.queue)
 
-    def worker(self, **options: Unpack[WorkerOptions]) -> Worker:
-        """Creates a worker for a synchronous task. Start it with `run` or `with`. It declares the queue."""
-        if inspect.iscoroutinefunction(self._function):
-            raise TypeError(f"task {self.queue} is an async function: use async_worker")
-        return Worker(self.async_worker(**options))
+    def schedule(
+        self: "Task[..., Any]",
+        name: str,
+        pattern: str | timedelta,
+        kwargs: Mapping[str, object] | None = None,
+        **options: Unpack[ScheduleOptions],
+    ) -> None:
+        """Declares a periodic call, by a cron pattern or an interval. Sends no request.
 
-    def async_worker(self, **options: Unpack[WorkerOptions]) -> AsyncWorker:
-        """Like `worker`, for `async with`. An async task runs in the event loop, others in threads."""
-        _ = self._hints  # An unresolvable hint fails here, not in each job.
-
-        async def run_async(job: LeasedJob) -> object:
-            return await self._run(job)
-
-        handler = run_async if inspect.iscoroutinefunction(self._function) else in_thread(self._run)
-        return AsyncWorker(
-            self._transport, self.queue, handler, self._worker_options | options, self.declare_queue_async
-        )
+        Each worker of the task saves the schedule when it starts. It stays until you delete it.
+        """
+        check_names(options, ScheduleOptions)
+        if isinstance(pattern, timedelta):
+            pattern = f"@every {milliseconds(pattern) / 1000:.15g}s"
+        job = job_body(self.new_job(**(kwargs or {}))) | {"queue": self.queue}
+        target = {key: value for key, value in job.items() if key in ScheduleTarget.__annotations__}
+        self._schedules.append((name, settings_body({**options, "pattern": pattern, "target": target})))
 
     @cached_property
     def _hints(self) -> dict[str, Any]:
@@ -126,13 +150,13 @@ class Task(Generic[P, R]):
     def _run(self, job: LeasedJob) -> Any:
         call = self._arguments({} if job.payload is None else job.payload)
         result = self._function(*call.args, **call.kwargs)
-        if asyncio.iscoroutine(result) and not inspect.iscoroutinefunction(self._function):
+        if asyncio.iscoroutine(result) and not self._is_async:
             result.close()
-            raise TypeError(f"task {self.queue} returned a coroutine: define it with `async def`")
+            raise TypeError(f"task {self.name} returned a coroutine: define it with `async def`")
         return result
 
     def _arguments(self, payload: object) -> inspect.BoundArguments:
-        problem = f"the payload does not fit {self.queue}({', '.join(self._signature.parameters)})"
+        problem = f"the payload does not fit {self.name}({', '.join(self._signature.parameters)})"
         if not isinstance(payload, dict):
             raise InvalidPayloadError(f"{problem}: it must be a JSON object with the arguments by name")
         rest, call = dict(payload), self._signature.bind_partial()
@@ -161,33 +185,37 @@ class TaskJob(EnqueuedJob, Generic[R]):
     _task: Task[..., R] = field(repr=False)
 
     @overload
-    def result(self: "TaskJob[Coroutine[Any, Any, T]]", timeout: float | None = None) -> T: ...
+    def result(self: "TaskJob[Coroutine[Any, Any, T]]", timeout: Duration | None = None) -> T: ...
     @overload
-    def result(self, timeout: float | None = None) -> R: ...
-    def result(self, timeout: float | None = None) -> Any:
+    def result(self, timeout: Duration | None = None) -> R: ...
+    def result(self, timeout: Duration | None = None) -> Any:
         """Waits for the job, and returns its result as the type that the task's return hint declares.
 
-        Raises `JobFailedError` if the job failed or was cancelled, and `TimeoutError` after `timeout` s.
+        Raises `JobFailedError` if the job has no result, and `TimeoutError` after `timeout` s.
         """
         return block_on(self.result_async(timeout))
 
     @overload
-    async def result_async(self: "TaskJob[Coroutine[Any, Any, T]]", timeout: float | None = None) -> T: ...
+    async def result_async(self: "TaskJob[Coroutine[Any, Any, T]]", timeout: Duration | None = None) -> T: ...
     @overload
-    async def result_async(self, timeout: float | None = None) -> R: ...
-    async def result_async(self, timeout: float | None = None) -> Any:
+    async def result_async(self, timeout: Duration | None = None) -> R: ...
+    async def result_async(self, timeout: Duration | None = None) -> Any:
         """Like `result`, for asyncio."""
         job = await self._task._jobs.wait_for(self._task.queue, self.id, timeout=timeout)
         if job.state != "completed":
             detail = f"failed: {job.error}" if job.state == "failed" else "was cancelled"
             raise JobFailedError(f"job {job.id} in queue {job.queue} {detail}")
+        if job.error:
+            raise JobFailedError(f"job {job.id} in queue {job.queue} has no result: {job.error}")
         return from_json(self._task._hints.get("return"), job.result)
 
 
 class TaskDeclarations:
-    """The `task` decorator of both clients."""
+    """The task decorators of both clients."""
 
-    _transport: Transport
+    def __init__(self, transport: Transport) -> None:
+        self._transport = transport
+        self._hooks = Hooks()
 
     @overload
     def task(self, function: Callable[P, T], /) -> Task[P, T]: ...
@@ -196,30 +224,42 @@ class TaskDeclarations:
         self,
         /,
         *,
-        queue: str | None = None,
-        worker: WorkerOptions | None = None,
-        **settings: Unpack[QueueSettings],
+        name: str | None = None,
+        queue: str = DEFAULT_QUEUE,
+        **options: Unpack[JobOptions],
     ) -> Callable[[Callable[P, T]], Task[P, T]]: ...
     def task(
         self,
         function: Callable[..., Any] | None = None,
         /,
         *,
-        queue: str | None = None,
-        worker: WorkerOptions | None = None,
-        **settings: Unpack[QueueSettings],
+        name: str | None = None,
+        queue: str = DEFAULT_QUEUE,
+        **options: Unpack[JobOptions],
     ) -> Any:
         """Turns a synchronous or async function into a `Task`. Sends no request.
 
-        `queue` names the task's own queue. Default: the function's name. `settings` are those of
-        `queues.set`, such as `retry` and `timeout_ms`. `worker` has the options of `jobs.worker`.
+        `name` identifies the task in its queue. Default: `module.function`. `options` are the defaults for
+        its jobs, such as `retry` and `timeout`.
         """
-        check_names(settings, QueueSettings)
-        check_names(worker or {}, WorkerOptions)
+        check_names(options, JobOptions)
 
         def declare(function: Callable[P, T]) -> Task[P, T]:
-            task = Task(self._transport, function, queue, worker or {}, settings)
+            task = Task(self, function, name or _name_of(function), queue, options)
             declared_tasks.append(task)
             return task
 
         return declare if function is None else declare(function)
+
+    def around_task(self, hook: H) -> H:
+        """Registers a generator that receives each job of this client's tasks. The task runs at its `yield`.
+
+        An exception before the `yield` fails the attempt. One after a successful task is only logged.
+        """
+        self._hooks.add(hook)
+        return hook
+
+    def _tasks_of(self, queue: str) -> list[Task[..., Any]]:
+        if tasks := [task for task in declared_tasks if task._client is self and task.queue == queue]:
+            return tasks
+        raise InvalidRequestError(f"this client has no task in queue {queue}: import your tasks first")

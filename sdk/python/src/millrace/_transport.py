@@ -12,7 +12,7 @@ from typing import TypeVar
 
 import httpx
 
-from ._codec import BODY_BYTES_MAX, JsonObject, decode, encode, parse
+from ._codec import BODY_BYTES_MAX, JsonObject, decode, encode, parse, seconds
 from ._options import ClientOptions, authorization_headers, broker_urls, check_names, tls_context
 from ._request import Policy, backoff, error_for, is_foreign, path
 from ._router import Leader, Route, Router, may_use, route_of
@@ -45,11 +45,13 @@ class Transport:
         self._urls = broker_urls(urls)
         self._headers = httpx.Headers(authorization_headers(options))
         self._tls = tls_context(options)
-        self._request_timeout = options.get("request_timeout", 5)
-        self._retry_timeout = options.get("retry_timeout", 15)
+        self.identity = (*self._urls, self._headers.get("authorization"), options.get("cert_file"))
+        """Equal for clients that reach the same brokers as the same user."""
+        self._request_timeout = seconds(options.get("request_timeout", 5))
+        self._retry_timeout = seconds(options.get("retry_timeout", 15))
         if not (self._request_timeout > 0 and self._retry_timeout >= 0):
             raise InvalidRequestError("request_timeout must be positive, and retry_timeout at least 0")
-        check_timeout = options.get("check_timeout", 1)
+        check_timeout = seconds(options.get("check_timeout", 1))
         if not check_timeout > 0:
             raise InvalidRequestError("check_timeout must be positive")
         # An idempotency key would make each check wait for a disk write, so a retried check can count twice.

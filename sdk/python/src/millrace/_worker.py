@@ -4,12 +4,12 @@ import asyncio
 import math
 import time
 import uuid
-from collections.abc import Awaitable, Callable, Coroutine
+from collections.abc import Awaitable, Callable, Coroutine, Mapping
+from dataclasses import dataclass, field
 from typing import Any
 
 from ._attempt import AsyncHandler, Attempt
-from ._codec import BODY_BYTES_MAX, JsonObject, encode, milliseconds
-from ._failure import failure_of
+from ._codec import BODY_BYTES_MAX, JsonObject, encode, milliseconds, seconds
 from ._lease import FRESH_FRACTION, LONG_POLL_SECONDS_MAX, RETRY_FRACTION, default_owner, lease_policy
 from ._options import WorkerOptions, check_names
 from ._request import backoff, is_transient, path
@@ -22,6 +22,28 @@ BATCH_JOBS_MAX = 1000
 HUNG_HANDLERS_MIN = 10
 # After the stop timeout and the end of the handlers: the time for the last reports.
 FLUSH_SECONDS = 6
+# While other queues use all slots of a pool, an empty queue gets a turn this often.
+IDLE_TURN_SECONDS = 0.25
+# A restarted container has the same host name and process ID, but the broker must see a new worker.
+_OWNER_SUFFIX = uuid.uuid4().hex[:6]
+
+Handlers = AsyncHandler | Mapping[str, AsyncHandler]
+
+
+def wrap_handlers(handler: object, wrap: Callable[[Any], AsyncHandler]) -> Handlers:
+    if isinstance(handler, Mapping):
+        return {name: wrap(each) for name, each in handler.items()}
+    return wrap(handler)
+
+
+@dataclass
+class Pool:
+    """Workers in one event loop that share their slots. All must have the same concurrency."""
+
+    workers: list["AsyncWorker"] = field(default_factory=list)
+    turns: list["AsyncWorker"] = field(default_factory=list)
+    """The workers whose queues may have jobs. The first one fills the free slots."""
+    waiters: set[asyncio.Future[None]] = field(default_factory=set)
 
 
 class AsyncWorker(AsyncRunner):
@@ -31,15 +53,21 @@ class AsyncWorker(AsyncRunner):
         self,
         transport: Transport,
         queue: str,
-        handler: AsyncHandler,
+        handler: Handlers,
         options: WorkerOptions,
         prepare: Callable[[], Awaitable[None]] | None = None,
+        pool: Pool | None = None,
     ) -> None:
         check_names(options, WorkerOptions)
-        concurrency, lease = options.get("concurrency", 1), options.get("lease", 30)
+        concurrency, lease = options.get("concurrency", 1), seconds(options.get("lease", 30))
         if concurrency < 1 or lease < 1:
             raise InvalidRequestError(f"concurrency ({concurrency}) and lease ({lease} s) must be at least 1")
+        if isinstance(handler, Mapping) and not handler:
+            raise InvalidRequestError(f"the worker for queue {queue} has no handlers: pass at least one")
         super().__init__(transport, options.get("stop_timeout", 30))
+        self._pool = pool or Pool()
+        self._pool.workers.append(self)
+        self._waiters = self._pool.waiters
         self.queue = queue
         self._path = path("/v1/queues/{}", queue)
         self._handler = handler
@@ -60,7 +88,20 @@ class AsyncWorker(AsyncRunner):
     @property
     def _slots(self) -> int:
         """The concurrency, less the slots that hung handlers keep."""
-        return self._concurrency - max(0, len(self._hung) - self._hung_max)
+        return self._concurrency - max(0, self._hung_count - self._hung_max)
+
+    @property
+    def _hung_count(self) -> int:
+        return sum(len(worker._hung) for worker in self._pool.workers)
+
+    @property
+    def _free_slots(self) -> int:
+        used = sum(len(worker._attempts) for worker in self._pool.workers)
+        return 0 if self.is_stopping else max(0, self._slots - used)
+
+    @property
+    def _shares_slots(self) -> bool:
+        return len(self._pool.workers) > 1
 
     async def _run(self) -> None:
         taker = self._start_loop(self._take_jobs())
@@ -109,9 +150,40 @@ class AsyncWorker(AsyncRunner):
                 self._on_request_error(error)
                 await asyncio.sleep(next(delays))
         while True:
-            await self._until(lambda: len(self._attempts) < self._slots and not self.is_stopping)
-            self._unresolved_take = self._take_request(uuid.uuid4(), self._slots - len(self._attempts))
-            await self._resolve_take(wait)
+            if not self._shares_slots:
+                await self._until(lambda: self._free_slots)
+                await self._take(self._free_slots, wait)
+            elif not await self._take_in_turn():
+                await self._poll_while_spare(wait)
+
+    async def _take_in_turn(self) -> bool:
+        """Fills the pool's free slots without a long poll, so that an empty queue holds none of them."""
+        self._pool.turns.append(self)
+        try:
+            await self._until(lambda: self._pool.turns[0] is self and self._free_slots)
+            return await self._take(self._free_slots, wait=0)
+        finally:
+            self._end_turn()
+
+    def _end_turn(self) -> None:
+        if self in self._pool.turns:
+            self._pool.turns.remove(self)
+            self._notify()
+
+    async def _poll_while_spare(self, wait: float) -> None:
+        """Long-polls for one job without reserving a slot. If the pool fills first, the job is released."""
+
+        def has_spare_slot() -> bool:
+            return self._free_slots > 0 and not self._pool.turns
+
+        turn_at = time.monotonic() + IDLE_TURN_SECONDS
+        await self._until(has_spare_slot, lambda: turn_at)
+        while has_spare_slot() and not await self._take(1, wait):
+            pass
+
+    async def _take(self, slots: int, wait: float) -> bool:
+        self._unresolved_take = self._take_request(uuid.uuid4(), slots)
+        return await self._resolve_take(wait)
 
     async def _stop_taking(self, taker: asyncio.Task[None]) -> None:
         """Ends the long poll on a stop. Repeats its request, to release jobs that it may have leased."""
@@ -120,7 +192,8 @@ class AsyncWorker(AsyncRunner):
         if self._unresolved_take and self._is_connected and not self._error:
             await self._resolve_take(wait=0)
 
-    async def _resolve_take(self, wait: float) -> None:
+    async def _resolve_take(self, wait: float) -> bool:
+        """Repeats the take until a broker responds. Returns whether it leased a job."""
         assert self._unresolved_take
         request = {**self._unresolved_take, "wait_ms": milliseconds(wait)}
         for delay in backoff(min(self._lease * RETRY_FRACTION, 1)):
@@ -128,9 +201,12 @@ class AsyncWorker(AsyncRunner):
             if response := await self._try_send("take", request, wait):
                 self._unresolved_take = None
                 self._start_jobs(response["jobs"], sent_at)
-            if response or self.is_stopping:
-                return
+                return bool(response["jobs"])
+            if self.is_stopping:
+                break
+            self._end_turn()  # The other queues may have a leader that is available.
             await asyncio.sleep(delay)
+        return False
 
     async def _report_jobs(self) -> None:
         """Sends outcomes and renewals, one request at a time."""
@@ -141,7 +217,7 @@ class AsyncWorker(AsyncRunner):
                     (min(each.lease.renew_at, each.progress_at) for each in self._attempts), default=math.inf
                 ),
             )
-            request_id, may_take = uuid.uuid4(), not self.is_stopping
+            request_id, may_take = uuid.uuid4(), not (self.is_stopping or self._shares_slots)
             for delay in backoff(min(self._lease * RETRY_FRACTION, 1)):
                 if await self._try_report(request_id, may_take):
                     break
@@ -182,9 +258,11 @@ class AsyncWorker(AsyncRunner):
         return reports
 
     def _apply_status(self, attempt: Attempt, action: str, status: str, sent_at: float) -> None:
-        if status == "result-too-large":
-            attempt.outcome = failure_of(InvalidRequestError("the result is too large or too deeply nested"))
-        elif action != "renew":
+        if action != "renew":
+            if status == "result-dropped":
+                reason = (attempt.outcome or {}).get("error", "see the error of the job")
+                detail = f"job {attempt.job.id} completed, but its result was dropped: {reason}"
+                self._report_error(MillraceError(detail))
             if status == "lease-lost" or action == "abandon":
                 detail = f"the lease on job {attempt.job.id} was lost, so its outcome was discarded"
                 self._report_error(LeaseLostError(detail))
@@ -212,16 +290,19 @@ class AsyncWorker(AsyncRunner):
             self._notify()
 
         self._attempts.add(attempt)
-        if self.is_stopping or len(self._running) >= self._slots:
+        handlers = self._handler
+        handler = handlers.get(attempt.job.name or "") if isinstance(handlers, Mapping) else handlers
+        running_count = sum(len(worker._running) for worker in self._pool.workers)
+        if handler is None or self.is_stopping or running_count >= self._slots:
             attempt.end()
         else:
             self._running.add(attempt)
-            attempt.start(self._handler).add_done_callback(on_return)
+            attempt.start(handler).add_done_callback(on_return)
 
     def _on_hung(self, attempt: Attempt) -> None:
         self._running.remove(attempt)
         self._hung.add(attempt)
-        attempt.keeps_slot = len(self._hung) > self._hung_max
+        attempt.keeps_slot = self._hung_count > self._hung_max
         effect = "it keeps its slot until it returns" if attempt.keeps_slot else "its slot was freed"
         problem = f"the handler of job {attempt.job.id} in queue {self.queue} is hung"
         self._report_error(
@@ -230,7 +311,9 @@ class AsyncWorker(AsyncRunner):
         if self._slots <= 0:
             problem = f"the worker for queue {self.queue} cannot take jobs"
             self._report_error(
-                MillraceError(f"{problem}, because {len(self._hung)} handlers are hung: it must be restarted")
+                MillraceError(
+                    f"{problem}, because {self._hung_count} handlers are hung: it must be restarted"
+                )
             )
 
     def _report_error(self, error: MillraceError) -> None:
@@ -251,9 +334,10 @@ class AsyncWorker(AsyncRunner):
     def _take_request(self, request_id: uuid.UUID, slots: int) -> JsonObject:
         return {
             "request_id": str(request_id),
-            "owner": self._owner or default_owner(),
+            "owner": self._owner or f"{default_owner()}:{_OWNER_SUFFIX}",
             "lease_ms": milliseconds(self._lease),
             "max_jobs": min(slots, BATCH_JOBS_MAX),
+            **({"names": list(self._handler)} if isinstance(self._handler, Mapping) else {}),
         }
 
     async def _try_send(self, route: str, request: JsonObject, wait: float = 0) -> JsonObject | None:

@@ -1,18 +1,26 @@
-"""Rate limit middleware for Django. Importing this module requires Django."""
+"""A Django project's client, and rate limit middleware. Importing this module requires Django."""
 
 from collections.abc import Callable
 from contextlib import ExitStack
+from functools import cache
 from typing import Any
 
+from django.conf import settings
 from django.http import HttpResponse
 from typing_extensions import Unpack
 
 from ._client import Millrace
 from ._middleware import MiddlewareOptions, blocking_limiter
 
-__all__ = ["client_address", "rate_limit_middleware"]
+__all__ = ["client_address", "get_client", "rate_limit_middleware"]
 
 Handler = Callable[[Any], Any]
+
+
+@cache
+def get_client() -> Millrace:
+    """Returns the project's shared client. The optional setting `MILLRACE` is a dict of its arguments."""
+    return Millrace(**getattr(settings, "MILLRACE", {}))
 
 
 def client_address(request: Any) -> str:

@@ -1,5 +1,7 @@
 """The errors that the client raises. You can also import them from `millrace`."""
 
+from datetime import timedelta
+
 _SNOOZE_SECONDS_MAX = 366 * 86_400
 
 
@@ -65,7 +67,7 @@ class LeaseLostError(MillraceError):
 
 
 class JobFailedError(MillraceError):
-    """A task's job has no result, because it failed permanently or was cancelled."""
+    """A task's job has no result: it failed permanently, was cancelled, or its result was dropped."""
 
 
 class NonRetryableError(Exception):
@@ -79,7 +81,9 @@ class InvalidPayloadError(NonRetryableError):
 class SnoozeError(Exception):
     """Raise this in a job handler to run the job again after `delay` seconds, without using an attempt."""
 
-    def __init__(self, delay: float) -> None:
+    def __init__(self, delay: float | timedelta) -> None:
+        if isinstance(delay, timedelta):
+            delay = delay.total_seconds()
         if not (isinstance(delay, int | float) and 0 <= delay <= _SNOOZE_SECONDS_MAX):
             raise InvalidRequestError(f"a snooze must be a number of seconds, up to 366 days; got {delay!r}")
         super().__init__(delay)

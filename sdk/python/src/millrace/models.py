@@ -5,10 +5,12 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Any, Literal
 
-from .settings import LimitSettings, QueueSettings, ScheduleSettings, WebhookSettings
+from .settings import Duration, LimitSettings, QueueSettings, Retry, ScheduleSettings, WebhookSettings
 
 JobState = Literal["waiting", "delayed", "blocked", "running", "completed", "failed", "cancelled"]
-RunState = Literal["buffered", "blocked", "available", "running", "retrying", "completed", "failed", "cancelled"]
+RunState = Literal[
+    "buffered", "blocked", "available", "running", "retrying", "completed", "failed", "cancelled"
+]
 
 
 @dataclass(frozen=True)
@@ -131,6 +133,8 @@ class QueueStatus:
     paused: bool
     workers: int
     oldest_waiting_ms: int | None
+    unhandled: int
+    """The number of waiting jobs for which no worker has a handler."""
     stalled: bool
 
 
@@ -152,13 +156,16 @@ class NewJob:
     """A job for `jobs.enqueue_many`. The fields are the arguments of `jobs.enqueue`."""
 
     payload: Any
-    delay: float = 0
+    delay: Duration = 0
     priority: int = 0
     deduplication_id: str | None = None
-    timeout: float | None = None
+    timeout: Duration | None = None
     group: str | None = None
     depends_on: "Sequence[str | EnqueuedJob] | None" = None
     """Enqueued jobs, job IDs, or "#N" for the earlier job with index N in the same batch."""
+    name: str | None = None
+    retry: Retry | None = None
+    debounce: bool = False
 
 
 @dataclass(frozen=True)
@@ -175,7 +182,10 @@ class JobSummary:
 
     id: str
     queue: str
+    name: str | None
     state: JobState
+    waiting_reason: Literal["no-handler", "isolated", "debounced"] | None
+    retry: Retry | None
     priority: int
     attempt: int
     enqueued_at: datetime
@@ -197,6 +207,10 @@ class ListedJob(JobSummary):
     depends_on: list[str] | None
     traceparent: str | None
     tracestate: str | None
+    deduplication_id: str | None
+    schedule_id: str | None
+    scheduled_for: datetime | None
+    run_id: str | None
 
 
 @dataclass(frozen=True)
@@ -231,6 +245,8 @@ class Run:
     run_id: str
     schedule_id: str
     state: RunState
+    queue: str | None
+    job_id: str | None
     scheduled_for: datetime
     fired_at: datetime
     ended_at: datetime | None

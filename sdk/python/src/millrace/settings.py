@@ -1,12 +1,16 @@
 """The keyword arguments that define resources. Names and units are those of the HTTP API.
 
-A broker's `/docs` page describes each field.
+A broker's `/docs` page describes each field. A field whose name ends in `_ms` also accepts a `timedelta`.
 """
 
 from collections.abc import Mapping, Sequence
+from datetime import timedelta
 from typing import Any, Literal
 
 from typing_extensions import Required, TypedDict
+
+Duration = float | timedelta
+"""A number of seconds, or a `timedelta`."""
 
 Algorithm = Literal[
     "token_bucket",
@@ -44,11 +48,11 @@ class LimitSettings(TypedDict, total=False):
 
 
 class Retry(TypedDict, total=False):
-    """The retry policy of jobs or schedule runs. The delay doubles after each attempt."""
+    """The retry policy of jobs. The delay doubles after each attempt."""
 
     attempts: int
-    delay_ms: int
-    delay_max_ms: int
+    delay_ms: int | timedelta
+    delay_max_ms: int | timedelta
     jitter: float
     stalls: int
 
@@ -66,24 +70,29 @@ class QueueSettings(TypedDict, total=False):
     """A job queue. Limits apply across all workers, retention to finished jobs. `dead_letter` is a topic."""
 
     retry: Retry
-    timeout_ms: int
+    timeout_ms: int | timedelta
     concurrency: int
     rate_limit: JobRateLimit
     group_concurrency: int
     group_rate_limit: JobRateLimit
     dead_letter: str
-    retention_ms: int
+    retention_ms: int | timedelta
     retention_jobs: int
-    deduplication_window_ms: int
+    deduplication_window_ms: int | timedelta
 
 
 class ScheduleTarget(TypedDict, total=False):
-    """The receiver of a schedule's runs: one of `topic`, `webhook` and `worker` (a queue)."""
+    """The receiver of a schedule's runs: one of `topic`, `webhook` and `queue`."""
 
     topic: str
     webhook: str
-    worker: str
+    queue: str
+    name: str
     payload: Any
+    priority: int
+    retry: Retry
+    timeout_ms: int | timedelta
+    group: str
     key: str | None
     value: str | None
     headers: Mapping[str, str]
@@ -93,36 +102,38 @@ class Misfire(TypedDict, total=False):
     """Which missed runs a schedule fires after downtime."""
 
     policy: Literal["fire_once", "fire_all", "skip", "window"]
-    window_ms: int
+    window_ms: int | timedelta
     max: int
 
 
-class ScheduleSettings(TypedDict, total=False):
-    """A cron schedule. `start` and `end` are RFC 3339 timestamps."""
+class ScheduleOptions(TypedDict, total=False):
+    """The optional settings of a schedule. `start` and `end` are RFC 3339 timestamps."""
 
-    pattern: Required[str]
-    target: Required[ScheduleTarget]
     dialect: Literal["millrace", "unix", "kubernetes", "quartz"]
     zone: str
     dst: Literal["vixie", "skip", "literal"]
-    jitter_ms: int
+    jitter_ms: int | timedelta
     exclude: Sequence[str]
     start: str
     end: str
     limit: int
     misfire: Misfire
     overlap: Literal["skip", "buffer_one", "buffer_all", "cancel_other", "terminate_other", "allow_all"]
-    priority: int
-    retry: Retry
-    deadline_ms: int
+    deadline_ms: int | timedelta
     depends_on: Mapping[str, Any]
-    dead_letter: str
+
+
+class ScheduleSettings(ScheduleOptions):
+    """A cron schedule."""
+
+    pattern: str
+    target: ScheduleTarget
 
 
 class WebhookRetry(TypedDict, total=False):
     """The delays between a webhook's delivery attempts."""
 
-    schedule_ms: Sequence[int]
+    schedule_ms: Sequence[int | timedelta]
     profile: Literal["standard", "short", "long"]
     jitter: float
 
@@ -146,13 +157,13 @@ class WebhookSettings(TypedDict, total=False):
     ordering: Literal["none", "key", "partition"]
     concurrency: int
     rate_limit: Mapping[str, Any]
-    timeout_ms: int
+    timeout_ms: int | timedelta
     retry: WebhookRetry
     breaker: Mapping[str, Any] | None
     max_parked: int
     when_parked_full: Literal["shorten_retries", "wait", "dead_letter"]
     dead_letter: str
-    disable_after_ms: int | None
+    disable_after_ms: int | timedelta | None
     tls: Mapping[str, Any]
     secret: str
 
@@ -162,7 +173,7 @@ class PortalLinkSettings(TypedDict, total=False):
 
     topics: Sequence[str]
     event_types: Sequence[str]
-    ttl_ms: int
+    ttl_ms: int | timedelta
     endpoint_settings: Mapping[str, Any]
 
 

@@ -8,7 +8,7 @@ from typing import Any
 
 from typing_extensions import Self
 
-from ._codec import PAYLOAD_BYTES_MAX, encode, parse
+from ._codec import json_copy
 from ._job import LeasedJob, running_job
 
 __all__ = ["FakeJob"]
@@ -34,10 +34,6 @@ class _Recorder:
         return self.results
 
 
-def _as_json(value: object) -> Any:
-    return parse(encode(value, "payload or result", PAYLOAD_BYTES_MAX))
-
-
 class FakeJob(LeasedJob):
     """A job to pass to a handler. In a `with` block, `current_job()` returns it.
 
@@ -49,6 +45,7 @@ class FakeJob(LeasedJob):
         payload: object = None,
         *,
         id: str = "test-job",
+        name: str | None = None,
         attempt: int = 1,
         group: str | None = None,
         timeout_ms: int | None = None,
@@ -56,10 +53,12 @@ class FakeJob(LeasedJob):
         scheduled_for: datetime | None = None,
         dependency_results: Sequence[object] = (),
     ) -> None:
-        recorder = _Recorder([_as_json(result) for result in dependency_results])
+        recorder = _Recorder([json_copy(result, "result") for result in dependency_results])
         super().__init__(
             id=id,
-            payload=_as_json(payload),
+            name=name,
+            deduplication_id=None,
+            payload=json_copy(payload, "payload"),
             attempt=attempt,
             token=attempt,
             group=group,
@@ -69,7 +68,7 @@ class FakeJob(LeasedJob):
             tracestate=None,
             schedule_id=schedule_id,
             scheduled_for=scheduled_for,
-            headers=None,
+            run_id=None,
             _runtime=recorder,
         )
         self.progress_reports = recorder.percents

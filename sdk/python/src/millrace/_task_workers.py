@@ -1,0 +1,90 @@
+"""The workers that run tasks: one for each queue, with shared slots."""
+
+import inspect
+from collections import defaultdict
+from collections.abc import Sequence
+from contextlib import suppress
+from functools import partial
+from typing import Any
+
+from ._attempt import AsyncHandler
+from ._bridge import in_thread
+from ._django import connection_scope, with_async_connections
+from ._job import LeasedJob
+from ._options import WorkerOptions
+from ._services import AsyncSchedules
+from ._tasks import Task
+from ._worker import AsyncWorker, Pool
+from .errors import InvalidRequestError, NotFoundError
+
+AnyTask = Task[..., Any]
+
+
+def task_workers(tasks: Sequence[AnyTask], options: WorkerOptions) -> list[AsyncWorker]:
+    """Creates workers that together run at most `concurrency` jobs. Rejects ambiguous names."""
+    queues: dict[object, dict[str, AnyTask]] = defaultdict(dict)
+    schedules: dict[object, object] = {}
+    for task in tasks:
+        cluster = task._client._transport.identity
+        if not _is_same(task, queues[cluster, task.queue].setdefault(task.name, task)):
+            raise InvalidRequestError(
+                f"two tasks in queue {task.queue} have the name {task.name}: rename one, or pass name=NAME"
+            )
+        for name, settings in task._schedules:
+            if schedules.setdefault((cluster, name), settings) != settings:
+                raise InvalidRequestError(f"two schedules have the name {name}: rename one")
+    pool = Pool()
+    return [_worker(list(by_name.values()), options, pool) for by_name in queues.values()]
+
+
+def _is_same(task: AnyTask, other: AnyTask) -> bool:
+    """A script that is also imported as a module declares each of its tasks twice."""
+    a, b = inspect.unwrap(task), inspect.unwrap(other)
+    return task is other or (a.__module__ != b.__module__ and inspect.getfile(a) == inspect.getfile(b))
+
+
+def _worker(tasks: list[AnyTask], options: WorkerOptions, pool: Pool) -> AsyncWorker:
+    handlers = {task.name: _handler(task) for task in tasks}
+    first = tasks[0]
+    return AsyncWorker(
+        first._client._transport, first.queue, handlers, options, partial(_declare, tasks), pool
+    )
+
+
+def _handler(task: AnyTask) -> AsyncHandler:
+    try:
+        _ = task._hints
+    except NameError as error:
+        detail = f"cannot resolve the type hints of task {task.name}: {error}: import the type at runtime"
+        raise InvalidRequestError(detail) from error
+    hooks = task._client._hooks
+
+    def run_blocking(job: LeasedJob) -> object:
+        with hooks.around(job):
+            return task._run(job)
+
+    async def run(job: LeasedJob) -> object:
+        async with hooks.around_async(job):
+            if not task._is_async:
+                return await in_thread(run_blocking, connection_scope)(job)
+            with hooks.around(job):
+                return await task._run(job)
+
+    return with_async_connections(run) if task._is_async or hooks._async else run
+
+
+async def _declare(tasks: list[AnyTask]) -> None:
+    """Creates the tasks' queue and saves their schedules. Only a change needs the `alter` permission."""
+    await tasks[0]._create_queue()
+    schedules = AsyncSchedules(tasks[0]._client._transport)
+    for task in tasks:
+        for name, settings in task._schedules:
+            with suppress(NotFoundError):
+                if (await schedules.get(name)).settings == settings:
+                    continue
+            try:
+                await schedules.set(name, **settings)
+            except InvalidRequestError as error:
+                raise InvalidRequestError(
+                    f"cannot save schedule {name}: {error}", error.status, error.type
+                ) from error

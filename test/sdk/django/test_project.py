@@ -1,0 +1,93 @@
+"""Tests the project in docs/guides/django.md. python.test.ts starts its broker and worker."""
+
+from contextlib import suppress
+from datetime import timedelta
+from json import JSONDecodeError
+
+import django
+import pytest
+from django.core.management import call_command
+from django.db import transaction
+from django.utils import timezone
+
+from millrace import JobFailedError
+
+django.setup()
+call_command("migrate", verbosity=0)
+
+from checks.tasks import client, django_queries, flaky, sdk_queries, succeed_later
+from django_tasks.exceptions import TaskResultDoesNotExist
+from search.tasks import on_profile_saved
+from shop.accounts import sign_up
+from shop.tasks import report
+
+client.queues.set("default", retry={"delay_ms": 0})
+
+
+def finish(result):
+    queue, key = result.id.split(":")
+    job = client.jobs.wait_for(queue, client.jobs.find(queue, key).id, timeout=30)
+    result.refresh()
+    return job
+
+
+def test_a_job_is_stored_on_commit_with_its_options():
+    with transaction.atomic():
+        result = sign_up("ann")
+        with pytest.raises(TaskResultDoesNotExist):
+            result.refresh()
+    job = finish(result)
+    assert (result.return_value, result.attempts) == ("Welcome, ann", 1)
+    assert (job.name, job.retry, job.timeout_ms) == ("shop.tasks.welcome", {"attempts": 5}, 60_000)
+    assert job.attempts[0].log == "RUNNING\nSUCCESSFUL"
+
+
+def test_a_rollback_discards_only_its_own_jobs():
+    with transaction.atomic():
+        on_profile_saved(1)
+        with suppress(KeyError), transaction.atomic():
+            result = sign_up("bob")
+            on_profile_saved(2)
+            raise KeyError
+    with pytest.raises(TaskResultDoesNotExist):
+        result.refresh()
+    assert [client.jobs.cancel_by_deduplication_id("default", f"reindex:{id}") for id in (1, 2)] == [
+        True,
+        False,
+    ]
+
+
+@pytest.mark.parametrize("index", [0, 1], ids=["sync", "async"])
+def test_a_lost_connection_fails_no_later_attempt(index):
+    for _ in range(4):
+        assert finish(django_queries[index].enqueue()).attempt == 1
+        sdk_queries[index].options(retry={"attempts": 1}).enqueue().result(30)
+
+
+def test_a_result_has_the_errors_of_its_attempts():
+    finish(result := flaky.enqueue())
+    assert result.return_value == result.id
+    assert [error.exception_class for error in result.errors] == [KeyError, JSONDecodeError]
+    assert "in flaky" in result.errors[0].traceback
+
+
+def test_a_dropped_result_differs_from_none():
+    assert succeed_later.enqueue(True).result(30) is None
+    with pytest.raises(JobFailedError, match="completed, but its result was dropped"):
+        succeed_later.enqueue(False).result(30)
+
+
+def test_using_sets_the_queue_priority_and_delay():
+    result = report.using(queue_name="default", priority=50, run_after=timezone.now() + timedelta(1)).enqueue(
+        3
+    )
+    job = client.jobs.find(*result.id.split(":"))
+    assert (job.queue, job.priority, job.state) == ("default", 9, "delayed")
+    client.jobs.promote(job.queue, job.id)
+    assert finish(result).result == "report for 3 days"
+
+
+@pytest.mark.parametrize("id", ["", "default:", "default:7", "other:" + "0" * 32])
+def test_an_unknown_result_does_not_exist(id):
+    with pytest.raises(TaskResultDoesNotExist):
+        report.get_result(id)
