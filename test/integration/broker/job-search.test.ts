@@ -162,7 +162,8 @@ it('retries cancelled jobs only if the filter names them, and counts without a c
   await createQueue('retry-all', 3)
   await call('POST /retry-all/job-actions', { action: 'cancel', search: 'job 1' })
   await failAll('retry-all', () => ({}))
-  const retry = async (fields: object) => (await call('POST /retry-all/job-actions', { action: 'retry', ...fields })).changed
+  const retry = async (fields: object) =>
+    (await call('POST /retry-all/job-actions', { action: 'retry', ...fields })).changed
   expect([await retry({ dry_run: true }), await retry({}), await retry({})]).toEqual([2, 2, 0])
   expect(await retry({ state: 'cancelled' })).toBe(1)
 })
@@ -172,7 +173,9 @@ it('replaces, finds and cancels a job by its deduplication ID', async () => {
   const job = { name: 'größe 😀', deduplication_id: 'trial/acme', debounce: true }
   await call('POST /own-id/jobs', { ...job, payload: 1 })
   await call('POST /own-id/job-batches', { jobs: [2, 3].map((payload) => ({ ...job, payload })) })
-  expect((await call('POST /own-id/take', { names: [job.name], max_jobs: 9 })).jobs).toMatchObject([{ payload: 3 }])
+  expect((await call('POST /own-id/take', { names: [job.name], max_jobs: 9 })).jobs).toMatchObject([
+    { payload: 3 },
+  ])
   await call('POST /own-id/jobs', { ...job, payload: 4 })
   expect(await payloadsOf('own-id', 'deduplication_id=trial/acme&limit=1')).toEqual([4, 3])
   expect(await payloadsOf('own-id', 'name=')).toEqual(['job 1', 'job 0'])

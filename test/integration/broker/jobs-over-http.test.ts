@@ -109,8 +109,17 @@ describe.each([1, 3])('jobs on %i broker(s)', (brokerCount) => {
       reportOn(second, 'complete', { result: LARGEST }),
       reportOn(first, 'fail', { error: LARGEST }),
     ]
-    expect(await statusesOf('results', ...reports)).toEqual(['result-dropped', 'lease-lost', 'ok', 'lease-lost'])
- expect(await call(`GET /results/jobs/${first.id}`)).toMatchObject({ state: 'completed', result: null, error: expect.stringContaining('262145 bytes') })
+    expect(await statusesOf('results', ...reports)).toEqual([
+      'result-dropped',
+      'lease-lost',
+      'ok',
+      'lease-lost',
+    ])
+    expect(await call(`GET /results/jobs/${first.id}`)).toMatchObject({
+      state: 'completed',
+      result: null,
+      error: expect.stringContaining('262145 bytes'),
+    })
     expect((await call(`GET /results/jobs/${second.id}`)).result).toBe(LARGEST)
   })
 

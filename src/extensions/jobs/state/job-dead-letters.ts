@@ -73,10 +73,11 @@ function deadLetter(
     ...(jobName ? [textHeader('job-name', jobName)] : []),
     ...(header.run ? [textHeader('run-id', header.run.id)] : []),
     textHeader('job-attempts', String(job.attempt)),
-    textHeader(ERROR_HEADER, error),
     ...(['traceparent', 'tracestate'] as const).flatMap((name) =>
       header[name] ? textHeader(name, header[name]) : [],
     ),
+    // These two must come last. See `DEAD_LETTER_TRAILERS`.
+    textHeader(ERROR_HEADER, error),
     textHeader(QUEUE_HEADER, stored.name),
   ]
   return { key: Buffer.from(id), value: Buffer.from(payload), headers }

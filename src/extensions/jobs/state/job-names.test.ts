@@ -19,6 +19,7 @@ import {
   take,
   takeCommand,
 } from '../../../../test/support/fixtures/queue-fixture.ts'
+import { brokerTrailerOf } from '../../../model/formats/dead-letter-headers.ts'
 import { TEXTS_MAX } from './text-table.ts'
 
 beforeEach(() => startQueue())
@@ -171,4 +172,13 @@ describe('jobs that kill their worker', () => {
     expect(report('complete', [...long, ...take(busy)])).toHaveLength(2)
     expect([idsOf(take({ owner: 'busy' })), take(busy)]).toEqual([[suspect], []])
   })
+})
+
+it('writes a recognizable dead letter for a job with a name and a trace context', () => {
+  put({ dead_letter: 'dead' })
+  enqueue({ name: 'a', traceparent: 't' })
+  report('fail', take(), { isRetryable: false })
+  fixture.pass(1_000)
+  const trailer = brokerTrailerOf({ headers: fixture.effects[0]!.records[0]!.headers!, isFromService: true })
+  expect(trailer?.map(({ key }) => key)).toEqual(expect.arrayContaining(['job-name', 'traceparent']))
 })

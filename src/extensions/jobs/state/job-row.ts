@@ -212,6 +212,7 @@ export function isPinned(stage: Stage): boolean {
   return stage === 'pinned-completed' || stage === 'pinned-failed' || stage === 'pinned-cancelled'
 }
 
+/** Returns whether a job has ended. That includes the stages that clients do not see. */
 export function isFinished(job: Job): boolean {
   const { stage } = job
   return (

@@ -525,8 +525,16 @@ export const EXPECTATIONS: readonly Expectation[] = [
         { body: { action } },
       ],
     ),
-    ['POST /v1/queues/$.jobs/job-actions', 'write queue $.jobs', { body: { action: 'cancel', deduplication_id: 'a' } }],
- ['POST /v1/queues/$.jobs/job-actions', 'read queue $.jobs, write queue $.jobs', { body: { action: 'cancel', deduplication_id: 'a', search: 'b' } }],
+    [
+      'POST /v1/queues/$.jobs/job-actions',
+      'write queue $.jobs',
+      { body: { action: 'cancel', deduplication_id: 'a' } },
+    ],
+    [
+      'POST /v1/queues/$.jobs/job-actions',
+      'read queue $.jobs, write queue $.jobs',
+      { body: { action: 'cancel', deduplication_id: 'a', search: 'b' } },
+    ],
     ['POST /v1/queues/$.jobs/take', 'read queue $.jobs', { body: {} }],
     [
       'POST /v1/queues/$.jobs/reports',
