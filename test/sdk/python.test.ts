@@ -122,7 +122,9 @@ describe.skipIf(systemPython.missing)(`the Python SDK, with ${systemPython.title
     })
   })
 
-  it('names tasks by module, also in a script, and imports no optional package', async ({ onTestFinished }) => {
+  it('names tasks by module, also in a script, and imports no optional package', async ({
+    onTestFinished,
+  }) => {
     const broker = await startHttpBroker()
     onTestFinished(broker.kill)
     const options = { directory: testDirectory(), environment: { MILLRACE_URL: broker.url } }
