@@ -155,7 +155,7 @@ describe.skipIf(systemPython.missing)(`the Python SDK, with ${systemPython.title
       expect(await broker.send('GET /v1/queues/default')).toMatchObject({ status: { workers: 1 } }),
     )
 
-    await run('env', ['DJANGO_SETTINGS_MODULE=mysite.settings', PYTHON, '-m', 'pytest'], options)
+    await run('env', ['DJANGO_SETTINGS_MODULE=mysite.settings', PYTHON, '-m', 'pytest', 'tests.py'], options)
 
     expect(await broker.send('GET /v1/schedules/weekly-report')).toMatchObject({ zone: 'Europe/Berlin' })
     await broker.send('POST /v1/schedules/weekly-report/trigger')
