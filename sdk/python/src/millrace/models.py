@@ -136,6 +136,8 @@ class QueueStatus:
     unhandled: int
     """The number of waiting jobs for which no worker has a handler."""
     stalled: bool
+    recently_failed: int
+    """The number of failed jobs that ended in the last hour."""
 
 
 @dataclass(frozen=True)

@@ -48,7 +48,7 @@ const STAGE_END_KEY = allocateRows(ORDER_KEY.byteLength)
 const HASH_KEY = allocateRows(10)
 
 /** The jobs of a queue that have one name. */
-export interface JobName extends TextEntry {
+interface JobName extends TextEntry {
   /** The number of jobs in each of `STAGES`. */
   readonly counts: number[]
   /** The monotonic time at which this leader last started one of the jobs. */

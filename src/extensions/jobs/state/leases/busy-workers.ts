@@ -4,7 +4,7 @@ import type { Lease } from './lease-index.ts'
 type WorkerKey = Pick<Lease, 'user' | 'owner'>
 
 /** A worker that holds leases in a queue. */
-export interface BusyWorker extends WorkerKey {
+interface BusyWorker extends WorkerKey {
   runningCount: number
   /** Whether it has run several jobs at once since it was last idle. If it dies, any of them can be the cause. */
   isShared: boolean

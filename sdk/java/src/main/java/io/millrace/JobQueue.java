@@ -36,13 +36,15 @@ public record JobQueue(
    * @param unhandled the number of waiting jobs for which none of the workers has a handler
    * @param stalled whether jobs wait, but none has started for 1 minute without workers, or for 15
    *     minutes with busy workers, or jobs have had no handler for 1 minute
+   * @param recentlyFailed the number of failed jobs that ended in the last hour
    */
   public record Status(
       boolean paused,
       int workers,
       @JsonProperty("oldest_waiting_ms") Duration oldestWaiting,
       long unhandled,
-      boolean stalled) {}
+      boolean stalled,
+      long recentlyFailed) {}
 
   /** A limit on how many attempts start per window, such as {@code 1m}. */
   public record RateLimit(long limit, String window, String algorithm, Integer burst) {}
