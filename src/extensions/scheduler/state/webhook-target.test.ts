@@ -48,7 +48,7 @@ it('a new webhook does not receive calls that predate it', async () => {
 })
 
 it.each([
-  [{ webhook: 'called', topic: 'orders' }, 'target must have exactly one of topic, webhook and worker'],
+  [{ webhook: 'called', topic: 'orders' }, 'target must have exactly one of topic, webhook and queue'],
   [{ topic: '__webhook_calls' }, 'topic __webhook_calls is internal'],
 ])('rejects an invalid target: %j', async (target, detail) => {
   const { status, body } = await fixture.request<Problem>('PUT', '/v1/schedules/wrong', schedule(target))
