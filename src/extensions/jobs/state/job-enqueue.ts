@@ -64,10 +64,13 @@ export function enqueueJobs(
     if (job.number !== fresh.number) duplicates.push(index)
     else for (const other of holders) if (other !== holder) changes.set({ ...other, hash: null })
     changes.set(job)
-    changes.values.push({ key: payloadKey(job), text })
+    // A batch stores only a job's last payload. A checkpoint would copy that once for each earlier one.
+    const earlier = holder ? added.indexOf(holder) : -1
+    const slot = earlier < 0 ? added.length : earlier
+    added[slot] = job
+    changes.values[slot] = { key: payloadKey(job), text }
     if (dependsOn) changes.setDependencies(job.number, dependsOn.map(jobNumberOfId))
     if (id !== undefined) addedById.set(id, [job])
-    added.push(job)
     ids.push(jobIdOf(job))
     otherBytes += (dependsOn?.length ?? 0) * DEPENDENCY_BYTES
   }

@@ -224,14 +224,13 @@ function interrupt(
   const retry = retryOf(changes.queue, job)
   const isCounted = !isFree(cause, job.stallCount, retry)
   // Another job may have killed the worker. Only a run without other jobs can show that.
-  const isInDoubt =
-    isCounted && cause === 'stall' && retry?.stalls !== 0 && changes.queue.workers.get(lease)!.isShared
-  if (job.stage === 'stopping' || (isCounted && !isInDoubt)) {
-    failAttempt(changes, job, lease, { outcome, error, isRetryable: true }, context)
+  const isInDoubt = isCounted && retry?.stalls !== 0 && changes.queue.workers.get(lease)!.isShared
+  const isIsolated = job.isIsolated || isInDoubt
+  if (job.stage === 'stopping' || cause === 'timeout' || (isCounted && !isInDoubt)) {
+    failAttempt(changes, { ...job, isIsolated }, lease, { outcome, error, isRetryable: true }, context)
     return
   }
   const stallCount = job.stallCount + Number(cause === 'stall' && !isInDoubt)
-  const isIsolated = job.isIsolated || isInDoubt
   const ended = changes.addRecord(job, lease, outcome, error)
   changes.set(availableIn({ ...ended, attempt: job.attempt - 1, stallCount, isIsolated }, 0, changes.wallMs))
 }

@@ -1,4 +1,4 @@
-import { beforeEach, describe, expect, it } from 'vitest'
+import { beforeEach, describe, expect, it, vi } from 'vitest'
 import {
   change,
   counts,
@@ -47,10 +47,23 @@ describe('jobs with names', () => {
   })
 
   it('reach a waiting worker behind many that lack the handler', () => {
-    for (let index = 0; index < 50; index++)
+    for (let index = 0; index < 50; index++) {
+      fixture.context = { principal: `user ${index}` }
       fixture.submit(takeCommand({ names: [`old ${index}`], waitMs: 1_000 }))
+    }
     fixture.submit(takeCommand({ names: ['new'], owner: 'upgraded', waitMs: 1_000 }))
     expect(show(enqueue({ name: 'new' })[0]).owner).toBe('upgraded')
+  })
+
+  it('are offered in several steps if each worker passes many groups', () => {
+    for (let batch = 0; batch < 4; batch++)
+      enqueue(...many(1_000).map((_, index) => ({ name: 'new', group: `${batch} ${index}` })))
+    for (let index = 0; index < 20; index++)
+      fixture.submit(takeCommand({ names: ['old'], countMax: 1, waitMs: 1_000 }))
+    const decide = vi.spyOn(fixture.jobs.machine, 'decide')
+    enqueue(...many(20, { name: 'old' }))
+    expect(decide.mock.calls.map(([{ kind }]) => kind)).toEqual(['enqueue', 'offer'])
+    expect(counts().running).toBe(20)
   })
 
   it('show that they lack a handler, and stall a queue whose other jobs run', () => {
@@ -125,6 +138,12 @@ describe('a debounced job', () => {
     },
   )
 
+  it('stores only its last payload of a batch', () => {
+    const ids = enqueue(debounced('1'), { payload: '2' }, debounced('3'), debounced('4'))
+    expect(ids.map((id) => show(id).payload)).toEqual([4, 2, 4, 4])
+    expect(fixture.jobs.values.texts.filter(Boolean)).toHaveLength(2)
+  })
+
   it('is not a duplicate of a finished job', () => {
     enqueue(debounced('1'))
     report('complete', take())
@@ -147,8 +166,12 @@ describe('a debounced job', () => {
 })
 
 describe('jobs that kill their worker', () => {
-  it.each([1, 3])('fail alone (attempts: %i)', (attempts) => {
-    put({ retry: { attempts, delay_ms: 0 } })
+  it.each([
+    [1, {}],
+    [3, {}],
+    [2, { timeout_ms: 10_000 }],
+  ])('fail alone (attempts: %i, settings: %j)', (attempts, settings) => {
+    put({ ...settings, retry: { attempts, delay_ms: 0 } })
     enqueue(...many(20).map((_, index) => ({ name: index % 7 === 3 ? 'fatal' : 'healthy' })))
     for (let life = 0; life < 60; life++) {
       const jobs = take({ owner: `worker ${life}`, countMax: 10 })

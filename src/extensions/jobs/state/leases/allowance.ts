@@ -10,6 +10,8 @@ export class Allowance {
   retryMs = Number.POSITIVE_INFINITY
   /** Whether a payload did not fit. */
   isFull = false
+  /** The lanes of groups that the search skipped, because the worker cannot take their jobs. */
+  skippedLaneCount = 0
   readonly lanes: WorkerLanes
   #bytes = TAKE_BYTES_MAX
 

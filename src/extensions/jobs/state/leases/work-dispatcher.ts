@@ -25,6 +25,8 @@ const STEP_COST_MAX = 500
 const WAITER_COST = 10
 /** An offer ends after this many searches without a result. The other workers search with their next request. */
 const LIMITED_SEARCHES_MAX = 16
+/** An offer also ends after it has visited this many lanes. It continues in a timer if it has leased any job. */
+const OFFER_LANES_MAX = 50_000
 /** How long after an outage a worker gets to send the reports that it could not deliver. */
 const RECONNECT_MS_MAX = 10_000
 
@@ -35,6 +37,13 @@ interface DispatcherParts {
   readonly maintenance: QueueMaintenance
   readonly waiting: WaitingWorkers
   readonly index: LeaseIndex
+}
+
+/** The searches of one offer so far. */
+interface Searches {
+  /** The users and lanes for which a limit allows no start. */
+  readonly limited: Set<string>
+  laneCount: number
 }
 
 /** Connects workers with jobs. */
@@ -57,13 +66,13 @@ export class WorkDispatcher {
   *offer(queue: string, context: ServiceContext): Steps {
     yield* this.#maintenance.sweep(queue, context)
     let cost = 0
-    /** The users and lanes for which a limit allows no start. */
-    const limited = new Set<string>()
+    const searches: Searches = { limited: new Set(), laneCount: 0 }
     for (const waiter of this.#waiting.of(queue)) {
-      if (cost >= STEP_COST_MAX) return yield { events: [], timers: this.#waiting.offerTimers(queue) }
-      const leased = yield* this.#lease(waiter, context, limited)
+      if (cost >= STEP_COST_MAX || searches.laneCount >= OFFER_LANES_MAX)
+        return yield { events: [], timers: cost > 0 ? this.#waiting.offerTimers(queue) : [] }
+      const leased = yield* this.#lease(waiter, context, searches)
       if (leased.length === 0) {
-        if (!this.#jobs.hasWork(queue) || limited.size === LIMITED_SEARCHES_MAX) return
+        if (!this.#jobs.hasWork(queue) || searches.limited.size === LIMITED_SEARCHES_MAX) return
         continue
       }
       yield this.#reply(waiter, leased)
@@ -114,7 +123,7 @@ export class WorkDispatcher {
   }
 
   /** Leases as much work to a worker as it has requested and the queue's limits allow. */
-  *#lease(waiter: Waiter, context: ServiceContext, limited?: Set<string>): Steps<LeasedJob[]> {
+  *#lease(waiter: Waiter, context: ServiceContext, searches?: Searches): Steps<LeasedJob[]> {
     const { queue: name, user, take, request } = waiter
     const queue = this.#queues.get(name)
     if (queue === undefined || !this.#jobs.hasWork(name)) return []
@@ -122,14 +131,16 @@ export class WorkDispatcher {
     const { owner, leaseMs, countMax } = take
     const lanes = lanesFor(queue, waiter, startedMs)
     const search = () => `${lanes.isolated} ${lanes.ordinary} ${user}`
-    if (limited?.size && limited.has(search())) return []
+    if (searches) searches.laneCount += queue.jobs.lanes.size
+    if (searches?.limited.size && searches.limited.has(search())) return []
     const lease = { token: this.#index.lastToken + 1, user, owner, leaseMs, startedMs, request }
     const allowance = new Allowance(Math.min(countMax, startCountMax(queue, startedMs)), lanes)
     const leased = allowance.count > 0 ? yield* this.#jobs.lease(name, lease, allowance, context) : []
+    if (searches) searches.laneCount += allowance.skippedLaneCount
     const worker = queue.workers.get(lease)
     if (worker !== undefined) worker.unknownNameIds = lanes.unknownNameIds
     if (leased.length === 0) {
-      limited?.add(search())
+      if (lanes.isolated.length + lanes.ordinary.length > 0) searches?.limited.add(search())
       const waitMs = queue.rates.rate_limit?.waitMs(0, startedMs) || allowance.retryMs
       yield* this.#maintenance.sweepWithin(queue, waitMs, context)
       return leased

@@ -39,7 +39,10 @@ export function chooseJobs(
   for (const group of groups.turns()) {
     if (chosen.length >= countMax || turnCount >= TURNS_MAX) break
     // The group keeps its turn for a worker that has the handlers.
-    if (group.waitingCount > 0 && !group.lanes.some(isWanted)) continue
+    if (group.waitingCount > 0 && !group.lanes.some(isWanted)) {
+      allowance.skippedLaneCount += group.lanes.length
+      continue
+    }
     const own = group.lanes.filter(isWanted)
     turnCount += Math.max(1, own.length)
     const { count = 0, last } = turns.get(group) ?? {}
