@@ -25,7 +25,7 @@ export class Queues {
     return this.#transport.list('/v1/queues', 'queues', { query: filter })
   }
 
-  /** Stops a queue from starting jobs and schedule runs. Running ones continue, and you can still enqueue. */
+  /** Stops a queue from starting jobs. Running ones continue, and you can still enqueue. */
   pause(queue: string): Promise<Queue> {
     return this.#transport.call('post', '/v1/queues/{queue}/pause', { path: { queue } })
   }

@@ -33,8 +33,11 @@ const ACTIONS: Record<JobAction, (job: Job, changes: JobChanges) => string | nul
       return `at most ${GROUPS_MAX} groups can have unfinished jobs`
     if (groups.isNew(job.group) && changes.queue.isFull())
       return 'the queue is too full for another group: wait for workers to finish jobs, or delete jobs'
-    const other = changes.withSameHash(job).find((each) => !isFinished(each))
-    if (other !== undefined) return `job ${jobIdOf(other)} has the same deduplication ID, and is unfinished`
+    const [other] = changes.withSameHash(job)
+    if (other && other.number > job.number && STATE_OF_STAGE[other.stage] !== 'cancelled')
+      return `job ${jobIdOf(other)} was debounced behind it, and has a newer payload`
+    if (other && !isFinished(other))
+      return `job ${jobIdOf(other)} has the same deduplication ID, and is unfinished`
     if (changes.wouldOverlap(job))
       return 'its schedule allows no overlap, and has an unfinished job: wait for that job, or cancel it'
     const upstream = dependencyState(dependencies.dependenciesOf(job.number), changes)

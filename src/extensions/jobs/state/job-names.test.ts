@@ -144,6 +144,15 @@ describe('a debounced job', () => {
     expect(fixture.jobs.values.texts.filter(Boolean)).toHaveLength(2)
   })
 
+  it('is retried instead of the job before it, if both have failed', () => {
+    const [first] = enqueue(debounced('1'))
+    const running = take()
+    const [second] = enqueue(debounced('2'))
+    report('fail', running, { isRetryable: false })
+    report('fail', take(), { isRetryable: false })
+    expect([first, second].map((id) => change('retry', id).kind)).toEqual(['job-rejected', 'job-changed'])
+  })
+
   it('is not a duplicate of a finished job', () => {
     enqueue(debounced('1'))
     report('complete', take())

@@ -30,12 +30,12 @@ public final class Queues {
     return transport.call("GET", "/v1/queues").list("queues", JobQueue.class);
   }
 
-  /** Stops starting jobs and schedule runs. Running jobs continue, and you can still enqueue. */
+  /** Stops starting jobs. Running jobs continue, and you can still enqueue. */
   public JobQueue pause(String name) {
     return transport.call("POST", "/v1/queues/%s/pause", name).read(JobQueue.class);
   }
 
-  /** Lets the jobs and schedule runs of a paused queue start again. */
+  /** Lets the jobs of a paused queue start again. */
   public JobQueue resume(String name) {
     return transport.call("POST", "/v1/queues/%s/resume", name).read(JobQueue.class);
   }
