@@ -151,7 +151,7 @@ export const JOB_ROUTE_DOCS = {
   changeJobs: {
     summary: 'Retry, cancel, promote or delete jobs in bulk',
     description:
-      'Runs one step of a bulk action, which changes up to 500 jobs. Deletion starts with the newest job, and the other actions with the oldest. Repeat the request with `cursor` until `next` is null. Jobs that are enqueued after the first step are not affected. You also need `delete` on the queue to delete jobs, and `write` for the other actions. With only `deduplication_id` and `state` as the filter, the action is atomic and needs no `read`.',
+      'Runs one step of a bulk action, which changes up to 500 jobs. Deletion starts with the newest job, and the other actions with the oldest. Repeat the request with `cursor` until `next` is null. Jobs that are enqueued after the first step are not affected. You need `read` on the queue, and also `delete` to delete jobs or `write` for the other actions. With only `deduplication_id` and `state` as the filter, the action is atomic and needs no `read`.',
     example: {
       parameters: OF_QUEUE,
       request: { action: 'retry', state: 'failed', error_type: 'TypeError' },

@@ -25,7 +25,7 @@ import {
   JOBS_QUERY,
 } from './job-schemas.ts'
 import { jobProblem } from './problems.ts'
-import { type QueueRequest, queueAccess } from './queue-access.ts'
+import { OF_QUEUE, type QueueRequest, queueAccess } from './queue-access.ts'
 import type { QueueFacade } from './queue-facade.ts'
 
 /** The maximum number of scan steps per request: 2 million rows, or the values of 10,000 jobs. */
@@ -68,7 +68,10 @@ const listJobs = defineRoute('GET', '/v1/queues/:queue/jobs', {
 })
 
 const changeJobs = defineRoute('POST', '/v1/queues/:queue/job-actions', {
-  ...queueAccess('describe'),
+  parameters: OF_QUEUE,
+  rawJsonFields: [],
+  // No single permission is needed for every action and filter.
+  requires: 'authentication',
   body: BULK_ACTION_SCHEMA,
   responseSchemas: { 200: BULK_RESULT_SCHEMA },
   extraPermissions: ({ body, parameters }) => [
