@@ -171,12 +171,13 @@ test('shows a new secret even if its dialog was closed during the request', asyn
 })
 
 test('a user who may write to a queue can change its jobs, but cannot delete them or pause the queue', async () => {
-  await api.call('POST', '/v1/queues/jobs/jobs', { payload: 1 })
-  const rule = { principal: 'User:alice', type: 'queue', name: 'jobs' }
+  await api.call('PUT', '/v1/queues/writable', {})
+  await api.call('POST', '/v1/queues/writable/jobs', { payload: 1 })
+  const rule = { principal: 'User:alice', type: 'queue', name: 'writable' }
   await api.call('POST', '/v1/access/rules', {
     rules: ['read', 'write'].map((operation) => ({ ...rule, operation })),
   })
-  const ui = await openPage('queues/jobs', 'alice')
+  const ui = await openPage('queues/writable', 'alice')
   await ui.page.getByTitle('You need the delete permission').getByText('Delete all').waitFor()
   await ui.page.getByTitle('You need the alter permission').getByText('Pause').waitFor()
   await ui.act('Cancel all')
