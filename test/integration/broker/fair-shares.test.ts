@@ -169,7 +169,8 @@ const PER_USER: Record<string, () => Take> = {
 
 for (const [name, open] of Object.entries(STORES))
   PER_USER[name] = () => {
-    const store = open(limitedMemory(BYTES / 4, 50), TIMERS)
+    // The fifth user gets a 32nd of the pool. Its first jobs also need a queue of 14 KB.
+    const store = open(limitedMemory(name.includes('job') ? 700_000 : BYTES / 4, 50), TIMERS)
     return (user, _resource, index) => !store.add(user, index).includes('service.memory')
   }
 
