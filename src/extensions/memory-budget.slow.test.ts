@@ -24,12 +24,14 @@ function fill(store: Store, user: string): { count: number; reply: string } {
 
 describe.each(Object.entries(STORES))('memory budget for %s', (kind, open) => {
   it('limits each user to a share, and frees memory on deletion', () => {
-    const memory = limitedMemory(BYTES, 50)
+    // One item must be small beside the tolerance below, and a job queue takes 14 KB.
+    const bytes = 1.5 * BYTES
+    const memory = limitedMemory(bytes, 50)
     const store = open(memory, TIMER_QUEUE)
     const mallory = fill(store, 'mallory')
     expect(mallory.reply).toMatch(/user mallory .*service.memory.per.user.percent=50/)
-    expect(memory.state.usedBytes).toBeGreaterThan(0.45 * BYTES)
-    expect(memory.state.usedBytes).toBeLessThan(0.52 * BYTES)
+    expect(memory.state.usedBytes).toBeGreaterThan(0.45 * bytes)
+    expect(memory.state.usedBytes).toBeLessThan(0.52 * bytes)
     const ann = fill(store, 'ann')
     expect(ann.count).toBeGreaterThan(mallory.count / 3)
     for (let index = 0; index <= mallory.count; index++) store.remove('mallory', index)

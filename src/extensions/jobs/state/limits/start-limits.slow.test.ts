@@ -155,7 +155,7 @@ describe('groups', () => {
   })
 
   it('are not added by a retry while their queue is full', () => {
-    const memory = limitedMemory(20_000)
+    const memory = limitedMemory(24_500)
     startQueue(memory)
     const ids = Array.from({ length: 60 }, (_, index) => {
       const [id] = enqueue({ group: `${index}` })
@@ -163,7 +163,7 @@ describe('groups', () => {
       return id
     })
     const replies = ids.map((id) => change('retry', id))
-    expect(memory.state.usedBytes).toBeLessThan(20_500)
+    expect(memory.state.usedBytes).toBeLessThan(25_000)
     expect(replies.at(-1)).toMatchObject({ reason: 'job-state-conflict' })
   })
 
