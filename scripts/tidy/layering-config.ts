@@ -459,7 +459,11 @@ export const EDGES: readonly Edge[] = [
     modules: ['node:crypto'],
   },
   {
-    files: ['src/gateway/admin/groups/group-reader.ts', 'src/gateway/http/idempoten*.ts'],
+    files: [
+      'src/gateway/admin/groups/group-reader.ts',
+      'src/gateway/http/idempoten*.ts',
+      'src/broker/relay/row-validator.ts',
+    ],
     modules: ['node:crypto'],
   },
   {

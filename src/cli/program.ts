@@ -28,6 +28,7 @@ import { addLinkCommands } from './link/link-commands.ts'
 import { addLockCommands } from './lock/lock-commands.ts'
 import { addLogCommands } from './log/log-commands.ts'
 import { addUnsafeRecoverCommand } from './log/unsafe-recover-command.ts'
+import { addOutboxCommands } from './outbox/outbox-commands.ts'
 import { addPartitionCommands } from './partition/partition-commands.ts'
 import { addProfileCommands } from './profile/profile-commands.ts'
 import { addQuotaCommands } from './quota/quota-commands.ts'
@@ -66,6 +67,7 @@ const COMMAND_GROUPS: Readonly<Record<string, readonly AddCommands[]>> = {
     addDelayedCommands,
     addLockCommands,
     addWebhookCommands,
+    addOutboxCommands,
     addDlqCommands,
   ],
   'Cluster operations:': [

@@ -6,6 +6,7 @@ import { jobManifest } from './jobs/manifest.ts'
 import { keyspaceManifest } from './keyspace/manifest.ts'
 import { lockManifest } from './locks/manifest.ts'
 import { rateLimiterManifest } from './rate-limiter/manifest.ts'
+import { relayManifest } from './relay/manifest.ts'
 import { schedulerManifest } from './scheduler/manifest.ts'
 import { webhookManifest } from './webhooks/manifest.ts'
 
@@ -31,6 +32,7 @@ export const SERVICES: readonly ServiceEntry[] = [
   { manifest: jobManifest, load: async () => (await import('./jobs/service.ts')).jobService },
   { manifest: webhookManifest, load: async () => (await import('./webhooks/service.ts')).webhooks },
   { manifest: keyspaceManifest, load: async () => (await import('./keyspace/service.ts')).keyspaceService },
+  { manifest: relayManifest, load: async () => (await import('./relay/service.ts')).relayService },
 ]
 
 /** The manifests of the built-in services. */

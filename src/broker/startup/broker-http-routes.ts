@@ -80,6 +80,15 @@ export function brokerHttpRoutes(settings: ResolvedSettings, dependencies: Route
   })
   routes.addLazily(async () => (await import('./invalid-entry-routes.ts')).invalidEntryRoutes(components))
   routes.addLazily(() => loadEndpoints(settings.services, 'routes'))
+  routes.addLazily(async () => {
+    const { relayRoutes } = await import('../relay/relay-routes.ts')
+    return relayRoutes({
+      services: settings.services,
+      records,
+      environment,
+      metadata: () => components()?.metadata,
+    })
+  })
   routes.add(openApiRoute(routes, environment), ...apiReferenceRoutes())
   if (options.get('console.enable')) routes.add(...consoleRoutes())
   return routes

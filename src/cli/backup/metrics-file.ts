@@ -1,6 +1,7 @@
 import { rename, writeFile } from 'node:fs/promises'
 import { messageOf } from '../../base/errors.ts'
 import type { Io } from '../common/io/io.ts'
+import { formatSamples } from '../common/io/metrics-text.ts'
 
 /** The gauges of `backup schedule`, with their help texts. */
 export const BACKUP_METRICS = {
@@ -30,12 +31,8 @@ export async function writeMetricsFile<Name extends string>(
   values: Readonly<Record<NoInfer<Name>, number | null>>,
 ): Promise<void> {
   if (path === undefined) return
-  const format = (value: number | null) => (value === Number.POSITIVE_INFINITY ? '+Inf' : value)
-  const gauges = (Object.keys(help) as Name[])
-    .filter((name) => values[name] !== null)
-    .map((name) => `# HELP ${name} ${help[name]}\n# TYPE ${name} gauge\n${name} ${format(values[name])}\n`)
   try {
-    await writeFile(`${path}.tmp`, gauges.join(''))
+    await writeFile(`${path}.tmp`, formatSamples(help, values))
     await rename(`${path}.tmp`, path)
   } catch (error) {
     io.log(`cannot write the metrics file ${path}: ${messageOf(error)}`)

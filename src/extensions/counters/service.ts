@@ -1,6 +1,6 @@
 import { defineService } from '../../state-machine/service/define-service.ts'
 import { changesRoute } from './http/changes-route.ts'
-import { counterRoutes } from './http/counter-routes.ts'
+import { counterRoutes, counterRows } from './http/counter-routes.ts'
 import { recountRoute } from './http/recount-route.ts'
 import { counterSettingsRoutes } from './http/settings-routes.ts'
 import { sketchRoutes } from './http/sketch-routes.ts'
@@ -34,6 +34,7 @@ export const counterService = defineService<
       changesRoute(port),
       recountRoute(port),
     ],
+    rowKinds: [counterRows(port)],
     links: new CounterPuller(port),
     commands: counterCommands(port),
   }),

@@ -1,6 +1,6 @@
 import { defineService } from '../../state-machine/service/define-service.ts'
 import { messagePackCodec } from '../../state-machine/service/message-pack-codec.ts'
-import { jobRoutes } from './http/job-routes.ts'
+import { jobRoutes, jobRows } from './http/job-routes.ts'
 import { QueueFacade } from './http/queue-facade.ts'
 import { queueRoutes } from './http/queue-routes.ts'
 import { jobManifest } from './manifest.ts'
@@ -29,6 +29,7 @@ export const jobService = defineService<
     command.kind === 'poll' && command.take !== undefined
       ? { kind: 'withdraw', queue: command.queue, takeId: command.take.id }
       : null,
+  endpoints: (port) => ({ rowKinds: [jobRows(port)] }),
   routes(port) {
     const queues = new QueueFacade(port)
     return [...queueRoutes(queues), ...jobRoutes(queues)]

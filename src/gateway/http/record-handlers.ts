@@ -85,11 +85,9 @@ export class RecordHandlers {
   }
 
   async #write(request: TopicRequest, outgoing: readonly OutgoingRecord[]) {
-    const { parameters, isAllowed, idempotency } = request
+    const { parameters, idempotency } = request
     const { topic } = parameters
-    // Evaluated only if the topic does not exist. Otherwise the audit log would record a false denial.
-    const canCreate = (): boolean =>
-      isAllowed('create', 'topic', topic) || isAllowed('create', 'cluster', CLUSTER_RESOURCE_NAME)
+    const canCreate = () => mayCreate(request, topic)
     if (idempotency !== undefined) return this.#writeOnce(request, idempotency.key, outgoing, canCreate)
     const outcomes = await this.records.write(topic, outgoing, canCreate)
     const failure = outcomes.find((outcome) => outcome.status === 'rejected')
@@ -99,6 +97,12 @@ export class RecordHandlers {
     return failure === undefined
       ? jsonResponse(200, { records: records.filter((record) => record !== null) })
       : kafkaErrorResponse(failure.reason, { records })
+  }
+
+  /** Creates a missing topic if a write by the same user would. */
+  async ensureTopic(topic: string, request: HttpRequest) {
+    await this.records.ensureTopic(topic, () => mayCreate(request, topic))
+    return jsonResponse(200, {})
   }
 
   async #writeOnce(
@@ -263,4 +267,9 @@ function limitsOf({ query, aborted, traffic }: TopicRequest<typeof RECORD_PAGE_Q
 
 function pageResponse({ records }: FetchedRecordPage, next: string) {
   return jsonResponse(200, { records: records.map((record) => recordToJson(record, false)), next })
+}
+
+/** Call it only if the topic does not exist. Otherwise the audit log would record a false denial. */
+function mayCreate({ isAllowed }: HttpRequest, topic: string): boolean {
+  return isAllowed('create', 'topic', topic) || isAllowed('create', 'cluster', CLUSTER_RESOURCE_NAME)
 }

@@ -5,6 +5,7 @@ import type { Steps } from '../../base/time-slice.ts'
 
 /** Validators by the JSON text of their schema. Routes share them, and so do the brokers of one process. */
 const validators = new Map<string, ValidateFunction>()
+const bySchema = new WeakMap<object, ValidateFunction>()
 
 /** Ajv's first use of each keyword is slow. These schemas spread that cost over short steps. */
 const WARM_UP_SCHEMAS = [
@@ -18,6 +19,24 @@ const WARM_UP_SCHEMAS = [
   { anyOf: [{ enum: ['a'] }, { type: 'array', maxItems: 1, items: { type: 'boolean' } }] },
 ]
 
+const ajv = new Ajv({
+  useDefaults: true,
+  addUsedSchema: false,
+  allowUnionTypes: true,
+  verbose: true,
+  meta: false,
+  validateSchema: false,
+  // This pass only removes unused variables from the generated validators, and slows down compilation.
+  code: { optimize: false },
+})
+
+/** Returns the validator of a schema, which is compiled on first use. */
+export function compileSchema(schema: object): ValidateFunction {
+  return getOrCreate(bySchema, schema, () =>
+    getOrCreate(validators, JSON.stringify(schema), () => ajv.compile(schema)),
+  )
+}
+
 interface ValidatorCompiler {
   /** Returns a validator for Fastify, which compiles its schema on first use unless `precompile` has. */
   readonly forFastify: FastifySchemaCompiler<object>
@@ -30,30 +49,17 @@ interface ValidatorCompiler {
  * first request to its route. openapi.test.ts checks that they are valid.
  */
 export function createValidatorCompiler(): ValidatorCompiler {
-  const ajv = new Ajv({
-    useDefaults: true,
-    addUsedSchema: false,
-    allowUnionTypes: true,
-    verbose: true,
-    meta: false,
-    validateSchema: false,
-    // This pass only removes unused variables from the generated validators, and slows down compilation.
-    code: { optimize: false },
-  })
-
-  const compile = (schema: object) =>
-    getOrCreate(validators, JSON.stringify(schema), () => ajv.compile(schema))
   return {
     forFastify({ schema }) {
       let validate: ValidateFunction | undefined
       return (value) => {
-        validate ??= compile(schema)
+        validate ??= compileSchema(schema)
         return validate(value) || { error: validate.errors! }
       }
     },
     *precompile(schemas) {
       for (const schema of [...WARM_UP_SCHEMAS, ...schemas]) {
-        const validate = compile(schema)
+        const validate = compileSchema(schema)
         yield
         // V8 compiles the generated function on its first call.
         validate(null)

@@ -23,6 +23,7 @@ import type { DigestFactory } from './input/source-digest.ts'
 import type { SourceTopics } from './input/source-topics.ts'
 import { type LinkCapability, type LinkHandler, NO_LINKS, type ServiceLinks } from './linked-resource.ts'
 import { MemoryBudget, type MemoryConfig, type MemorySplit, type ReplicaCounts } from './memory-budget.ts'
+import type { RelayCommand, RelayPort, RowKind } from './requests/relayed-rows.ts'
 import { type DefinitionRequest, type ServiceAccess, UNRESTRICTED_ACCESS } from './service-access.ts'
 import type { EffectRecord, MachineFactory, PartitionId, ServiceMachine } from './service-machine.ts'
 import type { ServiceWorker, WorkerContext } from './service-worker.ts'
@@ -146,6 +147,8 @@ interface ServiceEndpoints {
   readonly commands: readonly RespCommand[]
   readonly infoSources: readonly RespInfoSource[]
   readonly portals: readonly PortalApi[]
+  /** The kinds of outbox rows that the service applies. Its state machines then need `rows`. */
+  readonly rowKinds: readonly RowKind[]
 }
 
 /** A loaded service's endpoints, and its work for links. */
@@ -193,6 +196,11 @@ export class ServicePort<Command, Reply, Query = never> {
     const principal = request?.principal.name
     const result = this.#router?.submit(key, command, request?.idempotency, request?.fence, principal)
     return result ?? Promise.resolve({ rejected: 'loading' })
+  }
+
+  /** See `ServiceRouter.relay`. */
+  relay(partition: number, command: RelayCommand): ReturnType<RelayPort['relay']> {
+    return this.#router?.relay?.(partition, command) ?? Promise.resolve({ rejected: 'loading' })
   }
 
   /**
@@ -379,7 +387,12 @@ type PeerPort<Reply = unknown, Query = never> = Pick<
 type AttachedRouter<Command, Reply, Query> = Pick<
   ServiceRouter<Command, never, Reply, Query>,
   'environment' | 'isUnused' | 'isLeaderFor' | 'submit' | 'query'
-> & { readonly budget?: MemoryBudget; readonly partitionCount?: number; readonly forwardedCount?: number }
+> & {
+  readonly budget?: MemoryBudget
+  readonly partitionCount?: number
+  readonly forwardedCount?: number
+  readonly relay?: RelayPort['relay']
+}
 
 /** The dependencies that a broker provides when it starts a built-in service. */
 interface ServiceDependencies
@@ -495,6 +508,7 @@ function createService<Command, Event, Reply, Query>(
       commands = [],
       infoSources = [],
       portals = [],
+      rowKinds = [],
       links = null,
     } = code().endpoints?.(port) ?? {}
     const forwardedCount = () => port.forwardedCount
@@ -505,6 +519,7 @@ function createService<Command, Event, Reply, Query>(
       commands,
       infoSources,
       portals,
+      rowKinds,
       links,
     }
   }

@@ -22,7 +22,7 @@ export interface MemoryConfig {
 export interface MemorySplit {
   /** The percentage of a service's memory for responses stored under idempotency keys. */
   readonly responses: number
-  /** The percentage of a service's memory for the fencing tokens that requests have carried. */
+  /** The percentage of a service's memory for the fencing tokens that requests have carried, and for `RowReceipts`. */
   readonly fences: number
   /** The percentage of a service's memory for records that wait to be written to other topics. */
   readonly outbox: number

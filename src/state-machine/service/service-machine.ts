@@ -7,6 +7,7 @@ import type { CheckpointSizes } from '../rolling-checkpoint.ts'
 import type { Decision, DecisionContext, TimerChange } from '../state-machine.ts'
 import type { TimerQueue } from '../timers/timer-queue.ts'
 import type { PartitionMemory } from './memory-budget.ts'
+import type { RowError } from './requests/relayed-rows.ts'
 import type { Actor, ClientAccess, DefinitionStatus, DenialChecks, DenialOf } from './service-access.ts'
 import type { ScrapeTime, ServiceSample } from './status/service-metric.ts'
 
@@ -141,6 +142,8 @@ export interface ServiceContext extends DecisionContext, ValueReader {
   isOutboxFull(user: string | undefined): boolean
   /** Returns true if the outbox holds records for a target partition. */
   hasPendingEffects(target: PartitionId): boolean
+  /** Yields the records that the outbox holds. Absent if the state machine runs outside a broker. */
+  pendingRecords?(): Iterable<EffectRecord>
   /**
    * Returns the next offset to consume from an input partition, or null if nothing has been consumed from it.
    */
@@ -267,6 +270,8 @@ export interface ServiceMachine<Command, Event, Reply, Query = never> {
 
   /** Overrides how often checkpoints are written. */
   readonly checkpointSizes?: CheckpointSizes
+  /** Removes delivered records from the outbox at once, at the cost of a write. Default: every few seconds. */
+  readonly commitsDeliveriesAtOnce?: boolean
 
   readonly timers?: TimerCapability<Command, Event, Reply>
   readonly values?: ValueCapability
@@ -275,6 +280,20 @@ export interface ServiceMachine<Command, Event, Reply, Query = never> {
   readonly outbox?: OutboxCapability<Command, Event, Reply>
   readonly topics?: TopicCapability<Event>
   readonly status?: StatusCapability
+  readonly rows?: RowCapability<Command, Event, Reply>
+}
+
+/** Applies the rows of applications' outbox tables (ADR 117). */
+export interface RowCapability<Command, Event, Reply> {
+  /**
+   * Decides the complete change of one row, which is committed with the row's receipt. The decision must have no
+   * replies and no `next`. `change` comes from `RowKind.prepare`, and `user` is the relay's user.
+   */
+  applyRow(
+    change: never,
+    user: string,
+    context: ServiceContext,
+  ): ServiceDecision<Command, Event, Reply> | RowError
 }
 
 /**

@@ -50,7 +50,7 @@ const EVENT_KINDS = {
   ),
   runtime: all<InternalEvent['kind']>()(
     `effects reply retired-slots values token delivered target topic-deleted producer checkpoint limit
-      position`,
+      position receipts`,
   ),
   'share-state': all<ShareStateEvent['kind']>()(`group topic partition patch reopened deleted topic-deleted`),
   'rate-limiter': all<LimiterEvent['kind']>()(

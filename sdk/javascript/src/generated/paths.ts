@@ -4398,6 +4398,60 @@ export type DeletedRedisKey = {
   "name": string
 }
 
+/** A row of an outbox table. */
+export type OutboxRow = {
+  /** An ID that no other row of the outbox has had. */
+  "id": string
+  /** `job`, `counter`, `record` or `webhook`. */
+  "kind": string
+  /** The name of the queue, counter namespace or topic. */
+  "target": string
+  /** The JSON text of the job, increment, record or event. */
+  "body": string
+  /** Rows with the same key are applied in order. */
+  "ordering_key"?: string
+}
+
+/** The rows of one batch. */
+export type OutboxBatch = {
+  /** The ID of the cluster to which the outbox belongs. Another cluster rejects the request. */
+  "cluster_id"?: string
+  /** The rows, in order. */
+  "rows": (OutboxRow)[]
+}
+
+/** A row that was rejected. */
+export type FailedOutboxRow = {
+  /** An ID that no other row of the outbox has had. */
+  "id": string
+  /** The reason for the rejection. */
+  "error": string
+  /** Whether the same row can succeed in a later batch. */
+  "is_temporary": boolean
+}
+
+/** The results of the rows. A row that is in neither list was not tried. */
+export type OutboxBatchResult = {
+  /** The IDs of the applied rows. */
+  "applied": (string)[]
+  /** The rejected rows. */
+  "failed": (FailedOutboxRow)[]
+}
+
+/** The cluster to which the outbox belongs, if it has used one. */
+export type OutboxCluster = {
+  /** The ID of the cluster to which the outbox belongs. Another cluster rejects the request. */
+  "cluster_id"?: string
+}
+
+/** The final result of the batch. */
+export type ClosedOutboxBatch = {
+  /** The ID of this cluster. */
+  "cluster_id": string
+  /** The IDs of the applied rows. */
+  "applied": (string)[]
+}
+
 /** The paths of the HTTP API, with the request and response types of each operation. */
 export interface Paths {
   "/health/live": {
@@ -8600,6 +8654,48 @@ export interface Paths {
         default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
       }
     }
+  }
+  "/v1/outboxes/{outbox}/batches/{batch}": {
+    get?: never
+    put?: never
+    /** Apply a batch of outbox rows */
+    post: {
+      parameters: { query?: never; header?: never; path: {
+        /** The ID of the outbox table. ACLs treat it as a transactional ID. */
+        "outbox": string
+        /** The number of the batch. */
+        "batch": number
+      }; cookie?: never }
+      requestBody: { content: { "application/json": OutboxBatch } }
+      responses: {
+        200: { headers: { [name: string]: unknown }; content: { "application/json": OutboxBatchResult } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
+    delete?: never
+  }
+  "/v1/outboxes/{outbox}/batches/{batch}/close": {
+    get?: never
+    put?: never
+    /** Close a batch of outbox rows */
+    post: {
+      parameters: { query?: never; header?: never; path: {
+        /** The ID of the outbox table. ACLs treat it as a transactional ID. */
+        "outbox": string
+        /** The number of the batch. */
+        "batch": number
+      }; cookie?: never }
+      requestBody: { content: { "application/json": OutboxCluster } }
+      responses: {
+        200: { headers: { [name: string]: unknown }; content: { "application/json": ClosedOutboxBatch } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
+    delete?: never
   }
   "/openapi.json": {
     /** Get the OpenAPI document */

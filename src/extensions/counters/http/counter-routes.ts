@@ -3,12 +3,14 @@ import { parseLimitDurationMs } from '../../../base/rate/limit-definition.ts'
 import { bindRoutes, defineRoute, resourceAccess } from '../../../endpoint/define-route.ts'
 import { failWith } from '../../../endpoint/http-problem.ts'
 import { type HttpRequest, type HttpRoute, jsonResponse } from '../../../endpoint/http-route.ts'
-import { pageQuery } from '../../../endpoint/json-schemas.ts'
+import { pageQuery, type Validated } from '../../../endpoint/json-schemas.ts'
 import { eventStreamResponse, type ServerSentEvent } from '../../../endpoint/server-sent-events.ts'
 import type { Operation } from '../../../model/security/access-control.ts'
 import { isRejected, type Rejected } from '../../../state-machine/pending-requests.ts'
 import { trimPage } from '../../../state-machine/service/requests/acl-filtered-pagination.ts'
 import { defineListRoute } from '../../../state-machine/service/requests/crud-routes.ts'
+import type { RowKind } from '../../../state-machine/service/requests/relayed-rows.ts'
+import { counterMachineKey } from '../counter-name.ts'
 import type { CounterChangeError, CounterChangeResult } from '../state/counter-change-batch.ts'
 import type { CounterPort, CounterQuery, CounterValue } from '../state/counter-command.ts'
 import { CounterRouter } from './counter-router.ts'
@@ -21,6 +23,7 @@ import {
   GET_COUNTER_QUERY,
   INCREMENT_REQUEST_SCHEMA,
   INCREMENT_RESPONSE_SCHEMA,
+  INCREMENT_SCHEMA,
   NAMESPACE_PAGE_SCHEMA,
   NAMESPACE_PARAMETER,
   PREVIOUS_COUNTER_SCHEMA,
@@ -94,6 +97,21 @@ const addToCounters = defineRoute('POST', '/v1/counters/:namespace', {
     return error === undefined ? jsonResponse(200, result) : counterProblem('not-counted', error)
   },
 })
+
+/** Returns the kind of outbox row that increments a counter. */
+export function counterRows(port: RowKind['port']): RowKind {
+  return {
+    name: 'counter',
+    resourceType: 'counter',
+    targetSchema: NAMESPACE_PARAMETER.namespace,
+    bodySchema: INCREMENT_SCHEMA,
+    port,
+    prepare: (namespace, { name, by = 1 }: Validated<typeof INCREMENT_SCHEMA>) => ({
+      partition: port.partitionOf(counterMachineKey(namespace, name)),
+      change: [namespace, name, parseAmount(by)],
+    }),
+  }
+}
 
 function parseAmount(by: number | string): Int64 {
   if (typeof by === 'number') return by

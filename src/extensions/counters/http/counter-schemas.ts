@@ -55,7 +55,7 @@ const AMOUNT_SCHEMA = withRequirement(
   AMOUNT_REQUIREMENT,
 )
 
-const INCREMENT_SCHEMA = exactObject('Increment', {
+export const INCREMENT_SCHEMA = exactObject('Increment', {
   description: 'An increment of one counter. The counter is created if it does not exist.',
   properties: {
     name: COUNTER_NAME_SCHEMA,

@@ -1,13 +1,16 @@
 import { addTo, chunksOf } from '../../../base/collections.ts'
+import type { Int64 } from '../../../base/int64.ts'
 import { type MemoryPool, NO_USER } from '../../../base/memory-pool.ts'
 import { idFloorForTerm } from '../../../raft/model/unsafe-recovery-term-gap.ts'
 import type { SourceTopic } from '../../../state-machine/service/input/source-topics.ts'
 import { unlimitedMemory } from '../../../state-machine/service/memory-budget.ts'
+import type { RowError } from '../../../state-machine/service/requests/relayed-rows.ts'
 import type { DefinitionStatus, DenialChecks } from '../../../state-machine/service/service-access.ts'
 import {
   type InputCapability,
   type InputDecision,
   NO_CHANGE,
+  type RowCapability,
   replyWith,
   type ServiceContext,
   type ServiceDecision,
@@ -76,6 +79,7 @@ export class CounterMachine
   readonly timers: TimerCapability<CounterCommand, CounterEvent, CounterReply> = this
   readonly input: InputCapability<CounterEvent> = this
   readonly status: StatusCapability = this
+  readonly rows: RowCapability<CounterCommand, CounterEvent, CounterReply> = this
   readonly #namespaces = new StateMap<string, NamespaceState>()
   readonly #memory: MemoryPool
   readonly #timeline: number
@@ -194,6 +198,22 @@ export class CounterMachine
     this.#skippedRecords += skipped
     addTo(this.#incrementCounts, namespace, added)
     return { events: [...batch.events(context.wallMs), ...this.#reservations.release()] }
+  }
+
+  applyRow(
+    [namespace, name, by]: [string, string, Int64],
+    user: string,
+    context: ServiceContext,
+  ): Decision | RowError {
+    const batch = this.#createBatch(context, true)
+    this.#reservations.user = user
+    const result = batch.stage(namespace, { kind: 'add', name, by }, context.wallMs)
+    const events = [...batch.events(context.wallMs), ...this.#reservations.release()]
+    if ('detail' in result) return { error: result.detail, isTemporary: true }
+    if ('error' in result)
+      return { error: 'the counter would overflow a signed 64-bit integer', isTemporary: false }
+    addTo(this.#incrementCounts, namespace, 1)
+    return { events }
   }
 
   timerName(id: number): string | undefined {

@@ -3,7 +3,8 @@ import type { RawJson } from '../../../base/json-syntax.ts'
 import { bindRoutes, defineRoute, resourceAccess } from '../../../endpoint/define-route.ts'
 import { failWith, recheckAccess } from '../../../endpoint/http-problem.ts'
 import { type HttpRoute, jsonResponse } from '../../../endpoint/http-route.ts'
-import type { Validated } from '../../../endpoint/json-schemas.ts'
+import { definitionName, type Validated } from '../../../endpoint/json-schemas.ts'
+import type { RowKind } from '../../../state-machine/service/requests/relayed-rows.ts'
 import { VALUE_DEPTH_MAX } from '../queue-settings.ts'
 import type { JobAction, JobReport, NewJob } from '../state/job-commands.ts'
 import { truncateError } from '../state/leases/attempts.ts'
@@ -86,6 +87,21 @@ async function enqueue(queues: QueueFacade, request: QueueRequest, jobs: readonl
   const results = ids.map((id) => ({ id, duplicate: false }))
   for (const index of duplicates) results[index]!.duplicate = true
   return results
+}
+
+/** Returns the kind of outbox row that enqueues a job. */
+export function jobRows(port: RowKind['port']): RowKind {
+  return {
+    name: 'job',
+    resourceType: 'queue',
+    targetSchema: definitionName('queue'),
+    bodySchema: NEW_JOB_SCHEMA,
+    port,
+    prepare: (queue, body) => ({
+      partition: port.partitionOf(queue),
+      change: { queue, job: toNewJob(body, 'the job') },
+    }),
+  }
 }
 
 /** Converts a job of a request, or ends the request if the payload exceeds a limit. */

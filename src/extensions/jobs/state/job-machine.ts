@@ -1,6 +1,7 @@
 import { RUN_MESSAGES_TOPIC } from '../../../model/formats/runs-topic.ts'
 import { unlimitedMemory } from '../../../state-machine/service/memory-budget.ts'
 import { routeOrCreateTopic } from '../../../state-machine/service/outbox/placeholder-routes.ts'
+import type { RowError } from '../../../state-machine/service/requests/relayed-rows.ts'
 import {
   type DefinitionStatus,
   type DenialChecks,
@@ -12,6 +13,7 @@ import {
   type InputDecision,
   NO_CHANGE,
   type OutboxCapability,
+  type RowCapability,
   replyWith,
   type ServiceContext,
   type ServiceMachine,
@@ -21,14 +23,17 @@ import {
   type ValueCapability,
 } from '../../../state-machine/service/service-machine.ts'
 import type { ScrapeTime, ServiceSample } from '../../../state-machine/service/status/service-metric.ts'
+import { END_OF_ITERATION } from '../../../state-machine/state-machine.ts'
 import { NamedTimers } from '../../../state-machine/timers/named-timers.ts'
 import type { TimerQueue } from '../../../state-machine/timers/timer-queue.ts'
 import type { RunRequest } from '../run-messages.ts'
-import type { DispatchCommand, JobCommand, JobQuery, JobReply, QueueLookup } from './job-commands.ts'
+import type { DispatchCommand, JobCommand, JobQuery, JobReply, NewJob, QueueLookup } from './job-commands.ts'
 import { queueDenialReason, queueOfDeadLetter } from './job-dead-letters.ts'
 import { chainSteps, type JobDecision, type Steps } from './job-decision.ts'
+import { enqueueJobs } from './job-enqueue.ts'
 import { JobLeases } from './job-leases.ts'
 import { JobQueues } from './job-queues.ts'
+import { queueNotFound } from './job-rejections.ts'
 import { LeaseIndex } from './leases/lease-index.ts'
 import { WaitingWorkers } from './leases/waiting-workers.ts'
 import { WorkDispatcher } from './leases/work-dispatcher.ts'
@@ -46,6 +51,7 @@ export class JobMachine implements ServiceMachine<Command, QueueEvent, JobReply,
   readonly input: InputCapability<QueueEvent, Command> = this
   readonly outbox: OutboxCapability<Command, QueueEvent, JobReply> = this
   readonly status: StatusCapability = this
+  readonly rows: RowCapability<Command, QueueEvent, JobReply> = this
   readonly #store: QueueStore
   readonly #wallTimers: NamedTimers
   readonly #maintenance: QueueMaintenance
@@ -118,6 +124,26 @@ export class JobMachine implements ServiceMachine<Command, QueueEvent, JobReply,
 
   consumeDigest(digest: unknown, context: ServiceContext): InputDecision<QueueEvent, Command> {
     return chainSteps(receiveRunRequests(this.#store, digest as readonly RunRequest[], context))
+  }
+
+  applyRow(
+    { queue: name, job }: { queue: string; job: NewJob },
+    _user: string,
+    context: ServiceContext,
+  ): JobDecision | RowError {
+    const queue = this.#store.get(name)
+    const decision = queue
+      ? enqueueJobs(this.#store, queue, [job], -1, context)
+      : replyWith(-1, queueNotFound(name))
+    const { reply } = decision.replies![0]!
+    if (reply.kind === 'job-rejected')
+      return { error: reply.detail, isTemporary: reply.reason !== 'invalid-dependency' }
+    const offer = {
+      key: `offer ${name}`,
+      delayMs: END_OF_ITERATION,
+      command: { kind: 'offer', queue: name },
+    } as const
+    return { ...decision, replies: [], timers: [...(decision.timers ?? []), offer] }
   }
 
   /** A full queue rejects the scheduler's jobs, so it never blocks the messages for other queues. */

@@ -5,6 +5,7 @@ import { EMPTY_DECISION, END_OF_ITERATION, type TimerChange } from '../../state-
 import type { SourceLimit, SourcePosition, SourceSlice } from '../input/inbox.ts'
 import type { FenceRejection, ResolvedFence } from '../requests/fencing-token-store.ts'
 import type { IdempotencyRejection } from '../requests/idempotency-store.ts'
+import type { BatchRejection, RelayCommand, RowResults } from '../requests/relayed-rows.ts'
 import type { FoundRecord, PartitionId, ValueWrite } from '../service-machine.ts'
 import type { AdapterEvent, InternalEvent } from './adapter-event.ts'
 
@@ -27,6 +28,7 @@ export type AdapterCommand<Command> =
       /** Receives the reply synchronously, before it is committed. Such a command cannot be forwarded. */
       readonly onDecided?: (reply: unknown) => void
     }
+  | RelayCommand
   | { readonly kind: 'consume'; readonly slice: SourceSlice }
   /**
    * Wall-clock timers have fired. `records` maps a timer ID to its record, or to null if the record was
@@ -115,6 +117,8 @@ export type AdapterReply =
   | RetentionReply
   | IdempotencyRejection
   | FenceRejection
+  | RowResults
+  | BatchRejection
 
 export type AdapterQuery<Query> =
   | { readonly kind: 'query'; readonly query: Query; readonly principal?: string }

@@ -4,6 +4,7 @@ import type { IdempotencyKey } from '../../../endpoint/idempotency-key.ts'
 import type { Fence } from '../../../model/broker/fencing-token.ts'
 import type { DecodedRecord, RecordHeader } from '../../../protocol/records.ts'
 import type { EventCodec } from '../../state-machine.ts'
+import type { RelayBatch } from '../requests/relayed-rows.ts'
 import type { EffectRecord, PartitionId } from '../service-machine.ts'
 import type { ValueBlock } from '../values/value-block.ts'
 
@@ -69,6 +70,18 @@ export interface FencingTokenEvent extends Fence {
   readonly evictedLock: string | null
 }
 
+/** Adds receipts to the latest batch of an application's outbox table, or starts a later batch. See `RowReceipts`. */
+export interface ReceiptsEvent extends RelayBatch {
+  readonly kind: 'receipts'
+  /** The user that is charged for the memory. */
+  readonly user: string
+  readonly isClosed: boolean
+  /** The IDs of applied rows, separated by spaces. */
+  readonly rowIds: string
+  /** An outbox without receipts whose entry is removed to free memory. */
+  readonly evicted: string | null
+}
+
 /**
  * The bookkeeping events that `ServiceAdapter` writes to a service's log, in addition to the service's own
  * events.
@@ -79,6 +92,7 @@ export type InternalEvent =
   | RetiredSlotsEvent
   | ValueBlock
   | FencingTokenEvent
+  | ReceiptsEvent
   /**
    * An event recording that the target partition has committed all outbox records up to and including
    * `sequence`.
@@ -184,6 +198,8 @@ function encodeFields(event: InternalEvent): unknown[] {
       return [7, event.lock, event.token, event.evictedLock, event.user]
     case 'values':
       return [VALUE_BLOCK_TYPE, event.keys, event.ends, event.bytes]
+    case 'receipts':
+      return [40, event.user, event.outbox, event.batch, event.isClosed, event.rowIds, event.evicted]
     case 'checkpoint':
       return [20, event.startOffset]
     case 'limit':
@@ -238,6 +254,10 @@ function decodeFields(fields: unknown[]): InternalEvent | null {
       const [, keys, ends, bytes] = fields as [number, number[], number[], Buffer]
       return { kind: 'values', keys, ends, bytes }
     }
+    case 40: {
+      const [user, outbox, batch, isClosed, rowIds, evicted] = fields.slice(1) as EncodedReceipts
+      return { kind: 'receipts', user, outbox, batch, isClosed, rowIds, evicted }
+    }
     case 20:
       return { kind: 'checkpoint', startOffset: numberAt(1) }
     default:
@@ -245,6 +265,7 @@ function decodeFields(fields: unknown[]): InternalEvent | null {
   }
 }
 
+type EncodedReceipts = [string, string, number, boolean, string, string | null]
 type EncodedTarget = [number, number, number, number]
 type EncodedRecord = [Buffer | null, Buffer | null, [string, Buffer | null][]?]
 

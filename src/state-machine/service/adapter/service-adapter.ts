@@ -12,6 +12,7 @@ import { OutboxQuotas } from '../outbox/outbox-quotas.ts'
 import { returnUndeliverable } from '../outbox/undeliverable-records.ts'
 import { FencingTokenStore } from '../requests/fencing-token-store.ts'
 import { IdempotencyStore } from '../requests/idempotency-store.ts'
+import { RowReceipts } from '../requests/row-receipts.ts'
 import { type Actor, type ServiceAccess, UNRESTRICTED_ACCESS } from '../service-access.ts'
 import {
   type EffectRouter,
@@ -82,6 +83,7 @@ export class ServiceAdapter<Command, Event, Reply, Query = never>
   readonly poisonPills: PoisonPills
   readonly #idempotency: IdempotencyStore<Reply>
   readonly #fencingTokens: FencingTokenStore
+  readonly #rowReceipts: RowReceipts
   readonly #values: ValueStore | null
   readonly #sizes: ServiceSizes
 
@@ -104,6 +106,7 @@ export class ServiceAdapter<Command, Event, Reply, Query = never>
     this.quotas = new OutboxQuotas(this.outbox, memory.outbox)
     this.#idempotency = new IdempotencyStore(memory.responses)
     this.#fencingTokens = new FencingTokenStore(memory.fences)
+    this.#rowReceipts = new RowReceipts(memory.fences)
     const { inbox, outbox, quotas } = this
     const { storesReply } = this.#idempotency
     this.contextFactory = new ServiceContextFactory({
@@ -131,7 +134,7 @@ export class ServiceAdapter<Command, Event, Reply, Query = never>
   }
 
   userOf(request: AdapterCommand<Command> | AdapterQuery<Query>): string | undefined {
-    return request.kind === 'command' || request.kind === 'query' ? request.principal : undefined
+    return 'principal' in request ? request.principal : undefined
   }
 
   /** A fenced cluster serves a service's queries. In a failback, it also lets an operator stop a definition. */
@@ -146,7 +149,8 @@ export class ServiceAdapter<Command, Event, Reply, Query = never>
       if (digest !== undefined && this.machine.input!.isFull(digest, this.contextFactory.userOf(source)))
         return true
     }
-    const canAddEffects = kind === 'command' || kind === 'consume' || kind === 'due' || kind === 'timer'
+    const canAddEffects =
+      kind === 'command' || kind === 'relay' || kind === 'consume' || kind === 'due' || kind === 'timer'
     return canAddEffects && this.outbox.byteLength > this.#sizes.outboxBytesMax
   }
 
@@ -163,6 +167,8 @@ export class ServiceAdapter<Command, Event, Reply, Query = never>
       command.onDecided?.(outcome.replies.find((entry) => entry.requestId === requestId)?.reply)
       return outcome
     }
+    if (command.kind === 'relay')
+      return this.#rowReceipts.decide(command, requestId, this.machine.rows!, this.decisions, context)
     if (command.kind === 'consume') return consumeSlice(this, command.slice, requestId, context)
     if (command.kind === 'source-start')
       return decideSourceStart(this, command, requestId, this.contextFactory.create(context))
@@ -215,7 +221,7 @@ export class ServiceAdapter<Command, Event, Reply, Query = never>
   }
 
   #decideInternal(
-    command: Exclude<AdapterCommand<Command>, { kind: 'command' | 'consume' | 'source-start' }>,
+    command: Exclude<AdapterCommand<Command>, { kind: 'command' | 'relay' | 'consume' | 'source-start' }>,
     context: DecisionContext,
   ): AdapterDecision<Command, Event, Reply> {
     switch (command.kind) {
@@ -247,7 +253,8 @@ export class ServiceAdapter<Command, Event, Reply, Query = never>
         this.quotas.onAcknowledged(target)
         this.progress.onAcknowledged(target, sequence)
         const isLarge = this.outbox.byteLength > this.#sizes.outboxBytesMax * EAGER_COMMIT_SHARE
-        return this.quotas.isBusy || isLarge ? this.progress.commit() : this.progress.scheduleCommit()
+        const isUrgent = this.quotas.isBusy || isLarge || this.machine.commitsDeliveriesAtOnce
+        return isUrgent ? this.progress.commit() : this.progress.scheduleCommit()
       }
       case 'producer-state-lost': {
         const restart = this.outbox.epochBumpEvent(command.target, command.sequence)
@@ -290,6 +297,7 @@ export class ServiceAdapter<Command, Event, Reply, Query = never>
       this.inbox.apply(internal)
       this.#idempotency.apply(internal)
       this.#fencingTokens.apply(internal)
+      this.#rowReceipts.apply(internal)
       this.logStart.apply(internal)
     }
   }
@@ -341,6 +349,7 @@ export class ServiceAdapter<Command, Event, Reply, Query = never>
     for (const internal of this.inbox.checkpoint()) yield { internal, event: null }
     for (const internal of this.#idempotency.checkpoint()) yield { internal, event: null }
     for (const internal of this.#fencingTokens.checkpoint()) yield { internal, event: null }
+    for (const internal of this.#rowReceipts.checkpoint()) yield { internal, event: null }
     const events = this.machine.checkpoint()
     for (let next = events.next(); next.done !== true; next = events.next())
       yield next.value === null ? null : { internal: null, event: next.value }

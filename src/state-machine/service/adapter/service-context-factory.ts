@@ -89,6 +89,7 @@ export class ServiceContextFactory {
         quotas.isBlocked(target, monotonicMs),
       isOutboxFull: this.#isOutboxFull,
       hasPendingEffects: this.#hasPendingEffects,
+      pendingRecords: this.#pendingRecords,
       positionOf: this.#positionOf,
       routeOf: (topic, record, actor, origin) => {
         if (!access.mayWrite(actor, topic)) return 'denied'
@@ -112,6 +113,8 @@ export class ServiceContextFactory {
   readonly #isOutboxFull = (user: string | undefined) => this.#options.quotas.isUserFull(user)
 
   readonly #hasPendingEffects = (target: PartitionId) => this.#options.outbox.bytesOf(target) > 0
+
+  readonly #pendingRecords = () => this.#options.outbox.records()
 
   readonly #sourceOwner = (topicId: Uuid) => this.#options.access.sourceOwner(topicId)
 

@@ -24,6 +24,7 @@ import {
   tokenNeverIssuedProblem,
 } from '../requests/fencing-token-store.ts'
 import { idempotencyProblem, isIdempotencyRejection } from '../requests/idempotency-store.ts'
+import type { RelayCommand, RelayPort } from '../requests/relayed-rows.ts'
 import type { ServiceMetric } from '../status/service-metric.ts'
 import { ServiceStatus } from '../status/service-status.ts'
 import {
@@ -154,6 +155,15 @@ export class ServiceRouter<Command, Event, Reply, Query = never> {
     if (isIdempotencyRejection(reply)) throw new ProblemError(idempotencyProblem(reply))
     if (fence !== undefined && isFenceRejection(reply)) throw new ProblemError(fenceProblem(reply))
     return reply as Reply | Rejected
+  }
+
+  /** Applies rows of an application's outbox table in a partition, or closes their batch. */
+  async relay(partition: number, command: RelayCommand): ReturnType<RelayPort['relay']> {
+    if (this.#options.topic.partitionCount() === null)
+      await this.partitions.ensureTopic(FIRST_LEADER_TIMEOUT_MS)
+    if (this.#leaderlessPartitionOf(partition) !== null) await this.#waitForLeader(partition)
+    const reply = this.partitions.submit(partition, command, null, queueOf(partition, command.principal))
+    return reply as ReturnType<RelayPort['relay']>
   }
 
   /**

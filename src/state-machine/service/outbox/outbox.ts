@@ -179,9 +179,13 @@ export class Outbox {
 
   /** Returns whether a record that the outbox still stores satisfies `predicate`. */
   some(predicate: (record: EffectRecord) => boolean): boolean {
-    return [...this.#targets.entries()].some(([, { pending }]) =>
-      pending.some(({ records }) => records.some(predicate)),
-    )
+    for (const record of this.records()) if (predicate(record)) return true
+    return false
+  }
+
+  /** Yields the records that the outbox still stores. */
+  *records(): Iterable<EffectRecord> {
+    for (const [, { pending }] of this.#targets.entries()) for (const { records } of pending) yield* records
   }
 
   /** Yields the target partitions that have undelivered records. */

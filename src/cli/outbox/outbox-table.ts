@@ -1,0 +1,189 @@
+import pg from 'pg'
+import type { FailedOutboxRow, OutboxRow } from '../../../sdk/javascript/src/generated/paths.ts'
+import { messageOf } from '../../base/errors.ts'
+import { BATCH_ROWS_MAX, ROW_BODY_BYTES_MAX } from '../../model/formats/outbox-rows.ts'
+import { CliError } from '../common/cli-error.ts'
+
+/** The batch that a relay may have sent, and whose applied rows are still in the table. */
+export interface OutboxPosition {
+  readonly outbox: string
+  readonly batch: number
+  /** Null until the first batch is closed. */
+  readonly clusterId: string | null
+}
+
+/** The rows in the table. `waiting` includes those behind a rejected row with the same ordering key. */
+export interface OutboxBacklog {
+  readonly waiting: number
+  readonly retrying: number
+  readonly invalid: number
+  readonly oldestAgeSeconds: number
+}
+
+/** PostgreSQL ends the session of a frozen or unreachable relay after this time, which frees the lock. */
+export const SESSION_TIMEOUT_MS = 15_000
+const STATEMENT_TIMEOUT_MS = 30_000
+const RETRY_SECONDS_MAX = 30
+const ERROR_LENGTH_MAX = 1_000
+/** The first half of the advisory lock's key: "mill" in ASCII. */
+const LOCK_CLASS = 0x6d696c6c
+const UNDEFINED_TABLE = '42P01'
+
+/*
+ * A lost or filtered deletion would repeat a row, so commits are synchronous and row security is an error. The table's
+ * statistics are always out of date, so the planner must not choose a scan by them.
+ */
+const SESSION_SETTINGS = `
+  SELECT set_config('synchronous_commit', 'on', false) WHERE current_setting('synchronous_commit') = 'off';
+  SET row_security = off;
+  SET default_transaction_isolation = 'read committed';
+  SET enable_seqscan = off; SET enable_bitmapscan = off; SET jit = off;
+  SET statement_timeout = ${STATEMENT_TIMEOUT_MS};
+  SET idle_session_timeout = ${SESSION_TIMEOUT_MS}`
+
+/** The query has no cursor, so it also finds a row whose transaction commits late. */
+const READ_ROWS = `
+  SELECT id || '.' || nonce AS id, kind, target, ordering_key,
+    CASE WHEN body_bytes <= ${ROW_BODY_BYTES_MAX} THEN body::text END AS body
+  FROM (
+    SELECT *, sum(body_bytes) OVER (ORDER BY id) - body_bytes AS bytes_before
+    FROM (
+      SELECT * FROM millrace_outbox ready
+      WHERE retry_at IS NULL AND (ordering_key IS NULL OR NOT EXISTS (
+        SELECT FROM millrace_outbox
+        WHERE retry_at IS NOT NULL AND ordering_key = ready.ordering_key AND id < ready.id))
+      ORDER BY id LIMIT $1
+    ) oldest
+  ) sized
+  WHERE bytes_before < ${ROW_BODY_BYTES_MAX} ORDER BY sized.id`
+
+const FINISH_BATCH = `
+  WITH advanced AS (
+    UPDATE millrace_outbox_state SET batch = batch + 1, cluster_id = $3 WHERE id = $1 AND batch = $2 RETURNING batch
+  ), deleted AS (
+    DELETE FROM millrace_outbox
+    WHERE id = ANY($4::bigint[]) AND id || '.' || nonce = ANY($5::text[]) AND EXISTS (SELECT FROM advanced)
+  ), marked AS (
+    UPDATE millrace_outbox stored
+    SET error = failed.error, attempts = least(attempts, 1e9::integer) + 1, retry_at = CASE WHEN is_temporary
+      THEN now() + least(2 ^ greatest(0, least(attempts, 10)), ${RETRY_SECONDS_MAX}) * interval '1 s' ELSE 'infinity' END
+    FROM unnest($6::bigint[], $7::text[], $8::boolean[]) AS failed (id, error, is_temporary)
+    WHERE stored.id = ANY($6::bigint[]) AND stored.id = failed.id AND EXISTS (SELECT FROM advanced)
+  ) SELECT FROM advanced`
+
+/** A retry that is further away than the longest delay was set by a wrong clock. */
+const RELEASE_RETRIES = `
+  UPDATE millrace_outbox SET retry_at = NULL WHERE id = ANY(ARRAY(
+    (SELECT id FROM millrace_outbox WHERE retry_at <= now() ORDER BY retry_at LIMIT ${BATCH_ROWS_MAX})
+    UNION ALL
+    SELECT id FROM millrace_outbox WHERE retry_at > now() + interval '${RETRY_SECONDS_MAX} s' AND retry_at < 'infinity'
+    LIMIT ${BATCH_ROWS_MAX}))`
+
+const READ_BACKLOG = `
+  SELECT count(*) FILTER (WHERE retry_at IS NULL)::float AS waiting,
+    count(*) FILTER (WHERE retry_at < 'infinity')::float AS retrying,
+    count(*) FILTER (WHERE retry_at = 'infinity')::float AS invalid,
+    greatest(0, date_part('epoch', now()) - date_part('epoch', min(created_at))) AS "oldestAgeSeconds"
+  FROM millrace_outbox`
+
+/** One PostgreSQL session on the outbox. Every method rejects with a CliError, after which you must close it. */
+export class OutboxTable {
+  readonly #client: pg.Client
+
+  constructor(url: string) {
+    this.#client = new pg.Client({
+      connectionString: url,
+      fallback_application_name: 'millrace outbox relay',
+      connectionTimeoutMillis: SESSION_TIMEOUT_MS,
+      query_timeout: STATEMENT_TIMEOUT_MS + 5_000,
+    })
+    // The next query reports the failure.
+    this.#client.on('error', () => {})
+  }
+
+  async connect(): Promise<void> {
+    await this.#client.connect().catch(this.#fail)
+    await this.#query(SESSION_SETTINGS)
+  }
+
+  /** Ends the session without waiting for PostgreSQL, which may be unreachable. */
+  close(): void {
+    this.#client.end().catch(() => {})
+    this.#client.connection.stream.destroy()
+  }
+
+  /** Tries to become the active relay for the rest of the session. */
+  async tryLock(): Promise<boolean> {
+    const sql = `SELECT WHERE pg_try_advisory_lock(${LOCK_CLASS}, 'millrace_outbox'::regclass::integer)`
+    return (await this.#query(sql)).rowCount === 1
+  }
+
+  /** Calls `onChange` when a transaction has inserted rows, and when the session ends. */
+  async listen(onChange: () => void): Promise<void> {
+    this.#client.on('notification', onChange).on('error', onChange)
+    await this.#query('LISTEN millrace_outbox')
+  }
+
+  async position(): Promise<OutboxPosition> {
+    await this.#query('INSERT INTO millrace_outbox_state DEFAULT VALUES ON CONFLICT DO NOTHING')
+    const sql = 'SELECT id AS outbox, batch::float, cluster_id AS "clusterId" FROM millrace_outbox_state'
+    return (await this.#query(sql)).rows[0]
+  }
+
+  /** Returns the oldest rows that no rejected row holds back. `body` is null if it is too large. */
+  async readRows(countMax: number): Promise<(Omit<OutboxRow, 'body'> & { body: string | null })[]> {
+    const { rows } = await this.#query(READ_ROWS, [countMax])
+    for (const row of rows) row.ordering_key ??= undefined
+    return rows
+  }
+
+  /** Atomically deletes a batch's applied rows, marks its failed rows, and claims the next batch number. */
+  async finishBatch(
+    { outbox, batch, clusterId }: OutboxPosition,
+    applied: readonly string[],
+    failed: readonly FailedOutboxRow[],
+  ): Promise<OutboxPosition> {
+    const { rowCount } = await this.#query(FINISH_BATCH, [
+      outbox,
+      batch,
+      clusterId,
+      applied.map(primaryKeyOf),
+      applied,
+      failed.map(({ id }) => primaryKeyOf(id)),
+      failed.map(({ error }) => printable(error)),
+      failed.map((row) => row.is_temporary),
+    ])
+    if (rowCount !== 1) throw new CliError('another relay or an operator has changed millrace_outbox_state')
+    return { outbox, batch: batch + 1, clusterId }
+  }
+
+  /** Makes up to one batch of rows ready whose retry is due. Returns whether there were any. */
+  async releaseRetries(): Promise<boolean> {
+    return (await this.#query(RELEASE_RETRIES)).rowCount !== 0
+  }
+
+  async backlog(): Promise<OutboxBacklog> {
+    return (await this.#query(READ_BACKLOG)).rows[0]
+  }
+
+  #query(sql: string, values?: unknown[]): Promise<pg.QueryResult> {
+    return this.#client.query(sql, values).catch(this.#fail)
+  }
+
+  readonly #fail = (error: { code?: string }): never => {
+    const { host, port, database } = this.#client
+    const hint =
+      error.code === UNDEFINED_TABLE ? ": create the tables with 'millrace outbox schema | psql'" : ''
+    throw new CliError(`PostgreSQL at ${host}:${port}/${database}: ${messageOf(error) || error.code}${hint}`)
+  }
+}
+
+/** Returns the `id` column of a row from its ID in a batch. */
+export function primaryKeyOf(rowId: string): string {
+  return rowId.split('.', 1)[0]!
+}
+
+/** An error can quote its row. The result is safe for a log, and for a `text` column in any encoding. */
+export function printable(error: string): string {
+  return error.slice(0, ERROR_LENGTH_MAX).replace(/[^\x20-\x7e]/g, '?')
+}

@@ -1,0 +1,53 @@
+import type { RelayedRecord } from '../../model/formats/outbox-rows.ts'
+import { defineService } from '../../state-machine/service/define-service.ts'
+import { messagePackCodec } from '../../state-machine/service/message-pack-codec.ts'
+import type { RowError } from '../../state-machine/service/requests/relayed-rows.ts'
+import {
+  NO_CHANGE,
+  type ServiceContext,
+  type ServiceDecision,
+} from '../../state-machine/service/service-machine.ts'
+import { relayManifest } from './manifest.ts'
+
+const ROUTE_ERRORS = {
+  'no-topic': 'it does not exist',
+  'needs-key': 'it is compacted, and the record has no key',
+  denied: "the relay's user may not write to it",
+}
+
+/**
+ * Commits a row's record together with its receipt, and then writes the record to its topic exactly once. The state
+ * machine has no state of its own. Its only query returns the `ORDERING_HEADER` values of the unwritten records.
+ */
+export const relayService = defineService<never, never, readonly string[], null>({
+  ...relayManifest,
+  codec: messagePackCodec(),
+  createMachine: () => ({
+    rows: { applyRow: writeRecord },
+    commitsDeliveriesAtOnce: true,
+    query(_query: null, context: ServiceContext) {
+      const values = new Set<string>()
+      for (const { headers } of context.pendingRecords!()) values.add(String(headers!.at(-1)!.value))
+      return [...values]
+    },
+    decide: () => NO_CHANGE,
+    apply() {},
+    *checkpoint() {},
+  }),
+})
+
+function writeRecord(
+  { topic, owner, key, value, headers }: RelayedRecord,
+  _user: string,
+  context: ServiceContext,
+): ServiceDecision<never, never, never> | RowError {
+  const order = headers.at(-1)!.value!
+  // Records keep their order only within a partition.
+  const target = context.routeOf(topic, { key: key ?? (order.length > 0 ? order : null), value }, owner)
+  const user = owner?.name
+  if (typeof target === 'object' && !context.isBlocked(target, user))
+    return { events: [], effects: [{ target, user, records: [{ key, value, headers }] }] }
+  const reason =
+    typeof target === 'object' ? 'earlier records are still waiting for it' : ROUTE_ERRORS[target]
+  return { error: `cannot write to topic ${topic}: ${reason}`, isTemporary: true }
+}

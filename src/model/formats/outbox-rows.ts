@@ -1,0 +1,24 @@
+import type { RecordHeader } from '../../protocol/records.ts'
+import type { Owner } from '../security/owner.ts'
+
+/** The most rows in one batch of an outbox table. */
+export const BATCH_ROWS_MAX = 1_000
+
+/** The largest body of a row. Even if every character is escaped, the row fits into a request of 1 MiB. */
+export const ROW_BODY_BYTES_MAX = 400 * 1024
+
+/**
+ * The last header of a record from an outbox table. Its value is a hash of the row's ordering key, or empty. It also
+ * keeps a row from forging the trailer of a dead letter (ADR 71).
+ */
+export const ORDERING_HEADER = 'outbox-order'
+
+/** The change that the relay service applies for a record or a webhook event. */
+export interface RelayedRecord {
+  readonly topic: string
+  readonly owner: Owner | undefined
+  readonly key: Buffer | null
+  readonly value: Buffer | null
+  /** The last one is `ORDERING_HEADER`. */
+  readonly headers: readonly RecordHeader[]
+}

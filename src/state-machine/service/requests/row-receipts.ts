@@ -1,0 +1,134 @@
+import { sumBy } from '../../../base/collections.ts'
+import type { MemoryPool } from '../../../base/memory-pool.ts'
+import { BATCH_ROWS_MAX } from '../../../model/formats/outbox-rows.ts'
+import { type DecisionContext, EMPTY_DECISION } from '../../state-machine.ts'
+import { StateMap } from '../../state-map.ts'
+import { type AdapterDecision, internalDecision } from '../adapter/adapter-command.ts'
+import type { InternalEvent, ReceiptsEvent } from '../adapter/adapter-event.ts'
+import type { DecisionBuilder } from '../adapter/decision-builder.ts'
+import type { RowCapability, ServiceContext } from '../service-machine.ts'
+import type { BatchRejection, RelayBatch, RelayCommand, RelayedRow, RowResults } from './relayed-rows.ts'
+
+/** The memory of an entry, without its strings. */
+const ENTRY_BYTES = 200
+/** Fencing tokens share the pool and can fill it, so receipts may exceed a user's share by this much. */
+const SLACK_BYTES = 128 * 1024
+/** Beyond this number, a user's new outbox replaces the one that has been idle the longest. */
+const OUTBOXES_PER_USER = 200
+
+/**
+ * Stores the number of each outbox table's latest batch, and the IDs of its rows that this partition has applied
+ * (ADR 117). A receipt is committed with its row's change. Only a later batch removes it, and a relay starts one only
+ * after it has deleted the applied rows. Neither time nor a shortage of memory removes a receipt.
+ */
+export class RowReceipts {
+  /** By outbox, in the order in which the latest batches started. */
+  readonly #latest = new StateMap<string, ReceiptsEvent>()
+  readonly #memory: MemoryPool
+
+  constructor(memory: MemoryPool) {
+    this.#memory = memory
+  }
+
+  /** Applies a command's rows or closes its batch. It always writes an event, so a deposed leader cannot reply. */
+  decide<Command, Event, Reply>(
+    command: RelayCommand,
+    requestId: number,
+    service: RowCapability<Command, Event, Reply>,
+    decisions: DecisionBuilder<Command, Event, Reply>,
+    context: DecisionContext,
+  ): AdapterDecision<Command, Event, Reply> {
+    const { rows, principal } = command
+    const rejection = this.#rejection(command)
+    if (rejection !== null) return { ...EMPTY_DECISION, replies: [{ requestId, reply: rejection }] }
+    const applied = rows.length === 0 ? this.#receiptsOf(command) : []
+    const failed: RowResults['failed'][number][] = []
+    const heldKeys = new Set<string | null>()
+    const applyRow = ({ id, orderingKey, change }: RelayedRow, serviceContext: ServiceContext) => {
+      if (heldKeys.has(orderingKey)) return undefined
+      const outcome = service.applyRow(change as never, principal, serviceContext)
+      if ('error' in outcome) {
+        failed.push({ id, ...outcome })
+        if (orderingKey !== null) heldKeys.add(orderingKey)
+        return undefined
+      }
+      applied.push(id)
+      return outcome
+    }
+    return decisions.decideEach(rows, context, applyRow, (_from, end) => ({
+      ...internalDecision([this.#eventFor(command, applied)]),
+      replies: end === rows.length ? [{ requestId, reply: { applied, failed } }] : [],
+    }))
+  }
+
+  #rejection(command: RelayCommand): BatchRejection | null {
+    const { outbox, batch, rows, principal } = command
+    const latest = this.#latest.get(outbox)
+    if (latest !== undefined && latest.batch > batch) return { batchError: 'superseded' }
+    // A close leads to the release of receipts, so it must succeed without memory.
+    if (latest !== undefined && rows.length === 0) return null
+    const receipts = new Set(this.#receiptsOf(command))
+    const isRepeated = receipts.size + rows.length > BATCH_ROWS_MAX || rows.some(({ id }) => receipts.has(id))
+    if (isRepeated || (latest?.batch === batch && latest.isClosed)) return { batchError: 'closed' }
+    const account = this.#memory.of(principal)
+    const bytes = ENTRY_BYTES + sumBy(rows, ({ id }) => id.length)
+    return bytes <= account.freeBytes + SLACK_BYTES
+      ? null
+      : { batchError: 'full', limit: account.rejection(bytes)! }
+  }
+
+  #receiptsOf({ outbox, batch }: RelayBatch): string[] {
+    const latest = this.#latest.get(outbox)
+    return latest?.batch === batch ? splitIds(latest.rowIds) : []
+  }
+
+  #eventFor(
+    { outbox, batch, rows, principal: user }: RelayCommand,
+    applied: readonly string[],
+  ): ReceiptsEvent {
+    const own = this.#latest.has(outbox)
+      ? []
+      : [...this.#latest.entries()].filter(([, entry]) => entry.user === user)
+    const idle = own.length < OUTBOXES_PER_USER ? undefined : own.find(([, { rowIds }]) => rowIds === '')
+    const isClosed = rows.length === 0
+    return {
+      kind: 'receipts',
+      user,
+      outbox,
+      batch,
+      isClosed,
+      rowIds: applied.join(' '),
+      evicted: idle?.[0] ?? null,
+    }
+  }
+
+  apply(event: InternalEvent): void {
+    if (event.kind !== 'receipts') return
+    const { outbox, batch, evicted } = event
+    if (evicted !== null) this.#remove(evicted)
+    // Within a batch the entry keeps its position. A running checkpoint would otherwise skip the earlier receipts.
+    if (this.#latest.get(outbox)?.batch === batch) this.#charge(outbox, -1)
+    else this.#remove(outbox)
+    const rowIds = [...new Set([...this.#receiptsOf(event), ...splitIds(event.rowIds)])].join(' ')
+    this.#latest.set(outbox, { ...event, rowIds, evicted: null })
+    this.#charge(outbox, 1)
+  }
+
+  #remove(outbox: string): void {
+    this.#charge(outbox, -1)
+    this.#latest.delete(outbox)
+  }
+
+  #charge(outbox: string, sign: 1 | -1): void {
+    const entry = this.#latest.get(outbox)
+    if (entry) this.#memory.of(entry.user).add(sign * (ENTRY_BYTES + outbox.length + entry.rowIds.length))
+  }
+
+  *checkpoint(): Generator<InternalEvent, void, undefined> {
+    for (const [, event] of this.#latest.checkpointEntries()) yield event
+  }
+}
+
+function splitIds(rowIds: string): string[] {
+  return rowIds === '' ? [] : rowIds.split(' ')
+}
