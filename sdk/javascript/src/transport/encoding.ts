@@ -21,7 +21,7 @@ export function formatTarget(template: string, path: object = {}, query?: object
   let pathname = template
   for (const [name, value] of Object.entries(path)) {
     // Dot segments would select another route even if escaped. Lone surrogates cannot be escaped.
-    if (typeof value !== 'string' || /^\.{0,2}$|\p{Surrogate}/u.test(value))
+    if (typeof value === 'string' ? /^\.{0,2}$|\p{Surrogate}/u.test(value) : !Number.isSafeInteger(value))
       throw new InvalidRequestError(`the ${name} '${value}' cannot be part of a URL: use another name`)
     pathname = pathname.replace(`{${name}}`, encodeURIComponent(value))
   }
