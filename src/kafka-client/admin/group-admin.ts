@@ -1,6 +1,7 @@
 import { missingEntryError, throwOnError } from '../client-error.ts'
 import type { Cluster } from '../cluster.ts'
 import { deleteOffsets, fetchCommittedOffsets } from '../consume/committed-offsets.ts'
+import type { RetryPolicy } from '../retry.ts'
 import type { TopicPartition } from '../topic-partition.ts'
 import { type GroupDescription, measureLags } from './group-lag.ts'
 import { describeMembership, type GroupMembership, type GroupType, toGroupType } from './group-membership.ts'
@@ -21,14 +22,19 @@ interface GroupListing {
 export async function listGroups(
   cluster: Cluster,
   select?: <Group extends { readonly groupId: string }>(groups: readonly Group[]) => Promise<Group[]>,
+  retry?: RetryPolicy,
 ): Promise<GroupListing[]> {
   const responses = await Promise.all(
     cluster.nodeIds.map((nodeId) =>
-      cluster.withRetries({}, async () => {
-        const response = await cluster.sendToNode(nodeId, 'ListGroups', {})
-        throwOnError(response.errorCode, 'list groups')
-        return select?.(response.groups) ?? response.groups
-      }),
+      cluster.withRetries(
+        {},
+        async () => {
+          const response = await cluster.sendToNode(nodeId, 'ListGroups', {})
+          throwOnError(response.errorCode, 'list groups')
+          return select?.(response.groups) ?? response.groups
+        },
+        retry,
+      ),
     ),
   )
   return responses

@@ -4,6 +4,7 @@ import { LINK_DEFINITION, linkOf } from '../../../src/broker/metadata/links.ts'
 import { alterConfigsCommand } from '../../../src/broker/metadata/metadata-command.ts'
 import { WRITE_HOLD_MS } from '../../../src/broker/mirror/control/acl-sync.ts'
 import { mirrorOf } from '../../../src/broker/options/mirror-configs.ts'
+import { Cluster } from '../../../src/kafka-client/cluster.ts'
 import type { Operation } from '../../../src/model/security/access-control.ts'
 import { AclAuthorizer } from '../../../src/security/acl/acl-authorizer.ts'
 import { passwordOf } from '../../support/brokers/multi-auth-broker.ts'
@@ -291,4 +292,21 @@ it('revokes write in a failover if the topic has stayed in use, and reports it o
     { message: expect.stringContaining('ACLs') },
     { name: 'idle', message: expect.stringContaining('revoked write from User:eve') },
   ])
+})
+
+it('reports an outage that starts while a round lists the groups', async () => {
+  const [a, b] = await start()
+  await link(a, b)
+  const { sendToNode } = Cluster.prototype
+  let stopping: Promise<void> | undefined
+  const spy = vi.spyOn(Cluster.prototype, 'sendToNode').mockImplementation(async function (
+    this: Cluster,
+    ...args
+  ) {
+    if (args[1] === 'ListGroups') stopping ??= a.api.stop()
+    await stopping
+    return sendToNode.apply(this, args)
+  })
+  onTestFinished(() => spy.mockRestore())
+  await b.expectProblem('l', /failed to copy ACLs/)
 })

@@ -11,6 +11,7 @@ import {
   deleteOffsets,
   fetchCommittedOffsets,
 } from '../../../kafka-client/consume/committed-offsets.ts'
+import type { RetryPolicy } from '../../../kafka-client/retry.ts'
 import { partitionKey, topicsOf } from '../../../kafka-client/topic-partition.ts'
 import type { Link } from '../../../model/broker/link.ts'
 import type { Permission } from '../../../model/security/permissions.ts'
@@ -43,6 +44,7 @@ export async function listSourceGroups(
   link: Link,
   source: Cluster,
   problems: LinkProblem[],
+  retry?: RetryPolicy,
 ): Promise<SourceGroup[]> {
   if (link.groups.length === 0) return []
   const slice = new TimeSlice(source.environment)
@@ -62,10 +64,11 @@ export async function listSourceGroups(
     )
     return false
   }
-  const groups = await listGroups(checkSize(source), async (listed) => {
+  const select = async <Group extends { readonly groupId: string }>(listed: readonly Group[]) => {
     const verdicts = await turns.run(() => slice.map(listed, isSelected))
     return listed.filter((_, index) => verdicts[index])
-  })
+  }
+  const groups = await listGroups(checkSize(source), select, retry)
   // A group whose coordinator is moving can be listed twice.
   return groups.filter(({ groupId }, index) => groupId !== groups[index - 1]?.groupId)
 }

@@ -2,6 +2,7 @@ import { chunksOf, isSameJson } from '../../../base/collections.ts'
 import { SerialQueue } from '../../../base/serial-queue.ts'
 import { TimeSlice } from '../../../base/time-slice.ts'
 import type { Cluster } from '../../../kafka-client/cluster.ts'
+import { DEFAULT_RETRY_POLICY } from '../../../kafka-client/retry.ts'
 import { partitionKey } from '../../../kafka-client/topic-partition.ts'
 import type { Link } from '../../../model/broker/link.ts'
 import { linkOf } from '../../metadata/links.ts'
@@ -41,6 +42,8 @@ import { syncTopics, topicObstacle } from './topic-sync.ts'
 const ITEMS_PER_ROUND_MAX = 500
 const GROUPS_PER_STEP_MAX = 25
 const READ_TIMEOUT_MS = 20_000
+/** The next round tries again. A longer wait would delay the round's other steps, and the report of an outage. */
+const PERIODIC_RETRY = { ...DEFAULT_RETRY_POLICY, timeoutMs: 3_000 }
 
 /** The state of one round of copying. */
 interface Round {
@@ -218,7 +221,8 @@ export class LinkSync {
     const { link, problems, kind } = round
     const isFinal = kind === 'final'
     const context = this.#context
-    const groups = await this.read(link, (source) => listSourceGroups(link, source, problems))
+    const retry = kind === 'periodic' ? PERIODIC_RETRY : undefined
+    const groups = await this.read(link, (source) => listSourceGroups(link, source, problems, retry))
     if (kind !== 'periodic' && link.groups.length > 0) await this.read(link, requireCoordinators)
     round.groupIds = groups.map(({ groupId }) => groupId)
     this.#offsets.retainOnly(new Set(round.groupIds))
