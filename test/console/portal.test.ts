@@ -1,7 +1,10 @@
-import { expect, onTestFinished, test } from 'vitest'
+import type { Route } from 'playwright-core'
+import { expect, onTestFinished, test, vi } from 'vitest'
+import { AttemptLog } from '../../src/extensions/webhooks/http/attempt-log.ts'
 import { type ConsolePage, MARKUP, useBrowser } from '../support/browser/console-page.ts'
 import { startProxy } from '../support/browser/reverse-proxy.ts'
 import { runShownCommand } from '../support/browser/run-shown-command.ts'
+import { runCli } from '../support/clients/run-cli.ts'
 import { WebhookReceiver } from '../support/fakes/webhook-receiver.ts'
 import { PortalFixture } from '../support/fixtures/portal-fixture.ts'
 
@@ -162,10 +165,114 @@ test("an operator reads a tenant's attempts, and creates and revokes portal link
   await ui.row('billing').getByText('Delivered').click()
   await ui.see('"invoice": 7')
   await ui.audit('tenant')
-  await cli(await ui.act('Create portal link', { 'Valid for': '10m', 'Event types': 'invoice.paid' }))
+  const command = await ui.act('Create portal link', {
+    'Valid for': '10m',
+    'Event types': 'invoice.paid',
+    'Send Svix headers to new endpoints': true,
+  })
+  expect(command).toMatch(/--mode.svix/)
+  await cli(command)
   await ui.see(`${fixture.url}/#token=`)
   await ui.click('Done')
   await ui.act('Revoke')
   await ui.act('Revoke all')
   await ui.see('No valid portal links')
+})
+
+test('shows the brand in cross-site frames without storage, and only to the listed origins', async () => {
+  const application = await WebhookReceiver.open()
+  onTestFinished(() => application.close())
+  const originOf = (host: string) => application.url.replace('127.0.0.1', host)
+  const origin = originOf('app.test')
+  const { fixture, receiver } = await start({
+    'webhook.portal.frame.origins': origin,
+    'webhook.portal.application.name': `Shop $' ${MARKUP}`,
+    'webhook.portal.application.logo.url': `${originOf('cdn.test')}/logo.svg`,
+    'webhook.portal.application.url': `${origin}/home`,
+  })
+  const links = [await fixture.createLink('acme'), await fixture.createLink('globex')]
+  const logo = '<svg xmlns="http://www.w3.org/2000/svg" width="8" height="8"><circle r="8"/></svg>'
+  const frames = links.map(({ url }) => `<iframe src="${url}" width="600" height="700"></iframe>`).join('')
+  application.respond = ({ path }) =>
+    path === '/logo.svg'
+      ? { headers: { 'content-type': 'image/svg+xml' }, body: logo }
+      : { headers: { 'content-type': 'text/html' }, body: path === '/' ? frames : 'home' }
+  // The first tab would reject requests to other origins.
+  const page = await (await open(fixture.url, null)).page.context().newPage()
+  await page.addInitScript(`for (const name of ['localStorage', 'sessionStorage'])
+    Object.defineProperty(window, name, { get() { throw new DOMException('denied', 'SecurityError') } })`)
+  await page.goto(origin)
+  const frameAt = (index: number) => page.locator('iframe').nth(index).contentFrame()
+  const [acme, globex] = [frameAt(0), frameAt(1)]
+  await acme.getByText(`Shop $' ${MARKUP} webhooks`).waitFor()
+  await acme.locator('img').evaluate((image) => image.decode())
+  await acme.getByRole('button', { name: 'Add endpoint' }).press('Enter')
+  await acme.getByLabel('URL').fill(receiver.url)
+  await acme.getByLabel('URL').press('Enter')
+  await acme.getByRole('button', { name: 'Send test' }).waitFor()
+  await acme.getByLabel('Find by message ID').fill('unknown')
+  await acme.getByRole('link', { name: /^Back to Shop/ }).press('Enter')
+  await page.waitForURL(`${origin}/home`)
+  await page.goBack()
+  await acme.getByText('No attempts match').waitFor()
+  await acme.getByText('acme').waitFor()
+  await globex.getByText('globex').waitFor()
+
+  const blocked = page.waitForEvent('console', (message) => message.text().includes('frame-ancestors'))
+  await Promise.all([blocked, page.goto(originOf('other.test'))])
+})
+
+test("the portal, the console and the CLI find all of a tenant's deliveries of an old event", async () => {
+  const { fixture, receiver } = await start()
+  // An ID in the format of a schedule run is delivered with a suffix.
+  const id = 'bill@2027-01-01T00:00:00~1'
+  receiver.respond = ({ path, body }) => ({ body: `${path} got ${body}` })
+  for (const tenant of ['acme', 'globex']) {
+    const definition = {
+      url: `${receiver.url}/${tenant}`,
+      topics: ['webhook-events'],
+      tenant,
+      ordering: 'partition',
+    }
+    await fixture.admin('PUT', `webhooks/${tenant}`, definition)
+    await fixture.sendEvent(tenant, 'invoice.paid', ['oldest'], id)
+  }
+  for (let index = 0; index < 60; index++)
+    await fixture.sendEvent('acme', 'invoice.paid', [index], index === 30 ? id : `other-${index}`)
+  await expect
+    .poll(() => fixture.admin('GET', 'tenants/acme/attempts'), { timeout: 20_000 })
+    .toHaveProperty('attempts.length', 61)
+  // Each request runs out of time after its first read.
+  const { search } = AttemptLog.prototype
+  const spy = vi.spyOn(AttemptLog.prototype, 'search').mockImplementation(function (
+    this: AttemptLog,
+    options,
+    visit,
+  ) {
+    return search.call(this, { ...options, timeoutMs: -1 }, visit)
+  })
+  onTestFinished(() => spy.mockRestore())
+  const firstPage = await fixture.admin('GET', `tenants/acme/attempts?limit=25&message=${id}`)
+  expect(firstPage).toEqual({ attempts: [], next: expect.any(String) })
+
+  const { port, httpUrl } = fixture.broker
+  const { out } = await runCli(
+    port,
+    `webhook attempts --tenant acme --message ${id} --json --http ${httpUrl}`,
+  )
+  expect(out.match(/\/\w+ got/g)).toEqual(['/acme got', '/acme got'])
+  const portal = await open(fixture.url, null)
+  await portal.page.goto((await fixture.createLink('acme')).url)
+  for (const ui of [portal, await open(httpUrl, 'webhooks/acme?tab=attempts')]) {
+    const held = new Promise<Route>((resolve) => void ui.page.route(/cursor=/, resolve, { times: 1 }))
+    await ui.fill({ 'Find by message ID': id }, ui.page)
+    await ui.see('Searching older attempts')
+    expect(await ui.page.getByText('No attempts match').count()).toBe(0)
+    await (await held).continue()
+    await ui.see('oldest')
+    expect(await ui.page.getByText(/ got /).allInnerTexts()).toEqual([
+      '/acme got [30]',
+      '/acme got ["oldest"]',
+    ])
+  }
 })

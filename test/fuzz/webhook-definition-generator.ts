@@ -70,7 +70,7 @@ const MEMBERS: Readonly<Record<string, ValueGenerator>> = {
   event_types: arrayOf(oneOf('*', 'invoice.*', 'invoice.paid', 'a', 'ü', 'a.b.*', '.a', 'a*'), 3),
   filter: arrayOf(randomCondition, 3),
   projection: randomProjection,
-  mode: oneOf('standard', 'github', 'stripe', 'cloudevents_binary', 'cloudevents_structured', 'raw'),
+  mode: oneOf('standard', 'svix', 'github', 'stripe', 'cloudevents_binary', 'cloudevents_structured', 'raw'),
   body: oneOf('as_is', 'envelope'),
   headers: objectOf(
     {

@@ -19,6 +19,23 @@ function validateBaseUrl(text: string): string | null {
     : 'expected a URL without credentials, a query or a fragment, such as https://example.com/path'
 }
 
+/** Matches the origins that a content security policy can name. A URL's host can contain its separators. */
+const POLICY_ORIGIN = /^https?:\/\/(?:\*\.(?=.+\.))?[a-z\d-]+(?:\.[a-z\d-]+)*(?::\d{1,5})?$/
+
+function validateFrameOrigins(text: string): string | null {
+  return splitList(text).every((origin) => POLICY_ORIGIN.test(origin))
+    ? null
+    : 'expected lowercase origins without a path, such as https://app.example.com or https://*.example.com'
+}
+
+function validatePublicUrl(text: string): string | null {
+  return /^https?:\/\/[^/@*]+(?:\/|$)/.test(text) &&
+    URL.canParse(text) &&
+    POLICY_ORIGIN.test(new URL(text).origin)
+    ? null
+    : 'expected an HTTP or HTTPS URL without credentials, such as https://example.com/path'
+}
+
 /** The broker options for the HTTP, gRPC (Envoy RLS), Redis (RESP) and webhook portal listeners, and for metrics. */
 export const gatewayOptions = {
   'http.listener': listenerAddress(
@@ -125,6 +142,27 @@ export const gatewayOptions = {
     "The URL at which customers reach the webhook portal, such as https://example.com/webhooks. Portal links start with it. A reverse proxy must remove the URL's path from each request. Default: the address of webhook.portal.listener.",
     { isMillraceOnly: true, check: validateBaseUrl },
   ),
+  ...millraceOnly({
+    'webhook.portal.application.name': string(
+      null,
+      "The name of your application, shown in the webhook portal's header and title.",
+    ),
+    'webhook.portal.application.logo.url': string(
+      null,
+      "The URL of an image for the webhook portal's header. Browsers load it from there, and do not follow a redirect to another origin.",
+      { check: validatePublicUrl },
+    ),
+    'webhook.portal.application.url': string(
+      null,
+      "The URL of your application, to which the webhook portal's header links.",
+      { check: validatePublicUrl },
+    ),
+    'webhook.portal.frame.origins': list(
+      null,
+      'The origins that may embed the webhook portal in an iframe, such as https://app.example.com or https://*.example.com. When unset, no page can embed it.',
+      { check: validateFrameOrigins },
+    ),
+  }),
   'webhook.portal.max.connections': int(
     '2048',
     'Maximum number of authenticated connections to the webhook portal, and separately of those that have yet to authenticate. Each is at most a quarter of the file descriptors that are available at startup. At the limit, the broker closes a connection of the tenant or address that has the most.',

@@ -48,7 +48,14 @@ export async function openPortalListener(
   settings.admission.otherTraffic.push(() => admission.sliceCount)
   const [portal] = await loadEndpoints(settings.services, 'portals')
   const routes = new HttpRoutes()
-  routes.add(...portalPageRoutes())
+  const branding = {
+    name: options.get('webhook.portal.application.name'),
+    logoUrl: options.get('webhook.portal.application.logo.url'),
+    url: options.get('webhook.portal.application.url'),
+  }
+  routes.add(
+    ...portalPageRoutes({ branding, frameOrigins: options.get('webhook.portal.frame.origins') ?? [] }),
+  )
   // With these headers, a tenant could probe locks and fill the store of idempotency keys.
   routes.add(...(portal?.routes ?? []).map((route) => ({ ...route, isIdempotent: false })))
   const listener = await HttpListener.open({

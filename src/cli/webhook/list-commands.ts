@@ -94,7 +94,7 @@ async function webhookAttempts(
     throw usageError('specify whose delivery attempts to list: pass either a webhook name or --tenant')
   if (request !== undefined) return printRequest(context, id, request)
   const since = options.since && parseTimeOption(options.since, '--since', io.environment.wallMs())
-  const { items } = await fetchPages('attempts', count, (page) => {
+  const { items, hasMore } = await fetchPages('attempts', count, (page) => {
     const query = { state, message, since, ...page }
     return id === undefined
       ? http.GET('/v1/tenants/{tenant}/attempts', { params: { path: { tenant: tenant! }, query } })
@@ -119,6 +119,8 @@ async function webhookAttempts(
         ],
       },
     )
+  if (hasMore && message !== undefined)
+    io.log(`showing the newest ${count} attempts; raise --count to search for older ones`)
 }
 
 async function printRequest(
@@ -183,7 +185,10 @@ export function addWebhookListCommands(createCommand: (usage: string) => CliComm
       ...ATTEMPT_STATES,
       ...NON_ATTEMPT_EVENT_TYPES,
     ])
-    .option('--message <id>', 'list only delivery attempts for this webhook message ID')
+    .option(
+      '--message <id>',
+      'list only delivery attempts for this webhook message ID, which is the ID of an event',
+    )
     .option(
       '--since <time>',
       'list only webhook delivery attempts since this timestamp, or since a duration ago such as 1h',
@@ -196,6 +201,6 @@ export function addWebhookListCommands(createCommand: (usage: string) => CliComm
     )
     .examples(
       'millrace webhook attempts shop --state failed --since 1h',
-      'millrace webhook attempts --tenant acme',
+      'millrace webhook attempts --tenant acme --message invoice-17-paid',
     )
 }

@@ -1,4 +1,5 @@
 import { Option } from 'commander'
+import { PORTAL_MODES } from '../../extensions/webhooks/message/settings.ts'
 import type { HttpContext } from '../common/command-context.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import { collectStrings, parseDurationMs } from '../common/option-parsers.ts'
@@ -6,6 +7,7 @@ import { collectStrings, parseDurationMs } from '../common/option-parsers.ts'
 interface PortalOptions {
   readonly topic?: readonly string[]
   readonly eventType?: readonly string[]
+  readonly mode?: (typeof PORTAL_MODES)[number]
   readonly ttl?: number
   readonly list?: true
   readonly revoke?: string
@@ -40,7 +42,12 @@ async function webhookPortal(
     })
     return output.status(data, `revoked portal link ${options.revoke}`)
   }
-  const body = { topics: options.topic, event_types: options.eventType, ttl_ms: options.ttl }
+  const body = {
+    topics: options.topic,
+    event_types: options.eventType,
+    ttl_ms: options.ttl,
+    endpoint_settings: options.mode && { mode: options.mode },
+  }
   const { data: link } = await http.POST(LINKS, { params, body })
   if (json) return output.json(link)
   io.log(`created portal link ${link.id}, which grants access to tenant ${tenant} until ${link.expires_at}`)
@@ -49,7 +56,7 @@ async function webhookPortal(
 
 /** Defines the options, help and action of `webhook portal` on a subcommand that the caller created. */
 export function defineWebhookPortalCommand(command: CliCommand): void {
-  const creation = ['topic', 'eventType', 'ttl']
+  const creation = ['topic', 'eventType', 'mode', 'ttl']
   command
     .description("create, list or revoke links to a tenant's webhook portal")
     .option(
@@ -62,6 +69,7 @@ export function defineWebhookPortalCommand(command: CliCommand): void {
       'event type that the customer can choose; repeatable (default: any)',
       collectStrings,
     )
+    .choiceOption('--mode <mode>', 'request format of new endpoints (default: standard)', PORTAL_MODES)
     .option('--ttl <duration>', 'how long the portal link is valid (default: 1h)', parseDurationMs)
     .addOption(new Option('--list', "list the tenant's valid portal links").conflicts(creation))
     .addOption(new Option('--revoke <id>', 'revoke one portal link').conflicts([...creation, 'list']))

@@ -47,7 +47,7 @@ export function parameter(name: string, fallback = ''): string {
 /** Changes query parameters of the current page. An empty value removes one. Back undoes only a `push`. */
 export function setParameters(changes: Query, mode: 'push' | 'replace' = 'replace'): void {
   const { segments, query } = route.peek()
-  history[`${mode}State`](null, '', href(segments, { ...Object.fromEntries(query), ...changes }))
+  history[`${mode}State`](history.state, '', href(segments, { ...Object.fromEntries(query), ...changes }))
   route.value = parseLocation()
 }
 

@@ -3,8 +3,13 @@ import { effect, signal } from '@preact/signals'
 const STORAGE_KEY = 'millrace.utc'
 
 /** Whether the console shows and reads times in UTC, rather than in the browser's time zone. */
-export const isUtc = signal(localStorage.getItem(STORAGE_KEY) === 'true')
-effect(() => localStorage.setItem(STORAGE_KEY, String(isUtc.value)))
+export const isUtc = signal(false)
+try {
+  isUtc.value = localStorage.getItem(STORAGE_KEY) === 'true'
+  effect(() => localStorage.setItem(STORAGE_KEY, String(isUtc.value)))
+} catch {
+  // A browser that blocks third-party cookies also blocks the storage of an embedded portal.
+}
 
 /** Formats epoch milliseconds or an RFC 3339 time as `2026-01-31 14:05:09`, in the selected time zone. */
 export function formatTime(time: number | string, { withMs = false } = {}): string {

@@ -29,10 +29,14 @@ export function refreshQueries(): void {
 /**
  * Loads data, and polls for changes while the tab is visible. Polling stops after a client error such as 403.
  * @param key the JSON values that `load` depends on, or null to load nothing
+ * @param load If its result `isPartial`, it is called again at once with that data. Such a long load is not polled.
  */
 export function useQuery<Data>(
   key: readonly unknown[] | null,
-  load: (signal: AbortSignal) => Promise<{ readonly data: Data }>,
+  load: (
+    signal: AbortSignal,
+    partial?: NoInfer<Data>,
+  ) => Promise<{ readonly data: Data; readonly isPartial?: boolean }>,
   { refreshMs = REFRESH_MS, debounceMs = 0 }: QueryOptions = {},
 ): Query<Data> {
   const id = JSON.stringify(key)
@@ -42,14 +46,18 @@ export function useQuery<Data>(
     const controller = new AbortController()
     const { signal } = controller
     let timer = setTimeout(poll, debounceMs)
+    let partial: Data | undefined
     async function poll(): Promise<void> {
       if (document.hidden) return document.addEventListener('visibilitychange', poll, { once: true, signal })
       const timeout = AbortSignal.timeout(TIMEOUT_MS)
       try {
-        const { data } = await load(AbortSignal.any([signal, timeout]))
+        const { data, isPartial } = await load(AbortSignal.any([signal, timeout]), partial)
         if (signal.aborted) return
         setState({ id, data })
-        if (refreshMs !== null) timer = setTimeout(poll, refreshMs)
+        if (isPartial) {
+          partial = data
+          timer = setTimeout(poll, 0)
+        } else if (refreshMs !== null && partial === undefined) timer = setTimeout(poll, refreshMs)
       } catch (cause) {
         if (signal.aborted) return
         const error = timeout.aborted ? new Error('The server did not respond in time.') : cause

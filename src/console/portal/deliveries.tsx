@@ -2,20 +2,25 @@ import type { AttemptPage } from '../../../sdk/javascript/src/generated/paths.ts
 import { formatCount } from '../lib/format.ts'
 import { href } from '../lib/router.ts'
 import { Badge } from '../ui/status.tsx'
-import { type AttemptRequest, AttemptsTable, attemptSearch } from '../webhooks/attempts-table.tsx'
+import {
+  type AttemptRequest,
+  AttemptsTable,
+  attemptSearch,
+  useAttemptPage,
+} from '../webhooks/attempts-table.tsx'
 import { Resend } from './endpoint-actions.tsx'
-import { call, type Endpoint, usePortal } from './portal-api.ts'
-
-const PAGE_SIZE = 25
+import { call, type Endpoint } from './portal-api.ts'
 
 /** The delivery attempts of one endpoint, or of all the endpoints of the tenant. */
 export function Deliveries({ of }: { readonly of: Endpoint | Endpoint[] }) {
   const search = attemptSearch()
   const all = Array.isArray(of) ? of : null
-  const query = usePortal<AttemptPage>(
-    ['attempts'],
-    { ...search, ...(!Array.isArray(of) && { endpoint: of.id }), limit: PAGE_SIZE },
-    { debounceMs: search.message ? 300 : 0, ...(search.cursor && { refreshMs: null }) },
+  const endpoint = Array.isArray(of) ? undefined : of.id
+  const query = useAttemptPage(
+    endpoint ?? '',
+    search,
+    (page, signal) => call<AttemptPage>('GET', ['attempts'], { query: { ...page, endpoint }, signal }),
+    !search.cursor,
   )
   const counts = [of].flat().map((endpoint) => endpoint.waiting)
   const waiting = counts.reduce<number>((sum, count) => sum + (count ?? 0), 0)

@@ -1,17 +1,20 @@
-/** The key includes the path, because a proxy can serve several portals on one origin. */
-const STORAGE_KEY = `portal-token:${location.pathname}`
-
-/** Moves a link's token from the URL to this tab's storage, so that a copied URL does not grant access. */
-function takeToken(): boolean {
-  const token = /^#token=([\w.~+/=-]*)/.exec(location.hash)?.[1]
-  if (token === undefined) return false
-  sessionStorage.setItem(STORAGE_KEY, token)
-  location.replace('#/')
-  return true
+function tokenInUrl(): string | undefined {
+  return /^#token=([\w.~+/=-]*)/.exec(location.hash)?.[1]
 }
 
-takeToken()
-addEventListener('hashchange', () => takeToken() && location.reload())
+/** The token of the link that opened this tab or frame, or an empty string. */
+export const TOKEN: string = tokenInUrl() ?? history.state ?? ''
 
-/** The token of the link that opened this tab, or an empty string. */
-export const TOKEN = sessionStorage.getItem(STORAGE_KEY) ?? ''
+/**
+ * Stores the token in the current history entry, where it survives a reload. `sessionStorage` can be blocked in a
+ * cross-site frame, and would be shared by the frames of different tenants.
+ */
+function storeToken(): void {
+  history.replaceState(TOKEN, '')
+}
+
+// A copied URL must not grant access.
+if (tokenInUrl() !== undefined) location.replace('#/')
+storeToken()
+addEventListener('popstate', storeToken)
+addEventListener('hashchange', () => (tokenInUrl() === undefined ? storeToken() : location.reload()))

@@ -12,6 +12,12 @@ import { TOKEN } from './link.ts'
 import { isLinkRejected, type Link, usePortal } from './portal-api.ts'
 import './portal.css'
 
+/** The application that sends the webhooks. The server adds it to the page. */
+const BRANDING: Readonly<Record<'name' | 'logoUrl' | 'url', string | null>> = JSON.parse(
+  decodeURIComponent(document.documentElement.dataset['branding']!),
+)
+const TITLE = BRANDING.name ? `${BRANDING.name} webhooks` : 'Webhooks'
+
 function Portal() {
   const hasAccess = TOKEN !== '' && !isLinkRejected.value
   const query = usePortal<Link>(hasAccess ? ['link'] : null, {}, { refreshMs: null })
@@ -20,14 +26,19 @@ function Portal() {
     <div class="portal stack">
       <header class="heading">
         <a class="brand" href={href([])}>
-          <Icon of={Webhook} />
-          Webhooks
+          {BRANDING.logoUrl ? <img src={BRANDING.logoUrl} alt="" /> : <Icon of={Webhook} />}
+          {TITLE}
         </a>
         {query.data && (
           <p class="muted small">
             <strong>{query.data.tenant}</strong> · Access ends{' '}
             <Time value={query.data.expires_at} isRelative />
           </p>
+        )}
+        {BRANDING.url && (
+          <a href={BRANDING.url} target="_top">
+            Back to {BRANDING.name || 'the application'}
+          </a>
         )}
       </header>
       <main class="stack">
@@ -57,4 +68,5 @@ function Portal() {
   )
 }
 
+document.title = TITLE
 renderApp(<Portal />)

@@ -5,7 +5,7 @@ import { href, parameter, route } from '../lib/router.ts'
 import type { Tone } from './status.tsx'
 
 /** The name of the application, from the HTML page. */
-const APPLICATION = document.title
+let application: string | undefined
 
 interface CardProps {
   readonly title: string
@@ -24,7 +24,8 @@ interface PageProps extends CardProps {
 /** The heading and content of a page. Also sets the title of the browser tab. */
 export function Page({ title, description, actions, parents, status, children }: PageProps) {
   useEffect(() => {
-    document.title = `${revealControls(title)} · ${APPLICATION}`
+    application ??= document.title
+    document.title = `${revealControls(title)} · ${application}`
   }, [title])
   return (
     <>

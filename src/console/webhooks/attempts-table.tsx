@@ -22,6 +22,7 @@ const RESULTS = {
   missed: ['bad', 'Missed'],
   disabled: ['bad', 'Webhook disabled', 'Endpoint disabled'],
 } as const
+const PAGE_SIZE = 25
 const FILTERS = ['failed', 'dead', 'delivered'] as const
 /** The characters of a long message ID that a row shows. Generated IDs differ at the end. */
 const [ID_HEAD, ID_TAIL] = [4, 12]
@@ -29,6 +30,7 @@ const [ID_HEAD, ID_TAIL] = [4, 12]
 /** The filters and position of a list of delivery attempts. */
 export interface AttemptSearch {
   readonly cursor?: string
+  readonly limit?: number
   readonly message?: string
   readonly state?: (typeof FILTERS)[number]
 }
@@ -61,29 +63,66 @@ export function attemptSearch(): AttemptSearch {
   return { ...(cursor && { cursor }), ...(message && { message }), ...(state && { state }) }
 }
 
+/**
+ * Loads a page of attempts. The server searches for only a second per request, so a search for a message ID
+ * continues until the page is full or the history ends.
+ * @param scope identifies whose attempts `load` returns, or is null to load nothing
+ */
+export function useAttemptPage(
+  scope: string | null,
+  search: AttemptSearch,
+  load: (query: AttemptSearch, signal: AbortSignal) => Promise<{ readonly data: AttemptPage }>,
+  isLive: boolean,
+): Query<AttemptPage> {
+  async function loadMore(signal: AbortSignal, partial?: AttemptPage) {
+    const query = { limit: PAGE_SIZE, ...search, ...(partial && { cursor: partial.next! }) }
+    const { attempts, next } = (await load(query, signal)).data
+    const data = { attempts: [...(partial?.attempts ?? []), ...attempts], next }
+    return { data, isPartial: isSearching(search, data) }
+  }
+  return useQuery(scope === null ? null : [scope, search], loadMore, {
+    debounceMs: search.message ? 300 : 0,
+    ...(!isLive && { refreshMs: null }),
+  })
+}
+
+function isSearching({ message }: AttemptSearch, { attempts, next }: AttemptPage): boolean {
+  return message !== undefined && next !== null && attempts.length < PAGE_SIZE
+}
+
 /** A delivery history, newest first. A row expands to the request and the response. */
 export function AttemptsTable(props: AttemptsProps) {
   const { audience, query, hint, columns, resend } = props
   const { message, state } = attemptSearch()
   const next = query.data?.next
+  const isPartial = query.data !== undefined && isSearching(attemptSearch(), query.data)
   const filters = Object.fromEntries(FILTERS.map((each) => [each, labelOf(each, audience)]))
   return (
     <>
       <div class="toolbar">
         <Filter label="Find by message ID" />
         <Segmented<string> label="Result" options={{ '': 'All', ...filters }} {...bindParameter('state')} />
+        <span role="status" class="muted">
+          {isPartial && 'Searching older attempts…'}
+        </span>
       </div>
       <PagedTable
         label="Attempts"
-        query={query}
+        query={isPartial ? { ...query, data: { ...query.data!, next: null } } : query}
         // For a customer, the notice about a failing endpoint explains the circuit breaker.
         rows={({ attempts }) => attempts.filter(({ type }) => audience === 'operator' || type !== 'breaker')}
         rowKey={({ id }) => id}
         empty={
-          message || state || next ? (
-            <Empty
-              title={next ? 'No match yet. Select Next to search older attempts.' : 'No attempts match'}
-            />
+          isPartial ? (
+            <Empty title="No match yet" />
+          ) : message || state || next ? (
+            <Empty title={next ? 'No match yet. Select Next to search older attempts.' : 'No attempts match'}>
+              {message && (
+                <p>
+                  Enter the whole ID. A message is listed after its first attempt, until its attempts expire.
+                </p>
+              )}
+            </Empty>
           ) : (
             <Empty title="No deliveries yet">
               <p>{hint}</p>

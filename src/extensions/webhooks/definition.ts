@@ -106,7 +106,7 @@ export const WEBHOOK_FIELDS = {
   ...RECORD_FILTER_FIELDS,
   mode: enumOf(
     WEBHOOK_MODES,
-    "The webhook's request format and signature scheme. Default: `standard` (Standard Webhooks).",
+    "The webhook's request format and signature scheme. `svix` also sends the ID, timestamp and signature with the header prefix `svix-`. Default: `standard` (Standard Webhooks).",
   ),
   body: enumOf(
     WEBHOOK_BODY_FORMATS,

@@ -5,17 +5,26 @@ import { promisify } from 'node:util'
 import type { HttpRequest, HttpResponse, HttpRoute } from '../../endpoint/http-route.ts'
 import { gatewayProblemResponse } from './problem.ts'
 
-const CONTENT_SECURITY_POLICY = [
-  "default-src 'none'",
-  "script-src 'self'",
-  "style-src 'self'",
-  "img-src 'self'",
-  "connect-src 'self'",
-  "base-uri 'none'",
-  "form-action 'self'",
-  "frame-ancestors 'none'",
-  "require-trusted-types-for 'script'",
-].join('; ')
+/** The operator's settings for a page. The caller must validate the origins and URLs. */
+interface PageSettings {
+  readonly branding?: Readonly<Record<'name' | 'logoUrl' | 'url', string | null>>
+  /** The origins that may embed the page. Default: none. */
+  readonly frameOrigins?: readonly string[]
+}
+
+function contentSecurityPolicy({ branding, frameOrigins = [] }: PageSettings): string {
+  return [
+    "default-src 'none'",
+    "script-src 'self'",
+    "style-src 'self'",
+    `img-src 'self'${branding?.logoUrl ? ` ${new URL(branding.logoUrl).origin}` : ''}`,
+    "connect-src 'self'",
+    "base-uri 'none'",
+    "form-action 'self'",
+    `frame-ancestors ${frameOrigins.join(' ') || "'none'"}`,
+    "require-trusted-types-for 'script'",
+  ].join('; ')
+}
 
 const ACCEPTS_GZIP = /\bgzip\b(?! *; *q=0(?:\.0*)? *(?:,|$))/
 const PAGE = 'index.html'
@@ -46,15 +55,19 @@ export function consoleRoutes(): readonly HttpRoute[] {
 }
 
 /** Returns the routes that serve the page of the webhook portal at `/`. */
-export function portalPageRoutes(): readonly HttpRoute[] {
-  return pageRoutes('portal', '/')
+export function portalPageRoutes(settings: PageSettings): readonly HttpRoute[] {
+  return pageRoutes('portal', '/', settings)
 }
 
 /** Returns the routes that serve a browser application at `path`. The first request reads its files. */
-function pageRoutes(application: 'console' | 'portal', path: string): readonly HttpRoute[] {
+function pageRoutes(
+  application: 'console' | 'portal',
+  path: string,
+  settings: PageSettings = {},
+): readonly HttpRoute[] {
   let loading: Promise<ReadonlyMap<string, ConsoleFile>> | null = null
   async function handle({ parameters, headers }: HttpRequest): Promise<HttpResponse> {
-    loading ??= readPageFiles(application).catch((error: unknown) => {
+    loading ??= readPageFiles(application, settings).catch((error: unknown) => {
       loading = null
       throw error
     })
@@ -69,23 +82,34 @@ function pageRoutes(application: 'console' | 'portal', path: string): readonly H
 }
 
 /** Reads the output of scripts/bundle-console.ts. `imports` in package.json maps the path. */
-async function readPageFiles(application: string): Promise<ReadonlyMap<string, ConsoleFile>> {
+async function readPageFiles(
+  application: string,
+  settings: PageSettings,
+): Promise<ReadonlyMap<string, ConsoleFile>> {
   const directory = dirname(createRequire(import.meta.url).resolve(`#${application}/${PAGE}`))
   const gzip = promisify((await import('node:zlib')).gzip)
   const responses = new Map<string, ConsoleFile>()
   for (const name of await readdir(directory)) {
+    const content = await readFile(join(directory, name))
     const plain = {
       status: 200,
       contentType: `${MEDIA_TYPES[extname(name)] ?? 'text/plain'}; charset=utf-8`,
       headers: {
         'cache-control': name === PAGE ? 'no-cache' : 'max-age=31536000, immutable',
-        'content-security-policy': CONTENT_SECURITY_POLICY,
+        'content-security-policy': contentSecurityPolicy(settings),
         vary: 'accept-encoding',
       },
-      body: await readFile(join(directory, name)),
+      body: name === PAGE ? withBranding(content, settings) : content,
     }
     const headers = { ...plain.headers, 'content-encoding': 'gzip' }
     responses.set(name, { plain, gzip: { ...plain, headers, body: await gzip(plain.body) } })
   }
   return responses
+}
+
+/** Adds the branding to a page, which can then show it without a valid link. Percent-encoding escapes all markup. */
+function withBranding(page: Buffer, { branding }: PageSettings): Buffer {
+  if (branding === undefined) return page
+  const encoded = encodeURIComponent(JSON.stringify(branding))
+  return Buffer.from(String(page).replace('<html', `<html data-branding="${encoded}"`))
 }

@@ -121,3 +121,27 @@ it('uses TLS if configured, and otherwise warns about a non-local address withou
   await start(exposed, { logger })
   expect(lines.join()).toContain('unencrypted')
 })
+
+it('allows no embedding by default, and never of the console', async () => {
+  const policyOf = async (url: string) => (await fetch(url)).headers.get('content-security-policy')
+  expect(await policyOf((await start()).fixture.url)).toContain("frame-ancestors 'none';")
+  const { fixture } = await start({ 'webhook.portal.frame.origins': 'https://a.example,https://*.b.example' })
+  expect(await policyOf(fixture.url)).toContain('frame-ancestors https://a.example https://*.b.example;')
+  expect(await policyOf(`${fixture.broker.httpUrl}/console/`)).toContain("frame-ancestors 'none';")
+})
+
+it.each(['frame.origins', 'application.url', 'application.logo.url'])(
+  'rejects an unsafe webhook.portal.%s',
+  (name) => {
+    for (const value of [
+      '*',
+      'https:',
+      'https://*',
+      'https://*.com',
+      'https://a;sandbox',
+      'https://u:p@a.example',
+      'javascript:1',
+    ])
+      expect(() => BrokerOptions.from({ [`webhook.portal.${name}`]: value }), value).toThrow('expected')
+  },
+)

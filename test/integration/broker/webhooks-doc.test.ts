@@ -6,16 +6,23 @@ import { freePorts } from '../../support/runtime/free-ports.ts'
 
 let broker: MemoryBroker
 beforeEach(async () => {
-  const settings = { 'http.listener': '127.0.0.1:0', 'egress.allowed.networks': '127.0.0.0/8' }
+  const settings = {
+    'http.listener': '127.0.0.1:0',
+    'egress.allowed.networks': '127.0.0.0/8',
+    'egress.tenant.allowed.networks': '127.0.0.0/8',
+  }
   broker = await MemoryBroker.start(settings, { services: BUILT_IN_SERVICES })
 })
 afterEach(() => broker.stop())
 
-it('the commands in docs/guides/webhooks.md produce the output shown', async () => {
-  const [receiverPort = 0] = await freePorts(1)
-  await expectDocumentedOutput('guides/webhooks.md', {
-    port: broker.port,
-    httpUrl: broker.httpUrl,
-    receiverPort,
-  })
-})
+it.each(['guides/webhooks.md', 'guides/migrate-from-svix.md'])(
+  'the commands in docs/%s produce the output shown',
+  async (page) => {
+    const [receiverPort = 0] = await freePorts(1)
+    await expectDocumentedOutput(page, {
+      port: broker.port,
+      httpUrl: broker.httpUrl,
+      receiverPort,
+    })
+  },
+)

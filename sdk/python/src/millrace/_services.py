@@ -567,20 +567,24 @@ class AsyncWebhooks(Service):
             WebhookTest, await self._call("POST", path("/v1/webhooks/{}/test", name), request, policy)
         )
 
-    def attempts(self, name: str, *, state: str | None = None) -> AsyncIterator[WebhookAttempt]:
+    def attempts(
+        self, name: str, *, state: str | None = None, message: str | None = None
+    ) -> AsyncIterator[WebhookAttempt]:
         """Iterates over a webhook's delivery log. `state` is a filter, such as "failed"."""
         return self._transport.paginate(
-            WebhookAttempt, "attempts", "/v1/webhooks/{}/attempts", name, state=state
+            WebhookAttempt, "attempts", "/v1/webhooks/{}/attempts", name, state=state, message=message
         )
 
     async def replay(self, name: str, **selection: Unpack[ReplaySelection]) -> int:
         """Delivers past records to a webhook again, and returns the number of offsets selected."""
         return int((await self._call("POST", path("/v1/webhooks/{}/replay", name), selection))["offsets"])
 
-    def tenant_attempts(self, tenant: str, *, state: str | None = None) -> AsyncIterator[WebhookAttempt]:
-        """Iterates over the delivery logs of a tenant's webhooks, newest first."""
+    def tenant_attempts(
+        self, tenant: str, *, state: str | None = None, message: str | None = None
+    ) -> AsyncIterator[WebhookAttempt]:
+        """Iterates over the delivery logs of a tenant's webhooks, newest first. `message` is an event ID."""
         return self._transport.paginate(
-            WebhookAttempt, "attempts", "/v1/tenants/{}/attempts", tenant, state=state
+            WebhookAttempt, "attempts", "/v1/tenants/{}/attempts", tenant, state=state, message=message
         )
 
     async def create_portal_link(self, tenant: str, **settings: Unpack[PortalLinkSettings]) -> PortalLink:

@@ -150,7 +150,9 @@ class WebhookSettings(TypedDict, total=False):
     event_types: Sequence[str]
     filter: Sequence[Mapping[str, Any]]
     projection: Mapping[str, str]
-    mode: Literal["standard", "github", "stripe", "cloudevents_binary", "cloudevents_structured", "raw"]
+    mode: Literal[
+        "standard", "svix", "github", "stripe", "cloudevents_binary", "cloudevents_structured", "raw"
+    ]
     body: Literal["json", "as_is", "envelope"]
     headers: Mapping[str, str]
     handshake: bool

@@ -4,9 +4,14 @@ import type { AttemptPage, Webhook, WebhookAttempt } from '../../../../sdk/javas
 import { api } from '../../lib/api.ts'
 import { useAllowed, useMissingPermission } from '../../lib/permissions.ts'
 import { href } from '../../lib/router.ts'
-import { type Query, useGet } from '../../lib/use-query.ts'
+import type { Query } from '../../lib/use-query.ts'
 import { Empty } from '../../ui/status.tsx'
-import { type AttemptSearch, AttemptsTable, attemptSearch } from '../../webhooks/attempts-table.tsx'
+import {
+  type AttemptSearch,
+  AttemptsTable,
+  attemptSearch,
+  useAttemptPage,
+} from '../../webhooks/attempts-table.tsx'
 import { Resend } from './webhook-actions.tsx'
 
 /**
@@ -14,25 +19,29 @@ import { Resend } from './webhook-actions.tsx'
  * the broker logs attempts in batches.
  */
 const SETTLE_MS = 10_000
-const PAGE_SIZE = 25
 
 /**
  * Loads a page of attempts. The broker reads them from a log, so this polls only the newest unfiltered page, and
  * only while the webhook is sending.
  */
-export function useAttempts({ id, state }: Webhook, limit: number, search: AttemptSearch = {}) {
+export function useAttempts({ id, state }: Webhook, search: AttemptSearch) {
   const changedMs = useMemo(Date.now, [state.delivered, state.failed, state.dead, state.waiting])
-  const isLive = Object.keys(search).length === 0 && Date.now() - changedMs < SETTLE_MS
-  return useGet(
-    '/v1/webhooks/{id}/attempts',
-    useAllowed(['read', 'webhook', id]) ? { path: { id }, query: { ...search, limit } } : null,
-    { debounceMs: search.message ? 300 : 0, ...(!isLive && { refreshMs: null }) },
+  const isLive = isNewest(search) && Date.now() - changedMs < SETTLE_MS
+  return useAttemptPage(
+    useAllowed(['read', 'webhook', id]) ? id : null,
+    search,
+    (query, signal) => api.GET('/v1/webhooks/{id}/attempts', { params: { path: { id }, query }, signal }),
+    isLive,
   )
+}
+
+function isNewest({ cursor, message, state }: AttemptSearch): boolean {
+  return !(cursor || message || state)
 }
 
 /** The delivery history of a webhook, newest first. */
 export function Attempts({ webhook }: { readonly webhook: Webhook }) {
-  const query = useAttempts(webhook, PAGE_SIZE, attemptSearch())
+  const query = useAttempts(webhook, attemptSearch())
   const denial = useMissingPermission(['read', 'webhook', webhook.id])
   if (denial) return <Empty title={denial} />
   const topic = webhook.topics[0]!
@@ -46,10 +55,12 @@ export function Attempts({ webhook }: { readonly webhook: Webhook }) {
 /** The delivery history of all webhooks of a tenant, newest first. */
 export function TenantAttempts({ tenant }: { readonly tenant: string }) {
   const search = attemptSearch()
-  const query = useGet(
-    '/v1/tenants/{tenant}/attempts',
-    { path: { tenant }, query: { ...search, limit: PAGE_SIZE } },
-    Object.keys(search).length > 0 ? { debounceMs: 300, refreshMs: null } : {},
+  const query = useAttemptPage(
+    tenant,
+    search,
+    (query, signal) =>
+      api.GET('/v1/tenants/{tenant}/attempts', { params: { path: { tenant }, query }, signal }),
+    isNewest(search),
   )
   return (
     <History query={query} hasWebhookColumn>

@@ -4,7 +4,7 @@ import { parseDuration } from '../../lib/format.ts'
 import { href, navigate } from '../../lib/router.ts'
 import { useGet } from '../../lib/use-query.ts'
 import { Action } from '../../ui/action.tsx'
-import { TextField } from '../../ui/fields.tsx'
+import { CheckField, TextField } from '../../ui/fields.tsx'
 import { Page, Tabs } from '../../ui/layout.tsx'
 import { Requires } from '../../ui/requires.tsx'
 import { Empty, Notice } from '../../ui/status.tsx'
@@ -77,7 +77,7 @@ export function CreateLink({ tenant }: Partial<Props>) {
       label="Create portal link"
       description="Anyone who has the link can manage the tenant's endpoints and read its events until the link expires."
       permission={tenant === undefined ? ['alter', 'tenant'] : ['alter', 'tenant', tenant]}
-      initial={{ tenant: tenant ?? '', ttl: '', topics: '', types: '' }}
+      initial={{ tenant: tenant ?? '', ttl: '', topics: '', types: '', isSvix: false }}
       fields={({ bind }) => (
         <>
           {tenant === undefined && <TextField label="Tenant" required {...bind('tenant')} />}
@@ -93,18 +93,25 @@ export function CreateLink({ tenant }: Partial<Props>) {
             hint="The types that the customer can choose from. Default: any."
             {...bind('types')}
           />
+          <CheckField label="Send Svix headers to new endpoints" {...bind('isSvix')} />
         </>
       )}
-      command={({ tenant, ttl, topics, types }) =>
-        cliCommand('webhook portal', [tenant], { ttl, topic: listOf(topics), 'event-type': listOf(types) })
+      command={({ tenant, ttl, topics, types, isSvix }) =>
+        cliCommand('webhook portal', [tenant], {
+          ttl,
+          topic: listOf(topics),
+          'event-type': listOf(types),
+          mode: isSvix && 'svix',
+        })
       }
-      submit={({ tenant, ttl, topics, types }) =>
+      submit={({ tenant, ttl, topics, types, isSvix }) =>
         api.POST('/v1/tenants/{tenant}/portal-links', {
           params: { path: { tenant } },
           body: {
             ...(ttl && { ttl_ms: parseDuration(ttl) }),
             ...(topics && { topics: listOf(topics) }),
             ...(types && { event_types: listOf(types) }),
+            ...(isSvix && { endpoint_settings: { mode: 'svix' as const } }),
           },
         })
       }

@@ -80,6 +80,7 @@ export const FIELD_GROUPS: Readonly<Record<string, FieldRows>> = {
         flag: 'mode',
         options: {
           '': 'Standard Webhooks',
+          svix: 'Svix',
           github: 'GitHub',
           stripe: 'Stripe',
           cloudevents_binary: 'CloudEvents (binary)',

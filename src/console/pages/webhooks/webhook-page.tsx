@@ -120,7 +120,7 @@ function Diagnosis({ webhook }: Props) {
 }
 
 function LatestFailure({ webhook }: Props) {
-  const failure = useAttempts(webhook, 5).data?.attempts.find(isFailure)
+  const failure = useAttempts(webhook, { limit: 5 }).data?.attempts.find(isFailure)
   const [cause, advice] = failure
     ? explainFailure(failure, 'operator')
     : ['Requests are failing', 'Check the receiver.']

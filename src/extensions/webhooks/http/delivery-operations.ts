@@ -7,7 +7,7 @@ import { RecordFilter } from '../filter/record-filter.ts'
 import { buildWebhookRequest } from '../message/build-request.ts'
 import { messageIdOf } from '../message/message-id.ts'
 import type { Webhook, WebhookState } from '../state/commands.ts'
-import { withoutForgedHeaders } from '../worker/broker-headers.ts'
+import { deliveredMessageId, withoutForgedHeaders } from '../worker/broker-headers.ts'
 import type { AttemptLogEntry } from './attempt-log.ts'
 import type { ATTEMPTS_QUERY } from './delivery-schemas.ts'
 import { badRequest, notReady, WebhookError } from './problems.ts'
@@ -28,6 +28,7 @@ export async function listAttempts(
     throw badRequest(`since must ${TIMESTAMP_REQUIREMENT}; got '${since}'`)
   const attempts: AttemptLogEntry[] = []
   const beforeOffset = cursor === '' ? null : Number(cursor)
+  const messages = message === undefined ? null : [message, deliveredMessageId(message)]
   const search = {
     webhooks: selected,
     sinceMs,
@@ -39,7 +40,7 @@ export async function listAttempts(
     const isAttempt = event.type === 'attempt'
     const isMatch =
       (state === undefined || state === (isAttempt ? event.state : event.type)) &&
-      (message === undefined || (isAttempt && message === event.message))
+      (messages === null || (isAttempt && messages.includes(event.message)))
     if (isMatch) attempts.push(event)
     return attempts.length < limit
   })

@@ -96,7 +96,10 @@ export const ATTEMPTS_QUERY = {
     [...ATTEMPT_STATES, ...NON_ATTEMPT_EVENT_TYPES],
     'Return only webhook delivery attempts in this state, or only other webhook events of this type, such as `disabled`.',
   ),
-  message: string('Return only webhook delivery attempts for this message ID.', { maxLength: 255 }),
+  message: string(
+    'Return only webhook delivery attempts for this message ID, which is the `id` of an event. The search is complete only when `next` is null.',
+    { maxLength: 255 },
+  ),
   since: string('Return only webhook delivery attempts at or after this RFC 3339 timestamp.'),
   cursor: string('The `next` value from the previous page.', { pattern: '^\\d{0,16}$', default: '' }),
   limit: integer('The maximum number of webhook delivery attempts per page.', {

@@ -20,8 +20,6 @@ import {
 } from './tenant-schemas.ts'
 import type { WebhookFacade } from './webhook-facade.ts'
 
-/** The topic to which the SDKs send events unless the application names another. */
-
 const tenantAccess = resourceAccess('tenant', 'tenant', { parameters: TENANT_PARAMETER })
 
 /** Returns the HTTP routes for a tenant's attempts and portal links. See docs/guides/customer-webhooks.md. */

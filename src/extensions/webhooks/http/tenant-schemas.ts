@@ -1,6 +1,7 @@
 import { arrayOf, exactObject, integer, OWNER_SCHEMA, string } from '../../../endpoint/json-schemas.ts'
 import { WEBHOOK_FIELDS, WEBHOOK_TOPIC_SCHEMA } from '../definition.ts'
 import { TENANT_SCHEMA } from '../filter/filter-schemas.ts'
+import { PORTAL_MODES } from '../message/settings.ts'
 
 const HOUR_MS = 3_600_000
 
@@ -50,6 +51,7 @@ export const NEW_PORTAL_LINK_SCHEMA = exactObject('NewPortalLink', {
     endpoint_settings: exactObject('PortalEndpointSettings', {
       description: 'The delivery settings of the webhooks that the tenant creates with this portal link.',
       properties: {
+        mode: { ...WEBHOOK_FIELDS.mode, enum: PORTAL_MODES },
         body,
         ordering,
         concurrency,

@@ -69,7 +69,11 @@ export function buildWebhookRequest(
   const signatures = standardSignatures(secrets, { id, atSeconds, body, webhookId })
   if (signatures !== '') headers['webhook-signature'] = signatures
   addMetadataHeaders(message, headers)
-  if (mode === 'github') {
+  if (mode === 'svix') {
+    headers['svix-id'] = id
+    headers['svix-timestamp'] = String(atSeconds)
+    if (signatures !== '') headers['svix-signature'] = signatures
+  } else if (mode === 'github') {
     headers['x-github-delivery'] = id
     headers['x-github-event'] =
       encodeHeaderIfShort(eventTypeOf(message.headers, message.value)) ?? message.topic

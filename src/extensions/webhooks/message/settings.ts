@@ -1,16 +1,20 @@
 /**
- * The request formats of a webhook. All except `raw` have the Standard Webhooks headers. `github` and
+ * The request formats of a webhook. All except `raw` have the Standard Webhooks headers. `svix`, `github` and
  * `stripe` add those providers' signature headers. The `cloudevents_*` modes follow the CloudEvents 1.0 HTTP
  * binding.
  */
 export const WEBHOOK_MODES = [
   'standard',
+  'svix',
   'github',
   'stripe',
   'cloudevents_binary',
   'cloudevents_structured',
   'raw',
 ] as const
+
+/** The modes that a portal link can give to new endpoints. */
+export const PORTAL_MODES = ['standard', 'svix'] as const
 
 export type WebhookMode = (typeof WEBHOOK_MODES)[number]
 
@@ -41,7 +45,7 @@ const HEADER_VALUE = /^[\x21-\x7e](?:[\t\x20-\x7e]*[\x21-\x7e])?$/
  * some mode.
  */
 const RESERVED_HEADER =
-  /^(?:host|content-length|content-encoding|transfer-encoding|connection|keep-alive|upgrade|expect|te|trailer|proxy-.*|webhook-.*|ce-.*|x-hub-signature.*|x-github-.*|stripe-signature)$/i
+  /^(?:host|content-length|content-encoding|transfer-encoding|connection|keep-alive|upgrade|expect|te|trailer|proxy-.*|webhook-.*|svix-(?:id|timestamp|signature)|ce-.*|x-hub-signature.*|x-github-.*|stripe-signature)$/i
 
 /** Returns an error message if a webhook's body format or custom headers are invalid, and otherwise null. */
 export function validateMessageSettings({ mode, body, headers = {} }: MessageSettings): string | null {

@@ -48,6 +48,11 @@ export function withoutForgedHeaders(record: SourceRecord, keyring: Keyring): So
   }
 }
 
+/** Returns the message ID that receivers get for a record whose producer chose `id`. */
+export function deliveredMessageId(id: string): string {
+  return BROKER_MESSAGE_ID.test(id) ? id + PRODUCER_ID_SUFFIX : id
+}
+
 function isBrokerHeader({ key, value }: RecordHeader): boolean {
   return (
     key === WEBHOOK_ENDPOINT_HEADER ||

@@ -130,6 +130,14 @@ public final class Webhooks {
         .list("attempts", Webhook.Attempt.class);
   }
 
+  /** Returns the delivery attempts of a tenant's event with this ID, newest first. */
+  public Stream<Webhook.Attempt> eventAttempts(String tenant, String eventId) {
+    return transport
+        .call("GET", "/v1/tenants/%s/attempts", tenant)
+        .query("message", eventId)
+        .list("attempts", Webhook.Attempt.class);
+  }
+
   /** Creates a link to a tenant's portal that is valid for an hour. */
   public PortalLink createPortalLink(String tenant) {
     return createPortalLink(tenant, PortalLinkOptions.defaults());
