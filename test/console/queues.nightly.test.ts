@@ -226,6 +226,15 @@ test('shows the history and workers of a queue, and leads to the jobs without a 
   await ui.see('1 job changed')
 })
 
+test('marks a name that only some workers handle', async () => {
+  const { api, post } = await startWithFailures([FETCH_FAILURE])
+  for (const name of ['welcome', 'refund', 'refund']) await post('jobs', { name, payload: 1 })
+  await post('take', { owner: 'old', names: ['welcome'], lease_ms: 600_000 })
+  await post('take', { owner: 'new', names: ['welcome', 'refund'], lease_ms: 600_000 })
+  const ui = await open(api.httpUrl, 'queues/emails?tab=names')
+  await ui.see('Only some workers', ui.row('refund'))
+})
+
 test('cancels a job by its deduplication ID, and retries it only from the cancelled jobs', async () => {
   const { api, post, counts } = await startWithFailures([FETCH_FAILURE, FETCH_FAILURE])
   for (const id of ['trial:acme', 'trial:zenith']) await post('jobs', { payload: 1, deduplication_id: id })

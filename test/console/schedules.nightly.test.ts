@@ -142,3 +142,14 @@ test('explains a failed run, links its dependents, and deletes them in order', a
   await ui.act('Delete', { 'Type 4 schedules to confirm': '4 schedules' })
   await ui.see('No schedules yet')
 })
+
+test('lists a run that waits for a worker with its job name, and leads to the workers', async () => {
+  const { api, ui, put } = await start()
+  await api.PUT('/v1/queues/{queue}', { params: { path: { queue: 'mail' } }, body: {} })
+  await put('digest', { pattern: '@every 1s', target: { queue: 'mail', name: 'send' } })
+  await ui.see('Waiting for a worker', ui.row('Enqueues send in mail'))
+  await ui.see(/^[1-9]\d*$/, ui.row('digest'))
+  await ui.click('digest')
+  await ui.page.locator('.notice').getByRole('link', { name: 'mail' }).click()
+  await ui.see('No worker waits for a job or runs one')
+})

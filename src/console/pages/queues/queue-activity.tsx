@@ -15,6 +15,7 @@ const HISTORY_MINUTES = 60
 const LISTED_WORKERS_MAX = 200
 const HANDLERS = {
   present: ['Available', 'good'],
+  partial: ['Only some workers', 'warning'],
   missing: ['No handler', 'bad'],
   unknown: ['Unknown', 'neutral'],
 } as const
@@ -116,9 +117,11 @@ export function QueueWorkers({ activity, count }: Props & { readonly count: numb
   )
 }
 
-/** The job counts of a queue by name. Names without a handler come first, and then those with failed jobs. */
+/** The job counts of a queue by name. Names that a worker cannot handle come first, and then those with failed jobs. */
 export function JobNames({ queue, activity }: Props & { readonly queue: string }) {
   const filter = parameter('filter').toLowerCase()
+  const lacking = new Set(activity.data?.workers.flatMap((worker) => worker.missing_handlers))
+  const isPartial = ({ name, handler }: QueueJobName) => handler === 'present' && lacking.has(name)
   const urlOf = ({ name }: QueueJobName, state?: string) =>
     href(['queues', queue], { name: name || NO_NAME, state })
   return (
@@ -133,6 +136,7 @@ export function JobNames({ queue, activity }: Props & { readonly queue: string }
             .sort(
               (a, b) =>
                 Number(b.handler === 'missing') - Number(a.handler === 'missing') ||
+                Number(isPartial(b)) - Number(isPartial(a)) ||
                 b.counts.failed - a.counts.failed,
             )
         }
@@ -142,7 +146,10 @@ export function JobNames({ queue, activity }: Props & { readonly queue: string }
           { header: 'Name', kind: 'fill', cell: (row) => <a href={urlOf(row)}>{row.name || NO_NAME}</a> },
           {
             header: 'Handler',
-            cell: ({ handler }) => <Badge tone={HANDLERS[handler][1]}>{HANDLERS[handler][0]}</Badge>,
+            cell: (row) => {
+              const [label, tone] = HANDLERS[isPartial(row) ? 'partial' : row.handler]
+              return <Badge tone={tone}>{label}</Badge>
+            },
           },
           ...countColumns(urlOf),
         ]}

@@ -1,6 +1,5 @@
 import type { Queue } from '../../../../sdk/javascript/src/generated/paths.ts'
 import { api } from '../../lib/api.ts'
-import { cliCommand } from '../../lib/cli-command.ts'
 import { formatCount, formatDuration, formatNumber } from '../../lib/format.ts'
 import { href } from '../../lib/router.ts'
 import { useGet, useQuery } from '../../lib/use-query.ts'
@@ -8,7 +7,6 @@ import { withVersion } from '../../lib/versions.ts'
 import { Card, Page, Properties, Stat, Stats, Tabs } from '../../ui/layout.tsx'
 import { Requires } from '../../ui/requires.tsx'
 import { Loaded, Notice } from '../../ui/status.tsx'
-import { Code } from '../../ui/values.tsx'
 import { settingsOf } from '../definitions/definition-form.tsx'
 import { EnqueueJob } from './job-actions.tsx'
 import { ErrorGroups, JobList } from './job-list.tsx'
@@ -116,8 +114,8 @@ function Summary({ queue }: { readonly queue: Queue }) {
       )}
       {counts.waiting > 0 && status.workers === 0 && !status.paused && (
         <Notice tone={status.stalled ? 'bad' : 'warning'} title="Jobs are waiting for a worker">
-          <p>Start a worker with an SDK, or run:</p>
-          <Code label="worker command" text={cliCommand('job worker', [name], { run: './job.sh' })} />
+          Start your application's workers. If they are running, check their logs, broker address and queue
+          names.
         </Notice>
       )}
       <Stats>

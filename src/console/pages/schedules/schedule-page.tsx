@@ -1,6 +1,5 @@
 import type { Run, Schedule } from '../../../../sdk/javascript/src/generated/paths.ts'
 import { api } from '../../lib/api.ts'
-import { cliCommand } from '../../lib/cli-command.ts'
 import { formatNumber } from '../../lib/format.ts'
 import { useAllowed } from '../../lib/permissions.ts'
 import { href } from '../../lib/router.ts'
@@ -8,7 +7,7 @@ import { useQuery } from '../../lib/use-query.ts'
 import { withVersion } from '../../lib/versions.ts'
 import { Card, Page, Properties, Stat, Stats } from '../../ui/layout.tsx'
 import { Empty, Loaded, Notice } from '../../ui/status.tsx'
-import { Code, Time } from '../../ui/values.tsx'
+import { Time } from '../../ui/values.tsx'
 import { Change } from '../definitions/definition-actions.tsx'
 import { settingsOf } from '../definitions/definition-form.tsx'
 import { PRESETS, RunTimes, zoneOf } from './cron-editor.tsx'
@@ -99,7 +98,7 @@ export function Timing({ schedule }: Props) {
 
 /** The target of a schedule, with a link to its topic, webhook or queue. */
 export function Target({ schedule }: Props) {
-  const { topic, webhook, queue } = schedule.target
+  const { topic, webhook, queue, name } = schedule.target
   if (topic)
     return (
       <>
@@ -114,7 +113,7 @@ export function Target({ schedule }: Props) {
     )
   return (
     <>
-      Enqueues in <a href={href(['queues', queue!])}>{queue}</a>
+      Enqueues {name} in <a href={href(['queues', queue!])}>{queue}</a>
     </>
   )
 }
@@ -142,8 +141,11 @@ function Diagnosis({ schedule, runs }: HistoryProps) {
       )}
       {queue && runs.some(({ state }) => state === 'available') && (
         <Notice tone="warning" title="A run is waiting for a worker">
-          <p>No worker of the queue {queue} is free. To start one, run:</p>
-          <Code label="worker command" text={cliCommand('job worker', [queue], { run: './job.sh' })} />
+          <p>
+            Check that the queue <a href={href(['queues', queue], { tab: 'workers' })}>{queue}</a> is not
+            paused, and has a free worker with a handler for the job. Meanwhile, the overlap policy can skip
+            later runs.
+          </p>
         </Notice>
       )}
       {backfill && (

@@ -1,5 +1,6 @@
 import { CalendarClock } from 'lucide'
 import { api } from '../../lib/api.ts'
+import { formatNumber } from '../../lib/format.ts'
 import { href } from '../../lib/router.ts'
 import type { Section } from '../../lib/section.ts'
 import { useGet } from '../../lib/use-query.ts'
@@ -30,6 +31,8 @@ export const SCHEDULES_SECTION: Section = {
 function ScheduleList() {
   const query = definitionQuery()
   const list = useGet('/v1/schedules', { query })
+  // A schedule's `last_run` omits a run that has not started.
+  const waiting = useGet('/v1/runs', { query: { state: 'available', limit: 1_000 } })
   return (
     <Page
       title="Schedules"
@@ -62,17 +65,22 @@ function ScheduleList() {
           { header: 'Name', cell: ({ id }) => <a href={href(['schedules', id])}>{id}</a> },
           { header: 'Status', cell: (schedule) => <ScheduleStatus schedule={schedule} /> },
           { header: 'When', kind: 'fill', cell: (schedule) => <Timing schedule={schedule} /> },
-          { header: 'Target', cell: (schedule) => <Target schedule={schedule} /> },
+          { header: 'Target', kind: 'wrap', cell: (schedule) => <Target schedule={schedule} /> },
           { header: 'Next run', cell: ({ state: { due } }) => due && <Time value={due} isRelative /> },
           {
             header: 'Last run',
-            cell: ({ state: { last_run: run } }) =>
-              run && (
-                <>
-                  <RunStatus run={run} /> <Time value={run.fired_at} isRelative />
-                </>
-              ),
+            cell: ({ id, state }) => {
+              const run = waiting.data?.runs.find((each) => each.schedule_id === id) ?? state.last_run
+              return (
+                run && (
+                  <>
+                    <RunStatus run={run} /> <Time value={run.fired_at} isRelative />
+                  </>
+                )
+              )
+            },
           },
+          { header: 'Missed', kind: 'number', cell: ({ state }) => formatNumber(state.missed) },
         ]}
       />
       <Dependencies />
