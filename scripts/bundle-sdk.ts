@@ -3,6 +3,16 @@ import { bundledLicenses } from './bundled-licenses.ts'
 
 const reexport = (path: string): Buffer => Buffer.from(`export * from './${path}'\n`)
 
+/** Replaces `require`, which throws once an application has bundled the SDK into an ES module. */
+const LOAD_BUILTIN = `
+function loadBuiltin(id) {
+  if (!process.getBuiltinModule) return module.require(id);
+  const builtin = process.getBuiltinModule(id);
+  if (builtin) return builtin;
+  throw Object.assign(new Error("No such built-in module: " + id), { code: "ERR_UNKNOWN_BUILTIN_MODULE" });
+}
+`
+
 /**
  * Bundles the compiled JavaScript SDK, and returns its files by name. On Node.js, the ES module re-exports the
  * CommonJS bundle, so that `import` and `require` share the error classes (ADR 68).
@@ -31,7 +41,10 @@ export async function bundleSdk(root: string): Promise<Map<string, Buffer>> {
   ])
   return new Map([
     ['client.js', browser],
-    ['node-client.cjs', node],
+    [
+      'node-client.cjs',
+      Buffer.from(String(node).replace(/\brequire(?=\("node:)/g, 'loadBuiltin') + LOAD_BUILTIN),
+    ],
     ['node-client.js', reexport('node-client.cjs')],
   ])
 }

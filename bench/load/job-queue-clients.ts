@@ -20,7 +20,7 @@ export const JOB_QUEUE_CLIENTS = { Millrace: openMillrace, BullMQ: openBullmq }
 
 async function openMillrace(port: number, name: string): Promise<JobQueueClient> {
   const { queues, jobs } = new Millrace({ url: `http://127.0.0.1:${port}` })
-  await queues.set(name, { retention_jobs: RETAINED_JOBS })
+  await queues.set(name, { retentionJobs: RETAINED_JOBS })
   return {
     enqueue: () => jobs.enqueue(name, PAYLOAD),
     enqueueMany: (count) => jobs.enqueueMany(name, Array(count).fill({ payload: PAYLOAD })),

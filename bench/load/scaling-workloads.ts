@@ -182,7 +182,7 @@ const jobs: ScalingWorkload = {
   operationCount: 4_000,
   warmUpFactor: 2,
   async prepare({ client }) {
-    for (const queue of QUEUES) await client.queues.set(queue, { retention_jobs: 0 })
+    for (const queue of QUEUES) await client.queues.set(queue, { retentionJobs: 0 })
     const unfinished = new Map<number, () => void>()
     let total = 0
     return async (count) => {

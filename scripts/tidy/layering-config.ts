@@ -423,7 +423,11 @@ export const EDGES: readonly Edge[] = [
     calls: ['console', 'process', 'random', 'timer'],
   },
   {
-    files: ['sdk/javascript/src/services/job-attempt.ts', 'sdk/javascript/src/services/job-failure.ts'],
+    files: [
+      'sdk/javascript/src/fake/fake-broker.ts',
+      'sdk/javascript/src/services/job-attempt.ts',
+      'sdk/javascript/src/services/job-failure.ts',
+    ],
     modules: ['node:util'],
   },
   { files: ['sdk/javascript/src/middleware/request-limiter.ts'], modules: ['node:crypto'] },

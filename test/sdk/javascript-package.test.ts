@@ -1,5 +1,6 @@
 import { readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { build, type Format } from 'esbuild'
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { jobService } from '../../src/extensions/jobs/service.ts'
 import { lockService } from '../../src/extensions/locks/service.ts'
@@ -71,23 +72,29 @@ it('has the same classes for import and require, and lets the process exit', asy
   expect(await outputOf(program)).toBe('true\n')
 })
 
-it('can be bundled into an application that does not have OpenTelemetry', async () => {
-  const program = `import { Millrace } from 'millrace-client'
+it.each([
+  ['millrace-client', 'cjs', 'all.cjs'],
+  ['millrace-client', 'esm', 'all.mjs'],
+  ['millrace/client', 'esm', 'embedded.mjs'],
+])('runs %s in a %s bundle of an application that does not use OpenTelemetry', async (name, format, file) => {
+  const contents = `import { Millrace } from '${name}'
     new Millrace().locks.withLock('bundled', () => console.log('locked'))`
-  writeFileSync(join(directory, 'source.mjs'), program)
-  const { stderr } = await runTool(
-    'esbuild',
-    'source.mjs',
-    '--bundle',
-    '--platform=node',
-    '--outfile=all.cjs',
-  )
-  expect(stderr).not.toContain('opentelemetry')
-  expect(await outputOf("import './all.cjs'")).toBe('locked\n')
+  const { warnings } = await build({
+    stdin: { contents, resolveDir: name === 'millrace-client' ? directory : packageRoot },
+    bundle: true,
+    platform: 'node',
+    format: format as Format,
+    outfile: join(directory, file),
+  })
+  expect(warnings).toEqual([])
+  expect(await outputOf(`import './${file}'`)).toBe('locked\n')
 })
 
-it('passes the handler test in docs/guides/sdk-javascript.md', async () => {
-  expect(await outputOf(guideCode('js', 'createTestJob'))).toMatch(/pass 1\n/)
+it.each([
+  ['createTestJob', 'sdk-javascript'],
+  ['FakeMillrace', 'testing'],
+])('passes the test with %s in docs/guides/%s.md', async (text, guide) => {
+  expect(await outputOf(guideCode('js', text, guide))).toMatch(/pass 1\n/)
 })
 
 it.each([
@@ -111,7 +118,11 @@ it.each(['publint --strict', 'attw --no-definitely-typed'])('passes %s', async (
 
 it('has complete types for ES modules and CommonJS', async () => {
   const program = `${guideCode('ts', 'new Millrace<')}
-    import { createClient, expressRateLimit } from 'millrace-client'
+    import { createClient, expressRateLimit, FakeMillrace, type Http, type Job } from 'millrace-client'
+    new FakeMillrace<Queues>() satisfies typeof millrace
+    millrace.jobs.get('mail', '1').then((job: Job) => job.enqueuedAt satisfies Http.Job['enqueued_at'])
+    // @ts-expect-error: the payload has the wrong type
+    millrace.outbox(async () => {}).jobs.enqueue('mail', { to: 1 })
     expressRateLimit(millrace, { limit: 'login' })
     millrace.jobs.waitFor('mail', '1').then(({ result }) => result satisfies string | null)
     // @ts-expect-error: the queue is not declared

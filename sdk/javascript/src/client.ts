@@ -5,6 +5,7 @@ import type { Paths, Problem } from './generated/paths.ts'
 import type { HttpClient } from './http-client.ts'
 import { HttpProblemError } from './http-problem-error.ts'
 
+export type * as Http from './generated/paths.ts'
 export type * from './generated/paths.ts'
 export type { HttpClient } from './http-client.ts'
 export { HttpProblemError }

@@ -14,7 +14,7 @@ export class MillraceError extends Error {
   readonly type: string | undefined
   /** The broker's explanation, or else the message. */
   readonly detail: string
-  /** The broker's RFC 9457 problem details, with extra fields such as the `holders` of a lock. */
+  /** The broker's RFC 9457 problem details as it sent them, with extra fields such as the `holders` of a lock. */
   readonly problem: Partial<Problem> | undefined
 
   constructor(message: string, options: MillraceErrorOptions = {}) {

@@ -19,7 +19,6 @@ import { packageRoot } from '../../../test/support/runtime/package-root.ts'
 import { advanceUntilSettled, nextTurn, until } from '../../../test/support/runtime/wait.ts'
 import { COST_MAX, KEY_LENGTH_MAX } from './middleware/request-limiter.ts'
 import {
-  expressRateLimit,
   HungHandlerError,
   type JobHandler,
   LockLostError,
@@ -135,7 +134,7 @@ describe('the transport', () => {
     const { counters, requests, name } = connect()
     // Increments in one namespace would share a request.
     const increments = range(200).map((_, index) => counters.increment(`${name}-${index}`, 'views'))
-    expect(await Promise.all(increments)).toEqual(Array(200).fill(1n))
+    expect(await Promise.all(increments)).toEqual(Array(200).fill(1))
     expect(new Set(requests.map(({ headers }) => /slot:(.*):/.exec(headers.join())![1])).size).toBe(64)
   })
 
@@ -246,7 +245,7 @@ describe('jobs', () => {
     ['Invalid array length', { toJSON: () => Array(-1) }],
   ])('completes a job once if its result cannot be stored: %s', async (error, result) => {
     const { queues, jobs, name } = connect()
-    await queues.set(name, { retry: { delay_ms: 0 } })
+    await queues.set(name, { retry: { delayMs: 0 } })
     jobs.worker(name, () => result, { onOutcome() {} })
     expect(await jobs.waitFor(name, (await jobs.enqueue(name, null)).id)).toMatchObject({
       state: 'completed',
@@ -349,9 +348,9 @@ describe('jobs', () => {
     for (const { id } of enqueued)
       expect((await jobs.waitFor(name, id)).attempts).toMatchObject([
         {
-          error_type: 'ChargeError',
-          error_cause: 'timeout\nError: card declined',
-          error_stack: expect.stringContaining('at charge '),
+          errorType: 'ChargeError',
+          errorCause: 'timeout\nError: card declined',
+          errorStack: expect.stringContaining('at charge '),
           progress: 100,
           log: `${'x'.repeat(3_995)}\nlast`,
         },
@@ -484,21 +483,6 @@ it('shows the tested example in its quick start', () => {
 })
 
 describe('mistakes in the application', () => {
-  it.each<[string, (client: Millrace, options: object) => unknown]>([
-    ['apiKey', (_, options) => new Millrace(options)],
-    ['delay', ({ jobs }, options) => jobs.enqueue('mail', 1, options)],
-    ['deduplication_id', ({ jobs }, options) => jobs.enqueueMany('mail', [{ payload: 1, ...options }])],
-    ['timeout', ({ jobs }, options) => jobs.waitFor('mail', '1', options)],
-    ['lease', ({ jobs }, options) => jobs.worker('mail', () => {}, options).done],
-    ['ttl', ({ locks }, options) => locks.acquire('report', options)],
-    ['points', ({ limits }, options) => limits.check('api', 'ann', options)],
-    ['fail_closed', (client, options) => expressRateLimit(client, { limit: 'api', ...options })],
-  ])('rejects the unknown option %s', async (option, call) => {
-    const client = new Millrace(broker.httpUrl)
-    onTestFinished(() => client.close())
-    await expect(async () => call(client, { [option]: 1 })).rejects.toThrow(`unknown option '${option}'`)
-  })
-
   it('logs the error that a job handler throws', async () => {
     const log = vi.spyOn(console, 'error').mockImplementation(() => {})
     onTestFinished(() => log.mockRestore())

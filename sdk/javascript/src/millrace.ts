@@ -2,11 +2,13 @@ import { Counters } from './services/counters.ts'
 import { Jobs, type QueueTypes, type UntypedQueues } from './services/jobs.ts'
 import { Limits } from './services/limits.ts'
 import { Locks } from './services/locks.ts'
+import { createOutbox, type Outbox, type OutboxConnection } from './services/outbox.ts'
 import { Queues } from './services/queues.ts'
+import { Records } from './services/records.ts'
 import { Schedules } from './services/schedules.ts'
 import { Webhooks } from './services/webhooks.ts'
 import { type ClientRuntime, NODE_RUNTIME } from './transport/node-runtime.ts'
-import { type MillraceOptions, rejectUnknownOptions } from './transport/options.ts'
+import { type MillraceOptions, rejectExtraOptions, rejectUnknownOptions } from './transport/options.ts'
 import { Transport } from './transport/transport.ts'
 
 /**
@@ -23,6 +25,7 @@ export class Millrace<Types extends QueueTypes<Types> = UntypedQueues> {
   readonly jobs: Jobs<Types>
   readonly schedules: Schedules
   readonly webhooks: Webhooks
+  readonly records: Records
   readonly #transport: Transport
 
   /** @throws InvalidRequestError if an option is invalid */
@@ -43,6 +46,9 @@ export class Millrace<Types extends QueueTypes<Types> = UntypedQueues> {
       'checkTimeoutMs',
       'routing',
     ])
+    if (settings.tls) rejectUnknownOptions(settings.tls, ['ca', 'cert', 'key', 'passphrase', 'servername'])
+    // Options after a URL would be taken for the runtime.
+    if (!runtime.setTimer) rejectExtraOptions([runtime])
     const transport = new Transport(settings, runtime)
     this.#transport = transport
     this.limits = new Limits(transport)
@@ -52,13 +58,24 @@ export class Millrace<Types extends QueueTypes<Types> = UntypedQueues> {
     this.jobs = new Jobs(transport)
     this.schedules = new Schedules(transport)
     this.webhooks = new Webhooks(transport)
+    this.records = new Records(transport)
+  }
+
+  /**
+   * Returns calls that insert rows into the table `millrace_outbox`, in your PostgreSQL transaction. They contact no
+   * broker and never commit. `millrace outbox relay` applies each committed row once.
+   */
+  outbox(connection: OutboxConnection, ...extra: []): Outbox<Types> {
+    rejectExtraOptions(extra)
+    return createOutbox(connection)
   }
 
   /**
    * Stops this client's workers and elections without a grace period, and closes the connections. To let running
    * jobs finish, call `worker.stop` first. Pending calls reject. Other locks count as lost, and expire.
    */
-  async close(): Promise<void> {
+  async close(...extra: []): Promise<void> {
+    rejectExtraOptions(extra)
     await Promise.all([...this.#transport.stoppers].map((stop) => stop()))
     this.#transport.close()
   }

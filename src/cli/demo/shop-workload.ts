@@ -1,7 +1,7 @@
 import { once, setMaxListeners } from 'node:events'
 import { connect } from 'node:net'
 import { createClient, type HttpClient } from '../../../sdk/javascript/src/client.ts'
-import type { LeasedJob } from '../../../sdk/javascript/src/generated/paths.ts'
+import type { LeasedJob } from '../../../sdk/javascript/src/generated/models.ts'
 import { Millrace } from '../../../sdk/javascript/src/millrace.ts'
 import type { JobHandler } from '../../../sdk/javascript/src/services/job-handlers.ts'
 import { sleep } from '../../base/timing.ts'
@@ -215,7 +215,7 @@ export class ShopWorkload {
     await this.#millrace.jobs.worker(queue, handler, options).done
   }
 
-  async #runSchedule({ schedule_id: schedule }: LeasedJob): Promise<void> {
+  async #runSchedule({ scheduleId: schedule }: LeasedJob): Promise<void> {
     await this.#sleep(300 + skewed(900))
     if (schedule === 'sync-exchange-rates')
       throw new Error('rates.example.com returned 401: the API key has expired')

@@ -1,7 +1,8 @@
 import { once, setMaxListeners } from 'node:events'
 import { InvalidArgumentError, Option } from 'commander'
 import { HungHandlerError, MillraceError, QueueNotFoundError } from '../../../sdk/javascript/src/errors.ts'
-import type { LeasedJob, LeasedJobs } from '../../../sdk/javascript/src/generated/paths.ts'
+import type { LeasedJob } from '../../../sdk/javascript/src/generated/models.ts'
+import type { LeasedJobs } from '../../../sdk/javascript/src/generated/paths.ts'
 import { Worker } from '../../../sdk/javascript/src/services/worker.ts'
 import { PAYLOAD_BYTES_MAX, parseObject } from '../../../sdk/javascript/src/transport/encoding.ts'
 import { Transport } from '../../../sdk/javascript/src/transport/transport.ts'
@@ -178,9 +179,9 @@ function variablesOf({
     MILLRACE_JOB_ATTEMPT: String(attempt),
     MILLRACE_JOB_TOKEN: String(token),
     ...(traceparent !== undefined && { TRACEPARENT: traceparent, TRACESTATE: tracestate }),
-    ...(run.schedule_id !== undefined && {
-      MILLRACE_SCHEDULE_ID: run.schedule_id,
-      MILLRACE_SCHEDULED_FOR: run.scheduled_for!,
+    ...(run.scheduleId !== undefined && {
+      MILLRACE_SCHEDULE_ID: run.scheduleId,
+      MILLRACE_SCHEDULED_FOR: run.scheduledFor!,
     }),
   }
 }

@@ -11,6 +11,7 @@ import {
   type RunningJob,
   SnoozeError,
 } from '../../../sdk/javascript/src/node-client.ts'
+import { fromWire } from '../../../sdk/javascript/src/transport/spelling.ts'
 
 type Fields<Names extends string, Value> = Readonly<Record<Names, Value>>
 /** The arguments of all operations. Each request has only some of them. */
@@ -49,7 +50,7 @@ function describeError(error: unknown) {
   return { kind: name.replace(/Error$/, ''), message, status, type }
 }
 
-async function all(items: AsyncIterable<unknown>): Promise<unknown[]> {
+async function all<Item>(items: AsyncIterable<Item>): Promise<Item[]> {
   const list = []
   for await (const item of items) list.push(item)
   return list
@@ -79,7 +80,7 @@ async function runWork(id: number, details: object, signal: AbortSignal, hangs =
 async function runJob({ id, progress, log, hangs }: Request, job: RunningJob, signal: AbortSignal) {
   if (progress !== undefined) job.progress(progress)
   if (log !== undefined) job.log(log)
-  const results = job.depends_on && (await job.dependencyResults())
+  const results = job.dependsOn && (await job.dependencyResults())
   return runWork(id, { ...job, job: job.id, dependency_results: results }, signal, hangs)
 }
 
@@ -133,7 +134,7 @@ const OPERATIONS: Record<string, (client: Millrace, request: Request) => unknown
     }),
   'limits.partition_by': ({ limits }, { unit }) => limits.partitionBy(unit),
   'limits.set_override': ({ limits }, { name, key, limit, expires_in_ms: ms }) =>
-    limits.setOverride(name, key, { limit, expires_in: ms ? `${ms}ms` : undefined }),
+    limits.setOverride(name, key, { limit, expiresIn: ms ? `${ms}ms` : undefined }),
   'limits.list_overrides': ({ limits }, { name }) => all(limits.listOverrides(name)),
   'limits.delete_override': ({ limits }, { name, key }) => limits.deleteOverride(name, key),
   'limits.check_descriptor': ({ limits }, { descriptor, cost }) =>
@@ -150,11 +151,12 @@ const OPERATIONS: Record<string, (client: Millrace, request: Request) => unknown
   'limits.block': ({ limits }, { name, key, for_ms }) => limits.block(name, key, `${for_ms}ms`),
   'limits.reset': ({ limits }, { name, key }) => limits.reset(name, key),
 
-  'counters.increment': ({ counters }, { namespace, name, by, fence }) =>
-    fenced(counters, fence).increment(namespace, name, BigInt(by)),
-  'counters.get': ({ counters }, { namespace, name }) => counters.get(namespace, name),
-  'counters.list': ({ counters }, { namespace }) => all(counters.list(namespace)),
-  'counters.reset': ({ counters }, { namespace, name }) => counters.reset(namespace, name),
+  'counters.increment': ({ counters }, { namespace, name, by, fence, idempotency_key: idempotencyKey }) =>
+    fenced(counters, fence).increment(namespace, name, BigInt(by), { idempotencyKey }).then(String),
+  'counters.get': ({ counters }, { namespace, name }) => counters.get(namespace, name).then(String),
+  'counters.list': async ({ counters }, { namespace }) =>
+    (await all(counters.list(namespace))).map(({ name, value }) => ({ name, value: String(value) })),
+  'counters.reset': ({ counters }, { namespace, name }) => counters.reset(namespace, name).then(String),
   'counters.delete': ({ counters }, { namespace, name }) => counters.delete(namespace, name),
 
   'locks.get': ({ locks }, { name }) => locks.get(name),
@@ -184,7 +186,7 @@ const OPERATIONS: Record<string, (client: Millrace, request: Request) => unknown
     const { attempts, retry_delay_ms: delay_ms, jitter, stalls } = request
     const { timeout_ms, concurrency, group_concurrency, rate_limit, group_rate_limit } = request
     const limits = { timeout_ms, concurrency, group_concurrency, rate_limit, group_rate_limit }
-    return queues.set(request.name, { ...limits, retry: { attempts, delay_ms, jitter, stalls } })
+    return queues.set(request.name, fromWire({ ...limits, retry: { attempts, delay_ms, jitter, stalls } }))
   },
   'queues.pause': ({ queues }, { name }) => queues.pause(name),
   'queues.resume': ({ queues }, { name }) => queues.resume(name),
@@ -195,7 +197,8 @@ const OPERATIONS: Record<string, (client: Millrace, request: Request) => unknown
   'jobs.enqueue': ({ jobs }, request) =>
     fenced(jobs, request.fence).enqueue(request.queue, request.payload, {
       name: request.name,
-      retry: request.retry,
+      retry: fromWire(request.retry),
+      idempotencyKey: request.idempotency_key,
       debounce: request.debounce,
       delayMs: request.delay_ms,
       priority: request.priority,
@@ -251,13 +254,13 @@ const OPERATIONS: Record<string, (client: Millrace, request: Request) => unknown
       payload: integer === undefined ? payload : { ...(payload as object), integer: BigInt(integer) },
     }),
   'webhooks.set': ({ webhooks }, { name, url, topics, tenant, status_topic }) =>
-    webhooks.set(name, { url, topics, tenant, status_topic }),
+    webhooks.set(name, { url, topics, tenant, statusTopic: status_topic }),
   'webhooks.get': ({ webhooks }, { name }) => webhooks.get(name),
   'webhooks.list': ({ webhooks }, { tenant }) => all(webhooks.list({ tenant })),
   'webhooks.tenant_attempts': ({ webhooks }, { tenant, state }) =>
     all(webhooks.tenantAttempts(tenant, { state: state as 'failed' })),
   'webhooks.create_portal_link': ({ webhooks }, { tenant, topics, event_types, ttl_ms, endpoint_settings }) =>
-    webhooks.createPortalLink(tenant, { topics, event_types, ttl_ms, endpoint_settings }),
+    webhooks.createPortalLink(tenant, fromWire({ topics, event_types, ttl_ms, endpoint_settings })),
   'webhooks.revoke_portal_links': ({ webhooks }, { tenant, link }) =>
     webhooks.revokePortalLinks(tenant, link),
   'webhooks.delete': ({ webhooks }, { name }) => webhooks.delete(name),

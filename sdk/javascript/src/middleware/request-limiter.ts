@@ -6,7 +6,7 @@ import { logError, NODE_RUNTIME } from '../transport/node-runtime.ts'
 import { rejectUnknownOptions, validInteger } from '../transport/options.ts'
 import { CircuitBreaker } from './circuit-breaker.ts'
 
-type Key = string | readonly string[] | number | null | undefined
+type Key = string | readonly string[] | number | bigint | null | undefined
 type Attributes = Readonly<Record<string, Key>>
 
 /**

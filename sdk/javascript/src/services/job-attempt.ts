@@ -1,6 +1,7 @@
 import { types } from 'node:util'
 import { LeaseLostError, SnoozeError } from '../errors.ts'
-import type { JobReport, JobReportResult, LeasedJob } from '../generated/paths.ts'
+import type { LeasedJob } from '../generated/models.ts'
+import type { JobReport, JobReportResult } from '../generated/paths.ts'
 import { Lease } from '../lease.ts'
 import type { ClientTime } from '../time.ts'
 import { toJobValue } from '../transport/encoding.ts'
@@ -78,7 +79,7 @@ export class JobAttempt {
 
   async run(handler: (job: RunningJob, signal: AbortSignal) => unknown): Promise<void> {
     const { time, queue, needsSignal } = this.#context
-    const { timeout_ms: timeoutMs } = this.job
+    const { timeoutMs } = this.job
     this.#state = 'running'
     let ending: Ending
     try {
@@ -123,7 +124,7 @@ export class JobAttempt {
   }
 
   async dependencyResults(): Promise<unknown[]> {
-    const { depends_on: ids = [] } = this.job
+    const { dependsOn: ids = [] } = this.job
     const read = (id: string) => this.#context.readResult(id, this.#cancellation.signal)
     const results: unknown[] = []
     while (results.length < ids.length) {
@@ -159,7 +160,7 @@ export class JobAttempt {
   }
 
   #timeOut(): void {
-    const message = `job ${this.job.id} exceeded its timeout of ${this.job.timeout_ms} ms`
+    const message = `job ${this.job.id} exceeded its timeout of ${this.job.timeoutMs} ms`
     this.#interrupt('failed', message, 'fail', 'JobTimeout')
   }
 
@@ -223,8 +224,8 @@ export class JobAttempt {
 
 const LEASE_LOST = { error: 'the worker lost the lease', error_type: 'LeaseExpired' }
 
-/** The work is done, so a result that cannot be sent does not fail the attempt. */
-function completionOf(result: unknown): Ending {
+/** Returns the ending of a successful attempt. A result that cannot be sent does not fail it. */
+export function completionOf(result: unknown): Ending {
   try {
     return { outcome: 'completed', fields: COMPLETE, result: toJobValue('the result', result) }
   } catch (error) {

@@ -1,18 +1,23 @@
 import { InvalidRequestError, NotFoundError, WaitTimeoutError } from '../errors.ts'
-import type { EnqueuedJob, Job, JobSummary, ListedJob, NewJob, Retry } from '../generated/paths.ts'
-import type { RequestInput } from '../http-client.ts'
+import type { EnqueuedJob, Job, JobSummary, ListedJob, Retry } from '../generated/models.ts'
 import { backoffMs, sleep } from '../time.ts'
 import { Batcher } from '../transport/batcher.ts'
-import { toJobValue, toJson } from '../transport/encoding.ts'
-import { rejectUnknownOptions } from '../transport/options.ts'
+import { scopedKey, toJobValue, toJson } from '../transport/encoding.ts'
+import {
+  type IdempotencyOption,
+  type Key,
+  keyText,
+  rejectExtraOptions,
+  rejectUnknownOptions,
+} from '../transport/options.ts'
+import { type Input, toWire } from '../transport/spelling.ts'
 import { type Fence, isPermanent, type ListFilter, type Transport } from '../transport/transport.ts'
-import { describeFailure } from './job-failure.ts'
 import type { JobHandler, JobHandlers } from './job-handlers.ts'
-import { isTracing, startSpan } from './tracing.ts'
+import { isTracing, traceSend } from './tracing.ts'
 import { Worker, type WorkerOptions } from './worker.ts'
 
 /** The options of one job. */
-export interface EnqueueOptions {
+export interface JobOptions {
   /** The kind of job, such as `send-email`. A worker selects its handler by this name. */
   readonly name?: string | undefined
   /** How long to wait before a worker can take the job. Default: 0. */
@@ -20,21 +25,38 @@ export interface EnqueueOptions {
   /** From 0 to 9. Workers receive jobs with a higher priority first. Default: 0. */
   readonly priority?: number | undefined
   /** If a job with this ID is unfinished or was enqueued recently, you get that job instead of a new one. */
-  readonly deduplicationId?: string | undefined
+  readonly deduplicationId?: Key | undefined
   /** Replaces a job with the same `deduplicationId` that is not running, or runs after one that is. */
   readonly debounce?: boolean | undefined
-  /** Overrides fields of the queue's retry policy, such as `{ attempts: 5, delay_ms: 1000 }`. */
-  readonly retry?: RequestInput<Retry> | undefined
-  /** Each attempt fails after this time. Default: the queue's `timeout_ms`. */
+  /** Overrides fields of the queue's retry policy, such as `{ attempts: 5, delayMs: 1000 }`. */
+  readonly retry?: Input<Retry> | undefined
+  /** Each attempt fails after this time. Default: the queue's `timeoutMs`. */
   readonly timeoutMs?: number | undefined
   /** A key such as a customer ID. Groups take turns, and the queue's group limits apply to each. */
-  readonly group?: string | undefined
+  readonly group?: Key | undefined
   /**
    * The IDs of jobs in the same queue that must complete first. In `enqueueMany`, `#N` names the earlier job with
    * index N.
    */
   readonly dependsOn?: readonly string[] | undefined
 }
+
+/** The options of `jobs.enqueue`. */
+export type EnqueueOptions = JobOptions & IdempotencyOption
+
+export const JOB_OPTIONS = [
+  'name',
+  'delayMs',
+  'priority',
+  'deduplicationId',
+  'debounce',
+  'retry',
+  'timeoutMs',
+  'group',
+  'dependsOn',
+] as const
+const ENQUEUE_OPTIONS = [...JOB_OPTIONS, 'idempotencyKey'] as const
+const BATCH_FIELDS = [...JOB_OPTIONS, 'payload'] as const
 
 /** The payload type, and optionally the result type, of each queue. They are not checked at runtime. */
 export type QueueTypes<Types> = {
@@ -70,22 +92,20 @@ export class Jobs<Types extends QueueTypes<Types> = UntypedQueues> {
     this.#enqueues = new Batcher({
       runtime: transport.runtime,
       inFlightMax: 1,
-      send: async (queue, jobs, items) => {
-        if (items.length > 1) return this.#sendBatch(queue, jobs)
-        const input = { path: { queue }, body: items[0]!.json }
-        return [await transport.call('post', '/v1/queues/{queue}/jobs', input, this.#policy)]
-      },
+      send: async (queue, jobs, items) =>
+        items.length > 1 ? this.#sendBatch(queue, jobs) : [await this.#sendOne(queue, items[0]!.json)],
     })
   }
 
   /** Returns these calls with a lock's fencing token. A change throws `ConflictError` if the token is stale. */
-  fencedBy(lock: Fence): Jobs<Types> {
+  fencedBy(lock: Fence, ...extra: []): Jobs<Types> {
+    rejectExtraOptions(extra)
     return new Jobs(this.#transport, lock)
   }
 
   /**
    * Adds a job with a JSON payload to a queue, and resolves once it is durable. Concurrent calls share a request
-   * and keep their order, but an invalid job does not fail the others.
+   * and keep their order, but an invalid job does not fail the others. A call with an idempotency key is sent alone.
    * @throws PayloadTooLargeError if the payload exceeds 256 KiB as JSON
    * @throws QueueNotFoundError if the queue does not exist
    */
@@ -94,16 +114,16 @@ export class Jobs<Types extends QueueTypes<Types> = UntypedQueues> {
     payload: Types[Name]['payload'],
     options?: EnqueueOptions,
   ): Promise<EnqueuedJob> {
-    const json = encodeJob(payload, options)
-    // The call may share a batch with others, so an index would name another caller's job.
-    if (options?.dependsOn?.some?.((id) => /^#/.test(id)))
-      throw new InvalidRequestError(
-        "dependsOn needs job IDs: an index such as '#0' works only in enqueueMany",
-      )
-    if (!isTracing()) return await this.#enqueues.add(queue, { json })
-    return await traceSend(queue, undefined, (addContext) =>
-      this.#enqueues.add(queue, { json: addContext(json) }),
-    )
+    if (options !== undefined) rejectUnknownOptions(options, ENQUEUE_OPTIONS)
+    const json = encodeSingleJob(payload, options)
+    const key = scopedKey('job', queue, options?.idempotencyKey)
+    if (key === undefined && !isTracing()) return await this.#enqueues.add(queue, { json })
+    return await traceSend(queue, (context) => {
+      const traced = withFields(json, context)
+      return key === undefined
+        ? this.#enqueues.add(queue, { json: traced })
+        : this.#sendOne(queue, traced, key)
+    })
   }
 
   /**
@@ -112,16 +132,19 @@ export class Jobs<Types extends QueueTypes<Types> = UntypedQueues> {
    */
   async enqueueMany<Name extends keyof Types & string>(
     queue: Name,
-    jobs: readonly (EnqueueOptions & { readonly payload: Types[Name]['payload'] })[],
+    jobs: readonly (JobOptions & { readonly payload: Types[Name]['payload'] })[],
+    options: IdempotencyOption = {},
   ): Promise<EnqueuedJob[]> {
     if (!jobs.every((job) => 'payload' in Object(job)))
       throw new InvalidRequestError("each job must be an object such as { payload: 'hello' }")
-    const encoded = jobs.map(({ payload, ...options }) => encodeJob(payload, options))
+    rejectUnknownOptions(options, ['idempotencyKey'])
+    for (const job of jobs) rejectUnknownOptions(job, BATCH_FIELDS)
+    const key = scopedKey('job', queue, options.idempotencyKey)
+    const encoded = jobs.map((job) => encodeJob(job.payload, job))
     if (jobs.length === 0) return []
-    if (!isTracing()) return this.#sendBatch(queue, `[${encoded.join()}]`)
-    return traceSend(queue, jobs.length, (addContext) =>
-      this.#sendBatch(queue, `[${encoded.map(addContext).join()}]`),
-    )
+    const send = (context?: object) =>
+      this.#sendBatch(queue, `[${encoded.map((json) => withFields(json, context)).join()}]`, key)
+    return traceSend(queue, send, jobs.length)
   }
 
   /**
@@ -129,8 +152,8 @@ export class Jobs<Types extends QueueTypes<Types> = UntypedQueues> {
    * @throws NotFoundError if the job does not exist, or its retention has ended
    */
   get<Name extends keyof Types & string>(queue: Name, id: string): Promise<TypedJob<Types[Name]>>
-  get(queue: string, id: string): Promise<Job> {
-    return this.#transport.call('get', '/v1/queues/{queue}/jobs/{id}', { path: { queue, id } })
+  get(queue: string, id: string, ...extra: []): Promise<Job> {
+    return this.#transport.request('get /v1/queues/{queue}/jobs/{id}', { path: { queue, id }, extra })
   }
 
   /** Yields the jobs of a queue that match a filter, newest first, with their payloads and last errors. */
@@ -144,8 +167,10 @@ export class Jobs<Types extends QueueTypes<Types> = UntypedQueues> {
   /** Returns the latest job with a deduplication ID, or null. */
   async find<Name extends keyof Types & string>(
     queue: Name,
-    deduplicationId: string,
+    deduplicationId: Key,
+    ...extra: []
   ): Promise<TypedJob<Types[Name]> | null> {
+    rejectExtraOptions(extra)
     for await (const { id } of this.list(queue, deduplicationFilter(deduplicationId))) {
       try {
         return await this.get(queue, id)
@@ -157,12 +182,15 @@ export class Jobs<Types extends QueueTypes<Types> = UntypedQueues> {
   }
 
   /** Atomically cancels the unfinished jobs with a deduplication ID. Returns whether there were any. */
-  async cancelByDeduplicationId(queue: keyof Types & string, deduplicationId: string): Promise<boolean> {
+  async cancelByDeduplicationId(
+    queue: keyof Types & string,
+    deduplicationId: Key,
+    ...extra: []
+  ): Promise<boolean> {
     const body = { action: 'cancel', ...deduplicationFilter(deduplicationId) } as const
-    const input = { path: { queue }, body }
-    const { changed } = await this.#transport.call(
-      'post',
-      '/v1/queues/{queue}/job-actions',
+    const input = { path: { queue }, extra, body }
+    const { changed } = await this.#transport.request(
+      'post /v1/queues/{queue}/job-actions',
       input,
       this.#policy,
     )
@@ -170,35 +198,37 @@ export class Jobs<Types extends QueueTypes<Types> = UntypedQueues> {
   }
 
   /** Cancels an unfinished job. If the job is running, its handler's signal aborts at the next renewal. */
-  cancel(queue: keyof Types & string, id: string): Promise<JobSummary> {
-    return this.#change('cancel', queue, id)
+  cancel(queue: keyof Types & string, id: string, ...extra: []): Promise<JobSummary> {
+    const input = { path: { queue, id }, extra }
+    return this.#transport.request('post /v1/queues/{queue}/jobs/{id}/cancel', input, this.#policy)
   }
 
   /**
    * Returns a failed or cancelled job to its queue.
    * @throws ConflictError if the job is in another state
    */
-  retry(queue: keyof Types & string, id: string): Promise<JobSummary> {
-    return this.#change('retry', queue, id)
+  retry(queue: keyof Types & string, id: string, ...extra: []): Promise<JobSummary> {
+    const input = { path: { queue, id }, extra }
+    return this.#transport.request('post /v1/queues/{queue}/jobs/{id}/retry', input, this.#policy)
   }
 
   /**
    * Makes a delayed job available to workers now.
    * @throws ConflictError if the job is in another state
    */
-  promote(queue: keyof Types & string, id: string): Promise<JobSummary> {
-    return this.#change('promote', queue, id)
+  promote(queue: keyof Types & string, id: string, ...extra: []): Promise<JobSummary> {
+    const input = { path: { queue, id }, extra }
+    return this.#transport.request('post /v1/queues/{queue}/jobs/{id}/promote', input, this.#policy)
   }
 
   /**
    * Deletes a job. The unfinished jobs that depend on it fail.
    * @throws ConflictError if the job is running
    */
-  async delete(queue: keyof Types & string, id: string): Promise<void> {
-    await this.#transport.call(
-      'delete',
-      '/v1/queues/{queue}/jobs/{id}',
-      { path: { queue, id } },
+  async delete(queue: keyof Types & string, id: string, ...extra: []): Promise<void> {
+    await this.#transport.request(
+      'delete /v1/queues/{queue}/jobs/{id}',
+      { path: { queue, id }, extra },
       this.#policy,
     )
   }
@@ -220,7 +250,7 @@ export class Jobs<Types extends QueueTypes<Types> = UntypedQueues> {
     const path = { queue, id }
     for (let pollCount = 0; ; pollCount++) {
       const job = await this.#transport
-        .call('get', '/v1/queues/{queue}/jobs/{id}', { path }, { signal, requiredField: 'state' })
+        .request('get /v1/queues/{queue}/jobs/{id}', { path }, { signal, requiredField: 'state' })
         .catch((error: unknown) => {
           if (isPermanent(error) || signal?.aborted || runtime.monotonicMs() >= deadlineMs) throw error
           return null
@@ -268,69 +298,49 @@ export class Jobs<Types extends QueueTypes<Types> = UntypedQueues> {
     return worker
   }
 
-  #change(action: 'cancel' | 'retry' | 'promote', queue: string, id: string): Promise<JobSummary> {
-    const input = { path: { queue, id } }
-    return this.#transport.call('post', `/v1/queues/{queue}/jobs/{id}/${action}`, input, this.#policy)
+  #sendOne(queue: string, body: string, idempotencyKey?: string): Promise<EnqueuedJob> {
+    const policy = { fence: this.#policy.fence, idempotencyKey }
+    return this.#transport.call('post', '/v1/queues/{queue}/jobs', { path: { queue }, body }, policy)
   }
 
-  async #sendBatch(queue: string, jobs: string): Promise<EnqueuedJob[]> {
+  async #sendBatch(queue: string, jobs: string, idempotencyKey?: string): Promise<EnqueuedJob[]> {
     const input = { path: { queue }, body: `{"jobs":${jobs}}` }
-    return (await this.#transport.call('post', '/v1/queues/{queue}/job-batches', input, this.#policy)).jobs
+    const policy = { fence: this.#policy.fence, idempotencyKey }
+    return (await this.#transport.call('post', '/v1/queues/{queue}/job-batches', input, policy)).jobs
   }
 }
 
 /** An undefined ID would be omitted from the request, which would then select every job. */
-function deduplicationFilter(id: string) {
-  if (typeof id === 'string') return { deduplication_id: id }
-  throw new InvalidRequestError(`the deduplication ID must be a string; got ${typeof id}`)
+function deduplicationFilter(id: Key) {
+  if (typeof keyText(id) === 'string') return { deduplicationId: id }
+  throw new InvalidRequestError(`the deduplication ID must be a string or an integer; got ${typeof id}`)
 }
 
-function encodeJob(payload: unknown, options: EnqueueOptions | undefined): string {
+/** Serializes a job that may share a batch with others, in which an index would name another caller's job. */
+export function encodeSingleJob(payload: unknown, options: JobOptions | undefined): string {
+  if (options?.dependsOn?.some?.((id) => /^#/.test(id)))
+    throw new InvalidRequestError("dependsOn needs job IDs: an index such as '#0' works only in enqueueMany")
+  return encodeJob(payload, options)
+}
+
+function encodeJob(payload: unknown, options: JobOptions | undefined): string {
   const json = `{"payload":${toJobValue("the job's payload", payload)}}`
   if (options === undefined) return json
-  rejectUnknownOptions(options, [
-    'name',
-    'delayMs',
-    'priority',
-    'deduplicationId',
-    'debounce',
-    'retry',
-    'timeoutMs',
-    'group',
-    'dependsOn',
-  ])
   return withFields(json, {
     name: options.name,
     delay_ms: options.delayMs,
     priority: options.priority,
-    deduplication_id: options.deduplicationId,
+    deduplication_id: keyText(options.deduplicationId),
     debounce: options.debounce,
-    retry: options.retry,
+    retry: options.retry && toWire({ $ref: 'Retry' }, options.retry),
     timeout_ms: options.timeoutMs,
-    group: options.group,
+    group: keyText(options.group),
     depends_on: options.dependsOn,
   })
 }
 
-function withFields(json: string, fields: RequestInput<Omit<NewJob, 'payload'>>): string {
-  const others = toJson('the job', fields)
+/** Adds fields to a serialized object that is not empty. */
+export function withFields(json: string, fields: object | undefined): string {
+  const others = fields === undefined ? '{}' : toJson('the job', fields)
   return others === '{}' ? json : `${others.slice(0, -1)},${json.slice(1)}`
-}
-
-/** Runs `send` in a producer span. `addContext` adds the span's trace context to a serialized job. */
-async function traceSend<Result extends EnqueuedJob | EnqueuedJob[]>(
-  queue: string,
-  batchSize: number | undefined,
-  send: (addContext: (json: string) => string) => Promise<Result>,
-): Promise<Result> {
-  const span = await startSpan(queue, { batchSize })
-  const context = span?.traceContext() ?? {}
-  try {
-    const result = await send((json) => withFields(json, context))
-    span?.end({ id: 'id' in result ? result.id : undefined })
-    return result
-  } catch (error) {
-    span?.end({ failure: describeFailure(error) })
-    throw error
-  }
 }

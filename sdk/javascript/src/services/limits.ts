@@ -8,18 +8,18 @@ import type {
   LimitOverride,
   LimitOverrideDefinition,
   LimitWithCounts,
-} from '../generated/paths.ts'
-import type { RequestInput } from '../http-client.ts'
+} from '../generated/models.ts'
 import { Batcher } from '../transport/batcher.ts'
 import { toJson } from '../transport/encoding.ts'
-import { rejectUnknownOptions } from '../transport/options.ts'
+import { type Key, keyText, rejectUnknownOptions } from '../transport/options.ts'
+import { fromWire, type Input } from '../transport/spelling.ts'
 import type { Transport } from '../transport/transport.ts'
 
 /** The result of a rate limit check. `headers` has the RateLimit headers for your own response. */
 export type LimitCheckResult = BatchCheckResult & { allowed: boolean }
 
 /** The attributes of a request, such as `{ customer: 'acme', path: '/login' }`. */
-export type Descriptor = Readonly<Record<string, string>>
+export type Descriptor = Readonly<Record<string, Key>>
 
 interface DomainOption {
   /** The domain of the rate limit. Default: `default`. */
@@ -60,7 +60,7 @@ function checkBatcher(transport: Transport, headers?: 'ratelimit'): Batcher<Batc
       const query = { domain, headers }
       const policy = { ...POLICY, ...timeouts, route: routeOf(domain, checks[0]!) }
       const response = await transport.call('post', '/v1/limit-checks', { query, body }, policy)
-      return (response as BatchCheckResponse).results
+      return fromWire<BatchCheckResponse>(response).results
     },
   })
 }
@@ -78,8 +78,8 @@ export class Limits {
   }
 
   /** Creates or replaces a rate limit, such as `{ limit: 100, window: '1m' }`. */
-  set(name: string, definition: RequestInput<LimitDefinition>, options: DomainOption = {}): Promise<Limit> {
-    return this.#transport.call('put', '/v1/limits/{name}', {
+  set(name: string, definition: Input<LimitDefinition>, options: DomainOption = {}): Promise<Limit> {
+    return this.#transport.request('put /v1/limits/{name}', {
       path: { name },
       query: options,
       body: definition,
@@ -88,7 +88,7 @@ export class Limits {
 
   /** Returns a rate limit with its counts of allowed and rejected checks. */
   get(name: string, options: DomainOption = {}): Promise<LimitWithCounts> {
-    return this.#transport.call('get', '/v1/limits/{name}', { path: { name }, query: options })
+    return this.#transport.request('get /v1/limits/{name}', { path: { name }, query: options })
   }
 
   /** Yields the rate limits of a domain. */
@@ -97,7 +97,7 @@ export class Limits {
   }
 
   async delete(name: string, options: DomainOption = {}): Promise<void> {
-    await this.#transport.call('delete', '/v1/limits/{name}', { path: { name }, query: options })
+    await this.#transport.request('delete /v1/limits/{name}', { path: { name }, query: options })
   }
 
   /**
@@ -105,20 +105,22 @@ export class Limits {
    * different keys.
    * @throws ConflictError if this changes a domain that already has limits
    */
-  async partitionBy(unit: 'domain' | 'key', { domain = 'default' }: DomainOption = {}): Promise<void> {
-    const input = { path: { domain }, body: { partition_by: unit } }
-    await this.#transport.call('put', '/v1/limit-domains/{domain}', input)
+  async partitionBy(unit: 'domain' | 'key', options: DomainOption = {}): Promise<void> {
+    rejectUnknownOptions(options, ['domain'])
+    const { domain = 'default' } = options
+    const input = { path: { domain }, body: { partitionBy: unit } }
+    await this.#transport.request('put /v1/limit-domains/{domain}', input)
   }
 
-  /** Raises or lowers the limit of one key, such as `{ limit: 5000, expires_in: '7d' }`. */
+  /** Raises or lowers the limit of one key, such as `{ limit: 5000, expiresIn: '7d' }`. */
   setOverride(
     name: string,
-    key: string,
-    override: RequestInput<LimitOverrideDefinition>,
+    key: Key,
+    override: Input<LimitOverrideDefinition>,
     options: DomainOption = {},
   ): Promise<LimitOverride> {
     const input = { path: { name, key }, query: options, body: override }
-    return this.#transport.call('put', '/v1/limits/{name}/overrides/{key}', input)
+    return this.#transport.request('put /v1/limits/{name}/overrides/{key}', input)
   }
 
   /** Yields the overrides of a rate limit, by key. */
@@ -130,9 +132,9 @@ export class Limits {
   }
 
   /** Returns a key to the limit that other keys have. Throws `NotFoundError` if it has no override. */
-  async deleteOverride(name: string, key: string, options: DomainOption = {}): Promise<void> {
+  async deleteOverride(name: string, key: Key, options: DomainOption = {}): Promise<void> {
     const input = { path: { name, key }, query: options }
-    await this.#transport.call('delete', '/v1/limits/{name}/overrides/{key}', input)
+    await this.#transport.request('delete /v1/limits/{name}/overrides/{key}', input)
   }
 
   /**
@@ -140,8 +142,8 @@ export class Limits {
    * Concurrent checks share a request.
    * @throws UnavailableError if no broker responds within `checkTimeoutMs`
    */
-  check(name: string, key = '', options: CheckOptions = {}): Promise<LimitCheckResult> {
-    return this.#check(name, key, undefined, options)
+  check(name: string, key: Key = '', options: CheckOptions = {}): Promise<LimitCheckResult> {
+    return this.#check(name, keyText(key), undefined, options)
   }
 
   /** Like `check`, for every limit whose `match` these attributes satisfy. With none, the check is allowed. */
@@ -157,49 +159,59 @@ export class Limits {
   ): Promise<LimitCheckResult> {
     rejectUnknownOptions(options, ['cost', 'domain', 'headers'])
     const { cost, domain = 'default', headers = true } = options
-    const json = toJson('the rate limit check', { name, key, descriptor, cost })
+    const json = toJson('the rate limit check', { name, key, descriptor: attributesOf(descriptor), cost })
     return rejectUnknownLimit(
       await (headers ? this.#checks : this.#checksWithoutHeaders).add(domain, { json, key }),
     )
   }
 
   /** Frees a slot of a `concurrency` limit. `lease` comes from the check that took the slot. */
-  release(name: string, key: string, lease: string, options: DomainOption = {}): Promise<void> {
+  release(name: string, key: Key, lease: string, options: DomainOption = {}): Promise<void> {
     return this.#act({ action: 'release', name, key, lease }, options)
   }
 
   /** Frees the slots of `concurrency` limits that `checkDescriptor` took. */
   releaseDescriptor(descriptor: Descriptor, lease: string, options: DomainOption = {}): Promise<void> {
-    return this.#act({ action: 'release', descriptor, lease }, options)
+    return this.#act({ action: 'release', descriptor: attributesOf(descriptor), lease }, options)
   }
 
   /** Returns `cost` units to the quota of a key. */
-  refund(name: string, key: string, options: CostOptions = {}): Promise<void> {
+  refund(name: string, key: Key, options: CostOptions = {}): Promise<void> {
     return this.#act({ action: 'refund', name, key }, options)
   }
 
   /** Consumes `cost` units, even if that exceeds the quota of the key. */
-  penalty(name: string, key: string, options: CostOptions = {}): Promise<void> {
+  penalty(name: string, key: Key, options: CostOptions = {}): Promise<void> {
     return this.#act({ action: 'penalty', name, key }, options)
   }
 
   /** Rejects every check of a key for a duration such as `10m`. */
-  block(name: string, key: string, duration: string, options: DomainOption = {}): Promise<void> {
+  block(name: string, key: Key, duration: string, options: DomainOption = {}): Promise<void> {
     return this.#act({ action: 'block', name, key, for: duration }, options)
   }
 
   /** Clears the usage of a key, and any block. */
-  reset(name: string, key: string, options: DomainOption = {}): Promise<void> {
+  reset(name: string, key: Key, options: DomainOption = {}): Promise<void> {
     return this.#act({ action: 'reset', name, key }, options)
   }
 
-  async #act(action: Check, options: CostOptions): Promise<void> {
-    rejectUnknownOptions(options, ['cost', 'domain'])
+  async #act(action: Input<Check>, options: CostOptions): Promise<void> {
+    rejectUnknownOptions(
+      options,
+      ['refund', 'penalty'].includes(action.action!) ? ['cost', 'domain'] : ['domain'],
+    )
+    const key = keyText(action.key)
     const { cost, domain = 'default' } = options
-    const json = toJson('the rate limit action', { ...action, cost })
-    const { error } = rejectUnknownLimit(await this.#checks.add(domain, { json, key: action.key }))
+    const json = toJson('the rate limit action', { ...action, key, cost })
+    const { error } = rejectUnknownLimit(await this.#checks.add(domain, { json, key }))
     if (error !== undefined) throw new UnavailableError(error)
   }
+}
+
+function attributesOf(descriptor: Descriptor | undefined): Record<string, string> | undefined {
+  if (typeof descriptor !== 'object' || descriptor === null || Array.isArray(descriptor))
+    return descriptor as undefined
+  return Object.fromEntries(Object.entries(descriptor).map(([name, value]) => [name, keyText(value)]))
 }
 
 function rejectUnknownLimit(result: BatchCheckResult): LimitCheckResult {

@@ -1,5 +1,5 @@
 import { LockLostError, LockTimeoutError } from '../errors.ts'
-import type { Lock } from '../generated/paths.ts'
+import type { Lock } from '../generated/models.ts'
 import { backoffMs, onAbort, sleep } from '../time.ts'
 import { logError } from '../transport/node-runtime.ts'
 import { rejectUnknownOptions } from '../transport/options.ts'
@@ -15,6 +15,7 @@ type LockedWork<Result> = (lock: Omit<AcquiredLock, 'release'>) => Result | Prom
 
 /** How long a closing client waits for a leader's callback to end, and for the release of its lock. */
 const RESIGN_MS_MAX = 3_000
+const LOCK_OPTIONS = ['owner', 'data', 'ttlMs', 'delayMs', 'limit', 'signal'] as const
 
 /** Distributed locks and leader election. A lock does not have to be created first. */
 export class Locks {
@@ -42,17 +43,18 @@ export class Locks {
    * @throws LockTimeoutError if the lock is still held after `waitMs`
    */
   async acquire(name: string, options: AcquireOptions = {}): Promise<AcquiredLock & AsyncDisposable> {
-    rejectUnknownOptions(options, ['owner', 'data', 'ttlMs', 'delayMs', 'limit', 'waitMs', 'signal'])
+    rejectUnknownOptions(options, [...LOCK_OPTIONS, 'waitMs'])
     const claim = new LockClaim(this.#transport, name, options)
     const lock = claim.hold(await claim.wait())
     return { ...lock, [Symbol.asyncDispose]: lock.release }
   }
 
   /** Acquires a lock without waiting, and renews it until you release it. Returns null if the lock is held. */
-  tryAcquire(
+  async tryAcquire(
     name: string,
     options: Omit<AcquireOptions, 'waitMs'> = {},
   ): Promise<(AcquiredLock & AsyncDisposable) | null> {
+    rejectUnknownOptions(options, LOCK_OPTIONS)
     return this.acquire(name, { ...options, waitMs: 0 }).catch((error) =>
       error instanceof LockTimeoutError ? null : Promise.reject(error),
     )
@@ -66,6 +68,7 @@ export class Locks {
    * if `lead` throws while it is the leader, or on a permanent error such as a missing permission.
    */
   async elect(name: string, lead: LockedWork<unknown>, options: ElectionOptions = {}): Promise<void> {
+    rejectUnknownOptions(options, [...LOCK_OPTIONS, 'onError'])
     const { runtime, stoppers } = this.#transport
     const [stopping, ended] = [new AbortController(), new AbortController()]
     const stop = (): Promise<void> => {
@@ -106,8 +109,8 @@ export class Locks {
   }
 
   /** Returns the holders of a lock. In an election, the holder is the leader. */
-  get(name: string): Promise<Lock> {
-    return this.#transport.call('get', '/v1/locks/{name}', { path: { name } })
+  get(name: string, ...extra: []): Promise<Lock> {
+    return this.#transport.request('get /v1/locks/{name}', { path: { name }, extra })
   }
 
   /** Yields the locks that are held. */

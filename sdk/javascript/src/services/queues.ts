@@ -1,5 +1,5 @@
-import type { Queue, QueueSettings } from '../generated/paths.ts'
-import type { RequestInput } from '../http-client.ts'
+import type { Queue, QueueSettings } from '../generated/models.ts'
+import type { Input } from '../transport/spelling.ts'
 import type { ListFilter, Transport } from '../transport/transport.ts'
 
 /** Manages worker queues. Calls for an unknown queue throw `QueueNotFoundError`, except for `set`. */
@@ -11,13 +11,13 @@ export class Queues {
   }
 
   /** Creates a queue, or replaces its settings and keeps its jobs. */
-  set(queue: string, settings: RequestInput<QueueSettings> = {}): Promise<Queue> {
-    return this.#transport.call('put', '/v1/queues/{queue}', { path: { queue }, body: settings })
+  set(queue: string, settings: Input<QueueSettings> = {}, ...extra: []): Promise<Queue> {
+    return this.#transport.request('put /v1/queues/{queue}', { path: { queue }, extra, body: settings })
   }
 
   /** Returns a queue's settings, its status and its job counts by state. */
-  get(queue: string): Promise<Queue> {
-    return this.#transport.call('get', '/v1/queues/{queue}', { path: { queue } })
+  get(queue: string, ...extra: []): Promise<Queue> {
+    return this.#transport.request('get /v1/queues/{queue}', { path: { queue }, extra })
   }
 
   /** Yields the queues that you may describe. */
@@ -26,16 +26,16 @@ export class Queues {
   }
 
   /** Stops a queue from starting jobs. Running ones continue, and you can still enqueue. */
-  pause(queue: string): Promise<Queue> {
-    return this.#transport.call('post', '/v1/queues/{queue}/pause', { path: { queue } })
+  pause(queue: string, ...extra: []): Promise<Queue> {
+    return this.#transport.request('post /v1/queues/{queue}/pause', { path: { queue }, extra })
   }
 
-  resume(queue: string): Promise<Queue> {
-    return this.#transport.call('post', '/v1/queues/{queue}/resume', { path: { queue } })
+  resume(queue: string, ...extra: []): Promise<Queue> {
+    return this.#transport.request('post /v1/queues/{queue}/resume', { path: { queue }, extra })
   }
 
   /** Deletes a queue with all of its jobs. */
-  async delete(queue: string): Promise<void> {
-    await this.#transport.call('delete', '/v1/queues/{queue}', { path: { queue } })
+  async delete(queue: string, ...extra: []): Promise<void> {
+    await this.#transport.request('delete /v1/queues/{queue}', { path: { queue }, extra })
   }
 }

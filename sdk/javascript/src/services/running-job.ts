@@ -1,4 +1,5 @@
-import type { LeasedJob } from '../generated/paths.ts'
+import type { LeasedJob } from '../generated/models.ts'
+import { rejectUnknownOptions } from '../transport/options.ts'
 
 /** The job that a handler receives. You can destructure its functions. */
 export interface RunningJob<Payload = unknown> extends LeasedJob {
@@ -7,7 +8,7 @@ export interface RunningJob<Payload = unknown> extends LeasedJob {
   readonly progress: (percent: number) => void
   /** Adds a line to the attempt's log, which keeps its last 4,000 characters. */
   readonly log: (line: string) => void
-  /** Reads the results of the jobs in `depends_on`, in that order. */
+  /** Reads the results of the jobs in `dependsOn`, in that order. */
   readonly dependencyResults: () => Promise<unknown[]>
 }
 
@@ -30,6 +31,22 @@ export function createTestJob<Payload>(
   payload: Payload,
   options: Partial<Omit<LeasedJob, 'payload'>> & { readonly dependencyResults?: readonly unknown[] } = {},
 ): TestJob<Payload> {
+  rejectUnknownOptions(options, [
+    'id',
+    'token',
+    'attempt',
+    'name',
+    'deduplicationId',
+    'group',
+    'dependsOn',
+    'timeoutMs',
+    'scheduleId',
+    'scheduledFor',
+    'runId',
+    'traceparent',
+    'tracestate',
+    'dependencyResults',
+  ])
   const progressValues: number[] = []
   const logLines: string[] = []
   return {

@@ -1,5 +1,5 @@
-import type { NewSchedule, Run, Schedule, TriggeredRun } from '../generated/paths.ts'
-import type { RequestInput } from '../http-client.ts'
+import type { NewSchedule, Run, Schedule, TriggeredRun } from '../generated/models.ts'
+import type { Input } from '../transport/spelling.ts'
 import type { ListFilter, Transport } from '../transport/transport.ts'
 
 /** Manages cron schedules. Calls for an unknown schedule throw `NotFoundError`. */
@@ -14,13 +14,13 @@ export class Schedules {
    * Creates or replaces a schedule. With `target.queue`, each run enqueues one job in that queue.
    * @throws ConflictError if that queue does not exist
    */
-  set(id: string, schedule: RequestInput<NewSchedule>): Promise<Schedule> {
-    return this.#transport.call('put', '/v1/schedules/{id}', { path: { id }, body: schedule })
+  set(id: string, schedule: Input<NewSchedule>, ...extra: []): Promise<Schedule> {
+    return this.#transport.request('put /v1/schedules/{id}', { path: { id }, extra, body: schedule })
   }
 
   /** Returns a schedule with its state, such as the time of its next run. */
-  get(id: string): Promise<Schedule> {
-    return this.#transport.call('get', '/v1/schedules/{id}', { path: { id } })
+  get(id: string, ...extra: []): Promise<Schedule> {
+    return this.#transport.request('get /v1/schedules/{id}', { path: { id }, extra })
   }
 
   /** Yields the schedules that you may describe. */
@@ -28,22 +28,22 @@ export class Schedules {
     return this.#transport.list('/v1/schedules', 'schedules', { query: filter })
   }
 
-  async delete(id: string): Promise<void> {
-    await this.#transport.call('delete', '/v1/schedules/{id}', { path: { id } })
+  async delete(id: string, ...extra: []): Promise<void> {
+    await this.#transport.request('delete /v1/schedules/{id}', { path: { id }, extra })
   }
 
   /** Stops a schedule from starting runs until you resume it. */
-  pause(id: string): Promise<Schedule> {
-    return this.#transport.call('post', '/v1/schedules/{id}/pause', { path: { id } })
+  pause(id: string, ...extra: []): Promise<Schedule> {
+    return this.#transport.request('post /v1/schedules/{id}/pause', { path: { id }, extra })
   }
 
-  resume(id: string): Promise<Schedule> {
-    return this.#transport.call('post', '/v1/schedules/{id}/resume', { path: { id } })
+  resume(id: string, ...extra: []): Promise<Schedule> {
+    return this.#transport.request('post /v1/schedules/{id}/resume', { path: { id }, extra })
   }
 
   /** Starts an extra run of a schedule now. */
-  trigger(id: string): Promise<TriggeredRun> {
-    return this.#transport.call('post', '/v1/schedules/{id}/trigger', { path: { id } })
+  trigger(id: string, ...extra: []): Promise<TriggeredRun> {
+    return this.#transport.request('post /v1/schedules/{id}/trigger', { path: { id }, extra })
   }
 
   /** Yields the current and recent runs of a schedule. */

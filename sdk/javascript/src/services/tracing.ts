@@ -1,6 +1,7 @@
 import type * as OpenTelemetry from '@opentelemetry/api'
-import type { LeasedJob } from '../generated/paths.ts'
+import type { LeasedJob } from '../generated/models.ts'
 import { logError } from '../transport/node-runtime.ts'
+import { describeFailure } from './job-failure.ts'
 
 /** The W3C trace context of a job. */
 type TraceContext = Pick<LeasedJob, 'traceparent' | 'tracestate'>
@@ -85,6 +86,23 @@ export async function startSpan(
         logError('failed to end a span', error)
       }
     },
+  }
+}
+
+/** Runs `send` in a producer span, and passes it the span's context. Without tracing, it only calls `send`. */
+export async function traceSend<Result>(
+  destination: string,
+  send: (context?: TraceContext) => Promise<Result>,
+  batchSize?: number,
+): Promise<Result> {
+  const span = isTracing() ? await startSpan(destination, { batchSize }) : null
+  try {
+    const result = await send(span?.traceContext())
+    span?.end({ id: (result as { id?: string } | undefined)?.id })
+    return result
+  } catch (error) {
+    span?.end({ failure: describeFailure(error) })
+    throw error
   }
 }
 

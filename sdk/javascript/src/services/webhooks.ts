@@ -10,29 +10,39 @@ import type {
   WebhookReplayResult,
   WebhookTestRequest,
   WebhookTestResult,
-} from '../generated/paths.ts'
-import type { RequestInput } from '../http-client.ts'
-import { toEventPayload } from '../transport/encoding.ts'
-import { sha256Hex } from '../transport/node-runtime.ts'
-import { rejectUnknownOptions } from '../transport/options.ts'
+} from '../generated/models.ts'
+import { scopedKey, toEventPayload } from '../transport/encoding.ts'
+import { sha256Hex, uniqueId } from '../transport/node-runtime.ts'
+import {
+  type IdempotencyOption,
+  type Key,
+  keyText,
+  rejectExtraOptions,
+  rejectUnknownOptions,
+} from '../transport/options.ts'
+import type { Input } from '../transport/spelling.ts'
 import type { ListFilter, Transport } from '../transport/transport.ts'
-import { describeFailure } from './job-failure.ts'
-import { isTracing, startSpan } from './tracing.ts'
+import { traceSend } from './tracing.ts'
 
 /** The longest time for which a broker waits for the receiver of a test event. */
 const TEST_WAIT_MS = 20_000
 const TENANT = /^[A-Za-z0-9][A-Za-z0-9._-]{0,199}$/
+const EVENT_ID = /^[\x21-\x2d\x2f-\x7e]{1,255}$/
+export const EVENT_FIELDS = ['tenant', 'type', 'payload', 'id', 'topic'] as const
 
 /** An event for `Webhooks.send`. */
-export interface WebhookEvent {
+export interface WebhookEvent extends IdempotencyOption {
   /** The customer whose endpoints receive the event. */
-  readonly tenant: string
+  readonly tenant: Key
   /** Such as `invoice.paid`. */
   readonly type: string
   /** Any JSON value of up to 256 KiB. A `bigint` is sent as an exact number. */
   readonly payload: unknown
-  /** An ID with which you can repeat the call for 24 hours. Each tenant has its own keys. */
-  readonly idempotencyKey?: string | undefined
+  /**
+   * The `webhook-id` that receivers get: up to 255 printable ASCII characters, without spaces or dots. It is also the
+   * default idempotency key. Default: `msg_` and 32 hex digits.
+   */
+  readonly id?: Key | undefined
   /** Default: `webhook-events`. */
   readonly topic?: string | undefined
 }
@@ -46,34 +56,30 @@ export class Webhooks {
   }
 
   /** Stores an event once, for delivery to its tenant's endpoints. Resolves when the event is durable. */
-  async send(event: WebhookEvent): Promise<Receipt> {
-    const { tenant, type, payload, idempotencyKey: key, topic = 'webhook-events' } = validEvent(event)
-    const value = toEventPayload(payload)
-    const idempotencyKey = key === undefined ? key : `event:${sha256Hex(`${tenant}\n${key}`)}`
-    const span = isTracing() ? await startSpan(topic, {}) : null
-    const fields = Object.entries({ tenant, 'event-type': type, ...span?.traceContext() })
-    const body = { key: tenant, value, headers: fields.map(([name, text]) => ({ key: name, value: text })) }
-    try {
-      const input = { path: { topic }, body }
-      const { records } = await this.#transport.call('post', '/v1/topics/{topic}/records', input, {
-        idempotencyKey,
-      })
-      span?.end({})
-      return records[0]!
-    } catch (error) {
-      span?.end({ failure: describeFailure(error) })
-      throw error
-    }
+  async send(event: WebhookEvent, ...extra: []): Promise<Receipt & { id: string }> {
+    rejectUnknownOptions(event, [...EVENT_FIELDS, 'idempotencyKey'])
+    const { topic, tenant, type, id, value, idempotencyKey } = encodeEvent(event, extra)
+    const { records } = await traceSend(topic, (context) => {
+      const fields = Object.entries({ tenant, 'event-type': type, 'webhook-id': id, ...context })
+      const body = { key: tenant, value, headers: fields.map(([name, text]) => ({ key: name, value: text })) }
+      return this.#transport.call(
+        'post',
+        '/v1/topics/{topic}/records',
+        { path: { topic }, body },
+        { idempotencyKey },
+      )
+    })
+    return { id, ...records[0]! }
   }
 
   /** Creates or replaces a webhook. Store the `secret` of a new one, because `get` does not return it. */
-  set(id: string, webhook: RequestInput<NewWebhook>): Promise<Webhook> {
-    return this.#transport.call('put', '/v1/webhooks/{id}', { path: { id }, body: webhook })
+  set(id: string, webhook: Input<NewWebhook>, ...extra: []): Promise<Webhook> {
+    return this.#transport.request('put /v1/webhooks/{id}', { path: { id }, extra, body: webhook })
   }
 
   /** Returns a webhook with its delivery state. */
-  get(id: string): Promise<Webhook> {
-    return this.#transport.call('get', '/v1/webhooks/{id}', { path: { id } })
+  get(id: string, ...extra: []): Promise<Webhook> {
+    return this.#transport.request('get /v1/webhooks/{id}', { path: { id }, extra })
   }
 
   /** Yields the webhooks that you may describe. */
@@ -81,23 +87,27 @@ export class Webhooks {
     return this.#transport.list('/v1/webhooks', 'webhooks', { query: filter })
   }
 
-  async delete(id: string): Promise<void> {
-    await this.#transport.call('delete', '/v1/webhooks/{id}', { path: { id } })
+  async delete(id: string, ...extra: []): Promise<void> {
+    await this.#transport.request('delete /v1/webhooks/{id}', { path: { id }, extra })
   }
 
   /** Stops a webhook's deliveries until you resume it. */
-  pause(id: string): Promise<Webhook> {
-    return this.#transport.call('post', '/v1/webhooks/{id}/pause', { path: { id } })
+  pause(id: string, ...extra: []): Promise<Webhook> {
+    return this.#transport.request('post /v1/webhooks/{id}/pause', { path: { id }, extra })
   }
 
-  resume(id: string): Promise<Webhook> {
-    return this.#transport.call('post', '/v1/webhooks/{id}/resume', { path: { id } })
+  resume(id: string, ...extra: []): Promise<Webhook> {
+    return this.#transport.request('post /v1/webhooks/{id}/resume', { path: { id }, extra })
   }
 
   /** Sends a test event at most once, and returns the receiver's response. */
-  test(id: string, event: RequestInput<WebhookTestRequest> = {}): Promise<WebhookTestResult> {
+  test(id: string, event: Input<WebhookTestRequest> = {}, ...extra: []): Promise<WebhookTestResult> {
     const policy = { resend: 'never', waitMs: TEST_WAIT_MS } as const
-    return this.#transport.call('post', '/v1/webhooks/{id}/test', { path: { id }, body: event }, policy)
+    return this.#transport.request(
+      'post /v1/webhooks/{id}/test',
+      { path: { id }, extra, body: event },
+      policy,
+    )
   }
 
   /** Yields the delivery attempts of a webhook. */
@@ -109,13 +119,13 @@ export class Webhooks {
   }
 
   /** Delivers the selected records to a webhook again. */
-  replay(id: string, selection: RequestInput<WebhookReplay>): Promise<WebhookReplayResult> {
-    return this.#transport.call('post', '/v1/webhooks/{id}/replay', { path: { id }, body: selection })
+  replay(id: string, selection: Input<WebhookReplay>, ...extra: []): Promise<WebhookReplayResult> {
+    return this.#transport.request('post /v1/webhooks/{id}/replay', { path: { id }, extra, body: selection })
   }
 
   /** Yields the delivery attempts of all webhooks of a tenant, newest first. */
   tenantAttempts(
-    tenant: string,
+    tenant: Key,
     filter: ListFilter<'/v1/tenants/{tenant}/attempts'> = {},
   ): AsyncGenerator<WebhookAttempt> {
     return this.#transport.list('/v1/tenants/{tenant}/attempts', 'attempts', {
@@ -125,31 +135,38 @@ export class Webhooks {
   }
 
   /** Creates a short-lived link to a tenant's portal. Give its `url` only to a signed-in user of that tenant. */
-  createPortalLink(tenant: string, options: RequestInput<NewPortalLink> = {}): Promise<CreatedPortalLink> {
+  createPortalLink(tenant: Key, options: Input<NewPortalLink> = {}): Promise<CreatedPortalLink> {
     const input = { path: { tenant }, body: options }
-    return this.#transport.call('post', '/v1/tenants/{tenant}/portal-links', input, { resend: 'as-is' })
+    return this.#transport.request('post /v1/tenants/{tenant}/portal-links', input, { resend: 'as-is' })
   }
 
   /** Revokes the portal link with this ID, or without an ID all links of the tenant. */
-  async revokePortalLinks(tenant: string, id?: string): Promise<void> {
+  async revokePortalLinks(tenant: Key, id?: string, ...extra: []): Promise<void> {
     await (id === undefined
-      ? this.#transport.call('delete', '/v1/tenants/{tenant}/portal-links', { path: { tenant } })
-      : this.#transport.call('delete', '/v1/tenants/{tenant}/portal-links/{link}', {
+      ? this.#transport.request('delete /v1/tenants/{tenant}/portal-links', { path: { tenant }, extra })
+      : this.#transport.request('delete /v1/tenants/{tenant}/portal-links/{link}', {
           path: { tenant, link: id },
+          extra,
         }))
   }
 }
 
-function validEvent(event: WebhookEvent): WebhookEvent {
-  rejectUnknownOptions(event, ['tenant', 'type', 'payload', 'idempotencyKey', 'topic'])
-  const { tenant, type, idempotencyKey } = event
+/** Validates an event, serializes its payload as `value`, and derives its ID and its Idempotency-Key header. */
+export function encodeEvent(event: WebhookEvent, extra: readonly unknown[]) {
+  rejectExtraOptions(extra)
+  const { type, topic = 'webhook-events', idempotencyKey: key = event.id } = event
+  const tenant = keyText(event.tenant)
+  const id = keyText(event.id) ?? `msg_${sha256Hex(`${tenant}\n${key ?? uniqueId()}`).slice(0, 32)}`
   if (typeof tenant !== 'string' || !TENANT.test(tenant))
     throw new InvalidRequestError(
       `the tenant '${tenant}' is invalid: use up to 200 letters, digits, '.', '_' and '-', and start with a letter or digit`,
     )
   if (typeof type !== 'string' || type === '')
     throw new InvalidRequestError('the event type must be a non-empty string')
-  if (idempotencyKey !== undefined && (typeof idempotencyKey !== 'string' || idempotencyKey === ''))
-    throw new InvalidRequestError('the idempotency key must be a non-empty string')
-  return event
+  if (typeof id !== 'string' || !EVENT_ID.test(id))
+    throw new InvalidRequestError(
+      `the event ID '${id}' is invalid: use 1 to 255 printable ASCII characters, without spaces or dots`,
+    )
+  const idempotencyKey = scopedKey('event', tenant, key)
+  return { topic, tenant, type, id, value: toEventPayload(event.payload), idempotencyKey }
 }

@@ -1,11 +1,13 @@
 import { HungHandlerError } from '../errors.ts'
-import type { JobReportResult, LeasedJob, LeasedJobs, NextJobsRequest } from '../generated/paths.ts'
+import type { LeasedJob } from '../generated/models.ts'
+import type { JobReportResult, LeasedJobs, NextJobsRequest } from '../generated/paths.ts'
 import type { RequestInput } from '../http-client.ts'
 import { DEFAULT_LEASE_MS, leaseTiming } from '../lease.ts'
 import { backoffMs, sleep } from '../time.ts'
 import { BATCH_ITEMS_MAX, Batcher } from '../transport/batcher.ts'
 import { logError, processName, uniqueId } from '../transport/node-runtime.ts'
 import { rejectUnknownOptions, validInteger } from '../transport/options.ts'
+import { fromWire } from '../transport/spelling.ts'
 import { isPermanent, LONG_POLL_MS_MAX, type Transport } from '../transport/transport.ts'
 import {
   type AttemptContext,
@@ -127,13 +129,11 @@ export class Worker {
 
   /**
    * Stops taking jobs, and waits for the running ones. After `timeoutMs` (default: 30 s), aborts their signals,
-   * waits up to 1 s more, and returns them to the queue without using an attempt. Never rejects.
+   * waits up to 1 s more, and returns them to the queue without using an attempt. Only a wrong option rejects.
    */
-  async stop({
-    timeoutMs = DEFAULT_STOP_TIMEOUT_MS,
-  }: {
-    readonly timeoutMs?: number | undefined
-  } = {}): Promise<void> {
+  async stop(options: { readonly timeoutMs?: number | undefined } = {}): Promise<void> {
+    rejectUnknownOptions(options, ['timeoutMs'])
+    const { timeoutMs = DEFAULT_STOP_TIMEOUT_MS } = options
     this.#stopTaking()
     const timer = this.#transport.runtime.setTimer(timeoutMs, () => this.#abandon())
     await this.done.catch(() => {})
@@ -207,7 +207,7 @@ export class Worker {
         this.#isInOutage = false
         // After a failover or a pause, too little of the leases may be left. Repeating the request renews them.
         if (response.jobs.length > 0 && time.monotonicMs() - sentMs > leaseMs / 2 && !giveUp.aborted) continue
-        for (const job of response.jobs) this.#start(job, sentMs)
+        for (const job of response.jobs) this.#start(fromWire(job), sentMs)
         this.#freeSlots(slotCount - response.jobs.length)
         return response
       } catch (error) {

@@ -10,7 +10,8 @@ import {
   QuotaExceededError,
 } from '../errors.ts'
 import type { Problem } from '../generated/paths.ts'
-import { uniqueId } from './node-runtime.ts'
+import { sha256Hex, uniqueId } from './node-runtime.ts'
+import { type Key, keyText } from './options.ts'
 
 export const BODY_BYTES_MAX = 1024 * 1024
 /** The size limit of a job's payload or result, as JSON. */
@@ -74,6 +75,14 @@ export function toEventPayload(payload: unknown): string {
   })
   const exact = marker === undefined ? json : json.replace(new RegExp(`"${marker}(-?\\d+)"`, 'g'), '$1')
   return withinSize('the payload', exact, PAYLOAD_BYTES_MAX)
+}
+
+/** Returns the Idempotency-Key header for a caller's key, which is unique only within `scope`. */
+export function scopedKey(kind: string, scope: string, key: Key | undefined): string | undefined {
+  if (key === undefined) return undefined
+  if (typeof keyText(key) !== 'string' || key === '')
+    throw new InvalidRequestError('the idempotency key must be a non-empty string or an integer')
+  return `${kind}:${sha256Hex(`${scope}\n${key}`)}`
 }
 
 /** Parses a response body. Returns null unless it is a JSON object. */

@@ -6,6 +6,18 @@ import { type ClientTime, SYSTEM_TIME } from '../time.ts'
 export interface ClientRuntime extends ClientTime {
   /** Runs `callback` after the I/O events of the current event loop iteration. */
   defer(callback: () => void): void
+  /** Replaces the network, and returns the body of each response. */
+  respond?(request: LocalRequest): Promise<object>
+}
+
+/** A request that stays in the process. `operation` is the method and the path template. */
+export interface LocalRequest {
+  readonly operation: string
+  readonly path: Record<string, string> | undefined
+  readonly query: object | undefined
+  readonly json: string | undefined
+  readonly idempotencyKey?: string | undefined
+  readonly signal?: AbortSignal | undefined
 }
 
 export const NODE_RUNTIME: ClientRuntime = {

@@ -31,6 +31,10 @@ interface TlsOptions {
   readonly cert?: string | Uint8Array | undefined
   /** The private key of the client certificate. */
   readonly key?: string | Uint8Array | undefined
+  /** Decrypts `key`. */
+  readonly passphrase?: string | undefined
+  /** The name that the broker's certificate must have. Default: the URL's host. */
+  readonly servername?: string | undefined
 }
 
 const DEFAULT_URL = 'http://127.0.0.1:9644'
@@ -57,7 +61,52 @@ export function rejectUnknownOptions<Options extends object>(
   options: Options,
   known: readonly (keyof Options)[],
 ): void {
-  for (const name of Object.keys(options))
-    if (!known.includes(name as keyof Options))
-      throw new InvalidRequestError(`unknown option '${name}': expected one of ${known.join(', ')}`)
+  if (typeof options !== 'object' || options === null)
+    throw new InvalidRequestError(
+      `expected an object with the options ${known.join(', ')}; got ${options === null ? null : typeof options}`,
+    )
+  for (const name of Object.keys(options)) {
+    if (known.includes(name as keyof Options)) continue
+    const meant = known.find(
+      (other) => String(other).toLowerCase() === name.replace(/[_-]/g, '').toLowerCase(),
+    )
+    const expected =
+      known.length === 0 ? 'this call takes no options here' : `expected one of ${known.join(', ')}`
+    throw new InvalidRequestError(`unknown option '${name}': ${meant ? `use '${String(meant)}'` : expected}`)
+  }
+}
+
+/** Throws an `InvalidRequestError` for options in the surplus arguments of a method that has no options. */
+export function rejectExtraOptions(extra: readonly unknown[] = []): void {
+  for (const options of extra)
+    if (typeof options === 'object' && options !== null) rejectUnknownOptions(options, [])
+}
+
+/** A name that you choose, such as a customer's ID. An integer is the same key as its decimal string. */
+export type Key = string | number | bigint
+
+/** Converts an integer to a string. Other values, such as a rounded number, remain for validation to reject. */
+export function keyText<Value>(key: Value): Exclude<Value, number | bigint> | string {
+  return typeof key === 'bigint' || Number.isSafeInteger(key) ? String(key) : (key as string)
+}
+
+/** The option that makes a change safe to repeat. */
+export interface IdempotencyOption {
+  /**
+   * For 24 hours, a call with the same key and arguments returns the first result, and changes nothing. Each queue,
+   * counter, topic and tenant has its own keys.
+   */
+  readonly idempotencyKey?: Key | undefined
+}
+
+const camelCaseNames = new Map<string, string>()
+
+/** Converts the name of a field of the HTTP API. Results are cached, so never pass user data. */
+export function camelCase(wireName: string): string {
+  let name = camelCaseNames.get(wireName)
+  if (name === undefined) {
+    name = wireName.replace(/_([a-z\d])/g, (_, letter) => letter.toUpperCase())
+    camelCaseNames.set(wireName, name)
+  }
+  return name
 }

@@ -1,6 +1,8 @@
 import { setMaxListeners } from 'node:events'
 import { MillraceError, QuotaExceededError, UnavailableError } from '../errors.ts'
+import type { Operations } from '../generated/models.ts'
 import type { Paths, Problem } from '../generated/paths.ts'
+import { REQUESTS } from '../generated/schemas.ts'
 import type { Method, PathWith, RequestInput } from '../http-client.ts'
 import { backoffMs, sleep } from '../time.ts'
 import {
@@ -14,8 +16,9 @@ import {
 } from './encoding.ts'
 import { Endpoint, type WireRequest, type WireResponse } from './endpoint.ts'
 import { type ClientRuntime, uniqueId } from './node-runtime.ts'
-import { type MillraceOptions, parseUrls, validInteger } from './options.ts'
+import { type MillraceOptions, parseUrls, rejectExtraOptions, validInteger } from './options.ts'
 import { type Leader, type Route, Router } from './router.ts'
+import { fromWire, type Input, toWire } from './spelling.ts'
 
 type Json<Body> = { content: { 'application/json': Body } }
 type ResponseOf<Operation> = Operation extends { responses: { 200: Json<infer Body> } }
@@ -33,11 +36,13 @@ type BodyOf<Operation> = Operation extends { requestBody?: Json<infer Body> }
 type ItemOf<List> = List extends readonly (infer Item)[] ? Item : never
 
 /** The filters of a list operation: its query parameters without those for paging. */
-export type ListFilter<Path extends PathWith<'get'>> = Paths[Path]['get'] extends {
-  parameters: { query?: infer Query }
-}
-  ? RequestInput<Omit<Query, 'cursor' | 'limit'>>
-  : never
+export type ListFilter<Path extends string> = Input<Operations[GetOf<Path>]['query']>
+type GetOf<Path extends string> = `get ${Path}` & keyof Operations
+
+/** The arguments of an operation in camelCase. `extra` has the surplus arguments of the calling method. */
+type Arguments<Name extends keyof Operations> = {
+  readonly [Part in 'path' | 'query' | 'body']?: Input<Operations[Name][Part]>
+} & { readonly extra?: readonly unknown[] }
 
 /** The name and fencing token of a lock that guards a change. */
 export interface Fence {
@@ -160,6 +165,16 @@ export class Transport {
     this.#moveOnFrom(this.#currentIndex)
   }
 
+  /** Like `call`, with arguments and a result in camelCase. Rejects unknown fields. */
+  async request<Name extends keyof Operations>(
+    operation: Name,
+    input: Arguments<Name>,
+    policy?: CallPolicy,
+  ): Promise<Operations[Name]['response']> {
+    const [method, template] = operation.split(' ') as ['get', PathWith<'get'>]
+    return fromWire(await this.call(method, template, wireInput(operation, input) as never, policy))
+  }
+
   /** Calls an operation of the OpenAPI document and returns its response body. */
   call<Verb extends Method, Path extends PathWith<Verb>>(
     method: Verb,
@@ -187,6 +202,10 @@ export class Transport {
       headers,
       signals: [signal, this.closed],
     }
+    if (this.runtime.respond) {
+      throwIfAborted(request)
+      return this.runtime.respond({ ...policy, operation: `${method} ${template}`, path, query, json })
+    }
     const route = this.#isRouting ? (policy.route ?? routeOfPath(template, path)) : undefined
     const interpret: Interpreter<object> = (response, origin) =>
       interpretJson(response, origin, this.#parse(response.text), policy.requiredField)
@@ -209,17 +228,18 @@ export class Transport {
   }
 
   /** Yields the items in `field` of every page of a list operation. */
-  list<Path extends PathWith<'get'>, Field extends keyof ResponseOf<Paths[Path]['get']>>(
+  list<Path extends PathWith<'get'>, Field extends keyof Operations[GetOf<Path>]['response']>(
     template: Path,
     field: Field,
-    input: ParametersOf<Paths[Path]['get']>,
-  ): AsyncGenerator<ItemOf<ResponseOf<Paths[Path]['get']>[Field]>>
-  async *list(template: PathWith<'get'>, field: string, input: { query?: object }): AsyncGenerator<unknown> {
+    input: Arguments<GetOf<Path>>,
+  ): AsyncGenerator<ItemOf<Operations[GetOf<Path>]['response'][Field]>>
+  async *list(template: PathWith<'get'>, field: string, input: object): AsyncGenerator<unknown> {
+    const { path, query } = wireInput(`get ${template}` as keyof Operations, input)
     let cursor: unknown
     do {
-      const pageInput = { ...input, query: { ...input.query, cursor } }
+      const pageInput = { path, query: { ...query, cursor } }
       const page: Record<string, unknown> = await this.call('get', template, pageInput as never)
-      yield* page[field] as unknown[]
+      yield* fromWire<unknown[]>(page[field])
       cursor = page['next']
     } while (typeof cursor === 'string')
   }
@@ -362,6 +382,19 @@ export class Transport {
 export function isPermanent(error: unknown): boolean {
   if (error instanceof UnavailableError || error instanceof QuotaExceededError) return false
   return error instanceof MillraceError && error.type !== FOREIGN_TYPE && (error.status ?? 0) < 500
+}
+
+function wireInput(
+  operation: keyof Operations,
+  input: { path?: unknown; query?: unknown; body?: unknown; extra?: readonly unknown[] },
+) {
+  const { path, query, body } = REQUESTS[operation]
+  rejectExtraOptions(input.extra)
+  return {
+    path: toWire(path, input.path),
+    query: toWire(query, input.query) as object,
+    body: toWire(body, input.body),
+  }
 }
 
 function throwIfAborted({ signals }: WireRequest): void {

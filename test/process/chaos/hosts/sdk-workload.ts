@@ -41,14 +41,14 @@ export async function startSdkWorkload({
   let roundCount = 0
   let isStopped = false
   for (const name of NAMES) {
-    await millrace.queues.set(name, { retry: { attempts: 100, delay_ms: 50, delay_max_ms: 200 } })
+    await millrace.queues.set(name, { retry: { attempts: 100, delayMs: 50, delayMaxMs: 200 } })
     await millrace.schedules.set(name, { ...SCHEDULE, target: { queue: name } })
     millrace.jobs.worker(name, () => {}, {
       concurrency: 4,
       leaseMs: 2_000,
       onError() {},
       // A run may start again after its lease expires, but only one completion may be accepted.
-      onOutcome({ run_id: id = '' }, outcome) {
+      onOutcome({ runId: id = '' }, outcome) {
         if (outcome !== 'completed') return
         if (completed.has(id)) violations.report('run-repeated', `${id} was completed twice`)
         completed.add(id)
@@ -60,9 +60,9 @@ export async function startSdkWorkload({
       Array.from({ length: BURST }, () => millrace.counters.increment(NAMESPACE, name)),
     )
     const expected = values.map((_, index) => roundCount * BURST + index + 1)
-    if (!expected.every((value) => values.includes(BigInt(value))))
+    if (!expected.every((value) => values.includes(value)))
       violations.report('miscount', `the increments of ${name} returned ${values}, expected ${expected}`)
-    triggered.add((await millrace.schedules.trigger(name)).run_id)
+    triggered.add((await millrace.schedules.trigger(name)).runId)
   }
   const runRounds = async (): Promise<void> => {
     for (; !isStopped; roundCount++)
@@ -80,7 +80,7 @@ export async function startSdkWorkload({
       if (failure !== null) violations.report('run-outcome', failure)
       for (const name of NAMES) {
         const value = await millrace.counters.get(NAMESPACE, name)
-        if (value !== BigInt(roundCount * BURST))
+        if (value !== roundCount * BURST)
           violations.report('miscount', `${name} is ${value}, expected ${roundCount * BURST}`)
       }
       await millrace.close()

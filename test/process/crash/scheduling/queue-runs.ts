@@ -36,7 +36,7 @@ export async function startQueueRuns({
     if (random() < FAILURE_PROBABILITY) throw new Error('failed on purpose')
   }
   for (const queue of OVERLAP_POLICIES) {
-    await millrace.queues.set(queue, { retry: { attempts: 2, delay_ms: 50 }, retention_jobs: 1_000_000 })
+    await millrace.queues.set(queue, { retry: { attempts: 2, delayMs: 50 }, retentionJobs: 1_000_000 })
     await millrace.schedules.set(queue, { pattern: '@every 1s', overlap: queue, target: { queue } })
     millrace.jobs.worker(queue, work, { concurrency: 8, leaseMs: 2_000, onError() {}, onOutcome() {} })
   }
@@ -68,10 +68,10 @@ export async function startQueueRuns({
         jobCount += jobs.length
         const own = history.filter((run) => run.queue === policy)
         for (const detail of checkRunHistory(own, jobs, policy)) violations.report('run-history', detail)
-        for (const [index, { id, run_id: runId, state, enqueued_at: enqueuedAt }] of jobs.entries()) {
+        for (const [index, { id, runId, state, enqueuedAt }] of jobs.entries()) {
           if (outcomes.get(runId!) !== state)
             violations.report('run-outcome', `job ${id} is ${state}, unlike ${runId}`)
-          if (policy !== 'allow_all' && enqueuedAt < (jobs[index - 1]?.ended_at ?? ''))
+          if (policy !== 'allow_all' && enqueuedAt < (jobs[index - 1]?.endedAt ?? ''))
             violations.report('overlap', `the job of ${runId} overlaps the previous one`)
         }
       }
