@@ -62,7 +62,12 @@ it('stores each event once while leaders are killed and partitions are added', a
     )
   console.log(`sent ${count} events, repeated ${repeated.length}, stored ${stored.length}`)
   stored.sort((a, b) => Number(a.value) - Number(b.value))
-  expect(stored.map(({ partition, offset, timestamp }) => ({ partition, offset, timestamp }))).toEqual(
-    receipts,
-  )
+  expect(
+    stored.map(({ partition, offset, timestamp }) => ({
+      id: expect.any(String),
+      partition,
+      offset,
+      timestamp,
+    })),
+  ).toEqual(receipts)
 }, 300_000)

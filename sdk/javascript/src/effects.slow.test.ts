@@ -34,7 +34,7 @@ const WRONG_ARGUMENTS: Record<string, unknown[][]> = {
     ['', 1],
     [undefined, 1],
     [LONG, 1],
-    ...withEach(['a'], [1n, () => {}, LONG.repeat(1000), JSON.parse('['.repeat(1001) + ']'.repeat(1001))]),
+    ...withEach(['a'], [1n, () => {}, LONG.repeat(1000), JSON.parse('['.repeat(129) + ']'.repeat(129))]),
     ...withEach(
       ['a', 1],
       [
@@ -197,7 +197,7 @@ it('uses camelCase, accepts integers as keys, and never renames user data', asyn
   const target = { queue: 'names', payload: data, retry: { delayMs: 1 } }
   const schedule = await schedules.set('names', { pattern: '@yearly', target: { ...target, group: 7 } })
   expect(await schedules.set('names', schedule)).toMatchObject({ target: { ...target, group: '7' } })
-  const { id } = await jobs.enqueue('names', data, { deduplicationId: 7n })
+  const { id } = await jobs.enqueue('names', data, { deduplicationId: 7n, timeoutMs: 60_000 })
   jobs.worker('names', (job) => ({ ...job }))
   const result = { payload: data, deduplicationId: '7', timeoutMs: 60_000 }
   expect(await jobs.waitFor('names', id)).toMatchObject({

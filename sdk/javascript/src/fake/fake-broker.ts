@@ -45,7 +45,7 @@ export class FakeBroker {
     signal,
   }: LocalRequest): Promise<object> {
     const operation = name as keyof Operations
-    const body: unknown = json && JSON.parse(json)
+    const body: unknown = JSON.parse(json ?? '{}')
     validateRequest(operation, { path, query, body })
     if (operation === 'post /v1/queues/{queue}/take')
       return signal ? new Promise((_, reject) => onAbort([signal], reject)) : { jobs: [] }
@@ -157,7 +157,7 @@ export class FakeBroker {
       remaining: denial ? 0 : 1,
       reset_ms: waitMs,
       retry_after_ms: waitMs,
-      rejected_by: denial ? [denial.name] : [],
+      ...(denial && { rejected_by: [denial.name] }),
       headers: denial ? { 'Retry-After': String(DENIED_SECONDS) } : {},
     }
   }

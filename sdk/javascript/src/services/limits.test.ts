@@ -22,7 +22,7 @@ async function start() {
     let text = ''
     for await (const chunk of request) text += chunk
     const checks = JSON.parse(text) as { key: string }[]
-    const results = checks.map(() => ALLOWED)
+    const results = checks.map(() => ({ allowed: true, remaining: 1, reset_ms: 2, retry_after_ms: 0 }))
     const respond = () => response.end(JSON.stringify({ results }))
     requests.push({ keys: checks.map(({ key }) => key), socket: request.socket, respond })
   })
@@ -41,7 +41,7 @@ async function start() {
   return { environment, client, limits: client.limits, requests, next, url }
 }
 
-const ALLOWED = { allowed: true, remaining: 1, reset_ms: 2, retry_after_ms: 0 }
+const ALLOWED = { allowed: true, remaining: 1, resetMs: 2, retryAfterMs: 0 }
 
 it('batches checks per event loop iteration, and queues them while two requests are in flight', async () => {
   const { environment, limits, requests, next } = await start()

@@ -1,6 +1,5 @@
 import { NotFoundError, UnavailableError } from '../errors.ts'
 import type {
-  BatchCheckResponse,
   BatchCheckResult,
   Check,
   Limit,
@@ -9,6 +8,7 @@ import type {
   LimitOverrideDefinition,
   LimitWithCounts,
 } from '../generated/models.ts'
+import type { BatchCheckResponse } from '../generated/paths.ts'
 import { Batcher } from '../transport/batcher.ts'
 import { toJson } from '../transport/encoding.ts'
 import { type Key, keyText, rejectUnknownOptions } from '../transport/options.ts'
@@ -60,9 +60,16 @@ function checkBatcher(transport: Transport, headers?: 'ratelimit'): Batcher<Batc
       const query = { domain, headers }
       const policy = { ...POLICY, ...timeouts, route: routeOf(domain, checks[0]!) }
       const response = await transport.call('post', '/v1/limit-checks', { query, body }, policy)
-      return fromWire<BatchCheckResponse>(response).results
+      return (response as BatchCheckResponse).results?.map(resultOf)
     },
   })
+}
+
+/** Converts the most common result directly, because `fromWire` would limit the throughput of checks. */
+function resultOf(wire: BatchCheckResponse['results'][number]): BatchCheckResult {
+  if (wire.headers ?? wire.lease ?? wire.rejected_by ?? wire.error) return fromWire(wire)
+  const { allowed, name, limit, remaining, reset_ms: resetMs, retry_after_ms: retryAfterMs } = wire
+  return { allowed, name, limit, remaining, resetMs, retryAfterMs } as BatchCheckResult
 }
 
 /** Manages and checks rate limits. Calls for an unknown limit throw `NotFoundError`. */

@@ -1,9 +1,11 @@
 import { InvalidRequestError } from '../errors.ts'
 import type { Operations } from '../generated/models.ts'
-import type { Increment, JobBatch, NewJob } from '../generated/paths.ts'
+import type { Check, Increment, JobBatch, NewJob } from '../generated/paths.ts'
 import { REQUESTS, SCHEMAS } from '../generated/schemas.ts'
 import { camelCase } from './options.ts'
 import type { Schema } from './schema.ts'
+
+const PAYLOAD_DEPTH_MAX = 128
 
 /**
  * Validates a request as a broker would, for the outbox and the fake, which have none.
@@ -19,6 +21,7 @@ export function validateRequest(
   if (operation === 'post /v1/queues/{queue}/jobs') validateJob(body as NewJob, 0)
   if (operation === 'post /v1/queues/{queue}/job-batches') (body as JobBatch).jobs.forEach(validateJob)
   if (operation === 'post /v1/counters/{namespace}') [body as Increment].flat().forEach(validateIncrement)
+  if (operation === 'post /v1/limit-checks') (body as Check[]).forEach(validateCheck)
 }
 
 function reject(detail: string): never {
@@ -26,14 +29,27 @@ function reject(detail: string): never {
 }
 
 function validateJob(
-  { debounce, deduplication_id: id, depends_on: parents = [], group }: NewJob,
+  { debounce, deduplication_id: id, depends_on: parents = [], group, payload }: NewJob,
   index: number,
 ): void {
+  if (isDeeperThan(PAYLOAD_DEPTH_MAX, payload))
+    reject(`the payload is nested more than ${PAYLOAD_DEPTH_MAX} levels deep`)
   if (debounce && (id === undefined || parents.length > 0))
     reject('a job with debounce needs a deduplicationId and cannot have dependsOn')
   if (parents.some((parent) => parent[0] === '#' && !(Number(parent.slice(1)) < index)))
     reject('an index in dependsOn must be that of an earlier job')
   if (/\p{Surrogate}/u.test(`${id} ${group}`)) reject('deduplicationId and group must be valid Unicode')
+}
+
+function isDeeperThan(depth: number, value: unknown): boolean {
+  if (typeof value !== 'object' || value === null) return false
+  return depth === 0 || Object.values(value).some((member) => isDeeperThan(depth - 1, member))
+}
+
+function validateCheck({ name, descriptor, action, for: duration, lease }: Check): void {
+  if ((name ?? descriptor) === undefined) reject('a check needs the name of a limit, or a descriptor')
+  if (action === 'block' && duration === undefined) reject('block needs a duration')
+  if (action === 'release' && lease === undefined) reject('release needs a lease')
 }
 
 function validateIncrement({ by = 1 }: Increment): void {

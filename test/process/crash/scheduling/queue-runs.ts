@@ -1,4 +1,5 @@
-import type { ListedJob, Run } from '../../../../sdk/javascript/src/generated/paths.ts'
+import type { ListedJob } from '../../../../sdk/javascript/src/generated/models.ts'
+import type { Run } from '../../../../sdk/javascript/src/generated/paths.ts'
 import { Millrace } from '../../../../sdk/javascript/src/millrace.ts'
 import { OVERLAP_POLICIES } from '../../../../src/extensions/scheduler/definition.ts'
 import { RUNS_TOPIC } from '../../../../src/model/formats/runs-topic.ts'
