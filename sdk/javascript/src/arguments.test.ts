@@ -1,7 +1,7 @@
-import { expect, it, vi } from 'vitest'
+import { expect, it } from 'vitest'
 import { createTestJob, expressRateLimit, FakeMillrace, Millrace } from './node-client.ts'
 
-const work = () => {}
+const work = async () => {}
 const EVENT = { tenant: 'a', type: 'a', payload: 1 }
 const OPTIONS = {}
 const FENCE = { name: 'a', token: 1 }
@@ -57,7 +57,7 @@ it('rejects an unknown option in every method', async () => {
   const client = new Millrace({ url: 'http://127.0.0.1:1', retryTimeoutMs: 0 })
   for (const [name, service] of [
     ...Object.entries({ client, ...client }),
-    ...Object.entries(client.outbox(vi.fn())),
+    ...Object.entries(client.outbox(work)),
   ]) {
     const methods = Object.getOwnPropertyNames(
       service.constructor === Object ? service : Object.getPrototypeOf(service),
@@ -97,7 +97,7 @@ it.each<[string, string, (client: Millrace, options: never) => unknown]>([
   ],
   ['cost', 'expected one of domain', ({ limits }, options) => limits.reset('a', 'a', options)],
   ['waitMs', 'expected', ({ locks }, options) => locks.tryAcquire('a', options)],
-  ['idempotencyKey', 'expected', (client, options) => client.outbox(vi.fn()).jobs.enqueue('a', 1, options)],
+  ['idempotencyKey', 'expected', (client, options) => client.outbox(work).jobs.enqueue('a', 1, options)],
 ])('rejects the option %s with "%s"', async (option, advice, call) => {
   await expect(async () => call(new FakeMillrace(), { [option]: 1 } as never)).rejects.toThrow(
     `unknown option '${option}': ${advice}`,
