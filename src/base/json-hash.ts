@@ -1,4 +1,5 @@
 const SEED = 0x9747b28c | 0
+const SPACE = 0x20
 const QUOTE = 0x22
 const COMMA = 0x2c
 const OPEN_BRACKET = 0x5b
@@ -10,8 +11,9 @@ const CLOSE_BRACE = 0x7d
 /**
  * Returns a 32-bit hash of a JSON object or array that ignores the order of each object's members, or null if
  * the bytes are neither. Does not validate the JSON, and does not resist chosen collisions.
+ * @param skipsWhitespace Also ignores whitespace outside strings, which is safe only for valid JSON.
  */
-export function unorderedJsonHash(json: Uint8Array): number | null {
+export function unorderedJsonHash(json: Uint8Array, skipsWhitespace = false): number | null {
   if (json[0] !== OPEN_BRACE && json[0] !== OPEN_BRACKET) return null
   /** The three variables below for each enclosing object. */
   const enclosing: number[] = []
@@ -36,7 +38,7 @@ export function unorderedJsonHash(json: Uint8Array): number | null {
       arrayDepth = enclosing.pop()!
       memberSum = enclosing.pop()!
       hash = mix(enclosing.pop()!, objectHash)
-    } else {
+    } else if (!skipsWhitespace || byte > SPACE) {
       arrayDepth += Number(byte === OPEN_BRACKET) - Number(byte === CLOSE_BRACKET)
       hash = mix(hash, byte)
     }

@@ -41,8 +41,7 @@ export const IDEMPOTENCY_PROBLEMS: Readonly<Record<IdempotencyErrorCode, Idempot
   'too-many': {
     status: 503,
     title: 'Too many idempotency keys',
-    detail:
-      'stored responses expire after 24 hours; retry later, or send the request without an Idempotency-Key',
+    detail: 'raise service.memory.bytes, or retry when older keys have expired after 24 hours',
   },
 }
 

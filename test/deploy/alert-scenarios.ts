@@ -85,6 +85,7 @@ export const WRITTEN_SCENARIOS: Readonly<Record<string, readonly Samples[]>> = {
   IdempotencyKeysHigh: [
     { millrace_idempotency_keys: constant(70), millrace_idempotency_keys_max: constant(100) },
   ],
+  ServiceKeysHigh: stays('millrace_service_idempotency_key_usage_ratio{service="jobs"}'),
   ConnectionsRejected: [
     ...grows('millrace_connections_rejected_total', 5),
     { millrace_connections_rejected_total: '_x30 700x30' },

@@ -329,6 +329,13 @@ groups:
         annotations:
           summary: "Broker {{ $labels.instance }} holds {{ $value | humanizePercentage }} of its idempotency keys"
           description: "At 75%, a single user's record writes and webhook events are rejected. Raise http.idempotency.keys.max."
+      - alert: MillraceServiceKeysHigh
+        expr: millrace_service_idempotency_key_usage_ratio > 0.85
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "Idempotency keys of the {{ $labels.service }} service on {{ $labels.instance }} use {{ $value | humanizePercentage }} of a user's memory for them"
+          description: "At 100%, the user's requests with a new key are rejected. Raise service.memory.bytes."
       - alert: MillraceConnectionsRejected
         expr: |
           sum by (job, instance, process, reason) (

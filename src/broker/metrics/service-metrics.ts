@@ -130,6 +130,18 @@ export function serviceMemoryMetrics(services: ReadonlyMap<string, RunningServic
     ),
     gaugeBy(
       ['service'],
+      'millrace_service_idempotency_key_bytes',
+      "Memory for callers' idempotency keys of jobs and counter increments, in the partitions that this broker leads.",
+      () => Array.from(services, ([service, { budget }]): Series => [service, budget.receipts.usedBytes]),
+    ),
+    gaugeBy(
+      ['service'],
+      'millrace_service_idempotency_key_usage_ratio',
+      "Highest fraction that any user's idempotency keys of jobs or counter increments take of the memory available to them. At 1, new keys are rejected.",
+      () => Array.from(services, ([service, { budget }]): Series => [service, budget.receipts.usageRatio]),
+    ),
+    gaugeBy(
+      ['service'],
       'millrace_service_blocked_targets',
       "Unavailable topic partitions that have filled their share of a built-in service's outbox. Work for them is postponed.",
       () => Array.from(services, ([service, host]): Series => [service, host.status.blockedTargetCount()]),

@@ -387,7 +387,7 @@ function invokeRoute(
     principal: authentication.principalOf(request.raw),
     clientHost: exchange.connection.slot.host,
   }
-  const sent = { url: request.url, headers: request.headers, body: exchange.rawBody ?? request.body }
+  const sent = { url: request.url, headers: request.headers, body: request.body, rawBody: exchange.rawBody }
   const idempotency = parseIdempotencyKey(route, sent, caller.principal)
   const fence = parseFencingHeaders(route, request.headers)
   const { authorizer } = authentication.security

@@ -1,11 +1,16 @@
 import { createHash } from 'node:crypto'
+import { unorderedJsonHash } from '../../base/json-hash.ts'
+import type { RawJson } from '../../base/json-syntax.ts'
+import { compareStrings } from '../../base/page-collector.ts'
 import type { HttpRoute } from '../../endpoint/http-route.ts'
-import type { IdempotencyKey } from '../../endpoint/idempotency-key.ts'
+import { type IdempotencyKey, SLOT_KEY } from '../../endpoint/idempotency-key.ts'
 import type { JsonSchema } from '../../endpoint/json-schemas.ts'
 import { ANONYMOUS, type Principal } from '../../model/security/access-control.ts'
 import { httpProblemError } from './problem.ts'
 
 const KEY_PATTERN = /^[\x20-\x7e]{1,255}$/
+/** A retry may belong to another trace, so these fields do not make it a different request. */
+export const TRACE_FIELDS = ['traceparent', 'tracestate']
 
 /** The OpenAPI schema of the `Idempotency-Key` request header. */
 export const IDEMPOTENCY_KEY_SCHEMA: JsonSchema = {
@@ -18,8 +23,9 @@ export const IDEMPOTENCY_KEY_SCHEMA: JsonSchema = {
 /** The parts of an HTTP request needed to read its Idempotency-Key and compute its hash. */
 interface KeyedRequest {
   readonly url: string
-  /** The parsed body, or its bytes if it contains raw JSON. */
   readonly body: unknown
+  /** The bytes of the body, if the route has `rawJsonFields`. */
+  readonly rawBody: Buffer | undefined
   readonly headers: Readonly<Record<string, unknown>>
 }
 
@@ -30,7 +36,7 @@ interface KeyedRequest {
  */
 export function parseIdempotencyKey(
   route: HttpRoute,
-  { url, body, headers }: KeyedRequest,
+  { url, body, rawBody, headers }: KeyedRequest,
   principal: Principal,
 ): IdempotencyKey | null {
   const key = headers['idempotency-key']
@@ -45,10 +51,23 @@ export function parseIdempotencyKey(
   // The hash includes the user, because a stored response may contain secrets and must not be replayed to
   // another user.
   const sender = principal === ANONYMOUS ? [] : [principal.name]
-  const isRaw = body instanceof Uint8Array
+  const isRaw = rawBody !== undefined
   const hash = createHash('sha256').update(
     JSON.stringify([route.method, url, isRaw ? null : body, ...sender]),
   )
-  if (isRaw) hash.update(body)
+  // A slot's retry repeats the same bytes, which are faster to hash.
+  if (isRaw) hash.update(SLOT_KEY.test(key) ? rawBody : canonicalText(body ?? null, route.rawJsonFields!))
   return { key, requestHash: hash.digest('base64url') }
+}
+
+/** Returns a text that identifies a JSON envelope, whatever its trace context, whitespace and order of members. */
+function canonicalText(envelope: unknown, rawFields: readonly string[]): string {
+  return JSON.stringify(envelope, (name, value: unknown) => {
+    if (TRACE_FIELDS.includes(name)) return undefined
+    if (typeof value !== 'object' || value === null || Array.isArray(value)) return value
+    if (!rawFields.includes(name))
+      return Object.fromEntries(Object.entries(value).sort(([a], [b]) => compareStrings(a, b)))
+    const { bytes } = value as RawJson
+    return unorderedJsonHash(bytes, true) ?? bytes.toString()
+  })
 }

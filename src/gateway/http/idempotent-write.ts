@@ -23,6 +23,7 @@ import {
   REQUEST_HASHES_PER_SLOT,
 } from '../../protocol/record-batch-key.ts'
 import { encodeBatch } from '../../protocol/records.ts'
+import { TRACE_FIELDS } from './idempotency.ts'
 import { kafkaErrorResponse } from './kafka-error-response.ts'
 
 /** No attempt starts after this time, because an HTTP client is waiting. */
@@ -31,8 +32,6 @@ const RETRY_TIMEOUT_MS = 8_000
 const ATTEMPT_TIMEOUT_MS = 2_000
 /** The sequence numbers of a slot that share one entry. Each further range of this size takes another. */
 const SEQUENCES_PER_ENTRY = 2 ** 31 / REQUEST_HASHES_PER_SLOT
-/** A retry may belong to another trace, so these headers do not make it a different request. */
-const TRACE_HEADERS = ['traceparent', 'tracestate']
 
 type Failure = Extract<KeyedBatchResult, { kind: 'conflict' | 'rejected' }>
 const NO_LEADER: Failure = { kind: 'rejected', errorCode: ERROR_CODES.LEADER_NOT_AVAILABLE, message: null }
@@ -183,7 +182,7 @@ function keyedHeader(user: string, key: string, partitionCount: number, content:
 function hashRecords(records: readonly OutgoingRecord[]): string {
   const hash = createHash('sha256')
   for (const { key, value, headers = [], partition, timestampMs } of records) {
-    const relevant = headers.filter((header) => !TRACE_HEADERS.includes(header.key))
+    const relevant = headers.filter((header) => !TRACE_FIELDS.includes(header.key))
     // The order of a map's entries can change when the sender restarts.
     const jsonHash = value && unorderedJsonHash(value)
     const fields = [key, jsonHash === null ? value : null, ...relevant.map((header) => header.value)]

@@ -1,5 +1,6 @@
 import { type MemoryLevel, MemoryPool, NO_USER, type PoolLimits } from '../../base/memory-pool.ts'
 import type { MachineLog } from '../machine-log.ts'
+import { ReceiptMemory } from './requests/receipt-memory.ts'
 
 /** The `service.memory.*` configs, as they apply to one service. */
 export interface MemoryConfig {
@@ -83,10 +84,12 @@ export const ONE_REPLICA = (): ReplicaCounts => ({ perBroker: 1, perHost: 1 })
  * The memory budget of one service on each broker. Every partition gets the same part, whichever broker leads it.
  * The parts of a broker's replicas add up to at most the budget, so it still holds after a failover makes the
  * broker lead them all (ADR 49). When the replicas spread over more brokers, each part grows (ADR 88).
+ * Only `receipts` are limited per broker, so a failover can take them above the budget (ADR 118).
  */
 export class MemoryBudget {
   /** The number of allocations that this broker has rejected, by limit. */
   readonly rejections: Record<MemoryLevel, number> = { budget: 0, user: 0, resource: 0 }
+  readonly receipts = new ReceiptMemory(() => this.#replicaCounts().perBroker)
   readonly #service: string
   readonly #replicaCounts: () => ReplicaCounts
   readonly #config: MemoryConfig

@@ -270,11 +270,21 @@ export interface ServiceMachine<Command, Event, Reply, Query = never> {
 
   readonly timers?: TimerCapability<Command, Event, Reply>
   readonly values?: ValueCapability
+  readonly receipts?: ReceiptCapability<Command, Reply>
   readonly input?: InputCapability<Event, Command>
   readonly retention?: RetentionCapability<Event>
   readonly outbox?: OutboxCapability<Command, Event, Reply>
   readonly topics?: TopicCapability<Event>
   readonly status?: StatusCapability
+}
+
+/** Lets a service store its frequent replies as short receipts, if the caller chose the Idempotency-Key. */
+export interface ReceiptCapability<Command, Reply> {
+  /** Returns whether a command gets a receipt. Its changes must be in the same commit as its reply. */
+  covers(command: Command): boolean
+  /** Returns null for a rejection that changed nothing. The caller can then use the key again. */
+  encode(reply: Reply): Buffer | null
+  decode(receipt: Buffer): Reply
 }
 
 /**

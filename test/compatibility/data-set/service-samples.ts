@@ -60,6 +60,7 @@ const counters: Sample = async (site) => {
   await site.http('DELETE counters/web/deleted')
   const once = ['POST counters/web', { name: 'once', get: true }, { 'idempotency-key': 'counter' }] as const
   await site.http(...once)
+  await site.http('POST counters/web', { name: 'once', by: 0 }, { 'idempotency-key': 'millrace-slot:a:1' })
   await createTopic(site, 'votes', { 'counter.enable': 'true' })
   await site.http('PUT counter-namespaces/votes', { history_retention: '30d' })
   await site.http('POST counters/older', { name: 'home', by: 2 })

@@ -49,7 +49,7 @@ const EVENT_KINDS = {
       configs-checkpoint deletion-checkpoint ids-checkpoint features-finalized`,
   ),
   runtime: all<InternalEvent['kind']>()(
-    `effects reply retired-slots values token delivered target topic-deleted producer checkpoint limit
+    `effects reply key-receipts retired-slots values token delivered target topic-deleted producer checkpoint limit
       position`,
   ),
   'share-state': all<ShareStateEvent['kind']>()(`group topic partition patch reopened deleted topic-deleted`),

@@ -1,7 +1,8 @@
-import { groupBy } from '../../../base/collections.ts'
+import { chunksOf, groupBy } from '../../../base/collections.ts'
 import type { Int64 } from '../../../base/int64.ts'
 import { compareStrings, type PageRequest } from '../../../base/page-collector.ts'
 import type { HttpRequest } from '../../../endpoint/http-route.ts'
+import { SLOT_KEY } from '../../../endpoint/idempotency-key.ts'
 import { ownershipFields } from '../../../model/security/owner.ts'
 import { isRejected, type Rejected } from '../../../state-machine/pending-requests.ts'
 import type { CommandOrigin } from '../../../state-machine/service/define-service.ts'
@@ -17,7 +18,10 @@ import type {
 } from '../state/counter-command.ts'
 import type { CounterEntry } from '../state/counter-event.ts'
 import { mergeNamespacePages, type NamespaceSummary } from '../state/namespace-pagination.ts'
-import { packChange, unpackResult } from '../state/packed-changes.ts'
+import { type PackedChange, packChange, unpackResult } from '../state/packed-changes.ts'
+
+/** The number of commands that one request may have pending. */
+const CONCURRENT_COMMANDS_MAX = 128
 
 /**
  * Routes counter operations from the HTTP handlers to the state machines that own the counters, and combines
@@ -40,25 +44,28 @@ export class CounterRouter {
     changes: readonly CounterChange[],
     request: CommandOrigin | null,
   ): Promise<readonly CounterChangeResult[] | Rejected> {
-    const indexesByMachine = groupBy(changes.keys(), (index) =>
-      this.#port.partitionOf(counterMachineKey(namespace, changes[index]!.name)),
-    )
+    // A caller's key applies to each counter separately, so its effect does not depend on the partitioning.
+    const isPerCounter = request?.idempotency !== undefined && !SLOT_KEY.test(request.idempotency.key)
+    const indexesByRoute = groupBy(changes.keys(), (index) => {
+      const key = counterMachineKey(namespace, changes[index]!.name)
+      return isPerCounter ? key : this.#port.partitionOf(key)
+    })
     const results: CounterChangeResult[] = []
-    const rejections = await Promise.all(
-      [...indexesByMachine].map(async ([key, indexes]) => {
-        const machineChanges = indexes.map((index) => packChange(changes[index]!))
-        const reply = await this.#port.submit(
-          key,
-          { kind: 'change', namespace, changes: machineChanges },
-          request,
-        )
-        if (isRejected(reply)) return reply
-        const { changed } = reply as ReplyWith<'changed'>
-        for (const [position, index] of indexes.entries()) results[index] = unpackResult(changed[position]!)
-        return null
-      }),
-    )
-    return rejections.find((rejection) => rejection !== null) ?? results
+    for (const routes of chunksOf([...indexesByRoute], CONCURRENT_COMMANDS_MAX)) {
+      const rejections = await Promise.all(
+        routes.map(async ([route, indexes]) => {
+          const packed = indexes.map((index) => packChange(changes[index]!))
+          const origin = isPerCounter ? originForCounter(request, packed) : request
+          const reply = await this.#port.submit(route, { kind: 'change', namespace, changes: packed }, origin)
+          if (isRejected(reply)) return reply
+          const { changed } = reply as ReplyWith<'changed'>
+          for (const [position, index] of indexes.entries()) results[index] = unpackResult(changed[position]!)
+          return null
+        }),
+      )
+      for (const rejection of rejections) if (rejection !== null) return rejection
+    }
+    return results
   }
 
   /**
@@ -167,4 +174,12 @@ export class CounterRouter {
     }
     return found.sort(([a], [b]) => compareStrings(a, b)).slice(0, limit)
   }
+}
+
+/** Identifies the increments of one counter by their amounts, so that a retry may batch them differently. */
+function originForCounter(origin: CommandOrigin, changes: readonly PackedChange[]): CommandOrigin {
+  if (!changes.every((change) => Array.isArray(change))) return origin
+  const { principal, fence, idempotency } = origin
+  const requestHash = changes.map(([, by]) => by).join()
+  return { principal, idempotency: { key: idempotency!.key, requestHash }, ...(fence && { fence }) }
 }

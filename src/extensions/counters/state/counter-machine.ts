@@ -33,6 +33,7 @@ import { CHECKPOINT_ENTRIES_MAX, type CounterEvent, countedEvent } from './count
 import { scanCounterPage } from './counter-page-scan.ts'
 import { ExpirationScheduler } from './expiration/expiration-scheduler.ts'
 import { expireIdleCounters, firstExpiryTimer } from './expiration/idle-expiry.ts'
+import { INCREMENT_RECEIPTS } from './increment-receipts.ts'
 import { MemoryReservations } from './memory-reservations.ts'
 import { exportChanges, recordInFeed } from './multi-cluster/export-changes.ts'
 import { checkpointInherited, inherit } from './multi-cluster/inherited-values.ts'
@@ -76,6 +77,7 @@ export class CounterMachine
   readonly timers: TimerCapability<CounterCommand, CounterEvent, CounterReply> = this
   readonly input: InputCapability<CounterEvent> = this
   readonly status: StatusCapability = this
+  readonly receipts = INCREMENT_RECEIPTS
   readonly #namespaces = new StateMap<string, NamespaceState>()
   readonly #memory: MemoryPool
   readonly #timeline: number

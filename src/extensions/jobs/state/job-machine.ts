@@ -24,6 +24,7 @@ import type { ScrapeTime, ServiceSample } from '../../../state-machine/service/s
 import { NamedTimers } from '../../../state-machine/timers/named-timers.ts'
 import type { TimerQueue } from '../../../state-machine/timers/timer-queue.ts'
 import type { RunRequest } from '../run-messages.ts'
+import { ENQUEUE_RECEIPTS } from './enqueue-receipts.ts'
 import type { DispatchCommand, JobCommand, JobQuery, JobReply, QueueLookup } from './job-commands.ts'
 import { queueDenialReason, queueOfDeadLetter } from './job-dead-letters.ts'
 import { chainSteps, type JobDecision, type Steps } from './job-decision.ts'
@@ -43,6 +44,7 @@ type Command = JobCommand | DispatchCommand
 export class JobMachine implements ServiceMachine<Command, QueueEvent, JobReply, JobQuery | QueueLookup> {
   readonly timers: TimerCapability<Command, QueueEvent, JobReply> = this
   readonly values: ValueCapability
+  readonly receipts = ENQUEUE_RECEIPTS
   readonly input: InputCapability<QueueEvent, Command> = this
   readonly outbox: OutboxCapability<Command, QueueEvent, JobReply> = this
   readonly status: StatusCapability = this

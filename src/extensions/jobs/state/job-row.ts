@@ -189,7 +189,7 @@ export function writePayloadOffset(rows: DataView, at: number, offset: number): 
 }
 
 /** Returns the ID by which clients know a job. */
-export function jobIdOf({ number, tag }: Job): string {
+export function jobIdOf({ number, tag }: Pick<Job, 'number' | 'tag'>): string {
   // `tag.toString(36)` is several times slower, so it formats only the few tags with less than five digits.
   if (tag < 36 ** 4) return `${number}-${tag.toString(36)}`
   const digit = (weight: number) => BASE_36[Math.floor(tag / weight) % 36]!

@@ -49,6 +49,13 @@ interface ReplyEvent extends IdempotencyKey {
   readonly reply: Buffer | null
 }
 
+/** Stores the receipts of a user's idempotency keys. See receipt-table.ts for the layout of the rows. */
+export interface ReceiptsEvent {
+  readonly kind: 'key-receipts'
+  readonly user: string
+  readonly rows: Buffer
+}
+
 /** Stores a user's idempotency slots that no longer have replies. Written by checkpoints. */
 export interface RetiredSlotsEvent {
   readonly kind: 'retired-slots'
@@ -76,6 +83,7 @@ export interface FencingTokenEvent extends Fence {
 export type InternalEvent =
   | EffectsEvent
   | ReplyEvent
+  | ReceiptsEvent
   | RetiredSlotsEvent
   | ValueBlock
   | FencingTokenEvent
@@ -178,6 +186,8 @@ function encodeFields(event: InternalEvent): unknown[] {
       return [5, ...encodePartitionId(event.source), event.offset, event.missed]
     case 'reply':
       return [6, event.key, event.requestHash, event.atMs, event.reply, event.user]
+    case 'key-receipts':
+      return [13, event.user, event.rows]
     case 'retired-slots':
       return [12, event.user, event.atMs, event.slots]
     case 'token':
@@ -234,6 +244,8 @@ function decodeFields(fields: unknown[]): InternalEvent | null {
       const [, user, atMs, slots] = fields as [number, string, number, RetiredSlotsEvent['slots']]
       return { kind: 'retired-slots', user, atMs, slots }
     }
+    case 13:
+      return { kind: 'key-receipts', user: fields[1] as string, rows: Buffer.from(fields[2] as Buffer) }
     case VALUE_BLOCK_TYPE: {
       const [, keys, ends, bytes] = fields as [number, number[], number[], Buffer]
       return { kind: 'values', keys, ends, bytes }

@@ -12,6 +12,7 @@ import { OutboxQuotas } from '../outbox/outbox-quotas.ts'
 import { returnUndeliverable } from '../outbox/undeliverable-records.ts'
 import { FencingTokenStore } from '../requests/fencing-token-store.ts'
 import { IdempotencyStore } from '../requests/idempotency-store.ts'
+import type { ReceiptStore } from '../requests/receipt-store.ts'
 import { type Actor, type ServiceAccess, UNRESTRICTED_ACCESS } from '../service-access.ts'
 import {
   type EffectRouter,
@@ -94,6 +95,7 @@ export class ServiceAdapter<Command, Event, Reply, Query = never>
     memory = unlimitedMemory(),
     access: ServiceAccess = UNRESTRICTED_ACCESS,
     values: ValueStore | null = null,
+    receipts: ReceiptStore<Reply> | null = null,
   ) {
     this.#values = values
     this.poisonPills = poisonPills
@@ -102,7 +104,7 @@ export class ServiceAdapter<Command, Event, Reply, Query = never>
     this.memory = memory
     this.outbox = new Outbox(memory.outbox)
     this.quotas = new OutboxQuotas(this.outbox, memory.outbox)
-    this.#idempotency = new IdempotencyStore(memory.responses)
+    this.#idempotency = new IdempotencyStore(memory.responses, receipts)
     this.#fencingTokens = new FencingTokenStore(memory.fences)
     const { inbox, outbox, quotas } = this
     const { storesReply } = this.#idempotency
@@ -206,7 +208,8 @@ export class ServiceAdapter<Command, Event, Reply, Query = never>
         requestHash: idempotency.requestHash,
         user: principal ?? ANONYMOUS.name,
       }
-      const reply = this.#idempotency.begin(userKey, requestId, context.wallMs)
+      const hasReceipt = this.machine.receipts?.covers(command)
+      const reply = this.#idempotency.begin(userKey, requestId, context.wallMs, hasReceipt)
       if (reply !== null) return { ...EMPTY_DECISION, replies: [{ requestId, reply }] }
     }
     const outcome = this.decisions.build(this.machine.decide(command, requestId, context), context)

@@ -22,6 +22,8 @@ import { authorizedLookups, authorizedTopics } from '../input/authorized-topics.
 import type { RecordLookups, SourceTopics } from '../input/source-topics.ts'
 import type { PartitionMemory } from '../memory-budget.ts'
 import { type EffectTargets, OutboxSender } from '../outbox/outbox-sender.ts'
+import type { ReceiptMemory } from '../requests/receipt-memory.ts'
+import { ReceiptStore } from '../requests/receipt-store.ts'
 import type { ServiceAccess } from '../service-access.ts'
 import type { EffectRecord, EffectRouter, MachineFactory, ServiceMachine } from '../service-machine.ts'
 import type { ServiceWorker, WorkerContext } from '../service-worker.ts'
@@ -103,6 +105,7 @@ interface PartitionResources<Command> {
   readonly log: MachineLog
   readonly processor: ProcessorHandle<AdapterCommand<Command>, unknown>
   readonly memory: PartitionMemory
+  readonly receiptMemory: ReceiptMemory
   readonly poisonPills: PoisonPills
 }
 
@@ -127,12 +130,21 @@ export class ServiceInstance<Command, Event, Reply, Query>
   readonly #dispatcher: TimerDispatcher
   readonly #sender: OutboxSender
   readonly #values: ValueStore | null = null
+  readonly #receipts: ReceiptStore<Reply> | null = null
   #worker: ServiceWorker | undefined
   #isClosed = false
 
   constructor(
     options: ServiceInstanceOptions<Command, Event, Reply, Query>,
-    { partition, partitionCount, log, processor, memory, poisonPills }: PartitionResources<Command>,
+    {
+      partition,
+      partitionCount,
+      log,
+      processor,
+      memory,
+      receiptMemory,
+      poisonPills,
+    }: PartitionResources<Command>,
   ) {
     const { access, batchBytesMax, createMachine, environment, lookups, routeOf, sizes } = options
     this.#options = options
@@ -165,6 +177,8 @@ export class ServiceInstance<Command, Event, Reply, Query>
         write: (values) => this.#trySubmit({ kind: 'relocate', values }),
         fire: (id) => this.#dispatcher.dispatch([id]),
       })
+    if (machine.receipts !== undefined)
+      this.#receipts = new ReceiptStore(machine.receipts, receiptMemory, memory.state, environment)
     this.machine = new ServiceAdapter(
       machine,
       routeOf,
@@ -174,6 +188,7 @@ export class ServiceInstance<Command, Event, Reply, Query>
       memory,
       access,
       this.#values,
+      this.#receipts,
     )
     this.machine.outbox.isErasedCopy = options.isErasedCopy
     if (options.isLossAccepted?.(partition, log.startOffset))
@@ -192,6 +207,7 @@ export class ServiceInstance<Command, Event, Reply, Query>
   readonly onEffect = (effects: OutgoingEffects): void => this.#sender.onCommitted(effects)
 
   onLoaded(): void {
+    this.#receipts?.scheduleExpiry(0)
     // The service is reloaded when the fence is removed.
     if (this.#log.isWriteFenced) return
     this.#timerQueue.start()
@@ -201,6 +217,7 @@ export class ServiceInstance<Command, Event, Reply, Query>
 
   close(): void {
     this.#isClosed = true
+    this.#receipts?.close()
     this.#worker?.close()
     this.#timerQueue.close()
     this.#dispatcher.close()

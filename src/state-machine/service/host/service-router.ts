@@ -113,6 +113,7 @@ export class ServiceRouter<Command, Event, Reply, Query = never> {
           log,
           processor,
           memory,
+          receiptMemory: this.budget.receipts,
           poisonPills,
         })
       },

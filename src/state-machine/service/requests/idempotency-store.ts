@@ -11,6 +11,7 @@ import {
 import type { RequestReply } from '../../state-machine.ts'
 import { StateMap } from '../../state-map.ts'
 import type { AdapterEvent, InternalEvent } from '../adapter/adapter-event.ts'
+import { type ReceiptStore, receiptHashes } from './receipt-store.ts'
 import { RetiredSlots } from './retired-slots.ts'
 
 /** The reply to a command that was rejected because of its Idempotency-Key. */
@@ -23,6 +24,11 @@ export interface IdempotencyRejection {
 /** An Idempotency-Key and the user that sent it. */
 interface UserIdempotencyKey extends IdempotencyKey {
   readonly user: string
+}
+
+/** The key of a command without a reply. `hashes` is set if the reply will be stored as a receipt. */
+interface PendingKey extends UserIdempotencyKey {
+  readonly hashes?: Buffer
 }
 
 /**
@@ -70,6 +76,7 @@ const packr = new Packr({ useRecords: false, structuredClone: true })
  *
  * A key can name a slot, which stores only the reply with the highest sequence number (as in NFSv4.1 sessions,
  * RFC 8881 section 2.10.6). Memory then depends on a client's concurrency instead of its request rate.
+ * For other keys, a service can keep its frequent replies in a `ReceiptStore`.
  */
 export class IdempotencyStore<Reply> {
   readonly #memory: MemoryPool
@@ -77,14 +84,16 @@ export class IdempotencyStore<Reply> {
   /** The slots of each user, least recently used first. */
   readonly #slots = new Map<string, Map<string, Slot>>()
   readonly #retired: RetiredSlots
+  readonly #receipts: ReceiptStore<Reply> | null
   #lastExpiryMs = Number.NEGATIVE_INFINITY
   /** The rest of the scan for expired replies, if one is in progress. */
   #expiryScan: Iterator<[string, StoredReply], void> | null = null
   /** The commands that have an Idempotency-Key and no reply yet. */
   readonly #pendingByKey = new Map<string, UserIdempotencyKey>()
-  readonly #pendingByRequestId = new Map<number, UserIdempotencyKey>()
+  readonly #pendingByRequestId = new Map<number, PendingKey>()
 
-  constructor(memory: MemoryPool) {
+  constructor(memory: MemoryPool, receipts: ReceiptStore<Reply> | null = null) {
+    this.#receipts = receipts
     this.#memory = memory
     this.#retired = new RetiredSlots(memory)
   }
@@ -100,7 +109,8 @@ export class IdempotencyStore<Reply> {
   /** Returns true if the key belongs to a pending command or an unexpired reply. */
   has(userKey: UserIdempotencyKey, nowMs: number): boolean {
     const key = idOf(userKey)
-    return this.#pendingByKey.has(key) || this.#findStored(key, nowMs) !== undefined
+    if (this.#pendingByKey.has(key) || this.#findStored(key, nowMs) !== undefined) return true
+    return this.#receipts !== null && this.#receipts.find(userKey.user, receiptHashes(userKey)) !== null
   }
 
   #findStored(key: string, nowMs: number): StoredReply | undefined {
@@ -111,8 +121,14 @@ export class IdempotencyStore<Reply> {
   /**
    * Checks a command's Idempotency-Key. Returns the stored reply or a rejection if the command must not run.
    * Otherwise registers the request as pending and returns null.
+   * @param hasReceipt The result of `ReceiptCapability.covers` for the command.
    */
-  begin(userKey: UserIdempotencyKey, requestId: number, nowMs: number): Reply | IdempotencyRejection | null {
+  begin(
+    userKey: UserIdempotencyKey,
+    requestId: number,
+    nowMs: number,
+    hasReceipt = false,
+  ): Reply | IdempotencyRejection | null {
     const id = idOf(userKey)
     const pending = this.#pendingByKey.get(id)
     const stored = this.#findStored(id, nowMs)
@@ -125,14 +141,25 @@ export class IdempotencyStore<Reply> {
     }
     this.removeExpired(nowMs)
     const slotKey = parseSlotKey(userKey)
+    if (slotKey === null && this.#receipts !== null) {
+      const hashes = receiptHashes(userKey)
+      const earlier = this.#receipts.find(userKey.user, hashes)
+      if (earlier !== null) return earlier
+      if (hasReceipt)
+        return this.#admit({ ...userKey, hashes }, requestId, this.#receipts.memory.rejection(userKey.user))
+    }
     const retiredError = slotKey && this.#checkRetired(slotKey)
     if (retiredError !== null) return { idempotencyError: retiredError }
     const advance = this.#sequenceAdvance(slotKey)
     if (advance < 0) return { idempotencyError: 'superseded' }
     const isReplacement = advance > 0 && this.#memory.of(userKey.user).freeBytes > -REPLACEMENT_SLACK_BYTES
-    const limit = isReplacement ? null : this.#checkMemory(userKey, nowMs)
+    return this.#admit(userKey, requestId, isReplacement ? null : this.#checkMemory(userKey, nowMs))
+  }
+
+  /** Registers a request as pending, unless it has reached a memory limit. */
+  #admit(userKey: PendingKey, requestId: number, limit: string | null): IdempotencyRejection | null {
     if (limit !== null) return { idempotencyError: 'too-many', limit }
-    this.#pendingByKey.set(id, userKey)
+    this.#pendingByKey.set(idOf(userKey), userKey)
     this.#pendingByRequestId.set(requestId, userKey)
     return null
   }
@@ -198,13 +225,15 @@ export class IdempotencyStore<Reply> {
     return replies.map((entry) => {
       const userKey = this.#removePending(entry.requestId)
       if (userKey === undefined || entry.isInterim === true) return entry
-      const reply = Buffer.from(packr.pack(entry.reply))
-      events.push({ internal: { kind: 'reply', ...userKey, atMs, reply }, event: null })
+      const internal: InternalEvent | null = userKey.hashes
+        ? this.#receipts!.eventFor(userKey.user, userKey.hashes, entry.reply, atMs)
+        : { kind: 'reply', ...userKey, atMs, reply: Buffer.from(packr.pack(entry.reply)) }
+      if (internal !== null) events.push({ internal, event: null })
       return { requestId: entry.requestId, reply: entry.reply }
     })
   }
 
-  #removePending(requestId: number): UserIdempotencyKey | undefined {
+  #removePending(requestId: number): PendingKey | undefined {
     const userKey = this.#pendingByRequestId.get(requestId)
     this.#pendingByRequestId.delete(requestId)
     if (userKey !== undefined) this.#pendingByKey.delete(idOf(userKey))
@@ -213,15 +242,16 @@ export class IdempotencyStore<Reply> {
 
   /**
    * Returns the event that marks a key as used, for a command that changed the state but deferred its reply.
-   * Returns null if the command already has a reply.
+   * Returns null if the command already has a reply, or gets a receipt.
    */
   deferredReplyEvent(requestId: number, atMs: number): InternalEvent | null {
     const userKey = this.#pendingByRequestId.get(requestId)
-    return userKey === undefined ? null : { kind: 'reply', ...userKey, atMs, reply: null }
+    return userKey === undefined || userKey.hashes ? null : { kind: 'reply', ...userKey, atMs, reply: null }
   }
 
   apply(event: InternalEvent): void {
     if (event.kind === 'retired-slots') this.#retired.apply(event)
+    if (event.kind === 'key-receipts') this.#receipts?.apply(event)
     if (event.kind !== 'reply') return
     const { user, key, requestHash, atMs } = event
     const stored = { user, key, requestHash, atMs, reply: event.reply?.toString('latin1') ?? null }
@@ -245,6 +275,7 @@ export class IdempotencyStore<Reply> {
       const isGone = reply === null || this.#lastExpiryMs - stored.atMs >= RETENTION_MS
       yield { kind: 'reply', ...stored, reply: isGone ? null : Buffer.from(reply, 'latin1') }
     }
+    yield* this.#receipts?.checkpoint() ?? []
     // These come last, to include the slots that were retired during the checkpoint.
     yield* this.#retired.checkpoint()
   }
@@ -323,7 +354,7 @@ function bytesOf({ user, key, requestHash, reply }: StoredReply): number {
 export function idempotencyProblem({ idempotencyError, limit }: IdempotencyRejection): HttpResponse {
   if (limit === undefined) return createIdempotencyProblem(idempotencyError)
   const { detail } = IDEMPOTENCY_PROBLEMS[idempotencyError]
-  return createIdempotencyProblem(idempotencyError, `cannot store the response: ${limit}: ${detail}`)
+  return createIdempotencyProblem(idempotencyError, `cannot store the Idempotency-Key: ${limit}: ${detail}`)
 }
 
 export function isIdempotencyRejection(reply: unknown): reply is IdempotencyRejection {
