@@ -1,6 +1,7 @@
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { counterService } from '../../../src/extensions/counters/service.ts'
 import { jobService } from '../../../src/extensions/jobs/service.ts'
+import { SERVICES } from '../../../src/extensions/services.ts'
 import { callRoute } from '../../simulation/cluster/route-calls.ts'
 import { passwordOf } from '../../support/brokers/multi-auth-broker.ts'
 import { AdminApi } from '../../support/fixtures/admin-api.ts'
@@ -14,7 +15,8 @@ async function start(brokerCount: number, settings = {}): Promise<void> {
     brokerCount,
     isSecured: true,
     settings,
-    services: [jobService, counterService],
+    // Each service's memory depends on the weights of all others.
+    services: await Promise.all(SERVICES.map(({ load }) => load())),
   })
 }
 
@@ -102,7 +104,7 @@ describe("a caller's key on three brokers", () => {
 })
 
 it('names the limit, at which retries, slots and workers still work', async () => {
-  await start(1, { 'service.memory.bytes': `${4 * 2 ** 20}` })
+  await start(1, { 'service.memory.bytes': `${8 * 2 ** 20}` })
   onTestFinished(() => api.stop())
   await call('PUT queues/mail')
   const jobs = Array.from({ length: 1_000 }, () => ({ payload: 1, deduplication_id: 'same' }))
