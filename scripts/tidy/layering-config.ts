@@ -486,7 +486,7 @@ export const EDGES: readonly Edge[] = [
   { files: ['src/security/users/password-worker.ts'], modules: ['node:os', 'node:worker_threads'] },
   { files: ['src/extensions/keyspace/lua/script.ts'], modules: ['node:crypto'] },
   { files: ['src/extensions/keyspace/store/element-map.ts'], modules: ['node:crypto'], isPure: true },
-  { files: ['src/state-machine/service/requests/receipt-store.ts'], modules: ['node:crypto'], isPure: true },
+  { files: ['src/state-machine/service/requests/receipt-store.ts'], modules: ['node:crypto'] },
   { files: ['src/extensions/keyspace/lua/wasm-instance.ts'], modules: ['node:fs/promises', 'node:module'] },
   { files: ['src/gateway/rls/rls-listener.ts'], modules: ['node:net'] },
   {
@@ -591,6 +591,7 @@ export const PURE_EXCEPTIONS = [
   'src/state-machine/service/requests/acl-filtered-pagination.ts',
   'src/state-machine/service/requests/crud-routes.ts',
   'src/state-machine/service/requests/link-route.ts',
+  'src/state-machine/service/requests/receipt-store.ts',
   'src/state-machine/service/timers/timer-dispatcher.ts',
   'src/state-machine/service/values/value-store.ts',
   'src/state-machine/service/input/authorized-topics.ts',
