@@ -36,6 +36,7 @@ import { CHECKPOINT_ENTRIES_MAX, type CounterEvent, countedEvent } from './count
 import { scanCounterPage } from './counter-page-scan.ts'
 import { ExpirationScheduler } from './expiration/expiration-scheduler.ts'
 import { expireIdleCounters, firstExpiryTimer } from './expiration/idle-expiry.ts'
+import { INCREMENT_RECEIPTS } from './increment-receipts.ts'
 import { MemoryReservations } from './memory-reservations.ts'
 import { exportChanges, recordInFeed } from './multi-cluster/export-changes.ts'
 import { checkpointInherited, inherit } from './multi-cluster/inherited-values.ts'
@@ -80,6 +81,7 @@ export class CounterMachine
   readonly input: InputCapability<CounterEvent> = this
   readonly status: StatusCapability = this
   readonly rows: RowCapability<CounterCommand, CounterEvent, CounterReply> = this
+  readonly receipts = INCREMENT_RECEIPTS
   readonly #namespaces = new StateMap<string, NamespaceState>()
   readonly #memory: MemoryPool
   readonly #timeline: number
