@@ -96,6 +96,13 @@ describe.skipIf(systemPython.missing)(`the Python SDK, with ${systemPython.title
     await run('env', [...LEAN_PYTHON, '-m', ...tool.split(' ')], IN_SDK)
   })
 
+  it('has a fake that accepts and rejects the same calls as a broker', async ({ onTestFinished }) => {
+    const broker = await startHttpBroker()
+    onTestFinished(broker.kill)
+    const pytest = [...LEAN_PYTHON, '-m', 'pytest', 'tests/test_fake_parity.py']
+    await run('env', [`PARITY_BROKER_URL=${broker.url}`, ...pytest], IN_SDK)
+  })
+
   it('runs the programs of its guide', async ({ onTestFinished }) => {
     const broker = await startHttpBroker()
     onTestFinished(broker.kill)
@@ -114,6 +121,8 @@ describe.skipIf(systemPython.missing)(`the Python SDK, with ${systemPython.title
       'checkout.py': '3.30 2027-01-31\n',
       'pipeline.py': 'pipeline.square\npipeline.square\npipeline.add_up\n13\n',
       'test_shop.py': '',
+      'invoices.py': '',
+      'test_invoices.py': '',
       'web.py': '[200, 200, 200, 429]\n',
       'flask_web.py': '[200, 200, 200, 429]\n',
       'limits.py': '[200, 200, 200, 429]\n',

@@ -19,3 +19,25 @@ from millrace import InvalidRequestError, Millrace
 def test_explains_an_argument_of_the_wrong_type(call: Callable[[Any], object], message: str) -> None:
     with Millrace("http://a") as client, pytest.raises(InvalidRequestError, match=message):
         call(client.jobs)
+
+
+@pytest.mark.usefixtures("broker")
+@pytest.mark.parametrize(
+    "call",
+    [
+        lambda client: client.jobs.enqueue("a", 1, retry={"typo": 1}),
+        lambda client: client.jobs.list("a", typo=1),
+        lambda client: client.jobs.change_all("a", "delete", typo=1),
+        lambda client: client.task(retry={"typo": 1}),
+        lambda client: client.limits.set("a", typo=1),
+        lambda client: client.queues.set("a", retry={"typo": 1}),
+        lambda client: client.schedules.set("a", target={"retry": {"typo": 1}}),
+        lambda client: client.webhooks.set("a", typo=1),
+        lambda client: client.webhooks.replay("a", typo=1),
+        lambda client: client.webhooks.create_portal_link("a", typo=1),
+        lambda client: client.locks.elect("a", print, typo=1),
+    ],
+)
+def test_rejects_an_unknown_option(call: Callable[[Any], object]) -> None:
+    with Millrace("http://a") as client, pytest.raises(TypeError, match="typo"):
+        call(client)

@@ -31,6 +31,7 @@ SCHEMA_NAMES = {
     models.Counter: "Counter",
     models.EnqueuedJob: "EnqueuedJob",
     models.Job: "Job",
+    models.JobErrors: "JobErrors",
     models.JobSummary: "JobSummary",
     models.Limit: "LimitWithCounts",
     models.LimitCheck: "CheckResult",
@@ -140,8 +141,13 @@ async def test_call_matches_its_operation(
         Literal["domain", "key"]: "key",
         int: 1,
         int | None: 1,
-        Mapping[str, str]: {"a": "b"},
-        bool: True,
+        Literal["retry", "cancel", "promote", "delete"]: "retry",
+        settings.Key: 17,
+        settings.Key | None: 17,
+        Mapping[str, settings.Key]: {"a": 17},
+        Mapping[str, str | bytes | None] | None: {"a": b"b"},
+        Sequence[str | models.EnqueuedJob] | None: ["1"],
+        bool: False,
         settings.Duration: 1.5,
         settings.Duration | None: timedelta(1),
         settings.Retry | None: {"delay_ms": timedelta(1)},
@@ -158,8 +164,11 @@ async def test_call_matches_its_operation(
         result = method(**arguments)
         return [item async for item in result] if isinstance(result, AsyncIterator) else await result
 
-    with pytest.raises(NotFoundError):
-        await call()
+    if (service, name) == ("counters", "get"):
+        assert await call() == 0
+    else:
+        with pytest.raises(NotFoundError):
+            await call()
     [[received]] = broker.received.values()
     operation = validate(received.request)
     accepts_key = any(parameter["name"] == "Idempotency-Key" for parameter in operation["parameters"])

@@ -120,7 +120,7 @@ function* python(): Generator<string> {
     for (const block of read(path).split(/^(?=class |def )/m)) {
       const name = /^(?:class|def) ([A-Za-z]\w*)/.exec(block)?.[1] ?? ''
       // The clients expose the classes of the services, which the package does not export.
-      const isService = /^(Async)?(Limits|Counters|Queues|Jobs|Schedules|Webhooks|Locks)$/.test(name)
+      const isService = /^(Async)?(Records|Limits|Counters|Queues|Jobs|Schedules|Webhooks|Locks)$/.test(name)
       if (name === '' || (basename(path).startsWith('_') && !exported.includes(name) && !isService)) continue
       yield `python ${name}`
       if (block.startsWith('class'))

@@ -3,14 +3,17 @@
 from contextlib import suppress
 from datetime import timedelta
 from json import JSONDecodeError
+from unittest.mock import patch
 
 import django
 import pytest
 from django.core.management import call_command
-from django.db import transaction
+from django.db import connection, transaction
+from django.test import TestCase
 from django.utils import timezone
 
 from millrace import JobFailedError
+from millrace.testing import FakeBroker
 
 django.setup()
 call_command("migrate", verbosity=0)
@@ -20,6 +23,7 @@ from django_tasks.exceptions import TaskResultDoesNotExist
 from search.tasks import on_profile_saved
 from shop.accounts import sign_up
 from shop.tasks import report
+from shop.tests import SignUpTest as SignUpTest
 
 client.queues.set("default", retry={"delay_ms": 0})
 
@@ -91,3 +95,31 @@ def test_using_sets_the_queue_priority_and_delay():
 def test_an_unknown_result_does_not_exist(id):
     with pytest.raises(TaskResultDoesNotExist):
         report.get_result(id)
+
+
+class OutboxTest(TestCase):
+    def setUp(self):
+        options = patch.dict(report.get_backend().options, outbox="default")
+        options.start()
+        self.addCleanup(options.stop)
+
+    def test_a_job_is_only_a_row_of_the_transaction(self):
+        rows = []
+        with self.captureOnCommitCallbacks(execute=True):
+            with connection.execute_wrapper(lambda _, sql, row, *rest: rows.append(row)):
+                result = report.enqueue(3)
+            assert [row[:2] for row in rows] == [("job", "reports")]
+        with pytest.raises(TaskResultDoesNotExist):
+            result.refresh()
+
+    def test_the_fake_records_committed_calls_once(self):
+        with FakeBroker() as broker, self.captureOnCommitCallbacks(execute=True):
+            with suppress(KeyError), transaction.atomic():
+                sign_up("fay")
+                client.outbox(connection).counters.increment("users", "all")
+                raise KeyError
+            result = sign_up("gus")
+            on_profile_saved(1)
+            broker.run_jobs()
+            result.refresh()
+        assert (result.return_value, len(broker.jobs), broker.increments) == ("Welcome, gus", 2, [])

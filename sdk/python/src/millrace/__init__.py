@@ -1,7 +1,7 @@
 """Client for Millrace's jobs, rate limits, locks, counters, schedules and webhooks.
 
 Start with `Millrace` or `AsyncMillrace`. Result types are in `millrace.models`, the rate limit middleware
-is in `millrace.asgi`, `millrace.wsgi` and `millrace.django`, and a job for tests is in `millrace.testing`.
+is in `millrace.asgi`, `millrace.wsgi` and `millrace.django`, and fakes for tests are in `millrace.testing`.
 The backend for Django's Tasks API is in `millrace.django_tasks`.
 """
 
@@ -9,6 +9,7 @@ from ._client import AsyncMillrace, Millrace
 from ._job import LeasedJob, current_job
 from ._lease import HeldLock
 from ._locks import AsyncElection
+from ._outbox import AsyncOutbox, Outbox
 from ._sync import Election, Worker
 from ._tasks import Task, TaskJob
 from ._worker import AsyncWorker
@@ -36,6 +37,7 @@ from .models import Job, LimitCheck, NewJob
 __all__ = [
     "AsyncElection",
     "AsyncMillrace",
+    "AsyncOutbox",
     "AsyncWorker",
     "AuthenticationError",
     "ConflictError",
@@ -55,6 +57,7 @@ __all__ = [
     "NewJob",
     "NonRetryableError",
     "NotFoundError",
+    "Outbox",
     "PayloadTooLargeError",
     "PermissionDeniedError",
     "QueueNotFoundError",

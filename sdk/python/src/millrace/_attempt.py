@@ -29,7 +29,7 @@ DEPENDENCY_REQUESTS_MAX = 10
 AsyncHandler = Callable[[LeasedJob], Awaitable[object]]
 
 
-def _completion(result: object) -> JsonObject:
+def completion(result: object) -> JsonObject:
     """Returns the `complete` report. The work is done, so a result without a JSON form is only dropped."""
     try:
         return {"action": "complete", "result": json_copy(result, "result")}
@@ -90,7 +90,7 @@ class Attempt:
         try:
             self._end_span = process_span(self._queue, job.id, job.traceparent, job.tracestate)
             self._awaitable = handler(job)
-            outcome = _completion(await self._drive(self._awaitable))
+            outcome = completion(await self._drive(self._awaitable))
         except SnoozeError as snooze:
             outcome = {"action": "release", "delay_ms": milliseconds(snooze.delay)}
         except KeyboardInterrupt:

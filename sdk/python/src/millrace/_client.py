@@ -7,8 +7,17 @@ from typing_extensions import Self, Unpack
 from ._bridge import block_on
 from ._locks import AsyncLocks
 from ._options import ClientOptions, WorkerOptions
-from ._services import AsyncCounters, AsyncJobs, AsyncLimits, AsyncQueues, AsyncSchedules, AsyncWebhooks
-from ._sync import Counters, Jobs, Limits, Locks, Queues, Schedules, Webhooks, Worker
+from ._outbox import AsyncOutbox, Outbox
+from ._services import (
+    AsyncCounters,
+    AsyncJobs,
+    AsyncLimits,
+    AsyncQueues,
+    AsyncRecords,
+    AsyncSchedules,
+    AsyncWebhooks,
+)
+from ._sync import Counters, Jobs, Limits, Locks, Queues, Records, Schedules, Webhooks, Worker
 from ._task_workers import task_workers
 from ._tasks import DEFAULT_QUEUE, TaskDeclarations
 from ._transport import Transport
@@ -32,6 +41,14 @@ class AsyncMillrace(TaskDeclarations):
         self.jobs = AsyncJobs(self._transport)
         self.schedules = AsyncSchedules(self._transport)
         self.webhooks = AsyncWebhooks(self._transport)
+        self.records = AsyncRecords(self._transport)
+
+    def outbox(self, connection: object) -> AsyncOutbox:
+        """Returns calls that insert outbox rows in your PostgreSQL transaction. They never commit.
+
+        `connection` is a connection of asyncpg, or an async one of psycopg 3 or SQLAlchemy.
+        """
+        return AsyncOutbox(connection)
 
     def task_worker(self, queue: str = DEFAULT_QUEUE, **options: Unpack[WorkerOptions]) -> AsyncWorker:
         """Creates a worker for this client's tasks in one queue. Start it with `run` or `async with`."""
@@ -66,6 +83,14 @@ class Millrace(TaskDeclarations):
         self.jobs = Jobs(self._inner.jobs)
         self.schedules = Schedules(self._inner.schedules)
         self.webhooks = Webhooks(self._inner.webhooks)
+        self.records = Records(self._inner.records)
+
+    def outbox(self, connection: object) -> Outbox:
+        """Returns calls that insert outbox rows in your PostgreSQL transaction. They never commit.
+
+        `connection` is a connection or cursor of psycopg or Django, or a SQLAlchemy session or connection.
+        """
+        return Outbox(connection)
 
     def task_worker(self, queue: str = DEFAULT_QUEUE, **options: Unpack[WorkerOptions]) -> Worker:
         """Creates a worker for this client's tasks in one queue. Start it with `run` or `with`."""

@@ -4,7 +4,7 @@ import json
 import math
 from collections.abc import Mapping
 from dataclasses import fields, is_dataclass
-from datetime import date, datetime, time, timedelta
+from datetime import date, datetime, time, timedelta, timezone
 from decimal import Decimal
 from enum import Enum
 from types import UnionType
@@ -108,6 +108,12 @@ def present(**values: object) -> JsonObject:
     return {name: value for name, value in values.items() if value is not None}
 
 
+def as_text(key: object) -> Any:
+    """Converts a `Key` to its text. Other values are left for validation to reject."""
+    key = key.value if isinstance(key, Enum) else key
+    return str(key) if isinstance(key, int | UUID) and not isinstance(key, bool) else key
+
+
 def seconds(duration: Duration | None) -> float:
     """Converts a duration. None means no limit."""
     if duration is None:
@@ -124,7 +130,7 @@ def milliseconds(duration: Duration) -> int:
 
 
 def settings_body(value: object, name: str = "") -> Any:
-    """Converts each `timedelta` in settings to the unit of its field."""
+    """Converts each `timedelta` in settings to the unit of its field, and keys and times to text."""
     if name == "payload":
         return value
     if isinstance(value, Mapping):
@@ -133,4 +139,6 @@ def settings_body(value: object, name: str = "") -> Any:
         return [settings_body(item, name) for item in value]
     if isinstance(value, timedelta):
         return milliseconds(value) if name.endswith("_ms") else f"{milliseconds(value)}ms"
-    return value
+    if isinstance(value, datetime):
+        return value.astimezone(timezone.utc).isoformat(timespec="milliseconds")
+    return as_text(value) if name in ("key", "group", "tenant") else value

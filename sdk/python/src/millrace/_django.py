@@ -2,12 +2,14 @@
 
 import sys
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, contextmanager
+from dataclasses import dataclass
 from typing import Any
 
 from ._attempt import AsyncHandler
 from ._job import LeasedJob
 from ._runner import logger
+from ._transport import Transport
 
 
 def set_up_django() -> None:
@@ -31,12 +33,47 @@ def on_commit(action: Callable[[], object], database: str | None) -> None:
     from django.db import connections
 
     if database is not None and connections[database].in_atomic_block:
-        connections[database].on_commit(action)
+        connections[database].on_commit(_TestCallback(action) if Transport.fake else action)
+        if Transport.fake:
+            _commit_in_test(connections[database])
     else:
         action()
 
 
-def _has_database() -> bool:
+@dataclass
+class _TestCallback:
+    """Runs once, even if the test also executes its captured callbacks."""
+
+    action: Callable[[], object]
+
+    def __call__(self) -> None:
+        action, self.action = self.action, lambda: None
+        action()
+
+
+def _commit_in_test(connection: Any) -> None:
+    if not connection.needs_rollback and all(block._from_testcase for block in connection.atomic_blocks):
+        for _, callback, *_ in list(connection.run_on_commit):
+            if isinstance(callback, _TestCallback):
+                callback()
+
+
+def commits_in_tests() -> AbstractContextManager[object]:
+    """A `TestCase` never commits. In this scope, the end of the application's `atomic` counts as a commit."""
+    from unittest.mock import patch
+
+    from django.db.transaction import Atomic, get_connection
+
+    leave = Atomic.__exit__
+
+    def leave_and_commit(block: Any, *details: object) -> None:
+        leave(block, *details)
+        _commit_in_test(get_connection(block.using))
+
+    return patch.object(Atomic, "__exit__", leave_and_commit)
+
+
+def has_database() -> bool:
     settings = getattr(sys.modules.get("django.conf"), "settings", None)
     if settings is None or not settings.configured:
         return False
@@ -61,12 +98,12 @@ def _clean_up(keeps_usable: bool) -> None:
 @contextmanager
 def connection_scope() -> Iterator[None]:
     """Closes broken and expired connections before and after a block, as Django does for a WSGI request."""
-    if _has_database():
+    if has_database():
         _clean_up(keeps_usable=True)
     try:
         yield
     finally:
-        if _has_database():
+        if has_database():
             _clean_up(keeps_usable=True)
 
 
@@ -82,4 +119,4 @@ def with_async_connections(handler: AsyncHandler) -> AsyncHandler:
             finally:
                 await sync_to_async(_clean_up)(keeps_usable=False)
 
-    return lambda job: run(job) if _has_database() else handler(job)
+    return lambda job: run(job) if has_database() else handler(job)

@@ -23,6 +23,7 @@ from ._lease import (
     default_owner,
     lease_policy,
 )
+from ._options import check_names
 from ._request import Policy, backoff, is_transient, path
 from ._runner import AsyncRunner, logger
 from ._services import Service
@@ -253,6 +254,7 @@ class AsyncLocks(Service):
         `lead` runs while this process holds the lock. If the lock is lost, `lead` is cancelled and the
         process becomes a candidate again. The election ends when `lead` ends, or after `stop`.
         """
+        check_names(options, LockOptions)
         return AsyncElection(self, name, lead, options)
 
     async def get(self, name: str) -> Lock:

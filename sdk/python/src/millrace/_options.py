@@ -5,13 +5,15 @@ import os
 import re
 import ssl
 from collections.abc import Callable, Mapping, Sequence
-from typing import TypedDict
+from typing import Any, TypedDict, get_args
 
 import httpx
+from typing_extensions import is_typeddict
 
+from ._codec import settings_body
 from .errors import InvalidRequestError, MillraceError
 from .models import EnqueuedJob
-from .settings import Duration, Retry
+from .settings import Duration, Key, Retry
 
 
 class ClientOptions(TypedDict, total=False):
@@ -53,11 +55,11 @@ class JobOptions(TypedDict, total=False):
 
     delay: Duration
     priority: int
-    deduplication_id: str | None
+    deduplication_id: Key | None
     timeout: Duration | None
     retry: Retry | None
     debounce: bool
-    group: str | None
+    group: Key | None
     depends_on: Sequence[str | EnqueuedJob] | None
 
 
@@ -65,6 +67,16 @@ def check_names(options: Mapping[str, object], declaration: type) -> None:
     """Rejects keyword arguments that a TypedDict does not declare, as Python does for other arguments."""
     if unknown := options.keys() - declaration.__annotations__.keys():
         raise TypeError(f"unknown option {min(unknown)}: use {', '.join(declaration.__annotations__)}")
+    for name, value in options.items():
+        hint = declaration.__annotations__[name]
+        nested = (get_args(hint) or [hint])[0]
+        if is_typeddict(nested) and isinstance(value, Mapping):
+            check_names(value, nested)
+
+
+def checked_body(settings: Mapping[str, object], declaration: type) -> Any:
+    check_names(settings, declaration)
+    return settings_body(settings)
 
 
 def broker_urls(urls: str | Sequence[str] | None) -> list[str]:

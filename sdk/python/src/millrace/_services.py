@@ -1,13 +1,11 @@
 """The calls of each service, for asyncio. `_sync.py` derives the blocking forms from these."""
 
 import asyncio
-import hashlib
-import re
 import time
 from collections.abc import AsyncIterator, Mapping, Sequence
 from contextlib import suppress
-from datetime import datetime, timezone
-from functools import partial
+from dataclasses import replace
+from datetime import datetime
 from typing import Literal
 
 from typing_extensions import Self, Unpack
@@ -15,28 +13,42 @@ from typing_extensions import Self, Unpack
 from ._attempt import AsyncHandler
 from ._batcher import Send
 from ._codec import (
-    PAYLOAD_BYTES_MAX,
     JsonObject,
+    as_text,
     decode,
-    encode,
-    milliseconds,
     present,
     seconds,
     settings_body,
 )
 from ._django import with_async_connections
 from ._lease import HeldLock
-from ._options import WorkerOptions
+from ._options import WorkerOptions, checked_body
 from ._request import Policy, backoff, error_for, is_transient, path
 from ._router import Route
 from ._tracing import send_span
 from ._transport import Transport
 from ._worker import AsyncWorker, wrap_handlers
-from .errors import InvalidRequestError, MillraceError, NotFoundError, QuotaExceededError, UnavailableError
+from ._writes import (
+    EVENT_TOPIC,
+    NAME,
+    NOT_EMPTY,
+    TOPIC,
+    Headers,
+    event_body,
+    event_record,
+    increment_body,
+    job_body,
+    keyed,
+    record_body,
+    require,
+    text,
+)
+from .errors import MillraceError, NotFoundError, QuotaExceededError, UnavailableError
 from .models import (
     Counter,
     EnqueuedJob,
     Job,
+    JobErrors,
     JobState,
     JobSummary,
     Limit,
@@ -50,12 +62,15 @@ from .models import (
     Run,
     RunState,
     Schedule,
+    SentEvent,
     Webhook,
     WebhookAttempt,
     WebhookTest,
 )
 from .settings import (
     Duration,
+    JobFilter,
+    Key,
     LimitSettings,
     PortalLinkSettings,
     QueueSettings,
@@ -66,13 +81,25 @@ from .settings import (
 )
 
 _WEBHOOK_TIMEOUT_SECONDS_MAX = 30
-_TENANT = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]{0,199}")
+_DEFAULT_POLICY = Policy()
 
 
 class Service:
     def __init__(self, transport: Transport) -> None:
         self._transport = transport
-        self._call = transport.call
+        self._fence: tuple[tuple[str, str], ...] = ()
+
+    async def _call(
+        self,
+        method: str,
+        target: str,
+        body: object = None,
+        policy: Policy = _DEFAULT_POLICY,
+        route: Route | None = None,
+    ) -> JsonObject:
+        if self._fence:
+            policy = replace(policy, headers=policy.headers + self._fence)
+        return await self._transport.call(method, target, body, policy, route)
 
     async def _batched(self, route: Route, target: str, item: JsonObject, send: Send) -> JsonObject:
         """Lets an item share a request with the concurrent ones that have the same target and leader."""
@@ -81,14 +108,10 @@ class Service:
 
 
 class FenceableService(Service):
-    _is_fenced = False
-
     def fenced_by(self, lock: HeldLock) -> Self:
         """Returns these calls with a lock's fencing token. A change raises `ConflictError` if it is stale."""
         fenced = type(self)(self._transport)
-        headers = ("Fence-Lock", lock.name), ("Fence-Token", str(lock.token))
-        fenced._call = partial(self._transport.call, policy=Policy(headers=headers))
-        fenced._is_fenced = True
+        fenced._fence = ("Fence-Lock", lock.name), ("Fence-Token", str(lock.token))
         return fenced
 
 
@@ -99,7 +122,9 @@ class AsyncLimits(Service):
         """Creates or replaces a rate limit, as in `set("login", limit=3, window="1m")`."""
         return decode(
             Limit,
-            await self._call("PUT", path("/v1/limits/{}", name, domain=domain), settings_body(settings)),
+            await self._call(
+                "PUT", path("/v1/limits/{}", name, domain=domain), checked_body(settings, LimitSettings)
+            ),
         )
 
     async def get(self, name: str, *, domain: str | None = None) -> Limit:
@@ -121,7 +146,7 @@ class AsyncLimits(Service):
     async def set_override(
         self,
         name: str,
-        key: str,
+        key: Key,
         *,
         limit: int,
         burst: int | None = None,
@@ -129,7 +154,7 @@ class AsyncLimits(Service):
         domain: str | None = None,
     ) -> LimitOverride:
         """Raises or lowers the limit of one key. `expires_in` is a duration such as "7d". Default: never."""
-        target = path("/v1/limits/{}/overrides/{}", name, key, domain=domain)
+        target = path("/v1/limits/{}/overrides/{}", name, as_text(key), domain=domain)
         body = present(limit=limit, burst=burst, expires_in=expires_in)
         return decode(LimitOverride, await self._call("PUT", target, body))
 
@@ -138,14 +163,14 @@ class AsyncLimits(Service):
         template = "/v1/limits/{}/overrides"
         return self._transport.paginate(LimitOverride, "overrides", template, name, domain=domain)
 
-    async def delete_override(self, name: str, key: str, *, domain: str | None = None) -> None:
+    async def delete_override(self, name: str, key: Key, *, domain: str | None = None) -> None:
         """Returns a key to the limit that other keys have. Raises `NotFoundError` if it has no override."""
-        await self._call("DELETE", path("/v1/limits/{}/overrides/{}", name, key, domain=domain))
+        await self._call("DELETE", path("/v1/limits/{}/overrides/{}", name, as_text(key), domain=domain))
 
     async def check(
         self,
         name: str,
-        key: str | None = None,
+        key: Key | None = None,
         *,
         cost: int = 1,
         priority: str | None = None,
@@ -160,7 +185,7 @@ class AsyncLimits(Service):
 
     async def check_descriptor(
         self,
-        descriptor: Mapping[str, str],
+        descriptor: Mapping[str, Key],
         *,
         cost: int = 1,
         priority: str | None = None,
@@ -168,35 +193,35 @@ class AsyncLimits(Service):
     ) -> LimitCheck:
         """Like `check`, for every limit whose `match` these attributes satisfy. With none, it is allowed."""
         result = await self._submit(
-            domain, present(descriptor=dict(descriptor), cost=cost, priority=priority)
+            domain, present(descriptor=_attributes(descriptor), cost=cost, priority=priority)
         )
         return decode(LimitCheck, {"headers": {}, **result})
 
     async def release_descriptor(
-        self, descriptor: Mapping[str, str], *, lease: str, domain: str | None = None
+        self, descriptor: Mapping[str, Key], *, lease: str, domain: str | None = None
     ) -> None:
         """Frees the slots of concurrency limits that `check_descriptor` took."""
-        await self._act(domain, action="release", descriptor=dict(descriptor), lease=lease)
+        await self._act(domain, action="release", descriptor=_attributes(descriptor), lease=lease)
 
     async def release(
-        self, name: str, key: str | None = None, *, lease: str, domain: str | None = None
+        self, name: str, key: Key | None = None, *, lease: str, domain: str | None = None
     ) -> None:
         """Frees a slot of a concurrency limit. `lease` comes from the check that took the slot."""
         await self._act(domain, action="release", name=name, key=key, lease=lease)
 
-    async def refund(self, name: str, key: str, *, cost: int = 1, domain: str | None = None) -> None:
+    async def refund(self, name: str, key: Key, *, cost: int = 1, domain: str | None = None) -> None:
         """Returns `cost` units to the quota of a key."""
         await self._act(domain, action="refund", name=name, key=key, cost=cost)
 
-    async def penalty(self, name: str, key: str, *, cost: int = 1, domain: str | None = None) -> None:
+    async def penalty(self, name: str, key: Key, *, cost: int = 1, domain: str | None = None) -> None:
         """Consumes `cost` units, even if that exceeds the quota of the key."""
         await self._act(domain, action="penalty", name=name, key=key, cost=cost)
 
-    async def block(self, name: str, key: str, duration: str, *, domain: str | None = None) -> None:
+    async def block(self, name: str, key: Key, duration: str, *, domain: str | None = None) -> None:
         """Rejects every check of a key for a duration such as "10m"."""
         await self._act(domain, action="block", name=name, key=key, **{"for": duration})
 
-    async def reset(self, name: str, key: str, *, domain: str | None = None) -> None:
+    async def reset(self, name: str, key: Key, *, domain: str | None = None) -> None:
         """Clears the usage of a key, and any block."""
         await self._act(domain, action="reset", name=name, key=key)
 
@@ -206,6 +231,7 @@ class AsyncLimits(Service):
             raise UnavailableError(result["error"])
 
     async def _submit(self, domain: str | None, check: JsonObject) -> JsonObject:
+        check |= present(key=as_text(check.get("key")))
         target = path("/v1/limit-checks", domain=domain, headers="ratelimit")
         route = self._transport.router.route_of_check(str(domain or "default"), check.get("key", ""))
         policy = self._transport.check_policy
@@ -222,18 +248,28 @@ class AsyncLimits(Service):
         raise MillraceError("the response has no result: check that the URL is that of a broker")
 
 
+def _attributes(descriptor: Mapping[str, Key]) -> JsonObject:
+    return {name: as_text(value) for name, value in descriptor.items()}
+
+
 class AsyncCounters(FenceableService):
     """Durable signed 64-bit counters."""
 
-    async def increment(self, namespace: str, name: str, by: int = 1) -> int:
-        """Adds to a counter, creating it if needed, and returns the new value. Retries never count twice."""
-        # The broker requires a string for numbers that a double might round.
-        body = {"name": name, "by": by if abs(by) < 10**15 else str(by), "get": True}
+    async def increment(
+        self, namespace: str, name: Key, by: int = 1, *, idempotency_key: Key | None = None
+    ) -> int:
+        """Adds to a counter, creating it if needed, and returns the new value. Retries never count twice.
+
+        With `idempotency_key`, you can repeat the call for 24 hours. Each counter has its own keys.
+        """
+        body = increment_body(name, by) | {"get": True}
+        namespace, name = text("namespace", namespace, TOPIC), str(body["name"])
+        policy = keyed(idempotency_key, "counter", namespace, name)
         target, route = path("/v1/counters/{}", namespace), Route("counters", f"{namespace}/{name}")
 
         async def send(increments: list[JsonObject]) -> list[JsonObject]:
             if len(increments) == 1:
-                return [await self._call("POST", target, increments[0], route=route)]
+                return [await self._call("POST", target, increments[0], policy, route)]
             try:
                 return [*(await self._call("POST", target, increments, route=route)).get("results", ())]
             except QuotaExceededError as error:
@@ -243,28 +279,32 @@ class AsyncCounters(FenceableService):
                 raise UnavailableError(error.detail, error.status, error.type) from error
 
         # Each partition checks a fencing token by itself, so a rejected batch could be applied in part.
-        result = (
-            (await send([body]))[0] if self._is_fenced else await self._batched(route, target, body, send)
-        )
+        is_alone = self._fence or idempotency_key is not None
+        result = (await send([body]))[0] if is_alone else await self._batched(route, target, body, send)
         if "value" not in result:
             raise error_for(409, {"type": "not-counted", "detail": result.get("error")})
         return int(result["value"])
 
-    async def get(self, namespace: str, name: str) -> int:
-        """Returns a counter's value, or raises `NotFoundError`."""
-        return await self._value("GET", path("/v1/counters/{}/{}", namespace, name))
+    async def get(self, namespace: str, name: Key) -> int:
+        """Returns a counter's value, which is 0 if the counter does not exist."""
+        try:
+            return await self._value("GET", path("/v1/counters/{}/{}", namespace, as_text(name)))
+        except NotFoundError as error:
+            if error.type != "not-found":
+                raise
+            return 0
 
     def list(self, namespace: str, *, prefix: str | None = None) -> AsyncIterator[Counter]:
         """Iterates over the counters of a namespace."""
         return self._transport.paginate(Counter, "counters", "/v1/counters/{}", namespace, prefix=prefix)
 
-    async def reset(self, namespace: str, name: str) -> int:
+    async def reset(self, namespace: str, name: Key) -> int:
         """Atomically sets a counter to 0 and returns its previous value, or raises `NotFoundError`."""
-        return await self._value("POST", path("/v1/counters/{}/{}/reset", namespace, name))
+        return await self._value("POST", path("/v1/counters/{}/{}/reset", namespace, as_text(name)))
 
-    async def delete(self, namespace: str, name: str) -> int:
+    async def delete(self, namespace: str, name: Key) -> int:
         """Deletes a counter and returns its last value, or raises `NotFoundError`."""
-        return await self._value("DELETE", path("/v1/counters/{}/{}", namespace, name))
+        return await self._value("DELETE", path("/v1/counters/{}/{}", namespace, as_text(name)))
 
     async def _value(self, method: str, target: str) -> int:
         return decode(Counter, await self._call(method, target)).value
@@ -275,7 +315,9 @@ class AsyncQueues(Service):
 
     async def set(self, name: str, **settings: Unpack[QueueSettings]) -> Queue:
         """Creates a queue or replaces its settings. Existing jobs are kept."""
-        return decode(Queue, await self._call("PUT", path("/v1/queues/{}", name), settings_body(settings)))
+        return decode(
+            Queue, await self._call("PUT", path("/v1/queues/{}", name), checked_body(settings, QueueSettings))
+        )
 
     async def get(self, name: str) -> Queue:
         """Returns a queue with its job counts, or raises `QueueNotFoundError`."""
@@ -309,12 +351,13 @@ class AsyncJobs(FenceableService):
         name: str | None = None,
         delay: Duration = 0,
         priority: int = 0,
-        deduplication_id: str | None = None,
+        deduplication_id: Key | None = None,
         timeout: Duration | None = None,
         retry: Retry | None = None,
         debounce: bool = False,
-        group: str | None = None,
+        group: Key | None = None,
         depends_on: Sequence[str | EnqueuedJob] | None = None,
+        idempotency_key: Key | None = None,
     ) -> EnqueuedJob:
         """Stores a job that is due after `delay` seconds. A higher `priority` (0 to 9) runs first.
 
@@ -323,6 +366,7 @@ class AsyncJobs(FenceableService):
         A worker selects its handler by `name`. The fields of `retry` replace those of the queue's policy.
         An attempt fails after `timeout` seconds. `group` is a key for the queue's limits, such as a customer.
         The job starts only after the jobs or job IDs in `depends_on`, in the same queue, have completed.
+        With `idempotency_key`, you can repeat the call for 24 hours. Each queue has its own keys.
         Raises `QueueNotFoundError`, or `PayloadTooLargeError` if the payload exceeds 256 KiB as JSON.
         """
         body = job_body(
@@ -330,26 +374,32 @@ class AsyncJobs(FenceableService):
                 payload, delay, priority, deduplication_id, timeout, group, depends_on, name, retry, debounce
             )
         )
+        policy = keyed(idempotency_key, "job", text("queue", queue, NAME))
+        target = path("/v1/queues/{}/jobs", queue)
         with send_span(queue, [body]) as set_attribute:
-            job = decode(EnqueuedJob, await self._call("POST", path("/v1/queues/{}/jobs", queue), body))
+            job = decode(EnqueuedJob, await self._call("POST", target, body, policy))
             set_attribute("messaging.message.id", job.id)
         return job
 
-    async def enqueue_many(self, queue: str, jobs: Sequence[NewJob]) -> list[EnqueuedJob]:
+    async def enqueue_many(
+        self, queue: str, jobs: Sequence[NewJob], *, idempotency_key: Key | None = None
+    ) -> list[EnqueuedJob]:
         """Atomically stores up to 1,000 jobs, of 1 MiB in total. Raises the same errors as `enqueue`."""
         if not jobs:
             return []
-        bodies = [job_body(job) for job in jobs]
+        bodies = [job_body(job, index) for index, job in enumerate(jobs)]
+        policy = keyed(idempotency_key, "job", text("queue", queue, NAME))
+        target = path("/v1/queues/{}/job-batches", queue)
         with send_span(queue, bodies) as set_attribute:
             set_attribute("messaging.batch.message_count", len(bodies))
-            response = await self._call("POST", path("/v1/queues/{}/job-batches", queue), {"jobs": bodies})
+            response = await self._call("POST", target, {"jobs": bodies}, policy)
         return [decode(EnqueuedJob, job) for job in response["jobs"]]
 
     async def get(self, queue: str, id: str) -> Job:
         """Returns a job with its result. Raises `NotFoundError` if it is unknown or past its retention."""
         return decode(Job, await self._call("GET", path("/v1/queues/{}/jobs/{}", queue, id)))
 
-    async def find(self, queue: str, deduplication_id: str) -> Job | None:
+    async def find(self, queue: str, deduplication_id: Key) -> Job | None:
         """Returns the latest job with a deduplication ID, or None if the queue has no such job."""
         target = path("/v1/queues/{}/jobs", queue, deduplication_id=_lookup_key(deduplication_id))
         for job in (await self._call("GET", target))["jobs"]:
@@ -357,7 +407,7 @@ class AsyncJobs(FenceableService):
                 return await self.get(queue, job["id"])
         return None
 
-    async def cancel_by_deduplication_id(self, queue: str, deduplication_id: str) -> bool:
+    async def cancel_by_deduplication_id(self, queue: str, deduplication_id: Key) -> bool:
         """Atomically cancels the unfinished jobs with a deduplication ID. Returns whether there were any."""
         body = {"action": "cancel", "deduplication_id": _lookup_key(deduplication_id)}
         return bool((await self._call("POST", path("/v1/queues/{}/job-actions", queue), body))["changed"])
@@ -380,9 +430,35 @@ class AsyncJobs(FenceableService):
         the time of enqueueing.
         """
         filters = present(name=name, state=state, id=id, search=search, error_type=error_type)
-        for bound, moment in present(since=since, until=until).items():
-            filters[bound] = moment.astimezone(timezone.utc).isoformat(timespec="milliseconds")
+        filters |= settings_body(present(since=since, until=until))
         return self._transport.paginate(ListedJob, "jobs", "/v1/queues/{}/jobs", queue, **filters)
+
+    async def errors(self, queue: str, *, name: str | None = None) -> JobErrors:
+        """Returns a queue's failed jobs, or those with one `name`, grouped by the class of their error."""
+        return decode(JobErrors, await self._call("GET", path("/v1/queues/{}/job-errors", queue, name=name)))
+
+    async def change_all(
+        self,
+        queue: str,
+        action: Literal["retry", "cancel", "promote", "delete"],
+        *,
+        dry_run: bool = False,
+        **filters: Unpack[JobFilter],
+    ) -> int:
+        """Applies an action to all jobs that match the filters, in steps. Returns how many it changed.
+
+        For "retry", the default `state` is "failed". With `dry_run`, the jobs are only counted.
+        """
+        for name, value in filters.items():
+            require(value is not None, name, value, "a value, or omit the filter to select all jobs")
+        body = checked_body(filters, JobFilter) | {"action": action, "dry_run": dry_run}
+        changed = 0
+        while True:
+            step = await self._call("POST", path("/v1/queues/{}/job-actions", queue), body)
+            changed += int(step["changed"])
+            if step["next"] is None:
+                return changed
+            body["cursor"] = step["next"]
 
     async def cancel(self, queue: str, id: str) -> JobSummary:
         """Cancels an unfinished job. If it is running, its worker cancels the handler at the next renewal."""
@@ -432,30 +508,31 @@ class AsyncJobs(FenceableService):
         return AsyncWorker(self._transport, queue, wrap_handlers(handler, with_async_connections), options)
 
 
-def _lookup_key(deduplication_id: str) -> str:
+def _lookup_key(deduplication_id: Key) -> str:
     """Rejects None, which would remove the filter and select every job."""
-    if not isinstance(deduplication_id, str) or not deduplication_id:
-        raise InvalidRequestError(
-            f"the deduplication ID must be a non-empty string; got {deduplication_id!r}"
-        )
-    return deduplication_id
+    return text("deduplication ID", as_text(deduplication_id), NOT_EMPTY)
 
 
-def job_body(job: NewJob) -> JsonObject:
-    if not isinstance(job, NewJob):
-        raise InvalidRequestError(f"each job must be a NewJob(payload); got {type(job).__name__}")
-    encode(job.payload, "payload", PAYLOAD_BYTES_MAX)
-    body = {"payload": job.payload, "delay_ms": milliseconds(job.delay), "priority": job.priority}
-    return body | present(
-        deduplication_id=job.deduplication_id,
-        timeout_ms=None if job.timeout is None else milliseconds(job.timeout),
-        name=job.name,
-        retry=settings_body(job.retry),
-        debounce=job.debounce or None,
-        group=job.group,
-        depends_on=job.depends_on
-        and [each.id if isinstance(each, EnqueuedJob) else each for each in job.depends_on],
-    )
+class AsyncRecords(Service):
+    """Writes records to topics. To consume them, or for high throughput, use a Kafka client."""
+
+    async def publish(
+        self,
+        topic: str,
+        value: object,
+        *,
+        key: Key | bytes | None = None,
+        headers: Headers | None = None,
+        idempotency_key: Key | None = None,
+    ) -> Receipt:
+        """Stores a record durably. A string or bytes are stored unchanged, and other values as JSON.
+
+        None is a tombstone. With `idempotency_key`, you can repeat the call for 24 hours.
+        """
+        policy = keyed(idempotency_key, "record", text("topic", topic, TOPIC))
+        record = record_body(value, key, headers)
+        response = await self._call("POST", path("/v1/topics/{}/records", topic), record, policy)
+        return decode(Receipt, response["records"][0])
 
 
 class AsyncSchedules(Service):
@@ -464,7 +541,8 @@ class AsyncSchedules(Service):
     async def set(self, name: str, **settings: Unpack[ScheduleSettings]) -> Schedule:
         """Creates or replaces a schedule, such as `pattern="@daily", target={"queue": "mail"}`."""
         return decode(
-            Schedule, await self._call("PUT", path("/v1/schedules/{}", name), settings_body(settings))
+            Schedule,
+            await self._call("PUT", path("/v1/schedules/{}", name), checked_body(settings, ScheduleSettings)),
         )
 
     async def get(self, name: str) -> Schedule:
@@ -501,51 +579,42 @@ class AsyncWebhooks(Service):
 
     async def send(
         self,
-        tenant: str,
+        tenant: Key,
         type: str,
         payload: object,
         *,
-        idempotency_key: str | None = None,
-        topic: str = "webhook-events",
-    ) -> Receipt:
+        id: Key | None = None,
+        idempotency_key: Key | None = None,
+        topic: str = EVENT_TOPIC,
+    ) -> SentEvent:
         """Stores an event once, for delivery to its tenant's endpoints. Returns when the event is durable.
 
         With `idempotency_key`, you can repeat the call for 24 hours. Each tenant has its own keys.
+        Receivers get the event's `id` as `webhook-id`. If you choose it, it is also the default key.
         """
-        if not isinstance(tenant, str) or not _TENANT.fullmatch(tenant):
-            raise InvalidRequestError(
-                f"the tenant {tenant!r} is invalid: use up to 200 letters, digits, '.', '_' and '-', "
-                "and start with a letter or digit"
-            )
-        if not isinstance(type, str) or not type:
-            raise InvalidRequestError("the event type must be a non-empty string")
-        policy = Policy()
-        if idempotency_key is not None:
-            if not isinstance(idempotency_key, str) or not idempotency_key:
-                raise InvalidRequestError("the idempotency key must be a non-empty string")
-            digest = hashlib.sha256(f"{tenant}\n{idempotency_key}".encode(errors="surrogatepass"))
-            policy = Policy(headers=(("idempotency-key", f"event:{digest.hexdigest()}"),))
-        value = encode(payload, "payload", PAYLOAD_BYTES_MAX).decode()
-        fields: JsonObject = {"tenant": tenant, "event-type": type}
-        with send_span(topic, [fields]):
-            headers = [{"key": name, "value": text} for name, text in fields.items()]
-            record = {"key": tenant, "value": value, "headers": headers}
-            response = await self._call("POST", path("/v1/topics/{}/records", topic), record, policy)
-        return decode(Receipt, response["records"][0])
+        event = event_body(tenant, type, payload, id, idempotency_key)
+        policy = keyed(id if idempotency_key is None else idempotency_key, "event", event["tenant"])
+        target = path("/v1/topics/{}/records", text("topic", topic, TOPIC))
+        with send_span(topic, [event]):
+            response = await self._call("POST", target, event_record(event), policy)
+        return decode(SentEvent, {**response["records"][0], "id": event["id"]})
 
     async def set(self, name: str, **settings: Unpack[WebhookSettings]) -> Webhook:
         """Creates or replaces a webhook. Store the `secret` of a new webhook: it is returned only once."""
         return decode(
-            Webhook, await self._call("PUT", path("/v1/webhooks/{}", name), settings_body(settings))
+            Webhook,
+            await self._call("PUT", path("/v1/webhooks/{}", name), checked_body(settings, WebhookSettings)),
         )
 
     async def get(self, name: str) -> Webhook:
         """Returns a webhook, or raises `NotFoundError`."""
         return decode(Webhook, await self._call("GET", path("/v1/webhooks/{}", name)))
 
-    def list(self, *, prefix: str | None = None, tenant: str | None = None) -> AsyncIterator[Webhook]:
+    def list(self, *, prefix: str | None = None, tenant: Key | None = None) -> AsyncIterator[Webhook]:
         """Iterates over all webhooks, or those of one tenant."""
-        return self._transport.paginate(Webhook, "webhooks", "/v1/webhooks", prefix=prefix, tenant=tenant)
+        return self._transport.paginate(
+            Webhook, "webhooks", "/v1/webhooks", prefix=prefix, tenant=as_text(tenant)
+        )
 
     async def delete(self, name: str) -> None:
         """Deletes a webhook, or raises `NotFoundError`."""
@@ -575,20 +644,24 @@ class AsyncWebhooks(Service):
 
     async def replay(self, name: str, **selection: Unpack[ReplaySelection]) -> int:
         """Delivers past records to a webhook again, and returns the number of offsets selected."""
-        return int((await self._call("POST", path("/v1/webhooks/{}/replay", name), selection))["offsets"])
+        body = checked_body(selection, ReplaySelection)
+        return int((await self._call("POST", path("/v1/webhooks/{}/replay", name), body))["offsets"])
 
-    def tenant_attempts(self, tenant: str, *, state: str | None = None) -> AsyncIterator[WebhookAttempt]:
+    def tenant_attempts(self, tenant: Key, *, state: str | None = None) -> AsyncIterator[WebhookAttempt]:
         """Iterates over the delivery logs of a tenant's webhooks, newest first."""
         return self._transport.paginate(
-            WebhookAttempt, "attempts", "/v1/tenants/{}/attempts", tenant, state=state
+            WebhookAttempt, "attempts", "/v1/tenants/{}/attempts", as_text(tenant), state=state
         )
 
-    async def create_portal_link(self, tenant: str, **settings: Unpack[PortalLinkSettings]) -> PortalLink:
+    async def create_portal_link(self, tenant: Key, **settings: Unpack[PortalLinkSettings]) -> PortalLink:
         """Creates a short-lived link to a tenant's portal."""
-        target = path("/v1/tenants/{}/portal-links", tenant)
-        return decode(PortalLink, await self._call("POST", target, settings_body(settings), Policy("freely")))
+        target = path("/v1/tenants/{}/portal-links", as_text(tenant))
+        return decode(
+            PortalLink,
+            await self._call("POST", target, checked_body(settings, PortalLinkSettings), Policy("freely")),
+        )
 
-    async def revoke_portal_links(self, tenant: str, id: str | None = None) -> None:
+    async def revoke_portal_links(self, tenant: Key, id: str | None = None) -> None:
         """Revokes the portal link with this ID, or without an ID all links of the tenant."""
-        links = path("/v1/tenants/{}/portal-links", tenant)
+        links = path("/v1/tenants/{}/portal-links", as_text(tenant))
         await self._call("DELETE", links if id is None else links + path("/{}", id))

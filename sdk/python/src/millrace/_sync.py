@@ -16,7 +16,15 @@ from ._lease import HeldLock
 from ._locks import Acquisition, AsyncLocks, LockOptions, lost_before_release
 from ._options import WorkerOptions
 from ._runner import AsyncRunner, stop_on_signals
-from ._services import AsyncCounters, AsyncJobs, AsyncLimits, AsyncQueues, AsyncSchedules, AsyncWebhooks
+from ._services import (
+    AsyncCounters,
+    AsyncJobs,
+    AsyncLimits,
+    AsyncQueues,
+    AsyncRecords,
+    AsyncSchedules,
+    AsyncWebhooks,
+)
 from ._worker import AsyncWorker, wrap_handlers
 from .errors import LockTimeoutError
 from .settings import Duration
@@ -58,8 +66,7 @@ def _iterating(
     @wraps(method)
     def iterate(self: _Blocking[Inner], /, *args: P.args, **kwargs: P.kwargs) -> Iterator[T]:
         items = method(self._inner, *args, **kwargs)
-        while (item := block_on(next_item(items))) is not None:
-            yield item
+        return iter(lambda: block_on(next_item(items)), None)
 
     return iterate
 
@@ -181,6 +188,12 @@ class Queues(_Blocking[AsyncQueues]):
     resume = _blocking(AsyncQueues.resume)
 
 
+class Records(_Blocking[AsyncRecords]):
+    """Writes records to topics. To consume them, or for high throughput, use a Kafka client."""
+
+    publish = _blocking(AsyncRecords.publish)
+
+
 class Schedules(_Blocking[AsyncSchedules]):
     """Cron schedules."""
 
@@ -219,6 +232,8 @@ class Jobs(_Fenceable[AsyncJobs]):
     enqueue_many = _blocking(AsyncJobs.enqueue_many)
     get = _blocking(AsyncJobs.get)
     list = _iterating(AsyncJobs.list)
+    errors = _blocking(AsyncJobs.errors)
+    change_all = _blocking(AsyncJobs.change_all)
     cancel = _blocking(AsyncJobs.cancel)
     find = _blocking(AsyncJobs.find)
     cancel_by_deduplication_id = _blocking(AsyncJobs.cancel_by_deduplication_id)

@@ -5,7 +5,7 @@ import copy
 import inspect
 import sys
 from collections.abc import Callable, Coroutine, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import timedelta
 from functools import cached_property, update_wrapper
 from itertools import takewhile
@@ -15,17 +15,19 @@ from typing import Any, Generic, ParamSpec, TypeVar, overload
 from typing_extensions import Self, Unpack, get_type_hints
 
 from ._bridge import block_on
-from ._codec import JsonObject, json_copy, milliseconds, settings_body
+from ._codec import JsonObject, json_copy, milliseconds, present, settings_body
 from ._django import on_commit
 from ._hints import CONVERSION_ERRORS, from_json
 from ._hooks import Hook, Hooks
 from ._job import LeasedJob
 from ._options import JobOptions, check_names
-from ._services import AsyncJobs, AsyncQueues, job_body
+from ._outbox import AsyncOutbox, Outbox
+from ._services import AsyncJobs, AsyncQueues
 from ._transport import Transport
+from ._writes import job_body
 from .errors import InvalidPayloadError, InvalidRequestError, JobFailedError, QueueNotFoundError
 from .models import EnqueuedJob, NewJob
-from .settings import Duration, ScheduleOptions, ScheduleSettings, ScheduleTarget
+from .settings import Duration, Key, ScheduleOptions, ScheduleSettings, ScheduleTarget
 
 DEFAULT_QUEUE = "default"
 
@@ -76,20 +78,33 @@ class Task(Generic[P, R]):
         self._is_async = inspect.iscoroutinefunction(function)
         self._signature = inspect.signature(function)
         self._job_options = options
+        self._keys: JsonObject = {}
         self._schedules: list[tuple[str, ScheduleSettings]] = []
 
     def __call__(self, /, *args: P.args, **kwargs: P.kwargs) -> R:
         return self._function(*args, **kwargs)
 
-    def options(self, **options: Unpack[JobOptions]) -> Self:
+    def options(
+        self,
+        *,
+        idempotency_key: Key | None = None,
+        ordering_key: Key | None = None,
+        **options: Unpack[JobOptions],
+    ) -> Self:
         """Returns this task with options of `jobs.enqueue`, as in `task.options(delay=60).enqueue(7)`."""
         check_names(options, JobOptions)
         task = copy.copy(self)
         task._job_options = self._job_options | options
+        task._keys = self._keys | present(idempotency_key=idempotency_key, ordering_key=ordering_key)
         return task
 
     def new_job(self, /, *args: P.args, **kwargs: P.kwargs) -> NewJob:
         """Returns a call as a job for `jobs.enqueue_many`. Raises `TypeError` if the arguments do not fit."""
+        return self._job(args, kwargs, allowed_key=None)
+
+    def _job(self, args: Any, kwargs: Any, allowed_key: str | None = "idempotency_key") -> NewJob:
+        if self._keys.keys() - {allowed_key}:
+            raise TypeError("idempotency_key works only with enqueue, and ordering_key only with enqueue_in")
         payload: JsonObject = {}
         for name, value in self._signature.bind(*args, **kwargs).arguments.items():
             is_rest = self._signature.parameters[name].kind is inspect.Parameter.VAR_KEYWORD
@@ -98,23 +113,33 @@ class Task(Generic[P, R]):
 
     def enqueue(self, /, *args: P.args, **kwargs: P.kwargs) -> "TaskJob[R]":
         """Stores a job that calls the function with these arguments. Creates the queue if it is missing."""
-        return block_on(self._enqueue(self.new_job(*args, **kwargs)))
+        return block_on(self._enqueue(self._job(args, kwargs)))
 
     async def enqueue_async(self, /, *args: P.args, **kwargs: P.kwargs) -> "TaskJob[R]":
         """Like `enqueue`, for asyncio."""
-        return await self._enqueue(self.new_job(*args, **kwargs))
+        return await self._enqueue(self._job(args, kwargs))
 
     def enqueue_on_commit(self, /, *args: P.args, **kwargs: P.kwargs) -> None:
         """Enqueues when Django's transaction commits, or at once outside one. A rollback discards the job."""
-        job = self.new_job(*args, **kwargs)
+        job = self._job(args, kwargs)
         on_commit(lambda: block_on(self._enqueue(job)), "default")
+
+    def enqueue_in(self, connection: object, /, *args: P.args, **kwargs: P.kwargs) -> None:
+        """Enqueues in a connection's transaction, through `client.outbox`. A worker creates the queue."""
+        job = self._job(args, kwargs, "ordering_key")
+        Outbox(connection).jobs.enqueue(self.queue, **vars(job), **self._keys)
+
+    async def enqueue_in_async(self, connection: object, /, *args: P.args, **kwargs: P.kwargs) -> None:
+        """Like `enqueue_in`, for an async connection."""
+        job = self._job(args, kwargs, "ordering_key")
+        await AsyncOutbox(connection).jobs.enqueue(self.queue, **vars(job), **self._keys)
 
     async def _enqueue(self, new_job: NewJob) -> "TaskJob[R]":
         try:
-            job = await self._jobs.enqueue(self.queue, **vars(new_job))
+            job = await self._jobs.enqueue(self.queue, **vars(new_job), **self._keys)
         except QueueNotFoundError:
             await self._create_queue()
-            job = await self._jobs.enqueue(self.queue, **vars(new_job))
+            job = await self._jobs.enqueue(self.queue, **vars(new_job), **self._keys)
         return TaskJob(job.id, job.duplicate, self)
 
     async def _create_queue(self) -> None:
@@ -138,7 +163,7 @@ class Task(Generic[P, R]):
         check_names(options, ScheduleOptions)
         if isinstance(pattern, timedelta):
             pattern = f"@every {milliseconds(pattern) / 1000:.15g}s"
-        job = job_body(self.new_job(**(kwargs or {}))) | {"queue": self.queue}
+        job = {"priority": 0} | job_body(replace(self.new_job(**(kwargs or {})), debounce=False)) | {"queue": self.queue}
         target = {key: value for key, value in job.items() if key in ScheduleTarget.__annotations__}
         self._schedules.append((name, settings_body({**options, "pattern": pattern, "target": target})))
 

@@ -8,7 +8,7 @@ import time
 from collections.abc import AsyncIterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
-from typing import TypeVar
+from typing import TYPE_CHECKING, ClassVar, TypeVar
 
 import httpx
 
@@ -18,6 +18,9 @@ from ._request import Policy, backoff, error_for, is_foreign, path
 from ._router import Leader, Route, Router, may_use, route_of
 from ._session import Session
 from .errors import InvalidRequestError, MillraceError, UnavailableError
+
+if TYPE_CHECKING:
+    from ._fake import FakeState
 
 T = TypeVar("T")
 _DEFAULT_POLICY = Policy()
@@ -39,6 +42,9 @@ class _Failure:
 
 class Transport:
     """Tries a request's leader once. Otherwise uses one URL until an attempt fails, and then the next."""
+
+    fake: ClassVar["FakeState | None"] = None
+    """The active `FakeBroker`, which receives the requests of every client."""
 
     def __init__(self, urls: str | Sequence[str] | None, options: ClientOptions) -> None:
         check_names(options, ClientOptions)
@@ -117,6 +123,8 @@ class Transport:
         if body is not None:
             content = encode(body, "request", BODY_BYTES_MAX)
             headers["content-type"] = "application/json"
+        if self.fake and not self._is_closed:
+            return self.fake._respond(method, target, body, policy)
         budget = self._retry_timeout if policy.retry_timeout is None else policy.retry_timeout
         called_at = time.monotonic()
         async with self.session.lanes[policy.lane]:

@@ -14,6 +14,7 @@ from typing import Any, TypedDict
 
 import django
 from django.conf import settings
+from django.db import connections
 from django.utils import timezone
 from django.utils.module_loading import autodiscover_modules
 
@@ -25,8 +26,8 @@ from ._options import JobOptions, check_names
 from ._tasks import Task
 from .django import get_client
 from .errors import InvalidRequestError, NotFoundError, SnoozeError
-from .models import Job, JobAttempt
-from .settings import Duration, Retry
+from .models import Job, JobAttempt, NewJob
+from .settings import Duration, Key, Retry
 
 __all__ = ["MillraceBackend"]
 
@@ -47,19 +48,21 @@ _declared: dict[str, Any] = {}
 class _TaskOptions(TypedDict, total=False):
     retry: Retry
     timeout: Duration
-    group: str
+    group: Key
 
 
 class _BackendOptions(TypedDict, total=False):
     tasks: Mapping[str, _TaskOptions]
     schedules: Mapping[str, Mapping[str, Any]]
     on_commit: str | None
+    outbox: str | None
 
 
 class MillraceBackend(_BaseBackend):  # type: ignore[misc]
     """Stores Django's tasks as jobs, which `millrace-worker` runs. In a transaction, it waits for the commit.
 
-    Its `OPTIONS` are `tasks` (job options by task name), `schedules` and `on_commit` (a database alias).
+    Its `OPTIONS` are `tasks` (job options by task name), `schedules`, and the database aliases `on_commit`
+    and `outbox`. With `outbox`, a job is a row in that database's transaction.
     """
 
     supports_defer = supports_async_task = supports_get_result = supports_priority = True
@@ -84,13 +87,21 @@ class MillraceBackend(_BaseBackend):  # type: ignore[misc]
         adapter = self._adapter(task)
         job = adapter.options(deduplication_id=key).new_job(result.args, result.kwargs)
 
-        def store() -> None:
-            delay = max(0, task.run_after.timestamp() - time.time()) if task.run_after else 0
-            block_on(adapter._enqueue(replace(job, delay=delay)))
+        def delayed() -> NewJob:
+            return replace(
+                job, delay=max(0, task.run_after.timestamp() - time.time()) if task.run_after else 0
+            )
+
+        if outbox := self.options.get("outbox"):
+            get_client().outbox(connections[outbox]).jobs.enqueue(adapter.queue, **vars(delayed()))
+
+        def finish() -> None:
+            if not outbox:
+                block_on(adapter._enqueue(delayed()))
             _update(result, enqueued_at=timezone.now())
             _signals.task_enqueued.send_robust(type(self), task_result=result)
 
-        on_commit(store, self.options.get("on_commit", "default"))
+        on_commit(finish, outbox or self.options.get("on_commit", "default"))
         return result
 
     def get_result(self, result_id: str) -> Any:

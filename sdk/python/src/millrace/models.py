@@ -5,9 +5,9 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Any, Literal
 
-from .settings import Duration, LimitSettings, QueueSettings, Retry, ScheduleSettings, WebhookSettings
+from .settings import Duration, Key, LimitSettings, QueueSettings, Retry, ScheduleSettings, WebhookSettings
+from .settings import JobState as JobState
 
-JobState = Literal["waiting", "delayed", "blocked", "running", "completed", "failed", "cancelled"]
 RunState = Literal[
     "buffered", "blocked", "available", "running", "retrying", "completed", "failed", "cancelled"
 ]
@@ -160,9 +160,9 @@ class NewJob:
     payload: Any
     delay: Duration = 0
     priority: int = 0
-    deduplication_id: str | None = None
+    deduplication_id: Key | None = None
     timeout: Duration | None = None
-    group: str | None = None
+    group: Key | None = None
     depends_on: "Sequence[str | EnqueuedJob] | None" = None
     """Enqueued jobs, job IDs, or "#N" for the earlier job with index N in the same batch."""
     name: str | None = None
@@ -238,6 +238,33 @@ class Job(ListedJob):
 
     result: Any
     attempts: list[JobAttempt]
+
+
+@dataclass(frozen=True)
+class JobErrorMessage:
+    """The failed jobs with similar messages. `error` is that of `job_id`, which failed last."""
+
+    error: str
+    count: int
+    job_id: str
+
+
+@dataclass(frozen=True)
+class JobErrorGroup:
+    """The failed jobs whose last error has the same class, with the 3 most frequent messages."""
+
+    error_type: str
+    count: int
+    messages: list[JobErrorMessage]
+    failed_at: datetime
+
+
+@dataclass(frozen=True)
+class JobErrors:
+    """The 20 most frequent classes of error in a queue. `other` counts the remaining failed jobs."""
+
+    errors: list[JobErrorGroup]
+    other: int
 
 
 @dataclass(frozen=True)
@@ -332,11 +359,23 @@ class Webhook:
 
 @dataclass(frozen=True)
 class Receipt:
-    """Where a webhook event is stored. `timestamp` is in milliseconds since 1970."""
+    """Where a record is stored. `timestamp` is in milliseconds since 1970."""
 
     partition: int
     offset: int
     timestamp: int
+
+
+@dataclass(frozen=True)
+class EventId:
+    """A webhook event's ID, which its receivers get in the header `webhook-id`."""
+
+    id: str
+
+
+@dataclass(frozen=True)
+class SentEvent(EventId, Receipt):
+    """A webhook event's ID, and where the event is stored."""
 
 
 @dataclass(frozen=True)

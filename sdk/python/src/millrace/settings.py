@@ -4,13 +4,19 @@ A broker's `/docs` page describes each field. A field whose name ends in `_ms` a
 """
 
 from collections.abc import Mapping, Sequence
-from datetime import timedelta
+from datetime import datetime, timedelta
 from typing import Any, Literal
+from uuid import UUID
 
 from typing_extensions import Required, TypedDict
 
 Duration = float | timedelta
 """A number of seconds, or a `timedelta`."""
+
+Key = str | int | UUID
+"""A key, group or tenant. It is sent as text, so 17 and "17" are the same."""
+
+JobState = Literal["waiting", "delayed", "blocked", "running", "completed", "failed", "cancelled"]
 
 Algorithm = Literal[
     "token_bucket",
@@ -81,6 +87,18 @@ class QueueSettings(TypedDict, total=False):
     deduplication_window_ms: int | timedelta
 
 
+class JobFilter(TypedDict, total=False):
+    """The jobs that a bulk action selects. The fields are those of `jobs.list`."""
+
+    name: str
+    state: JobState
+    id: str
+    search: str
+    error_type: str
+    since: datetime
+    until: datetime
+
+
 class ScheduleTarget(TypedDict, total=False):
     """The receiver of a schedule's runs: one of `topic`, `webhook` and `queue`."""
 
@@ -92,8 +110,8 @@ class ScheduleTarget(TypedDict, total=False):
     priority: int
     retry: Retry
     timeout_ms: int | timedelta
-    group: str
-    key: str | None
+    group: Key
+    key: Key | None
     value: str | None
     headers: Mapping[str, str]
 
@@ -143,7 +161,7 @@ class WebhookSettings(TypedDict, total=False):
 
     url: Required[str]
     topics: Required[Sequence[str]]
-    tenant: str
+    tenant: Key
     status_topic: str
     description: str
     starts_at: Literal["latest", "earliest"]

@@ -66,6 +66,10 @@ record Codec(ObjectMapper payloadMapper) {
     return new Json(write(payloadMapper, role, value, PAYLOAD_BYTES_MAX), payloadMapper);
   }
 
+  String writeRecordValue(Object value) {
+    return write(payloadMapper, "value", value, BODY_BYTES_MAX);
+  }
+
   static String writeBody(Object body) {
     return write(API, "request", body, BODY_BYTES_MAX);
   }

@@ -25,7 +25,7 @@ public final class Counters {
   }
 
   /** Adds 1 and returns the new value. The first increment creates the counter. */
-  public long increment(String namespace, String name) {
+  public long increment(String namespace, Object name) {
     return increment(namespace, name, 1);
   }
 
@@ -34,13 +34,24 @@ public final class Counters {
    *
    * @throws ConflictException if the counter would overflow
    */
-  public long increment(String namespace, String name, long amount) {
-    Object increment = Map.of("name", name, "by", Long.toString(amount), "get", true);
+  public long increment(String namespace, Object name, long amount) {
+    return increment(namespace, name, amount, null);
+  }
+
+  /**
+   * Adds an amount once, even if you repeat the call with the same counter and key within 24 hours.
+   */
+  public long increment(String namespace, Object name, long amount, Object idempotencyKey) {
+    String key = Arguments.keyHeader("counter", namespace + "\n" + name, idempotencyKey);
+// The broker requires a string for numbers that a double might round.
+Object by = Math.abs((double) amount) < 1e15 ? amount : Long.toString(amount);
+    Object increment =
+        Map.of("name", Arguments.key(name), "by", by, "get", true);
     var route = new Router.Route("counters", namespace + "/" + name, null);
-    Batcher.Sender sender = increments -> send(namespace, route, increments);
+    Batcher.Sender sender = increments -> send(namespace, route, increments, key);
     // Each partition checks a fencing token by itself, so a rejected batch could apply in part.
     JsonNode result =
-        fence == null
+        fence == null && key == null
             ? transport.batched(route, namespace, increment, sender)
             : sender.apply(List.of(increment)).get(0);
     if (!result.has("value")) {
@@ -50,13 +61,16 @@ public final class Counters {
     return result.get("value").asLong();
   }
 
-  /**
-   * Returns the value of a counter.
-   *
-   * @throws NotFoundException if the counter does not exist
-   */
-  public long get(String namespace, String name) {
-    return valueOf(call("GET", "/v1/counters/%s/%s", namespace, name));
+  /** Returns the value of a counter, which is 0 if the counter does not exist. */
+  public long get(String namespace, Object name) {
+    try {
+      return valueOf(call("GET", "/v1/counters/%s/%s", namespace, Arguments.key(name)));
+    } catch (NotFoundException failure) {
+      if (!"not-found".equals(failure.type())) {
+        throw failure;
+      }
+      return 0;
+    }
   }
 
   /** Returns the counters of a namespace, sorted by name. */
@@ -65,17 +79,17 @@ public final class Counters {
   }
 
   /** Atomically sets a counter to 0 and returns its previous value. */
-  public long reset(String namespace, String name) {
-    return valueOf(call("POST", "/v1/counters/%s/%s/reset", namespace, name));
+  public long reset(String namespace, Object name) {
+    return valueOf(call("POST", "/v1/counters/%s/%s/reset", namespace, Arguments.key(name)));
   }
 
   /** Deletes a counter and returns its last value. */
-  public long delete(String namespace, String name) {
-    return valueOf(call("DELETE", "/v1/counters/%s/%s", namespace, name));
+  public long delete(String namespace, Object name) {
+    return valueOf(call("DELETE", "/v1/counters/%s/%s", namespace, Arguments.key(name)));
   }
 
-  private JsonNode send(String namespace, Router.Route route, List<Object> increments) {
-    Call call = call("POST", "/v1/counters/%s", namespace).routedBy(route);
+  private JsonNode send(String namespace, Router.Route route, List<Object> increments, String key) {
+    Call call = call("POST", "/v1/counters/%s", namespace).routedBy(route).withKey(key);
     if (increments.size() == 1) {
       return Codec.API.createArrayNode().add(call.body(increments.get(0)).read(JsonNode.class));
     }

@@ -25,9 +25,9 @@ public final class JobFilter extends Fields<JobFilter> {
   }
 
   /** Selects the latest job with this deduplication ID, and the job that it waits behind. */
-  public JobFilter deduplicationId(String id) {
+  public JobFilter deduplicationId(Object id) {
     Arguments.require(id != null, "the deduplication ID must not be null");
-    return with("deduplication_id", id);
+    return with("deduplication_id", Arguments.key(id));
   }
 
   /** Selects the job with this ID. */

@@ -45,7 +45,14 @@ public final class Jobs {
    * @throws PayloadTooLargeException if the payload exceeds 256 KiB as JSON
    */
   public EnqueuedJob enqueue(String queue, Object job) {
-    Call call = call("POST", "/v1/queues/%s/jobs", queue);
+    return enqueue(queue, job, null);
+  }
+
+  /** Stores a job once, even if you repeat the call with the same queue and key within 24 hours. */
+  public EnqueuedJob enqueue(String queue, Object job, Object idempotencyKey) {
+    Call call =
+        call("POST", "/v1/queues/%s/jobs", queue)
+            .withKey(Arguments.keyHeader("job", queue, idempotencyKey));
     return TraceSpan.traced(
         queue,
         span -> {
@@ -62,10 +69,17 @@ public final class Jobs {
    * @throws PayloadTooLargeException if a payload exceeds 256 KiB, or the batch 1 MiB
    */
   public List<EnqueuedJob> enqueueMany(String queue, List<?> jobs) {
+    return enqueueMany(queue, jobs, null);
+  }
+
+  /** Stores jobs once, even if you repeat the call with the same queue and key within 24 hours. */
+  public List<EnqueuedJob> enqueueMany(String queue, List<?> jobs, Object idempotencyKey) {
     if (jobs.isEmpty()) {
       return List.of();
     }
-    Call call = call("POST", "/v1/queues/%s/job-batches", queue);
+    Call call =
+        call("POST", "/v1/queues/%s/job-batches", queue)
+            .withKey(Arguments.keyHeader("job", queue, idempotencyKey));
     return TraceSpan.traced(
         queue,
         span -> {
@@ -99,7 +113,7 @@ public final class Jobs {
   }
 
   /** Returns the latest job with a deduplication ID. */
-  public Optional<Job> find(String queue, String deduplicationId) {
+  public Optional<Job> find(String queue, Object deduplicationId) {
     var latest = list(queue, JobFilter.all().deduplicationId(deduplicationId)).findFirst();
     try {
       return latest.map(job -> get(queue, job.id()));
@@ -111,7 +125,7 @@ public final class Jobs {
   /**
    * Atomically cancels the unfinished jobs with a deduplication ID. Returns whether there were any.
    */
-  public boolean cancelByDeduplicationId(String queue, String deduplicationId) {
+  public boolean cancelByDeduplicationId(String queue, Object deduplicationId) {
     var body = JobFilter.all().deduplicationId(deduplicationId).with("action", "cancel").values;
     Call call = call("POST", "/v1/queues/%s/job-actions", queue).body(body);
     return call.read(BulkResult.class).changed() > 0;

@@ -2,6 +2,7 @@ package io.millrace;
 
 import com.fasterxml.jackson.databind.JsonNode;
 import java.time.Duration;
+import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Objects;
@@ -58,8 +59,8 @@ public final class Limits {
   }
 
   /** Raises or lowers the limit of one key. The quota that the key has used still counts. */
-  public LimitOverride setOverride(String name, String key, OverrideDefinition override) {
-    return call("PUT", "/v1/limits/%s/overrides/%s", name, key)
+  public LimitOverride setOverride(String name, Object key, OverrideDefinition override) {
+    return call("PUT", "/v1/limits/%s/overrides/%s", name, Arguments.key(key))
         .body(override.values)
         .read(LimitOverride.class);
   }
@@ -74,8 +75,8 @@ public final class Limits {
    *
    * @throws NotFoundException if the key has no override
    */
-  public void deleteOverride(String name, String key) {
-    call("DELETE", "/v1/limits/%s/overrides/%s", name, key).send();
+  public void deleteOverride(String name, Object key) {
+    call("DELETE", "/v1/limits/%s/overrides/%s", name, Arguments.key(key)).send();
   }
 
   /**
@@ -83,7 +84,7 @@ public final class Limits {
    *
    * @throws UnavailableException if no broker responded within the check timeout
    */
-  public LimitResult check(String name, String key) {
+  public LimitResult check(String name, Object key) {
     return check(name, key, 1);
   }
 
@@ -93,13 +94,13 @@ public final class Limits {
    * @param key what to limit by, such as a user ID, of up to 256 characters
    * @throws UnavailableException if no broker responded within the check timeout
    */
-  public LimitResult check(String name, String key, int cost) {
-    JsonNode result = resultOf(Map.of("name", name, "key", key, "cost", cost));
+  public LimitResult check(String name, Object key, int cost) {
+    JsonNode result = resultOf(Map.of("name", name, "key", Arguments.key(key), "cost", cost));
     return Codec.API.convertValue(result, LimitResult.class);
   }
 
   /** Uses one unit of every limit whose {@code match} these attributes satisfy. */
-  public LimitResult checkDescriptor(Map<String, String> descriptor) {
+  public LimitResult checkDescriptor(Map<String, ?> descriptor) {
     return checkDescriptor(descriptor, 1);
   }
 
@@ -109,40 +110,46 @@ public final class Limits {
    *
    * @throws UnavailableException if no broker responded within the check timeout
    */
-  public LimitResult checkDescriptor(Map<String, String> descriptor, int cost) {
-    JsonNode result = resultOf(Map.of("descriptor", descriptor, "cost", cost));
+  public LimitResult checkDescriptor(Map<String, ?> descriptor, int cost) {
+    JsonNode result = resultOf(Map.of("descriptor", attributesOf(descriptor), "cost", cost));
     return Codec.API.convertValue(result, LimitResult.class);
   }
 
   /** Frees the slots of concurrency limits that {@link #checkDescriptor} took. */
-  public void releaseDescriptor(Map<String, String> descriptor, String lease) {
-    act(Map.of("action", "release", "descriptor", descriptor, "lease", lease));
+  public void releaseDescriptor(Map<String, ?> descriptor, String lease) {
+    act(Map.of("action", "release", "descriptor", attributesOf(descriptor), "lease", lease));
   }
 
   /** Frees the slot of a concurrency limit that {@link LimitResult#lease} identifies. */
-  public void release(String name, String key, String lease) {
-    act(Map.of("action", "release", "name", name, "key", key, "lease", lease));
+  public void release(String name, Object key, String lease) {
+    act(Map.of("action", "release", "name", name, "key", Arguments.key(key), "lease", lease));
   }
 
   /** Returns {@code cost} units to the quota of a key. */
-  public void refund(String name, String key, int cost) {
-    act(Map.of("action", "refund", "name", name, "key", key, "cost", cost));
+  public void refund(String name, Object key, int cost) {
+    act(Map.of("action", "refund", "name", name, "key", Arguments.key(key), "cost", cost));
   }
 
   /** Uses {@code cost} units, even if that exceeds the quota of the key. */
-  public void penalty(String name, String key, int cost) {
-    act(Map.of("action", "penalty", "name", name, "key", key, "cost", cost));
+  public void penalty(String name, Object key, int cost) {
+    act(Map.of("action", "penalty", "name", name, "key", Arguments.key(key), "cost", cost));
   }
 
   /** Rejects every check of a key for a duration. */
-  public void block(String name, String key, Duration duration) {
+  public void block(String name, Object key, Duration duration) {
     String text = LimitDefinition.format(duration);
-    act(Map.of("action", "block", "name", name, "key", key, "for", text));
+    act(Map.of("action", "block", "name", name, "key", Arguments.key(key), "for", text));
   }
 
   /** Clears the usage of a key, and any block. */
-  public void reset(String name, String key) {
-    act(Map.of("action", "reset", "name", name, "key", key));
+  public void reset(String name, Object key) {
+    act(Map.of("action", "reset", "name", name, "key", Arguments.key(key)));
+  }
+
+  private static Map<String, String> attributesOf(Map<String, ?> descriptor) {
+    Map<String, String> attributes = new LinkedHashMap<>();
+    descriptor.forEach((name, value) -> attributes.put(name, Arguments.key(value)));
+    return attributes;
   }
 
   private void act(Map<String, ?> action) {

@@ -26,7 +26,8 @@ import javax.net.ssl.SSLContext;
  * }
  * }</pre>
  *
- * <p>Calls block, fail over between brokers, and throw the unchecked {@link MillraceException}.
+ * <p>Calls block, fail over between brokers, and throw the unchecked {@link MillraceException}. A
+ * key, group, tenant or counter name is a string, an integer or a UUID, and is sent as text.
  */
 public final class Millrace implements AutoCloseable {
   /** Containers can share both a host name and a process ID. */
@@ -87,6 +88,11 @@ public final class Millrace implements AutoCloseable {
   /** Returns the calls for cron schedules. */
   public Schedules schedules() {
     return new Schedules(transport);
+  }
+
+  /** Returns the calls that publish records. */
+  public Records records() {
+    return new Records(transport);
   }
 
   /** Returns the calls for webhooks. */

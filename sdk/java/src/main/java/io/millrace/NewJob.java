@@ -35,8 +35,8 @@ public final class NewJob extends Fields<NewJob> {
    * Sets an ID that prevents duplicates. If a job with this ID is unfinished, or was enqueued
    * within the queue's deduplication window, enqueueing returns that job.
    */
-  public NewJob deduplicationId(String id) {
-    return with("deduplication_id", id);
+  public NewJob deduplicationId(Object id) {
+    return with("deduplication_id", Arguments.key(id));
   }
 
   /**
@@ -70,8 +70,8 @@ public final class NewJob extends Fields<NewJob> {
   }
 
   /** Sets the group, such as a customer. Groups take turns, and can have their own limits. */
-  public NewJob group(String group) {
-    return with("group", group);
+  public NewJob group(Object group) {
+    return with("group", Arguments.key(group));
   }
 
   /**

@@ -41,7 +41,7 @@ public final class RateLimitFilter implements Filter {
 
   private final Limits limits;
   private final String name;
-  private final Function<HttpServletRequest, String> keyOf;
+  private final Function<HttpServletRequest, ?> keyOf;
   private final Function<HttpServletRequest, Map<String, String>> descriptorOf;
   private final ToIntFunction<HttpServletRequest> costOf;
   private final boolean failsClosed;
@@ -122,7 +122,9 @@ public final class RateLimitFilter implements Filter {
           lease -> limits.releaseDescriptor(descriptor, lease));
     }
     String key =
-        shorten(Objects.requireNonNullElseGet(keyOf.apply(request), request::getRemoteAddr));
+        shorten(
+            Objects.requireNonNullElseGet(
+                Arguments.key(keyOf.apply(request)), request::getRemoteAddr));
     return new Target(
         cost -> limits.check(name, key, cost), lease -> limits.release(name, key, lease));
   }
@@ -256,7 +258,7 @@ public final class RateLimitFilter implements Filter {
     private final Limits limits;
     private final String name;
     private final Function<HttpServletRequest, Map<String, String>> descriptorOf;
-    private Function<HttpServletRequest, String> keyOf = HttpServletRequest::getRemoteAddr;
+    private Function<HttpServletRequest, ?> keyOf = HttpServletRequest::getRemoteAddr;
     private ToIntFunction<HttpServletRequest> costOf = request -> 1;
     private boolean failsClosed;
     private Consumer<MillraceException> onError;
@@ -274,7 +276,7 @@ public final class RateLimitFilter implements Filter {
      * Sets what to limit by. Long keys are hashed. Default, and for a null key: the client's
      * address.
      */
-    public Builder key(Function<HttpServletRequest, String> keyOf) {
+    public Builder key(Function<HttpServletRequest, ?> keyOf) {
       Arguments.require(descriptorOf == null, "a filter with a descriptor has no key");
       this.keyOf = keyOf;
       return this;

@@ -38,8 +38,8 @@ public final class ScheduleDefinition extends Fields<ScheduleDefinition> {
   }
 
   /** Sets the key of each run's record. */
-  public ScheduleDefinition key(String key) {
-    return withNested("target", "key", key);
+  public ScheduleDefinition key(Object key) {
+    return withNested("target", "key", Arguments.key(key));
   }
 
   /** Sets the payload of each run's job. */
@@ -88,8 +88,8 @@ public final class ScheduleDefinition extends Fields<ScheduleDefinition> {
   }
 
   /** Sets the group of each run's job. */
-  public ScheduleDefinition group(String group) {
-    return withNested("target", "group", group);
+  public ScheduleDefinition group(Object group) {
+    return withNested("target", "group", Arguments.key(group));
   }
 
   /** Sets the maximum number of attempts, including the first. Default: the queue's setting. */

@@ -36,8 +36,8 @@ public final class TestJob<P> extends RunningJob<P> {
   }
 
   /** Returns a copy that belongs to a group. */
-  public TestJob<P> withGroup(String group) {
-    return new TestJob<>(name(), payload(), attempt(), group, dependencyResults());
+  public TestJob<P> withGroup(Object group) {
+    return new TestJob<>(name(), payload(), attempt(), Arguments.key(group), dependencyResults());
   }
 
   /**

@@ -16,8 +16,8 @@ public final class WebhookDefinition extends Fields<WebhookDefinition> {
   }
 
   /** Delivers only the events of one customer. You cannot change it later. Default: none. */
-  public WebhookDefinition tenant(String tenant) {
-    return with("tenant", tenant);
+  public WebhookDefinition tenant(Object tenant) {
+    return with("tenant", Arguments.key(tenant));
   }
 
   /**

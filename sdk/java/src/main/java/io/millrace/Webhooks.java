@@ -1,14 +1,9 @@
 package io.millrace;
 
-import static java.nio.charset.StandardCharsets.UTF_8;
 
-import java.security.MessageDigest;
-import java.security.NoSuchAlgorithmException;
 import java.time.Duration;
-import java.util.ArrayList;
-import java.util.HexFormat;
-import java.util.List;
 import java.util.Map;
+import java.util.UUID;
 import java.util.stream.Stream;
 
 /**
@@ -21,10 +16,6 @@ public final class Webhooks {
 
   private record Replayed(long offsets) {}
 
-  private record Header(String key, String value) {}
-
-  private record Receipts(List<WebhookEvent.Receipt> records) {}
-
   private final Transport transport;
 
   Webhooks(Transport transport) {
@@ -34,17 +25,24 @@ public final class Webhooks {
   /** Stores an event once, for delivery to its tenant's endpoints. Returns when it is durable. */
   public WebhookEvent.Receipt send(WebhookEvent event) {
     String value = transport.codec.writeValue("payload", event.payload()).toString();
-    Call call =
-        transport.call("POST", "/v1/topics/%s/records", event.topic()).withKey(keyOf(event));
-    List<Header> headers = new ArrayList<>();
-    headers.add(new Header("tenant", event.tenant()));
-    headers.add(new Header("event-type", event.type()));
+    String id = idOf(event);
+    String key = event.idempotencyKey() == null ? event.id() : event.idempotencyKey();
     return TraceSpan.traced(
         event.topic(),
         span -> {
-          span.jobFields().forEach((name, text) -> headers.add(new Header(name, text)));
-          call.body(Map.of("key", event.tenant(), "value", value, "headers", headers));
-          return call.read(Receipts.class).records().get(0);
+          var record =
+              NewRecord.of(value)
+                  .key(event.tenant())
+                  .header("tenant", event.tenant())
+                  .header("event-type", event.type())
+                  .header("webhook-id", id);
+          for (var field : span.jobFields().entrySet()) {
+            record = record.header(field.getKey(), field.getValue());
+          }
+          String header = Arguments.keyHeader("event", event.tenant(), key);
+          var stored = new Records(transport).write(event.topic(), record, header);
+          return new WebhookEvent.Receipt(
+              id, stored.partition(), stored.offset(), stored.timestamp());
         });
   }
 
@@ -66,11 +64,11 @@ public final class Webhooks {
   }
 
   /** Returns the webhooks of a tenant, sorted by name. */
-  public Stream<Webhook> list(String tenant) {
+  public Stream<Webhook> list(Object tenant) {
     Arguments.require(tenant != null, "the tenant must not be null");
     return transport
         .call("GET", "/v1/webhooks")
-        .query("tenant", tenant)
+        .query("tenant", Arguments.key(tenant))
         .list("webhooks", Webhook.class);
   }
 
@@ -118,53 +116,48 @@ public final class Webhooks {
   }
 
   /** Returns the delivery attempts of all webhooks of a tenant, newest first. */
-  public Stream<Webhook.Attempt> tenantAttempts(String tenant) {
+  public Stream<Webhook.Attempt> tenantAttempts(Object tenant) {
     return tenantAttempts(tenant, null);
   }
 
   /** Returns a tenant's delivery attempts that have a state, such as {@code failed}. */
-  public Stream<Webhook.Attempt> tenantAttempts(String tenant, String state) {
+  public Stream<Webhook.Attempt> tenantAttempts(Object tenant, String state) {
     return transport
-        .call("GET", "/v1/tenants/%s/attempts", tenant)
+        .call("GET", "/v1/tenants/%s/attempts", Arguments.key(tenant))
         .query("state", state)
         .list("attempts", Webhook.Attempt.class);
   }
 
   /** Creates a link to a tenant's portal that is valid for an hour. */
-  public PortalLink createPortalLink(String tenant) {
+  public PortalLink createPortalLink(Object tenant) {
     return createPortalLink(tenant, PortalLinkOptions.defaults());
   }
 
   /** Creates a short-lived link to a tenant's portal. */
-  public PortalLink createPortalLink(String tenant, PortalLinkOptions options) {
+  public PortalLink createPortalLink(Object tenant, PortalLinkOptions options) {
     return transport
-        .call("POST", "/v1/tenants/%s/portal-links", tenant)
+        .call("POST", "/v1/tenants/%s/portal-links", Arguments.key(tenant))
         .body(options.values)
         .repeat(Call.Repeat.FREELY)
         .read(PortalLink.class);
   }
 
   /** Revokes one portal link of a tenant. */
-  public void revokePortalLink(String tenant, String id) {
-    transport.call("DELETE", "/v1/tenants/%s/portal-links/%s", tenant, id).send();
+  public void revokePortalLink(Object tenant, String id) {
+    transport.call("DELETE", "/v1/tenants/%s/portal-links/%s", Arguments.key(tenant), id).send();
   }
 
   /** Revokes all portal links of a tenant. */
-  public void revokePortalLinks(String tenant) {
-    transport.call("DELETE", "/v1/tenants/%s/portal-links", tenant).send();
+  public void revokePortalLinks(Object tenant) {
+    transport.call("DELETE", "/v1/tenants/%s/portal-links", Arguments.key(tenant)).send();
   }
 
-  /** Returns the Idempotency-Key header for the application's key, as all SDKs compute it. */
-  private static String keyOf(WebhookEvent event) {
-    if (event.idempotencyKey() == null) {
-      return null;
+  /** A repeated idempotency key gives the same default ID. */
+  private static String idOf(WebhookEvent event) {
+    if (event.id() != null) {
+      return event.id();
     }
-    byte[] scoped = (event.tenant() + "\n" + event.idempotencyKey()).getBytes(UTF_8);
-    try {
-      return "event:"
-          + HexFormat.of().formatHex(MessageDigest.getInstance("SHA-256").digest(scoped));
-    } catch (NoSuchAlgorithmException impossible) {
-      throw new IllegalStateException(impossible);
-    }
+    Object key = event.idempotencyKey() == null ? UUID.randomUUID() : event.idempotencyKey();
+    return "msg_" + Arguments.digest(event.tenant(), key).substring(0, 32);
   }
 }

@@ -67,6 +67,7 @@ class OpenApiTest {
             Locks.class,
             Queues.class,
             Jobs.class,
+            Records.class,
             Schedules.class,
             Webhooks.class)
         .flatMap(OpenApiTest::publicMethods)
@@ -97,8 +98,11 @@ class OpenApiTest {
       assertTrue(found.isPresent());
     } else if (result instanceof LimitResult) {
       API.checkType(LimitResult.class, response.at("/properties/results/items"));
-    } else if (result instanceof WebhookEvent.Receipt) {
-      API.checkType(WebhookEvent.Receipt.class, response.at("/properties/records/items"));
+    } else if (result instanceof WebhookEvent.Receipt sent) {
+      assertTrue(sent.id().matches("msg_[0-9a-f]{32}"));
+      assertEquals(new WebhookEvent.Receipt(sent.id(), 1, 1, 1), sent);
+    } else if (result instanceof Records.Receipt) {
+      API.checkType(Records.Receipt.class, response.at("/properties/records/items"));
     } else if (call.getReturnType() != void.class) {
       API.checkType(call.getGenericReturnType(), response);
     }

@@ -1,0 +1,72 @@
+import asyncio
+from collections.abc import Iterator
+from unittest.mock import Mock
+
+import pytest
+
+from millrace import AsyncMillrace, LeasedJob, Millrace, SnoozeError, current_job
+from millrace.testing import FakeBroker, RecordedEvent, RecordedRecord
+
+
+@pytest.fixture
+def fake() -> Iterator[FakeBroker]:
+    with FakeBroker() as broker:
+        yield broker
+
+
+def test_records_copies_of_direct_and_outbox_calls(fake: FakeBroker) -> None:
+    client, value = Millrace(), [1]
+    for calls in (client, client.outbox(None)):
+        calls.records.publish("orders", value, key=7, headers={"a": b"b"})
+        calls.webhooks.send(7, "paid", value, id="a")
+        calls.jobs.enqueue("mail", value)
+    value.clear()
+    assert fake.records == [RecordedRecord("orders", [1], "7", {"a": b"b"})] * 2
+    assert fake.events == [RecordedEvent("7", "paid", [1], "a", "webhook-events")] * 2
+    assert [job.payload for job in fake.jobs] == [[1], [1]]
+
+
+def test_runs_tasks_in_their_hooks_after_their_dependencies(fake: FakeBroker) -> None:
+    client, names = Millrace(), []
+    square = client.task(name="square", debounce=True, deduplication_id=1)(lambda n: n * n)
+
+    @client.task(name="total", priority=9)
+    async def total() -> object:
+        return await current_job().dependency_results_async()
+
+    @client.around_task
+    def hook(job: LeasedJob) -> Iterator[None]:
+        names.append(job.name)
+        yield
+
+    square.enqueue(2)
+    job = total.options(depends_on=[square.enqueue(3)]).enqueue()
+    with pytest.raises(AssertionError, match="call run_jobs"):
+        job.result()
+    fake.run_jobs()
+    assert (job.result(), names) == ([9], ["square", "total"])
+
+
+def test_each_run_is_one_attempt(fake: FakeBroker) -> None:
+    Millrace().jobs.enqueue("fake", 1, retry={"attempts": 2})
+    with pytest.raises(AssertionError, match="no handler"):
+        fake.run_jobs()
+    handler = Mock(side_effect=[SnoozeError(1), OSError, OSError])
+    fake.run_jobs("fake", handler)
+    for state in ("waiting", "failed"):
+        with pytest.raises(OSError, match=r"^$"):
+            fake.run_jobs("fake", handler)
+        assert fake.jobs[0].state == state
+
+
+async def test_serves_an_async_client(fake: FakeBroker, client: AsyncMillrace) -> None:
+    async def handle(_: LeasedJob) -> object:
+        await asyncio.gather(*(client.counters.increment("a", "b") for _ in range(2)))
+        return [(await client.limits.check("api", key)).headers for key in (1, 2)]
+
+    fake.deny("api", 1, retry_after=30)
+    await client.outbox(None).jobs.enqueue("mail", 1)
+    await fake.run_jobs_async("mail", handle)
+    assert (fake.jobs[0].result, len(fake.increments)) == ([{"Retry-After": "30"}, {}], 2)
+    fake.allow("api", 1)
+    assert await client.limits.check("api", 1)
