@@ -8,7 +8,7 @@ from uuid import UUID
 
 import pytest
 
-from millrace import InvalidRequestError, Millrace, NewJob, NotFoundError
+from millrace import InvalidRequestError, Millrace, NewJob
 from millrace.testing import FakeBroker
 
 URL = os.environ.get("PARITY_BROKER_URL")
@@ -33,7 +33,7 @@ ARGUMENTS: list[tuple[str, str, list[object], list[object]]] = [
     ("jobs.enqueue", "deduplication_id", [0], ["", []]),
     ("jobs.enqueue", "idempotency_key", [0, "é\n" * 300], ["", 1.5]),
     ("jobs.enqueue", "retry", [{"attempts": 100, "jitter": 1}], [3, {"attempts": 0}, {"jitter": 2}]),
-    ("jobs.enqueue", "depends_on", [[]], ["1", [1], ["#0"]]),
+    ("jobs.enqueue", "depends_on", [[]], ["1", [1], ["#0"], ["unknown"]]),
     ("jobs.enqueue", "debounce", [], [True]),
     ("jobs.enqueue_many", "jobs", [[NewJob(1), NewJob(2, depends_on=["#0"])]], [[1], [NewJob(1)] * 1001]),
     ("counters.increment", "namespace", ["-" * 249], ["a b", ".."]),
@@ -113,8 +113,3 @@ def test_an_event_id_is_the_default_key(client: Millrace) -> None:
 def test_a_task_with_a_key_creates_its_queue(client: Millrace) -> None:
     task = client.task(name="first", queue="new")(lambda: None).options(idempotency_key=1)
     assert task.enqueue().id == task.enqueue().id
-
-
-def test_rejects_an_unknown_dependency(client: Millrace) -> None:
-    with pytest.raises(NotFoundError):
-        call(client, "jobs.enqueue", depends_on=["unknown"])

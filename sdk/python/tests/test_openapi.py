@@ -164,11 +164,8 @@ async def test_call_matches_its_operation(
         result = method(**arguments)
         return [item async for item in result] if isinstance(result, AsyncIterator) else await result
 
-    if (service, name) == ("counters", "get"):
-        assert await call() == 0
-    else:
-        with pytest.raises(NotFoundError):
-            await call()
+    with pytest.raises(NotFoundError):
+        await call()
     [[received]] = broker.received.values()
     operation = validate(received.request)
     accepts_key = any(parameter["name"] == "Idempotency-Key" for parameter in operation["parameters"])

@@ -12,7 +12,7 @@ export async function recordsOf(send: HttpBroker['send'], topic: string) {
 export const WEBHOOK_EVENT_SCENARIOS: Scenarios = {
   async 'sends an event as one record, with exact integers'({ client, broker, name }) {
     const event = { tenant: name, type: 'invoice.paid', integer: '9007199254740993' }
-    const { offset } = await client.call<{ offset: number }>('webhooks.send', {
+    const { id, offset } = await client.call<{ id: string; offset: number }>('webhooks.send', {
       ...event,
       payload: { z: 'é"', a: null },
     })
@@ -24,6 +24,7 @@ export const WEBHOOK_EVENT_SCENARIOS: Scenarios = {
         headers: [
           { key: 'tenant', value: name },
           { key: 'event-type', value: 'invoice.paid' },
+          { key: 'webhook-id', value: id },
         ],
       }),
     )

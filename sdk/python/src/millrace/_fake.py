@@ -11,7 +11,7 @@ from urllib.parse import parse_qsl, unquote
 from ._codec import BODY_BYTES_MAX, JsonObject, encode, parse
 from ._django import on_commit
 from ._request import Policy, error_for
-from ._writes import TOPIC, JsonText, event_record, increment_body, integer, text
+from ._writes import TOPIC, JsonText, event_record, increment_body, integer, require, text
 from .models import JobState
 
 _LIMIT_NAME = r"[A-Za-z0-9][\w.-]{0,99}", "up to 100 letters, digits, '.', '_' and '-'"
@@ -166,8 +166,7 @@ class FakeState:
     def _enqueue(self, queue: str, bodies: list[JsonObject]) -> list[JsonObject]:
         integer("number of jobs", len(bodies), 1, 1000)
         for id in (id for body in bodies for id in body.get("depends_on", ())):
-            if not id.startswith("#"):
-                self._apply(["GET", "queues", queue, "jobs", id], None)
+            require(id[0] == "#" or (queue, id) in self._jobs, "dependency", id, "a job of the same queue")
         results: list[JsonObject] = []
         for body in bodies:
             job = RecordedJob(f"job-{len(self._jobs) + 1}", queue, **body)

@@ -290,7 +290,8 @@ class AsyncCounters(FenceableService):
         try:
             return await self._value("GET", path("/v1/counters/{}/{}", namespace, as_text(name)))
         except NotFoundError as error:
-            if error.type != "not-found":
+            # An unknown path, as from a wrong base URL, has the same problem type.
+            if not error.detail.startswith("counter "):
                 raise
             return 0
 

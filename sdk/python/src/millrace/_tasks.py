@@ -163,7 +163,11 @@ class Task(Generic[P, R]):
         check_names(options, ScheduleOptions)
         if isinstance(pattern, timedelta):
             pattern = f"@every {milliseconds(pattern) / 1000:.15g}s"
-        job = {"priority": 0} | job_body(replace(self.new_job(**(kwargs or {})), debounce=False)) | {"queue": self.queue}
+        job = (
+            {"priority": 0}
+            | job_body(replace(self.new_job(**(kwargs or {})), debounce=False))
+            | {"queue": self.queue}
+        )
         target = {key: value for key, value in job.items() if key in ScheduleTarget.__annotations__}
         self._schedules.append((name, settings_body({**options, "pattern": pattern, "target": target})))
 

@@ -43,10 +43,9 @@ public final class Counters {
    */
   public long increment(String namespace, Object name, long amount, Object idempotencyKey) {
     String key = Arguments.keyHeader("counter", namespace + "\n" + name, idempotencyKey);
-// The broker requires a string for numbers that a double might round.
-Object by = Math.abs((double) amount) < 1e15 ? amount : Long.toString(amount);
-    Object increment =
-        Map.of("name", Arguments.key(name), "by", by, "get", true);
+    // The broker requires a string for numbers that a double might round.
+    Object by = Math.abs((double) amount) < 1e15 ? amount : Long.toString(amount);
+    Object increment = Map.of("name", Arguments.key(name), "by", by, "get", true);
     var route = new Router.Route("counters", namespace + "/" + name, null);
     Batcher.Sender sender = increments -> send(namespace, route, increments, key);
     // Each partition checks a fencing token by itself, so a rejected batch could apply in part.
@@ -66,7 +65,8 @@ Object by = Math.abs((double) amount) < 1e15 ? amount : Long.toString(amount);
     try {
       return valueOf(call("GET", "/v1/counters/%s/%s", namespace, Arguments.key(name)));
     } catch (NotFoundException failure) {
-      if (!"not-found".equals(failure.type())) {
+      // An unknown path, as from a wrong base URL, has the same problem type.
+      if (!failure.detail().startsWith("counter ")) {
         throw failure;
       }
       return 0;

@@ -1,6 +1,5 @@
 package io.millrace;
 
-
 import java.time.Duration;
 import java.util.Map;
 import java.util.UUID;

@@ -75,7 +75,7 @@ class TracingTest {
   void addsItsSpanToAWebhookEvent() throws Exception {
     register();
     var call = inBackground(() -> broker.client.webhooks().send(WebhookEvent.of("ann", "paid", 1)));
-    JsonNode header = broker.next().respond(200, "{'records':[{}]}").json().at("/headers/2");
+    JsonNode header = broker.next().respond(200, "{'records':[{}]}").json().at("/headers/3");
     call.get();
     SpanData span = exporter.getFinishedSpanItems().get(0);
     assertEquals("send webhook-events", span.getName());
