@@ -294,6 +294,20 @@ export const FAILURES: readonly Failure[] = [
       return lasting(before, await scrapeAfter(70_000))
     },
   },
+  {
+    name: 'only half of the workers have a new handler',
+    alerts: ['JobHandlersDiffer'],
+    async record() {
+      const { cli, http, scrapeAfter } = await startBroker([jobService])
+      await cli('queue set mail')
+      const before = await scrapeAfter(SETTLE_MS)
+      for (const names of [['old'], ['old', 'new']]) {
+        await http('POST', 'queues/mail/jobs', { name: 'old', payload: 1 })
+        await http('POST', 'queues/mail/take', { names, owner: names.join(), lease_ms: 600_000 })
+      }
+      return lasting(before, await scrapeAfter(SETTLE_MS))
+    },
+  },
   ...[
     { name: 'job attempts fail while a database restarts', alerts: ['JobAttemptsFailing'], action: 'fail' },
     { name: 'the results of jobs cannot be serialized', alerts: ['JobResultsDropped'], action: 'complete' },

@@ -549,6 +549,13 @@ groups:
         annotations:
           summary: "No worker of queue {{ $labels.queue }} has a handler for {{ $value }} waiting jobs"
           description: "The queue's Names tab in the console shows their names. Deploy a worker that handles them, or cancel them. See docs/operations/troubleshooting.md#jobs-do-not-start."
+      - alert: MillraceJobHandlersDiffer
+        expr: max by (job, queue) (max_over_time(millrace_jobs_handler_mismatch[3m])) > 0
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: "Some workers of queue {{ $labels.queue }} lack handlers that others have"
+          description: "The queue's Workers tab in the console shows the missing handlers. Finish the deployment. If the difference is intended, see docs/operations/troubleshooting.md#workers-have-different-handlers."
       - alert: MillraceJobResultsDropped
         expr: |
           increase(millrace_jobs_results_dropped_total[10m]) > 0

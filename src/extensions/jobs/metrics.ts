@@ -45,6 +45,11 @@ export const QUEUE_GAUGES = metricsByField(
       'gauge',
       'Number of waiting jobs for which none of the workers has a handler, or 0 without workers.',
     ],
+    hasHandlerMismatch: [
+      'millrace_jobs_handler_mismatch',
+      'gauge',
+      '1 if two workers share some of their job names but not all, as during a deployment.',
+    ],
     isPaused: ['millrace_jobs_queue_paused', 'gauge', '1 if the queue is paused.'],
     isStalled: [
       'millrace_jobs_queue_stalled',

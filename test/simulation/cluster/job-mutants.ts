@@ -85,7 +85,7 @@ export const JOB_MUTANTS: readonly JobMutant[] = [
   {
     name: 'jobs: a paused queue grants leases',
     symptom: /started-while-paused/,
-    edits: [edit(`${JOBS}/limits/start-limits.js`, 'if (stored.isPaused)', 'if (false)')],
+    edits: [edit(`${JOBS}/leases/work-dispatcher.js`, 'queue.stored.isPaused', 'false')],
   },
   {
     name: 'jobs: a job does not wait for a running dependency',

@@ -87,7 +87,7 @@ const WORKER = object('QueueWorker', {
     polling: boolean('True if the worker is waiting for another job.'),
     missing_handlers: arrayOf(
       { type: 'string' },
-      `The first ${MISSING_HANDLERS_MAX} of the queue's job names for which the worker is known to have no handler.`,
+      `The first ${MISSING_HANDLERS_MAX} names for which the worker is known to have no handler, among those of the queue's jobs and other workers.`,
     ),
   },
 })
@@ -99,7 +99,7 @@ const JOB_NAME = object('QueueJobName', {
     counts: COUNTS,
     handler: enumOf(
       ['present', 'missing', 'unknown'],
-      'Whether any worker has a handler for the name. It is `unknown` without workers, and can be while workers are busy.',
+      'Whether any worker has a handler for the name. It is `unknown` without workers, and can be after a failover.',
     ),
   },
 })

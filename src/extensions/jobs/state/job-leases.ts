@@ -224,12 +224,14 @@ function interrupt(
   const retry = retryOf(changes.queue, job)
   const isCounted = !isFree(cause, job.stallCount, retry)
   // Another job may have killed the worker. Only a run without other jobs can show that.
-  const isInDoubt = isCounted && retry?.stalls !== 0 && changes.queue.workers.get(lease)!.isShared
+  const isShared = !lease.isExclusive && changes.queue.workers.get(lease)!.host.isShared
+  const isInDoubt = isCounted && retry?.stalls !== 0 && isShared
   const isIsolated = job.isIsolated || isInDoubt
-  if (job.stage === 'stopping' || cause === 'timeout' || (isCounted && !isInDoubt)) {
+  if (job.stage === 'stopping' || (isCounted && !isInDoubt)) {
     failAttempt(changes, { ...job, isIsolated }, lease, { outcome, error, isRetryable: true }, context)
     return
   }
+  if (cause === 'timeout') changes.queue.stats.counts.timedOut++
   const stallCount = job.stallCount + Number(cause === 'stall' && !isInDoubt)
   const ended = changes.addRecord(job, lease, outcome, error)
   changes.set(availableIn({ ...ended, attempt: job.attempt - 1, stallCount, isIsolated }, 0, changes.wallMs))

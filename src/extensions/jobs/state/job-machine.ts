@@ -29,6 +29,7 @@ import { queueDenialReason, queueOfDeadLetter } from './job-dead-letters.ts'
 import { chainSteps, type JobDecision, type Steps } from './job-decision.ts'
 import { JobLeases } from './job-leases.ts'
 import { JobQueues } from './job-queues.ts'
+import { HandlerLists } from './leases/handler-lists.ts'
 import { LeaseIndex } from './leases/lease-index.ts'
 import { WaitingWorkers } from './leases/waiting-workers.ts'
 import { WorkDispatcher } from './leases/work-dispatcher.ts'
@@ -72,6 +73,7 @@ export class JobMachine implements ServiceMachine<Command, QueueEvent, JobReply,
       queues: this.#store,
       maintenance: this.#maintenance,
       waiting,
+      handlerLists: new HandlerLists(memory.state),
       index,
     })
   }

@@ -178,6 +178,7 @@ describe('jobs that kill their worker', () => {
   it.each([
     [1, {}],
     [3, {}],
+    [1, { timeout_ms: 10_000 }],
     [2, { timeout_ms: 10_000 }],
   ])('fail alone (attempts: %i, settings: %j)', (attempts, settings) => {
     put({ ...settings, retry: { attempts, delay_ms: 0 } })
@@ -203,6 +204,61 @@ describe('jobs that kill their worker', () => {
     fixture.pass(31_000)
     expect(report('complete', [...long, ...take(busy)])).toHaveLength(2)
     expect([idsOf(take({ owner: 'busy' })), take(busy)]).toEqual([[suspect], []])
+  })
+})
+
+describe('a process that serves two queues', () => {
+  const other = { queue: 'other' }
+  const pollOther = (waitMs = 0, leaseMs = 30_000) =>
+    fixture.submit({ ...takeCommand({ countMax: 1, waitMs, leaseMs }), ...other })
+  const jobsOf = (requestId: number) => replyOf('polled', fixture.replies[requestId]).jobs
+
+  beforeEach(() => {
+    for (const name of [queue, 'other']) put({ retry: { attempts: 1 } }, name)
+    fixture.execute({ ...enqueueCommand(...many(3)), ...other })
+  })
+
+  function isolateJob(): void {
+    const [, neighbour] = enqueue({}, {})
+    for (let count = 0; count < 2; count++) report('abandon', take())
+    change('delete', neighbour)
+  }
+
+  it('fails only the job that kills it', () => {
+    enqueue({})
+    for (let life = 0; life < 10; life++) {
+      const healthy = jobsOf(pollOther())
+      if (take().length > 0) fixture.pass(31_000)
+      else report('complete', healthy, {}, 'other')
+    }
+    expect(fixture.query({ kind: 'show-queue', ...other })).toMatchObject({
+      state: { counts: { completed: 3 } },
+    })
+    expect(counts().failed).toBe(1)
+  })
+
+  it('drains one for an isolated job of the other, and then resumes it', () => {
+    isolateJob()
+    const running = jobsOf(pollOther())
+    const isolated = fixture.submit(takeCommand({ waitMs: MINUTE }))
+    fixture.pass(5_000)
+    report('complete', running, {}, 'other')
+    const next = pollOther(MINUTE)
+    fixture.pass(5_000)
+    expect([report('complete', jobsOf(isolated)), fixture.replies[next]]).toEqual([['ok'], undefined])
+    fixture.pass(1_000)
+    expect(jobsOf(next)).toHaveLength(1)
+  })
+
+  it('lets neither wait for the other for more than 5 minutes', () => {
+    isolateJob()
+    pollOther(0, 60 * MINUTE)
+    for (const next of [() => take({ leaseMs: 60 * MINUTE }), () => jobsOf(pollOther())]) {
+      fixture.restart()
+      expect(next()).toEqual([])
+      fixture.pass(5 * MINUTE)
+      expect(next()).toHaveLength(1)
+    }
   })
 })
 

@@ -240,7 +240,9 @@ export function unblocked(job: Job, wallMs: number): Job {
   return availableIn(job, Math.max(0, Math.min(job.delayMs, job.atMs - wallMs)), wallMs)
 }
 
-/** Returns a waiting job's lane, a number below 4096. A worker can take either all jobs of a lane or none. */
+export const LANE_COUNT = 4_096
+
+/** Returns a waiting job's lane, which is below `LANE_COUNT`. A worker can take either all jobs of a lane or none. */
 export function laneOf({ nameId, isIsolated }: Job): number {
   return 2 * nameId + Number(isIsolated)
 }

@@ -379,7 +379,7 @@ describe('a job', () => {
   it("has its own timeout instead of the queue's", () => {
     put({ timeout_ms: 1_000, retry: { attempts: 1 } })
     const ids = enqueue({}, { timeoutMs: 10_000 })
-    take()
+    for (const owner of ['a', 'b']) take({ owner, countMax: 1 })
     fixture.pass(11_999)
     expect(ids.map(show)).toMatchObject([{ state: 'failed', error_type: 'JobTimeout' }, { state: 'running' }])
     fixture.pass(1)

@@ -1,4 +1,5 @@
 import { beforeEach, expect, it } from 'vitest'
+import { limitedMemory } from '../../../../test/support/fakes/service-memory-budget.ts'
 import {
   change,
   enqueue,
@@ -17,6 +18,7 @@ import {
   takeCommand,
 } from '../../../../test/support/fixtures/queue-fixture.ts'
 import { sumBy } from '../../../base/collections.ts'
+import { HANDLER_NAMES_MAX } from './leases/handler-lists.ts'
 import { LISTED_WORKERS_MAX } from './queue-activity.ts'
 
 beforeEach(() => startQueue())
@@ -32,7 +34,13 @@ it('lists busy and idle workers, and the names for which they have no handler', 
   fixture.submit(takeCommand({ owner: 'idle', names: ['old'], waitMs: 10_000 }))
   fixture.pass(2_000)
   expect(activity().workers).toEqual([
-    { owner: 'busy', runningCount: 1, longestRunningMs: 2_000, isPolling: false, missingHandlers: ['new'] },
+    {
+      owner: 'busy',
+      runningCount: 1,
+      longestRunningMs: 2_000,
+      isPolling: false,
+      missingHandlers: ['later', 'new'],
+    },
     {
       owner: 'idle',
       runningCount: 0,
@@ -41,12 +49,49 @@ it('lists busy and idle workers, and the names for which they have no handler', 
       missingHandlers: ['later', 'new'],
     },
   ])
-  expect(handlers()).toEqual({ old: 'present', new: 'missing', later: 'unknown' })
+  expect(handlers()).toEqual({ old: 'present', new: 'missing', later: 'missing' })
   expect(fixture.samples('millrace_jobs_unhandled')).toMatchObject([{ value: 1 }])
   report('complete', jobs)
   expect(handlers()).toEqual({ old: 'present', new: 'missing', later: 'missing' })
   fixture.pass(10_000)
   expect(activity().workers).toEqual([])
+})
+
+it.each([
+  [['a', 'b'], 0, []],
+  [undefined, 0, []],
+  [['c'], 0, ['c']],
+  [['a'], 1, []],
+  [['a', 'c'], 1, ['c']],
+  [['a', 'b', 'c'], 1, ['c']],
+])('compares the handlers a and b with %j', (names, value, missingHandlers) => {
+  enqueue({ name: 'a' })
+  take({ owner: 'busy', names: ['b', 'a'] })
+  fixture.context = { principal: 'other' }
+  fixture.submit(takeCommand({ owner: 'idle', names, waitMs: 1_000 }))
+  expect(fixture.samples('millrace_jobs_handler_mismatch')).toMatchObject([{ value }])
+  expect(activity().workers[0]).toMatchObject({ missingHandlers })
+  fixture.pass(1_000)
+  expect(fixture.samples('millrace_jobs_handler_mismatch')).toMatchObject([{ value: 0 }])
+})
+
+it.each([
+  [1e6, 6],
+  [1e9, HANDLER_NAMES_MAX / 2_000],
+])('charges each different list of handlers to its user (budget: %i)', (bytes, countMax) => {
+  const memory = limitedMemory(bytes, 50)
+  startQueue(memory)
+  const common = many(999).map((_, index) => `task ${index}`)
+  const wait = (name: string) =>
+    fixture.replies[fixture.submit(takeCommand({ names: [...common, name], waitMs: 1_000 }))]
+  for (let index = 0; index < countMax; index++) wait(`${index}`)
+  expect([wait('more'), wait('0')]).toMatchObject([{ reason: 'too-many-workers' }, undefined])
+  fixture.context = { principal: 'other' }
+  expect(wait('more')).toBeUndefined()
+  enqueue({ name: 'more' })
+  fixture.execute({ kind: 'delete-queue', queue })
+  fixture.pass(1_000)
+  expect(memory.state.usedBytes).toBe(0)
 })
 
 it('lists a limited number of workers', () => {

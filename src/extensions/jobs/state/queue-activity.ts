@@ -2,23 +2,22 @@ import { groupBy } from '../../../base/collections.ts'
 import { compareStrings } from '../../../base/page-collector.ts'
 import type { ScrapeTime } from '../../../state-machine/service/status/service-metric.ts'
 import type { NameActivity, QueueActivity, WorkerActivity } from './job-commands.ts'
+import { type Handlers, namesOf } from './leases/handler-lists.ts'
 import type { Waiter } from './leases/waiting-workers.ts'
-import { hasHandler } from './leases/worker-lanes.ts'
 import type { Queue } from './queue-store.ts'
 
 export const LISTED_WORKERS_MAX = 200
 export const MISSING_HANDLERS_MAX = 5
 
-/** Returns the workers, job names and history of a queue. `unhandled` has the waiting names that no worker takes. */
+/** Returns the workers, job names and history of a queue. `lists` has the handlers of all its workers. */
 export function describeActivity(
   queue: Queue,
   waiters: readonly Waiter[],
-  unhandled: ReadonlySet<number>,
+  lists: ReadonlySet<Handlers>,
   time: ScrapeTime,
 ): QueueActivity {
   const { jobs } = queue
   const used = Array.from(jobs.names.entries(), ([id, { text }]) => ({
-    id,
     name: text ?? '',
     counts: jobs.countsByState(id),
   }))
@@ -27,17 +26,16 @@ export function describeActivity(
   const polls = groupBy(waiters, ({ take }) => take.owner)
   const leases = groupBy(queue.leases.values(), ({ owner }) => owner)
   const owners = [...new Set([...polls.keys(), ...leases.keys()])].sort(compareStrings)
-  // Only a waiting request has the complete list of a worker's handlers.
-  const knowsAllHandlers = polls.size > 0 && polls.size === owners.length
-  const names = used.map(({ id, name, counts }): NameActivity => {
-    if (unhandled.has(id)) return { name, counts, handler: 'missing' }
-    const isPresent = counts.running > 0 || waiters.some((waiter) => hasHandler(queue, waiter, id))
+  const handled = namesOf(lists)
+  const knowsAllHandlers = lists.size > 0 && !lists.has(undefined)
+  const names = used.map(({ name, counts }): NameActivity => {
+    const isPresent = counts.running > 0 || lists.has(null) || handled.has(name)
     return { name, counts, handler: isPresent ? 'present' : knowsAllHandlers ? 'missing' : 'unknown' }
   })
+  const expected = [...used.map(({ name }) => name), ...handled]
   const workers = owners.slice(0, LISTED_WORKERS_MAX).map((owner): WorkerActivity => {
     const [held = [], poll] = [leases.get(owner), polls.get(owner)?.at(-1)]
-    const unknown = new Set(held[0] && queue.workers.get(held[0])?.unknownNameIds)
-    const missing = used.filter(({ id }) => (poll ? !hasHandler(queue, poll, id) : unknown.has(id)))
+    const { handlers } = poll ?? queue.workers.get(held[0]!)!
     const firstStartMs = held.reduce(
       (first, { startedMs = first }) => Math.min(first, startedMs),
       time.wallMs,
@@ -47,8 +45,14 @@ export function describeActivity(
       runningCount: held.length,
       longestRunningMs: held.length === 0 ? null : Math.round(time.wallMs - firstStartMs),
       isPolling: poll !== undefined,
-      missingHandlers: missing.slice(0, MISSING_HANDLERS_MAX).map(({ name }) => name),
+      missingHandlers: handlers ? firstMissing(expected, handlers.names) : [],
     }
   })
   return { workers, names, minutes: queue.stats.history.minutes(time) }
+}
+
+function firstMissing(expected: readonly string[], names: ReadonlySet<string>): string[] {
+  const missing = new Set<string>()
+  for (const name of expected) if (!names.has(name) && missing.add(name).size === MISSING_HANDLERS_MAX) break
+  return [...missing]
 }

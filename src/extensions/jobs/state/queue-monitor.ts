@@ -3,8 +3,8 @@ import type { ScrapeTime, ServiceSample } from '../../../state-machine/service/s
 import { JOB_COUNTERS, JOB_HISTOGRAMS, JOBS_BY_NAME_METRIC, NAME_COUNTERS, QUEUE_GAUGES } from '../metrics.ts'
 import { JOB_STATES, type QueueActivity, type QueueStatus } from './job-commands.ts'
 import { nameIdOfLane } from './job-row.ts'
+import { type Handlers, haveMismatch } from './leases/handler-lists.ts'
 import type { WaitingWorkers } from './leases/waiting-workers.ts'
-import { hasHandler } from './leases/worker-lanes.ts'
 import { describeActivity } from './queue-activity.ts'
 import type { Queue, QueueStore } from './queue-store.ts'
 
@@ -35,22 +35,24 @@ export class QueueMonitor {
     this.#waiting = waiting
   }
 
+  /** Returns the different handler lists of a queue's workers. */
+  #handlersOf({ stored, workers }: Queue): Set<Handlers> {
+    const lists = new Set<Handlers>()
+    for (const { handlers } of this.#waiting.of(stored.name)) lists.add(handlers)
+    for (const { handlers } of workers.all()) lists.add(handlers)
+    return lists
+  }
+
   /** Returns the names of the waiting jobs for which none of a queue's workers has a handler. Empty without workers. */
   unhandledNames(queue: Queue): ReadonlySet<number> {
-    const all = Array.from(queue.jobs.lanes.keys(), nameIdOfLane)
-    let left = all
-    const polling = new Set<unknown>()
-    for (const waiter of this.#waiting.of(queue.stored.name)) {
-      if (left.length === 0) break
-      left = left.filter((nameId) => !hasHandler(queue, waiter, nameId))
-      polling.add(queue.workers.get({ user: waiter.user, owner: waiter.take.owner }))
+    const { lanes, names } = queue.jobs
+    const lists = lanes.size === 0 ? [] : [...this.#handlersOf(queue)]
+    const left = new Set(lists.length === 0 ? [] : Array.from(lanes.keys(), nameIdOfLane))
+    for (const list of lists) {
+      if (!list || left.size === 0) return new Set()
+      for (const name of list.names) left.delete(names.idOf(name) ?? -1)
     }
-    for (const worker of queue.workers.all()) {
-      if (left.length === 0) break
-      const unknown = new Set(worker.unknownNameIds)
-      if (!polling.has(worker)) left = left.filter((nameId) => unknown.has(nameId))
-    }
-    return new Set(left === all ? [] : left)
+    return left
   }
 
   /** Counts the jobs without a handler, and returns the longest time for which one of their names has had no start. */
@@ -101,7 +103,7 @@ export class QueueMonitor {
   }
 
   activityOf(queue: Queue, time: ScrapeTime): QueueActivity {
-    return describeActivity(queue, [...this.#waiting.of(queue.stored.name)], this.unhandledNames(queue), time)
+    return describeActivity(queue, [...this.#waiting.of(queue.stored.name)], this.#handlersOf(queue), time)
   }
 
   /** Yields the samples of a metric by job name, for the queues that use names. */
@@ -153,6 +155,8 @@ export class QueueMonitor {
       if (counter) yield { labels, value: queue.stats.counts[counter] }
       else if (histogram)
         yield { labels, value: queue.stats[histogram].sum, histogram: queue.stats[histogram] }
+      else if (gauge === 'hasHandlerMismatch')
+        yield { labels, value: Number(haveMismatch(this.#handlersOf(queue))) }
       else if (gauge) {
         const value = Number(this.statusOf(queue, time)[gauge])
         if (gauge !== 'oldestWaitingMs') yield { labels, value }

@@ -15,6 +15,7 @@ import { jobNumberOfKey } from './job-values.ts'
 import { BusyWorkers } from './leases/busy-workers.ts'
 import type { Lease, LeaseIndex } from './leases/lease-index.ts'
 import { type ReceiptsEvent, ReportReceipts } from './leases/report-receipts.ts'
+import { WorkerProcesses } from './leases/worker-processes.ts'
 import { RATE_SCOPES, type RateChange, type RateScope, RateUsage } from './limits/rate-usage.ts'
 import { QueueHasher } from './queue-hasher.ts'
 import { QueueStats } from './queue-stats.ts'
@@ -127,6 +128,7 @@ export class QueueStore implements ValueCapability {
   readonly #memory: PartitionMemory
   readonly #leaseIndex: LeaseIndex
   readonly #queues = new StateMap<string, Queue>()
+  readonly #processes = new WorkerProcesses()
   readonly #names = new SortedStringSet()
   readonly #queueOfRange = new Map<number, Queue>()
   readonly #partitionCount: number
@@ -220,7 +222,7 @@ export class QueueStore implements ValueCapability {
         stats: new QueueStats(),
         rates: {},
         leases: new Map(),
-        workers: new BusyWorkers(),
+        workers: new BusyWorkers(this.#processes),
         leaseSlots,
         ranges: new Map(),
         lastNumber: 0,
@@ -245,7 +247,7 @@ export class QueueStore implements ValueCapability {
     const queue = this.get(name)
     if (queue === undefined) return
     this.#charge(queue, -1)
-    for (const [id, lease] of queue.leases) this.#leaseIndex.remove(id, lease)
+    for (const id of queue.leases.keys()) this.#removeLease(queue, id)
     for (const range of queue.ranges.keys()) this.#queueOfRange.delete(range)
     this.#queues.delete(name)
     this.#names.delete(name)

@@ -1,17 +1,15 @@
 import { getOrCreate } from '../../../../base/collections.ts'
+import type { Handlers } from './handler-lists.ts'
 import type { Lease } from './lease-index.ts'
-
-type WorkerKey = Pick<Lease, 'user' | 'owner'>
+import type { WorkerKey, WorkerProcess, WorkerProcesses } from './worker-processes.ts'
 
 /** A worker that holds leases in a queue. */
 interface BusyWorker extends WorkerKey {
   runningCount: number
-  /** Whether it has run several jobs at once since it was last idle. If it dies, any of them can be the cause. */
-  isShared: boolean
-  /** Whether it runs an isolated job, and so gets no other. */
-  readonly isExclusive: boolean
-  /** The names of the waiting jobs for which it had no handler in its last request to this leader. */
-  unknownNameIds: readonly number[]
+  /** The lease that made it busy. If that is exclusive, the worker gets no other. */
+  readonly firstLease: Lease
+  readonly host: WorkerProcess
+  handlers: Handlers
 }
 
 /** The workers that hold the leases of one queue. A worker is identified by its user and its `owner`. */
@@ -19,6 +17,11 @@ export class BusyWorkers {
   /** The number of workers that run an isolated job. */
   exclusiveCount = 0
   readonly #byUser = new Map<Lease['user'], Map<string, BusyWorker>>()
+  readonly processes: WorkerProcesses
+
+  constructor(processes: WorkerProcesses) {
+    this.processes = processes
+  }
 
   get({ user, owner }: WorkerKey): BusyWorker | undefined {
     return this.#byUser.get(user)?.get(owner)
@@ -28,16 +31,26 @@ export class BusyWorkers {
     for (const workers of this.#byUser.values()) yield* workers.values()
   }
 
+  /** Stores the handlers of a busy worker, if they fit in its user's memory. */
+  setHandlers(key: WorkerKey, handlers: Handlers): void {
+    const worker = this.get(key)
+    if (worker === undefined || worker.handlers === handlers) return
+    worker.handlers?.release()
+    worker.handlers = handlers?.retain() === false ? undefined : handlers
+  }
+
   /** Counts one job of a lease. */
-  add({ user, owner, isExclusive = false }: Lease): void {
+  add(lease: Lease): void {
+    const { user, owner } = lease
     const workers = getOrCreate(this.#byUser, user, () => new Map<string, BusyWorker>())
     const worker = workers.get(owner)
     if (worker === undefined) {
-      workers.set(owner, { user, owner, runningCount: 1, isShared: false, isExclusive, unknownNameIds: [] })
-      this.exclusiveCount += Number(isExclusive)
+      const host = this.processes.join(lease)
+      workers.set(owner, { user, owner, runningCount: 1, firstLease: lease, host, handlers: undefined })
+      if (lease.isExclusive) this.exclusiveCount++
     } else {
       worker.runningCount++
-      worker.isShared = true
+      worker.host.isShared = true
     }
   }
 
@@ -45,7 +58,9 @@ export class BusyWorkers {
     const workers = this.#byUser.get(user)!
     const worker = workers.get(owner)!
     if (--worker.runningCount > 0) return
-    this.exclusiveCount -= Number(worker.isExclusive)
+    if (worker.firstLease.isExclusive) this.exclusiveCount--
+    worker.handlers?.release()
+    this.processes.leave(worker.firstLease)
     workers.delete(owner)
     if (workers.size === 0) this.#byUser.delete(user)
   }

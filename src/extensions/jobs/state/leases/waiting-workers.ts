@@ -2,6 +2,7 @@ import { getOrCreate } from '../../../../base/collections.ts'
 import { type PoolLimits, SlotPool } from '../../../../base/memory-pool.ts'
 import { END_OF_ITERATION } from '../../../../state-machine/state-machine.ts'
 import type { JobTimer, ReportStatus, TakeRequest } from '../job-commands.ts'
+import type { HandlerList } from './handler-lists.ts'
 
 /** The maximum number of waiting workers per worker queue. Each user gets a share. */
 const WAITERS_MAX = 1_000
@@ -10,9 +11,9 @@ const WAITERS_MAX = 1_000
 export interface Waiter {
   readonly queue: string
   readonly user: string | null
-  readonly take: TakeRequest
-  /** `take.names` as a set. Null if the worker takes all jobs. */
-  readonly names: ReadonlySet<string | null> | null
+  readonly take: Omit<TakeRequest, 'names'>
+  /** Null if the worker takes all jobs. */
+  readonly handlers: HandlerList | null
   readonly requestId: number
   /** See `Lease.request`. */
   readonly request: string
@@ -37,21 +38,27 @@ export class WaitingWorkers {
     return this.#queues.get(queue)?.waiters.get(request)
   }
 
-  /** Adds a waiter, or returns false if its user has too many in the queue. */
-  add(waiter: Waiter): boolean {
+  /** Adds a waiter, or returns why its user cannot have it. */
+  add(waiter: Waiter): string | null {
+    if (waiter.handlers?.retain() === false)
+      return `cannot wait for jobs in queue ${waiter.queue}: the job names of this user's workers exceed its share of memory: give the workers equal or shorter lists of names`
     const { waiters, slots } = getOrCreate(this.#queues, waiter.queue, () => ({
       waiters: new Map(),
       slots: new SlotPool(WAITERS_MAX, this.#userPercent),
     }))
-    if (!slots.hasSlotFor(waiter.user)) return false
+    if (!slots.hasSlotFor(waiter.user)) {
+      waiter.handlers?.release()
+      return `too many workers are waiting for jobs in queue ${waiter.queue}: try again later`
+    }
     slots.of(waiter.user).add(1)
     waiters.set(waiter.request, waiter)
-    return true
+    return null
   }
 
-  remove({ queue, request, user }: Waiter): void {
+  remove({ queue, request, user, handlers }: Waiter): void {
     const waiting = this.#queues.get(queue)
     if (!waiting?.waiters.delete(request)) return
+    handlers?.release()
     waiting.slots.of(user).add(-1)
     if (waiting.waiters.size === 0) this.#queues.delete(queue)
   }

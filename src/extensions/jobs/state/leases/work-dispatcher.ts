@@ -13,9 +13,10 @@ import { LEASE_WATCH_MS, type QueueMaintenance } from '../queue-maintenance.ts'
 import type { QueueStore } from '../queue-store.ts'
 import { Allowance } from './allowance.ts'
 import { type ExpireCommand, expiryTimer, type Interruption } from './attempts.ts'
+import type { HandlerLists } from './handler-lists.ts'
 import type { LeaseIndex } from './lease-index.ts'
 import type { Waiter, WaitingWorkers } from './waiting-workers.ts'
-import { lanesFor } from './worker-lanes.ts'
+import { selectLanes } from './worker-lanes.ts'
 
 /**
  * A command continues in a timer after this much work, counted in jobs. That bounds its time and the size of
@@ -27,6 +28,8 @@ const WAITER_COST = 10
 const LIMITED_SEARCHES_MAX = 16
 /** An offer also ends after it has visited this many lanes. It continues in a timer if it has leased any job. */
 const OFFER_LANES_MAX = 50_000
+/** How often a worker is offered jobs while isolation withholds them. */
+const ISOLATION_RECHECK_MS = 250
 /** How long after an outage a worker gets to send the reports that it could not deliver. */
 const RECONNECT_MS_MAX = 10_000
 
@@ -36,6 +39,7 @@ interface DispatcherParts {
   readonly queues: QueueStore
   readonly maintenance: QueueMaintenance
   readonly waiting: WaitingWorkers
+  readonly handlerLists: HandlerLists
   readonly index: LeaseIndex
 }
 
@@ -52,13 +56,15 @@ export class WorkDispatcher {
   readonly #queues: QueueStore
   readonly #maintenance: QueueMaintenance
   readonly #waiting: WaitingWorkers
+  readonly #handlerLists: HandlerLists
   readonly #index: LeaseIndex
 
-  constructor({ jobs, queues, maintenance, waiting, index }: DispatcherParts) {
+  constructor({ jobs, queues, maintenance, waiting, handlerLists, index }: DispatcherParts) {
     this.#jobs = jobs
     this.#queues = queues
     this.#maintenance = maintenance
     this.#waiting = waiting
+    this.#handlerLists = handlerLists
     this.#index = index
   }
 
@@ -75,6 +81,7 @@ export class WorkDispatcher {
         if (!this.#jobs.hasWork(queue) || searches.limited.size === LIMITED_SEARCHES_MAX) return
         continue
       }
+      this.#storeHandlers(waiter)
       yield this.#reply(waiter, leased)
       cost += WAITER_COST + leased.length
     }
@@ -104,8 +111,9 @@ export class WorkDispatcher {
       return yield replyWith(requestId, queueNotFound(queue))
     if (take === undefined) return yield replyWith(requestId, { kind: 'polled', statuses, jobs: [] })
     const request = take.retryId === undefined ? take.id : JSON.stringify([queue, user, take.retryId])
-    const names = take.names === undefined ? null : new Set(take.names)
-    yield* this.#take({ queue, user, take, names, requestId, request, statuses }, context)
+    const { names, ...rest } = take
+    const handlers = names === undefined ? null : this.#handlerLists.of(queue, user, names)
+    yield* this.#take({ queue, user, take: rest, handlers, requestId, request, statuses }, context)
   }
 
   *#take(waiter: Waiter, context: ServiceContext): Steps {
@@ -114,22 +122,27 @@ export class WorkDispatcher {
     yield* this.endWait(queue, request)
     const repeated = take.retryId === undefined ? [] : yield* this.#repeat(waiter, context)
     const leased = repeated.length > 0 ? repeated : yield* this.#lease(waiter, context)
+    this.#storeHandlers(waiter)
     if (leased.length > 0 || take.waitMs === 0) return yield this.#reply(waiter, leased)
     const command = { kind: 'wait-timeout', queue, request } as const
-    if (this.#waiting.add(waiter))
-      return yield timerOnly({ key: `wait ${request}`, delayMs: take.waitMs, command })
-    const detail = `too many workers are waiting for jobs in queue ${queue}: try again later`
+    const detail = this.#waiting.add(waiter)
+    if (detail === null) return yield timerOnly({ key: `wait ${request}`, delayMs: take.waitMs, command })
     yield replyWith(requestId, jobRejection('too-many-workers', detail))
+  }
+
+  #storeHandlers({ queue, user, take, handlers }: Waiter): void {
+    this.#queues.get(queue)?.workers.setHandlers({ user, owner: take.owner }, handlers)
   }
 
   /** Leases as much work to a worker as it has requested and the queue's limits allow. */
   *#lease(waiter: Waiter, context: ServiceContext, searches?: Searches): Steps<LeasedJob[]> {
     const { queue: name, user, take, request } = waiter
     const queue = this.#queues.get(name)
-    if (queue === undefined || !this.#jobs.hasWork(name)) return []
+    if (queue === undefined || queue.stored.isPaused || !this.#jobs.hasWork(name)) return []
     const { wallMs: startedMs } = context
     const { owner, leaseMs, countMax } = take
-    const lanes = lanesFor(queue, waiter, startedMs)
+    const lanes = selectLanes(queue, waiter, context)
+    if (lanes.needsRecheck) yield* this.#maintenance.sweepWithin(queue, ISOLATION_RECHECK_MS, context)
     const search = () => `${lanes.isolated} ${lanes.ordinary} ${user}`
     if (searches) searches.laneCount += queue.jobs.lanes.size
     if (searches?.limited.size && searches.limited.has(search())) return []
@@ -137,8 +150,6 @@ export class WorkDispatcher {
     const allowance = new Allowance(Math.min(countMax, startCountMax(queue, startedMs)), lanes)
     const leased = allowance.count > 0 ? yield* this.#jobs.lease(name, lease, allowance, context) : []
     if (searches) searches.laneCount += allowance.skippedLaneCount
-    const worker = queue.workers.get(lease)
-    if (worker !== undefined) worker.unknownNameIds = lanes.unknownNameIds
     if (leased.length === 0) {
       if (lanes.isolated.length + lanes.ordinary.length > 0) searches?.limited.add(search())
       const waitMs = queue.rates.rate_limit?.waitMs(0, startedMs) || allowance.retryMs

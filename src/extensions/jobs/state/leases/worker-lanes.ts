@@ -1,40 +1,62 @@
+import type { DecisionContext } from '../../../../state-machine/state-machine.ts'
 import { isIsolatedLane, nameIdOfLane } from '../job-row.ts'
 import type { Queue } from '../queue-store.ts'
 import type { Waiter } from './waiting-workers.ts'
 
 /** The first period in which busy workers get no jobs, so that one becomes idle for an isolated job. */
 const DRAIN_MS = 30_000
+/**
+ * How long an isolated job waits for the other queues of a process, and how long they wait for it. Without a limit, a
+ * handler that awaits a job in another queue could deadlock.
+ */
+const ACROSS_QUEUES_MS_MAX = 300_000
 
 /** The lanes from which a worker may take jobs now. See `laneOf`. */
 export interface WorkerLanes {
   /** The worker takes one job from these if it can, and no other. */
   readonly isolated: number[]
   readonly ordinary: number[]
-  /** The names of the waiting jobs for which it has no handler. */
-  readonly unknownNameIds: number[]
+  /** Whether the lanes can change without any change in this queue. */
+  needsRecheck: boolean
 }
 
-/** Returns whether a worker has a handler for the jobs with a name. */
-export function hasHandler({ jobs }: Queue, { names }: Waiter, nameId: number): boolean {
-  return names === null || names.has(jobs.names.get(nameId).text)
-}
-
-/** Selects the waiting jobs that a worker has handlers for, and that the isolation of jobs allows (ADR 114). */
-export function lanesFor(queue: Queue, waiter: Waiter, wallMs: number): WorkerLanes {
-  const lanes: WorkerLanes = { isolated: [], ordinary: [], unknownNameIds: [] }
-  let isolatedSinceMs = wallMs
-  for (const [lane, { sinceMs }] of queue.jobs.lanes) {
-    if (!hasHandler(queue, waiter, nameIdOfLane(lane))) lanes.unknownNameIds.push(nameIdOfLane(lane))
-    else if (!isIsolatedLane(lane)) lanes.ordinary.push(lane)
+/**
+ * Selects the waiting jobs that a worker has handlers for, and that the isolation of jobs allows (ADR 114). Drains
+ * the worker's process if an isolated job needs it.
+ */
+export function selectLanes(
+  { jobs, workers, stored }: Queue,
+  { user, take, handlers }: Waiter,
+  { wallMs, monotonicMs }: DecisionContext,
+): WorkerLanes {
+  const lanes: WorkerLanes = { isolated: [], ordinary: [], needsRecheck: false }
+  const key = { user, owner: take.owner }
+  const [worker, host] = [workers.get(key), workers.processes.get(key)]
+  if (worker?.firstLease.isExclusive) return lanes
+  const exclusiveSinceMs = host?.exclusiveLease?.startedMs
+  if (exclusiveSinceMs !== undefined && Math.abs(wallMs - exclusiveSinceMs) < ACROSS_QUEUES_MS_MAX)
+    return { ...lanes, needsRecheck: true }
+  let waitedMs = 0
+  for (const [lane, { sinceMs }] of jobs.lanes) {
+    const { text } = jobs.names.get(nameIdOfLane(lane))
+    if (handlers !== null && (text === null || !handlers.names.has(text))) continue
+    if (!isIsolatedLane(lane)) lanes.ordinary.push(lane)
     else {
       lanes.isolated.push(lane)
-      isolatedSinceMs = Math.min(isolatedSinceMs, sinceMs)
+      waitedMs = Math.max(waitedMs, wallMs - sinceMs)
     }
   }
-  const worker = queue.workers.get({ user: waiter.user, owner: waiter.take.owner })
-  if (worker === undefined) return lanes
-  const isNeeded = lanes.isolated.splice(0).length > 0 && queue.workers.exclusiveCount === 0
-  if (worker.isExclusive || (isNeeded && isDrainPeriod(wallMs - isolatedSinceMs))) lanes.ordinary.length = 0
+  let isDraining = workers.processes.isDraining(key, stored.name, monotonicMs)
+  const needsProcess = waitedMs < ACROSS_QUEUES_MS_MAX
+  lanes.needsRecheck = isDraining
+  if (lanes.isolated.length > 0 && (worker || (host && needsProcess))) {
+    lanes.isolated.length = 0
+    lanes.needsRecheck = true
+    const isNeeded = workers.exclusiveCount === 0 && isDrainPeriod(waitedMs)
+    if (isNeeded && needsProcess) workers.processes.drain(key, stored.name, monotonicMs)
+    isDraining ||= isNeeded
+  }
+  if (isDraining) lanes.ordinary.length = 0
   return lanes
 }
 

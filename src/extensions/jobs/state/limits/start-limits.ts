@@ -1,6 +1,6 @@
 import { countBy } from '../../../../base/collections.ts'
 import type { DecisionContext } from '../../../../state-machine/state-machine.ts'
-import type { Job } from '../job-row.ts'
+import { type Job, LANE_COUNT } from '../job-row.ts'
 import type { Allowance } from '../leases/allowance.ts'
 import type { Queue, QueueEvent } from '../queue-store.ts'
 import type { Group } from './job-groups.ts'
@@ -8,10 +8,11 @@ import type { RateScope } from './rate-usage.ts'
 
 /** The maximum number of turns that one request gives to groups, including groups that are at a limit. Each lane counts. */
 const TURNS_MAX = 3_000
+/** Marks the lanes of the current search, which may check every group. A set is several times slower. */
+const WANTED_LANES = new Uint8Array(LANE_COUNT)
 
-/** Returns how many more attempts a queue's pause and limits allow. */
+/** Returns how many more attempts a queue's limits allow. */
 export function startCountMax({ stored, leases, rates }: Queue, wallMs: number): number {
-  if (stored.isPaused) return 0
   const { concurrency = Number.POSITIVE_INFINITY } = stored.settings
   const rateCount = rates.rate_limit?.available(0, wallMs) ?? Number.POSITIVE_INFINITY
   return Math.max(0, Math.min(concurrency - leases.size, rateCount))
@@ -33,8 +34,8 @@ export function chooseJobs(
   const chosen: Job[] = []
   const turns = new Map<Group, { readonly count: number; readonly last: Job }>()
   groups.wake(monotonicMs)
-  const wanted = new Set(lanes)
-  const isWanted = (lane: number) => wanted.has(lane)
+  WANTED_LANES.fill(0)
+  for (const lane of lanes) WANTED_LANES[lane] = 1
   let turnCount = 0
   for (const group of groups.turns()) {
     if (chosen.length >= countMax || turnCount >= TURNS_MAX) break
@@ -66,6 +67,10 @@ export function chooseJobs(
   const wakeMs = groups.wake(monotonicMs)
   allowance.retryMs = Math.min(allowance.retryMs, turnCount >= TURNS_MAX ? 0 : wakeMs)
   return chosen
+}
+
+function isWanted(lane: number): boolean {
+  return WANTED_LANES[lane] === 1
 }
 
 function groupCountMax({ stored, rates }: Queue, group: Group, wallMs: number): number {
