@@ -33,8 +33,14 @@ const ACTIONS: Record<JobAction, (job: Job, changes: JobChanges) => string | nul
       return `at most ${GROUPS_MAX} groups can have unfinished jobs`
     if (groups.isNew(job.group) && changes.queue.isFull())
       return 'the queue is too full for another group: wait for workers to finish jobs, or delete jobs'
+    if (job.isSuperseded)
+      return 'a later job was debounced with its deduplication ID, and has a newer payload'
     const [other] = changes.withSameHash(job)
-    if (other && other.number > job.number && STATE_OF_STAGE[other.stage] !== 'cancelled')
+    if (
+      other &&
+      other.number > job.number &&
+      (state === 'cancelled' || STATE_OF_STAGE[other.stage] !== 'cancelled')
+    )
       return `job ${jobIdOf(other)} was debounced behind it, and has a newer payload`
     if (other && !isFinished(other))
       return `job ${jobIdOf(other)} has the same deduplication ID, and is unfinished`

@@ -46,11 +46,11 @@ export function enqueueJobs(
   const duplicates: number[] = []
   let otherBytes = texts.addedBytes
   for (const [index, newJob] of newJobs.entries()) {
-    const { deduplicationId: id } = newJob
+    const { deduplicationId: id, debounces = false } = newJob
     const hash = id === undefined ? null : queue.hasher.deduplicationId(id)
     const holders = hash === null ? [] : (addedById.get(id!) ?? queue.jobs.findByHash(hash))
     const holder = findHolder(holders, newJob, changes)
-    if (holder && !newJob.debounces) {
+    if (holder && !debounces) {
       duplicates.push(index)
       ids.push(jobIdOf(holder))
       continue
@@ -62,7 +62,9 @@ export function enqueueJobs(
     const fresh = createJob(queue, newJob, { number: firstNumber + index, hash, text, texts }, context)
     const job = holder ? debounce(fresh, holder) : fresh
     if (job.number !== fresh.number) duplicates.push(index)
-    else for (const other of holders) if (other !== holder) changes.set({ ...other, hash: null })
+    else
+      for (const other of holders)
+        if (other !== holder) changes.set({ ...other, hash: null, isSuperseded: debounces })
     changes.set(job)
     // A batch stores only a job's last payload. A checkpoint would copy that once for each earlier one.
     const earlier = holder ? added.indexOf(holder) : -1
@@ -183,6 +185,7 @@ function createJob(
     retryId: texts.retries?.get(TEXT_OF.retries(newJob)) ?? 0,
     isScheduled: runKey !== undefined,
     isIsolated: false,
+    isSuperseded: false,
     isResultDropped: false,
     attempt: 0,
     enqueuedMs: wallMs,

@@ -153,6 +153,24 @@ describe('a debounced job', () => {
     expect([first, second].map((id) => change('retry', id).kind)).toEqual(['job-rejected', 'job-changed'])
   })
 
+  it('is retried instead of the job before it, if both were cancelled', () => {
+    const [first] = enqueue(debounced('1'))
+    const running = take()
+    const ids = [first, ...enqueue(debounced('2'))]
+    for (const id of ids) change('cancel', id)
+    report('fail', running)
+    expect(ids.map((id) => change('retry', id).kind)).toEqual(['job-rejected', 'job-changed'])
+  })
+
+  it('prevents the retry of a job that failed before it was enqueued', () => {
+    const [first] = enqueue(debounced('1'))
+    report('fail', take(), { isRetryable: false })
+    enqueue(debounced('2'))
+    report('complete', take())
+    fixture.restart()
+    expect(change('retry', first)).toMatchObject({ detail: expect.stringContaining('newer payload') })
+  })
+
   it('is not a duplicate of a finished job', () => {
     enqueue(debounced('1'))
     report('complete', take())

@@ -11,6 +11,7 @@ const JOB: Job = {
   retryId: 999,
   isScheduled: true,
   isIsolated: true,
+  isSuperseded: true,
   isResultDropped: true,
   attempt: 255,
   enqueuedMs: 2 ** 48 - 2,

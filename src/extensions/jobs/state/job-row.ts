@@ -57,6 +57,8 @@ export interface Job {
   readonly isScheduled: boolean
   /** Whether the job may have killed its workers, and so must run alone. */
   readonly isIsolated: boolean
+  /** Whether a debounced job has taken the deduplication ID of this finished job, whose payload is thus outdated. */
+  readonly isSuperseded: boolean
   /** A keyed 40-bit hash of the job's group, or 0 if it has none. */
   readonly group: number
   /** The job's own timeout per attempt, or 0. */
@@ -104,6 +106,7 @@ const AT = {
 export const ROW_BYTES = 73
 /** The parts of the `priority` byte. */
 const PRIORITY = 0x0f
+const SUPERSEDED = 0x10
 const SCHEDULED = 0x20
 const ISOLATED = 0x40
 const RESULT_DROPPED = 0x80
@@ -123,6 +126,7 @@ export function decodeJob(rows: DataView, at: number): Job {
     retryId: rows.getUint16(at + AT.retryId),
     isScheduled: (rows.getUint8(at + AT.priority) & SCHEDULED) !== 0,
     isIsolated: (rows.getUint8(at + AT.priority) & ISOLATED) !== 0,
+    isSuperseded: (rows.getUint8(at + AT.priority) & SUPERSEDED) !== 0,
     isResultDropped: rows.getUint8(at + AT.priority) >= RESULT_DROPPED,
     attempt: rows.getUint8(at + AT.attempt),
     enqueuedMs: read48(rows, at + AT.enqueuedMs),
@@ -149,6 +153,7 @@ export function encodeJobs(jobs: readonly Job[]): Buffer {
     write24(rows, at + AT.tag, job.tag)
     rows.setUint8(at + AT.stage, stageIndex(job.stage))
     const flags =
+      (job.isSuperseded ? SUPERSEDED : 0) |
       (job.isScheduled ? SCHEDULED : 0) |
       (job.isIsolated ? ISOLATED : 0) |
       (job.isResultDropped ? RESULT_DROPPED : 0)
