@@ -10,10 +10,15 @@ import type { ScheduleEvent, StoredSchedule } from './schedules/schedule-store.t
 export type SchedulerEvent =
   | ScheduleEvent
   | RunEvent
-  | { readonly kind: 'queue-deleted'; readonly queue: string }
+  /** Makes the jobs of runs due for a check. */
+  | { readonly kind: 'checks-due'; readonly runIds: readonly string[] }
 
 /** A command to the scheduler's state machine, from a client or a timer. */
-export type SchedulerCommand = ScheduleCommand | ClockCommand
+export type SchedulerCommand =
+  | ScheduleCommand
+  | ClockCommand
+  /** Continues to check the runs of a deleted queue, from the schedule `first` on. */
+  | { readonly kind: 'check-jobs'; readonly deletedQueue: string; readonly first: string }
 
 /** A command from a timer of `ClockRecovery`. */
 export type ClockCommand =

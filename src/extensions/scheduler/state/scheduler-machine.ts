@@ -67,6 +67,8 @@ export class SchedulerMachine
 
   decide(command: SchedulerCommand, requestId: number, context: ServiceContext): SchedulerDecision {
     this.#clock.observe(context)
+    if (command.kind === 'check-jobs')
+      return this.#dispatcher.checkJobsIn(command.deletedQueue, command.first)
     if (command.kind === 'check-clock') return this.#clock.check()
     if (command.kind === 'recompute-times')
       return this.#clock.recomputeTimes(command.after, command.fromMs, context)
@@ -87,8 +89,8 @@ export class SchedulerMachine
   *#receive(reports: readonly RunReport[], context: ServiceContext) {
     for (const report of reports) {
       const decision = this.#starter.withNotifications(this.#dispatcher.receive(report, context))
-      const { events, effects = [] } = this.#stores.history.recordTransitions(decision, context)
-      yield { events, effects }
+      const { events, effects = [], timers = [] } = this.#stores.history.recordTransitions(decision, context)
+      yield { events, effects, timers }
     }
   }
 

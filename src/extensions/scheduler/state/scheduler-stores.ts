@@ -27,7 +27,7 @@ export class SchedulerStores {
   }
 
   apply(event: SchedulerEvent): void {
-    if (event.kind === 'queue-deleted') this.runs.checkJobsIn(event.queue)
+    if (event.kind === 'checks-due') this.runs.checkJobsOf(event.runIds)
     else if (event.kind === 'run-updated' || event.kind === 'runs') this.runs.apply(event)
     else this.schedules.apply(event)
     if (event.kind === 'schedule-deleted') this.runs.deleteRunsOf(event.id)

@@ -3,6 +3,7 @@ import {
   NO_CHANGE,
   type ServiceContext,
 } from '../../../../state-machine/service/service-machine.ts'
+import { END_OF_ITERATION } from '../../../../state-machine/state-machine.ts'
 import type { NamedTimers } from '../../../../state-machine/timers/named-timers.ts'
 import {
   DEADLINE_ERROR,
@@ -38,6 +39,10 @@ import {
 const CHECK_INTERVAL_MS = 3_600_000
 /** The longest time until a rejected job is sent again. */
 const REJECTED_RETRY_MS_MAX = 30_000
+/** A search for the runs of a deleted queue continues in a timer after this many schedules and matching runs. */
+const SEARCH_STEP_COUNT = 200
+/** What such a step counts as in `reportBytesMax`. It exceeds the step's event, to also bound the steps per commit. */
+const SEARCH_STEP_BYTES = 400_000
 
 const RUN_STATE_OF = {
   waiting: 'available',
@@ -84,7 +89,7 @@ export class RunDispatcher {
   }
 
   receive(report: RunReport, context: ServiceContext): SchedulerDecision {
-    if (report.kind === 'queue-deleted') return { events: [{ kind: 'queue-deleted', queue: report.name }] }
+    if (report.kind === 'queue-deleted') return this.checkJobsIn(report.name, '')
     const run = this.#runs.withKey(report.key)
     if (run === undefined) return NO_CHANGE
     if (report.kind === 'status') return this.#follow(run, report, context)
@@ -103,6 +108,23 @@ export class RunDispatcher {
       )
     const delayMs = Math.min(REJECTED_RETRY_MS_MAX, Math.round((context.wallMs - run.firedMs) / 4))
     return postpone(unsent, context.wallMs + Math.max(BLOCKED_RETRY_MS, delayMs), report.error)
+  }
+
+  /** Makes the runs of a deleted queue due for a check, in steps. After a failover, the hourly check finds the rest. */
+  checkJobsIn(deletedQueue: string, first: string): SchedulerDecision {
+    const runIds: string[] = []
+    const events = () => (runIds.length === 0 ? [] : [{ kind: 'checks-due', runIds } as const])
+    let scheduleCount = 0
+    for (const id of this.#schedules.namesFrom(first)) {
+      if (scheduleCount++ + runIds.length >= SEARCH_STEP_COUNT) {
+        const command = { kind: 'check-jobs', deletedQueue, first: id } as const
+        const timer = { key: `check ${deletedQueue}`, delayMs: END_OF_ITERATION, queue: 'checks', command }
+        return { events: events(), timers: [timer] }
+      }
+      for (const run of this.#runs.runsOf(id))
+        if (run.work?.queue === deletedQueue && isSent(run)) runIds.push(run.id)
+    }
+    return { events: events() }
   }
 
   /** Copies a job's state to its run. If an operator has retried the job, that reopens the run. */
@@ -130,7 +152,8 @@ export class RunDispatcher {
 
   /** Returns how much a report can add to the log: the run, its history and the next run's job. */
   reportBytesMax(report: RunReport): number {
-    const run = 'key' in report ? this.#runs.withKey(report.key) : undefined
+    if (report.kind === 'queue-deleted') return SEARCH_STEP_BYTES
+    const run = this.#runs.withKey(report.key)
     return run === undefined ? 0 : 5 * runBytes(run) + this.#schedules.bytesOf(scheduleIdOfRun(run.id))
   }
 

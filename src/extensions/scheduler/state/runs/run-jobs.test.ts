@@ -110,6 +110,17 @@ it('deleting a queue fails the runs of its jobs, even if it is created again at 
   expect(take()).toHaveLength(1)
 })
 
+it('deleting a queue fails many runs in steps', () => {
+  for (let index = 0; index < 120; index++) {
+    save({}, `s${index}`)
+    trigger(`s${index}`)
+  }
+  fixture.execute({ kind: 'delete-queue', queue })
+  fixture.pass(0)
+  expect(fixture.scheduler.events.filter(({ kind }) => kind === 'checks-due')).toHaveLength(2)
+  expect(fixture.history.filter(({ state }) => state === 'failed')).toHaveLength(120)
+})
+
 it.each(['cancel', 'delete'] as const)("an operator's %s of a job cancels its run", (action) => {
   save({ overlap: 'buffer_one' })
   for (let count = 0; count < 2; count++) trigger()

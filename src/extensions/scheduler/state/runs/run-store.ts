@@ -173,10 +173,11 @@ export class RunStore {
     this.#evictFinished(schedule)
   }
 
-  /** Makes the unfinished runs of a deleted queue due for a check. They may be too many to end in one commit. */
-  checkJobsIn(queue: string): void {
-    for (const run of [...this.#byKey.values()]) {
-      if (run.work.queue !== queue || !isSent(run)) continue
+  /** Makes the jobs of runs due for a check. */
+  checkJobsOf(runIds: readonly string[]): void {
+    for (const id of runIds) {
+      const run = this.get(id)
+      if (run === undefined || !isActiveRun(run)) continue
       const work = { ...run.work, retryMs: 0 }
       this.apply({ kind: 'run-updated', schedule: scheduleIdOfRun(run.id), run: { ...run, work } })
     }
