@@ -3371,7 +3371,7 @@ export type QueueWorker = {
   "longest_running_ms": number | null
   /** True if the worker is waiting for another job. */
   "polling": boolean
-  /** The first 5 of the queue's job names for which the worker is known to have no handler. */
+  /** The first 5 names for which the worker is known to have no handler, among those of the queue's jobs and other workers. */
   "missing_handlers": (string)[]
 }
 
@@ -3380,7 +3380,7 @@ export type QueueJobName = {
   /** The name. Empty for jobs without one. */
   "name": string
   "counts": JobCounts
-  /** Whether any worker has a handler for the name. It is `unknown` without workers, and can be while workers are busy. */
+  /** Whether any worker has a handler for the name. It is `unknown` without workers, and can be after a failover. */
   "handler": "present" | "missing" | "unknown"
 }
 
