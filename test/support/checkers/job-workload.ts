@@ -89,8 +89,8 @@ const QUEUES = {
   limited: { ...CHECKED_QUEUE, ...LIMITS.limited },
   /** An operator also pauses it. */
   throttled: { ...CHECKED_QUEUE, ...LIMITS.throttled },
-  /** Its workers never finish, and their leases outlast the run. Only the timeout ends a job. */
-  hanging: { ...CHECKED_QUEUE, retry: { attempts: 1 }, timeout_ms: 100 },
+  /** Its workers never finish, and their leases outlast the run. Only the timeout ends a job, without isolation. */
+  hanging: { ...CHECKED_QUEUE, retry: { attempts: 1, stalls: 0 }, timeout_ms: 100 },
   /** An operator promotes, cancels, retries and deletes its jobs. */
   operated: CHECKED_QUEUE,
 }
