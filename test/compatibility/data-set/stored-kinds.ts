@@ -64,7 +64,7 @@ const EVENT_KINDS = {
   locks: all<LockEvent['kind']>()(`granted removed last-token`),
   delayed: all<DelayedEvent['kind']>()(`pending copied completed deleted purged topic-deleted`),
   scheduler: all<SchedulerEvent['kind']>()(
-    `schedule-saved progress-updated schedule-deleted run-updated runs queue-deleted`,
+    `schedule-saved progress-updated schedule-deleted run-updated runs checks-due`,
   ),
   jobs: all<QueueEvent['kind']>()(`queue-saved queue-deleted jobs texts receipts rate-usage job-counters`),
   webhooks: all<WebhookEvent['kind']>()(

@@ -41,7 +41,7 @@ const CHECK_INTERVAL_MS = 3_600_000
 const REJECTED_RETRY_MS_MAX = 30_000
 /** A search for the runs of a deleted queue continues in a timer after this many schedules and matching runs. */
 const SEARCH_STEP_COUNT = 200
-/** What such a step counts as in `reportBytesMax`. It exceeds the step's event, to also bound the steps per commit. */
+/** The size of such a step for `reportBytesMax`. It is an overestimate, to also bound the steps per commit. */
 const SEARCH_STEP_BYTES = 400_000
 
 const RUN_STATE_OF = {
