@@ -108,7 +108,7 @@ const PER_USER: Record<string, () => Take> = {
   'waiting workers'() {
     const waiting = new WaitingWorkers(half)
     return (user, _resource, index) =>
-      waiting.add({ queue: 'q', user, request: `${user} ${index}` } as Waiter)
+      waiting.add({ queue: 'q', user, request: `${user} ${index}` } as Waiter) === null
   },
   'running jobs of a queue'() {
     const fixture = new SchedulerFixture(0, { jobs: createMemory(1_000 * BYTES) })
