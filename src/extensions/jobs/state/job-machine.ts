@@ -35,6 +35,7 @@ import { enqueueJobs } from './job-enqueue.ts'
 import { JobLeases } from './job-leases.ts'
 import { JobQueues } from './job-queues.ts'
 import { queueNotFound } from './job-rejections.ts'
+import { HandlerLists } from './leases/handler-lists.ts'
 import { LeaseIndex } from './leases/lease-index.ts'
 import { WaitingWorkers } from './leases/waiting-workers.ts'
 import { WorkDispatcher } from './leases/work-dispatcher.ts'
@@ -80,6 +81,7 @@ export class JobMachine implements ServiceMachine<Command, QueueEvent, JobReply,
       queues: this.#store,
       maintenance: this.#maintenance,
       waiting,
+      handlerLists: new HandlerLists(memory.state),
       index,
     })
   }
