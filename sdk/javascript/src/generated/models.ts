@@ -211,8 +211,8 @@ export type Webhook = {
   "projection"?: {
     [name: string]: string
   }
-  /** The webhook's request format and signature scheme. Default: `standard` (Standard Webhooks). */
-  "mode"?: "standard" | "github" | "stripe" | "cloudevents_binary" | "cloudevents_structured" | "raw"
+  /** The webhook's request format and signature scheme. `svix` also sends the ID, timestamp and signature with the header prefix `svix-`. Default: `standard` (Standard Webhooks). */
+  "mode"?: "standard" | "svix" | "github" | "stripe" | "cloudevents_binary" | "cloudevents_structured" | "raw"
   /** The webhook request body. `json` sends a JSON value unchanged and wraps tombstones and other values in a JSON envelope, because signature libraries parse the body. `as_is` never wraps the value, and `envelope` always does. Default: `json`, or `as_is` in mode `raw`. */
   "body"?: "json" | "as_is" | "envelope"
   /** Extra HTTP headers to send with every webhook request. Values are returned as `[redacted]`, except those of `Accept`, `Content-Type`, `Origin` and `User-Agent`. In an update, that placeholder keeps the stored value if the origin of the URL and `tls.ca` are unchanged. */
@@ -872,8 +872,8 @@ export type NewWebhook = {
   "projection"?: {
     [name: string]: string
   }
-  /** The webhook's request format and signature scheme. Default: `standard` (Standard Webhooks). */
-  "mode"?: "standard" | "github" | "stripe" | "cloudevents_binary" | "cloudevents_structured" | "raw"
+  /** The webhook's request format and signature scheme. `svix` also sends the ID, timestamp and signature with the header prefix `svix-`. Default: `standard` (Standard Webhooks). */
+  "mode"?: "standard" | "svix" | "github" | "stripe" | "cloudevents_binary" | "cloudevents_structured" | "raw"
   /** The webhook request body. `json` sends a JSON value unchanged and wraps tombstones and other values in a JSON envelope, because signature libraries parse the body. `as_is` never wraps the value, and `envelope` always does. Default: `json`, or `as_is` in mode `raw`. */
   "body"?: "json" | "as_is" | "envelope"
   /** Extra HTTP headers to send with every webhook request. Values are returned as `[redacted]`, except those of `Accept`, `Content-Type`, `Origin` and `User-Agent`. In an update, that placeholder keeps the stored value if the origin of the URL and `tls.ca` are unchanged. */
@@ -1512,6 +1512,8 @@ export type LeasedJob = {
 
 /** The delivery settings of the webhooks that the tenant creates with this portal link. */
 export type PortalEndpointSettings = {
+  /** The webhook's request format and signature scheme. `svix` also sends the ID, timestamp and signature with the header prefix `svix-`. Default: `standard` (Standard Webhooks). */
+  "mode"?: "standard" | "svix"
   /** The webhook request body. `json` sends a JSON value unchanged and wraps tombstones and other values in a JSON envelope, because signature libraries parse the body. `as_is` never wraps the value, and `envelope` always does. Default: `json`, or `as_is` in mode `raw`. */
   "body"?: "json" | "as_is" | "envelope"
   /** The webhook's delivery order. With `key` or `partition`, a record is sent only after the previous record of the same key or partition was delivered or dead-lettered. Default: `none`. */
@@ -1910,7 +1912,7 @@ export interface Operations {
     query: {
       /** Return only webhook delivery attempts in this state, or only other webhook events of this type, such as `disabled`. */
       "state"?: "delivered" | "failed" | "throttled" | "gone" | "dead" | "missed" | "breaker" | "disabled"
-      /** Return only webhook delivery attempts for this message ID. */
+      /** Return only webhook delivery attempts for this message ID, which is the `id` of an event. The search is complete only when `next` is null. */
       "message"?: string
       /** Return only webhook delivery attempts at or after this RFC 3339 timestamp. */
       "since"?: string
@@ -1948,7 +1950,7 @@ export interface Operations {
     query: {
       /** Return only webhook delivery attempts in this state, or only other webhook events of this type, such as `disabled`. */
       "state"?: "delivered" | "failed" | "throttled" | "gone" | "dead" | "missed" | "breaker" | "disabled"
-      /** Return only webhook delivery attempts for this message ID. */
+      /** Return only webhook delivery attempts for this message ID, which is the `id` of an event. The search is complete only when `next` is null. */
       "message"?: string
       /** Return only webhook delivery attempts at or after this RFC 3339 timestamp. */
       "since"?: string
