@@ -1,4 +1,5 @@
 import { spawnSync } from 'node:child_process'
+import { existsSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { packageRoot } from '../runtime/package-root.ts'
 
@@ -25,6 +26,14 @@ export function findCurl(): ExternalClient {
 
 export function findRedisCli(): ExternalClient {
   return describeClient('redis-cli', runs('redis-cli', ['--version']) ? 'redis-cli' : null, 'redis-tools')
+}
+
+/** Finds the newest server of Debian's packages, which is not on the PATH. */
+export function findPostgres(): ExternalClient {
+  const root = '/usr/lib/postgresql'
+  const versions = existsSync(root) ? readdirSync(root).sort((a, b) => Number(b) - Number(a)) : []
+  const server = versions.map((version) => join(root, version, 'bin/postgres')).find(existsSync)
+  return describeClient('PostgreSQL', server ?? null, 'postgresql')
 }
 
 /** Detects the JDK and Maven. */
