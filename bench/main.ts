@@ -39,6 +39,7 @@ import { latencySuite } from './suites/latency.ts'
 import { linksSuite } from './suites/links.ts'
 import { locksSuite } from './suites/locks.ts'
 import { middlewareSuite } from './suites/middleware.ts'
+import { outboxSuite } from './suites/outbox.ts'
 import { produceSuite } from './suites/produce.ts'
 import { quotasSuite } from './suites/quotas.ts'
 import { rateLimitsSuite } from './suites/rate-limits.ts'
@@ -98,6 +99,7 @@ const SUITES: readonly Suite[] = [
   webhookTenantsSuite,
   schedulesSuite,
   jobsSuite,
+  outboxSuite,
   serviceScalingSuite,
   jobBacklogSuite,
   clusterSuite,

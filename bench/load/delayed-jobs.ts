@@ -19,7 +19,7 @@ interface Bullmq {
 }
 
 /** The parts of pg-boss that are used here. */
-type PgBoss = new (
+export type PgBoss = new (
   options: object,
 ) => {
   start(): Promise<unknown>

@@ -3,8 +3,8 @@ import { findPostgresBinDirectory } from './postgres.ts'
 import { hasRedis } from './rate-limiter-flexible.ts'
 
 const BULLMQ = { bullmq: '6.9.0', ioredis: '6.2.0' }
-/** The pg-boss job queue package to benchmark, at the latest version that supports Node 20. */
-const PG_BOSS = { 'pg-boss': '10.4.2' }
+/** The job queues for PostgreSQL, at the latest versions that support Node 20. */
+export const POSTGRES_QUEUES = { 'pg-boss': '10.4.2', 'graphile-worker': '0.17.3' }
 
 /** Installs BullMQ if needed, or returns why it is unavailable. */
 export async function prepareBullmq(): Promise<InstallResult> {
@@ -18,6 +18,6 @@ export async function preparePgBoss(): Promise<
 > {
   const programs = await findPostgresBinDirectory()
   if (programs === null) return { missing: 'pg-boss: postgresql is not installed' }
-  const fetched = await installPackages('pg-boss', PG_BOSS)
+  const fetched = await installPackages('pg-boss', { 'pg-boss': POSTGRES_QUEUES['pg-boss'] })
   return 'missing' in fetched ? fetched : { ...fetched, programs }
 }
