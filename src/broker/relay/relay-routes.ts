@@ -154,17 +154,22 @@ async function openBatch(
         `the outbox belongs to cluster ${expectedId}, but this is cluster ${clusterId}`,
       ),
     )
+  let isCurrent: Promise<boolean> | undefined
   const targets: RowTargets = {
     kinds: await loadEndpoints(services, 'rowKinds'),
     records: services.find(isRelayService)!.port as RowTargets['records'],
     async openTopic(name, caller: HttpRequest) {
+      // A record for a deleted topic is discarded, even if the name has a new topic (ADR 36).
+      isCurrent ??= metadata.barrier.pass()
+      if (!(await isCurrent))
+        failWith(relayProblem('not-ready', `cannot look up topic ${name}: the controller is unavailable`))
       if (!metadata.image.topics.has(name)) {
         const response = await records.run((handlers) => handlers.ensureTopic(name, caller))
         if (response.status !== 200) throw new ProblemError(response)
       }
       const topic = metadata.image.topics.get(name)
       const config = topic && metadata.topicConfig(topic)
-      if (config?.mirror === null) return config
+      if (config?.mirror === null) return { topicId: topic!.id, config }
       return failWith(
         relayProblem('not-ready', `topic ${name} ${topic ? 'is a read-only mirror' : 'does not exist'}`),
       )

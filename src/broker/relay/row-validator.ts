@@ -1,6 +1,7 @@
 import { createHash } from 'node:crypto'
 import { getOrCreate } from '../../base/collections.ts'
-import { parseJsonEnvelope, type RawJson } from '../../base/json-syntax.ts'
+import { hasLongKey, JSON_KEY_BYTES_MAX, parseJsonEnvelope, type RawJson } from '../../base/json-syntax.ts'
+import type { Uuid } from '../../base/uuid.ts'
 import { failWith, ProblemError, permissionDeniedResponse } from '../../endpoint/http-problem.ts'
 import type { HttpRequest } from '../../endpoint/http-route.ts'
 import {
@@ -45,6 +46,11 @@ export interface RoutedRow {
   readonly partition: number
 }
 
+interface OpenTopic {
+  readonly topicId: Uuid
+  readonly config: TopicConfig
+}
+
 /** The services that apply rows. */
 export interface RowTargets {
   /** The kinds of rows other than records and webhook events. */
@@ -52,10 +58,10 @@ export interface RowTargets {
   /** The port of the relay service. */
   readonly records: ServicePort<never, readonly string[], null>
   /**
-   * Returns a topic's config. Creates a missing topic if an HTTP write by the same user would.
+   * Returns a topic's current ID and config. Creates a missing topic if an HTTP write by the same user would.
    * @throws ProblemError if the topic is missing or read-only
    */
-  openTopic(name: string, request: HttpRequest): Promise<TopicConfig>
+  openTopic(name: string, request: HttpRequest): Promise<OpenTopic>
 }
 
 const HEADERS_MAX = 100
@@ -101,7 +107,7 @@ export class RowValidator {
   readonly #request: HttpRequest
   readonly #outbox: string
   readonly #permissions = new Map<string, boolean>()
-  readonly #topics = new Map<string, Promise<{ owner: Owner | undefined; config: TopicConfig }>>()
+  readonly #topics = new Map<string, Promise<OpenTopic & { owner: Owner | undefined }>>()
   readonly #hashes = new Map<string, string>()
 
   constructor(targets: RowTargets, request: HttpRequest, outbox: string) {
@@ -158,14 +164,26 @@ export class RowValidator {
   /** A topic accepts every record of a service, so this applies the topic's rules in advance. */
   async #routeRecord(topic: string, record: OutgoingRecord, orderingKey: string | null) {
     const { records: port } = this.#targets
-    const { owner, config } = await getOrCreate(this.#topics, topic, () => this.#openTopic(topic))
+    const { owner, topicId, config } = await getOrCreate(this.#topics, topic, () => this.#openTopic(topic))
     const headers = [...(record.headers ?? []), textHeader(ORDERING_HEADER, orderingKey ?? '')]
-    const change: RelayedRecord = { topic, owner, key: record.key ?? null, value: record.value, headers }
+    const change: RelayedRecord = {
+      topic,
+      topicId,
+      owner,
+      key: record.key ?? null,
+      value: record.value,
+      headers,
+    }
     const bytes = quotaBytesOf([change])
     if (bytes > config.messageBytesMax)
       invalid(`the record has ${bytes} bytes, which exceeds max.message.bytes (${config.messageBytesMax})`)
     if (change.key === null && config.requiresKeys)
       invalid(`topic ${topic} is compacted: give the record a key`)
+    if (
+      config.checksFencingTokens &&
+      headers.some(({ key }) => key === 'fence.lock' || key === 'fence.token')
+    )
+      invalid(`topic ${topic} cannot check the fencing token of an outbox row: produce the record directly`)
     const error = port.validateRecord(topic, change)
     if (error !== null) invalid(error)
     this.#request.traffic!.chargeBytes('produce', bytes)
@@ -179,13 +197,14 @@ export class RowValidator {
       { operation: 'write', type: 'topic', name },
     ])
     checkQuota(this.#request.traffic!, 'produce')
-    return { owner, config: await this.#targets.openTopic(name, this.#request) }
+    return { owner, ...(await this.#targets.openTopic(name, this.#request)) }
   }
 }
 
 function parseRecord(body: Buffer): OutgoingRecord {
   // This bounds the nesting and the keys of all but the record's JSON content.
   validate(RECORD_SCHEMA, parseJsonEnvelope(body, ['json']), 'the body')
+  if (hasLongKey(body)) throw new SyntaxError(`a key is longer than ${JSON_KEY_BYTES_MAX} bytes`)
   return recordFromJson(JSON.parse(body.toString()), (reason) => invalid(`the record ${reason}`))
 }
 

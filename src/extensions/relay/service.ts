@@ -37,17 +37,19 @@ export const relayService = defineService<never, never, readonly string[], null>
 })
 
 function writeRecord(
-  { topic, owner, key, value, headers }: RelayedRecord,
-  _user: string,
+  { topic, topicId, owner, key, value, headers }: RelayedRecord,
   context: ServiceContext,
 ): ServiceDecision<never, never, never> | RowError {
   const order = headers.at(-1)!.value!
   // Records keep their order only within a partition.
   const target = context.routeOf(topic, { key: key ?? (order.length > 0 ? order : null), value }, owner)
   const user = owner?.name
-  if (typeof target === 'object' && !context.isBlocked(target, user))
-    return { events: [], effects: [{ target, user, records: [{ key, value, headers }] }] }
-  const reason =
-    typeof target === 'object' ? 'earlier records are still waiting for it' : ROUTE_ERRORS[target]
-  return { error: `cannot write to topic ${topic}: ${reason}`, isTemporary: true }
+  const retry = (reason: string) => ({
+    error: `cannot write to topic ${topic}: ${reason}`,
+    isTemporary: true,
+  })
+  if (typeof target !== 'object') return retry(ROUTE_ERRORS[target])
+  if (target.topicId !== topicId) return retry('it was just deleted and created again')
+  if (context.isBlocked(target, user)) return retry('earlier records are still waiting for it')
+  return { events: [], effects: [{ target, user, records: [{ key, value, headers }] }] }
 }

@@ -1,3 +1,4 @@
+import type { Uuid } from '../../base/uuid.ts'
 import type { RecordHeader } from '../../protocol/records.ts'
 import type { Owner } from '../security/owner.ts'
 
@@ -16,6 +17,8 @@ export const ORDERING_HEADER = 'outbox-order'
 /** The change that the relay service applies for a record or a webhook event. */
 export interface RelayedRecord {
   readonly topic: string
+  /** From current metadata. A leader with stale metadata would send the record to a deleted topic. */
+  readonly topicId: Uuid
   readonly owner: Owner | undefined
   readonly key: Buffer | null
   readonly value: Buffer | null

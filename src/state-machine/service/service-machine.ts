@@ -287,13 +287,9 @@ export interface ServiceMachine<Command, Event, Reply, Query = never> {
 export interface RowCapability<Command, Event, Reply> {
   /**
    * Decides the complete change of one row, which is committed with the row's receipt. The decision must have no
-   * replies and no `next`. `change` comes from `RowKind.prepare`, and `user` is the relay's user.
+   * replies and no `next`. `change` comes from `RowKind.prepare`, and `context.principal` is the relay's user.
    */
-  applyRow(
-    change: never,
-    user: string,
-    context: ServiceContext,
-  ): ServiceDecision<Command, Event, Reply> | RowError
+  applyRow(change: never, context: ServiceContext): ServiceDecision<Command, Event, Reply> | RowError
 }
 
 /**

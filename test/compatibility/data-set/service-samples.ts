@@ -271,6 +271,23 @@ const keyspace: Sample = async (site) => {
   return [['redis', ...reads, 'ZRANGE scores 0 -1 WITHSCORES', 'PFCOUNT visitors', 'SELECT 1', 'GET other']]
 }
 
+/** Leaves a batch open, as a relay does that stops before it has deleted the applied rows. */
+const outboxRows: Sample = async (site) => {
+  await createTopic(site, 'relayed')
+  const batches = 'POST outboxes/outbox-shop/batches'
+  const rows = [
+    { id: '1.7', kind: 'record', target: 'relayed', body: '{"key":"k","value":"v"}', ordering_key: 'acme' },
+  ]
+  await site.http(`${batches}/0/close`, {})
+  await site.http(`${batches}/1`, { rows })
+  await site.space.pass(1_000)
+  return [
+    ['http', `${batches}/1`, { rows }, {}, 409],
+    ['http', `${batches}/0/close`, {}, {}, 409],
+    ['records', 'relayed'],
+  ]
+}
+
 /** Mirrors two topics and the counters of another cluster, and promotes one topic. */
 const links: Sample = async (site) => {
   const { space } = site
@@ -331,5 +348,5 @@ const pendingWork: Sample = async () => [
 /** The samples of the built-in services and of links, in the order in which they run. */
 export const SERVICE_SAMPLES = {
   ...{ limits, counters, locks, delayedRecords, jobs, schedules, webhooks, keyspace },
-  ...{ links, pendingWork },
+  ...{ outboxRows, links, pendingWork },
 }

@@ -83,6 +83,7 @@ function storedKinds(): Record<string, readonly (string | number)[]> {
     transaction: TRANSACTION_STATES,
     configs: CONFIG_RESOURCES,
     keyspace: ['changes', 'receipt'],
+    relay: [],
   }
 }
 

@@ -160,6 +160,12 @@ describe('one broker with all services', () => {
       redis: byRedis('COUNTER.INCR $'),
     },
     'rate-limiter': { define: byHttp('PUT /v1/limits/$', { limit: 1, window: '1s' }) },
+    relay: {
+      apply: byHttp('POST /v1/outboxes/outbox-$/batches/1', {
+        rows: [{ id: '1', kind: 'record', target: 'orders', body: '{"value":"v"}' }],
+      }),
+      close: byHttp('POST /v1/outboxes/outbox-$/batches/1/close'),
+    },
     keyspace: { set: byRedis('SET $ 1') },
     delayed: { produce: byKafka(async () => (await produce(wire, 'later', delayedBatch())).errorCode) },
   }

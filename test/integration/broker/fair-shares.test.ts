@@ -24,6 +24,7 @@ import type { EventCodec } from '../../../src/state-machine/state-machine.ts'
 import { fakeServiceContext } from '../../support/fakes/service-context.ts'
 import { limitedMemory } from '../../support/fakes/service-memory-budget.ts'
 import { commitOf, GroupMachineFixture, offsetOf } from '../../support/fixtures/group-machine-fixture.ts'
+import { ReceiptsFixture } from '../../support/fixtures/receipts-fixture.ts'
 import { SchedulerFixture } from '../../support/fixtures/scheduler-fixture.ts'
 import { STORES } from '../../support/fixtures/service-item-stores.ts'
 
@@ -104,6 +105,11 @@ const PER_USER: Record<string, () => Take> = {
   subscriptions() {
     const hubs = new HubPool(new ServicePort())
     return (user, _resource, index) => hubs.hubOf(user).add(user, [`p${user}:${index}*`]) === null
+  },
+  'receipts of outbox rows'() {
+    const fixture = new ReceiptsFixture(limitedMemory(BYTES / 4, 50))
+    const ids = Array.from({ length: 500 }, (_, index) => `${index}`.padEnd(32, '.'))
+    return (user, _resource, index) => 'applied' in Object(fixture.send(`${user}${index}`, 1, ids, user))
   },
   'waiting workers'() {
     const waiting = new WaitingWorkers(half)

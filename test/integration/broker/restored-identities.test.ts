@@ -144,6 +144,7 @@ const IDENTITIES: Readonly<Record<string, Readonly<Record<string, Issue>>>> = {
   // These services issue nothing but offsets.
   delayed: {},
   keyspace: {},
+  relay: {},
 }
 const ISSUES = Object.values(IDENTITIES).flatMap((issues) => Object.entries(issues))
 const issued = new Map<string, (string | number)[]>(ISSUES.map(([name]) => [name, []]))

@@ -89,6 +89,8 @@ const PERIODS: Readonly<Record<string, Readonly<Record<string, Period>>>> = {
       return async () => (await acquire()) !== null
     },
   },
+  // Receipts do not expire.
+  relay: {},
   keyspace: {
     async ttl(cluster, name) {
       await cluster.redis(`SET ${name} 1 PX ${PERIOD_MS}`)

@@ -200,13 +200,9 @@ export class CounterMachine
     return { events: [...batch.events(context.wallMs), ...this.#reservations.release()] }
   }
 
-  applyRow(
-    [namespace, name, by]: [string, string, Int64],
-    user: string,
-    context: ServiceContext,
-  ): Decision | RowError {
+  applyRow([namespace, name, by]: [string, string, Int64], context: ServiceContext): Decision | RowError {
     const batch = this.#createBatch(context, true)
-    this.#reservations.user = user
+    this.#reservations.user = context.principal ?? NO_USER
     const result = batch.stage(namespace, { kind: 'add', name, by }, context.wallMs)
     const events = [...batch.events(context.wallMs), ...this.#reservations.release()]
     if ('detail' in result) return { error: result.detail, isTemporary: true }

@@ -128,7 +128,6 @@ export class JobMachine implements ServiceMachine<Command, QueueEvent, JobReply,
 
   applyRow(
     { queue: name, job }: { queue: string; job: NewJob },
-    _user: string,
     context: ServiceContext,
   ): JobDecision | RowError {
     const queue = this.#store.get(name)

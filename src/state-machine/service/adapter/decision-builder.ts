@@ -77,14 +77,16 @@ export class DecisionBuilder<Command, Event, Reply> {
   /**
    * Processes inputs one at a time, in atomic groups that each fit in a batch.
    * @param trailer Returns the decision that ends the group of inputs in [from, end).
+   * @param principal The user whose request has the inputs. Null for background work.
    */
   decideEach<Input>(
     inputs: readonly Input[],
     context: DecisionContext,
     decide: (input: Input, context: ServiceContext) => ServiceDecision<Command, Event, Reply> | undefined,
     trailer: (from: number, end: number) => AdapterDecision<Command, Event, Reply>,
+    principal: string | null = null,
   ): AdapterDecision<Command, Event, Reply> {
-    const serviceContext = this.#options.contextFactory.create(context)
+    const serviceContext = this.#options.contextFactory.create(context, principal)
     const decideGroup = (from: number): AdapterDecision<Command, Event, Reply> => {
       const effects: Effect[] = []
       let effectBytes = 0

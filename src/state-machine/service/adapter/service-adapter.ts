@@ -149,8 +149,9 @@ export class ServiceAdapter<Command, Event, Reply, Query = never>
       if (digest !== undefined && this.machine.input!.isFull(digest, this.contextFactory.userOf(source)))
         return true
     }
+    const hasRows = kind === 'relay' && command.rows.length > 0
     const canAddEffects =
-      kind === 'command' || kind === 'relay' || kind === 'consume' || kind === 'due' || kind === 'timer'
+      hasRows || kind === 'command' || kind === 'consume' || kind === 'due' || kind === 'timer'
     return canAddEffects && this.outbox.byteLength > this.#sizes.outboxBytesMax
   }
 

@@ -46,7 +46,7 @@ export class RowReceipts {
     const heldKeys = new Set<string | null>()
     const applyRow = ({ id, orderingKey, change }: RelayedRow, serviceContext: ServiceContext) => {
       if (heldKeys.has(orderingKey)) return undefined
-      const outcome = service.applyRow(change as never, principal, serviceContext)
+      const outcome = service.applyRow(change as never, serviceContext)
       if ('error' in outcome) {
         failed.push({ id, ...outcome })
         if (orderingKey !== null) heldKeys.add(orderingKey)
@@ -55,10 +55,11 @@ export class RowReceipts {
       applied.push(id)
       return outcome
     }
-    return decisions.decideEach(rows, context, applyRow, (_from, end) => ({
+    const trailer = (_from: number, end: number) => ({
       ...internalDecision([this.#eventFor(command, applied)]),
       replies: end === rows.length ? [{ requestId, reply: { applied, failed } }] : [],
-    }))
+    })
+    return decisions.decideEach(rows, context, applyRow, trailer, principal)
   }
 
   #rejection(command: RelayCommand): BatchRejection | null {
@@ -67,6 +68,9 @@ export class RowReceipts {
     if (latest !== undefined && latest.batch > batch) return { batchError: 'superseded' }
     // A close leads to the release of receipts, so it must succeed without memory.
     if (latest !== undefined && rows.length === 0) return null
+    // The entry that closed this batch may have been evicted. The relay's next close creates it again.
+    if (latest === undefined && rows.length > 0 && this.#entriesOf(principal).length >= OUTBOXES_PER_USER)
+      return { batchError: 'closed' }
     const receipts = new Set(this.#receiptsOf(command))
     const isRepeated = receipts.size + rows.length > BATCH_ROWS_MAX || rows.some(({ id }) => receipts.has(id))
     if (isRepeated || (latest?.batch === batch && latest.isClosed)) return { batchError: 'closed' }
@@ -82,13 +86,15 @@ export class RowReceipts {
     return latest?.batch === batch ? splitIds(latest.rowIds) : []
   }
 
+  #entriesOf(user: string): [string, ReceiptsEvent][] {
+    return [...this.#latest.entries()].filter(([, entry]) => entry.user === user)
+  }
+
   #eventFor(
     { outbox, batch, rows, principal: user }: RelayCommand,
     applied: readonly string[],
   ): ReceiptsEvent {
-    const own = this.#latest.has(outbox)
-      ? []
-      : [...this.#latest.entries()].filter(([, entry]) => entry.user === user)
+    const own = this.#latest.has(outbox) ? [] : this.#entriesOf(user)
     const idle = own.length < OUTBOXES_PER_USER ? undefined : own.find(([, { rowIds }]) => rowIds === '')
     const isClosed = rows.length === 0
     return {

@@ -438,6 +438,16 @@ export const EXPECTATIONS: readonly Expectation[] = [
     ['COUNTER.PFCOUNT second:c $:c', 'read counter second, read counter $'],
     ['COUNTER.PFMERGE second:c $:c', 'write counter second, read counter $'],
   ),
+  // A denied row does not fail its request. `test/integration/relay/` checks the permissions for each kind of row.
+  ...on(
+    'outbox',
+    [
+      'POST /v1/outboxes/outbox-$/batches/%batch',
+      'write transactional-id outbox-$',
+      { body: { rows: [{ id: '1', kind: 'counter', target: 'relayed', body: '{"name":"c"}' }] } },
+    ],
+    ['POST /v1/outboxes/outbox-$/batches/%batch/close', 'write transactional-id outbox-$', { body: {} }],
+  ),
   ...on(
     'lock',
     ['GET /v1/locks', '', listOf('lock')],

@@ -9,6 +9,7 @@ export const PRIVATE = 'ZqXj-private'
 export const CREDENTIAL = 'ZqXj-credential'
 export const YEARLY = '0 0 1 1 *'
 const HOUR_MS = 3_600_000
+let batchCount = 0
 
 /** Replacements for the placeholders of a request, such as `%token`. */
 export type Values = Readonly<Record<string, string | number>>
@@ -108,6 +109,7 @@ export const FIXTURES = {
       return {}
     },
   },
+  outbox: { views: [], restore: async () => ({ batch: ++batchCount }) },
   schedule: {
     views: ['/v1/schedules/$', '/v1/runs?schedule=$'],
     async restore(fixture, name) {
