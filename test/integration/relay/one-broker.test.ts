@@ -57,7 +57,14 @@ function delayRecords(): () => void {
 }
 
 it('applies each kind of row once, and wakes a waiting worker', async () => {
-  const take = fixture.clients.http(ADMIN_IDENTITY, 'POST /v1/queues/mail/take', '{"wait_ms":10000}')
+  const take = fetch(`${fixture.broker.httpUrl}/v1/queues/mail/take`, {
+    method: 'POST',
+    headers: {
+      authorization: `Basic ${btoa(`${ADMIN_IDENTITY.user}:${ADMIN_IDENTITY.secret}`)}`,
+      'content-type': 'application/json',
+    },
+    body: '{"wait_ms":10000}',
+  })
   await fixture.pass(200)
   const rows = [
     row('job', 'mail', '{"payload":9007199254740993}'),
@@ -66,7 +73,7 @@ it('applies each kind of row once, and wakes a waiting worker', async () => {
     row('webhook', 'events', { tenant: 'acme', type: 'paid', payload: 7, id: 'e1' }),
   ]
   expect(await send(rows)).toEqual(Array(4).fill('applied'))
-  expect((await take).text).toContain('9007199254740993')
+  expect(await (await take).text()).toContain('9007199254740993')
   const repeat = (at: number, one: Row) => fixture.adminText(`${BATCHES}/${at}`, { rows: [one] })
   for (const one of rows) expect(await repeat(batch, one)).toMatch(/^409.*outbox-batch-closed/)
   await fixture.admin(`${BATCHES}/${++batch}/close`, {})
