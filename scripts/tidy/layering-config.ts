@@ -264,6 +264,7 @@ export const LAYERS: readonly Layer[] = [
   { folder: 'src/broker/encryption/', mayImport: ['src/'], mayNotImport: ['src/broker/startup/'] },
   { folder: 'src/broker/erasure/', mayImport: ['src/'], mayNotImport: ['src/broker/startup/'] },
   { folder: 'src/broker/mirror/', mayImport: ['src/'], mayNotImport: ['src/broker/startup/'] },
+  { folder: 'src/broker/relay/', mayImport: ['src/'], mayNotImport: ['src/broker/startup/'] },
   { folder: 'src/broker/share/', mayImport: ['src/'], mayNotImport: ['src/broker/startup/'] },
   { folder: 'src/broker/startup/', mayImport: ['src/'] },
   {

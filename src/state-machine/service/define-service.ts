@@ -502,25 +502,17 @@ function createService<Command, Event, Reply, Query>(
   }
   const load = async (): Promise<LoadedService> => {
     if (isLazy) loaded = await codeOrLoader()
-    const {
-      routes = [],
-      methods = [],
-      commands = [],
-      infoSources = [],
-      portals = [],
-      rowKinds = [],
-      links = null,
-    } = code().endpoints?.(port) ?? {}
+    const { routes = [], ...endpoints } = code().endpoints?.(port) ?? {}
     const forwardedCount = () => port.forwardedCount
     const allRoutes = [...routes, ...(code().routes?.(port) ?? [])]
     return {
       routes: allRoutes.map((route) => ({ isIdempotent: true, forwardedCount, ...route })),
-      methods,
-      commands,
-      infoSources,
-      portals,
-      rowKinds,
-      links,
+      methods: endpoints.methods ?? [],
+      commands: endpoints.commands ?? [],
+      infoSources: endpoints.infoSources ?? [],
+      portals: endpoints.portals ?? [],
+      rowKinds: endpoints.rowKinds ?? [],
+      links: endpoints.links ?? null,
     }
   }
   const createDigest: DigestFactory = (...args) => code().sources!.createDigest(...args)

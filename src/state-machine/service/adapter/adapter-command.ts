@@ -111,6 +111,7 @@ export interface LimitsReply {
   readonly version: string
 }
 
+/** The replies that the adapter returns itself, instead of the service. */
 export type AdapterReply =
   | PositionReply
   | LimitsReply
