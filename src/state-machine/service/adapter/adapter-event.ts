@@ -78,7 +78,7 @@ export interface FencingTokenEvent extends Fence {
 }
 
 /** Adds receipts to the latest batch of an application's outbox table, or starts a later batch. See `RowReceipts`. */
-export interface ReceiptsEvent extends RelayBatch {
+export interface RowReceiptsEvent extends RelayBatch {
   readonly kind: 'receipts'
   /** The user that is charged for the memory. */
   readonly user: string
@@ -100,7 +100,7 @@ export type InternalEvent =
   | RetiredSlotsEvent
   | ValueBlock
   | FencingTokenEvent
-  | ReceiptsEvent
+  | RowReceiptsEvent
   /**
    * An event recording that the target partition has committed all outbox records up to and including
    * `sequence`.
