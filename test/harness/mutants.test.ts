@@ -8,6 +8,7 @@ import { FAILOVER_MUTANTS } from '../process/chaos/keyspace/mutants.ts'
 import { CHAOS_MUTANTS } from '../process/chaos/mutants.ts'
 import { LEAKING, SMALL_CACHE } from '../process/crash/leader-changes/leader-change-runner.ts'
 import { LINK_SWITCH_MUTANTS } from '../process/crash/links/mutants.ts'
+import { OUTBOX_MUTANTS } from '../process/crash/outbox/mutants.ts'
 import { NEXT_RELEASE, UNGATED_MUTANTS } from '../process/crash/rolling/simulated-next-release.ts'
 import { STANDBY_MUTANTS } from '../process/crash/standby/mutants.ts'
 import { SIM_MUTANTS } from '../simulation/cluster/mutants.ts'
@@ -29,6 +30,7 @@ const MUTANTS_BY_LIST: Readonly<Record<string, readonly Mutant[]>> = {
   effects: EFFECT_MUTANTS,
   hosts: HOST_MUTANTS,
   lifecycle: LIFECYCLE_MUTANTS,
+  outbox: OUTBOX_MUTANTS,
   owners: OWNER_MUTANTS,
   raft: [...CORE_MUTANTS, ...ELECTION_MUTANTS, ...HEARTBEAT_MUTANTS, ...DISK_MUTANTS],
   redis: [...REDIS_MUTANTS, ...FAILOVER_MUTANTS],

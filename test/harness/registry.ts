@@ -104,6 +104,8 @@ export const HARNESSES: Readonly<Record<string, Entry>> = {
       '--workload jobs',
       '--workload jobs --brokers 3',
       '--workload jobs --runs 12 --mutants',
+      '--workload outbox --runs 50',
+      '--workload outbox --runs 6 --mutants',
       '--workload scheduling --runs 20',
       '--workload webhooks --runs 20',
       '--workload backup-restore --runs 20',

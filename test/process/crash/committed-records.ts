@@ -21,15 +21,16 @@ const followed = new Map<string, Map<number, ReadPartition>>()
 
 /**
  * Reads the committed records of a topic up to its current end, by partition. For a followed topic, that includes
- * the records that retention has deleted.
+ * the records that retention has deleted. Other deleted records are an error, unless `offsetReset` is `earliest`.
  */
 export async function readCommittedRecords<Item>(
   cluster: Cluster,
   topic: string,
   parse: (record: ConsumedRecord) => Item,
+  offsetReset: 'fail' | 'earliest' = 'fail',
 ): Promise<Map<number, Item[]>> {
   const partitions = followed.get(topic) ?? new Map<number, ReadPartition>()
-  await readToEnd(cluster, topic, partitions)
+  await readToEnd(cluster, topic, partitions, offsetReset)
   return new Map([...partitions].map(([partition, { records }]) => [partition, records.map(parse)]))
 }
 
@@ -51,11 +52,12 @@ async function readToEnd(
   cluster: Cluster,
   topic: string,
   partitions: Map<number, ReadPartition>,
+  offsetReset: 'fail' | 'earliest' = 'fail',
 ): Promise<void> {
   const ends = await topicEnds(cluster, topic, 1)
   for (const partition of ends.keys())
     if (!partitions.has(partition)) partitions.set(partition, { records: [], endOffset: 0 })
-  const consumer = new Consumer(cluster, { offsetReset: 'fail' })
+  const consumer = new Consumer(cluster, { offsetReset })
   consumer.assign(
     [...partitions].map(([partition, { endOffset }]) => ({ topic, partition, offset: endOffset })),
   )

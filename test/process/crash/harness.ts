@@ -19,7 +19,7 @@ import { GROUP_MUTANTS, type GroupMutant } from '../../simulation/cluster/group-
 import { JOB_MUTANTS, type JobMutant } from '../../simulation/cluster/job-mutants.ts'
 import { encryptionSettings } from '../../support/brokers/encryption-settings.ts'
 import { fetchConfluentPython } from '../../support/clients/client-generator.ts'
-import { findJava } from '../../support/clients/external-clients.ts'
+import { findJava, findPostgres } from '../../support/clients/external-clients.ts'
 import { freePorts } from '../../support/runtime/free-ports.ts'
 import { SERVICE_NAMES } from '../chaos/service-workloads.ts'
 import { runRestoreDrill } from './backup-restore/restore-runner.ts'
@@ -35,6 +35,8 @@ import { LEAKING, runLeaderChanges } from './leader-changes/leader-change-runner
 import { runLimitRounds } from './limits/crash-runner.ts'
 import { LINK_SWITCH_MUTANTS } from './links/mutants.ts'
 import { runLinkSwitches } from './links/switch-runner.ts'
+import { runOutboxRounds } from './outbox/crash-runner.ts'
+import { OUTBOX_MUTANTS } from './outbox/mutants.ts'
 import {
   detectUpgradeBug,
   type RollingPlan,
@@ -60,6 +62,7 @@ const WORKLOADS: Readonly<Record<string, readonly [run: Workload, help: string]>
   counters: [counters, 'kill the broker while clients increment counters over HTTP and through a topic'],
   scheduling: [scheduling, 'kill leaders among three brokers that run delayed records and schedules'],
   jobs: [jobs, 'kill brokers, and kill and pause worker processes, under job queues; has mutants'],
+  outbox: [outbox, 'kill two relays, three brokers and PostgreSQL under an outbox table; has mutants'],
   drain: [drain, 'drain four brokers in turn'],
   webhooks: [webhooks, 'kill leaders among three brokers that deliver webhooks'],
   'backup-restore': [backupRestore, 'back up three brokers under load, and restore each backup'],
@@ -120,6 +123,7 @@ export const harness = defineHarness({
       {
         groups: GROUP_MUTANTS,
         jobs: JOB_MUTANTS,
+        outbox: OUTBOX_MUTANTS,
         releases: UNGATED_MUTANTS,
         'leader-changes': [LEAKING],
         links: LINK_SWITCH_MUTANTS,
@@ -316,6 +320,17 @@ async function jobs(plan: Plan, entry?: string): Promise<readonly Violation[]> {
       ? 'every job finished once, and no stale report was accepted'
       : 'violations found',
   )
+  return violations
+}
+
+async function outbox(plan: Plan, entry?: string): Promise<readonly Violation[]> {
+  if (findPostgres().missing) {
+    console.log(`skipped: ${findPostgres().title}`)
+    return []
+  }
+  const { counts, violations } = await runOutboxRounds(plan, entry)
+  console.log(counts)
+  console.log(violations.length === 0 ? 'every committed row was applied once, in order' : 'violations found')
   return violations
 }
 

@@ -1,0 +1,74 @@
+import { readCommittedRecords } from '../../process/crash/committed-records.ts'
+import { openCluster } from '../clients/connect-kafka-client.ts'
+
+export const ROW_KINDS = ['job', 'webhook', 'record', 'counter'] as const
+type RowKind = (typeof ROW_KINDS)[number]
+
+/** The name of the queue, the topic and the counter namespace of numbered rows. */
+export const TARGET = 'numbers'
+
+/** The columns that an application sets. */
+export interface Row {
+  readonly kind: RowKind
+  readonly target: string
+  readonly body: unknown
+  readonly ordering_key: string | null
+}
+
+/** Inserts the rows of a JSON array, in order. */
+export const INSERT_ROWS = `INSERT INTO millrace_outbox (kind, target, body, ordering_key)
+  SELECT kind, target, body, ordering_key FROM json_populate_recordset(NULL::millrace_outbox, $1)`
+
+/** Returns a row whose effect shows its number. The records and events of one key share a partition. */
+export function numberedRow(kind: RowKind, number: number, key: string | null = null): Row {
+  const bodies = {
+    job: { payload: number },
+    webhook: { tenant: key ?? 'none', type: 'numbered', payload: number },
+    record: { key, value: String(number) },
+    counter: { name: String(number) },
+  }
+  return { kind, target: TARGET, body: bodies[kind], ordering_key: key }
+}
+
+/** The number of a row for each time that it was applied. Jobs are in order, and so is each partition. */
+export interface Effects {
+  readonly jobs: readonly number[]
+  /** Includes webhook events. */
+  readonly records: readonly number[]
+  readonly counters: readonly number[]
+}
+
+/** Reads the effects of numbered rows. A record can appear shortly after its row was deleted. */
+export async function readEffects(httpUrl: string, bootstrap: string): Promise<Effects> {
+  const jobs = await listAll<{ payload: number }>(`${httpUrl}/v1/queues/${TARGET}/jobs`, 'jobs')
+  const counters = await listAll<{ name: string; value: string }>(
+    `${httpUrl}/v1/counters/${TARGET}`,
+    'counters',
+  )
+  const cluster = await openCluster(bootstrap)
+  const records = await readCommittedRecords(
+    cluster,
+    TARGET,
+    ({ value }) => Number(value),
+    'earliest',
+  ).finally(() => cluster.close())
+  return {
+    jobs: jobs.map(({ payload }) => payload).reverse(),
+    records: [...records.values()].flat(),
+    counters: counters
+      .flatMap(({ name, value }) => Array<number>(Number(value)).fill(Number(name)))
+      .sort((a, b) => a - b),
+  }
+}
+
+async function listAll<Item>(url: string, field: string): Promise<Item[]> {
+  const items: Item[] = []
+  for (let query = ''; ; ) {
+    const response = await fetch(`${url}?limit=1000${query}`)
+    if (!response.ok) throw new Error(`${url}: ${await response.text()}`)
+    const page = (await response.json()) as Record<string, unknown>
+    items.push(...(page[field] as Item[]))
+    if (typeof page['next'] !== 'string') return items
+    query = `&cursor=${encodeURIComponent(page['next'])}`
+  }
+}
