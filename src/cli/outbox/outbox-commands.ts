@@ -46,6 +46,6 @@ export function addOutboxCommands(program: CliCommand): void {
       'Connect directly or through a session pool, not a transaction pool. PGPASSWORD and the other PG* variables supply what the URL omits.',
     )
     .examples(
-      'millrace outbox relay --database postgres://app@localhost/shop --metrics-listener 127.0.0.1:9645',
+      'millrace outbox relay --database postgres://app@localhost/shop --metrics-listener 127.0.0.1:9640',
     )
 }

@@ -31,7 +31,8 @@ const UNDEFINED_TABLE = '42P01'
 
 /*
  * A lost or filtered deletion would repeat a row, so commits are synchronous and row security is an error. The table's
- * statistics are always out of date, so the planner must not choose a scan by them.
+ * statistics are always out of date, so the planner must not choose a scan by them. The idle timeout cannot end a
+ * session that is blocked in sending notifications to a frozen relay, but the TCP timeout can.
  */
 const SESSION_SETTINGS = `
   SELECT set_config('synchronous_commit', 'on', false) WHERE current_setting('synchronous_commit') = 'off';
@@ -39,6 +40,7 @@ const SESSION_SETTINGS = `
   SET default_transaction_isolation = 'read committed';
   SET enable_seqscan = off; SET enable_bitmapscan = off; SET jit = off;
   SET statement_timeout = ${STATEMENT_TIMEOUT_MS};
+  SET tcp_user_timeout = ${SESSION_TIMEOUT_MS};
   SET idle_session_timeout = ${SESSION_TIMEOUT_MS}`
 
 /** The query has no cursor, so it also finds a row whose transaction commits late. */
@@ -89,6 +91,8 @@ const READ_BACKLOG = `
 /** One PostgreSQL session on the outbox. Every method rejects with a CliError, after which you must close it. */
 export class OutboxTable {
   readonly #client: pg.Client
+  /** Why the session ended between two queries. The driver's error for the next query omits that. */
+  #connectionError: Error | undefined
 
   constructor(url: string) {
     this.#client = new pg.Client({
@@ -97,8 +101,9 @@ export class OutboxTable {
       connectionTimeoutMillis: SESSION_TIMEOUT_MS,
       query_timeout: STATEMENT_TIMEOUT_MS + 5_000,
     })
-    // The next query reports the failure.
-    this.#client.on('error', () => {})
+    this.#client.on('error', (error) => {
+      this.#connectionError ??= error
+    })
   }
 
   async connect(): Promise<void> {
@@ -174,7 +179,9 @@ export class OutboxTable {
     const { host, port, database } = this.#client
     const hint =
       error.code === UNDEFINED_TABLE ? ": create the tables with 'millrace outbox schema | psql'" : ''
-    throw new CliError(`PostgreSQL at ${host}:${port}/${database}: ${messageOf(error) || error.code}${hint}`)
+    throw new CliError(
+      `PostgreSQL at ${host}:${port}/${database}: ${messageOf(this.#connectionError ?? error) || error.code}${hint}`,
+    )
   }
 }
 
