@@ -228,4 +228,4 @@ spec:
         resources:
           requests:
             storage: 100Gi
-# Checksum: 277c6e1947fb08a1eb5a0605eb8b11699d01c27e826c5da7a5c7d3136005dfb9
+# Checksum: d72916982bed0aab6336eb6cb6fb2bb1df11e126f1811f226ffeebc67279456e

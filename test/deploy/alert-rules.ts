@@ -73,13 +73,13 @@ export type Snapshot = ReadonlyMap<string, number>
 const USED_NAMES = new Set(RULES.flatMap(({ expr }) => expr.match(/\w+/g)!))
 
 /** Parses the metrics of one target, and adds the labels that Prometheus would add. */
-export function snapshotOf(text: string, instance: number | string): Snapshot {
+export function snapshotOf(text: string, instance: number | string, job = 'millrace'): Snapshot {
   const snapshot = new Map<string, number>()
   // The memory and the open files are those of the test runner.
   for (const [, name, labels = '', value] of `up 1\n${text}`.matchAll(/^(\w+)(?:\{(.*)\})? (\S+)$/gm))
     if (USED_NAMES.has(name!) && !name!.startsWith('process_'))
       snapshot.set(
-        `${name}{job="millrace",instance="${instance}",${labels}}`,
+        `${name}{job="${job}",instance="${instance}",${labels}}`,
         Number(value!.replace('Inf', 'Infinity')),
       )
   return snapshot

@@ -4,8 +4,18 @@ import { jobService } from '../../src/extensions/jobs/service.ts'
 import { scheduler } from '../../src/extensions/scheduler/service.ts'
 import { webhooks } from '../../src/extensions/webhooks/service.ts'
 import { NetworkedCluster } from '../support/brokers/networked-cluster.ts'
+import { numberedRow } from '../support/checkers/outbox-effects.ts'
 import { seriesOf } from '../support/checkers/promql.ts'
+import { findPostgres } from '../support/clients/external-clients.ts'
+import {
+  createOutbox,
+  eventually,
+  logged,
+  OutboxBroker,
+  relayMetrics,
+} from '../support/fixtures/outbox-fixture.ts'
 import { run } from '../support/runtime/child-process.ts'
+import { Postgres } from '../support/runtime/postgres.ts'
 import { FAILURES } from './alert-failures.ts'
 import {
   expectFiring,
@@ -31,6 +41,9 @@ const OUTAGES = [
 
 const RECORDED = [
   'Down',
+  'OutboxRowOld',
+  'OutboxStopped',
+  'OutboxRelayDown',
   ...OUTAGES.flatMap(([, alerts]) => alerts),
   ...FAILURES.flatMap(({ alerts }) => alerts),
 ]
@@ -52,6 +65,46 @@ it.skipIf(lacksTools('promtool')).each(FAILURES)('alerts fire if $name', async (
   const rules = RULES.filter((rule) => CRITICAL.includes(rule) || alerts.includes(nameOf(rule)))
   await expectFiring(alerts, [await record()], rules)
 })
+
+it.skipIf(lacksTools('promtool') || findPostgres().missing)(
+  'alerts fire if an outbox fails',
+  async (context) => {
+    const postgres = await Postgres.start({ fsync: 'off' })
+    context.onTestFinished(() => postgres.stop())
+    const { http } = await OutboxBroker.create(context)
+    const { startRelay, insert, sql } = await createOutbox(context, postgres, http)
+    const relay = startRelay()
+    const job = 'millrace-outbox-shop'
+    const scrape = (pattern: RegExp, instance = 1) =>
+      eventually(async () => {
+        const text = await relayMetrics(relay)
+        expect(text).toMatch(pattern)
+        return snapshotOf(text, instance, job)
+      })
+    const healthy = await scrape(/^millrace_relay_active 1$.*_seconds 0$/ms)
+    await insert([{ ...numberedRow('job', 0), body: [] }])
+    await logged(relay, /is invalid/)
+    await sql("UPDATE millrace_outbox SET created_at = now() - interval '1000 s'")
+    const stuck = await scrape(/^millrace_relay_active 1$.*_seconds 1\d{3}/ms)
+    await postgres.stop()
+    const cutOff = await scrape(/^millrace_relay_active 0$.*_seconds \+Inf/ms, 2)
+    const down = new Map([[`up{job="${job}",instance="2",}`, 0]])
+
+    const rules = RULES.filter((rule) => nameOf(rule).startsWith('Outbox'))
+    const lasting = (...targets: Snapshot[]) =>
+      extend([healthy, 5], [new Map(targets.flatMap((each) => [...each])), MINUTES])
+    await expectFiring(
+      [],
+      [lasting(healthy, cutOff), extend([healthy, 5], [down, 2], [healthy, MINUTES])],
+      rules,
+    )
+    await expectFiring(['OutboxRowOld'], [lasting(stuck), lasting(stuck, cutOff)], rules)
+    await expectFiring(['OutboxRowOld', 'OutboxStopped'], [lasting(cutOff)], rules)
+    await expectFiring(['OutboxStopped'], [lasting()], rules)
+    await expectFiring(['OutboxRelayDown'], [lasting(healthy, down)], rules)
+    await expectFiring(['OutboxRelayDown', 'OutboxStopped'], [lasting(down), extend([down, MINUTES])], rules)
+  },
+)
 
 describe.skipIf(lacksTools('promtool'))('the alerts', () => {
   const cluster = new NetworkedCluster(scheduler, jobService, webhooks)

@@ -647,3 +647,31 @@ groups:
         annotations:
           summary: "{{ $value }} partitions are out of date in the standby on {{ $labels.instance }}"
           description: "The backups skip partitions that are offline on the primary. Run `millrace cluster health` there."
+  # These metrics come from millrace outbox relay. The relays of each outbox table need a scrape job of their own, whose
+  # name starts with millrace-outbox.
+  - name: millrace-outbox
+    rules:
+      - alert: MillraceOutboxRowOld
+        # A relay that cannot read the table reports +Inf.
+        expr: min by (job) (millrace_relay_oldest_row_age_seconds) > 300
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "The oldest row in the outbox table of {{ $labels.job }} is {{ $value | humanizeDuration }} old"
+          description: "Look for rows with an error: see docs/guides/outbox.md#handle-rejected-rows. If there are none, the relay is behind or failing, so read its log. +Inf means that no relay can read the table."
+      - alert: MillraceOutboxStopped
+        expr: |
+          count by (job) (up{job=~"millrace-outbox.*"} or last_over_time(millrace_relay_active[6h]))
+            unless on (job) (millrace_relay_active == 1)
+        for: 3m
+        labels: { severity: critical }
+        annotations:
+          summary: "No relay of {{ $labels.job }} is applying outbox rows"
+          description: "The rows wait in PostgreSQL. Start `millrace outbox relay`, or read its log for the cause. After a restore, see docs/guides/outbox.md#restore-a-backup. If Prometheus no longer has the relays as targets, this alert ends after 6 hours."
+      - alert: MillraceOutboxRelayDown
+        expr: up{job=~"millrace-outbox.*"} == 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "Outbox relay {{ $labels.instance }} is down"
+          description: "Prometheus cannot scrape the relay, so it may be unavailable for a failover. Restart it with --metrics-listener."
