@@ -133,7 +133,7 @@ it('an unavailable target blocks only its own schedules, which resume when it re
   expect(keys.healthy.length).toBeGreaterThanOrEqual(29)
   expect(host.status.blockedTargetCount()).toBe(1)
   expect(await host.query('', { kind: 'show', id: 'dead' })).toMatchObject({
-    state: { blockedReason: expect.stringContaining('outbox') },
+    state: { blockedReason: expect.stringContaining('output buffer') },
   })
   recover()
   await advance(12)

@@ -1,5 +1,9 @@
+import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
+import { createServer } from 'node:http'
+import type { AddressInfo } from 'node:net'
 import { dirname, join } from 'node:path'
+import { text } from 'node:stream/consumers'
 import { afterAll, beforeAll, expect, it, type TestContext } from 'vitest'
 import { serviceTopic } from '../../src/broker/metadata/internal-topics.ts'
 import { resolveOffsets } from '../../src/kafka-client/consume/offset-lookup.ts'
@@ -262,6 +266,25 @@ test('rejects an oversized row, and splits a batch that gets status 413', async 
   startRelay()
   await expectRows(invalid(/exceeds 409600 bytes/), invalid(/4096\b/), invalid(/4096\b/))
   await broker.expectEffects({ jobs: range(100) })
+})
+
+test('sets aside a row for which a firewall rejects the whole batch', async (context) => {
+  const broker = await OutboxBroker.create(context)
+  const firewall = createServer(async (request, response) => {
+    const body = await text(request).catch(() => '')
+    const init = { method: 'POST', headers: { 'content-type': 'application/json' }, body }
+    const forward = () => fetch(new URL(request.url!, broker.running.httpUrl), init).catch(() => null)
+    const result = body.includes('<script>') ? null : await forward()
+    response.writeHead(result?.status ?? 403).end(await result?.text())
+  })
+  await once(firewall.listen(0, '127.0.0.1'), 'listening')
+  context.onTestFinished(() => firewall.close().closeAllConnections())
+  const address = `127.0.0.1:${(firewall.address() as AddressInfo).port}`
+  const { startRelay, insert, expectRows } = await createOutbox(context, postgres, address)
+  await insert([job(0), { ...job(1), body: { payload: '<script>' } }, job(2)])
+  startRelay()
+  await expectRows(retrying(/status 403/))
+  await broker.expectEffects({ jobs: [0, 2] })
 })
 
 test('is not stopped by extreme values in the columns', async (context) => {

@@ -143,7 +143,7 @@ export function serviceMemoryMetrics(services: ReadonlyMap<string, RunningServic
     gaugeBy(
       ['service'],
       'millrace_service_blocked_targets',
-      "Unavailable topic partitions that have filled their share of a built-in service's outbox. Work for them is postponed.",
+      "Unavailable topic partitions that have filled their share of a built-in service's output buffer. Work for them is postponed.",
       () => Array.from(services, ([service, host]): Series => [service, host.status.blockedTargetCount()]),
     ),
   ]

@@ -21,6 +21,8 @@ const IDLE_MS = 10_000
 /** A lasting problem is logged again after this time. */
 const LOG_INTERVAL_MS = 60_000
 const TOO_LARGE = 413
+/** The statuses that one row can cause for its whole batch, for example in a web application firewall. */
+const CONTENT_STATUSES: ReadonlySet<number | undefined> = new Set([400, 403, 406, TOO_LARGE, 500])
 
 /** The fixes for the errors that protect against a repeated or misdirected row. */
 const ADVICE: Readonly<Record<string, string>> = {
@@ -46,7 +48,7 @@ export class Relay {
   /** Aborted when there may be new rows. */
   #wakeUp = new AbortController()
   #failuresInRow = 0
-  /** Shrinks while a broker or proxy rejects the requests as too large. */
+  /** Shrinks while a broker or proxy rejects whole requests. */
   #rowsMax = BATCH_ROWS_MAX
   readonly #logged = new Map<string, { readonly atMs: number; readonly identity: string }>()
 
@@ -125,9 +127,9 @@ export class Relay {
     { outbox, batch, clusterId }: OutboxPosition,
     stored: Awaited<ReturnType<OutboxTable['readRows']>>,
   ): Promise<{ applied: readonly string[]; failed: readonly FailedOutboxRow[] }> {
-    const reject = (id: string, error: string) => ({
+    const reject = (id: string, error: string, isTemporary = false) => ({
       applied: [],
-      failed: [{ id, error, is_temporary: false }],
+      failed: [{ id, error, is_temporary: isTemporary }],
     })
     const oversized = stored.find(({ body }) => body === null)
     if (oversized) return reject(oversized.id, `the body exceeds ${ROW_BODY_BYTES_MAX} bytes`)
@@ -143,8 +145,11 @@ export class Relay {
     } catch (error) {
       // A proxy may also close the connection on a large request.
       this.#rowsMax = Math.ceil(rows.length / 2)
-      if (!(error instanceof MillraceError && error.status === TOO_LARGE)) throw error
-      return rows.length === 1 ? reject(rows[0]!.id, error.message) : { applied: [], failed: [] }
+      const status = error instanceof MillraceError ? error.status : undefined
+      if (!CONTENT_STATUSES.has(status)) throw error
+      // Smaller batches isolate the row. If the cause is not a row, closing the batch fails too.
+      if (rows.length > 1) return { applied: [], failed: [] }
+      return reject(rows[0]!.id, messageOf(error), status !== TOO_LARGE)
     }
   }
 

@@ -35,7 +35,9 @@ export class ServiceStatus {
     for (const [partition, adapter] of this.#host.entries())
       for (const [pool, { usedBytes, limits }] of Object.entries(adapter.memory)) {
         const capacityBytes = limits.capacityBytes()
-        if (capacityBytes > 0 && pool !== 'disk') yield { partition, pool, usedBytes, capacityBytes }
+        // For users, an outbox is a table in their database.
+        const label = pool === 'outbox' ? 'output' : pool
+        if (capacityBytes > 0 && pool !== 'disk') yield { partition, pool: label, usedBytes, capacityBytes }
       }
   }
 

@@ -31,7 +31,7 @@ export function scheduleDenialReason(
  * full.
  */
 export const OUTBOX_FULL_REASON =
-  "the target partition is unavailable or too slow, and its share or the owner's share of the outbox is full"
+  "the target partition is unavailable or too slow, and its share or the owner's share of the output buffer is full"
 
 /**
  * Returns the effect (outbox entry) that sends a run's record to its target topic or webhook, or the reason
