@@ -495,7 +495,7 @@ export const EDGES: readonly Edge[] = [
   { files: ['src/security/users/password-worker.ts'], modules: ['node:os', 'node:worker_threads'] },
   { files: ['src/extensions/keyspace/lua/script.ts'], modules: ['node:crypto'] },
   { files: ['src/extensions/keyspace/store/element-map.ts'], modules: ['node:crypto'], isPure: true },
-  { files: ['src/state-machine/service/requests/receipt-store.ts'], modules: ['node:crypto'] },
+  { files: ['src/state-machine/service/requests/receipt-hashes.ts'], modules: ['node:crypto'], isPure: true },
   { files: ['src/extensions/keyspace/lua/wasm-instance.ts'], modules: ['node:fs/promises', 'node:module'] },
   { files: ['src/gateway/rls/rls-listener.ts'], modules: ['node:net'] },
   {

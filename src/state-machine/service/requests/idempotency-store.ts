@@ -11,7 +11,8 @@ import {
 import type { RequestReply } from '../../state-machine.ts'
 import { StateMap } from '../../state-map.ts'
 import type { AdapterEvent, InternalEvent } from '../adapter/adapter-event.ts'
-import { type ReceiptStore, receiptHashes } from './receipt-store.ts'
+import { receiptHashes } from './receipt-hashes.ts'
+import type { ReceiptStore } from './receipt-store.ts'
 import { RetiredSlots } from './retired-slots.ts'
 
 /** The reply to a command that was rejected because of its Idempotency-Key. */

@@ -2,8 +2,9 @@ import { expect, test } from 'vitest'
 import { ManualEnvironment } from '../../../base/environment.ts'
 import { MemoryPool } from '../../../base/memory-pool.ts'
 import { IdempotencyStore } from './idempotency-store.ts'
+import { receiptHashes } from './receipt-hashes.ts'
 import { ReceiptMemory } from './receipt-memory.ts'
-import { ReceiptStore, receiptHashes } from './receipt-store.ts'
+import { ReceiptStore } from './receipt-store.ts'
 
 const DAY_MS = 86_400_000
 const MARGIN_MS = 900_000

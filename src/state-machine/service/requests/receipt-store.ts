@@ -1,23 +1,15 @@
-import { hash } from 'node:crypto'
 import { getOrCreate } from '../../../base/collections.ts'
 import { calendarMs, type Environment, expiryMs, type Timer } from '../../../base/environment.ts'
 import { KEY_RETENTION_MS } from '../../../base/key-retention.ts'
 import type { MemoryPool } from '../../../base/memory-pool.ts'
 import type { Steps } from '../../../base/time-slice.ts'
-import type { IdempotencyKey } from '../../../endpoint/idempotency-key.ts'
 import type { ReceiptsEvent } from '../adapter/adapter-event.ts'
 import type { ReceiptCapability } from '../service-machine.ts'
 import type { ReceiptMemory } from './receipt-memory.ts'
-import { encodeRow, HASHES_BYTES, KEY_HASH_BYTES, ReceiptTable, TIME_UNIT_MS } from './receipt-table.ts'
+import { encodeRow, ReceiptTable, TIME_UNIT_MS } from './receipt-table.ts'
 
 /** The number of pages that expiry checks before it lets other work run. */
 const SLICE_PAGES = 32
-
-/** Returns the hashes under which a `ReceiptStore` keeps a request's receipt. */
-export function receiptHashes({ key, requestHash }: IdempotencyKey): Buffer {
-  const keyHash = hash('sha256', key).slice(0, 2 * KEY_HASH_BYTES)
-  return Buffer.from((keyHash + hash('sha256', keyHash + requestHash)).slice(0, 2 * HASHES_BYTES), 'hex')
-}
 
 /** Stores the idempotency keys of one partition's frequent commands as hashes with short receipts (ADR 118). */
 export class ReceiptStore<Reply> {

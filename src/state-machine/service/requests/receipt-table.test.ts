@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { receiptHashes } from './receipt-store.ts'
+import { receiptHashes } from './receipt-hashes.ts'
 import { encodeRow, ReceiptTable, TIME_UNIT_MS } from './receipt-table.ts'
 
 const LENGTHS = [0, 3, 10, 254, 255]
