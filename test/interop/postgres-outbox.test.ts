@@ -6,6 +6,8 @@ import { dirname, join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { afterAll, beforeAll, expect, it, type TestContext } from 'vitest'
 import { serviceTopic } from '../../src/broker/metadata/internal-topics.ts'
+import { OUTBOX_SCHEMA } from '../../src/cli/outbox/outbox-schema.ts'
+import { OutboxTable } from '../../src/cli/outbox/outbox-table.ts'
 import { resolveOffsets } from '../../src/kafka-client/consume/offset-lookup.ts'
 import { ROW_BODY_BYTES_MAX } from '../../src/model/formats/outbox-rows.ts'
 import { numberedRow, ROW_KINDS, type Row, TARGET } from '../support/checkers/outbox-effects.ts'
@@ -299,6 +301,109 @@ test('is not stopped by extreme values in the columns', async (context) => {
   await broker.expectEffects({ jobs: [2], counters: [1] })
 })
 
+test("hostile rows cannot take later IDs or hide their age, with the guide's grants", async (context) => {
+  const { sql, connect } = await createOutbox(context, postgres, '')
+  await sql(`CREATE USER forger; ${documented('GRANT').split('\n')[0]!.replace('TO app', 'TO forger')}`)
+  const forger = await connect('forger')
+  for (const [column, value] of Object.entries({ id: '9', created_at: 'infinity', retry_at: '-infinity' }))
+    await expect(
+      forger.query(`INSERT INTO millrace_outbox (kind, target, body, ${column})
+        OVERRIDING SYSTEM VALUE VALUES ('job', 'mail', '{}', '${value}')`),
+    ).rejects.toThrow('permission denied')
+})
+
+test.for(['SQL_ASCII', 'WIN1252'])(
+  'hostile bytes cannot make a table in %s unreadable',
+  async (encoding, context) => {
+    const admin = await postgres.connect()
+    await admin
+      .query(`CREATE DATABASE "${encoding}" ENCODING ${encoding} TEMPLATE template0`)
+      .finally(() => admin.end())
+    const session = await postgres.connect(encoding)
+    context.onTestFinished(() => session.end())
+    await session.query(OUTBOX_SCHEMA)
+    const insert = (values: string) =>
+      session.query(
+        `INSERT INTO millrace_outbox (kind, target, body, ordering_key) VALUES ('job', ${values})`,
+      )
+    await insert(`'é', '"é"', 'é'`)
+    for (const values of [`E'\\x81', '1', NULL`, `'a', E'"\\x81"', NULL`, `'a', '1', E'\\x81'`])
+      await expect(insert(values)).rejects.toThrow('UTF8')
+  },
+)
+
+test("hostile roles cannot take the active relay's lock", async (context) => {
+  const { url, sql, connect } = await createOutbox(context, postgres, '')
+  await sql('CREATE USER squatter')
+  const squatter = await connect('squatter')
+  const first = await openTable(context, url)
+  expect(await first.tryLock()).toBe(true)
+  const { rows } = await squatter.query(`SELECT classid::integer, objid::integer FROM pg_locks
+    WHERE locktype = 'advisory' AND database = (SELECT oid FROM pg_database WHERE datname = current_database())`)
+  first.close()
+  await squatter.query('SELECT pg_advisory_lock($1, $2)', Object.values(rows[0]))
+  const [second, third] = [await openTable(context, url), await openTable(context, url)]
+  expect([await second.tryLock(), await third.tryLock()]).toEqual([true, false])
+})
+
+test('hostile oversized rows take no batch of their own, and hold their key', async (context) => {
+  const { broker, startRelay, sql, insert, expectRows } = await setUp(context)
+  const oversized = largeJob(ROW_BODY_BYTES_MAX + 1)
+  await insert([job(1, 'a'), { ...oversized, ordering_key: 'a' }, job(2, 'a'), oversized, oversized, job(3)])
+  startRelay()
+  await expectRows(invalid(/exceeds/), HELD, invalid(/exceeds/), invalid(/exceeds/))
+  expect(await sql('SELECT DISTINCT xmin::text FROM millrace_outbox WHERE attempts > 0')).toHaveLength(1)
+  await broker.expectEffects({ jobs: [1, 3] })
+})
+
+test('hostile lines behind a rejected row are read once, and follow in order when it is deleted', async (context) => {
+  const { broker, url, startRelay, sql, insert, expectRows } = await setUp(context)
+  // The line's key sorts after more blocked keys than one step of the search covers.
+  const heads = ['z', ...range(1_100).map(String)].map((key) => ({ ...job(0, key), body: [] }))
+  await insert([...heads, ...range(2_500).map((number) => job(number, 'z')), job(-1)])
+  await sql('ANALYZE millrace_outbox')
+  const relay = startRelay()
+  await broker.expectEffects({ jobs: [-1] })
+  await relay.kill()
+  // A session reports its statistics before it leaves pg_stat_activity.
+  const fetchedCount = () =>
+    eventually(async () => {
+      const sessions =
+        "SELECT FROM pg_stat_activity WHERE datname = current_database() AND application_name ~ 'relay'"
+      expect(await sql(sessions)).toEqual([])
+      return (
+        await sql(`SELECT (idx_tup_fetch + seq_tup_read)::float AS count
+        FROM pg_stat_user_tables WHERE relname = 'millrace_outbox'`)
+      )[0].count
+    })
+  const before = await fetchedCount()
+  const table = await openTable(context, url)
+  await table.readRows(1_000)
+  table.close()
+  expect((await fetchedCount()) - before).toBeLessThan(100)
+
+  await sql('DELETE FROM millrace_outbox WHERE id = 1')
+  await insert([job(2_500, 'z')])
+  startRelay()
+  await expectRows(...heads.slice(1).map(() => invalid(/body/)))
+  await broker.expectEffects({ jobs: [-1, ...range(2_501)] })
+})
+
+test.for([
+  [3_000, 20, 1_000],
+  [30, 100_000, 6],
+] as const)(
+  'hostile retries of %i rows of %i bytes share one batch with other targets',
+  async ([count, bytes, batchRows], context) => {
+    const { url, sql, insert } = await createOutbox(context, postgres, '')
+    await insert([...range(count).map(() => largeJob(bytes)), { ...job(0), target: 'other' }])
+    await sql("UPDATE millrace_outbox SET retry_at = now() - interval '1 day' + id * interval '1 s'")
+    await (await openTable(context, url)).releaseRetries()
+    const released = await sql('SELECT target FROM millrace_outbox WHERE retry_at IS NULL ORDER BY id DESC')
+    expect([released.length, released[0].target]).toEqual([batchRows, 'other'])
+  },
+)
+
 test('applies nothing from a restored database until the outbox has a new ID', async (context) => {
   const { broker, url, startRelay, insert, expectRows } = await setUp(context)
   const first = startRelay()
@@ -356,6 +461,13 @@ it('only outbox relay loads the PostgreSQL driver', async () => {
   expect(await loadsDriver('outbox schema', /CREATE TABLE/)).toBe(false)
   expect(await loadsDriver('outbox relay --database postgres:///?host=/missing', /; retrying/)).toBe(true)
 })
+
+async function openTable({ onTestFinished }: TestContext, url: string): Promise<OutboxTable> {
+  const table = new OutboxTable(url)
+  onTestFinished(() => table.close())
+  await table.connect()
+  return table
+}
 
 async function offsetOf(
   { running }: OutboxBroker,

@@ -10,15 +10,21 @@ export const OUTBOX_SCHEMA = `CREATE TABLE IF NOT EXISTS millrace_outbox (
   error text,
   attempts integer NOT NULL DEFAULT 0,
   retry_at timestamptz,
+  -- The relay sets this while the row waits behind a rejected row with its ordering key.
+  is_held boolean NOT NULL DEFAULT false,
   created_at timestamptz NOT NULL DEFAULT clock_timestamp(),
   body_bytes integer GENERATED ALWAYS AS (octet_length(body::text)) STORED,
   -- Distinguishes two rows that get the same id, as they can after a restore.
-  nonce integer NOT NULL DEFAULT (random() * 1e9)::integer
+  nonce integer NOT NULL DEFAULT (random() * 1e9)::integer,
+  -- In a database with another encoding, one character without a UTF-8 form would fail every read.
+  CHECK (convert_to(concat_ws(' ', target, body, ordering_key), 'UTF8') IS NOT NULL)
 ) WITH (autovacuum_vacuum_scale_factor = 0, autovacuum_vacuum_threshold = 1000);
 
-CREATE INDEX IF NOT EXISTS millrace_outbox_ready ON millrace_outbox (id) WHERE retry_at IS NULL;
+CREATE INDEX IF NOT EXISTS millrace_outbox_ready ON millrace_outbox ((id + 0)) WHERE retry_at IS NULL AND NOT is_held;
 CREATE INDEX IF NOT EXISTS millrace_outbox_retries ON millrace_outbox (retry_at) WHERE retry_at IS NOT NULL;
-CREATE INDEX IF NOT EXISTS millrace_outbox_held ON millrace_outbox (ordering_key, id) WHERE retry_at IS NOT NULL;
+CREATE INDEX IF NOT EXISTS millrace_outbox_held ON millrace_outbox (ordering_key, id)
+  WHERE retry_at IS NOT NULL OR is_held;
+CREATE INDEX IF NOT EXISTS millrace_outbox_targets ON millrace_outbox (target, retry_at) WHERE isfinite(retry_at);
 
 -- The position of the relay, which inserts the only row.
 CREATE TABLE IF NOT EXISTS millrace_outbox_state (

@@ -20,13 +20,19 @@ export interface OutboxBacklog {
   readonly oldestAgeSeconds: number
 }
 
+/** A row that no other row holds back. `body` is null if it is too large. */
+export type ReadyRow = Omit<OutboxRow, 'body'> & { readonly body: string | null; readonly isRetry: boolean }
+
 /** PostgreSQL ends the session of a frozen or unreachable relay after this time, which frees the lock. */
 export const SESSION_TIMEOUT_MS = 15_000
 const STATEMENT_TIMEOUT_MS = 30_000
 const RETRY_SECONDS_MAX = 30
 const ERROR_LENGTH_MAX = 1_000
-/** The first half of the advisory lock's key: "mill" in ASCII. */
-const LOCK_CLASS = 0x6d696c6c
+/** The first half of the advisory locks' keys: "mill" in ASCII, combined with the table's OID. */
+const LOCK_CLASS = `(${0x6d696c6c} # 'millrace_outbox'::regclass::integer)`
+/** A batch of retries has up to `RETRIES_PER_TARGET` rows for each of this many targets, before the oldest others. */
+const RETRY_TARGETS_MAX = 100
+const RETRIES_PER_TARGET = 50
 const UNDEFINED_TABLE = '42P01'
 
 /*
@@ -43,28 +49,52 @@ const SESSION_SETTINGS = `
   SET tcp_user_timeout = ${SESSION_TIMEOUT_MS};
   SET idle_session_timeout = ${SESSION_TIMEOUT_MS}`
 
-/** The query has no cursor, so it also finds a row whose transaction commits late. */
+/** Any role can take any advisory lock, so a lock counts only if its holder could run a relay. */
+const OTHER_RELAYS = `
+  SELECT FROM pg_locks JOIN pg_stat_activity USING (pid)
+  WHERE locktype = 'advisory' AND classid = ${LOCK_CLASS}::oid AND objsubid = 2
+    AND datname = current_database() AND pid <> pg_backend_pid()
+    AND (usename = session_user OR has_table_privilege(usesysid, 'millrace_outbox_state', 'UPDATE'))`
+
+/**
+ * Selects the rejected and held rows whose ordering key meets a condition. With `=` instead of `BETWEEN`, the planner
+ * could scan the primary key.
+ */
+const blockingRows = (condition: string) => `
+  SELECT id, ordering_key, is_held FROM millrace_outbox
+  WHERE (retry_at IS NOT NULL OR is_held) AND ordering_key ${condition} ORDER BY ordering_key, id`
+
+/**
+ * The query has no cursor, so it also finds a row whose transaction commits late. `id + 0` selects the index that omits
+ * rejected and held rows.
+ */
 const READ_ROWS = `
-  SELECT id || '.' || nonce AS id, kind, target, ordering_key,
-    CASE WHEN body_bytes <= ${ROW_BODY_BYTES_MAX} THEN body::text END AS body
+  SELECT id || '.' || nonce AS id, kind, target, ordering_key, attempts, is_blocked,
+    CASE WHEN sent_bytes > 0 THEN body::text END AS body
   FROM (
-    SELECT *, sum(body_bytes) OVER (ORDER BY id) - body_bytes AS bytes_before
+    SELECT *, sum(sent_bytes) OVER (ORDER BY id) - sent_bytes AS bytes_before
     FROM (
-      SELECT * FROM millrace_outbox ready
-      WHERE retry_at IS NULL AND (ordering_key IS NULL OR NOT EXISTS (
-        SELECT FROM millrace_outbox
-        WHERE retry_at IS NOT NULL AND ordering_key = ready.ordering_key AND id < ready.id))
-      ORDER BY id LIMIT $1
+      SELECT ready.*, head.id < ready.id AS is_blocked,
+        CASE WHEN head.id < ready.id OR body_bytes > ${ROW_BODY_BYTES_MAX} THEN 0 ELSE body_bytes END AS sent_bytes
+      FROM (SELECT * FROM millrace_outbox WHERE retry_at IS NULL AND NOT is_held ORDER BY id + 0 LIMIT $1) ready
+      LEFT JOIN LATERAL (${blockingRows('BETWEEN ready.ordering_key AND ready.ordering_key')} LIMIT 1) head ON true
     ) oldest
   ) sized
   WHERE bytes_before < ${ROW_BODY_BYTES_MAX} ORDER BY sized.id`
 
+/** Each applied row releases two held rows of its key. A line thus speeds up, and another rejection wastes little. */
 const FINISH_BATCH = `
   WITH advanced AS (
     UPDATE millrace_outbox_state SET batch = batch + 1, cluster_id = $3 WHERE id = $1 AND batch = $2 RETURNING batch
   ), deleted AS (
     DELETE FROM millrace_outbox
     WHERE id = ANY($4::bigint[]) AND id || '.' || nonce = ANY($5::text[]) AND EXISTS (SELECT FROM advanced)
+    RETURNING ordering_key
+  ), released AS (
+    UPDATE millrace_outbox SET is_held = false WHERE id = ANY(ARRAY(
+      SELECT id FROM (SELECT ordering_key AS key, count(*) FROM deleted GROUP BY 1) line,
+        LATERAL (${blockingRows('BETWEEN line.key AND line.key')} LIMIT 2 * line.count) following
+      WHERE is_held))
   ), marked AS (
     UPDATE millrace_outbox stored
     SET error = failed.error, attempts = least(attempts, 1e9::integer) + 1, retry_at = CASE WHEN is_temporary
@@ -73,13 +103,42 @@ const FINISH_BATCH = `
     WHERE stored.id = ANY($6::bigint[]) AND stored.id = failed.id AND EXISTS (SELECT FROM advanced)
   ) SELECT FROM advanced`
 
-/** A retry that is further away than the longest delay was set by a wrong clock. */
-const RELEASE_RETRIES = `
-  UPDATE millrace_outbox SET retry_at = NULL WHERE id = ANY(ARRAY(
-    (SELECT id FROM millrace_outbox WHERE retry_at <= now() ORDER BY retry_at LIMIT ${BATCH_ROWS_MAX})
+/** Releases the first row of each line whose rejected row is gone. Returns the key at which to continue, if any. */
+const RELEASE_LINES = `
+  WITH RECURSIVE heads AS (
+    SELECT *, 1 AS step FROM (${blockingRows('>= $1')} LIMIT 1) head
     UNION ALL
-    SELECT id FROM millrace_outbox WHERE retry_at > now() + interval '${RETRY_SECONDS_MAX} s' AND retry_at < 'infinity'
-    LIMIT ${BATCH_ROWS_MAX}))`
+    SELECT head.*, step + 1 FROM heads, LATERAL (${blockingRows('> heads.ordering_key')} LIMIT 1) head
+    WHERE step < ${BATCH_ROWS_MAX}
+  ), released AS (
+    UPDATE millrace_outbox SET is_held = false WHERE id = ANY(ARRAY(SELECT id FROM heads WHERE is_held))
+  ) SELECT ordering_key FROM heads WHERE step = ${BATCH_ROWS_MAX}`
+
+/**
+ * Targets take turns, so that the backlog of a full queue does not delay other retries. A retry that is further away
+ * than the longest delay was set by a wrong clock.
+ */
+const RELEASE_RETRIES = `
+  WITH RECURSIVE retries AS NOT MATERIALIZED (
+    SELECT id, target, retry_at, body_bytes FROM millrace_outbox
+  ), targets (name) AS (
+    (SELECT target FROM retries WHERE isfinite(retry_at) ORDER BY target LIMIT 1)
+    UNION ALL
+    SELECT target FROM targets,
+      LATERAL (SELECT target FROM retries WHERE isfinite(retry_at) AND target > name ORDER BY target LIMIT 1) later
+  ), due AS (
+    SELECT oldest.* FROM (SELECT name FROM targets LIMIT ${RETRY_TARGETS_MAX}) listed, LATERAL (
+      SELECT * FROM retries WHERE isfinite(retry_at) AND target BETWEEN name AND name
+      ORDER BY target, retry_at LIMIT ${RETRIES_PER_TARGET}) oldest
+    WHERE retry_at <= now()
+    UNION (SELECT * FROM retries WHERE retry_at <= now() ORDER BY retry_at LIMIT ${BATCH_ROWS_MAX})
+    UNION (SELECT * FROM retries WHERE retry_at > now() + interval '${RETRY_SECONDS_MAX} s' AND retry_at < 'infinity'
+      LIMIT ${BATCH_ROWS_MAX})
+  ), sized AS (
+    SELECT id, sum(body_bytes) OVER (ORDER BY turn, retry_at, id) - body_bytes AS bytes_before
+    FROM (SELECT *, row_number() OVER (PARTITION BY target ORDER BY retry_at) AS turn FROM due) ranked
+  ) UPDATE millrace_outbox SET retry_at = NULL WHERE id = ANY(ARRAY(
+    SELECT id FROM sized WHERE bytes_before < ${ROW_BODY_BYTES_MAX} ORDER BY bytes_before LIMIT ${BATCH_ROWS_MAX}))`
 
 const READ_BACKLOG = `
   SELECT count(*) FILTER (WHERE retry_at IS NULL)::float AS waiting,
@@ -93,6 +152,8 @@ export class OutboxTable {
   readonly #client: pg.Client
   /** Why the session ended between two queries. The driver's error for the next query omits that. */
   #connectionError: Error | undefined
+  /** The ordering key at which `releaseLines` continues. */
+  #nextKey = ''
 
   constructor(url: string) {
     this.#client = new pg.Client({
@@ -119,8 +180,13 @@ export class OutboxTable {
 
   /** Tries to become the active relay for the rest of the session. */
   async tryLock(): Promise<boolean> {
-    const sql = `SELECT WHERE pg_try_advisory_lock(${LOCK_CLASS}, 'millrace_outbox'::regclass::integer)`
-    return (await this.#query(sql)).rowCount === 1
+    const isAlone = async () => (await this.#query(OTHER_RELAYS)).rowCount === 0
+    if (!(await isAlone())) return false
+    // Another role could take a predictable key first.
+    await this.#query(`SELECT pg_advisory_lock(${LOCK_CLASS}, (random() * 2e9)::integer)`)
+    if (await isAlone()) return true
+    await this.#query('SELECT pg_advisory_unlock_all()')
+    return false
   }
 
   /** Calls `onChange` when a transaction has inserted rows, and when the session ends. */
@@ -135,11 +201,26 @@ export class OutboxTable {
     return (await this.#query(sql)).rows[0]
   }
 
-  /** Returns the oldest rows that no rejected row holds back. `body` is null if it is too large. */
-  async readRows(countMax: number): Promise<(Omit<OutboxRow, 'body'> & { body: string | null })[]> {
-    const { rows } = await this.#query(READ_ROWS, [countMax])
-    for (const row of rows) row.ordering_key ??= undefined
-    return rows
+  /** Reads the oldest rows. It marks those behind a rejected or held row as held, so that no later read visits them. */
+  async readRows(countMax: number): Promise<{ rows: ReadyRow[]; heldCount: number }> {
+    const rows: ReadyRow[] = []
+    const held: string[] = []
+    for (const row of (await this.#query(READ_ROWS, [countMax])).rows) {
+      const { id, kind, target, body } = row
+      if (row.is_blocked) held.push(primaryKeyOf(id))
+      else
+        rows.push({
+          id,
+          kind,
+          target,
+          body,
+          ordering_key: row.ordering_key ?? undefined,
+          isRetry: row.attempts > 0,
+        })
+    }
+    if (held.length > 0)
+      await this.#query('UPDATE millrace_outbox SET is_held = true WHERE id = ANY($1::bigint[])', [held])
+    return { rows, heldCount: held.length }
   }
 
   /** Atomically deletes a batch's applied rows, marks its failed rows, and claims the next batch number. */
@@ -160,6 +241,11 @@ export class OutboxTable {
     ])
     if (rowCount !== 1) throw new CliError('another relay or an operator has changed millrace_outbox_state')
     return { outbox, batch: batch + 1, clusterId }
+  }
+
+  /** Checks the next ordering keys for held rows whose rejected row an operator has deleted, and resumes them. */
+  async releaseLines(): Promise<void> {
+    this.#nextKey = (await this.#query(RELEASE_LINES, [this.#nextKey])).rows[0]?.ordering_key ?? ''
   }
 
   /** Makes up to one batch of rows ready whose retry is due. Returns whether there were any. */

@@ -11,6 +11,7 @@ import {
   OutboxTable,
   primaryKeyOf,
   printable,
+  type ReadyRow,
   SESSION_TIMEOUT_MS,
 } from './outbox-table.ts'
 
@@ -104,36 +105,32 @@ export class Relay {
       this.#wakeUp = new AbortController()
       const nowMs = environment.monotonicMs()
       const isRetryDue = nowMs >= retryAtMs
+      if (isRetryDue) await table.releaseLines()
       const hasRetries = isRetryDue && (await table.releaseRetries())
-      const rows = await table.readRows(this.#rowsMax)
-      const { applied, failed } = await this.#send(position, rows)
+      const { rows, heldCount } = await table.readRows(this.#rowsMax)
+      const { sendable, oversized } = splitOversized(rows)
+      const { applied, failed } = await this.#send(position, sendable)
       // Retries that keep failing get one batch per interval, so that they cannot starve newer rows.
-      if (isRetryDue && (!hasRetries || failed.length > 0)) retryAtMs = environment.monotonicMs() + POLL_MS
+      const hasFailedRetries = failed.length > 0 && rows.some((row) => row.isRetry)
+      if (hasFailedRetries || (isRetryDue && !hasRetries)) retryAtMs = environment.monotonicMs() + POLL_MS
       if (rows.length > 0) {
         // A delayed copy of the request could still apply a row that has no receipt.
         position = await (applied.length < rows.length
-          ? this.#closeBatch(table, position, failed)
+          ? this.#closeBatch(table, position, [...oversized, ...failed])
           : this.#finishBatch(table, position, applied, []))
         idleAtMs = nowMs + IDLE_MS
       } else if (nowMs >= idleAtMs) {
         position = await this.#closeBatch(table, position, [])
         idleAtMs = Number.POSITIVE_INFINITY
-      } else await sleep(environment, POLL_MS, this.#wakeUp.signal)
+      } else if (heldCount === 0) await sleep(environment, POLL_MS, this.#wakeUp.signal)
       this.#failuresInRow = 0
     }
   }
 
   async #send(
     { outbox, batch, clusterId }: OutboxPosition,
-    stored: Awaited<ReturnType<OutboxTable['readRows']>>,
+    rows: OutboxRow[],
   ): Promise<{ applied: readonly string[]; failed: readonly FailedOutboxRow[] }> {
-    const reject = (id: string, error: string, isTemporary = false) => ({
-      applied: [],
-      failed: [{ id, error, is_temporary: isTemporary }],
-    })
-    const oversized = stored.find(({ body }) => body === null)
-    if (oversized) return reject(oversized.id, `the body exceeds ${ROW_BODY_BYTES_MAX} bytes`)
-    const rows = stored as OutboxRow[]
     if (rows.length === 0) return { applied: [], failed: [] }
     try {
       const input = { path: { outbox, batch }, body: { cluster_id: clusterId!, rows } }
@@ -149,7 +146,10 @@ export class Relay {
       if (!CONTENT_STATUSES.has(status)) throw error
       // Smaller batches isolate the row. If the cause is not a row, closing the batch fails too.
       if (rows.length > 1) return { applied: [], failed: [] }
-      return reject(rows[0]!.id, messageOf(error), status !== TOO_LARGE)
+      return {
+        applied: [],
+        failed: [{ id: rows[0]!.id, error: messageOf(error), is_temporary: status !== TOO_LARGE }],
+      }
     }
   }
 
@@ -203,4 +203,24 @@ export class Relay {
     this.#logged.set(subject, { atMs, identity })
     io.log(message)
   }
+}
+
+/** Rejects the rows whose body is too large, and omits the later rows with their ordering keys. */
+function splitOversized(rows: readonly ReadyRow[]) {
+  const sendable: OutboxRow[] = []
+  const oversized: FailedOutboxRow[] = []
+  const heldKeys = new Set<string | undefined>()
+  for (const { body, isRetry: _isRetry, ...row } of rows) {
+    if (heldKeys.has(row.ordering_key)) continue
+    if (body !== null) sendable.push({ ...row, body })
+    else {
+      oversized.push({
+        id: row.id,
+        error: `the body exceeds ${ROW_BODY_BYTES_MAX} bytes`,
+        is_temporary: false,
+      })
+      if (row.ordering_key !== undefined) heldKeys.add(row.ordering_key)
+    }
+  }
+  return { sendable, oversized }
 }
