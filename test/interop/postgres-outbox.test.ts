@@ -365,22 +365,7 @@ test('hostile lines behind a rejected row are read once, and follow in order whe
   const relay = startRelay()
   await broker.expectEffects({ jobs: [-1] })
   await relay.kill()
-  // A session reports its statistics before it leaves pg_stat_activity.
-  const fetchedCount = () =>
-    eventually(async () => {
-      const sessions =
-        "SELECT FROM pg_stat_activity WHERE datname = current_database() AND application_name ~ 'relay'"
-      expect(await sql(sessions)).toEqual([])
-      return (
-        await sql(`SELECT (idx_tup_fetch + seq_tup_read)::float AS count
-        FROM pg_stat_user_tables WHERE relname = 'millrace_outbox'`)
-      )[0].count
-    })
-  const before = await fetchedCount()
-  const table = await openTable(context, url)
-  await table.readRows(1_000)
-  table.close()
-  expect((await fetchedCount()) - before).toBeLessThan(100)
+  expect(await rowsFetchedBy(context, { url, sql }, (table) => table.readRows(1_000))).toBeLessThan(100)
 
   await sql('DELETE FROM millrace_outbox WHERE id = 1')
   await insert([job(2_500, 'z')])
@@ -403,6 +388,15 @@ test.for([
     expect([released.length, released[0].target]).toEqual([batchRows, 'other'])
   },
 )
+
+test('hostile retries are not all read, even if the statistics show none', async (context) => {
+  const outbox = await createOutbox(context, postgres, '')
+  await outbox.sql('ALTER TABLE millrace_outbox SET (autovacuum_enabled = off)')
+  await outbox.insert(range(1_000).map((number) => job(number)))
+  await outbox.sql(`ANALYZE millrace_outbox; INSERT INTO millrace_outbox (kind, target, body, retry_at)
+    SELECT 'job', 'full', '{}', now() FROM generate_series(1, 10000)`)
+  expect(await rowsFetchedBy(context, outbox, (table) => table.releaseRetries())).toBeLessThan(5_000)
+})
 
 test('applies nothing from a restored database until the outbox has a new ID', async (context) => {
   const { broker, url, startRelay, insert, expectRows } = await setUp(context)
@@ -467,6 +461,28 @@ async function openTable({ onTestFinished }: TestContext, url: string): Promise<
   onTestFinished(() => table.close())
   await table.connect()
   return table
+}
+
+/** Returns how many rows PostgreSQL reads for an operation. No relay may be running. */
+async function rowsFetchedBy(
+  context: TestContext,
+  { url, sql }: Pick<Awaited<ReturnType<typeof createOutbox>>, 'url' | 'sql'>,
+  operation: (table: OutboxTable) => Promise<unknown>,
+): Promise<number> {
+  async function total(): Promise<number> {
+    // A session reports its statistics before it leaves pg_stat_activity.
+    const sessions =
+      "SELECT FROM pg_stat_activity WHERE datname = current_database() AND application_name ~ 'relay'"
+    await eventually(async () => expect(await sql(sessions)).toEqual([]))
+    const [{ count }] = await sql(`SELECT (idx_tup_fetch + seq_tup_read)::float AS count
+      FROM pg_stat_user_tables WHERE relname = 'millrace_outbox'`)
+    return count
+  }
+  const before = await total()
+  const table = await openTable(context, url)
+  await operation(table)
+  table.close()
+  return (await total()) - before
 }
 
 async function offsetOf(

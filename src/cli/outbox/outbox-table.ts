@@ -44,7 +44,7 @@ const SESSION_SETTINGS = `
   SELECT set_config('synchronous_commit', 'on', false) WHERE current_setting('synchronous_commit') = 'off';
   SET row_security = off;
   SET default_transaction_isolation = 'read committed';
-  SET enable_seqscan = off; SET enable_bitmapscan = off; SET jit = off;
+  SET enable_seqscan = off; SET enable_bitmapscan = off; SET enable_sort = off; SET jit = off;
   SET statement_timeout = ${STATEMENT_TIMEOUT_MS};
   SET tcp_user_timeout = ${SESSION_TIMEOUT_MS};
   SET idle_session_timeout = ${SESSION_TIMEOUT_MS}`
