@@ -123,6 +123,27 @@ def test_ambiguous_names_are_rejected(client: AsyncMillrace) -> None:
         task_workers([task], {})
 
 
+class Crontab:
+    def __repr__(self) -> str:
+        return "<crontab>"
+
+
+@pytest.mark.parametrize(
+    ("name", "entry", "fix"),
+    [
+        ("clean", {"pattern": 30.0}, r"replace 30.0 with timedelta\(seconds=30\)$"),
+        ("clean", {"pattern": Crontab()}, "replace <crontab> with a cron string"),
+        ("clean", {"schedule": "@daily"}, "replace the key 'schedule' with 'pattern'$"),
+        ("clean", {}, "set 'pattern'"),
+        ("clean up", {"pattern": "@daily"}, "rename it, for example to 'clean-up'"),
+        ("_clean", {"schedule": 30}, "rename .* 'clean' .*; replace the key .*; replace 30 "),
+    ],
+)
+async def test_explains_a_celery_beat_entry(client: AsyncMillrace, name: str, entry: Any, fix: str) -> None:
+    with pytest.raises(InvalidRequestError, match=f"invalid schedule '{name}': {fix}"):
+        client.task(idle).schedule(name, **entry)
+
+
 async def test_a_worker_saves_only_changed_schedules(client: AsyncMillrace, broker: FakeBroker) -> None:
     task = client.task(retry={"delay_ms": timedelta(seconds=2)}, timeout=timedelta(minutes=1))(idle)
     task.schedule("clean", timedelta(days=30), {"days": 7})

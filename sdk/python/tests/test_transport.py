@@ -102,3 +102,8 @@ def test_a_cancellation_at_any_await_ends_a_real_request() -> None:
         client = AsyncMillrace(f"http://127.0.0.1:{silent.getsockname()[1]}", request_timeout=3600)
         for steps in range(30):
             asyncio.run(cancel_after(steps))
+
+
+def test_names_a_missing_certificate_file() -> None:
+    with pytest.raises(InvalidRequestError, match="cannot load ca_file /missing/ca: "):
+        AsyncMillrace(ca_file="/missing/ca", token="secret")

@@ -120,5 +120,6 @@ def tls_context(options: ClientOptions) -> ssl.SSLContext:
         if cert_file := options.get("cert_file"):
             context.load_cert_chain(cert_file, options.get("key_file"))
     except OSError as error:
-        raise InvalidRequestError(f"cannot load ca_file, cert_file or key_file: {error}") from error
+        files = [f"{name} {path}" for name, path in options.items() if name.endswith("_file") and path]
+        raise InvalidRequestError(f"cannot load {' or '.join(files)}: {error}") from error
     return context

@@ -655,7 +655,12 @@ class AsyncWebhooks(Service):
     ) -> AsyncIterator[WebhookAttempt]:
         """Iterates over the delivery logs of a tenant's webhooks, newest first. `message` is an event ID."""
         return self._transport.paginate(
-            WebhookAttempt, "attempts", "/v1/tenants/{}/attempts", as_text(tenant), state=state, message=message
+            WebhookAttempt,
+            "attempts",
+            "/v1/tenants/{}/attempts",
+            as_text(tenant),
+            state=state,
+            message=message,
         )
 
     async def create_portal_link(self, tenant: Key, **settings: Unpack[PortalLinkSettings]) -> PortalLink:

@@ -3,8 +3,9 @@
 import asyncio
 import copy
 import inspect
+import re
 import sys
-from collections.abc import Callable, Coroutine, Mapping
+from collections.abc import Callable, Coroutine, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from datetime import timedelta
 from functools import cached_property, update_wrapper
@@ -152,7 +153,7 @@ class Task(Generic[P, R]):
     def schedule(
         self: "Task[..., Any]",
         name: str,
-        pattern: str | timedelta,
+        pattern: str | timedelta = "",  # Required. The default lets Celery's `schedule=` reach the check.
         kwargs: Mapping[str, object] | None = None,
         **options: Unpack[ScheduleOptions],
     ) -> None:
@@ -160,6 +161,8 @@ class Task(Generic[P, R]):
 
         Each worker of the task saves the schedule when it starts. It stays until you delete it.
         """
+        if problems := "; ".join(_schedule_problems(name, pattern, options)):
+            raise InvalidRequestError(f"invalid schedule {name!r}: {problems}")
         check_names(options, ScheduleOptions)
         if isinstance(pattern, timedelta):
             pattern = f"@every {milliseconds(pattern) / 1000:.15g}s"
@@ -292,3 +295,22 @@ class TaskDeclarations:
         if tasks := [task for task in declared_tasks if task._client is self and task.queue == queue]:
             return tasks
         raise InvalidRequestError(f"this client has no task in queue {queue}: import your tasks first")
+
+
+def _schedule_problems(name: object, pattern: object, options: Mapping[str, object]) -> Iterator[str]:
+    """Yields the fix for each mistake, because an entry from Celery beat usually has several."""
+    valid_name = re.sub(r"[^A-Za-z0-9._-]+", "-", str(name)).lstrip("._-")[:200] or "report"
+    if name != valid_name:
+        yield (
+            f"rename it, for example to {valid_name!r} (up to 200 letters, digits, dots, hyphens and"
+            " underscores, starting with a letter or digit)"
+        )
+    if "schedule" in options:
+        yield "replace the key 'schedule' with 'pattern'"
+        pattern = pattern or options["schedule"]
+    if isinstance(pattern, int | float):
+        yield f"replace {pattern} with timedelta(seconds={pattern:.15g})"
+    elif pattern is None or (isinstance(pattern, str) and not pattern):
+        yield "set 'pattern' to a cron string or a timedelta"
+    elif not isinstance(pattern, str | timedelta):
+        yield f"replace {pattern!r} with a cron string, such as '0 9 * * MON', or a timedelta"

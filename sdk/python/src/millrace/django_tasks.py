@@ -174,7 +174,10 @@ class MillraceBackend(_BaseBackend):  # type: ignore[misc]
             options = {"zone": settings.TIME_ZONE, **entry}
             task = tasks[options.pop("task")]
             options["kwargs"] = {"args": options.pop("args", []), "kwargs": options.get("kwargs", {})}
-            adapters[task.module_path, task.queue_name].schedule(name, **options)
+            try:
+                adapters[task.module_path, task.queue_name].schedule(name, **options)
+            except TypeError as error:
+                raise InvalidRequestError(f"invalid schedule {name!r}: {error}") from error
         return list(adapters.values())
 
 
