@@ -13,6 +13,7 @@ from django.test import TestCase
 from django.utils import timezone
 
 from millrace import JobFailedError
+from millrace.__main__ import main
 from millrace.testing import FakeBroker
 
 django.setup()
@@ -22,6 +23,7 @@ from checks.tasks import client, django_queries, flaky, sdk_queries, succeed_lat
 from django_tasks.exceptions import TaskResultDoesNotExist
 from search.tasks import on_profile_saved
 from shop.accounts import sign_up
+from shop.customers import add_seat
 from shop.tasks import report
 from shop.tests import SignUpTest as SignUpTest
 
@@ -123,3 +125,30 @@ class OutboxTest(TestCase):
             broker.run_jobs()
             result.refresh()
         assert (result.return_value, len(broker.jobs), broker.increments) == ("Welcome, gus", 2, [])
+
+
+@pytest.mark.parametrize(
+    ("name", "entry", "fix"),
+    [
+        ("old", {"pattern": 30.0}, "replace 30.0 with timedelta(seconds=30)"),
+        ("old", {"pattern": object()}, "replace <object"),
+        ("old", {"schedule": "@daily"}, "replace the key 'schedule' with 'pattern'"),
+        ("old", {"pattern": "@daily", "options": {}}, "unknown option options: use"),
+        ("old one", {"pattern": "@daily"}, "rename it, for example to 'old-one'"),
+    ],
+)
+def test_a_celery_beat_entry_stops_the_worker_before_it_saves(name, entry, fix, monkeypatch, capsys):
+    task = {"task": "shop.tasks.report"}
+    schedules = {"unsaved": task | {"pattern": "@daily"}, name: task | entry}
+    monkeypatch.setitem(report.get_backend().options, "schedules", schedules)
+    monkeypatch.setattr("sys.argv", ["millrace-worker"])
+    with pytest.raises(SystemExit):
+        main()
+    assert f"invalid schedule '{name}': {fix}" in capsys.readouterr().err
+    assert not list(client.schedules.list(prefix="unsaved"))
+
+
+def test_one_transaction_has_a_job_an_event_and_an_increment():
+    with FakeBroker() as broker:
+        event_id = add_seat("acme", "seated")
+    assert (len(broker.jobs), broker.events[0].id, len(broker.increments)) == (1, event_id, 1)
