@@ -133,7 +133,7 @@ const RELEASE_RETRIES = `
     WHERE retry_at <= now()
     UNION (SELECT * FROM retries WHERE retry_at <= now() ORDER BY retry_at LIMIT ${BATCH_ROWS_MAX})
     UNION (SELECT * FROM retries WHERE retry_at > now() + interval '${RETRY_SECONDS_MAX} s' AND retry_at < 'infinity'
-      LIMIT ${BATCH_ROWS_MAX})
+      ORDER BY retry_at LIMIT ${BATCH_ROWS_MAX})
   ), sized AS (
     SELECT id, sum(body_bytes) OVER (ORDER BY turn, retry_at, id) - body_bytes AS bytes_before
     FROM (SELECT *, row_number() OVER (PARTITION BY target ORDER BY retry_at) AS turn FROM due) ranked
