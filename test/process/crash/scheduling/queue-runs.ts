@@ -68,7 +68,12 @@ export async function startQueueRuns({
         for await (const job of millrace.jobs.list(policy)) jobs.unshift(job)
         jobCount += jobs.length
         const own = history.filter((run) => run.queue === policy)
-        for (const detail of checkRunHistory(own, jobs, policy)) violations.report('run-history', detail)
+        for (const detail of checkRunHistory(
+          own,
+          jobs.map(({ id, runId }) => ({ id, run_id: runId })),
+          policy,
+        ))
+          violations.report('run-history', detail)
         for (const [index, { id, runId, state, enqueuedAt }] of jobs.entries()) {
           if (outcomes.get(runId!) !== state)
             violations.report('run-outcome', `job ${id} is ${state}, unlike ${runId}`)
