@@ -16,7 +16,7 @@ import { type OutboxRow, type RoutedRow, type RowTargets, RowValidator } from '.
 
 /** The limits of one round. They keep its work on the event loop to a few milliseconds. */
 const ROUND_ROWS_MAX = 250
-const ROUND_BYTES_MAX = 128 * 1024
+const ROUND_BYTES_MAX = 160 * 1024
 /** No round starts or grows after this time. The relay sends the remaining rows in its next batch. */
 const BATCH_MS_MAX = 1_000
 /** How long a row waits until an earlier record with its ordering key is in its topic. */
@@ -113,17 +113,18 @@ export class BatchApplier {
       let first: RoutedRow | undefined
       for (const row of lane) {
         if (count >= ROUND_ROWS_MAX || bytes >= ROUND_BYTES_MAX || (count > 0 && this.#isLate)) return round
-        count++
         bytes += row.body.length
         const routed = this.#routes.get(row) ?? (await this.#validator.route(row))
         this.#routes.set(row, routed)
         if ('error' in routed) {
           this.#errors.set(row.id, routed)
+          count++
           break
         }
         first ??= routed
         if (routed.port !== first.port || routed.partition !== first.partition) break
         round.push(routed)
+        count++
       }
     }
     return round

@@ -146,7 +146,8 @@ export class JobMachine implements ServiceMachine<Command, QueueEvent, JobReply,
       delayMs: END_OF_ITERATION,
       command: { kind: 'offer', queue: name },
     } as const
-    return { ...decision, replies: [], timers: [...(decision.timers ?? []), offer] }
+    // A spread of the decision would take a quarter of this method's time.
+    return Object.assign(decision, { replies: [], timers: [...(decision.timers ?? []), offer] })
   }
 
   /** A full queue rejects the scheduler's jobs, so it never blocks the messages for other queues. */
