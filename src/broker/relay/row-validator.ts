@@ -65,6 +65,7 @@ export interface RowTargets {
 }
 
 const HEADERS_MAX = 100
+const JSON_DEPTH_MAX = 1_000
 /** The limit of the SDKs' `webhooks.send`. */
 const EVENT_PAYLOAD_BYTES_MAX = 256 * 1024
 
@@ -203,9 +204,30 @@ export class RowValidator {
 
 function parseRecord(body: Buffer): OutgoingRecord {
   // This bounds the nesting and the keys of all but the record's JSON content.
-  validate(RECORD_SCHEMA, parseJsonEnvelope(body, ['json']), 'the body')
+  const record = validate(RECORD_SCHEMA, parseJsonEnvelope(body, ['json']), 'the body')
   if (hasLongKey(body)) throw new SyntaxError(`a key is longer than ${JSON_KEY_BYTES_MAX} bytes`)
-  return recordFromJson(JSON.parse(body.toString()), (reason) => invalid(`the record ${reason}`))
+  const { key, value, headers = [] } = record as { key?: unknown; value?: unknown; headers?: object }
+  const entries = Array.isArray(headers) ? headers : Object.entries(headers).map(headerOf)
+  const fields = {
+    key: jsonAsText(key),
+    ...(value !== undefined && { value: jsonAsText(value) }),
+    headers: entries.map((header) => ({ key: header?.key, value: jsonAsText(header?.value) })),
+  }
+  return recordFromJson(fields, (reason) => invalid(`the record ${reason}`))
+}
+
+/** The value of a header that is itself named `json` is still unparsed. */
+function headerOf([key, value]: [string, unknown]): object {
+  return { key, value: key === 'json' ? parseJsonEnvelope((value as RawJson).bytes, ['json']) : value }
+}
+
+/** Replaces `{"json": ...}` with its text. Parsing and serializing a large value could block the event loop. */
+function jsonAsText(content: unknown): unknown {
+  const json = (content as { json?: RawJson } | null | undefined)?.json
+  if (json === undefined || Object.keys(content as object).length > 1) return content
+  if (json.depth > JSON_DEPTH_MAX)
+    invalid(`the record's JSON is nested more than ${JSON_DEPTH_MAX} levels deep`)
+  return json.bytes.toString()
 }
 
 /** Builds the record that `webhooks.send` writes in the SDKs. */

@@ -11,7 +11,7 @@ let batch = 0
 
 beforeAll(async () => {
   fixture = await EndpointFixture.start()
-  await fixture.createTopics(['events', 'mine', 'other', 'ordered', 'slow'])
+  await fixture.createTopics(['events', 'mine', 'other', 'ordered', 'slow', 'exact'])
   await fixture.createTopics(['compacted'], { 'cleanup.policy': 'compact', 'max.message.bytes': '1000' })
   await fixture.createTopics(['later'], { 'delayed.target': 'other' })
   await fixture.createTopics(['fenced'], { 'fence.required': 'true' })
@@ -87,7 +87,18 @@ it('applies each kind of row once, and wakes a waiting worker', async () => {
   ])
 })
 
+it("stores a record's JSON as it was written, without parsing it", async () => {
+  const body =
+    '{"key":{"json":1.0},"value":{"json":[9007199254740993]},"headers":{"json":"a","b":{"json":2}}}'
+  expect(await send([row('record', 'exact', body)])).toEqual(['applied'])
+  expect(await recordsOf('exact')).toMatchObject([
+    { key: '1.0', value: '[9007199254740993]', headers: [{ key: 'json', value: 'a' }, { value: '2' }, {}] },
+  ])
+})
+
 it.each<[string, Row]>([
+  ["invalid: .*no 'value'", row('record', 'events', {})],
+  ["invalid: .*without a 'key'", row('record', 'events', { value: 'v', headers: [null] })],
   ['invalid: the kind', row('constructor', 'mail', {})],
   ['invalid: cannot parse', row('job', 'mail', '{')],
   ['invalid: the target', row('job', '', { payload: 1 })],
