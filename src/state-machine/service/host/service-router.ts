@@ -66,8 +66,6 @@ export interface ServiceRouterOptions<Command, Event, Reply, Query>
  */
 const FIRST_LEADER_TIMEOUT_MS = 5_000
 const LEADER_POLL_MS = 20
-/** The log bytes to replay per event loop iteration. They can hold almost 4,000 idempotency keys. */
-const REPLAY_SLICE_BYTES = 64 * 1024
 
 /**
  * A built-in service on one broker. It takes clients' commands and queries to the state machine that owns
@@ -94,7 +92,6 @@ export class ServiceRouter<Command, Event, Reply, Query = never> {
     this.partitions = new MachineHost({
       ...options,
       codec: adapterCodec(options.codec),
-      sliceBytes: REPLAY_SLICE_BYTES,
       cancellationOf: (request) => {
         // Do not cancel a command with an Idempotency-Key: the client will retry to get the reply.
         if (request.kind !== 'command' || request.idempotency !== undefined) return null
