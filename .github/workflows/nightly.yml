@@ -32,6 +32,8 @@ jobs:
           sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0
       - run: npm ci --no-audit --no-fund
       - run: MILLRACE_FULL_SIZE=1 npm run test:nightly
+      - name: Run the soak test, which needs root
+        run: sudo env "PATH=$PATH" npx vitest run soak.nightly
 
   release:
     name: Release artifacts

@@ -28,6 +28,9 @@ const USER_NAMESPACE = ['--user', '--map-root-user']
 const BLOCK_PRIORITY = '50'
 const LOCAL_PRIORITY = '100'
 
+/** Whether this is the process that `runInNamespace` has started. */
+export const isInNamespace = process.env[INSIDE] !== undefined
+
 /**
  * Runs a harness in new namespaces, and resolves to whether it passed. Skips it if they are unavailable.
  * The namespaces have no internet access, so `download` runs before them to fill the caches that `run` needs.
@@ -36,7 +39,7 @@ export async function runInNamespace(
   run: () => Promise<boolean>,
   download?: () => Promise<unknown>,
 ): Promise<boolean> {
-  if (process.env[INSIDE] === undefined) {
+  if (!isInNamespace) {
     await download?.()
     const code = rerunInNamespace()
     if (code === null) console.log('skipped: cannot create network namespaces (unshare)')

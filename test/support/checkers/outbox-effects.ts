@@ -1,11 +1,12 @@
 import { readCommittedRecords } from '../../process/crash/committed-records.ts'
+import { httpRequest } from '../../process/crash/http-request.ts'
 import { openCluster } from '../clients/connect-kafka-client.ts'
 
 export const ROW_KINDS = ['job', 'webhook', 'record', 'counter'] as const
 type RowKind = (typeof ROW_KINDS)[number]
 
 /** The name of the queue, the topic and the counter namespace of numbered rows. */
-export const TARGET = 'numbers'
+export const TARGET = 'numbered'
 
 /** The columns that an application sets. */
 export interface Row {
@@ -38,13 +39,13 @@ export interface Effects {
   readonly counters: readonly number[]
 }
 
-/** Reads the effects of numbered rows. A record can appear shortly after its row was deleted. */
-export async function readEffects(httpUrl: string, bootstrap: string): Promise<Effects> {
-  const jobs = await listAll<{ payload: number }>(`${httpUrl}/v1/queues/${TARGET}/jobs`, 'jobs')
-  const counters = await listAll<{ name: string; value: string }>(
-    `${httpUrl}/v1/counters/${TARGET}`,
-    'counters',
-  )
+/**
+ * Reads the effects of numbered rows. A record can appear shortly after its row was deleted. `address` has the
+ * format of `httpRequest`.
+ */
+export async function readEffects(address: string, bootstrap: string): Promise<Effects> {
+  const jobs = await listAll<{ payload: number }>(address, `queues/${TARGET}/jobs`, 'jobs')
+  const counters = await listAll<{ name: string; value: string }>(address, `counters/${TARGET}`, 'counters')
   const cluster = await openCluster(bootstrap)
   const records = await readCommittedRecords(
     cluster,
@@ -61,12 +62,12 @@ export async function readEffects(httpUrl: string, bootstrap: string): Promise<E
   }
 }
 
-async function listAll<Item>(url: string, field: string): Promise<Item[]> {
+async function listAll<Item>(address: string, path: string, field: string): Promise<Item[]> {
   const items: Item[] = []
   for (let query = ''; ; ) {
-    const response = await fetch(`${url}?limit=1000${query}`)
-    if (!response.ok) throw new Error(`${url}: ${await response.text()}`)
-    const page = (await response.json()) as Record<string, unknown>
+    const reply = await httpRequest(address, 'GET', `${path}?limit=1000${query}`)
+    if (reply?.status !== 200) throw new Error(`${path}: ${JSON.stringify(reply)}`)
+    const page = reply.body as Record<string, unknown>
     items.push(...(page[field] as Item[]))
     if (typeof page['next'] !== 'string') return items
     query = `&cursor=${encodeURIComponent(page['next'])}`

@@ -2,6 +2,7 @@ import { appendFileSync, writeFileSync } from 'node:fs'
 import { copyFile, mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
+import { BlockDevice } from '../../../../bench/systems/block-device.ts'
 import { defineHarness } from '../../../harness/define-harness.ts'
 import { decimal, flag, integer, text, UsageError, type Values } from '../../../harness/options.ts'
 import { clockSeed } from '../../../harness/seeds.ts'
@@ -10,7 +11,7 @@ import { fetchConfluentPython } from '../../../support/clients/client-generator.
 import { packageRoot } from '../../../support/runtime/package-root.ts'
 import { Tiering } from '../../crash/tiered/tiering.ts'
 import { runChaos } from '../chaos-runner.ts'
-import { createNetwork, runInNamespace } from '../linux-namespaces.ts'
+import { createNetwork, isInNamespace, runInNamespace } from '../linux-namespaces.ts'
 import { SERVICE_NAMES } from '../service-workloads.ts'
 import { startLinkedSource } from './linked-source.ts'
 import { findTrends, JUDGED_MINUTES_MIN, MEASURES, type Sample } from './measures.ts'
@@ -22,6 +23,7 @@ const OPTIONS = {
   seed: clockSeed,
   pause: integer('the pause of each client between its operations, in ms', 2_500),
   calm: integer('the time between faults, in seconds', 60),
+  iops: integer('the disk writes per second that all brokers and PostgreSQL share', 3_000),
   output: text('the directory for soak.csv, soak.svg and soak.md (default: a temporary one)'),
   publish: flag('if the run passes, put its results into docs/reliability.md and docs/images/'),
   'publish-from': text('publish the output directory of an earlier run that passed, and run nothing'),
@@ -38,10 +40,16 @@ export const harness = defineHarness({
   async run(options) {
     if (options.publish && options.minutes < JUDGED_MINUTES_MIN)
       throw new UsageError(`--publish needs a run of at least ${JUDGED_MINUTES_MIN} minutes`)
-    if (options['publish-from'] === undefined)
-      return await runInNamespace(() => run(options), fetchConfluentPython)
-    await publish(options['publish-from'])
-    return true
+    if (options['publish-from'] !== undefined) {
+      await publish(options['publish-from'])
+      return true
+    }
+    const start = () => runInNamespace(() => run(options), fetchConfluentPython)
+    if (isInNamespace) return await start()
+    if (process.getuid?.() !== 0)
+      throw new UsageError('the soak test needs root, to limit the disk with a cgroup')
+    // Every process of the run inherits the cgroup, including restarted brokers.
+    return await new BlockDevice(tmpdir()).withIopsLimit(process.pid, options.iops, start)
   },
 })
 
@@ -76,11 +84,12 @@ async function run(options: Options): Promise<boolean> {
     return false
   }
   console.log(
-    `no violations found; ${isJudged ? 'resource usage leveled off' : 'too short to check resource usage'}`,
+    `no violations found; ${report.outboxRowCount} outbox rows; ${isJudged ? 'resource usage leveled off' : 'too short to check resource usage'}`,
   )
   const summary =
-    `The latest run (\`soak --minutes ${minutes} --seed ${seed}\`) passed all checks, with ${report.rounds} faults and\n` +
-    `${report.acknowledged.toLocaleString('en-US')} acknowledged records in the main topic.`
+    `The latest run (\`soak --minutes ${minutes} --iops ${options.iops} --seed ${seed}\`) passed all checks, with ${report.rounds} faults,\n` +
+    `${report.acknowledged.toLocaleString('en-US')} acknowledged records in the main topic, and ` +
+    `${report.outboxRowCount.toLocaleString('en-US')} outbox rows.`
   const graphs = '![Memory, file descriptors, disk space and latency of each broker](images/soak.svg)'
   if (isJudged) await writeFile(join(output, 'soak.md'), [summary, graphs, trendTable(trends)].join('\n\n'))
   if (options.publish) await publish(output)
@@ -101,7 +110,9 @@ async function soak(options: Options, directory: string, onSample: (sample: Samp
     pauseMs,
   )
   const sampleIntervalMs = Math.max(SAMPLE_INTERVAL_MS_MIN, durationMs / SAMPLE_COUNT)
-  return await runChaos({
+  const calmMs = options.calm * 1000
+  const steady = new SoakRun({ directory, seed, source, pauseMs, calmMs, sampleIntervalMs, onSample })
+  const report = await runChaos({
     ...{ directory, network, seed, python, brokers: BROKERS.length, services: SERVICE_NAMES },
     ...{ entry: null, only: '', encryption: null, power: null, clocks: null },
     configOf: await secureBrokers(directory, BROKERS.map(network.hostOf)),
@@ -109,16 +120,10 @@ async function soak(options: Options, directory: string, onSample: (sample: Samp
     hasDeletions: true,
     lastingShare: 0.3,
     tiering: await Tiering.start(network.clientHost, seed),
-    steady: new SoakRun({
-      directory,
-      source,
-      pauseMs,
-      calmMs: options.calm * 1000,
-      sampleIntervalMs,
-      onSample,
-    }),
+    steady,
     log: console.log,
   })
+  return { ...report, outboxRowCount: steady.outboxRowCount }
 }
 
 /** Only a run that passed every check leaves `soak.md` in its output directory. */

@@ -13,8 +13,10 @@ import { DEFAULT_RETRY_POLICY } from '../../../../src/kafka-client/retry.ts'
 import type { BrokerCluster } from '../../../support/brokers/broker-cluster.ts'
 import { probeEnvironment } from '../../../support/brokers/usage-probe.ts'
 import { DEAD_LETTER_TOPIC } from '../../../support/checkers/job-workload.ts'
+import { TARGET as OUTBOX_TOPIC } from '../../../support/checkers/outbox-effects.ts'
 import { openCluster } from '../../../support/clients/connect-kafka-client.ts'
 import { createTopic } from '../../../support/clients/create-topic.ts'
+import { seededRandom } from '../../../support/data/seeded-random.ts'
 import { FakeIo } from '../../../support/fakes/fake-cli-io.ts'
 import { followTopic } from '../../crash/committed-records.ts'
 import { SCHEDULING_TOPICS } from '../../crash/scheduling/workload.ts'
@@ -27,10 +29,12 @@ import { resetConnections } from '../resource-faults.ts'
 import { eventually } from '../workloads/workload.ts'
 import { type LinkedSource, MIRRORED_TOPIC } from './linked-source.ts'
 import { type Sample, SURVIVOR } from './measures.ts'
+import { type OutboxLoad, startOutboxLoad } from './outbox-load.ts'
 import { LATENCY_TOPIC, sampleBrokers } from './sampler.ts'
 
 interface SoakPlan {
   readonly directory: string
+  readonly seed: number
   readonly source: LinkedSource
   readonly pauseMs: number
   readonly calmMs: number
@@ -52,7 +56,7 @@ export const RETENTION_SETTINGS = {
 /** The topics that a checker reads after retention has deleted their records. */
 const FOLLOWED_TOPICS = new Set([
   ...[...SCHEDULING_TOPICS, ...SERVICE_HISTORY_TOPICS],
-  ...[NUMBERS, `${NUMBERS}.dlq`, DEAD_LETTER_TOPIC, MIRRORED_TOPIC],
+  ...[NUMBERS, `${NUMBERS}.dlq`, DEAD_LETTER_TOPIC, MIRRORED_TOPIC, OUTBOX_TOPIC],
 ])
 const COUNTER_TOPIC = 'votes'
 const USER = 'soak'
@@ -61,7 +65,7 @@ const RESTARTS = [kill, kill, stop]
 const TIMEOUTS = { connectTimeoutMs: 3_000, requestTimeoutMs: 8_000 }
 const SETUP_MS_MAX = 120_000
 
-/** Adds a user with ACLs, a link, retention and the sampling of resources to a chaos run. */
+/** Adds a user with ACLs, a link, an outbox, retention and the sampling of resources to a chaos run. */
 export class SoakRun implements SteadyRun {
   readonly settings = {
     ...RETENTION_SETTINGS,
@@ -77,9 +81,12 @@ export class SoakRun implements SteadyRun {
   }
   readonly pauseMs: number
   readonly calmMs: number
+  /** The number of committed outbox rows. Set by `finish`. */
+  outboxRowCount = 0
   readonly #plan: SoakPlan
   readonly #end = new AbortController()
   #client: Cluster | null = null
+  #outbox: OutboxLoad | null = null
   #sampling: Promise<void> | null = null
 
   constructor(plan: SoakPlan) {
@@ -113,13 +120,15 @@ export class SoakRun implements SteadyRun {
   }
 
   async start(cluster: BrokerCluster, http: readonly string[]): Promise<void> {
-    const { directory, sampleIntervalMs: intervalMs, onSample } = this.#plan
+    const { directory, seed, pauseMs, sampleIntervalMs: intervalMs, onSample } = this.#plan
     const client = await openCluster(cluster.bootstrap, DEFAULT_RETRY_POLICY, TIMEOUTS)
     this.#client = client
     await createTopic(cluster.bootstrap, LATENCY_TOPIC, cluster.ids.length)
     await configure(client, COUNTER_TOPIC, this.topicConfigs)
     for (const topic of SERVICE_HISTORY_TOPICS)
       await configure(client, topic, { 'retention.ms': RETENTION_MS })
+    const { bootstrap } = cluster
+    this.#outbox = await startOutboxLoad({ directory, bootstrap, http, pauseMs, random: seededRandom(seed) })
     for (const topic of FOLLOWED_TOPICS) void followTopic(client, topic)
     const { signal } = this.#end
     this.#sampling = sampleBrokers({ cluster, client, http, directory, intervalMs, onSample }, signal)
@@ -129,7 +138,9 @@ export class SoakRun implements SteadyRun {
   async finish(): Promise<readonly Violation[]> {
     this.#end.abort()
     await this.#sampling
-    return await this.#plan.source.finish(this.#client!)
+    const { rowCount, violations } = await this.#outbox!.finish()
+    this.outboxRowCount = rowCount
+    return [...violations, ...(await this.#plan.source.finish(this.#client!))]
   }
 }
 

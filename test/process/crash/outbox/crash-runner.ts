@@ -142,11 +142,7 @@ class OutboxRun {
     const committed = new Set(rows.map(({ number }) => number))
     const endMs = performance.now() + LOSS_MS
     return poll('the effects are readable', async () => {
-      const violations = checkEffects(
-        this.#writers.rows,
-        committed,
-        await readEffects(`http://${http[0]}`, bootstrap),
-      )
+      const violations = checkEffects(this.#writers.rows, committed, await readEffects(http[0]!, bootstrap))
       return (violations[0]?.rule !== 'lost' || performance.now() > endMs) && violations
     })
   }

@@ -28,9 +28,9 @@ export class Writers {
   }
 
   /** Writes until at least `rowCount` more rows are committed, also through a restart of PostgreSQL. */
-  async write(rowCount: number): Promise<void> {
+  async write(rowCount: number, writerCount = WRITER_COUNT): Promise<void> {
     const end = this.#committedRowCount + rowCount
-    await Promise.all(Array.from({ length: WRITER_COUNT }, (_, writer) => this.#runWriter(writer, end)))
+    await Promise.all(Array.from({ length: writerCount }, (_, writer) => this.#runWriter(writer, end)))
   }
 
   async #runWriter(writer: number, end: number): Promise<void> {
