@@ -15,12 +15,12 @@ const LOG = ['ann /', 'bob /', 'ann /a,b'].map((line) => {
   return `${visitor} - - [21/Dec/2026:10:00:00 +0000] "GET ${path} HTTP/1.1" 200 512\n`
 })
 
-it.skipIf(kcat.missing)('the commands in docs/guides/counters.md count a web server access log', async () => {
+it.skipIf(kcat.missing)('the commands in docs/guides/count-records.md count an access log', async () => {
   const broker = await startTopology({ 'http.listener': '127.0.0.1:0' }, [counterService.clone()])
   const directory = testDirectory()
   await writeFile(join(directory, 'access.log'), LOG.join(''))
-  const [, section] = readFileSync(join(packageRoot, 'docs/guides/counters.md'), 'utf8').split(
-    '### Example: count a web',
+  const [, section] = readFileSync(join(packageRoot, 'docs/guides/count-records.md'), 'utf8').split(
+    '## Example: count a web',
   )
   const blocks = [...section!.matchAll(/^```sh\n(.*?)^```/gms)].slice(0, 2)
   const commands = blocks.map(([, lines]) => lines!.replace(/^millrace counter .*\n/gm, '')).join('')

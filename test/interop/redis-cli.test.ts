@@ -12,7 +12,9 @@ import { run } from '../support/runtime/child-process.ts'
 import { packageRoot } from '../support/runtime/package-root.ts'
 
 const redisCli = findRedisCli()
-const guide = readFileSync(join(packageRoot, 'docs/guides/redis-clients.md'), 'utf8')
+const guide = ['redis-clients.md', 'redis-compatibility.md', 'redis-service-commands.md']
+  .map((page) => readFileSync(join(packageRoot, 'docs/guides', page), 'utf8'))
+  .join('')
 
 describe.skipIf(redisCli.missing)(redisCli.title, () => {
   let broker: Topology
@@ -40,11 +42,11 @@ describe.skipIf(redisCli.missing)(redisCli.title, () => {
     )
   })
 
-  it('prints the output shown in docs/guides/redis-clients.md', async () => {
+  it('prints the output shown in the Redis guides', async () => {
     const examples = [...guide.matchAll(/^```console\n(.*?)^```/gms)].flatMap(([, lines]) =>
       lines!.split('$ ').slice(1),
     )
-    expect(examples.length).toBe(27)
+    expect(examples.length).toBe(14)
     for (const example of examples) {
       const [command, ...lines] = example.trim().split('\n')
       const [program, ...words] = command!.match(/"[^"]*"|\S+/g)!.map((word) => word.replaceAll('"', ''))

@@ -7,7 +7,7 @@ import { type HttpBroker, startHttpBroker } from './brokers.ts'
 import type { Command } from './driver.ts'
 import { eventually } from './scenarios/scenario.ts'
 
-const GUIDES = ['rate-limiting', 'counters', 'locks', 'jobs', 'scheduling', 'webhooks', 'customer-webhooks']
+const GUIDES = ['rate-limiting', 'counters', 'locks', 'jobs', 'scheduling', 'customer-webhooks']
 /** Includes the time for Maven to download its plugins. */
 const STARTUP_MS = 100_000
 
@@ -38,7 +38,6 @@ export function describeExamples({ language, application, commandsFor }: Example
       commands = await commandsFor(GUIDES.map((guide) => exampleIn(guide, language).code))
       // As in the production checklist.
       broker = await startHttpBroker({ 'auto.create.topics.enable': 'false' })
-      await broker.send('POST /v1/topics', { name: 'sales' })
     })
     afterAll(() => broker?.kill())
 

@@ -3,8 +3,10 @@ import { counterService } from '../../../src/extensions/counters/service.ts'
 import { MemoryBroker } from '../../support/brokers/memory-broker.ts'
 import { expectDocumentedOutput } from '../../support/checkers/doc-examples.ts'
 
-it('the commands in docs/guides/counters.md produce the output shown', async () => {
+const PAGES = ['guides/counters.md', 'guides/counter-statistics.md', 'guides/count-records.md']
+
+it.each(PAGES)('the commands in docs/%s produce the output shown', async (page) => {
   const broker = await MemoryBroker.withServices(counterService.clone())
-  await expectDocumentedOutput('guides/counters.md', broker)
+  await expectDocumentedOutput(page, broker)
   await broker.stop()
 })

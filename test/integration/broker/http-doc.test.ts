@@ -6,7 +6,9 @@ import { MemoryBroker } from '../../support/brokers/memory-broker.ts'
 import { runUnchecked } from '../../support/runtime/child-process.ts'
 import { packageRoot } from '../../support/runtime/package-root.ts'
 
-const text = readFileSync(join(packageRoot, 'docs/guides/http-api.md'), 'utf8')
+const text = ['http-api.md', 'idempotency-keys.md']
+  .map((page) => readFileSync(join(packageRoot, 'docs/guides', page), 'utf8'))
+  .join('')
 const blocks = [...text.matchAll(/^```console\n(.*?)^```/gms)].map(([, block]) => block!)
 const steps = blocks.flatMap((block) =>
   block
@@ -25,7 +27,7 @@ beforeAll(async () => {
 })
 afterAll(() => broker.stop())
 
-it.runIf(hasCurl)('the commands in docs/guides/http-api.md produce the output shown', async () => {
+it.runIf(hasCurl)('the commands in the HTTP guides produce the output shown', async () => {
   expect(steps.length).toBeGreaterThan(5)
   for (const { command, output } of steps) {
     const { stdout } = await runUnchecked('sh', [

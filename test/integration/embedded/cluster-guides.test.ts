@@ -19,7 +19,13 @@ afterAll(() => cluster.close())
 
 const PAGES = [
   'guides/rate-limiting.md',
+  'guides/rate-limit-algorithms.md',
+  'guides/combine-rate-limits.md',
+  'guides/envoy.md',
   'guides/counters.md',
+  'guides/counter-statistics.md',
+  'guides/count-records.md',
+  'guides/fencing.md',
   'guides/locks.md',
   'guides/jobs.md',
   'guides/dead-letters.md',

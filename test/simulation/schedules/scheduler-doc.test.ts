@@ -4,8 +4,10 @@ import { scheduler } from '../../../src/extensions/scheduler/service.ts'
 import { MemoryBroker } from '../../support/brokers/memory-broker.ts'
 import { expectDocumentedOutput } from '../../support/checkers/doc-examples.ts'
 
-it('the commands in docs/guides/scheduling.md produce the documented output', async () => {
+const PAGES = ['guides/scheduling.md', 'guides/cron-syntax.md', 'guides/schedule-runs.md']
+
+it.each(PAGES)('the commands in docs/%s produce the documented output', async (page) => {
   const broker = await MemoryBroker.withServices(scheduler.clone(), jobService.clone())
-  await expectDocumentedOutput('guides/scheduling.md', broker)
+  await expectDocumentedOutput(page, broker)
   await broker.stop()
 })
