@@ -25,7 +25,9 @@ import { Child, run } from '../support/runtime/child-process.ts'
 import { builtFile, packageRoot } from '../support/runtime/package-root.ts'
 import { Postgres, postgresProgram } from '../support/runtime/postgres.ts'
 
-const GUIDE = readFileSync(join(packageRoot, 'docs/guides/outbox.md'), 'utf8')
+const GUIDE = ['outbox', 'outbox-relay']
+  .map((name) => readFileSync(join(packageRoot, `docs/guides/${name}.md`), 'utf8'))
+  .join('')
 const DAY_MS = 86_400_000
 const HELD = { error: null, retry_at: null }
 

@@ -45,7 +45,9 @@ describe.skipIf(java.missing)(`the Java SDK, with ${java.title}`, () => {
   it('runs the programs in its guide, and compiles the other snippets', async ({ onTestFinished }) => {
     const broker = await startHttpBroker()
     onTestFinished(broker.kill)
-    const guide = readFileSync(join(packageRoot, 'docs/guides/sdk-java.md'), 'utf8')
+    const guide = ['sdk-java', 'sdk-methods', 'testing']
+      .map((name) => readFileSync(join(packageRoot, `docs/guides/${name}.md`), 'utf8'))
+      .join('')
     const blocks = guide.match(/(?<=```java\n).*?(?=```)/gs)!
     const [program, handlerTest] = blocks.filter((block) => block.startsWith('import '))
     const snippets = blocks.filter((block) => !block.startsWith('import '))

@@ -90,19 +90,19 @@ it.each([
   expect(await outputOf(`import './${file}'`)).toBe('locked\n')
 })
 
-it.each([
-  ['createTestJob', 'sdk-javascript'],
-  ['FakeMillrace', 'testing'],
-])('passes the test with %s in docs/guides/%s.md', async (text, guide) => {
-  expect(await outputOf(guideCode('js', text, guide))).toMatch(/pass 1\n/)
-})
+it.each(['createTestJob', 'FakeMillrace'])(
+  'passes the test with %s in docs/guides/testing.md',
+  async (text) => {
+    expect(await outputOf(guideCode('js', text, 'testing'))).toMatch(/pass 1\n/)
+  },
+)
 
 it.each([
-  ['dependsOn', '25\n'],
-  ['welcome', 'Hello, Ann\n'],
-  ['debounce', 'second\n'],
-])('runs the example with %s in docs/guides/jobs.md', async (text, output) => {
-  expect(await outputOf(guideCode('js', text, 'jobs'))).toBe(output)
+  ['dependsOn', 'job-flow-control', '25\n'],
+  ['welcome', 'job-workers', 'Hello, Ann\n'],
+  ['debounce', 'job-flow-control', 'second\n'],
+])('runs the example with %s in docs/guides/%s.md', async (text, guide, output) => {
+  expect(await outputOf(guideCode('js', text, guide))).toBe(output)
 })
 
 it('has a single file that a browser can load directly', () => {

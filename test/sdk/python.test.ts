@@ -109,7 +109,8 @@ describe.skipIf(systemPython.missing)(`the Python SDK, with ${systemPython.title
     const directory = testDirectory()
     const options = { directory, environment: { MILLRACE_URL: broker.url } }
     const outputs: Record<string, string> = {}
-    for (const [, file, code] of filesOfGuide('sdk-python')) {
+    const guides = ['sdk-python', 'python-tasks', 'sdk-methods', 'outbox', 'testing']
+    for (const [, file, code] of guides.flatMap((name) => [...filesOfGuide(name)])) {
       writeFileSync(join(directory, file!), `${code}${REQUEST_FOUR_TIMES[file!] ?? ''}`)
       if (file === 'shop.py') {
         const worker = new Child(join(VENV, 'bin/millrace-worker'), ['shop'], options)
@@ -117,7 +118,7 @@ describe.skipIf(systemPython.missing)(`the Python SDK, with ${systemPython.title
       } else outputs[file!] = (await run(PYTHON, [file!], options)).stdout
     }
     expect(outputs).toEqual({
-      'hello.py': 'Hello, Ann\n',
+      'hello.py': 'billed tea\nbilled cake\ntoo many orders\n',
       'checkout.py': '3.30 2027-01-31\n',
       'pipeline.py': 'pipeline.square\npipeline.square\npipeline.add_up\n13\n',
       'test_shop.py': '',

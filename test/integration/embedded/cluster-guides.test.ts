@@ -22,6 +22,7 @@ const PAGES = [
   'guides/counters.md',
   'guides/locks.md',
   'guides/jobs.md',
+  'guides/job-flow-control.md',
   'guides/dead-letters.md',
   'guides/webhooks.md',
   'guides/work-queues.md',
