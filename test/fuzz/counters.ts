@@ -9,7 +9,7 @@ import type {
   CounterChange,
   CounterChangeResult,
 } from '../../src/extensions/counters/state/counter-change-batch.ts'
-import type { CounterCommand, CounterReply } from '../../src/extensions/counters/state/counter-command.ts'
+import type { CounterCommand } from '../../src/extensions/counters/state/counter-command.ts'
 import { type CounterEvent, counterCodec } from '../../src/extensions/counters/state/counter-event.ts'
 import { CounterMachine } from '../../src/extensions/counters/state/counter-machine.ts'
 import {
@@ -108,9 +108,9 @@ export const increments: FuzzTarget = {
 const SETTINGS: readonly (NamespaceSettings | null)[] = [
   null,
   { windows: true },
-  { windows: true, zone: 'Europe/Berlin', history_retention: '10s' },
+  { windows: true, zone: 'Europe/Berlin' },
   { ttl: '1m' },
-  { ttl: '5m', history_retention: '1m' },
+  { ttl: '5m' },
 ]
 
 /** The additions to a counter since `sinceS`. */
@@ -269,42 +269,27 @@ class CounterModel {
     this.#apply(this.#machine.decide(command, 1, this.#context))
   }
 
-  /** Queries the history and per-cluster totals of a counter. */
-  #historyAndParts(machine: CounterMachine, namespace: string, name: string) {
-    const accounts = machine.decide(
-      { kind: 'snapshot-counters', namespace, names: [name] },
-      1,
-      this.#context,
-    ).replies
+  /** Queries the per-cluster totals of a counter. */
+  #partsOf(machine: CounterMachine, namespace: string, name: string) {
     const command = { kind: 'export', namespace, cursor: '', bytesMax: Number.POSITIVE_INFINITY } as const
     const { exported } = machine.decide(command, 1, this.#context).replies![0]!.reply as ExportReply
-    return [
-      accounts![0]!.reply as Extract<CounterReply, { snapshots: unknown }>,
-      exported.find((counter) => counter.name === name)?.parts,
-    ] as const
+    return exported.find((counter) => counter.name === name)?.parts
   }
 
-  /**
-   * Checks that the per-cluster totals add up to the counter's value. So must the history, unless a topic
-   * feeds the counter.
-   */
-  #checkHistoryAndParts(namespace: string, name: string): void {
-    const [{ snapshots }, parts] = this.#historyAndParts(this.#machine, namespace, name)
-    for (const { value, history } of snapshots) {
-      const [own, first] = [parts?.own, history[0]]
-      const net = (totals?: Contribution['cleared']) => BigInt(totals?.up ?? 0) - BigInt(totals?.down ?? 0)
-      // An expired counter is not exported.
-      invariant(
-        !own || net(own) - net(own.cleared) === BigInt(value),
-        `${JSON.stringify(own)} must equal ${value}`,
-      )
-      if (first === undefined || namespace === NAMESPACES[0]) continue
-      const sum = history.reduce((all, { directSum }) => all + BigInt(directSum), BigInt(first.value))
-      invariant(
-        BigInt.asIntN(64, sum) === BigInt(value),
-        `the counter is ${value}, but its history adds up to ${sum}`,
-      )
-    }
+  /** Returns a counter's stored value, even if it has expired. */
+  #storedValue(machine: CounterMachine, namespace: string, name: string) {
+    return machine.query({ namespace, name, source: null, windowS: null }, { ...this.#context, wallMs: 0 })
+      .value
+  }
+
+  /** Checks that the per-cluster totals add up to the counter's value. */
+  #checkParts(namespace: string, name: string): void {
+    const value = this.#storedValue(this.#machine, namespace, name)
+    const own = this.#partsOf(this.#machine, namespace, name)?.own
+    // An expired counter is not exported.
+    if (value === null || !own) return
+    const net = (totals?: Contribution['cleared']) => BigInt(totals?.up ?? 0) - BigInt(totals?.down ?? 0)
+    invariant(net(own) - net(own.cleared) === BigInt(value), `${JSON.stringify(own)} must equal ${value}`)
   }
 
   /** Applies random settings to a random namespace. */
@@ -414,14 +399,13 @@ class CounterModel {
     }
     for (const namespace of NAMESPACES)
       for (const name of NAMES) {
-        this.#checkHistoryAndParts(namespace, name)
+        this.#checkParts(namespace, name)
         const query = { namespace, name, source: null, windowS: 3_600 }
         const inspect = (machine: CounterMachine) => ({
           ...machine.query(query, this.#context),
-          account: machine.decide({ kind: 'snapshot-counters', namespace, names: [name] }, 1, this.#context)
-            .replies,
+          stored: this.#storedValue(machine, namespace, name),
           sketches: SKETCH_KINDS.map((sketch) => machine.query({ ...query, sketch }, this.#context)),
-          traces: this.#historyAndParts(machine, namespace, name),
+          parts: this.#partsOf(machine, namespace, name),
         })
         const found = inspect(this.#machine)
         const sum = this.#sums.get(`${namespace}/${name}`)

@@ -10,7 +10,6 @@ interface ConfigureOptions extends Pick<HttpOptions, 'http'> {
   readonly windows?: string
   readonly zone?: string
   readonly ttl?: string
-  readonly historyRetention?: string
   readonly clear?: true
 }
 
@@ -42,8 +41,7 @@ async function counterConfigure(
 /** Returns a copy of a counter namespace's settings with the command-line options applied. */
 function applyOptions(before: CounterSettings, options: Omit<ConfigureOptions, 'clear'>): CounterSettings {
   const after: Record<string, unknown> = { ...before }
-  const { http: _, historyRetention, ...rest } = options
-  const updates = historyRetention === undefined ? rest : { ...rest, history_retention: historyRetention }
+  const { http: _, ...updates } = options
   for (const [name, value] of Object.entries(updates))
     if (UNSET_VALUES.includes(value)) delete after[name]
     else after[name] = value === 'on' ? true : value
@@ -73,10 +71,6 @@ export function addCounterConfigureCommand(group: CliCommand): void {
       "time zone for day boundaries in the counters' time windows, such as Europe/Berlin",
     )
     .option('--ttl <duration|none>', 'delete counters that have not changed for this long, such as 30d')
-    .option(
-      '--history-retention <duration|none>',
-      "how long to keep the increment history that 'counter recount' needs to verify counters",
-    )
     .option('--clear', 'remove all settings of the counter namespace')
     .httpAction(counterConfigure)
     .examples('millrace counter configure web --windows on --ttl 30d', 'millrace counter configure web')

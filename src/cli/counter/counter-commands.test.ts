@@ -77,42 +77,6 @@ describe('millrace counter', () => {
     expect((await cli('configure kept')).lines).toEqual(['kept: no settings'])
   })
 
-  it('fails a recount if a counter differs from its source topic', async () => {
-    await cli('configure brim --history-retention 30d')
-    await runCli(broker.port, 'topic create brim --config counter.enable=true')
-    // The second record would overflow the counter, so it is skipped.
-    for (const by of ['9223372036854775807', '1'])
-      await runCli(broker.port, 'produce brim --key full', { input: [`${by}\n`] })
-    await fetch(`${broker.httpUrl}/v1/counters/brim/full?mode=exact`)
-    const result = await cli('recount brim')
-    expect([result.exitCode, ...result.lines]).toEqual([
-      1,
-      expect.stringMatching(
-        /^full 9223372036854775807: should be -9223372036854775808, based on increments since 20/,
-      ),
-      '0 equal, 1 different, 0 unverified',
-    ])
-    expect(result.notes).toEqual([
-      'error: recount found counters whose stored value differs from the recomputed value',
-    ])
-  })
-
-  it('recounts counters, and reports those without history as unverified', async () => {
-    await cli('add checked old')
-    const unverified = await cli('recount checked old')
-    expect([unverified.exitCode, ...unverified.lines]).toEqual([
-      0,
-      expect.stringMatching(/^old 1: unverified because the namespace has no history/),
-      '0 equal, 0 different, 1 unverified',
-    ])
-    await cli('configure checked --history-retention 30d')
-    await cli('add checked new --by 4')
-    expect((await cli('recount checked new')).lines[0]).toMatch(/^new 4: equal, based on increments since 20/)
-    expect(jsonOf(await cli('recount checked --prefix n --json'))).toEqual([
-      { equal: 1, different: 0, unverified: 0 },
-    ])
-  })
-
   it('counts distinct elements per counter or as a union', async () => {
     expect((await cli('uniq seen mon --add ann --add bob')).lines).toEqual(['mon 2'])
     expect((await cli('uniq seen tue,wed --add bob --add cy')).lines).toEqual(['tue,wed 2'])
@@ -142,7 +106,6 @@ describe('millrace counter', () => {
   })
 
   it.each([
-    ['recount web nowhere', 3, 'counter nowhere does not exist'],
     ['configure web --ttl soon', 2, 'ttl must be a duration'],
     ['configure web --windows maybe', 2, 'Allowed choices are on, off'],
     ['configure plain --zone Europe/Berlin', 2, 'the counter namespace setting "zone" requires "windows"'],

@@ -8,7 +8,6 @@ import { parseCount, parseInt64Text } from '../common/option-parsers.ts'
 import { formatTimestamp } from '../common/time-arguments.ts'
 import { addCounterConfigureCommand, formatNamespaceSettings } from './configure-command.ts'
 import { checkCounterName, counterPath } from './counter-url-params.ts'
-import { addCounterRecountCommand } from './recount-command.ts'
 import { addCounterSketchCommands } from './sketch-commands.ts'
 
 interface AddOptions {
@@ -188,5 +187,4 @@ export function addCounterCommands(program: CliCommand): void {
     .httpAction(counterWatch)
     .examples('millrace counter watch web home')
   addCounterConfigureCommand(group)
-  addCounterRecountCommand(group)
 }

@@ -9,7 +9,6 @@ import { defineLimitImportCommand } from './import-command.ts'
 import { type LimitRuleOptions, limitRuleFromOptions, withRuleOptions } from './limit-options.ts'
 import { type DomainOptions, formatLimitFields, LimitsClient } from './limits-client.ts'
 import { addLimitOverrideCommands } from './override-commands.ts'
-import { addLimitSimulateCommand } from './simulate-command.ts'
 import { defineLimitWatchCommand } from './watch-command.ts'
 
 /** Implements `limit set`: creates or replaces a rate limit. */
@@ -183,6 +182,5 @@ export function addLimitCommands(program: CliCommand): void {
   addLimitOverrideCommands(group, withOptions)
   defineLimitTopCommand(command('top <name>'))
   defineLimitWatchCommand(command('watch'))
-  addLimitSimulateCommand(group)
   defineLimitImportCommand(command('import <files...>', 'the domain that each file names'))
 }

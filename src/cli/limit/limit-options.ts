@@ -9,11 +9,8 @@ import { usageError } from '../common/cli-error.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import { collectKeyValues, parseNonNegative, splitPair } from '../common/option-parsers.ts'
 
-/** Command-line options that set a rate limit's algorithm, capacity and window. */
-export type LimitRateOptions = Partial<LimitDefinition>
-
 /** All command-line options that define a rate limit. */
-export interface LimitRuleOptions extends LimitRateOptions {
+export interface LimitRuleOptions extends Partial<LimitDefinition> {
   readonly match?: Readonly<Record<string, string>>
   readonly replaces?: readonly string[]
   readonly share?: Readonly<Record<string, number>>
@@ -25,7 +22,7 @@ export interface LimitRuleOptions extends LimitRateOptions {
 }
 
 /** Adds the options for a rate limit's algorithm, capacity and window. */
-export function withRateOptions(command: CliCommand): CliCommand {
+function withRateOptions(command: CliCommand): CliCommand {
   return command
     .option(
       '--limit <number>',

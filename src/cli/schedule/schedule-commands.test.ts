@@ -91,45 +91,6 @@ describe('schedule preview', () => {
   })
 })
 
-describe('schedule explain-dst', () => {
-  it('shows how each mode handles the transitions of the current year', async () => {
-    const result = await cli('explain-dst', '30 1,2 * * *', '--zone', 'America/New_York')
-    expect(result.lines).toEqual([
-      'DATE        CLOCK CHANGE    AFFECTED TIMES  VIXIE  SKIP    LITERAL',
-      '2026-03-08  02:00 to 03:00  02:30           03:00  no run  no run',
-      '2026-11-01  02:00 to 01:00  01:30           01:30  01:30   01:30, again 01:30',
-    ])
-  })
-
-  it('supports JSON output', async () => {
-    const result = await cli(
-      'explain-dst',
-      '0 12 * * *',
-      '--zone',
-      'Pacific/Apia',
-      '--year',
-      '2011',
-      '--json',
-    )
-    expect(JSON.parse(result.lines.at(-1)!)).toEqual({
-      utc: '2011-12-30T10:00:00Z',
-      from: '2011-12-30 00:00',
-      to: '2011-12-31 00:00',
-      times: ['2011-12-30 12:00'],
-      vixie: ['2011-12-31T00:00:00+14:00', '2011-12-31T12:00:00+14:00'],
-      skip: ['2011-12-31T12:00:00+14:00'],
-      literal: ['2011-12-31T12:00:00+14:00'],
-    })
-  })
-
-  it.each([
-    [['@daily', '--zone', 'Asia/Tokyo'], 'time zone Asia/Tokyo has no clock changes in 2026'],
-    [['@every 1h'], '@every 1h does not use local time, so daylight saving time does not affect it'],
-  ])('reports that %s is unaffected', async (args, note) => {
-    expect(await cli('explain-dst', ...args)).toEqual({ exitCode: 0, notes: [note], lines: [] })
-  })
-})
-
 describe('schedule management', () => {
   let broker: MemoryBroker
   beforeAll(async () => {

@@ -6,7 +6,6 @@ import type { CliCommand } from '../common/command-runner.ts'
 import type { BrokerHttpClient } from '../common/http/broker-http-client.ts'
 import { withHttpOption, withLockOptions } from '../common/http/http-options.ts'
 import { formatCount } from '../common/io/format-quantities.ts'
-import { addScheduleExplainCommand } from './explain-dst-command.ts'
 import { addScheduleListCommands } from './list-commands.ts'
 import { addSchedulePreviewCommand } from './preview-command.ts'
 import { parseZonedTime } from './schedule-options.ts'
@@ -116,5 +115,4 @@ export function addScheduleCommands(program: CliCommand): void {
       .examples(`millrace schedule ${name} report`)
   defineScheduleImportCommand(fencedCommand('import <file>'))
   addSchedulePreviewCommand(group)
-  addScheduleExplainCommand(group)
 }

@@ -48,7 +48,7 @@ export function formatClockChange({ fromWallS, toWallS }: ClockChange): string {
  * Formats a local date and time, such as `2026-03-29 02:30`. `wallS` encodes it as Unix seconds as if it were
  * UTC.
  */
-export function formatWallTime(wallS: number): string {
+function formatWallTime(wallS: number): string {
   return `${new Date(wallS * 1_000).toISOString().slice(0, 10)} ${formatTimeOfDay(wallS)}`
 }
 

@@ -1,7 +1,6 @@
 import { defineService } from '../../state-machine/service/define-service.ts'
 import { changesRoute } from './http/changes-route.ts'
 import { counterRoutes, counterRows } from './http/counter-routes.ts'
-import { recountRoute } from './http/recount-route.ts'
 import { counterSettingsRoutes } from './http/settings-routes.ts'
 import { sketchRoutes } from './http/sketch-routes.ts'
 import { counterManifest } from './manifest.ts'
@@ -32,7 +31,6 @@ export const counterService = defineService<
       ...sketchRoutes(port),
       ...counterSettingsRoutes(port),
       changesRoute(port),
-      recountRoute(port),
     ],
     rowKinds: [counterRows(port)],
     links: new CounterPuller(port),

@@ -22,16 +22,6 @@ export function partitionLogFields({ topicId, partition }: PartitionId): LogFiel
   return { topicId: uuidToString(topicId), partition }
 }
 
-/** A state machine's consumed positions in the partitions of one topic. */
-export interface TopicPositions {
-  readonly topicId: Uuid
-  /**
-   * The next offset to consume, indexed by partition. Nothing was consumed from partitions beyond the end of
-   * the array.
-   */
-  readonly offsets: readonly number[]
-}
-
 /**
  * A record that a state machine writes to another partition through its outbox. The record's timestamp is the
  * time of the decision.
@@ -148,11 +138,8 @@ export interface ServiceContext extends DecisionContext, ValueReader {
    * Returns the next offset to consume from an input partition, or null if nothing has been consumed from it.
    */
   positionOf(source: PartitionId): number | null
-  /**
-   * Returns the consumed positions in all partitions of a topic, or null if the topic does not exist. Scans
-   * all of the state machine's sources.
-   */
-  positionsOf(topic: string): TopicPositions | null
+  /** Returns a topic's ID, or null if the topic does not exist. */
+  topicIdOf(topic: string): Uuid | null
 }
 
 /**

@@ -62,7 +62,6 @@ const counters: Sample = async (site) => {
   await site.http(...once)
   await site.http('POST counters/web', { name: 'once', by: 0 }, { 'idempotency-key': 'millrace-slot:a:1' })
   await createTopic(site, 'votes', { 'counter.enable': 'true' })
-  await site.http('PUT counter-namespaces/votes', { history_retention: '30d' })
   await site.http('POST counters/older', { name: 'home', by: 2 })
   await send(site, 'votes', 'lunch', '+3')
   await site.http('GET counters/votes/lunch?mode=exact')

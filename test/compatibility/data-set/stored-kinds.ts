@@ -58,7 +58,7 @@ const EVENT_KINDS = {
   ),
   counters: all<CounterEvent['kind']>()(
     `counted deleted window-sums window-increments windows-dropped clock-rewound touched expirations
-      configured owned history direct-increments parts own-part epoch inherited inherited-dropped
+      configured owned parts own-part epoch inherited inherited-dropped
       distinct-window seen elements-merged sketch-set sketch-updated sketches-cleared`,
   ),
   locks: all<LockEvent['kind']>()(`granted removed last-token`),

@@ -1,5 +1,4 @@
 import { describe, expect, it, onTestFinished } from 'vitest'
-import { counterService } from '../../../src/extensions/counters/service.ts'
 import { delayedService } from '../../../src/extensions/delayed/service.ts'
 import { webhooks } from '../../../src/extensions/webhooks/service.ts'
 import { defaultShareFetchRequest } from '../../../src/protocol/generated/share-groups.ts'
@@ -226,16 +225,6 @@ it('a share group copies an archived record to its dead-letter topic', async () 
   }
   const fetch = await shareConsumer(fixture, configs, ['t'], REJECT)
   await fixture.eventually(() => fetch().then(() => valuesOf(fixture, 'dlq.t')), ['a'])
-})
-
-it('a recount reads archived records', async () => {
-  const fixture = await start([counterService], { 'counter.enable': 'true' })
-  await fixture.archive('7', '7')
-  const recount = async () => (await http(fixture, 'GET', 'counter-namespaces/t/recount')).text
-  await fixture.eventually(
-    async () => (await recount()).includes('{"equal":1,"different":0,"unverified":0}'),
-    true,
-  )
 })
 
 async function valuesOf({ running }: ArchiveFixture, topic: string): Promise<string[]> {

@@ -210,7 +210,7 @@ export class SimulatedLeader {
       isOutboxFull: () => false,
       positionOf: () => null,
       hasPendingEffects: () => false,
-      positionsOf: () => null,
+      topicIdOf: () => null,
     }
   }
 

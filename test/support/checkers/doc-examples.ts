@@ -113,7 +113,7 @@ async function millrace(
   { port, httpUrl }: BrokerAddresses,
 ): Promise<string> {
   const http =
-    /^(?:cluster (?:un)?fence|limit|counter|lock|queue|job|delayed|schedule (?!preview|explain-dst)\w+|webhook (?!preview|verify|listen)\w+) /.test(
+    /^(?:cluster (?:un)?fence|limit|counter|lock|queue|job|delayed|schedule (?!preview)\w+|webhook (?!preview|verify|listen)\w+) /.test(
       `${args} `,
     )
       ? ` --http ${httpUrl}`

@@ -23,7 +23,7 @@ export function fakeServiceContext(wallMs = 0, target: PartitionId | null = null
     isOutboxFull: () => false,
     hasPendingEffects: () => false,
     positionOf: () => null,
-    positionsOf: () => null,
+    topicIdOf: () => null,
     // V8 builds this object many times faster if the spread comes last.
     ...NO_VALUES,
   }

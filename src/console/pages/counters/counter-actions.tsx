@@ -35,13 +35,13 @@ export function useSettings(namespace: string) {
 
 /** The button that edits the settings of a counter namespace. */
 export function EditSettings({ namespace, settings, version }: SavedSettings) {
-  const { windows = false, zone = '', ttl = '', history_retention: history = '' } = settings
+  const { windows = false, zone = '', ttl = '' } = settings
   return (
     <Action
       label="Edit settings"
       title={`Settings of ${namespace}`}
       permission={['alter', 'counter', namespace]}
-      initial={{ windows, zone, ttl, history }}
+      initial={{ windows, zone, ttl }}
       fields={({ bind }) => (
         <>
           <CheckField
@@ -61,29 +61,22 @@ export function EditSettings({ namespace, settings, version }: SavedSettings) {
             hint="Such as 30d."
             {...bind('ttl')}
           />
-          <TextField
-            label="Keep increment history for"
-            hint="A recount uses the history to verify counters."
-            {...bind('history')}
-          />
         </>
       )}
-      command={({ windows, zone, ttl, history }) =>
+      command={({ windows, zone, ttl }) =>
         cliCommand('counter configure', [namespace], {
           windows: windows ? 'on' : 'off',
           zone: zone || 'none',
           ttl: ttl || 'none',
-          'history-retention': history || 'none',
         })
       }
-      submit={({ windows, zone, ttl, history }, header) =>
+      submit={({ windows, zone, ttl }, header) =>
         api.PUT('/v1/counter-namespaces/{namespace}', {
           params: { path: { namespace }, header: { ...header, ...precondition({ version }) } },
           body: {
             windows,
             zone: zone || undefined,
             ttl: ttl || undefined,
-            history_retention: history || undefined,
           },
         })
       }

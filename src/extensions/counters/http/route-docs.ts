@@ -69,16 +69,6 @@ export const COUNTER_ROUTE_DOCS = {
     responses: { 200: 'The counter namespace settings were deleted. The body holds their last values.' },
     example: { parameters: WEB, response: SETTINGS },
   },
-  recountCounters: {
-    summary: 'Verify counters',
-    description:
-      'Recomputes up to 100,000 counters from the topic that feeds them and their increment history, and reports those whose stored value differs. No counter is changed. A broker runs one recount per user at a time, and four in total.',
-    example: {
-      parameters: WEB,
-      response:
-        'id: 0\ndata: {"name":"home","outcome":"different","value":"41","recounted":"42"}\n\nid: 1\ndata: {"equal":11,"different":1,"unverified":0}\n\n',
-    },
-  },
   addElements: {
     summary: 'Add elements to a distinct count',
     description:

@@ -1,7 +1,5 @@
 import type { Int64 } from '../../../base/int64.ts'
-import type { ServiceContext } from '../../../state-machine/service/service-machine.ts'
 import type { CounterEvent } from './counter-event.ts'
-import { HistoryChanges } from './history/history-changes.ts'
 import type { MemoryReservations } from './memory-reservations.ts'
 import type { ContributionChanges } from './multi-cluster/contribution-changes.ts'
 import type { NamespaceState } from './namespace-state.ts'
@@ -18,44 +16,33 @@ export interface CounterDelta {
 }
 
 /**
- * Stages the side effects of a batch of counter operations on time-window sums, windowed distinct counts,
- * histories and per-cluster contributions.
+ * Stages the side effects of a batch of counter operations on time-window sums, windowed distinct counts
+ * and per-cluster contributions.
  */
 export class AuxiliaryChanges {
   readonly parts: ContributionChanges
   readonly #windows: WindowChanges
   readonly #distinctWindows: DistinctWindowChanges
-  readonly #history: HistoryChanges
   readonly #nowMs: number
 
-  /**
-   * Creates the staging area for the side effects of one batch of counter operations.
-   * @param isDirect True for client requests, false for topic records.
-   */
   constructor(
     calendars: CalendarCache,
     memory: MemoryReservations,
-    context: ServiceContext,
-    isDirect: boolean,
+    nowMs: number,
     parts: ContributionChanges,
   ) {
     this.parts = parts
-    this.#windows = new WindowChanges(calendars, context.wallMs, memory)
-    this.#distinctWindows = new DistinctWindowChanges(context.wallMs, memory)
-    this.#nowMs = context.wallMs
-    this.#history = new HistoryChanges(context, isDirect, memory)
+    this.#windows = new WindowChanges(calendars, nowMs, memory)
+    this.#distinctWindows = new DistinctWindowChanges(nowMs, memory)
+    this.#nowMs = nowMs
   }
 
-  /**
-   * Stages the side effects of an increment made at `atMs` (Unix milliseconds). `before` is the counter's
-   * previous value, or undefined for a new counter.
-   */
-  add(stored: NamespaceState, delta: CounterDelta, before: Int64 | undefined, atMs: number): void {
+  /** Stages the side effects of an increment made at `atMs` (Unix milliseconds). */
+  add(stored: NamespaceState, delta: CounterDelta, isNewCounter: boolean, atMs: number): void {
     const { name, by, isImported } = delta
     if (isImported !== true && this.parts.isTracked(stored.name, stored))
       this.parts.add(stored.name, stored, name, by)
-    if (stored.hasWindows) this.#windows.add(stored, name, by, atMs, before === undefined)
-    if (stored.hasHistory) this.#history.add(stored, name, by, before)
+    if (stored.hasWindows) this.#windows.add(stored, name, by, atMs, isNewCounter)
   }
 
   /** Stages elements for the counter's windowed distinct count, if the counter tracks time windows. */
@@ -81,14 +68,12 @@ export class AuxiliaryChanges {
       this.#windows.delete(namespace, name)
       this.#distinctWindows.delete(namespace, name)
     }
-    if (stored?.hasHistory === true) this.#history[kind](stored, name)
   }
 
   /** Yields the log events for the staged changes. They must follow the events for the counter values. */
   *events(): Generator<CounterEvent, void, undefined> {
     yield* this.#windows.events()
     yield* this.#distinctWindows.events()
-    yield* this.#history.events()
     yield* this.parts.events()
   }
 }

@@ -1,6 +1,5 @@
 import type { Int64 } from '../../../base/int64.ts'
 import type { ExpirationEntry } from './expiration/counter-expiration.ts'
-import type { CounterHistory } from './history/counter-history.ts'
 import type { Contribution, Contributions } from './multi-cluster/contributions.ts'
 import type { SettingsRecord } from './settings/namespace-settings.ts'
 
@@ -8,7 +7,7 @@ import type { SettingsRecord } from './settings/namespace-settings.ts'
 export type CounterTouch = readonly [name: string, atS: number]
 
 /**
- * A log event for counter state other than the values, such as time windows, expiration, settings, history
+ * A log event for counter state other than the values, such as time windows, expiration, settings
  * and per-cluster contributions.
  */
 export type AuxiliaryEvent = { readonly namespace: string } & (
@@ -22,9 +21,6 @@ export type AuxiliaryEvent = { readonly namespace: string } & (
   | ({ readonly kind: 'configured' } & SettingsRecord)
   /** The user that is charged for the namespace's memory. Ignored if the namespace does not exist. */
   | { readonly kind: 'owned'; readonly user: string }
-  | { readonly kind: 'history'; readonly name: string; readonly history: CounterHistory }
-  /** Adds increments from client requests to the existing histories of counters. */
-  | { readonly kind: 'direct-increments'; readonly added: readonly (readonly [name: string, by: Int64])[] }
   | { readonly kind: 'parts'; readonly name: string; readonly parts: Contributions }
   /**
    * Updates the local cluster's contribution to a counter. Ignored if contributions are not tracked for the
@@ -48,8 +44,7 @@ const TYPE_IDS = {
   'windows-dropped': 10,
   touched: 11,
   configured: 12,
-  history: 13,
-  'direct-increments': 14,
+  // IDs 13 and 14 are reserved: older logs may contain them, and replay skips them.
   parts: 15,
   'own-part': 16,
   epoch: 17,

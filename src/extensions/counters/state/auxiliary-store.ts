@@ -1,8 +1,6 @@
 import { chunksOf } from '../../../base/collections.ts'
-import type { ServiceContext } from '../../../state-machine/service/service-machine.ts'
 import { AuxiliaryChanges } from './auxiliary-changes.ts'
 import { CHECKPOINT_ENTRIES_MAX, type CounterEvent } from './counter-event.ts'
-import { historyBytes, withDirectIncrement } from './history/counter-history.ts'
 import type { MemoryReservations } from './memory-reservations.ts'
 import { ContributionChanges } from './multi-cluster/contribution-changes.ts'
 import { type Contributions, contributionsBytes } from './multi-cluster/contributions.ts'
@@ -17,7 +15,7 @@ import { WindowSums, type WindowTotal } from './windows/window-sums.ts'
 const TOUCH_BYTES = 72
 
 /**
- * Maintains the state that accompanies counter values: time windows, last-changed times, histories and
+ * Maintains the state that accompanies counter values: time windows, last-changed times and
  * per-cluster contributions. The data lives in each `NamespaceState` and is charged to its memory account.
  */
 export class AuxiliaryStore {
@@ -28,13 +26,10 @@ export class AuxiliaryStore {
     this.epochs = new LocalEpochs(timeline)
   }
 
-  /**
-   * Creates the staging area for one batch of counter operations. `isDirect` is true for client requests and
-   * false for topic records.
-   */
-  createChanges(context: ServiceContext, isDirect: boolean, memory: MemoryReservations): AuxiliaryChanges {
+  /** Creates the staging area for one batch of counter operations. */
+  createChanges(nowMs: number, memory: MemoryReservations): AuxiliaryChanges {
     const parts = new ContributionChanges(this.epochs)
-    return new AuxiliaryChanges(this.#calendars, memory, context, isDirect, parts)
+    return new AuxiliaryChanges(this.#calendars, memory, nowMs, parts)
   }
 
   /**
@@ -76,16 +71,6 @@ export class AuxiliaryStore {
           stored.lastChangedS.set(name, atS)
         }
         return
-      case 'history':
-        stored.memory.add(historyBytes(event.history) - historyBytes(stored.histories.get(event.name) ?? []))
-        stored.histories.set(event.name, event.history)
-        return
-      case 'direct-increments':
-        for (const [name, by] of event.added) {
-          const history = stored.histories.get(name)
-          if (history !== undefined) stored.histories.set(name, withDirectIncrement(history, by))
-        }
-        return
       case 'parts':
         this.#setParts(stored, event.name, event.parts)
         return
@@ -105,14 +90,12 @@ export class AuxiliaryStore {
     }
   }
 
-  /** Removes the windows, history, contributions and last-changed time of a deleted counter. */
+  /** Removes the windows, contributions and last-changed time of a deleted counter. */
   remove(stored: NamespaceState, name: string): void {
     this.#removeWindows(stored, name)
     stored.memory.add(-contributionsBytes(stored.parts.get(name)))
     removeInherited(stored, name)
     stored.parts.delete(name)
-    stored.memory.add(-historyBytes(stored.histories.get(name) ?? []))
-    stored.histories.delete(name)
     if (stored.lastChangedS.delete(name)) stored.memory.add(-TOUCH_BYTES)
   }
 
@@ -142,7 +125,7 @@ export class AuxiliaryStore {
   }
 
   /**
-   * Yields the checkpoint events that restore a namespace's windows, last-changed times, histories and
+   * Yields the checkpoint events that restore a namespace's windows, last-changed times and
    * per-cluster contributions.
    */
   *checkpoint(namespace: string, stored: NamespaceState): Generator<CounterEvent, void, undefined> {
@@ -152,8 +135,6 @@ export class AuxiliaryStore {
       yield { kind: 'distinct-window', namespace, name, encoded: sketch.encode() }
     for (const touched of chunksOf(stored.lastChangedS.checkpointEntries(), CHECKPOINT_ENTRIES_MAX))
       yield { kind: 'touched', namespace, touched }
-    for (const [name, history] of stored.histories.checkpointEntries())
-      yield { kind: 'history', namespace, name, history }
     for (const [name, parts] of stored.parts.checkpointEntries())
       yield { kind: 'parts', namespace, name, parts }
   }

@@ -188,7 +188,7 @@ export class CounterChangeBatch {
     if (change.kind === 'add') {
       const result = this.#add(namespace, name, value, change.by)
       if ('error' in result) return result
-      if (stored?.hasAuxiliaryState === true) this.#auxiliary.add(stored, change, value, atMs)
+      if (stored?.hasAuxiliaryState === true) this.#auxiliary.add(stored, change, value === undefined, atMs)
       // A merge in this batch may have started the namespace's first contribution.
       else if (this.#hasMerged && !change.isImported)
         this.#auxiliary.parts.add(namespace, stored, name, change.by)
@@ -297,32 +297,27 @@ export class CounterChangeBatch {
     const by = addInt64(positiveSum, negativeSum)!
     const result = this.#add(namespace, name, value, by)
     if ('value' in result && stored?.hasAuxiliaryState === true)
-      this.#stageAuxiliary(stored, increments, by, value, nowMs)
+      this.#stageAuxiliary(stored, increments, by, value === undefined, nowMs)
     return result
   }
 
-  /**
-   * Stages the window, history and per-cluster updates for aggregated increments. `sum` is their total, and
-   * `value` is the counter's previous value.
-   */
+  /** Stages the window and per-cluster updates for aggregated increments, whose total is `sum`. */
   #stageAuxiliary(
     stored: NamespaceState,
     { name, atS, otherSeconds }: AggregatedIncrements,
     sum: Int64,
-    value: Int64 | undefined,
+    isNewCounter: boolean,
     nowMs: number,
   ): void {
-    let before = value
-    const add = (second: number, by: Int64): void => {
+    const add = (second: number, by: Int64, isFirst = false): void => {
       // The producer's clock may be ahead of the broker's.
       const atMs = second === UNKNOWN_TIME_S ? nowMs : Math.min(second * 1_000, nowMs)
-      this.#auxiliary.add(stored, { name, by }, before, atMs)
-      before ??= 0
+      this.#auxiliary.add(stored, { name, by }, isFirst, atMs)
     }
     let firstSecondSum = BigInt(sum)
     for (let index = 1; index < otherSeconds.length; index += 2)
       firstSecondSum -= BigInt(otherSeconds[index]!)
-    add(atS, parseInt64(String(firstSecondSum))!)
+    add(atS, parseInt64(String(firstSecondSum))!, isNewCounter)
     for (let index = 0; index < otherSeconds.length; index += 2)
       add(otherSeconds[index] as number, otherSeconds[index + 1]!)
   }

@@ -4,9 +4,7 @@ import type { Steps } from '../../../base/time-slice.ts'
 import type { Uuid } from '../../../base/uuid.ts'
 import type { RoutePort } from '../../../state-machine/service/define-service.ts'
 import type { SourceTopic } from '../../../state-machine/service/input/source-topics.ts'
-import type { TopicPositions } from '../../../state-machine/service/service-machine.ts'
 import type { CounterEntry } from './counter-event.ts'
-import type { CounterSnapshot } from './history/counter-history.ts'
 import type { ExportCommand, ExportReply } from './multi-cluster/export-changes.ts'
 import type { NamespaceSummary } from './namespace-pagination.ts'
 import type { PackedChange, PackedResult } from './packed-changes.ts'
@@ -56,8 +54,6 @@ export type CounterCommand =
     }
   /** Processes the counter operations that were queued during this event loop iteration. */
   | { readonly kind: 'flush' }
-  /** Returns the value and history of the named counters, so that a recount can verify them. */
-  | { readonly kind: 'snapshot-counters'; readonly namespace: string; readonly names: readonly string[] }
   | ExportCommand
   | SettingsCommand
   | SettingsSnapshotCommand
@@ -118,11 +114,6 @@ export type CounterReply =
   | { readonly counts: readonly CounterEntry[] }
   /** Reply to the `namespaces` command. */
   | { readonly namespaces: readonly NamespaceSummary[] }
-  /**
-   * Reply to `snapshot-counters`: each counter's value and history, for verification by a recount. Omits
-   * counters that do not exist.
-   */
-  | { readonly snapshots: readonly CounterSnapshot[]; readonly until: TopicPositions | null }
   | ExportReply
   /** Reply to the commands for namespace settings. */
   | { readonly settings: SettingsReply | SettingsSnapshotReply }

@@ -120,11 +120,6 @@ export class CounterMachine
       return replyWith(requestId, { namespaces: namespacePage(this.#namespaces, command.page) })
     if (command.kind === 'track-windows')
       return this.#trackWindows(command.namespace, command.name, requestId, context)
-    if (command.kind === 'snapshot-counters') {
-      const { namespace, names } = command
-      const snapshots = this.#namespaces.get(namespace)?.snapshotsOf(names) ?? []
-      return replyWith(requestId, { snapshots, until: context.positionsOf(namespace) })
-    }
     if (command.kind === 'export') {
       const stored = this.#namespaces.get(command.namespace)
       const { reply, events } = exportChanges(
@@ -178,7 +173,7 @@ export class CounterMachine
    */
   consumeDigest(digest: unknown, context: ServiceContext): InputDecision<CounterEvent> | null {
     const { namespace, increments, invalidCount } = digest as TopicIncrements
-    const batch = this.#createBatch(context, false)
+    const batch = this.#createBatch(context)
     this.#reservations.user = context.principal ?? NO_USER
     this.#reservations.canOverdraw = true
     let added = 0
@@ -203,7 +198,7 @@ export class CounterMachine
   }
 
   applyRow([namespace, name, by]: [string, string, Int64], context: ServiceContext): Decision | RowError {
-    const batch = this.#createBatch(context, true)
+    const batch = this.#createBatch(context)
     this.#reservations.user = context.principal ?? NO_USER
     const result = batch.stage(namespace, { kind: 'add', name, by }, context.wallMs)
     const events = [...batch.events(context.wallMs), ...this.#reservations.release()]
@@ -234,14 +229,10 @@ export class CounterMachine
     }
   }
 
-  /**
-   * Creates an empty batch of counter changes. `isDirect` is true for client requests and false for topic
-   * records.
-   */
-  #createBatch(context: ServiceContext, isDirect: boolean): CounterChangeBatch {
+  #createBatch(context: ServiceContext): CounterChangeBatch {
     const memory = this.#reservations
     const sketches = new SketchChanges(this.#sketches, memory)
-    const auxiliary = this.#auxiliary.createChanges(context, isDirect, memory)
+    const auxiliary = this.#auxiliary.createChanges(context.wallMs, memory)
     return new CounterChangeBatch(this.#namespaces, memory, auxiliary, sketches, this.#timeline)
   }
 
@@ -267,7 +258,7 @@ export class CounterMachine
   }
 
   #flush(context: ServiceContext): Decision {
-    const batch = this.#createBatch(context, true)
+    const batch = this.#createBatch(context)
     const replies = this.#queued.map(({ requestId, user, command: { namespace, changes } }) => {
       this.#reservations.user = user
       const changed = changes.map((packed) => {

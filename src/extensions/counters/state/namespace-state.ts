@@ -3,7 +3,6 @@ import { type MemoryAccount, MemoryPool, NO_USER } from '../../../base/memory-po
 import type { SlidingHyperLogLog } from '../../../base/sketch/sliding-hyperloglog.ts'
 import { StateMap } from '../../../state-machine/state-map.ts'
 import type { CounterExpiration } from './expiration/counter-expiration.ts'
-import type { CounterHistory, CounterSnapshot } from './history/counter-history.ts'
 import type { ChangeFeed } from './multi-cluster/change-feed.ts'
 import type { Contributions } from './multi-cluster/contributions.ts'
 import type { ActiveSettings } from './settings/namespace-settings.ts'
@@ -57,8 +56,6 @@ export class NamespaceState {
    * TTL; see `expireIdleCounters`.
    */
   readonly lastChangedS = new StateMap<string, number>()
-  /** The histories of the counters that have changed since history retention was enabled. */
-  readonly histories = new StateMap<string, CounterHistory>()
   /** The per-cluster contributions of counters that are shared with other clusters. */
   readonly parts = new StateMap<string, Contributions>()
   /**
@@ -92,16 +89,9 @@ export class NamespaceState {
     return this.settings !== null && this.settings.ttlS !== null
   }
 
-  get hasHistory(): boolean {
-    return this.settings !== null && this.settings.historyRetentionS !== null
-  }
-
-  /**
-   * Whether increments must also update time windows, history or per-cluster contributions; see
-   * `AuxiliaryChanges`.
-   */
+  /** Whether increments must also update time windows or per-cluster contributions; see `AuxiliaryChanges`. */
   get hasAuxiliaryState(): boolean {
-    return this.hasWindows || this.hasHistory || this.parts.size > 0
+    return this.hasWindows || this.parts.size > 0
   }
 
   /** Returns a counter's expiration time in Unix milliseconds, or undefined if it has none. */
@@ -115,31 +105,9 @@ export class NamespaceState {
     return expiresAtMs !== undefined && expiresAtMs <= nowMs ? null : (this.counts.get(name) ?? null)
   }
 
-  /** Returns the value and history of each named counter that exists. */
-  snapshotsOf(names: readonly string[]): readonly CounterSnapshot[] {
-    const snapshots: CounterSnapshot[] = []
-    for (const name of names) {
-      const value = this.counts.get(name)
-      const history = this.historyOf(name)
-      if (value !== undefined) snapshots.push({ name, value, history })
-    }
-    return snapshots
-  }
-
-  /**
-   * Returns a counter's history. The result is empty if history retention has been off since the history
-   * started, because changes may be missing.
-   */
-  historyOf(name: string): CounterHistory {
-    const history = this.histories.get(name) ?? []
-    const isComplete = this.hasHistory && history[0]?.revision === this.settings!.historyRevision
-    return isComplete ? history : []
-  }
-
   get isEmpty(): boolean {
-    const { counts, windowSums, distinctWindows, lastChangedS, histories, parts, expirations, settings } =
-      this
-    const maps = [counts, windowSums, distinctWindows, lastChangedS, histories, parts, expirations]
+    const { counts, windowSums, distinctWindows, lastChangedS, parts, expirations, settings } = this
+    const maps = [counts, windowSums, distinctWindows, lastChangedS, parts, expirations]
     const hasOthers = settings !== null || this.sketchCount > 0 || this.inherited.length > 0
     return !hasOthers && maps.every(({ size }) => size === 0)
   }

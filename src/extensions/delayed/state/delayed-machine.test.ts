@@ -32,7 +32,7 @@ function createFixture() {
   return { machine, timers, enqueue, fireTimer }
 }
 
-const positionsOf: ServiceContext['positionsOf'] = () => ({ topicId: QUEUE.topicId, offsets: [] })
+const topicIdOf = () => QUEUE.topicId
 
 function foundRecord(offset: number, delayedTarget: string | null = 'orders'): FoundRecord {
   const record = {
@@ -233,14 +233,14 @@ describe('DelayedMachine', () => {
     const { effects } = fireTimer(0, fakeServiceContext(1_000, TARGET), foundRecord(1))
     const context = fakeServiceContext(1_100)
     const routeOf = (topic: string) => (topic === 'orders.delay' ? QUEUE : 'no-topic')
+    expect(machine.undeliverable(effects![0]!, { ...context, routeOf, topicIdOf } as ServiceContext)).toEqual(
+      {
+        events: [],
+        missingTopic: { name: 'orders.delay.dlq' },
+      },
+    )
     expect(
-      machine.undeliverable(effects![0]!, { ...context, routeOf, positionsOf } as ServiceContext),
-    ).toEqual({
-      events: [],
-      missingTopic: { name: 'orders.delay.dlq' },
-    })
-    expect(
-      machine.undeliverable(effects![0]!, { ...fakeServiceContext(1_200, TARGET), positionsOf }),
+      machine.undeliverable(effects![0]!, { ...fakeServiceContext(1_200, TARGET), topicIdOf }),
     ).toMatchObject({
       events: [],
       effects: [{ target: TARGET }],
@@ -254,7 +254,7 @@ describe('an in-flight dead letter whose topic is deleted', () => {
     enqueue([1, 1_000])
     const context = {
       ...fakeServiceContext(1_000),
-      positionsOf,
+      topicIdOf,
       routeOf: (topic: string) => (topic === 'gone' ? 'no-topic' : TARGET),
     }
     const former = [{ key: 'scheduled-in', value: Buffer.from('another/0/8') }]
@@ -270,7 +270,7 @@ describe('an in-flight dead letter whose topic is deleted', () => {
 describe('a record whose dead-letter topic cannot be created', () => {
   const at = (wallMs: number) => {
     const routeOf = (topic: string) => (topic === 'orders.delay' ? QUEUE : 'no-topic')
-    return { ...fakeServiceContext(wallMs), monotonicMs: wallMs, routeOf, positionsOf } as ServiceContext
+    return { ...fakeServiceContext(wallMs), monotonicMs: wallMs, routeOf, topicIdOf } as ServiceContext
   }
 
   it('is retried, with a longer backoff after one minute', () => {
@@ -316,7 +316,7 @@ describe('a record whose dead-letter topic cannot be created', () => {
     machine.undeliverable(effects![0]!, at(2_000))
     const returned = machine.undeliverable(effects![0]!, at(62_000)).effects![0]!
     // The record's own delay topic is deleted too, before the record is written there.
-    const context = { ...fakeServiceContext(62_000, TARGET), positionsOf: () => positionsOf('orders.delay') }
+    const context = { ...fakeServiceContext(62_000, TARGET), topicIdOf }
     expect(machine.undeliverable(returned, context)).toEqual({ events: [] })
   })
 })

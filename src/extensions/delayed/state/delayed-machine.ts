@@ -257,8 +257,8 @@ export class DelayedMachine
     const bounced = parseBouncedRecord(records[0]!)
     if (bounced === null) return NO_CHANGE
     const { record, location, reason } = bounced
-    const topicId = context.positionsOf(location.topic)?.topicId
-    if (topicId === undefined) return NO_CHANGE
+    const topicId = context.topicIdOf(location.topic)
+    if (topicId === null) return NO_CHANGE
     const queue = { topicId, partition: location.partition }
     const effect = this.#deadLetters.createEffect(record, queue, location, reason, context)
     if (effect === null) {

@@ -164,14 +164,3 @@ export function affectedLocalTimes(
   }
   return times
 }
-
-/** Returns the scheduled times from `fromMs` up to but excluding `untilMs`. */
-export function runsBetween(schedule: ParsedSchedule, fromMs: number, untilMs: number): number[] {
-  const times: number[] = []
-  let next = nextRun(schedule, fromMs - 1)
-  while (next !== null && next < untilMs) {
-    times.push(next)
-    next = nextRun(schedule, next)
-  }
-  return times
-}

@@ -68,7 +68,7 @@ export class ServiceContextFactory {
     { wallMs, leadMs = 0, expiryMs = () => wallMs, monotonicMs, uniqueId, random }: DecisionContext,
     principal: string | null = null,
   ): ServiceContext {
-    const { access, inbox, storesReply, routeOf, quotas, values } = this.#options
+    const { access, storesReply, routeOf, quotas, values } = this.#options
     return {
       wallMs,
       leadMs,
@@ -97,10 +97,9 @@ export class ServiceContextFactory {
         if (typeof route === 'object') this.#authorizedTopics.add(route.topicId)
         return route
       },
-      positionsOf: (topic) => {
+      topicIdOf: (topic) => {
         const route = routeOf(topic, PROBE_RECORD, random)
-        if (typeof route === 'string') return null
-        return { topicId: route.topicId, offsets: inbox.offsetsOf(route.topicId) }
+        return typeof route === 'string' ? null : route.topicId
       },
     }
   }

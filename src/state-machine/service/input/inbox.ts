@@ -91,22 +91,6 @@ export class Inbox {
     return this.#unpersisted.get(key) ?? this.#persisted.get(key) ?? null
   }
 
-  /**
-   * Returns the next offsets to consume from a topic, indexed by partition up to the highest known one.
-   * Partitions without a position have 0.
-   */
-  offsetsOf(topicId: Uuid): readonly number[] {
-    const offsets: number[] = []
-    const collect = ({ source, offset }: SourcePosition): void => {
-      if (source.topicId !== topicId) return
-      while (offsets.length <= source.partition) offsets.push(0)
-      offsets[source.partition] = offset
-    }
-    for (const [, position] of this.#persisted.entries()) collect(position)
-    for (const position of this.#unpersisted.values()) collect(position)
-    return offsets
-  }
-
   /** Yields the IDs of the topics that have a stored position or limit. An ID can appear more than once. */
   *topicIds(): Iterable<Uuid> {
     for (const [, { source }] of this.#persisted.entries()) yield source.topicId

@@ -418,7 +418,6 @@ export const EXPECTATIONS: readonly Expectation[] = [
     ['PUT /v1/counter-namespaces/$', 'alter counter $', { body: { windows: true } }],
     ['PUT /v1/counter-namespaces/$', 'alter counter $, delete counter $', { body: { ttl: '1d' } }],
     ['DELETE /v1/counter-namespaces/$', 'alter counter $'],
-    ['GET /v1/counter-namespaces/$/recount', 'read counter $'],
     ['COUNTER.INCR $:c', 'write counter $'],
     ['COUNTER.INCRBY $:c 2', 'write counter $'],
     ['COUNTER.DECR $:c', 'write counter $'],

@@ -79,7 +79,7 @@ export const FIXTURES = {
   counter: {
     views: ['/v1/counters/$', '/v1/counter-namespaces/$', '/v1/counters/$/c/uniques', '/v1/counters/$/c/top'],
     async restore(fixture, name) {
-      await fixture.admin(`PUT /v1/counter-namespaces/${name}`, { history_retention: '1d' })
+      await fixture.admin(`PUT /v1/counter-namespaces/${name}`, { windows: false })
       await fixture.admin(`POST /v1/counters/${name}`, [{ name: 'c' }, { name: PRIVATE }])
       for (const sketch of ['uniques', 'top'])
         await fixture.admin(`POST /v1/counters/${name}/c/${sketch}`, [PRIVATE])

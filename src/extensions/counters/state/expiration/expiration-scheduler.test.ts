@@ -81,12 +81,8 @@ class MachineFixture {
 
   /** Returns a counter's stored value, even if it has expired and is hidden from reads. */
   storedValue(name: string): unknown {
-    const { replies } = this.machine.decide(
-      { kind: 'snapshot-counters', namespace: 'web', names: [name] },
-      0,
-      this.now(),
-    )
-    return (replies![0]!.reply as { snapshots: readonly { value: unknown }[] }).snapshots[0]?.value
+    const query = { namespace: 'web', name, source: null, windowS: null }
+    return this.machine.query(query, { ...this.now(), wallMs: 0 }).value ?? undefined
   }
 }
 

@@ -153,17 +153,17 @@ const expired = (machine: CounterMachine, atS: number) =>
 
 it('restores the same settings from a checkpoint taken at any point', () => {
   const fixture = new MachineFixture()
-  fixture.configure({ windows: true, ttl: '1h', history_retention: '10m' })
+  fixture.configure({ windows: true, ttl: '1h' })
   fixture.add('a')
   fixture.nowS += 1_000
-  fixture.configure({ ttl: '1h', windows: true, zone: 'Asia/Tokyo', history_retention: '10m' })
+  fixture.configure({ ttl: '1h', windows: true, zone: 'Asia/Tokyo' })
   fixture.add('b')
   fixture.add('a')
   fixture.nowS -= 500
   fixture.add('b')
   fixture.configure(null)
   fixture.change({ kind: 'delete', name: 'a' })
-  fixture.configure({ ttl: '2h', history_retention: '1h' })
+  fixture.configure({ ttl: '2h' })
   fixture.add('b')
   fixture.change({ kind: 'reset', name: 'b' })
   fixture.add('a')
@@ -177,11 +177,14 @@ it('restores the same settings from a checkpoint taken at any point', () => {
       machine.decide({ kind: 'configure', namespace: 'other', config: null }, 0, fakeServiceContext()),
       expired(machine, fixture.nowS + 8_000),
       machine.resume(),
-      machine.decide(
-        { kind: 'snapshot-counters', namespace: 'web', names: ['a', 'b'] },
-        0,
-        fakeServiceContext(),
-      ),
     ],
   )
+})
+
+it('ignores a stored setting that this release does not have', () => {
+  const fixture = new MachineFixture()
+  const stored = { ttl: '1h', unknown: '1d' }
+  fixture.configure(stored)
+  const reply = fixture.execute({ kind: 'settings', namespace: 'web' })
+  expect(reply).toHaveProperty('settings.before.config', { ttl: '1h' })
 })

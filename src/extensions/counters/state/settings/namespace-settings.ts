@@ -22,10 +22,6 @@ export const NAMESPACE_SETTINGS_SCHEMA = {
     ),
     zone: string('The IANA time zone for day boundaries in the time windows of counters. Default: UTC.'),
     ttl: string('Counters that have not changed for this duration, such as `30d`, are deleted.', DURATION),
-    history_retention: string(
-      'The minimum time to keep the increment history of counters, such as `30d`. A recount uses this history to verify counter values.',
-      DURATION,
-    ),
     ...ownershipProperties('expiry'),
   },
   title: 'CounterSettings',
@@ -45,9 +41,7 @@ export function parseNamespaceSettings(
   body: JsonOf<typeof NAMESPACE_SETTINGS_SCHEMA>,
 ): NamespaceSettings | string {
   const { owner: _, blocked_reason: _reason, ...settings } = body
-  for (const field of ['ttl', 'history_retention'] as const)
-    if (field in settings && parseSeconds(settings[field]) === null)
-      return `${field} must ${DURATION_REQUIREMENT}`
+  if ('ttl' in settings && parseSeconds(settings.ttl) === null) return `ttl must ${DURATION_REQUIREMENT}`
   if (settings.zone !== undefined && !isTimeZone(settings.zone))
     return 'zone must be an IANA time zone name, such as Europe/Berlin'
   if (settings.zone !== undefined && settings.windows !== true)
@@ -91,24 +85,23 @@ export interface SettingsRecord {
   readonly revision: number
   /** The time at which the TTL setting last changed, in Unix seconds. */
   readonly ttlSinceS: number
-  /** The settings revision since which history retention has been continuously enabled. */
-  readonly historyRevision: number
   readonly owner?: Owner | undefined
 }
 
-/** The in-memory settings of a counter namespace, with durations parsed into seconds. */
+/** The in-memory settings of a counter namespace, with the TTL parsed into seconds. */
 export interface ActiveSettings extends SettingsRecord {
   readonly config: NamespaceSettings
   /** The idle time in seconds after which a counter is deleted, or null for no limit. */
   readonly ttlS: number | null
-  /** The history retention time in seconds, or null if no history is recorded. */
-  readonly historyRetentionS: number | null
 }
 
 /** Returns the in-memory form of stored namespace settings, or null if the record deletes them. */
 export function activateSettings(record: SettingsRecord): ActiveSettings | null {
-  const { config, revision, ttlSinceS, historyRevision, owner } = record
-  if (config === null) return null
-  const [ttlS, historyRetentionS] = [parseSeconds(config.ttl), parseSeconds(config.history_retention)]
-  return { config, revision, ttlSinceS, historyRevision, owner, ttlS, historyRetentionS }
+  const { revision, ttlSinceS, owner } = record
+  if (record.config === null) return null
+  // Drop settings of other releases, which the API would reject when a client sends them back.
+  const config: NamespaceSettings = Object.fromEntries(
+    Object.entries(record.config).filter(([name]) => name in NAMESPACE_SETTINGS_SCHEMA.properties),
+  )
+  return { config, revision, ttlSinceS, owner, ttlS: parseSeconds(config.ttl) }
 }

@@ -82,14 +82,10 @@ export class CounterSettingsStore {
     const revision =
       command.kind === 'adopt' ? command.revision : Math.max(this.#revision, this.#revisionFloor) + 1
     const nowS = Math.floor(context.wallMs / 1_000)
-    const since = {
-      ttlSinceS: before !== null && before.config.ttl === config?.ttl ? before.ttlSinceS : nowS,
-      historyRevision:
-        before !== null && before.historyRetentionS !== null ? before.historyRevision : revision,
-    }
-    const settings = activateSettings({ config, revision, ...since })
+    const ttlSinceS = before !== null && before.config.ttl === config?.ttl ? before.ttlSinceS : nowS
+    const settings = activateSettings({ config, revision, ttlSinceS })
     return {
-      events: [{ kind: 'configured', namespace, revision, config, ...since, ...(owner && { owner }) }],
+      events: [{ kind: 'configured', namespace, revision, config, ttlSinceS, ...(owner && { owner }) }],
       replies: reply({ before, revision }).replies!,
       // Keep the timer if the TTL is unchanged. Otherwise a client that regularly re-applies the settings
       // could postpone the scan forever.
@@ -157,7 +153,7 @@ export class CounterSettingsStore {
   /** Yields the checkpoint event that restores a namespace's settings. */
   *checkpoint(namespace: string, { settings }: NamespaceState): Generator<CounterEvent, void, undefined> {
     if (settings === null) return
-    const { ttlS: _ttlS, historyRetentionS: _retentionS, owner, ...record } = settings
+    const { ttlS: _ttlS, owner, ...record } = settings
     yield { kind: 'configured', namespace, ...record, ...(owner && { owner }) }
   }
 

@@ -15,7 +15,6 @@ function eventsWithMemory(freeBytes: number, growthBytes = 0): readonly string[]
     config: { windows: true },
     revision: 1,
     ttlSinceS: 0,
-    historyRevision: 0,
   })
   namespace.windowSums.set('known', new WindowSums([0]))
   const changes = new WindowChanges(new CalendarCache(), 0, reservationsWith(freeBytes, growthBytes))
