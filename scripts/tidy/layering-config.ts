@@ -211,6 +211,7 @@ export const LAYERS: readonly Layer[] = [
       'src/broker/peers/',
     ],
   },
+  { folder: 'src/broker/fetch/', mayImport: [...CONTRACTS, 'src/broker/net/', 'src/broker/partition/'] },
   {
     folder: 'src/broker/api/',
     mayImport: [
@@ -222,6 +223,7 @@ export const LAYERS: readonly Layer[] = [
       'src/broker/coordinator/',
       'src/broker/metadata/',
       'src/broker/partition/',
+      'src/broker/fetch/',
       'src/broker/share/state/',
       'src/security/',
     ],
@@ -265,7 +267,11 @@ export const LAYERS: readonly Layer[] = [
   { folder: 'src/broker/erasure/', mayImport: ['src/'], mayNotImport: ['src/broker/startup/'] },
   { folder: 'src/broker/mirror/', mayImport: ['src/'], mayNotImport: ['src/broker/startup/'] },
   { folder: 'src/broker/relay/', mayImport: ['src/'], mayNotImport: ['src/broker/startup/'] },
-  { folder: 'src/broker/share/', mayImport: ['src/'], mayNotImport: ['src/broker/startup/'] },
+  {
+    folder: 'src/broker/share/',
+    mayImport: ['src/'],
+    mayNotImport: ['src/broker/api/', 'src/broker/startup/'],
+  },
   { folder: 'src/broker/startup/', mayImport: ['src/'] },
   {
     folder: 'src/embedded/',

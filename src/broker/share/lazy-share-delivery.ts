@@ -1,6 +1,7 @@
 import type { Environment } from '../../base/environment.ts'
 import { fixedLimits, MemoryPool } from '../../base/memory-pool.ts'
 import { withTimeout } from '../../base/timing.ts'
+import type { CommonFetchOptions } from '../fetch/fetch-flow.ts'
 import type { MetadataNode } from '../metadata/metadata-node.ts'
 import type { HandlersFor } from '../net/handler.ts'
 import type { BrokerOptions } from '../options/broker-options.ts'
@@ -8,7 +9,6 @@ import { groupSettingsLookup } from '../options/group-settings.ts'
 import type { BatchWorkerPool } from '../partition/batch-worker-pool.ts'
 import { ShareCounters } from './share-counters.ts'
 import type { ShareDelivery } from './share-delivery.ts'
-import type { ShareHandlerOptions } from './share-request.ts'
 import type { LazyShareState } from './state/lazy-share-state.ts'
 
 /** The longest time that an acknowledgement waits for the controller. */
@@ -43,7 +43,7 @@ export class LazyShareDelivery {
       (this.#delivery ?? (await this.#load())).ensureLoaded(group, partition)
   }
 
-  handlers(options: ShareHandlerOptions): HandlersFor<'ShareFetch' | 'ShareAcknowledge'> {
+  handlers(options: CommonFetchOptions): HandlersFor<'ShareFetch' | 'ShareAcknowledge'> {
     return {
       ShareFetch: async (body, context) =>
         (this.#delivery ?? (await this.#load())).fetch(options, body, context),

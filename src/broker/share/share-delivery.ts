@@ -3,7 +3,7 @@ import { SerialQueue } from '../../base/serial-queue.ts'
 import { TimeSlice } from '../../base/time-slice.ts'
 import type { RequestOf } from '../../protocol/api.ts'
 import { type ApiError, ERROR_CODES, invalidRequest } from '../../protocol/error-codes.ts'
-import { FetchFlow } from '../api/data/fetch-flow.ts'
+import { type CommonFetchOptions, FetchFlow } from '../fetch/fetch-flow.ts'
 import type { HandlerResult, RequestContext } from '../net/handler.ts'
 import type { Partition } from '../partition/partition.ts'
 import { ACKNOWLEDGE_TYPE } from './acknowledgements.ts'
@@ -13,7 +13,6 @@ import {
   failedResponse,
   type NamedPartition,
   namedPartitionsOf,
-  type ShareHandlerOptions,
   ShareRequest,
   type ShareRequestState,
 } from './share-request.ts'
@@ -56,7 +55,7 @@ export class ShareDelivery {
   }
 
   async fetch(
-    options: ShareHandlerOptions,
+    options: CommonFetchOptions,
     body: FetchBody,
     context: RequestContext,
   ): Promise<HandlerResult<'ShareFetch'>> {
@@ -75,7 +74,7 @@ export class ShareDelivery {
   }
 
   async acknowledge(
-    options: ShareHandlerOptions,
+    options: CommonFetchOptions,
     body: AcknowledgeBody,
     context: RequestContext,
   ): Promise<HandlerResult<'ShareAcknowledge'>> {
@@ -107,7 +106,7 @@ export class ShareDelivery {
   }
 
   #useSession(
-    { authorizer }: ShareHandlerOptions,
+    { authorizer }: CommonFetchOptions,
     body: AcknowledgeBody,
     { connection }: RequestContext,
   ): ShareSession | ApiError {
@@ -157,7 +156,7 @@ function validateFetch(body: FetchBody): ApiError | null {
 /** Returns a top-level error. Delays SHARE_SESSION_LIMIT_REACHED, because clients retry it immediately. */
 async function rejectFetch(
   error: ApiError,
-  options: ShareHandlerOptions,
+  options: CommonFetchOptions,
   waitMs: number,
   context: RequestContext,
 ) {

@@ -1,7 +1,7 @@
 import { getOrCreate, sumBy } from '../../base/collections.ts'
 import type { RequestOf } from '../../protocol/api.ts'
 import { type ApiError, apiError, ERROR_CODES } from '../../protocol/error-codes.ts'
-import { FetchFlow } from '../api/data/fetch-flow.ts'
+import { FetchFlow } from '../fetch/fetch-flow.ts'
 import { CLOSE_CONNECTION, type HandlerResult } from '../net/handler.ts'
 import type { Partition } from '../partition/partition.ts'
 import { isolationOf } from './partition-share-log.ts'

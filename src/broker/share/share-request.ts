@@ -3,8 +3,8 @@ import { TimeSlice } from '../../base/time-slice.ts'
 import { WRITE_FENCED_MESSAGE } from '../../model/broker/write-fence.ts'
 import type { RequestOf } from '../../protocol/api.ts'
 import { type ApiError, apiError, ERROR_CODES } from '../../protocol/error-codes.ts'
-import type { FetchOptions } from '../api/data/fetch.ts'
-import { leaderEndpoints } from '../api/data/leader-endpoints.ts'
+import type { CommonFetchOptions } from '../fetch/fetch-flow.ts'
+import { leaderEndpoints } from '../fetch/leader-endpoints.ts'
 import type { RequestContext } from '../net/handler.ts'
 import type { GroupSettingsLookup } from '../options/group-settings.ts'
 import type { Partition } from '../partition/partition.ts'
@@ -14,9 +14,6 @@ import { type AcknowledgementBatch, validateAcknowledgements } from './acknowled
 import type { ShareCounters } from './share-counters.ts'
 import type { SharePartitionCache } from './share-partition-cache.ts'
 import { partitionKey, type ShareSession, type ShareTarget } from './share-sessions.ts'
-
-/** The dependencies that ShareFetch and ShareAcknowledge have in common with Fetch. */
-export type ShareHandlerOptions = Omit<FetchOptions, 'sessions' | 'replicaSelector'>
 
 /** The broker-wide state that ShareFetch and ShareAcknowledge use. */
 export interface ShareRequestState {
@@ -64,7 +61,7 @@ export function namedPartitionsOf({
 
 /** One request in a share session, with the steps that ShareFetch and ShareAcknowledge have in common. */
 export class ShareRequest {
-  readonly options: ShareHandlerOptions
+  readonly options: CommonFetchOptions
   readonly state: ShareRequestState
   readonly session: ShareSession
   readonly context: RequestContext
@@ -73,7 +70,7 @@ export class ShareRequest {
   readonly #changedLeaders: CurrentLeader[] = []
 
   constructor(
-    options: ShareHandlerOptions,
+    options: CommonFetchOptions,
     state: ShareRequestState,
     session: ShareSession,
     context: RequestContext,

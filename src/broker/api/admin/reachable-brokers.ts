@@ -1,20 +1,13 @@
 import { ZERO_UUID } from '../../../base/uuid.ts'
 import { validateTopicName } from '../../../model/formats/topic-name.ts'
 import { ERROR_CODES } from '../../../protocol/error-codes.ts'
+import type { ReachableBroker } from '../../fetch/leader-endpoints.ts'
 import { hasLostVoter, isInCurrentDirectory } from '../../metadata/broker-image.ts'
 import { isInternalTopic } from '../../metadata/internal-topics.ts'
 import type { TopicImage } from '../../metadata/metadata-image.ts'
 import { type PartitionImage, reassignmentOf } from '../../metadata/partition-image.ts'
 import type { ConnectionInfo } from '../../net/handler.ts'
 import type { AdminPorts } from './handler-dependencies.ts'
-
-/** A broker with the address that it advertises on one listener. */
-export interface ReachableBroker {
-  readonly nodeId: number
-  readonly host: string
-  readonly port: number
-  readonly rack: string | null
-}
 
 /**
  * Returns the unfenced brokers that have an address on the connection's listener. Always includes this broker

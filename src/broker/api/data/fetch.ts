@@ -6,6 +6,8 @@ import { BACKUP_REPLICA_ID } from '../../../model/broker/cluster-snapshot.ts'
 import { type Authorizer, CLUSTER_RESOURCE_NAME } from '../../../model/security/access-control.ts'
 import type { RequestOf, ResponseOf } from '../../../protocol/api.ts'
 import { ERROR_CODES } from '../../../protocol/error-codes.ts'
+import { type CommonFetchOptions, FetchFlow } from '../../fetch/fetch-flow.ts'
+import { leaderEndpoints } from '../../fetch/leader-endpoints.ts'
 import { METADATA_TOPIC, METADATA_TOPIC_ID } from '../../metadata/internal-topics.ts'
 import { CLOSE_CONNECTION, type Handler, type RequestContext } from '../../net/handler.ts'
 import { failedRead, type Partition } from '../../partition/partition.ts'
@@ -14,7 +16,6 @@ import { type CurrentLeader, NO_LEADER } from '../../partition/partition-registr
 import type { FetchPurgatory } from '../../partition/purgatory.ts'
 import { type Isolation, NO_EPOCH } from '../../partition/replica.ts'
 import { fillTailGap } from '../../partition/tail-gap.ts'
-import { FetchFlow, type FetchFlowOptions } from './fetch-flow.ts'
 import {
   type FetchPlan,
   type FetchSession,
@@ -22,7 +23,6 @@ import {
   type FetchTarget,
   TOPIC_IDS_SINCE,
 } from './fetch-sessions.ts'
-import { type BrokerEndpointLookup, leaderEndpoints } from './leader-endpoints.ts'
 import { needsAbortedOrder, orderAbortedTransactions } from './order-aborted-transactions.ts'
 import { readMetadataLog } from './read-metadata-log.ts'
 import { DEBUGGING_REPLICA_ID, type ReplicaSelector } from './replica-selector.ts'
@@ -34,13 +34,10 @@ type PartitionResponse = Mutable<TopicResponse['partitions'][number]>
 type Plan = Extract<FetchPlan, { errorCode: 0 }>
 
 /** The dependencies and limits of the Fetch handler. */
-export interface FetchOptions extends FetchFlowOptions {
+export interface FetchOptions extends CommonFetchOptions {
   readonly sessions: FetchSessions
-  readonly brokersFor: BrokerEndpointLookup
   /** Selects a consumer's preferred read replica (KIP-392). If null, consumers read from leaders. */
   readonly replicaSelector: ReplicaSelector | null
-  /** Checks ACLs. If null, every client may read every topic. */
-  readonly authorizer: Authorizer | null
 }
 
 const READ_COMMITTED = 1

@@ -10,10 +10,10 @@ import {
   type ProducedBatchErrorKind,
   validateProducedBatch,
 } from '../../../../protocol/record-batch.ts'
+import type { BrokerEndpointLookup } from '../../../fetch/leader-endpoints.ts'
 import type { RequestContext } from '../../../net/handler.ts'
 import type { Partition } from '../../../partition/partition.ts'
 import type { PartitionRegistry } from '../../../partition/partition-registry.ts'
-import type { BrokerEndpointLookup } from '../leader-endpoints.ts'
 import { PartitionWrite, type ProduceRejection } from './partition-write.ts'
 import {
   createPartitionResponse,

@@ -2,6 +2,7 @@ import type { Mutable } from '../../../../base/mutable.ts'
 import type { RequestOf, ResponseOf } from '../../../../protocol/api.ts'
 import { ERROR_CODES } from '../../../../protocol/error-codes.ts'
 import { REJECTED_RECORDS_MAX } from '../../../../protocol/records-validation.ts'
+import { type BrokerEndpointLookup, leaderEndpoints } from '../../../fetch/leader-endpoints.ts'
 import {
   CLOSE_CONNECTION,
   type HandlerResult,
@@ -16,7 +17,6 @@ import {
   type PartitionRegistry,
 } from '../../../partition/partition-registry.ts'
 import type { Acknowledgement } from '../../../partition/replica.ts'
-import { type BrokerEndpointLookup, leaderEndpoints } from '../leader-endpoints.ts'
 
 type ProduceResponse = ResponseOf<'Produce'>
 export type PartitionResponse = Mutable<ProduceResponse['responses'][number]['partitionResponses'][number]>

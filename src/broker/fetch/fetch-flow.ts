@@ -1,17 +1,22 @@
-import type { Environment } from '../../../base/environment.ts'
-import type { RequestContext } from '../../net/handler.ts'
-import type { ClientQuotas } from '../../net/quotas/client-quotas.ts'
-import type { PartitionRegistry } from '../../partition/partition-registry.ts'
-import { DelayedFetch, type FetchPurgatory } from '../../partition/purgatory.ts'
+import type { Environment } from '../../base/environment.ts'
+import type { Authorizer } from '../../model/security/access-control.ts'
+import type { RequestContext } from '../net/handler.ts'
+import type { ClientQuotas } from '../net/quotas/client-quotas.ts'
+import type { PartitionRegistry } from '../partition/partition-registry.ts'
+import { DelayedFetch, type FetchPurgatory } from '../partition/purgatory.ts'
+import type { BrokerEndpointLookup } from './leader-endpoints.ts'
 
-/** The dependencies that determine how much a fetch may return and how long it may wait. */
-export interface FetchFlowOptions {
+/** The dependencies and limits that Fetch, ShareFetch and ShareAcknowledge have in common. */
+export interface CommonFetchOptions {
   readonly registry: PartitionRegistry
   readonly environment: Environment
   /** The broker's `fetch.max.bytes`. A response exceeds this limit only if its first batch is larger. */
   readonly responseBytesMax: number
   /** The client quotas, or null if none are enforced. */
   readonly quotas: ClientQuotas | null
+  readonly brokersFor: BrokerEndpointLookup
+  /** Checks ACLs. If null, every client may read every topic. */
+  readonly authorizer: Authorizer | null
 }
 
 /** The estimated memory use of a fetch that waits for records, without its partitions. */
@@ -37,13 +42,13 @@ export class FetchFlow {
   readonly maxBytes: number
   /** Whether the client has requested no wait. It may then take an empty result for the end of the records. */
   readonly isImmediate: boolean
-  readonly #options: FetchFlowOptions
+  readonly #options: CommonFetchOptions
   readonly #context: RequestContext
   #deadlineMs: number
   #hasWaitedForDownload = false
 
   constructor(
-    options: FetchFlowOptions,
+    options: CommonFetchOptions,
     request: { readonly minBytes: number; readonly maxBytes: number; readonly maxWaitMs: number },
     context: RequestContext,
   ) {

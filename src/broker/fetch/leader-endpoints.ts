@@ -1,5 +1,12 @@
-import type { ConnectionInfo } from '../../net/handler.ts'
-import type { ReachableBroker } from '../admin/reachable-brokers.ts'
+import type { ConnectionInfo } from '../net/handler.ts'
+
+/** A broker with the address that it advertises on one listener. */
+export interface ReachableBroker {
+  readonly nodeId: number
+  readonly host: string
+  readonly port: number
+  readonly rack: string | null
+}
 
 /** Returns the unfenced brokers with their addresses on the connection's listener. */
 export type BrokerEndpointLookup = (connection: ConnectionInfo) => readonly ReachableBroker[]
