@@ -1,6 +1,7 @@
 import { rethrowAssertion } from '../base/assert.ts'
 import { sumBy } from '../base/collections.ts'
 import type { Environment } from '../base/environment.ts'
+import { RateThrottle } from '../base/rate-throttle.ts'
 import { PeriodicTask, sleep } from '../base/timing.ts'
 import { ERASURE_ENTRY_PREFIX } from '../broker/metadata/erasures.ts'
 import { isReservedTopic, METADATA_TOPIC } from '../broker/metadata/internal-topics.ts'
@@ -79,8 +80,7 @@ class BackupRun {
   readonly #draft: BackupDraft
   /** The keys of partitions that had a gap, although the snapshot did not list them as compacted. */
   readonly #withGaps = new Set<string>()
-  /** The monotonic time at which the rate limit allows the next read. */
-  #nextReadMs = 0
+  readonly #throttle: RateThrottle
   /** Whether the cluster's erasure requests may have changed. If not, its metadata need not be replayed. */
   #checksErasures = false
   /** The same for the state of the archive. */
@@ -92,6 +92,7 @@ class BackupRun {
     this.#options = options
     this.#previous = previous
     this.#excluded = excluded
+    this.#throttle = new RateThrottle(environment, options.bytesPerSecond ?? Number.POSITIVE_INFINITY, 0)
     this.#draft = new BackupDraft(repository.store, (count) => environment.randomBytes(count), previous)
   }
 
@@ -295,18 +296,10 @@ class BackupRun {
       offset = range.to
       this.#progress.newBytes += range.bytes.length
       yield range
-      await this.#throttle(range.bytes.length)
+      this.#throttle.charge(range.bytes.length)
+      await this.#throttle.wait()
     }
     if (offset < to) yield { bytes: Buffer.alloc(0), from: offset, to }
-  }
-
-  /** Accounts for `byteLength` copied bytes, and resolves when the rate limit allows more. */
-  async #throttle(byteLength: number): Promise<void> {
-    const { environment, bytesPerSecond } = this.#options
-    if (bytesPerSecond === null) return
-    const nowMs = environment.monotonicMs()
-    this.#nextReadMs = Math.max(this.#nextReadMs, nowMs) + (byteLength * 1000) / bytesPerSecond
-    await sleep(environment, this.#nextReadMs - nowMs)
   }
 
   /**

@@ -2,6 +2,7 @@ import { rethrowAssertion } from '../../../base/assert.ts'
 import { ByteAccount } from '../../../base/byte-account.ts'
 import { ByteBudget } from '../../../base/byte-budget.ts'
 import { addTo, chunksOf, groupBy } from '../../../base/collections.ts'
+import { RateThrottle } from '../../../base/rate-throttle.ts'
 import { sleep, Wakeup } from '../../../base/timing.ts'
 import { uuidToString, ZERO_UUID } from '../../../base/uuid.ts'
 import { missingEntryError } from '../../../kafka-client/client-error.ts'
@@ -57,8 +58,7 @@ export class SourceLink implements MirrorLink {
   readonly #memory = new ByteAccount(MEMORY_BYTES_MAX)
   readonly #comparisons = new ByteBudget(COMPARISONS_MAX)
   #cluster: Cluster | null = null
-  /** The monotonic time at which the throttle has paid for the bytes fetched so far. */
-  #throttledUntilMs = 0
+  readonly #throttle: RateThrottle
   /** The monotonic time until which the loops need the whole throttle, because they are behind. */
   #behindUntilMs = 0
 
@@ -66,6 +66,9 @@ export class SourceLink implements MirrorLink {
     this.#link = link
     this.#dependencies = dependencies
     this.#shared = shared
+    const rate = link.bytesPerSecondMax ?? Number.POSITIVE_INFINITY
+    // The round trip counts towards the pause, up to one window.
+    this.#throttle = new RateThrottle(dependencies.environment, rate, THROTTLE_WINDOW_SECONDS * 1000)
     void this.#run()
     void this.#watchLeaders()
   }
@@ -248,22 +251,16 @@ export class SourceLink implements MirrorLink {
       signal,
       connect: (nodeId) => this.#cluster!.connection(nodeId, 'fetch'),
       admit: async () => {
-        const waitMs = this.#throttledUntilMs - environment.monotonicMs()
-        if (waitMs > 0) await sleep(environment, waitMs, signal)
+        await this.#throttle.wait(signal)
         const share = Math.max(FETCH_BYTES_MIN, FETCH_BYTES_TOTAL / this.#shared.loopCount)
         const allowed = (bytesPerSecondMax * THROTTLE_WINDOW_SECONDS) / Math.max(1, this.#loops.size)
         return Math.ceil(Math.min(FETCH_BYTES_MAX, share, allowed))
       },
       onFetched: (byteLength, isBehind) => {
         fetchedBytes.set(name, (fetchedBytes.get(name) ?? 0) + byteLength)
-        // The round trip counts towards the pause, up to one window.
-        const fromMs = Math.max(
-          this.#throttledUntilMs,
-          environment.monotonicMs() - THROTTLE_WINDOW_SECONDS * 1000,
-        )
-        this.#throttledUntilMs = fromMs + (byteLength * 1000) / bytesPerSecondMax
+        const throttledUntilMs = this.#throttle.charge(byteLength)
         if (isBehind && Number.isFinite(bytesPerSecondMax))
-          this.#behindUntilMs = this.#throttledUntilMs + 2 * THROTTLE_WINDOW_SECONDS * 1000
+          this.#behindUntilMs = throttledUntilMs + 2 * THROTTLE_WINDOW_SECONDS * 1000
       },
       onFailed: (partition, error) => this.#onFailed(partition, error),
     }
