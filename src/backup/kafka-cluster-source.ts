@@ -4,7 +4,7 @@ import { METADATA_TOPIC } from '../broker/metadata/internal-topics.ts'
 import { ClientError, KafkaError, throwOnError } from '../kafka-client/client-error.ts'
 import type { Cluster } from '../kafka-client/cluster.ts'
 import { ResponseBufferPool } from '../kafka-client/connection/response-buffer-pool.ts'
-import { type FetchLimits, fetchOutcomes, fetchRequest } from '../kafka-client/consume/fetch-request.ts'
+import { type FetchLimits, fetchPartitions } from '../kafka-client/consume/fetch-request.ts'
 import { partitionKey } from '../kafka-client/topic-partition.ts'
 import {
   BACKUP_REPLICA_ID,
@@ -124,17 +124,11 @@ export class KafkaClusterSource implements ClusterSource {
       offset,
       topicId: uuidFromString(partition.topicId)!,
     }
-    const replicaState = { replicaId: BACKUP_REPLICA_ID, replicaEpoch: -1 }
-    const body = { ...fetchRequest([entry], FETCH_LIMITS), replicaState }
+    const broker = { cluster: this.#cluster, nodeId: leader, channel: `fetch:${slot}` } as const
+    const options = { replicaId: BACKUP_REPLICA_ID, timeoutMs: FETCH_TIMEOUT_MS, bufferPool: this.#memory }
     try {
-      const options = {
-        channel: `fetch:${slot}`,
-        timeoutMs: FETCH_TIMEOUT_MS,
-        bufferPool: this.#memory,
-      } as const
-      const response = await this.#cluster.sendToNode(leader, 'Fetch', body, options)
-      throwOnError(response.errorCode, 'fetch')
-      const outcome = fetchOutcomes([entry], response, 0).get(partitionKey(topic, entry.partition))
+      const { outcomes } = await fetchPartitions(broker, [entry], FETCH_LIMITS, options)
+      const outcome = outcomes.get(partitionKey(topic, entry.partition))
       if (outcome === undefined)
         throw new PartitionReadError(
           `partition ${formatPartition(partition)} is no longer on broker ${leader}`,

@@ -1,12 +1,10 @@
 import { getOrCreate } from '../../base/collections.ts'
-import { InvalidResponseError, KafkaError, throwOnError } from '../../kafka-client/client-error.ts'
+import { InvalidResponseError, KafkaError } from '../../kafka-client/client-error.ts'
 import type { Cluster } from '../../kafka-client/cluster.ts'
 import {
   type FetchEntry,
   type FetchOutcome,
-  fetchOutcomes,
-  fetchRequest,
-  fetchVersionMax,
+  fetchPartitions,
 } from '../../kafka-client/consume/fetch-request.ts'
 import { partitionKey } from '../../kafka-client/topic-partition.ts'
 import type { UserTraffic } from '../../model/broker/user-traffic.ts'
@@ -127,18 +125,16 @@ export class RecordReader {
     const closeConnection = (): void => connection.close()
     aborted.addEventListener('abort', closeConnection, { once: true })
     const maxBytes = Math.min(PAGE_BYTES_MAX, Math.ceil(USER_BYTES_MAX / Math.max(1, traffic.waitingCount)))
-    const limits = { maxWaitMs, minBytes: 1, maxBytes, partitionBytesMax: maxBytes }
+    const limits = {
+      maxWaitMs,
+      minBytes: 1,
+      maxBytes,
+      partitionBytesMax: maxBytes,
+      isolationLevel: 1,
+    } as const
     try {
-      const response = await connection.request(
-        'Fetch',
-        fetchRequest(entries, { ...limits, isolationLevel: 1 }),
-        {
-          timeoutMs: maxWaitMs + RESPONSE_GRACE_MS,
-          versionMax: fetchVersionMax(entries),
-        },
-      )
-      throwOnError(response.errorCode, 'fetch')
-      const outcomes = fetchOutcomes(entries, response, 1)
+      const timeoutMs = maxWaitMs + RESPONSE_GRACE_MS
+      const { outcomes } = await fetchPartitions(connection, entries, limits, { timeoutMs })
       return entries.flatMap((entry) => outcomeOf(entry, outcomes))
     } catch (error) {
       if (aborted.aborted) return []

@@ -2,7 +2,7 @@ import { chunksOf, groupBy, sumBy } from '../../base/collections.ts'
 import { sleep, withTimeout } from '../../base/timing.ts'
 import { ignoreClientError } from '../client-error.ts'
 import type { Cluster } from '../cluster.ts'
-import { fetchOutcomes, fetchRequest } from '../consume/fetch-request.ts'
+import { fetchPartitions, withoutWait } from '../consume/fetch-request.ts'
 import { listOffsetsOnBroker } from '../consume/offset-lookup.ts'
 import { type TopicMetadata, toTopicMetadata } from '../topic-metadata.ts'
 import {
@@ -15,11 +15,6 @@ import {
 /** The number of topics or partitions per Kafka request, which bounds how long it blocks the event loop. */
 const CHUNK_SIZE = 200
 const BROKER_TIMEOUT_MS = 2_000
-/**
- * Fetch limits that read only one record batch. A Fetch returns its first batch even if that exceeds the
- * limits (KIP-74).
- */
-const ONE_BATCH = { maxWaitMs: 0, minBytes: 0, maxBytes: 1, partitionBytesMax: 1, isolationLevel: 0 } as const
 
 /** The size of a partition or topic in bytes. A size is null if it is unknown. */
 export interface LogSize {
@@ -103,9 +98,9 @@ export class PartitionReader {
     const entries = [{ ...position, topicId: topic.id }]
     const nodeId = this.#leaderOf(position)
     const response = await this.tryBroker(nodeId, () =>
-      this.cluster.sendToNode(nodeId, 'Fetch', fetchRequest(entries, ONE_BATCH)),
+      fetchPartitions({ cluster: this.cluster, nodeId }, entries, withoutWait(1, 0)),
     )
-    const [outcome] = response === null ? [] : fetchOutcomes(entries, response, 0).values()
+    const [outcome] = response?.outcomes.values() ?? []
     return outcome?.bytes.length ? outcome.bytes : null
   }
 

@@ -3,25 +3,12 @@ import { asError } from '../../base/errors.ts'
 import { Wakeup } from '../../base/timing.ts'
 import { loadCompression } from '../../protocol/compression.ts'
 import { ERROR_CODES } from '../../protocol/error-codes.ts'
-import {
-  ClientError,
-  InvalidResponseError,
-  KafkaError,
-  missingEntryError,
-  throwOnError,
-} from '../client-error.ts'
+import { ClientError, InvalidResponseError, KafkaError, missingEntryError } from '../client-error.ts'
 import type { Cluster } from '../cluster.ts'
 import type { ConsumedRecord } from '../record.ts'
 import { backoff, DEFAULT_RETRY_POLICY } from '../retry.ts'
 import { type PartitionOffset, partitionKey, type TopicPartition } from '../topic-partition.ts'
-import {
-  type FetchEntry,
-  type FetchLimits,
-  type FetchOutcome,
-  fetchOutcomes,
-  fetchRequest,
-  fetchVersionMax,
-} from './fetch-request.ts'
+import { type FetchEntry, type FetchLimits, type FetchOutcome, fetchPartitions } from './fetch-request.ts'
 import { decodeFetched, usesZstd } from './fetched-records.ts'
 import { type IsolationLevel, offsetsAt } from './offset-lookup.ts'
 
@@ -248,14 +235,9 @@ export class Consumer {
     const entries: FetchEntry[] = []
     for (const { topic, partition, offset } of states)
       entries.push({ topic, partition, offset, topicId: (await this.#cluster.topic(topic)).id })
-    const limits: FetchLimits = this.#options
-    const response = await this.#cluster.sendToNode(nodeId, 'Fetch', fetchRequest(entries, limits), {
-      channel: 'fetch',
-      timeoutMs: limits.maxWaitMs + RESPONSE_GRACE_MS,
-      versionMax: fetchVersionMax(entries),
-    })
-    throwOnError(response.errorCode, 'fetch')
-    return fetchOutcomes(entries, response, limits.isolationLevel)
+    const broker = { cluster: this.#cluster, nodeId, channel: 'fetch' } as const
+    const timeoutMs = this.#options.maxWaitMs + RESPONSE_GRACE_MS
+    return (await fetchPartitions(broker, entries, this.#options, { timeoutMs })).outcomes
   }
 
   #handleOutcome(state: PartitionFetchState, nodeId: number, outcome: FetchOutcome | undefined): void {

@@ -5,6 +5,10 @@ import {
   defaultFetchRequestTopic,
   defaultFetchRequestTopicPartition,
 } from '../../protocol/generated/produce-fetch.ts'
+import { throwOnError } from '../client-error.ts'
+import type { Cluster } from '../cluster.ts'
+import type { ConnectionChannel } from '../connection/broker-pool.ts'
+import type { Connection, RequestOptions } from '../connection/connection.ts'
 import { groupByTopic, partitionKey, type TopicPartition } from '../topic-partition.ts'
 import type { FetchedBytes } from './fetched-records.ts'
 import type { IsolationLevel } from './offset-lookup.ts'
@@ -42,8 +46,43 @@ const FETCH_BY_NAME_VERSION_MAX = 12
 
 const NO_BYTES = Buffer.alloc(0)
 
+/** The destination of a fetch: an open connection, or a broker of a cluster. */
+type FetchDestination =
+  | Connection
+  | { readonly cluster: Cluster; readonly nodeId: number; readonly channel?: ConnectionChannel }
+
+interface FetchOptions extends Pick<RequestOptions, 'timeoutMs' | 'bufferPool'> {
+  /** Identifies a reader that is not a consumer, such as a backup. */
+  readonly replicaId?: number
+}
+
+/** Returns the limits of a fetch that does not wait. Its first batch can exceed `maxBytes` (KIP-74). */
+export function withoutWait(maxBytes: number, isolationLevel: IsolationLevel): FetchLimits {
+  return { maxWaitMs: 0, minBytes: 0, maxBytes, partitionBytesMax: maxBytes, isolationLevel }
+}
+
+/**
+ * Sends one Fetch request, and returns the outcomes by `partitionKey`. A throttled response can omit partitions.
+ * @throws ClientError if the whole request fails. The caller checks the error code of each outcome.
+ */
+export async function fetchPartitions(
+  to: FetchDestination,
+  entries: readonly FetchEntry[],
+  limits: FetchLimits,
+  { replicaId = -1, ...rest }: FetchOptions = {},
+): Promise<{ readonly outcomes: Map<string, FetchOutcome>; readonly isThrottled: boolean }> {
+  const request = { ...fetchRequest(entries, limits), replicaState: { replicaId, replicaEpoch: -1 } }
+  const options = { ...rest, versionMax: fetchVersionMax(entries) }
+  const response = await ('cluster' in to
+    ? to.cluster.sendToNode(to.nodeId, 'Fetch', request, { ...options, channel: to.channel ?? 'main' })
+    : to.request('Fetch', request, options))
+  throwOnError(response.errorCode, 'fetch')
+  const outcomes = fetchOutcomes(entries, response, limits.isolationLevel)
+  return { outcomes, isThrottled: response.throttleTimeMs > 0 }
+}
+
 /** Returns the highest usable Fetch version, which is capped if any entry has no topic ID. */
-export function fetchVersionMax(entries: readonly FetchEntry[]): number {
+function fetchVersionMax(entries: readonly FetchEntry[]): number {
   return entries.some(({ topicId }) => topicId === ZERO_UUID)
     ? FETCH_BY_NAME_VERSION_MAX
     : Number.POSITIVE_INFINITY
@@ -75,10 +114,7 @@ export function fetchRequest(
   }
 }
 
-/**
- * Returns the partition results of a Fetch response, keyed by `partitionKey`. Partitions that the broker
- * omitted are absent.
- */
+/** Returns the partition results of a Fetch response, keyed by `partitionKey`. */
 export function fetchOutcomes(
   entries: readonly FetchEntry[],
   result: IncomingResponseOf<'Fetch'>,

@@ -18,7 +18,7 @@ import { RecordCursor, readRecord } from '../../protocol/records.ts'
 import { decompressBatchAsync, needsAsyncDecompression } from '../../protocol/records-body.ts'
 import { InvalidResponseError, missingEntryError, throwOnError } from '../client-error.ts'
 import type { Cluster } from '../cluster.ts'
-import { type FetchOutcome, fetchOutcomes, fetchRequest, fetchVersionMax } from '../consume/fetch-request.ts'
+import { type FetchOutcome, fetchPartitions, withoutWait } from '../consume/fetch-request.ts'
 import type { ConsumedRecord } from '../record.ts'
 import { partitionKey } from '../topic-partition.ts'
 import type { RecordPredicate } from './record-filter.ts'
@@ -176,22 +176,17 @@ export class PartitionScan {
   #fetch(offset: number): Promise<FetchOutcome> {
     const { cluster, topic } = this.#context
     const { partition } = this
-    const maxBytes = this.#fetchBytes
-    const limits = {
-      maxWaitMs: 0,
-      minBytes: 1,
-      maxBytes,
-      partitionBytesMax: maxBytes,
-      isolationLevel: 1,
-    } as const
+    const limits = { ...withoutWait(this.#fetchBytes, 1), minBytes: 1 }
     return cluster.withRetries({ topics: [topic] }, async () => {
       const entries = [{ topic, partition, offset, topicId: (await cluster.topic(topic)).id }]
       const nodeId = await cluster.leader(topic, partition)
-      const options = { channel: 'fetch', versionMax: fetchVersionMax(entries) } as const
-      const response = await cluster.sendToNode(nodeId, 'Fetch', fetchRequest(entries, limits), options)
-      throwOnError(response.errorCode, 'fetch')
-      const outcome = fetchOutcomes(entries, response, 1).get(partitionKey(topic, partition))
-      this.#isThrottled = response.throttleTimeMs > 0
+      const { outcomes, isThrottled } = await fetchPartitions(
+        { cluster, nodeId, channel: 'fetch' },
+        entries,
+        limits,
+      )
+      const outcome = outcomes.get(partitionKey(topic, partition))
+      this.#isThrottled = isThrottled
       if (outcome === undefined && !this.#isThrottled) throw missingEntryError(`${topic} [${partition}]`)
       if (outcome === undefined)
         return {

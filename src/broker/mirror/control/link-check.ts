@@ -12,7 +12,7 @@ import {
   throwOnError,
 } from '../../../kafka-client/client-error.ts'
 import type { Cluster } from '../../../kafka-client/cluster.ts'
-import { fetchOutcomes, fetchRequest, fetchVersionMax } from '../../../kafka-client/consume/fetch-request.ts'
+import { fetchPartitions, withoutWait } from '../../../kafka-client/consume/fetch-request.ts'
 import { offsetsAt, resolveOffsetRanges } from '../../../kafka-client/consume/offset-lookup.ts'
 import { partitionKey, type TopicPartition } from '../../../kafka-client/topic-partition.ts'
 import { type Link, linkServicePermissions } from '../../../model/broker/link.ts'
@@ -218,18 +218,10 @@ function readBatchHeader(
   offset: number,
 ): Promise<Buffer | null> {
   const entries = [{ topic, partition, offset, topicId: ZERO_UUID }]
-  const request = fetchRequest(entries, {
-    maxWaitMs: 0,
-    minBytes: 0,
-    maxBytes: 1,
-    partitionBytesMax: 1,
-    isolationLevel: 0,
-  })
   return cluster.withRetries({ topics: [topic] }, async () => {
-    const response = await cluster.sendToNode(await cluster.leader(topic, partition), 'Fetch', request, {
-      versionMax: fetchVersionMax(entries),
-    })
-    const outcome = fetchOutcomes(entries, response, 0).get(partitionKey(topic, partition))
+    const nodeId = await cluster.leader(topic, partition)
+    const { outcomes } = await fetchPartitions({ cluster, nodeId }, entries, withoutWait(1, 0))
+    const outcome = outcomes.get(partitionKey(topic, partition))
     if (outcome === undefined) throw missingEntryError(`${topic} [${partition}]`)
     throwOnError(outcome.errorCode, `read ${topic} [${partition}]`)
     return outcome.bytes.length === 0 ? null : Buffer.concat([outcome.bytes], BATCH_HEADER_BYTES)

@@ -9,9 +9,8 @@ import type { Connection } from '../../../kafka-client/connection/connection.ts'
 import type { ResponseBufferPool } from '../../../kafka-client/connection/response-buffer-pool.ts'
 import {
   type FetchOutcome,
-  fetchOutcomes,
-  fetchRequest,
-  fetchVersionMax,
+  fetchPartitions,
+  withoutWait,
 } from '../../../kafka-client/consume/fetch-request.ts'
 import { READ_COMMITTED } from '../../../kafka-client/consume/offset-lookup.ts'
 import { groupByTopic, partitionKey } from '../../../kafka-client/topic-partition.ts'
@@ -126,11 +125,8 @@ export class FetchLoop {
       partitionBytesMax,
       isolationLevel: READ_COMMITTED,
     } as const
-    const options = { versionMax: fetchVersionMax(entries), bufferPool: buffers }
     const sentAtMs = this.#context.environment.monotonicMs()
-    const response = await connection.request('Fetch', fetchRequest(entries, limits), options)
-    throwOnError(response.errorCode, 'fetch from the source')
-    const outcomes = fetchOutcomes(entries, response, READ_COMMITTED)
+    const { outcomes } = await fetchPartitions(connection, entries, limits, { bufferPool: buffers })
     const withRecords = [...outcomes.values()].filter(({ bytes }) => bytes.length > 0)
     const fetchedBytes = sumBy(withRecords, ({ bytes }) => bytes.length)
     this.#context.onFetched(fetchedBytes, fetchedBytes > maxBytes / 2)
@@ -195,18 +191,8 @@ export async function fetchOnce(
 ): Promise<FetchOutcome> {
   if (partition.route === null) throw new Error("the source's leader is unknown")
   const entries = [{ ...entryOf(partition), offset }]
-  const limits = {
-    maxWaitMs: 0,
-    minBytes: 0,
-    maxBytes,
-    partitionBytesMax: maxBytes,
-    isolationLevel: READ_COMMITTED,
-  } as const
-  const response = await connection.request('Fetch', fetchRequest(entries, limits), {
-    versionMax: fetchVersionMax(entries),
-  })
-  throwOnError(response.errorCode, 'fetch from the source')
-  return resultOf(fetchOutcomes(entries, response, READ_COMMITTED), partition)
+  const { outcomes } = await fetchPartitions(connection, entries, withoutWait(maxBytes, READ_COMMITTED))
+  return resultOf(outcomes, partition)
 }
 
 function entryOf({ mirror, partition, route }: MirrorPartition) {
