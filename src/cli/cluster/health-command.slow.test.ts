@@ -28,8 +28,8 @@ it('reports a full disk as unhealthy until space is available', async () => {
   const { exitCode, lines } = await health()
   expect(exitCode).toBe(1)
   expect(lines[0]).toMatch(/^unhealthy: brokers 1/)
-  expect(lines[1]).toMatch(
-    /^broker 1 is out of disk space in .* and rejects writes: add space, delete topics/,
+  expect(lines.slice(1).join('\n')).toMatch(
+    /^broker 1 is out of disk space in .* and rejects writes\n {2}Add disk space, delete topics/,
   )
   expect(JSON.parse((await health('--json')).lines[0]!)).toMatchObject({
     healthy: false,
@@ -46,7 +46,7 @@ it('reports a failed disk as unhealthy', async () => {
   await produce(client, 't', batchOf(['x']))
   const { exitCode, lines } = await health()
   expect(exitCode).toBe(1)
-  expect(lines.join()).toMatch(/broker 1 cannot use .*: check the disk and the broker log/)
+  expect(lines.join()).toMatch(/broker 1 cannot use .*Check the broker's disk and log/)
 })
 
 it('reports a corrupt log as unhealthy and names the partition', async () => {
@@ -65,6 +65,7 @@ it('reports a corrupt log as unhealthy and names the partition', async () => {
       expect.stringMatching(/^unhealthy: brokers 1/),
       expect.stringMatching(/^partitions with an offline replica.*: t \[0\]$/),
       'broker 1: replicas that are corrupt or being repaired: t [0]',
+      "  Check the broker's disk and log.",
     ],
   ])
   expect(JSON.parse((await health('--json')).lines[0]!)).toMatchObject({

@@ -4,13 +4,10 @@ import {
   checkClusterHealth,
   isHealthy,
   liveBrokerCount,
-  type UnwritableDisk,
 } from '../../kafka-client/admin/cluster-health.ts'
-import { describeFeatureState } from '../../kafka-client/admin/feature-admin.ts'
+import { healthFindings } from '../../kafka-client/admin/health-findings.ts'
 import { ClientError } from '../../kafka-client/client-error.ts'
 import { placementsOf } from '../../kafka-client/reassignment/partition-placement.ts'
-import { formatPartitions, type TopicPartition } from '../../kafka-client/topic-partition.ts'
-import type { BrokerState } from '../../model/broker/broker-state.ts'
 import { CliError, EXIT_FAILED, EXIT_OK, EXIT_UNREACHABLE } from '../common/cli-error.ts'
 import type { CommandContext } from '../common/command-context.ts'
 import type { CliCommand } from '../common/command-runner.ts'
@@ -93,74 +90,14 @@ async function printHealth(
 }
 
 function formatFindings(health: ClusterHealth, brokersMin: number): string[] {
-  const { hasController, unreachable, isolated, disks, leaderless, offline, underReplicated } = health
   const liveCount = liveBrokerCount(health)
   return [
     ...(liveCount < brokersMin ? [`expected at least ${brokersMin} live brokers, found ${liveCount}`] : []),
-    ...(hasController ? [] : ['the cluster has no active controller']),
-    ...unreachable.map((brokerId) => `broker ${brokerId} is not responding`),
-    ...formatMissingBrokers(health),
-    ...isolated.map(
-      (brokerId) =>
-        `broker ${brokerId} reports a different broker list than the majority: it may be isolated by a network partition`,
-    ),
-    ...disks.map(({ brokerId, path, state }) => `broker ${brokerId} ${DISK_ERROR_MESSAGES[state](path)}`),
-    ...partitionFinding('partitions without a leader', leaderless),
-    ...partitionFinding(
-      'partitions with an offline replica (corrupt log or failed disk; check the broker log)',
-      offline,
-    ),
-    ...partitionFinding('under-replicated partitions', underReplicated),
-    ...health.problems.map(({ brokerId, message }) => `broker ${brokerId}: ${message}`),
-    ...formatOngoingOperations(health),
-    ...health.unfinalizedFeatures.map(
-      (entry) => `feature ${entry.feature} is at level ${entry.level}: ${describeFeatureState(entry)}`,
+    ...healthFindings(health).flatMap(({ message, nextStep }, index, all) =>
+      // Consecutive findings with the same advice show it once.
+      nextStep === all[index + 1]?.nextStep ? [message] : [message, `  ${nextStep}`],
     ),
   ]
-}
-
-/** Returns one line for each ongoing operator action: maintenance, drain, decommission or reassignment. */
-function formatOngoingOperations({ brokerStates, reassigning }: ClusterHealth): string[] {
-  return [
-    ...brokerStates.map(({ brokerId, state }) => `broker ${brokerId} ${BROKER_STATE_MESSAGES[state]}`),
-    ...partitionFinding('partitions being reassigned', reassigning),
-  ]
-}
-
-const BROKER_STATE_MESSAGES: Readonly<Record<BrokerState, string>> = {
-  maintenance: 'is in maintenance mode: other brokers take over as leaders',
-  draining: 'is draining: its replicas move to other brokers',
-  leaving: 'is being decommissioned: stop it once it has no replicas left',
-}
-
-/** Returns one line for each fenced broker, and for each address that several brokers advertise. */
-function formatMissingBrokers({ fenced, duplicateAddresses }: ClusterHealth): string[] {
-  const lines = fenced.map((brokerId) => {
-    const sameAddressIds = duplicateAddresses.find((ids) => ids.includes(brokerId)) ?? []
-    const successor = sameAddressIds.find((id) => !fenced.includes(id))
-    const unregisterHint = `then 'millrace broker unregister ${brokerId}'`
-    return successor === undefined
-      ? `broker ${brokerId} is fenced (no heartbeats): restart it, or repair the network to its peer port. If it has a new disk, run 'millrace broker replace ${brokerId}'. If it is permanently lost, run 'millrace partition move --from ${brokerId}', ${unregisterHint}`
-      : `broker ${brokerId} is down, and broker ${successor} now uses its address: run 'millrace partition move --from ${brokerId} --to ${successor}', ${unregisterHint}`
-  })
-  const addressConflicts = duplicateAddresses
-    .map((ids) => ids.filter((id) => !fenced.includes(id)))
-    .filter((ids) => ids.length > 1)
-    .map(
-      (ids) =>
-        `brokers ${ids.join(' and ')} advertise the same address, so clients can reach only one of them`,
-    )
-  return [...lines, ...addressConflicts]
-}
-
-const DISK_ERROR_MESSAGES: Readonly<Record<UnwritableDisk['state'], (path: string) => string>> = {
-  full: (path) =>
-    `is out of disk space in ${path} and rejects writes: add space, delete topics, or lower their retention and restart the broker if that frees nothing within 20 seconds ('millrace cluster logdirs' shows the largest topics)`,
-  failed: (path) => `cannot use its data directory ${path}: check the disk and the broker log`,
-}
-
-function partitionFinding(label: string, partitions: readonly TopicPartition[]): string[] {
-  return partitions.length === 0 ? [] : [`${label}: ${formatPartitions(partitions)}`]
 }
 
 /** Registers the `cluster health` command. */

@@ -30,7 +30,7 @@ async function loseReplica(): Promise<void> {
 it('cluster health reports a partition that lost its quorum as leaderless', async () => {
   await loseReplica()
   await waitForUnhealthy(/^partitions without a leader: t \[0\]$/m)
-  await waitForUnhealthy(/^broker 3 is fenced \(no heartbeats\): .*'millrace broker unregister 3'$/m)
+  await waitForUnhealthy(/^broker 3 is down\n {2}Restart it.*'millrace broker unregister 3'\.$/m)
 })
 
 it('produce succeeds while another partition of the topic has no leader', async () => {
@@ -59,7 +59,7 @@ it('cluster health suggests recovery commands for a broker that rejoined under a
     /^brokers 3 and 4 advertise the same address, so clients can reach only one of them$/m,
   )
   await waitForUnhealthy(
-    /^broker 3 is down, and broker 4 now uses its address: run 'millrace partition move --from 3 --to 4', then/m,
+    /^broker 3 is down\n {2}Broker 4 now uses its address\. Run 'millrace partition move --from 3 --to 4', then/m,
   )
   expect(await cli('partition move --from 3 --to 4 --wait 1m')).toMatchObject({ exitCode: 0 })
   expect(await cli('broker unregister 3')).toMatchObject({ exitCode: 0 })
