@@ -16,7 +16,7 @@ import { describeConfigs } from './config-admin.ts'
 import { describeFeatures, type FeatureDescription } from './feature-admin.ts'
 
 /** A log directory that cannot accept records, because its disk is full or has failed. */
-export interface UnwritableDisk {
+interface UnwritableDisk {
   readonly brokerId: number
   readonly path: string
   readonly state: 'full' | 'failed'

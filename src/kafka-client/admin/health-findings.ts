@@ -13,7 +13,7 @@ export interface HealthFinding {
   readonly severity: (typeof SEVERITIES)[number]
   /** Starts in lower case, and has no final period. */
   readonly message: string
-  /** What an operator should do, in full sentences. */
+  /** The advice for an operator, in full sentences. */
   readonly nextStep: string
   readonly brokerId: number | null
 }

@@ -2646,8 +2646,6 @@ export type CounterSettings = {
   "zone"?: string
   /** Counters that have not changed for this duration, such as `30d`, are deleted. */
   "ttl"?: string
-  /** The minimum time to keep the increment history of counters, such as `30d`. A recount uses this history to verify counter values. */
-  "history_retention"?: string
   /** The user who last saved the definition, and with whose permissions it runs. Omitted if that client was not authenticated. */
   "owner"?: string
   /** Why expiry is paused, such as a permission that the owner has lost. Omitted otherwise. */
@@ -7201,30 +7199,6 @@ export interface Paths {
         default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
       }
     }
-  }
-  "/v1/counter-namespaces/{namespace}/recount": {
-    /** Verify counters */
-    get: {
-      parameters: { query?: {
-        /** The counter name. */
-        "name"?: string
-        /** Verify only counters whose name starts with this prefix. */
-        "prefix"?: string
-      }; header?: never; path: {
-        /** The counter namespace (a named group of counters): letters, digits, dots, hyphens and underscores. */
-        "namespace": string
-      }; cookie?: never }
-      requestBody?: never
-      responses: {
-        200: { headers: { [name: string]: unknown }; content: { "text/event-stream": string } }
-        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
-        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
-        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
-      }
-    }
-    put?: never
-    post?: never
-    delete?: never
   }
   "/v1/locks": {
     /** List held locks */

@@ -152,7 +152,7 @@ export class BrokerHttpClient implements HttpClient {
     while (!signal.aborted) {
       try {
         let hasEvents = false
-        for await (const event of this.events<Event>(request, signal, WATCH_IDLE_MS_MAX)) {
+        for await (const event of this.#events<Event>(request, signal)) {
           hasEvents = true
           this.#contact = 'working'
           yield event
@@ -200,15 +200,11 @@ export class BrokerHttpClient implements HttpClient {
    * Yields the JSON data of server-sent events until the stream ends or the connection breaks. The caller
    * names the `Event` type, because OpenAPI 3.1 describes an event stream only as a string.
    */
-  async *events<Event>(
-    request: StreamRequest,
-    signal?: AbortSignal,
-    idleMsMax?: number,
-  ): AsyncGenerator<Event> {
+  async *#events<Event>(request: StreamRequest, signal: AbortSignal): AsyncGenerator<Event> {
     let hasStarted = false
     let data: string | undefined
     try {
-      for await (const line of splitLines(this.stream(request, signal, idleMsMax))) {
+      for await (const line of splitLines(this.stream(request, signal, WATCH_IDLE_MS_MAX))) {
         hasStarted = true
         // Only the empty line after an event shows that it is complete.
         if (line.length === 0 && data !== undefined) yield JSON.parse(data)
