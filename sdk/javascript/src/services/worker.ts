@@ -1,4 +1,4 @@
-import { HungHandlerError } from '../errors.ts'
+import { HungHandlerError, UnavailableError } from '../errors.ts'
 import type { LeasedJob } from '../generated/models.ts'
 import type { JobReportResult, LeasedJobs, NextJobsRequest } from '../generated/paths.ts'
 import type { RequestInput } from '../http-client.ts'
@@ -299,7 +299,12 @@ export class Worker {
 
 function logWorkerError(queue: string, error: unknown): void {
   if (error instanceof HungHandlerError) logError(`a handler for queue ${queue} is hung`, error.message)
-  else logError(`the worker for queue ${queue} will retry`, error)
+  // A broker restart is routine, and its stack trace shows nothing of the application.
+  else
+    logError(
+      `the worker for queue ${queue} will retry`,
+      error instanceof UnavailableError ? error.message : error,
+    )
 }
 
 function logCallbackError(error: unknown): void {
