@@ -75,6 +75,6 @@ the [HTTP API guide](../guides/http-api.md).`,
   '## Problem types',
   `Errors use the [RFC 9457](https://www.rfc-editor.org/rfc/rfc9457) format. The \`type\` field is
 \`urn:millrace:problem:\` followed by a name. The table lists the general types. Services add their own, such as
-\`lock-held\`. The [HTTP API guide](../guides/http-api.md) lists the types for idempotency keys and fencing.`,
+\`lock-held\`. See also the types for [idempotency keys](../guides/idempotency-keys.md) and [fencing](../guides/fencing.md).`,
   table(['Name', 'Status', 'Title'], problems),
 ])

@@ -128,7 +128,7 @@ Kafka 4.3.1 as follows.
 - AlterShareGroupOffsets clamps offsets to the log, and applies to open sessions immediately. It does not
   reveal the ID of a topic that the client may not describe.
 - Dead-letter topics (KIP-1191) are from Kafka 4.4, so the share.version feature is at level 2. Dead letters are
-  written exactly once, need [permissions](../operations/access-control.md#consumer-share-and-streams-groups),
+  written exactly once, need [permissions](../operations/permissions.md#consumer-share-and-streams-groups),
   have additional headers, and wait while the topic is unusable.
 
 ### Streams groups (KIP-1071)

@@ -12,12 +12,12 @@ const NOTES: Readonly<Record<keyof typeof GROUPS, string>> = {
   Keys: `\`SCAN\`, \`KEYS\` and \`DBSIZE\` cover only the keys that you can read. \`SCAN\` examines at most about 1,000 keys
 per call. \`KEYS\` exceeds the work limit above about 250,000 keys: use \`SCAN\`. If the pattern starts with a
 literal prefix that you can read, such as \`limits:*\`, the keyspace may hold about 2,500,000 other keys, unless
-[deny ACLs apply to you](../operations/access-control.md#redis-keys-and-channels). \`DBSIZE\`
+[deny ACLs apply to you](../operations/permissions.md#redis-keys-and-channels). \`DBSIZE\`
 has the limit of \`KEYS *\`, unless you have \`alter\` on the cluster. With that permission, \`DBSIZE\` returns the
 total number of keys. \`FLUSHDB\` and \`FLUSHALL\` need \`alter\` on the cluster.`,
   Expiry: 'An expiry time is capped at 2^53 - 1 ms after 1970, which is about 285,000 years.',
   Hashes: '`HSCAN` ignores `COUNT` and returns all matching fields in one reply.',
-  Lists: `\`BLPOP\` and \`BRPOP\` [wait for an element](../guides/redis-clients.md#wait-for-a-list-element). The other blocking
+  Lists: `\`BLPOP\` and \`BRPOP\` [wait for an element](../guides/redis-compatibility.md#wait-for-a-list-element). The other blocking
 commands, such as \`BLMOVE\`, are not supported.`,
   'Sorted sets': `The \`INCR\` option of \`ZADD\` also needs \`read\`. A score of -0 is stored as 0. \`ZSCAN\` ignores \`COUNT\`, returns
 all matching members in one reply, and always uses exponent notation for scores of 1e17 and above. One request

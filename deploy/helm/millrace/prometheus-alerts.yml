@@ -13,7 +13,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "Broker {{ $labels.instance }} is down"
-          description: "Prometheus cannot scrape the broker. If the process has exited, read the last lines of its log, and start it. If it runs but does not respond, kill and restart it. If its disk is lost, see docs/operations/cluster.md#replace-a-disk-or-a-machine."
+          description: "Prometheus cannot scrape the broker. If the process has exited, read the last lines of its log, and start it. If it runs but does not respond, kill and restart it. If its disk is lost, see docs/operations/cluster-recovery.md#replace-a-disk-or-a-machine."
       - alert: MillraceClusterMissing
         expr: absent(up{job="millrace"})
         for: 3m
@@ -27,7 +27,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "{{ $value }} brokers of {{ $labels.job }} are missing from the cluster"
-          description: "Run `millrace cluster health` to find them. Start each one. If it is running, repair the network to its peer port. If its disk or machine is lost, see docs/operations/cluster.md#replace-a-disk-or-a-machine."
+          description: "Run `millrace cluster health` to find them. Start each one. If it is running, repair the network to its peer port. If its disk or machine is lost, see docs/operations/cluster-recovery.md#replace-a-disk-or-a-machine."
       - alert: MillraceCertificateExpiring
         expr: millrace_certificate_expiration_timestamp_seconds - time() < 14 * 86400
         for: 1h
@@ -95,7 +95,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "{{ $value }} replicas on {{ $labels.instance }} have no leader"
-          description: "A majority of their replicas is down, or this broker is isolated. Run `millrace cluster health`. Start the missing brokers, or repair the network between the peer ports. If their disks are lost, see docs/operations/cluster.md#recover-from-a-lost-quorum."
+          description: "A majority of their replicas is down, or this broker is isolated. Run `millrace cluster health`. Start the missing brokers, or repair the network between the peer ports. If their disks are lost, see docs/operations/cluster-recovery.md#recover-from-a-lost-quorum."
       - alert: MillraceUnderReplicatedPartitions
         expr: millrace_partitions_under_replicated > 0
         for: 10m
@@ -273,7 +273,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "Corrupt data was found on the disk of {{ $labels.instance }}"
-          description: "Run `millrace cluster health`. If it passes, the broker has repaired the data from another replica: check the disk. Otherwise see docs/operations/troubleshooting.md#consumers-get-corrupt_message-or-crc-errors."
+          description: "Run `millrace cluster health`. If it passes, the broker has repaired the data from another replica: check the disk. Otherwise see docs/operations/corruption.md#consumers-get-corrupt_message-or-crc-errors."
       - alert: MillraceRecordsNotDurable
         expr: |
           sum by (job, instance, process) (millrace_partition_end_offset - millrace_partition_high_watermark) > 0
@@ -400,7 +400,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Consumer group {{ $labels.group }} has stalled on {{ $value }} partitions of {{ $labels.topic }}"
-          description: "Run `millrace group describe {{ $labels.group }}`. If it has no members, start its consumers, or delete an unused group with `millrace group delete {{ $labels.group }}`. If its offsets advance too slowly, add consumers. If the consumers fail or hang, read their logs. For a CRC error, see docs/operations/troubleshooting.md#consumers-get-corrupt_message-or-crc-errors."
+          description: "Run `millrace group describe {{ $labels.group }}`. If it has no members, start its consumers, or delete an unused group with `millrace group delete {{ $labels.group }}`. If its offsets advance too slowly, add consumers. If the consumers fail or hang, read their logs. For a CRC error, see docs/operations/corruption.md#consumers-get-corrupt_message-or-crc-errors."
       - alert: MillraceConsumerLagUnknown
         expr: sum by (job, group) (millrace_group_lag_unknown_partitions) > 0
         for: 10m
@@ -681,7 +681,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "No relay of {{ $labels.job }} is applying outbox rows"
-          description: "The rows wait in PostgreSQL. Start `millrace outbox relay`, or read its log for the cause. After a restore, see docs/guides/outbox.md#restore-a-backup. If Prometheus no longer has the relays as targets, this alert ends after 6 hours."
+          description: "The rows wait in PostgreSQL. Start `millrace outbox relay`, or read its log for the cause. After a restore, see docs/guides/outbox-relay.md#restore-a-backup. If Prometheus no longer has the relays as targets, this alert ends after 6 hours."
       - alert: MillraceOutboxRelayDown
         expr: up{job=~"millrace-outbox.*"} == 0
         for: 10m

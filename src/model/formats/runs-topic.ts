@@ -1,6 +1,6 @@
 /**
  * The internal topic that holds the run history of schedules, for clients to consume. See
- * docs/guides/scheduling.md.
+ * docs/guides/schedule-runs.md.
  */
 export const RUNS_TOPIC = '__runs'
 

@@ -123,7 +123,8 @@ async function millrace(
     `${args}${http}`,
     input === undefined ? {} : { input: [`${input}\n`] },
   )
-  return [...notes, out].join('\n')
+  // A command reports that it waits only if the machine is slow.
+  return [...notes.filter((note) => !/^waiting: |^resumed$/.test(note)), out].join('\n')
 }
 
 /** Masks the parts of an output line that depend on the time or the number of brokers. */

@@ -1,7 +1,7 @@
 import type { LimitDefinition } from '../../../src/base/rate/limit-definition.ts'
 
 /**
- * A reference model of one key of a rate limit, written from docs/guides/rate-limiting.md. It keeps every use
+ * A reference model of one key of a rate limit, written from docs/guides/rate-limit-algorithms.md. It keeps every use
  * and shares no code with the meters. Times must not decrease.
  */
 export class LimitModel {

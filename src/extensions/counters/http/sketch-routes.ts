@@ -48,7 +48,7 @@ const QUANTILE_PATTERN = /^(?:0?\.\d+|0|1(?:\.0*)?)$/
 
 /**
  * Returns the HTTP routes for the distinct-count, top-k and quantile sketches of counters; see
- * docs/guides/counters.md.
+ * docs/guides/counter-statistics.md.
  */
 export function sketchRoutes(port: CounterPort): readonly HttpRoute[] {
   return bindRoutes('Counters', COUNTER_ROUTE_DOCS, new CounterRouter(port), {

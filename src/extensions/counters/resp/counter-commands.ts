@@ -20,7 +20,7 @@ const DECREMENT_OVERFLOW_ERROR = respError('ERR decrement would overflow')
 
 /**
  * Returns the `COUNTER.*` commands. Each replies like the Redis command that it is named after; see
- * docs/guides/redis-clients.md.
+ * docs/guides/redis-service-commands.md.
  */
 export function counterCommands(port: CounterPort): readonly RespCommand[] {
   const counters = new RespCounters(port)

@@ -25,7 +25,7 @@ const REJECTIONS = respRejections('locks', 'the lock service is overloaded with 
 
 /**
  * Returns the Redis commands LOCK.ACQUIRE, LOCK.RENEW and LOCK.RELEASE. They never wait for a lock; see
- * docs/guides/redis-clients.md.
+ * docs/guides/redis-service-commands.md.
  */
 export function lockCommands(locks: LockRouter): readonly RespCommand[] {
   /** Renews or releases a lock. Returns 1, or 0 if the fencing token does not hold the lock. */

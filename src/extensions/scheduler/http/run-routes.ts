@@ -22,7 +22,7 @@ import type { SchedulerFacade } from './scheduler-facade.ts'
 
 const BACKFILL_RUNS_MAX = 10_000
 
-/** Returns the HTTP routes that list and backfill schedule runs. See docs/guides/scheduling.md. */
+/** Returns the HTTP routes that list and backfill schedule runs. See docs/guides/schedule-runs.md. */
 export function runRoutes(schedules: SchedulerFacade): readonly HttpRoute[] {
   return bindRoutes('Schedules', SCHEDULER_ROUTE_DOCS, schedules, { backfillSchedule, listRuns })
 }
