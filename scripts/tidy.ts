@@ -23,6 +23,8 @@ import { checkExports } from './tidy/unused-exports.ts'
 const SKIPPED_FOLDERS = new Set([
   'node_modules',
   'dist',
+  'docs/site/node_modules',
+  'docs/site/dist',
   'sdk/javascript/dist',
   'sdk/java/target',
   'examples/java/target',

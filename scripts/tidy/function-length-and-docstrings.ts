@@ -25,7 +25,8 @@ export function checkStructure(file: SourceFile): Finding[] {
 /** Checks that file and folder names are kebab-case. */
 export function checkFileName(path: string): Finding[] {
   if (!matches(path, [...PRODUCT, 'bin/', 'bench/', 'scripts/', 'test/', 'docs/'])) return []
-  const parts = path.split('/')
+  // Tools dictate the leading dot of names such as `.npmrc`.
+  const parts = path.split(/\/\.?/)
   const file = parts.pop()!
   const bad =
     parts.find((part) => !/^[a-z0-9]+(?:-[a-z0-9]+)*$/.test(part)) ??
