@@ -20,7 +20,11 @@ async function drawDiagrams(isDark) {
   for (const diagram of diagrams) {
     diagram.dataset.source ??= diagram.textContent
     const { svg } = await window.mermaid.render(`diagram-${diagramCount++}`, diagram.dataset.source)
+    // A picture is taller than its source. Keep the target of the URL in place.
+    const target = document.getElementById(location.hash.slice(1))
+    const top = target?.getBoundingClientRect().top
     diagram.innerHTML = svg
+    if (target) window.scrollBy(0, target.getBoundingClientRect().top - top)
   }
 }
 
