@@ -91,17 +91,22 @@ function labelCells(tokens) {
   }
 }
 
-/** Turns adjacent code blocks in different SDK languages into tabs. */
+/** Turns adjacent code blocks in different SDK languages into tabs, which replace labels such as **Python**. */
 function groupTabs({ tokens, Token }) {
   const titleOf = (token) => token?.type === 'fence' && TAB_TITLES[token.info.split(' ')[0]]
+  // A paragraph has three tokens.
+  const isLabel = (at) =>
+    tokens[at]?.type === 'paragraph_open' &&
+    /^\*\*\[?(\w+)(\]\(\S+\))?\*\*$/.exec(tokens[at + 1].content)?.[1] === (titleOf(tokens[at + 3]) || null)
   for (let start = 0; start < tokens.length; start++) {
     let end = start
-    while (titleOf(tokens[end])) end++
-    const blocks = tokens.slice(start, end)
+    while (titleOf(tokens[end]) || isLabel(end)) end += isLabel(end) ? 4 : 1
+    const blocks = tokens.slice(start, end).filter(titleOf)
     if (blocks.length > 1 && new Set(blocks.map(titleOf)).size === blocks.length) {
       for (const block of blocks) block.info += ` [${titleOf(block)}]`
-      tokens.splice(end, 0, new Token('container_code-group_close', 'div', -1))
-      tokens.splice(start, 0, new Token('container_code-group_open', 'div', 1))
+      const open = new Token('container_code-group_open', 'div', 1)
+      tokens.splice(start, end - start, open, ...blocks, new Token('container_code-group_close', 'div', -1))
+      end = start + blocks.length + 1
     }
     start = end
   }
