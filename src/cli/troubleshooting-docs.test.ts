@@ -3,7 +3,9 @@ import { join } from 'node:path'
 import { describe, expect, it } from 'vitest'
 import { packageRoot } from '../../test/support/runtime/package-root.ts'
 
-const page = readFileSync(join(packageRoot, 'docs/operations/troubleshooting.md'), 'utf8')
+const page = ['troubleshooting.md', 'corruption.md']
+  .map((name) => readFileSync(join(packageRoot, 'docs/operations', name), 'utf8'))
+  .join('')
 
 /**
  * The messages quoted in the troubleshooting guide: each line of a `text` block, and the first cell of a
@@ -11,7 +13,7 @@ const page = readFileSync(join(packageRoot, 'docs/operations/troubleshooting.md'
  */
 const messages = [
   ...Array.from(page.matchAll(/^```text\n(.*?)\n```/gms), ([, block]) => block!.split('\n')).flat(),
-  ...Array.from(page.matchAll(/^\| `([^`]+)` +\|/gm), ([, cell]) => cell!),
+  ...Array.from(page.matchAll(/^\| `([^|]+)` +\|/gm), ([, cell]) => cell!.split('`, `')).flat(),
 ]
 
 /** The product's source files without comment lines, so that a comment cannot stand in for a message. */

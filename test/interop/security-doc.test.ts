@@ -12,7 +12,9 @@ import { run } from '../support/runtime/child-process.ts'
 import { packageRoot } from '../support/runtime/package-root.ts'
 import { applicationDirectory, testDirectory } from '../support/runtime/test-directory.ts'
 
-const page = readFileSync(join(packageRoot, 'docs/operations/security.md'), 'utf8')
+const page = ['security.md', 'authentication.md', 'audit-log.md', 'secrets.md']
+  .map((name) => readFileSync(join(packageRoot, 'docs/operations', name), 'utf8'))
+  .join('')
 const EXTRA_SETTINGS = {
   'http.listener': 'localhost:0',
   'resp.listener': 'localhost:0',

@@ -7,7 +7,7 @@ import type { ConsumedRecord } from '../record.ts'
 import type { StartPosition } from '../topic-partition.ts'
 import type { Scanner } from './record-scan.ts'
 
-/** The main fields of an audit log record. docs/operations/security.md describes all fields. */
+/** The main fields of an audit log record. docs/operations/audit-log.md describes all fields. */
 export interface AuditRecord {
   readonly time: string
   readonly event: 'login' | 'change' | 'access' | 'lost'

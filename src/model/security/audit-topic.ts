@@ -1,2 +1,2 @@
-/** The internal topic that holds the audit log. See docs/operations/security.md. */
+/** The internal topic that holds the audit log. See docs/operations/audit-log.md. */
 export const AUDIT_TOPIC = '__audit'

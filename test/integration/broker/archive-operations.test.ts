@@ -15,7 +15,9 @@ import { AdminApi } from '../../support/fixtures/admin-api.ts'
 import { ArchiveFixture } from '../../support/fixtures/archive-fixture.ts'
 import { testDirectory } from '../../support/runtime/test-directory.ts'
 
-const GUIDE = readFileSync(new URL('../../../docs/operations/tiered-storage.md', import.meta.url), 'utf8')
+const GUIDE = ['tiered-storage.md', 'archive-recovery.md']
+  .map((page) => readFileSync(new URL(`../../../docs/operations/${page}`, import.meta.url), 'utf8'))
+  .join('')
 const WAIT = { timeout: 60_000, interval: 20 }
 
 /** Starts a cluster whose archive has one object for each of the offsets 0 to `objectCount - 1`. */

@@ -5,8 +5,8 @@ import { MemoryBroker } from '../../support/brokers/memory-broker.ts'
 import { batchOf, createTopics, fetchOne, produce } from '../../support/clients/kafka-request-helpers.ts'
 import { runCli } from '../../support/clients/run-cli.ts'
 
-const GUIDE = readFileSync(new URL('../../../docs/operations/links.md', import.meta.url), 'utf8')
-const FAILBACK = GUIDE.slice(GUIDE.indexOf('### Fail back'))
+const GUIDE = readFileSync(new URL('../../../docs/operations/link-failover.md', import.meta.url), 'utf8')
+const FAILBACK = GUIDE.slice(GUIDE.indexOf('## Fail back'))
 const WAIT = { timeout: 20_000, interval: 50 }
 
 async function startRegion() {

@@ -182,7 +182,7 @@ it.each([...issued, ['Cluster ID', clusterIds] as const])(
   (name, values) => {
     expect([...new Set(values)]).toEqual(values)
     if (typeof values[0] === 'number') expect(values).toEqual(values.map(Number).sort((a, b) => a - b))
-    expect(readFileSync('docs/operations/backup.md', 'utf8')).toContain(`| ${name} `)
+    expect(readFileSync('docs/operations/ids-after-restore.md', 'utf8')).toContain(`| ${name} `)
   },
 )
 

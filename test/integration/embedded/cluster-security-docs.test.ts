@@ -22,7 +22,7 @@ afterAll(() => Promise.all(brokers.map((broker) => broker.stop())))
 
 /** Extracts the commands of a docs page that apply to a running cluster. */
 function commandsOf(page: string): string[] {
-  const text = readFileSync(join(packageRoot, 'docs', page), 'utf8')
+  const text = readFileSync(join(packageRoot, 'docs/operations', page), 'utf8')
   const blocks = Array.from(text.matchAll(/^```(?:sh|console)\n(.*?)^```/gms), ([, lines]) => lines!)
   return blocks
     .flatMap((lines) => lines.split('\n'))
@@ -43,18 +43,18 @@ async function cli(broker: MemoryBroker, line: string): Promise<string> {
   return io.outText
 }
 
-it.each(['operations/security.md', 'operations/access-control.md'])(
-  'the commands in docs/%s work through any broker and are immediately visible on the others',
-  async (page) => {
-    const commands = commandsOf(page)
-    expect(commands.length).toBeGreaterThan(5)
-    for (const [index, command] of commands.entries()) {
-      const [broker, next, last] = [0, 1, 2].map((step) => brokers[(index + step) % 3]!)
-      const [key] = command.endsWith(' ID') ? (await cli(next!, 'apikey list')).split('\n') : []
-      const id = key === undefined ? '' : (JSON.parse(key) as { id: string }).id
-      await cli(broker!, command.replace(/ID$/, id))
-      for (const list of LIST_COMMANDS) expect(await cli(next!, list)).toBe(await cli(last!, list))
-    }
-    for (const list of LIST_COMMANDS.slice(0, 2)) expect(await cli(brokers[0]!, list)).not.toBe('')
-  },
-)
+it.each([
+  [['security.md', 'authentication.md', 'audit-log.md', 'secrets.md']],
+  [['access-control.md', 'permissions.md']],
+])('the commands in %j work through any broker and are immediately visible on the others', async (pages) => {
+  const commands = pages.flatMap(commandsOf)
+  expect(commands.length).toBeGreaterThan(5)
+  for (const [index, command] of commands.entries()) {
+    const [broker, next, last] = [0, 1, 2].map((step) => brokers[(index + step) % 3]!)
+    const [key] = command.endsWith(' ID') ? (await cli(next!, 'apikey list')).split('\n') : []
+    const id = key === undefined ? '' : (JSON.parse(key) as { id: string }).id
+    await cli(broker!, command.replace(/ID$/, id))
+    for (const list of LIST_COMMANDS) expect(await cli(next!, list)).toBe(await cli(last!, list))
+  }
+  for (const list of LIST_COMMANDS.slice(0, 2)) expect(await cli(brokers[0]!, list)).not.toBe('')
+})

@@ -4,7 +4,8 @@ import type { Machine, Machines } from './machine.ts'
 
 const DATA = '/var/lib/millrace'
 const cluster = (heading: string) => commandsIn('cluster.md', heading)
-const troubleshooting = (heading: string) => commandsIn('troubleshooting.md', heading)
+const scaling = (heading: string) => commandsIn('scaling.md', heading)
+const corruption = (heading: string) => commandsIn('corruption.md', heading)
 const withId = (command: string, id: number) => command.replace(/node\.id=\d+/, `node.id=${id}`)
 const health = (brokerCount: number) => `millrace cluster health --brokers ${brokerCount} --wait 2m`
 const peersCommand = (id: number) => withId(cluster('Start brokers on several machines')('start'), id)
@@ -48,14 +49,14 @@ async function growAndShrink([a, b, c, d]: Machines): Promise<void> {
   }
   await a.run(upgrade.blocks[1]!)
 
-  const decommission = cluster('Remove a broker').blocks[0]!
+  const decommission = scaling('Remove a broker').blocks[0]!
   await a.fails(decommission, /add a broker first/)
   await d.start(joinCommand(4)).ready()
-  await a.run(cluster('Add a broker').blocks[0]!)
-  const move = cluster('Rebalance and move partitions')
+  await a.run(scaling('Add a broker').blocks[0]!)
+  const move = scaling('Rebalance and move partitions')
   for (const part of ['config set', '--yes', 'move orders:0', '--cancel']) await a.run(move(part))
   await a.run(`${move('move orders:0')} --wait 2m\n${move('transfer')}\n${move('elect')}`)
-  const pause = cluster('Take a broker out of service')
+  const pause = scaling('Take a broker out of service')
   await a.run(`${pause('maintenance')}\nmillrace broker maintenance 3 ${pause('--disable')}`)
   await a.run(`${pause('drain')}\nmillrace broker drain 3 ${pause('--cancel')}\n${move('--yes')}`)
   await a.run(decommission)
@@ -67,7 +68,7 @@ async function replaceDisks(machines: Machines): Promise<void> {
   const [a, b, c, d] = machines
   await startCluster(machines)
   await fill(a)
-  const replace = cluster('Replace a disk or a machine')
+  const replace = commandsIn('cluster-recovery.md', 'Replace a disk or a machine')
   await a.loseDisk()
   a.start(replace('millrace start'))
   await a.run(`${replace('broker replace')}\n${replace('cluster health')}`)
@@ -95,7 +96,7 @@ async function recoverQuorum(machines: Machines, processCount: number): Promise<
   await a.stop()
   const lost = processCount === 1 ? [2, 3] : [2, 1002, 3, 1003]
   const option = processCount === 1 ? '' : ` --lost-brokers ${lost.join()}`
-  const recover = cluster('Recover from a lost quorum')
+  const recover = commandsIn('cluster-recovery.md', 'Recover from a lost quorum')
   await a.fails(recover('unsafe-recover') + option, /dry run/)
   await a.run(recover('--yes') + option)
   await a.start().ready()
@@ -112,13 +113,10 @@ async function restoreCluster(machines: Machines): Promise<void> {
   const backup = (heading: string) => commandsIn('backup.md', heading)
   await startCluster(machines)
   await fill(a)
-  for (const heading of [
-    'Back up and restore a broker',
-    'Encrypt backups',
-    'Rotate the backup key',
-    'Delete old backups',
-  ])
+  for (const heading of ['Back up and restore a broker', 'Encrypt backups'])
     await a.run(backup(heading).blocks[0]!)
+  for (const heading of ['Rotate the backup key', 'Delete old backups'])
+    await a.run(commandsIn('backup-repository.md', heading).blocks[0]!)
   const time = new Date().toISOString()
   await a.run(
     'millrace topic delete orders; millrace backup create ~/encrypted-backups --key-file new-backup.key',
@@ -147,7 +145,7 @@ async function repairBroker([a]: Machines): Promise<void> {
   await a.start(singleCommand()).ready()
   await fill(a)
   await a.stop('SIGKILL')
-  const journal = `${DATA}/${troubleshooting('The journal is missing or corrupt')('raft')}`
+  const journal = `${DATA}/${corruption('The journal is missing or corrupt')('raft')}`
   await a.run(`printf XXXX | dd of=${DATA}/raft.journal bs=1 seek=100 conv=notrunc`)
   await a.fails(singleCommand(), /journal/)
   await a.run(`mv ${journal} /var/lib`)
@@ -156,7 +154,7 @@ async function repairBroker([a]: Machines): Promise<void> {
 
   await a.stop()
   await a.run(CORRUPT)
-  const repair = troubleshooting('Consumers get CORRUPT_MESSAGE or CRC errors')
+  const repair = corruption('Consumers get CORRUPT_MESSAGE or CRC errors')
   await a.fails(repair('log check'), /orders-0/)
   await a.fails(repair('--accept-loss'), /dry run/)
   await a.run(repair('--yes'))
@@ -169,7 +167,7 @@ async function repairBroker([a]: Machines): Promise<void> {
   await a.start().ready()
   await a.logs(/partition directory is missing/)
   await a.stop()
-  const discard = troubleshooting('A partition directory is missing')
+  const discard = corruption('A partition directory is missing')
   await a.fails(discard('--accept-loss'), /dry run/)
   await a.run(discard('--yes'))
   await a.start().ready()
@@ -180,7 +178,7 @@ async function repairReplicas(machines: Machines): Promise<void> {
   const [a, b, c] = machines
   await startCluster(machines)
   await fill(a)
-  const repair = troubleshooting('Consumers get CORRUPT_MESSAGE or CRC errors')
+  const repair = corruption('Consumers get CORRUPT_MESSAGE or CRC errors')
   await a.run(`${health(3)}\n${CORRUPT}\n${repair('transfer')}`)
   const rebuild = async (machine: Machine) => {
     await machine.stop()
@@ -254,7 +252,7 @@ async function encryptCluster(machines: Machines): Promise<void> {
 }
 
 async function secureCluster([a, b, c]: Machines): Promise<void> {
-  const security = (heading: string) => commandsIn('security.md', heading)
+  const secrets = (heading: string) => commandsIn('secrets.md', heading)
   const files = commandsIn('deployment.md', 'Enable TLS and authentication').blocks[0]!
   await a.run(files.replaceAll('sudo ', '').replaceAll('/etc/millrace', 'millrace-security'))
   await a.run('echo export MILLRACE_COMMAND_CONFIG=millrace-security/client.properties > .profile')
@@ -270,7 +268,7 @@ async function secureCluster([a, b, c]: Machines): Promise<void> {
   const saveWebhook = `millrace webhook add shop https://shop.example/ --topic orders --secret whsec_${'A'.repeat(32)}`
   await a.run(saveWebhook)
   const key = 'millrace-security/secrets.key'
-  for (const change of [`${security('Stored secrets')('openssl')} >> ${key}`, `sed -i '1{h;d};$G' ${key}`]) {
+  for (const change of [`${secrets('Stored secrets')('openssl')} >> ${key}`, `sed -i '1{h;d};$G' ${key}`]) {
     await a.run(change)
     for (const machine of [a, b, c]) {
       await machine.stop()

@@ -2,7 +2,7 @@ import type { Permission } from './access-model.ts'
 import { type FixtureKind, PRIVATE, YEARLY } from './resource-fixtures.ts'
 
 /*
- * The expected permissions of every endpoint, as docs/operations/access-control.md states them. Do not derive
+ * The expected permissions of every endpoint, as docs/operations/permissions.md states them. Do not derive
  * an entry from the route's own `requires`. `$` is the name of the resource, and `%token` and the like are
  * values of its fixture.
  *

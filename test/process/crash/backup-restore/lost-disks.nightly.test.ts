@@ -8,7 +8,7 @@ import { findMinio, MINIO_LOGIN, Minio } from '../../../support/runtime/minio.ts
 import { builtFile, packageRoot } from '../../../support/runtime/package-root.ts'
 import { testDirectory } from '../../../support/runtime/test-directory.ts'
 
-const COMMANDS = ['backup.md', 'topic-recovery.md'].flatMap((page) =>
+const COMMANDS = ['archive-recovery.md', 'topic-recovery.md'].flatMap((page) =>
   Array.from(
     readFileSync(`${packageRoot}/docs/operations/${page}`, 'utf8').matchAll(/^millrace (.*\/east.*)$/gm),
     ([, command]) => command!,

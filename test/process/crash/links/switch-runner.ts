@@ -30,7 +30,7 @@ interface Site {
 }
 
 /**
- * Switches `rounds` times from one cluster to its mirror and back, with the commands of docs/operations/links.md. Odd
+ * Switches `rounds` times from one cluster to its mirror and back, with the commands of docs/operations/link-failover.md. Odd
  * rounds start with a failover, and even ones with a planned promotion. `entry` is the brokers' entry script.
  */
 export async function runLinkSwitches(plan: SwitchPlan, entry?: string) {
