@@ -35,6 +35,27 @@ jobs:
       - run: npm test
       - run: npm run test:slow -- src/ test/integration/
 
+  macos:
+    name: ${{ matrix.runner }}
+    runs-on: ${{ matrix.runner }}
+    timeout-minutes: 30
+    strategy:
+      fail-fast: false
+      matrix:
+        runner: [macos-15, macos-15-intel]
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/setup-node@v5
+        with:
+          node-version: "26"
+          cache: npm
+      - run: npm ci --no-audit --no-fund
+      - run: ./millrace doctor
+      - run: npm run test:slow -- test/process/platforms/
+      - run: npm test
+
   full:
     name: External clients and harnesses
     runs-on: ubuntu-24.04

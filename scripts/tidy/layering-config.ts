@@ -392,7 +392,8 @@ export const EDGES: readonly Edge[] = [
     calls: ['next-tick'],
   },
   { files: ['src/broker/net/host-connection-limits.ts'], modules: ['node:dns/promises'] },
-  { files: ['src/broker/net/open-file-limit.ts'], modules: ['node:fs'] },
+  { files: ['src/broker/net/open-file-limit.ts'], modules: ['node:fs', 'node:module'] },
+  { files: ['src/base/platform.ts'], modules: [], calls: ['process'] },
   { files: ['src/broker/net/file-region-sender.ts'], modules: ['node:net'], calls: ['timer'] },
   {
     files: ['src/broker/net/sendfile-syscalls.ts'],

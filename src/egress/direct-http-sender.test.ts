@@ -299,14 +299,14 @@ it('never sends a request that times out while waiting for a connection', async 
 it('opens no connection if the file descriptor budget is exhausted', async () => {
   const port = await startReceiver((_, response) => response.end())
   const descriptors = new DescriptorBudget(1, { log: 0, connection: 1, other: 0 })
-  const fixture = new EgressFixture(LOOPBACK, {}, descriptors)
+  const fixture = new EgressFixture(LOOPBACK, { 'other.example': ['127.0.0.1'] }, descriptors)
   opened.fixtures.push(fixture)
   expect(await fixture.outcome(`http://127.0.0.1:${port}/`)).toBe(200)
-  expect(await fixture.outcome(`http://127.0.0.2:${port}/`)).toBe('overloaded')
+  expect(await fixture.outcome(`http://other.example:${port}/`)).toBe('overloaded')
   // Let the first connection reach its idle timeout.
   fixture.environment.advance(30_000)
   await until(() => descriptors.used('connection') === 0)
-  expect(await fixture.outcome(`http://127.0.0.2:${port}/`)).not.toBe('overloaded')
+  expect(await fixture.outcome(`http://other.example:${port}/`)).toBe(200)
 })
 
 it('leaves descriptors for other receivers and for clients when receivers hang', async () => {

@@ -5,6 +5,7 @@ import { BufferPool, TRIM_INTERVAL_MS } from '../base/buffer-pool.ts'
 import { systemEnvironment } from '../base/environment.ts'
 import { type Logger, silentLogger } from '../base/logger.ts'
 import { OptionsError } from '../base/options.ts'
+import { PLATFORM_ERROR } from '../base/platform.ts'
 import { PeriodicTask } from '../base/timing.ts'
 import { memberMarkerOf } from '../broker/cluster/membership/directory-records.ts'
 import { BrokerOptions } from '../broker/options/broker-options.ts'
@@ -90,6 +91,7 @@ export class EmbeddedBroker {
    * (`OptionsError`). A failed start leaves no resources open.
    */
   static async start(options: EmbeddedBrokerOptions = {}): Promise<EmbeddedBroker> {
+    if (PLATFORM_ERROR !== null) throw new Error(PLATFORM_ERROR)
     const { host = '127.0.0.1', port = 0, settings = {}, topics = [], logger = silentLogger } = options
     const location = await prepareDataLocation(options)
     try {

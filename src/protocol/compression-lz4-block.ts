@@ -1,4 +1,5 @@
 import { createRequire } from 'node:module'
+import { IS_LINUX } from '../base/platform.ts'
 import { DecompressionError } from './compression-error.ts'
 
 /*
@@ -59,6 +60,8 @@ export function loadBlockDecoder(load: PackageLoader = requirePackage): BlockFun
 
 /** Binds liblz4, which most Linux distributions ship and patch. Returns null if it is missing or too old. */
 function systemCodec(load: PackageLoader): BlockCodec | null {
+  // macOS would also search the working directory for this name.
+  if (!IS_LINUX) return null
   try {
     const library = (load('koffi') as typeof import('koffi')).load('liblz4.so.1')
     if (library.func('int LZ4_versionNumber()')() < SYSTEM_VERSION_MIN) return null

@@ -1,4 +1,5 @@
 import { createRequire } from 'node:module'
+import { IS_LINUX } from '../base/platform.ts'
 
 /**
  * Decompresses one zstd frame into `output` with the native library. Returns the number of bytes written, or
@@ -13,7 +14,7 @@ export const ZSTD_DST_SIZE_TOO_SMALL = -70
  * Libraries to search for the zstd decoder: the Node binary (null), which includes zstd since 22.15, then
  * libzstd. Nearly every Linux has libzstd, because package managers need it.
  */
-const LIBRARIES = [null, 'libzstd.so.1'] as const
+const LIBRARIES = IS_LINUX ? [null, 'libzstd.so.1'] : [null]
 
 let decoder: NativeZstdDecoder | null | undefined
 

@@ -172,12 +172,11 @@ export class MetadataState implements MetadataImage {
     return this.configs[resource].get(name) ?? NO_CONFIGS
   }
 
-  /**
-   * Returns an existing topic whose name differs from `name` only in '.' and '_', or null if there is none.
-   */
-  collidingTopic(name: string): string | null {
-    for (const other of this.#namesByCollisionKey.get(collisionKey(name)) ?? [])
-      if (other !== name) return other
+  /** Returns another existing topic with the `collisionKey` of `name`, or null if there is none. */
+  collidingTopic(name: string, ignoresCase: boolean): string | null {
+    const key = collisionKey(name, ignoresCase)
+    for (const other of this.#namesByCollisionKey.get(collisionKey(name, true)) ?? [])
+      if (other !== name && collisionKey(other, ignoresCase) === key) return other
     return null
   }
 
@@ -333,7 +332,7 @@ export class MetadataState implements MetadataImage {
     this.topicsById.delete(id)
     this.partitionCount -= topic.partitions.length
     this.configsLength -= configsLengthOf(topic.configs)
-    const key = collisionKey(topic.name)
+    const key = collisionKey(topic.name, true)
     const names = this.#namesByCollisionKey.get(key)
     names?.delete(topic.name)
     if (names?.size === 0) this.#namesByCollisionKey.delete(key)
@@ -451,7 +450,7 @@ export class MetadataState implements MetadataImage {
   }
 
   #indexTopicName(name: string): void {
-    getOrCreate(this.#namesByCollisionKey, collisionKey(name), () => new Set()).add(name)
+    getOrCreate(this.#namesByCollisionKey, collisionKey(name, true), () => new Set()).add(name)
   }
 }
 

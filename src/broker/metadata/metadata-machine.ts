@@ -124,14 +124,17 @@ export class MetadataMachine implements StateMachine<MetadataCommand, MetadataEv
   readonly #options: BrokerOptions
   readonly #producerIdMin: number
   #producerIdGap: number
+  readonly #ignoresCase: boolean
   readonly #deletions = new TopicDeletions()
 
   /**
    * Creates the controller's metadata state machine.
    * @param term The controller's Raft term.
    * @param producerIdGap The number of producer IDs to skip before the first block.
+   * @param ignoresCase Whether topic names that differ only in case collide.
    */
-  constructor(clusterId: string, options: BrokerOptions, term = 0, producerIdGap = 0) {
+  constructor(clusterId: string, options: BrokerOptions, term = 0, producerIdGap = 0, ignoresCase = false) {
+    this.#ignoresCase = ignoresCase
     this.#producerIdGap = producerIdGap
     this.#producerIdMin = idFloorForTerm(term)
     this.state = new MetadataState(clusterId, options.nodeId)
@@ -278,10 +281,18 @@ export class MetadataMachine implements StateMachine<MetadataCommand, MetadataEv
       const partitionsMax = isExempt ? Number.POSITIVE_INFINITY : remainingPartitions
       const event = names.has(creation.name)
         ? duplicateTopicError('name')
-        : planTopicCreation(creation, this.state, this.#options, command.internal, partitionsMax, context)
+        : planTopicCreation(
+            creation,
+            this.state,
+            this.#options,
+            command.internal,
+            partitionsMax,
+            context,
+            this.#ignoresCase,
+          )
       names.add(creation.name)
       if ('errorCode' in event) return { ...event, topic: null }
-      const colliding = createdByCollisionKey.get(collisionKey(event.name))
+      const colliding = createdByCollisionKey.get(collisionKey(event.name, this.#ignoresCase))
       if (colliding !== undefined) {
         const message = `Topic '${event.name}' collides with the topic ${colliding} in the same request`
         return { ...reject('INVALID_TOPIC_EXCEPTION', message), topic: null }
@@ -291,7 +302,7 @@ export class MetadataMachine implements StateMachine<MetadataCommand, MetadataEv
       if (configsLength > remainingLength && !isExempt) return { ...TOO_MANY_CONFIGS, topic: null }
       const sourceError = validateSources(topic.name, topic.configs)
       if (sourceError !== null) return { ...reject('INVALID_CONFIG', sourceError), topic: null }
-      createdByCollisionKey.set(collisionKey(event.name), event.name)
+      createdByCollisionKey.set(collisionKey(event.name, this.#ignoresCase), event.name)
       remainingLength -= configsLength
       remainingPartitions -= event.replicaIds.length
       events.push(event)

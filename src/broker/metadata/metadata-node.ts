@@ -89,6 +89,8 @@ interface MetadataNodeOptions {
   readonly clusterId: string
   /** The id of the data directory that holds the metadata log. */
   readonly directoryId: Uuid
+  /** Whether that directory's file system is case-insensitive. Default: false. */
+  readonly ignoresCase?: boolean
   /** The ID of this process in inter-broker handshakes. Default: a random ID. */
   readonly incarnation?: Uuid | undefined
   readonly options: BrokerOptions
@@ -190,7 +192,7 @@ export class MetadataNode {
    * read.
    */
   async becomeController(log: MetadataLeaderLog): Promise<void> {
-    const { clusterId, options, environment, logger } = this.#context
+    const { clusterId, options, environment, logger, ignoresCase } = this.#context
     this.#leadership?.close()
     this.#needsSnapshot = !Number.isFinite(this.#appliedEndOffset) || this.#appliedEndOffset < log.startOffset
     this.#leadership = new MachineSupervisor({
@@ -203,7 +205,7 @@ export class MetadataNode {
       createMachine: () => {
         // After a rollback of all disks, only this gap keeps new producer IDs apart from the lost ones (ADR 109).
         const producerIdGap = Buffer.from(this.incarnation, 'latin1').readUInt32BE(0) % IDS_PER_TERM
-        const machine = new MetadataMachine(clusterId, options, log.leaderEpoch, producerIdGap)
+        const machine = new MetadataMachine(clusterId, options, log.leaderEpoch, producerIdGap, ignoresCase)
         const onReady = (): void => {
           this.#leaderLog = log
           if (!this.#needsSnapshot) return

@@ -1,14 +1,14 @@
-import { readdir, readFile } from 'node:fs/promises'
+import { readdir } from 'node:fs/promises'
 import type { Environment } from '../../base/environment.ts'
 import { Histogram } from '../../base/histogram.ts'
 import { PeriodicTask } from '../../base/timing.ts'
 import { VERSION } from '../../base/version.ts'
+import { openFilesMax } from '../net/open-file-limit.ts'
 import type { MetricFamily, MetricSource } from './metric-family.ts'
 import { counter, durationSamples, gauge, gaugeBy } from './metric-family.ts'
 
 const US_PER_SECOND = 1_000_000
 const MS_PER_SECOND = 1_000
-const OPEN_FILES_LINE = /^Max open files\s+(\d+)/m
 
 /**
  * Returns the CPU, memory, file descriptor and event loop metrics, under the standard Prometheus names if
@@ -16,17 +16,13 @@ const OPEN_FILES_LINE = /^Max open files\s+(\d+)/m
  */
 export function processMetrics(loopDelay: EventLoopDelayMonitor): MetricSource {
   let openFiles = Number.NaN
-  let openFilesMax = Number.NaN
   const startedSeconds = performance.timeOrigin / MS_PER_SECOND
   return {
     async prepare() {
-      // Both values are NaN on platforms without /proc.
-      openFiles = await readdir('/proc/self/fd').then(
+      openFiles = await readdir('/dev/fd').then(
         (names) => names.length,
         () => Number.NaN,
       )
-      const limits = await readFile('/proc/self/limits', 'utf8').catch(() => '')
-      openFilesMax = Number(OPEN_FILES_LINE.exec(limits)?.[1] ?? Number.NaN)
     },
     families: [
       gaugeBy(
@@ -39,7 +35,7 @@ export function processMetrics(loopDelay: EventLoopDelayMonitor): MetricSource {
       ...cpuFamilies(),
       ...memoryFamilies(),
       gauge('process_open_fds', 'Number of open file descriptors.', () => openFiles),
-      gauge('process_max_fds', 'Maximum number of open file descriptors.', () => openFilesMax),
+      gauge('process_max_fds', 'Maximum number of open file descriptors.', openFilesMax),
       gauge(
         'process_start_time_seconds',
         'Start time of the process, in seconds since the Unix epoch.',

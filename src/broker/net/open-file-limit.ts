@@ -1,4 +1,5 @@
 import { readdirSync, readFileSync } from 'node:fs'
+import { createRequire } from 'node:module'
 import { DescriptorBudget } from '../../base/descriptor-budget.ts'
 import { tryOrNull } from '../../base/errors.ts'
 
@@ -12,6 +13,7 @@ const RESERVED_DESCRIPTORS = 24
 const CAPACITY_MIN = 16
 
 let budget: DescriptorBudget | null = null
+let getdtablesize: (() => number) | null = null
 
 /**
  * Returns this process's limit on open files and sockets, or Infinity if the operating system does not report
@@ -22,8 +24,15 @@ export function openFilesMax(): number {
     const limit = /^Max open files\s+(\d+)/m.exec(readFileSync('/proc/self/limits', 'latin1'))?.[1]
     return limit === undefined ? Number.POSITIVE_INFINITY : Number(limit)
   } catch {
-    return Number.POSITIVE_INFINITY
+    getdtablesize ??= tryOrNull(bindGetdtablesize)
+    return getdtablesize?.() ?? Number.POSITIVE_INFINITY
   }
+}
+
+/** On macOS, getdtablesize(2) also applies `kern.maxfilesperproc`, which can be far below `ulimit -n`. */
+function bindGetdtablesize(): () => number {
+  const koffi = createRequire(import.meta.url)('koffi') as typeof import('koffi')
+  return koffi.load(null).func('int getdtablesize()')
 }
 
 /**
@@ -38,5 +47,5 @@ export function processDescriptorBudget(): DescriptorBudget {
 }
 
 function countOpenDescriptors(): number {
-  return tryOrNull(() => readdirSync('/proc/self/fd').length) ?? OPEN_DESCRIPTORS_ESTIMATE
+  return tryOrNull(() => readdirSync('/dev/fd').length) ?? OPEN_DESCRIPTORS_ESTIMATE
 }

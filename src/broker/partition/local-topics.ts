@@ -193,9 +193,13 @@ export class LocalTopics {
     })
   }
 
-  /** Runs a task after the earlier tasks for the same topic name. Resolves to whether it succeeded. */
+  /**
+   * Runs a task after the earlier tasks for the same topic name, ignoring case as some file systems do. Resolves
+   * to whether it succeeded.
+   */
   #enqueue(name: string, task: () => Promise<void>): Promise<boolean> {
-    const settled = (this.#tasksByName.get(name) ?? Promise.resolve(true)).then(task).then(
+    const key = name.toLowerCase()
+    const settled = (this.#tasksByName.get(key) ?? Promise.resolve(true)).then(task).then(
       () => {
         if (this.#awaitingResources.delete(name))
           this.#logger.info('opened a topic that was waiting for disk space or file descriptors', {
@@ -215,9 +219,9 @@ export class LocalTopics {
         return false
       },
     )
-    this.#tasksByName.set(name, settled)
+    this.#tasksByName.set(key, settled)
     void settled.then(() => {
-      if (this.#tasksByName.get(name) === settled) this.#tasksByName.delete(name)
+      if (this.#tasksByName.get(key) === settled) this.#tasksByName.delete(key)
     })
     return settled
   }

@@ -65,7 +65,7 @@ export async function openMetadata(
 ): Promise<MetadataNode> {
   const { options, environment, logger, clock } = settings
   const { directory, registry, member } = components
-  const { clusterId, directoryId } = directory
+  const { clusterId, directoryId, ignoresCase } = directory
   const { hasJoined } = components.identity
   const self = localReplicaId(directory)
   await verifyMetadataLog(directory)
@@ -79,7 +79,8 @@ export async function openMetadata(
   const controllerClient =
     member && new PeerControllerClient(member.peers, environment, partition.replica.consensus)
   const incarnation = member?.peers.context.identity.incarnation
-  const metadata = new MetadataNode({ ...settings, clusterId, directoryId, incarnation, controllerClient })
+  const local = { clusterId, directoryId, ignoresCase, incarnation }
+  const metadata = new MetadataNode({ ...settings, ...local, controllerClient })
   // If the disk fails while startup is waiting for other brokers, stop waiting and fail.
   directory.health.onFailure(() => metadata.close())
   try {

@@ -2,11 +2,12 @@ import { existsSync, readFileSync, statSync } from 'node:fs'
 import { access, constants, mkdtemp, open, readdir, rm, stat, statfs } from 'node:fs/promises'
 import { createRequire } from 'node:module'
 import { createServer } from 'node:net'
-import { freemem, totalmem } from 'node:os'
+import { totalmem } from 'node:os'
 import { dirname, join } from 'node:path'
 import type { Environment } from '../../base/environment.ts'
 import { messageOf, tryOrNull } from '../../base/errors.ts'
 import { misparsesEscapedKeys } from '../../base/json-text.ts'
+import { openFilesMax } from '../../broker/net/open-file-limit.ts'
 import { type Address, formatAddress } from '../../kafka-client/connection/address.ts'
 import { loadBlockDecoder } from '../../protocol/compression-lz4-block.ts'
 import { isCrc32cNative } from '../../protocol/crc32c.ts'
@@ -111,11 +112,9 @@ export function checkAddons(load: PackageLoader = require): Diagnosis[] {
 }
 
 /** Checks the process's file descriptor limit. */
-export function checkOpenFiles(limits: string | null = readText('/proc/self/limits')): Diagnosis {
+export function checkOpenFiles(limit = openFilesMax()): Diagnosis {
   const check = 'open files'
-  const match = limits === null ? null : /^Max open files\s+(\d+|unlimited)/m.exec(limits)
-  if (match === null) return ok(check, 'cannot read the open file limit on this system')
-  const limit = match[1] === 'unlimited' ? Number.POSITIVE_INFINITY : Number(match[1])
+  if (limit === Number.POSITIVE_INFINITY) return ok(check, 'this system reports no open file limit')
   if (limit < OPEN_FILES_MIN)
     return fail(
       check,
@@ -126,7 +125,7 @@ export function checkOpenFiles(limits: string | null = readText('/proc/self/limi
       check,
       `the open file limit of ${limit} is enough for about ${Math.floor(limit / 4)} partitions: for more, run 'ulimit -n ${OPEN_FILES_RECOMMENDED}'`,
     )
-  return ok(check, `limit ${match[1]}`)
+  return ok(check, `limit ${limit}`)
 }
 
 /** Checks how much memory is free for a broker, within the limit of its container. */
@@ -134,7 +133,9 @@ export function checkMemory(): Diagnosis {
   const limitText = readText('/sys/fs/cgroup/memory.max')?.trim()
   const limit = limitText === undefined || limitText === 'max' ? Number.POSITIVE_INFINITY : Number(limitText)
   const available = /^MemAvailable:\s+(\d+) kB/m.exec(readText('/proc/meminfo') ?? '')
-  const free = Math.min(limit, available === null ? freemem() : Number(available[1]) * 1024)
+  // On macOS, `os.freemem` excludes the caches, so it is near zero on a healthy machine.
+  if (available === null) return ok('memory', `${formatBytes(totalmem())} installed`)
+  const free = Math.min(limit, Number(available[1]) * 1024)
   const message = `${formatBytes(free)} of ${formatBytes(Math.min(limit, totalmem()))} available`
   return free < MEMORY_BYTES_MIN
     ? fail('memory', `${message}: a broker needs at least ${formatBytes(MEMORY_BYTES_MIN)} of memory`)

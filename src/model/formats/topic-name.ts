@@ -16,8 +16,9 @@ export function validateTopicName(name: string): string | null {
 
 /**
  * Returns the key under which topic names collide. Topics with the same key cannot coexist, because metric
- * names do not distinguish '.' from '_'.
+ * names do not distinguish '.' from '_'. Set `ignoresCase` if the topics are stored on a case-insensitive file
+ * system, on which they would share a directory.
  */
-export function collisionKey(name: string): string {
-  return name.replaceAll('.', '_')
+export function collisionKey(name: string, ignoresCase = false): string {
+  return (ignoresCase ? name.toLowerCase() : name).replaceAll('.', '_')
 }

@@ -100,6 +100,8 @@ export class DataDirectory {
   readonly nodeId: number
   readonly clusterId: string
   readonly directoryId: Uuid
+  /** Whether the file system is case-insensitive, which is the default on macOS (ADR 123). */
+  readonly ignoresCase: boolean
   readonly journal: Journal
   readonly wal: WriteAheadLog
   /** The disk's failure, latency and free-space status. Callers must not modify it. */
@@ -122,6 +124,8 @@ export class DataDirectory {
   #isCheckpointPaced = false
   readonly #checkpointPause = new Wakeup()
   readonly #creating = new Set<string>()
+  /** The lower-case names of the partition directories in use. Null on a case-sensitive file system. */
+  readonly #foldedNames: Set<string> | null
   readonly #reopening = new Map<string, Promise<unknown>>()
   #cleanedLsn = 0
   /** Timers for the delayed removal of deleted partitions' directories. */
@@ -134,6 +138,7 @@ export class DataDirectory {
     lock: FileLock,
     spaceMonitor: DiskSpaceMonitor,
     opened: { logs: Map<string, Log>; recoveryReports: RecoveryReport[] },
+    ignoresCase: boolean,
   ) {
     this.path = options.path
     this.nodeId = options.nodeId
@@ -147,6 +152,10 @@ export class DataDirectory {
     this.#context = context
     this.#lock = lock
     this.#logs = opened.logs
+    this.ignoresCase = ignoresCase
+    this.#foldedNames = ignoresCase
+      ? new Set([...opened.logs.keys()].map((name) => name.toLowerCase()))
+      : null
     this.#operations = new PartitionOperationTracker(context)
     this.#checkpointWriter = new KafkaCheckpointWriter(options.fileSystem, options.environment, options.path)
     for (const { topic, partition, outcome } of opened.recoveryReports) {
@@ -185,6 +194,7 @@ export class DataDirectory {
     let spaceMonitor: DiskSpaceMonitor | undefined
     try {
       if (options.isRestore !== true) await throwIfRestoreUnfinished(fileSystem, path)
+      const ignoresCase = await fileSystem.ignoresCase(`${path}/${LOCK_NAME}`)
       const meta = await loadOrCreateIdentity(options)
       await ensureFormatFile(fileSystem, path)
       const health = new DirectoryHealth()
@@ -223,7 +233,7 @@ export class DataDirectory {
       await replayWal(context, path, { acceptsLoss: false, waitsForSpace: true, checkOwner, readTopicId })
       const opened = await fileSystem.withBlockingIo(() => openLogs(options, context))
       if (health.failure !== null) throw health.failure
-      return new DataDirectory(options, meta, context, lock, spaceMonitor, opened)
+      return new DataDirectory(options, meta, context, lock, spaceMonitor, opened, ignoresCase)
     } catch (error) {
       await spaceMonitor?.close()
       lock.release()
@@ -266,12 +276,19 @@ export class DataDirectory {
     if (this.#logs.has(name) || this.#creating.has(name)) {
       throw new StorageError('exists', path, 'the partition log already exists')
     }
+    if (this.#foldedNames?.has(name.toLowerCase()))
+      throw new StorageError(
+        'exists',
+        path,
+        "another topic's name differs only in case: use a case-sensitive file system",
+      )
     if (health.failure !== null) throw health.failure
     this.#operations.throwIfClosing(path)
     const ref = journal.nextRef()
     const initialMark: Mark =
       voters === null ? BLANK_MARK : { term: 0, minor: 0, startOffset: 0, voters, oldVoters: null }
     this.#creating.add(name)
+    this.#foldedNames?.add(name.toLowerCase())
     try {
       const lsn = await this.#operations.run(async () => {
         await createPartitionDirectory(fileSystem, path, topicId)
@@ -281,6 +298,7 @@ export class DataDirectory {
       })
       await journal.durable(lsn)
     } catch (error) {
+      this.#foldedNames?.delete(name.toLowerCase())
       throw health.failUnlessExhausted(error, path)
     } finally {
       this.#creating.delete(name)
@@ -368,6 +386,7 @@ export class DataDirectory {
         await this.#operations.retryOnExhaustion(() => fileSystem.makeDirectory(log.path), target)
       // Rename first: startup would import a partition directory that the journal no longer lists.
       await this.#operations.retryOnExhaustion(() => fileSystem.rename(log.path, target), target)
+      this.#foldedNames?.delete(name.toLowerCase())
       await this.#operations.retryOnExhaustion(this.#syncDirectory, target)
       if (group.damagedFrom !== null)
         await this.#operations.retryOnExhaustion(

@@ -16,7 +16,7 @@ it('does not quote a command that it cannot run', async () => {
   await expect(readKeys(nodeFileSystem, { command: 'echo secret\0' })).rejects.toThrow(/^(?!.*secret)/)
 })
 
-it('kills the descendants of a key command that hangs', async () => {
+it.runIf(process.platform === 'linux')('kills the descendants of a key command that hangs', async () => {
   const path = `${testDirectory()}/pid`
   const stop = new AbortController()
   const command = `sleep 600 & echo $! > ${path}.tmp; mv ${path}.tmp ${path}; wait`

@@ -21,6 +21,8 @@ export interface FileSystem {
   list(path: string): Promise<string[]>
   /** Creates a directory and any missing parents, like `mkdir -p`. */
   makeDirectory(path: string): Promise<void>
+  /** Returns whether an existing file with a lower-case name is also found under its name in upper case. */
+  ignoresCase(path: string): Promise<boolean>
   /** Removes a directory recursively. Succeeds if it does not exist. */
   removeDirectory(path: string): Promise<void>
   /** Returns the metadata of a file or directory, or null if the path does not exist. */
@@ -130,6 +132,7 @@ export function wrapFileSystem(
     makeDirectory: (path) => inner.makeDirectory(path),
     removeDirectory: (path) => inner.removeDirectory(path),
     stat: (path) => inner.stat(path),
+    ignoresCase: (path) => inner.ignoresCase(path),
     syncDirectory: (path) => inner.syncDirectory(path),
     freeBytes: (path) => inner.freeBytes(path),
     totalBytes: (path) => inner.totalBytes(path),

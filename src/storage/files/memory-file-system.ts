@@ -351,6 +351,10 @@ export class MemoryFileSystem implements SharedFileSystem {
     return { byteLength: isDirectory ? 0 : entry.byteLength, isDirectory, modifiedMs: 0 }
   }
 
+  async ignoresCase(): Promise<boolean> {
+    return false
+  }
+
   async syncDirectory(path: string): Promise<void> {
     await this.enter('sync-directory', path)
     const directory = this.#tree.directory(path)

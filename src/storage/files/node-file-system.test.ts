@@ -1,4 +1,4 @@
-import { readdirSync, readlinkSync, statSync } from 'node:fs'
+import { readdirSync, readlinkSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, it } from 'vitest'
 import { testDirectory } from '../../../test/support/runtime/test-directory.ts'
@@ -24,17 +24,29 @@ it('spreads a backlog of completions over several event loop iterations', async 
   await Promise.all(calls)
 })
 
-it('stores repeated synced writes and releases all descriptors on close', async () => {
-  const path = join(directory, 'synced')
-  const openCount = () => readdirSync('/proc/self/fd').filter((fd) => pathOfDescriptor(fd) === path).length
-  const file = await nodeFileSystem.open(path, 'create')
-  for (let index = 0; index < 40; index++)
-    expect(await file.writeSynced([Buffer.of(index), Buffer.of(0)], 2 * index)).toBe(2)
-  expect(openCount()).toBe(2)
-  const content = Buffer.alloc(80)
-  expect([await file.read(content, 0), content[78]]).toEqual([80, 39])
-  await file.close()
-  expect(openCount()).toBe(0)
+it.runIf(process.platform === 'linux')(
+  'stores repeated synced writes and releases all descriptors on close',
+  async () => {
+    const path = join(directory, 'synced')
+    const openCount = () => readdirSync('/proc/self/fd').filter((fd) => pathOfDescriptor(fd) === path).length
+    const file = await nodeFileSystem.open(path, 'create')
+    for (let index = 0; index < 40; index++)
+      expect(await file.writeSynced([Buffer.of(index), Buffer.of(0)], 2 * index)).toBe(2)
+    expect(openCount()).toBe(2)
+    const content = Buffer.alloc(80)
+    expect([await file.read(content, 0), content[78]]).toEqual([80, 39])
+    await file.close()
+    expect(openCount()).toBe(0)
+  },
+)
+
+it('detects whether the file system ignores case', async () => {
+  const folder = testDirectory()
+  writeFileSync(join(folder, '.probe'), '')
+  const ignoresCase = await nodeFileSystem.ignoresCase(join(folder, '.probe'))
+  writeFileSync(join(folder, '.PROBE'), '')
+  expect(readdirSync(folder)).toHaveLength(ignoresCase ? 1 : 2)
+  expect(await nodeFileSystem.ignoresCase(join(folder, '.probe'))).toBe(true)
 })
 
 it('creates files and directories with owner-only permissions', async () => {

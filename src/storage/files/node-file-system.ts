@@ -1,6 +1,7 @@
 import * as fs from 'node:fs'
 import { basename, dirname } from 'node:path'
 import { systemEnvironment } from '../../base/environment.ts'
+import { IS_LINUX } from '../../base/platform.ts'
 import { BlockingIoPolicy } from './blocking-io-policy.ts'
 import type { FileLock, FileStat, FileSystem, OpenFile, OpenMode, SharedFileSystem } from './file-system.ts'
 import { bindFlock, type TryLock } from './flock.ts'
@@ -196,6 +197,8 @@ class NodeFile implements OpenFile {
    * Opens a second descriptor with O_DSYNC. Returns null if the file does not qualify yet or the open fails.
    */
   async #openDsync(): Promise<number | null> {
+    // On macOS, O_DSYNC leaves the data in the drive's cache. Node's fdatasync flushes that, with F_FULLFSYNC.
+    if (!IS_LINUX) return null
     if (++this.#syncedWrites % DSYNC_WRITES_MIN !== 0 || dsyncFileCount >= DSYNC_FILES_MAX) return null
     dsyncFileCount++
     // Reopen through /proc, because the file may have been renamed.
@@ -356,6 +359,10 @@ export const nodeFileSystem: FileSystem = {
       () => fs.statSync(path),
     ).catch(nullIfMissing)
     return stats && toFileStat(stats)
+  },
+
+  async ignoresCase(path) {
+    return (await nodeFileSystem.stat(`${dirname(path)}/${basename(path).toUpperCase()}`)) !== null
   },
 
   async syncDirectory(path) {

@@ -46,6 +46,7 @@ export function planTopicCreation(
   internal: boolean,
   remainingPartitions: number,
   context: DecisionContext,
+  ignoresCase: boolean,
 ): TopicCreated | ItemRejection {
   const { name } = creation
   const error = validateTopicName(name)
@@ -61,13 +62,20 @@ export function planTopicCreation(
     )
   // Periods and underscores collide, so a topic such as `__millrace.locks` would block the creation of an
   // internal one.
-  const normalized = collisionKey(name)
-  const colliding = internal ? null : isReservedTopic(normalized) ? normalized : state.collidingTopic(name)
-  if (colliding !== null)
+  const normalized = collisionKey(name, ignoresCase)
+  const colliding = internal
+    ? null
+    : isReservedTopic(normalized)
+      ? normalized
+      : state.collidingTopic(name, ignoresCase)
+  if (colliding !== null) {
+    const cause =
+      collisionKey(colliding) === collisionKey(name) ? '' : ', because the file system is case-insensitive'
     return reject(
       'INVALID_TOPIC_EXCEPTION',
-      `Topic '${name}' collides with the ${isReservedTopic(colliding) ? 'internal' : 'existing'} topic ${colliding}`,
+      `Topic '${name}' collides with the ${isReservedTopic(colliding) ? 'internal' : 'existing'} topic ${colliding}${cause}`,
     )
+  }
   const assignment = planAssignment(creation, state, options, remainingPartitions, context)
   if ('errorCode' in assignment) return assignment
   const configs = new Map<string, string>()

@@ -172,7 +172,8 @@ describe('HTTP requests with a command config file', () => {
     expect(new BrokerHttpClient(new FakeIo(), {}).address).toBe('127.0.0.1:9644')
   })
 
-  it('prefer the host in --bootstrap', async () => {
+  // On macOS, a connection to 127.0.0.2 hangs.
+  it.runIf(process.platform === 'linux')('prefer the host in --bootstrap', async () => {
     const io = ioWith('bootstrap.servers=a.example:9092')
     expect(await runCli(['--bootstrap', '127.0.0.2:1', 'role', 'list'], io)).toBe(EXIT_UNREACHABLE)
     expect(io.notes.join()).toContain("cannot reach the broker's HTTP API at 127.0.0.2:9644")
