@@ -1,3 +1,4 @@
+import { createHash } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import { chmod, copyFile, mkdir, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
@@ -97,6 +98,10 @@ try {
 }
 await writeFile(FILES.sbom, `${JSON.stringify(mergeBoms(boms), null, 2)}\n`)
 const names = (await readdir(RELEASE_DIRECTORY)).sort()
-const checksums = await runTool('sha256sum', names, { directory: RELEASE_DIRECTORY })
+const hashOf = (name: string) =>
+  createHash('sha256')
+    .update(readFileSync(join(RELEASE_DIRECTORY, name)))
+    .digest('hex')
+const checksums = names.map((name) => `${hashOf(name)}  ${name}`).join('\n')
 await writeFile(FILES.checksums, `${checksums}\n`)
 console.log(checksums)
