@@ -1,4 +1,4 @@
-import { mkdtempSync, readdirSync, rmSync } from 'node:fs'
+import { mkdtempSync, readdirSync, realpathSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { packageRoot } from './package-root.ts'
@@ -9,7 +9,8 @@ import { packageRoot } from './package-root.ts'
  */
 export default function setup(): () => void {
   const before = new Set(readdirSync(packageRoot))
-  const directory = mkdtempSync(join(tmpdir(), 'millrace-'))
+  // On macOS, the path contains a symbolic link.
+  const directory = mkdtempSync(join(realpathSync(tmpdir()), 'millrace-'))
   process.env['TMPDIR'] = directory
   // Python programs start faster if they share compiled modules.
   process.env['PYTHONPYCACHEPREFIX'] = join(directory, 'pycache')
