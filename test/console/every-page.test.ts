@@ -111,7 +111,7 @@ test.each([
   const ui = await open(api.brokers[1]!.httpUrl)
   await ui.signIn(user, passwordOf(user))
   const linksOf = (name: string) => ui.page.getByRole('navigation', { name }).getByRole('link').all()
-  for (const link of await linksOf('Main'))
+  for (const link of await ui.page.locator('nav[aria-label=Main] a').all())
     expect(Object.keys(PAGES)).toContain((await link.getAttribute('href'))!.slice(2))
 
   for (const [path, text] of Object.entries(PAGES)) {
@@ -135,6 +135,7 @@ test.each([
   ['counters/shop/visits', 'counter-namespaces/shop'],
   ['schedules/report', 'schedules?only=linked'],
   ['dead-letters', 'dead-letters/orders.dlq'],
+  ['dead-letters', 'queues'],
   ['delayed', 'delayed/orders.delay'],
   ['delayed/orders.delay', 'topics/orders.delay/records/search'],
 ])('the page %s reports a failure of %s, and recovers', async (path, request) => {

@@ -18,13 +18,13 @@ test('leads from an empty broker to a first record', async () => {
   const api = await start()
   const ui = await open(api.httpUrl)
   await ui.see('The broker is healthy')
-  await ui.see('Write your first record')
+  await ui.see('Get started')
   await ui.audit('overview-empty')
   await ui.act('Create topic', { Name: 'greetings' })
   await ui.act('Produce record', { Value: 'hello' })
   await ui.click('Overview')
   await ui.page.getByRole('link', { name: 'Topics: 1' }).waitFor()
-  expect(await ui.page.getByText('Write your first record').count()).toBe(0)
+  expect(await ui.page.getByText('Get started').count()).toBe(0)
 })
 
 test('shows traffic, lag, and why webhooks and schedules fail', async () => {

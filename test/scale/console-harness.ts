@@ -26,6 +26,7 @@ const POLLED_PATHS = [
   'cluster/health',
   'cluster/brokers',
   'cluster/rates',
+  'cluster/usage',
   'cluster/partitions',
   'dead-letters',
   'delayed',

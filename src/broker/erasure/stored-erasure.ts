@@ -69,6 +69,11 @@ export function validErasuresOf(image: ClusterState, isOpenOnly = false): Stored
   return selectValid(image, isListed).sort((a, b) => a.createdMs - b.createdMs)
 }
 
+/** Returns whether any request is stored, even an invalid one. */
+export function hasErasures(image: ClusterState): boolean {
+  return ERASURES.names(image).length > 0
+}
+
 function selectValid(image: ClusterState, isListed: (configs: ReadonlyMap<string, string>) => boolean) {
   return ERASURES.names(image)
     .filter((name) => isListed(image.clusterState.get(name)!) && !ERASURES.isInvalid(image, name))

@@ -5,6 +5,8 @@ import type { Traffic } from '../../model/broker/broker-activity.ts'
 import { isReservedTopic } from '../metadata/internal-topics.ts'
 import type { ApiCounters } from '../net/request-dispatcher.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
+import type { HostedServices } from '../service-host/hosted-services.ts'
+import { readServiceTotals, serviceRates } from './service-traffic.ts'
 
 const WINDOW_MS_MIN = 500
 const WINDOW_MS_MAX = 6_000
@@ -20,14 +22,21 @@ export class RateMeter {
   readonly #environment: Environment
   readonly #registry: PartitionRegistry
   readonly #apis: readonly ApiCounters[]
+  readonly #services: HostedServices
   #samples: Sample[] = []
   #result: Promise<Traffic> | null = null
   #resultExpiresMs = 0
 
-  constructor(environment: Environment, registry: PartitionRegistry, apis: readonly ApiCounters[]) {
+  constructor(
+    environment: Environment,
+    registry: PartitionRegistry,
+    apis: readonly ApiCounters[],
+    services: HostedServices,
+  ) {
     this.#environment = environment
     this.#registry = registry
     this.#apis = apis
+    this.#services = services
   }
 
   /** Resolves to the traffic per second over up to 6 s. Takes 500 ms if there was no call in that time. */
@@ -61,6 +70,7 @@ export class RateMeter {
       bytesOut: rate(first.bytesOut, last.bytesOut),
       requests: rate(first.requests, last.requests),
       errors: rate(first.errors, last.errors),
+      services: serviceRates(this.#samples),
       produceDurations: last.produceDurations.map((count, index) =>
         rate(first.produceDurations[index]!, count),
       ),
@@ -89,6 +99,7 @@ export class RateMeter {
       for (const count of errors.values()) totals.errors += count
     }
     const produceDurations = [...(this.#apis.find(({ name }) => name === 'Produce')?.durations?.counts ?? [])]
-    return { ...totals, produceDurations, timeMs: this.#environment.monotonicMs() }
+    const services = readServiceTotals(this.#services)
+    return { ...totals, produceDurations, services, timeMs: this.#environment.monotonicMs() }
   }
 }

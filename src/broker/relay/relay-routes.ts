@@ -17,6 +17,7 @@ interface RelayDependencies {
   readonly environment: Environment
   /** Returns nothing until the broker is ready. */
   metadata(): MetadataNode | undefined
+  rowCounts(): { applied: number; failed: number } | undefined
 }
 
 const PARAMETERS = {
@@ -101,7 +102,14 @@ const applyOutboxBatch = defineRoute('POST', '/v1/outboxes/:outbox/batches/:batc
     const [repeated] = findDuplicates(rows.map(({ id }) => id))
     if (repeated !== undefined)
       throw httpProblemError('bad-request', `the batch has two rows with the ID ${repeated}`)
-    const { applied, failed } = await (await openBatch(dependencies, request, clusterId)).apply(rows)
+    const batch = await openBatch(dependencies, request, clusterId)
+    const counts = dependencies.rowCounts() ?? { applied: 0, failed: 0 }
+    const { applied, failed } = await batch.apply(rows).catch((error) => {
+      counts.failed += rows.length
+      throw error
+    })
+    counts.applied += applied.length
+    counts.failed += failed.length
     return jsonResponse(200, {
       applied,
       failed: failed.map(({ id, error, isTemporary }) => ({ id, error, is_temporary: isTemporary })),

@@ -110,6 +110,8 @@ export class HostedServices implements ServiceHooks {
   readonly hosts = new Map<string, RunningService>()
   /** The running services that have `copiesRecords`, by the name of their topic. */
   readonly copyingHosts = new Map<string, RunningService>()
+  /** Counts the outbox rows that relays have sent to this broker. */
+  readonly relayedRows = { applied: 0, failed: 0 }
   /** Returns the records that erasure requests cover. Null until there is a request. */
   erased: (() => ErasedInputs) | null = null
   readonly removalGuard: SourceRemovalGuard

@@ -3,6 +3,12 @@ import type { Environment } from '../../base/environment.ts'
 import type { AdminBackend, LocalGroups } from '../../gateway/admin/admin-backend.ts'
 import type { Placement } from '../../kafka-client/reassignment/partition-placement.ts'
 import type { ActivityQuery, BrokerActivity } from '../../model/broker/broker-activity.ts'
+import {
+  coversService,
+  METERED_SERVICES,
+  type MeteredService,
+  type OptionalFeature,
+} from '../../model/broker/service-traffic.ts'
 import type { Authorizer, Caller } from '../../model/security/access-control.ts'
 import type { AdvertisedApi } from '../../protocol/api.ts'
 import { memberEntryName } from '../../security/acl/role-entries.ts'
@@ -15,9 +21,12 @@ import { localLogBounds } from '../cluster/log-ranges.ts'
 import type { Group } from '../coordinator/groups/group.ts'
 import { dispatchAs } from '../envelope/dispatch-as.ts'
 import { EnvelopeReceiver, forwardEnvelope } from '../envelope/envelope-transfer.ts'
+import { hasErasures } from '../erasure/stored-erasure.ts'
+import { OFFSETS_TOPIC, serviceTopic } from '../metadata/internal-topics.ts'
 import { listClients } from '../metrics/connected-clients.ts'
 import { committedProgress } from '../metrics/group-lag.ts'
 import { RateMeter } from '../metrics/rate-meter.ts'
+import { readEmptyServices, SERVICE_SOURCES } from '../metrics/service-traffic.ts'
 import type { KafkaListener } from '../net/kafka-listener.ts'
 import type { RequestDispatcher } from '../net/request-dispatcher.ts'
 import type { BrokerComponents, ResolvedSettings, ServingComponents } from './broker-components.ts'
@@ -60,7 +69,12 @@ export class BrokerAdminBackend implements AdminBackend {
     this.acceptsAnonymous = options.listeners.some(({ name }) => !options.requiresAuthentication(name))
     const ports = { metadata: components.metadata, partitions: components.localTopics }
     this.placementsOf = (topics) => readPlacements(ports, topics)
-    this.#rates = new RateMeter(environment, components.registry, components.dispatcher.counters)
+    this.#rates = new RateMeter(
+      environment,
+      components.registry,
+      components.dispatcher.counters,
+      components.services,
+    )
     this.receiver = new EnvelopeReceiver(environment, (...envelope) => this.send(this.nodeId, ...envelope))
   }
 
@@ -122,8 +136,33 @@ export class BrokerAdminBackend implements AdminBackend {
     return new Map(await Promise.all(ids.map(async (id) => [id, await activityOf(id)] as const)))
   }
 
+  partitionCountOf(service: MeteredService): number {
+    const { topics } = this.#components.metadata.image
+    return topics.get(serviceTopic(SERVICE_SOURCES[service].host))?.partitions.length ?? 0
+  }
+
+  async unusedFeatures(): Promise<OptionalFeature[]> {
+    const empty = [...(await this.activity('usage')).values()].flatMap((reply) => reply?.emptyServices ?? [])
+    // The metadata of an isolated broker may be out of date.
+    if (this.#settings.isolation.isIsolated) return []
+    const unused: OptionalFeature[] = METERED_SERVICES.filter((name) =>
+      coversService(
+        empty.filter(({ service }) => service === name),
+        this.partitionCountOf(name),
+      ),
+    )
+    const { image } = this.#components.metadata
+    if ([...image.topics.values()].every(({ internal }) => internal)) unused.push('topics')
+    if (!image.topics.has(OFFSETS_TOPIC)) unused.push('groups')
+    if (!image.topics.has(serviceTopic('delayed'))) unused.push('delayed')
+    if (image.links.size === 0) unused.push('links')
+    if (!hasErasures(image)) unused.push('erasures')
+    return unused
+  }
+
   async localActivity(query: ActivityQuery): Promise<BrokerActivity> {
     if (query === 'rates') return { rates: await this.#rates.measure() }
+    if (query === 'usage') return { emptyServices: readEmptyServices(this.#components.services) }
     return { clients: await listClients(this.environment, this.nodeId, this.#listeners, query) }
   }
 

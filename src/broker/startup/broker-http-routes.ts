@@ -87,6 +87,7 @@ export function brokerHttpRoutes(settings: ResolvedSettings, dependencies: Route
       records,
       environment,
       metadata: () => components()?.metadata,
+      rowCounts: () => components()?.services.relayedRows,
     })
   })
   routes.add(openApiRoute(routes, environment), ...apiReferenceRoutes())

@@ -41,13 +41,18 @@ async function sendChecks(): Promise<void> {
   decisions.value = updated
 }
 
+/** Returns whether no ACL or API key scope can hide a resource from the current user. */
+export function isUnrestricted(): boolean {
+  const { authorization, super_user, credential } = identity.value
+  return (super_user || !authorization) && credential !== 'api-key'
+}
+
 /**
  * Returns whether the current user has an ACL permission, or undefined while the broker checks it. The
  * calling component renders again when the result arrives.
  */
 export function isAllowed(permission: Permission): boolean | undefined {
-  const { authorization, super_user, credential } = identity.value
-  if ((super_user || !authorization) && credential !== 'api-key') return true
+  if (isUnrestricted()) return true
   const key = JSON.stringify(permission)
   if (!requested.has(key) && queue.push(permission) === 1) queueMicrotask(sendChecks)
   requested.add(key)

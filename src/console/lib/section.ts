@@ -1,6 +1,7 @@
 import type { IconNode } from 'lucide'
 import type { ComponentType } from 'preact'
 import type { Permission } from './permissions.ts'
+import type { Feature } from './usage.ts'
 
 /** An entry of the console's navigation, with all the pages below its path. */
 export interface Section {
@@ -8,6 +9,8 @@ export interface Section {
   readonly path: string
   readonly label: string
   readonly icon: IconNode
+  /** If all of these are unused, the navigation lists the section under "Not in use". */
+  readonly features?: readonly Feature[]
   /** Renders the page for the remaining path segments. */
   readonly View: ComponentType<{ readonly segments: readonly string[] }>
   /**

@@ -1,9 +1,11 @@
 import { Menu, Waves } from 'lucide'
-import { useErrorBoundary, useLayoutEffect, useRef, useState } from 'preact/hooks'
+import { useContext, useErrorBoundary, useLayoutEffect, useRef, useState } from 'preact/hooks'
 import { errorMessage, isOffline } from '../lib/api.ts'
 import { useAllowed, useMissingPermission } from '../lib/permissions.ts'
 import { href, route } from '../lib/router.ts'
+import type { Section } from '../lib/section.ts'
 import { isUtc } from '../lib/time-zone.ts'
+import { UnusedFeatures, useUnusedFeatures } from '../lib/usage.ts'
 import { useGet } from '../lib/use-query.ts'
 import { Segmented } from '../ui/fields.tsx'
 import { Icon } from '../ui/icon.tsx'
@@ -25,19 +27,21 @@ export function App() {
     scrollTo(0, 0)
   }, [path])
   return (
-    <div class="app">
-      <Sidebar />
-      <main ref={main} class="stack" tabIndex={-1}>
-        {isOffline.value && (
-          <Notice tone="bad" title="Cannot reach the broker">
-            The data on this page may be out of date. The console reconnects automatically.
-          </Notice>
-        )}
-        <FenceBanner />
-        <CurrentPage key={path} />
-        <Overlays />
-      </main>
-    </div>
+    <UnusedFeatures.Provider value={useUnusedFeatures()}>
+      <div class="app">
+        <Sidebar />
+        <main ref={main} class="stack" tabIndex={-1}>
+          {isOffline.value && (
+            <Notice tone="bad" title="Cannot reach the broker">
+              The data on this page may be out of date. The console reconnects automatically.
+            </Notice>
+          )}
+          <FenceBanner />
+          <CurrentPage key={path} />
+          <Overlays />
+        </main>
+      </div>
+    </UnusedFeatures.Provider>
   )
 }
 
@@ -87,6 +91,40 @@ function CurrentPage() {
   )
 }
 
+function Navigation({ onSelect }: { readonly onSelect: () => void }) {
+  const unusedFeatures = useContext(UnusedFeatures) ?? []
+  const unused = SECTIONS.filter(({ features }) => features?.every((name) => unusedFeatures.includes(name)))
+  const isCurrent = ({ path }: Section) => path === route.value.segments[0]
+  const link = (section: Section) => (
+    <a key={section.path} href={href([section.path])} aria-current={isCurrent(section)} onClick={onSelect}>
+      <Icon of={section.icon} />
+      {section.label}
+    </a>
+  )
+  return (
+    <nav aria-label="Main">
+      {NAVIGATION.map(({ heading, sections }) => {
+        const shown = sections.filter((section) => !unused.includes(section))
+        return (
+          <div key={heading}>
+            {heading && shown.length > 0 && <p>{heading}</p>}
+            {shown.map(link)}
+          </div>
+        )
+      })}
+      {unused.length > 0 && (
+        // On a new cluster, the list shows what there is to try.
+        <details
+          open={unused.some(isCurrent) || SECTIONS.every((each) => !each.features || unused.includes(each))}
+        >
+          <summary>Not in use ({unused.length})</summary>
+          {unused.map(link)}
+        </details>
+      )}
+    </nav>
+  )
+}
+
 function Sidebar() {
   const [isOpen, setOpen] = useState(false)
   return (
@@ -107,24 +145,7 @@ function Sidebar() {
         </button>
       </div>
       <SearchButton />
-      <nav aria-label="Main">
-        {NAVIGATION.map(({ heading, sections }) => (
-          <div key={heading}>
-            {heading && <p>{heading}</p>}
-            {sections.map(({ path, label, icon }) => (
-              <a
-                key={path}
-                href={href([path])}
-                aria-current={path === route.value.segments[0]}
-                onClick={() => setOpen(false)}
-              >
-                <Icon of={icon} />
-                {label}
-              </a>
-            ))}
-          </div>
-        ))}
-      </nav>
+      <Navigation onSelect={() => setOpen(false)} />
       <Segmented
         label="Time zone"
         options={{ local: 'Local time', utc: 'UTC' }}

@@ -19,6 +19,8 @@ interface ChartProps<Point> {
   }[]
   /** Formats a value with its unit. */
   readonly format: (value: number) => string
+  /** In pixels. Default: 160. */
+  readonly height?: number
   /** Places the grid lines at powers of two. */
   readonly isBytes?: boolean
   /** The shortest time that the x axis covers. Default: 10 s. */
@@ -27,7 +29,7 @@ interface ChartProps<Point> {
 
 /** A time series chart. The legend shows the values under the pointer, or else the latest ones. */
 export function Chart<Point extends { readonly timeMs: number }>(props: ChartProps<Point>) {
-  const { label, points, series, format } = props
+  const { label, points, series, format, height = HEIGHT } = props
   const container = useRef<HTMLDivElement>(null)
   const plot = useRef<uPlot>(null)
   const [hovered, setHovered] = useState<number | null>(null)
@@ -37,7 +39,7 @@ export function Chart<Point extends { readonly timeMs: number }>(props: ChartPro
     const hooks = { setCursor: [({ cursor }: uPlot) => setHovered(cursor.idx ?? null)] }
     const created = new uPlot({ ...plotOptions(props), hooks }, [[], ...series.map(() => [])], element)
     plot.current = created
-    const observer = new ResizeObserver(() => created.setSize({ width: element.clientWidth, height: HEIGHT }))
+    const observer = new ResizeObserver(() => created.setSize({ width: element.clientWidth, height }))
     observer.observe(element)
     return () => {
       observer.disconnect()
@@ -73,6 +75,7 @@ function plotOptions<Point>({
   series,
   format,
   isBytes,
+  height = HEIGHT,
   spanMsMin = SPAN_MS_MIN,
 }: ChartProps<Point>): uPlot.Options {
   const color =
@@ -90,7 +93,7 @@ function plotOptions<Point>({
       : formatTime(timeMs).slice(11, stepMs < 60_000 ? 19 : 16)
   return {
     width: 300,
-    height: HEIGHT,
+    height,
     ms: 1,
     legend: { show: false },
     cursor: { y: false, drag: { x: false } },

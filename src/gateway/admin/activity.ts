@@ -6,14 +6,23 @@ import {
   arrayOf,
   COUNT_SCHEMA,
   CURSOR_SCHEMA,
+  enumOf,
   integer,
   NEXT_PAGE_SCHEMA,
+  nullableNumber,
   number,
   object,
   pageLimit,
   string,
 } from '../../endpoint/json-schemas.ts'
 import type { Traffic } from '../../model/broker/broker-activity.ts'
+import {
+  coversService,
+  METERED_SERVICES,
+  type MeteredService,
+  OPTIONAL_FEATURES,
+  SERVICE_FIGURES,
+} from '../../model/broker/service-traffic.ts'
 import type { AdminContext } from './admin-route.ts'
 
 const latency = (name: string) =>
@@ -38,10 +47,29 @@ const UNREACHABLE = arrayOf(
   'The IDs of the brokers that did not respond, and are not included.',
 )
 
+const SERVICE_RATES = object('ServiceRates', {
+  description:
+    'The traffic of each service in the whole cluster. Its values are null if they are unknown, as during a failover.',
+  properties: perService((service) =>
+    object(`${service[0]!.toUpperCase()}${service.slice(1)}Rates`, {
+      description: `The traffic of the ${service} service.`,
+      properties: perFigure(service, (_, description) => nullableNumber(description)),
+    }),
+  ),
+})
+
+const CLUSTER_USAGE = object('ClusterUsage', {
+  description: 'Which features the cluster uses.',
+  properties: {
+    unused: arrayOf(enumOf(OPTIONAL_FEATURES, 'A feature.'), 'The features that are known to be unused.'),
+  },
+})
+
 const CLUSTER_RATES = object('ClusterRates', {
   description: 'The current traffic of the cluster.',
   properties: {
     ...RATES,
+    services: SERVICE_RATES,
     brokers: arrayOf(
       object('BrokerRates', {
         description: 'The current traffic of one broker.',
@@ -102,14 +130,19 @@ const EXAMPLE_CLIENT = {
 
 const requires = { operation: 'describe', type: 'cluster' } as const
 
-/** The routes for the cluster's rates and connected clients. */
+/** The routes for the cluster's rates, usage and connected clients. */
 export const ACTIVITY_ROUTES = {
   getClusterRates: defineRoute('GET', '/v1/cluster/rates', {
     summary: 'Get throughput and latency',
     description:
       'Returns the rates of all brokers, averaged over up to 6 s. Internal topics, replication and reads by the admin API are excluded. If there was no call in the last 6 s, the brokers first measure for 500 ms.',
     example: {
-      response: { ...EXAMPLE_RATES, brokers: [{ broker: 1, ...EXAMPLE_RATES }], unreachable_brokers: [] },
+      response: {
+        ...EXAMPLE_RATES,
+        services: perService((service) => perFigure(service, () => 0)),
+        brokers: [{ broker: 1, ...EXAMPLE_RATES }],
+        unreachable_brokers: [],
+      },
     },
     requires,
     responseSchemas: { 200: CLUSTER_RATES },
@@ -120,9 +153,23 @@ export const ACTIVITY_ROUTES = {
       )
       return jsonResponse(200, {
         ...sumRates(brokers),
+        services: perService((service) =>
+          sumService(service, brokers, backend.partitionCountOf(service), replies.size),
+        ),
         brokers: brokers.map((rates) => ({ broker: rates.broker, ...sumRates([rates]) })),
         unreachable_brokers: unreachable(replies),
       })
+    },
+  }),
+  getClusterUsage: defineRoute('GET', '/v1/cluster/usage', {
+    summary: 'List unused features',
+    description:
+      'Returns the features that the cluster does not use. A feature whose state is unknown is not listed. A feature can still count as used after you have deleted its resources.',
+    example: { response: { unused: ['locks', 'links'] } },
+    requires,
+    responseSchemas: { 200: CLUSTER_USAGE },
+    async handle(_request, { backend }: AdminContext) {
+      return jsonResponse(200, { unused: await backend.unusedFeatures() })
     },
   }),
   listClients: defineRoute('GET', '/v1/cluster/clients', {
@@ -165,8 +212,37 @@ function unreachable(replies: ReadonlyMap<number, unknown>): number[] {
   return [...replies.keys()].filter((broker) => replies.get(broker) === null)
 }
 
+function perService<Value>(compute: (service: MeteredService) => Value): Record<string, Value> {
+  return Object.fromEntries(METERED_SERVICES.map((service) => [service, compute(service)]))
+}
+
+function perFigure<Value>(
+  service: MeteredService,
+  compute: (name: string, description: string) => Value,
+): Record<string, Value> {
+  return Object.fromEntries(
+    Object.entries(SERVICE_FIGURES[service]).map(([name, description]) => [name, compute(name, description)]),
+  )
+}
+
+/** Adds up a service's figures. They are null unless the reports are complete. */
+function sumService(
+  service: MeteredService,
+  brokers: readonly Traffic[],
+  partitionCount: number,
+  brokerCount: number,
+) {
+  const parts = brokers.flatMap(({ services }) => services.filter((part) => part.service === service))
+  // Outbox rows are counted by the broker that receives them, and everything else by partition leaders.
+  const isKnown = service === 'outbox' ? parts.length === brokerCount : coversService(parts, partitionCount)
+  const figures = parts.flatMap((part) => part.figures)
+  return perFigure(service, (figure) =>
+    isKnown ? round(sumBy(figures, ([name, value]) => (name === figure ? value : 0))) : null,
+  )
+}
+
 function sumRates(brokers: readonly Traffic[]) {
-  const total = (field: Exclude<keyof Traffic, 'produceDurations'>) =>
+  const total = (field: Exclude<keyof Traffic, 'produceDurations' | 'services'>) =>
     round(sumBy(brokers, (rates) => rates[field]))
   const buckets = Array.from({ length: DURATION_BOUNDS_MS.length + 1 }, (_, index) =>
     sumBy(brokers, (rates) => rates.produceDurations[index] ?? 0),

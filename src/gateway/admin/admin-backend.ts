@@ -2,6 +2,7 @@ import type { Environment } from '../../base/environment.ts'
 import type { GroupType } from '../../kafka-client/admin/group-membership.ts'
 import type { Placement } from '../../kafka-client/reassignment/partition-placement.ts'
 import type { ActivityQuery, BrokerActivity } from '../../model/broker/broker-activity.ts'
+import type { MeteredService, OptionalFeature } from '../../model/broker/service-traffic.ts'
 import type { Caller } from '../../model/security/access-control.ts'
 import type { AdvertisedApi } from '../../protocol/api.ts'
 
@@ -42,6 +43,10 @@ export interface AdminBackend {
   hasAcls(principal: string): Promise<boolean>
   /** Queries every broker, in the order of their IDs. The value is null for a broker that did not respond. */
   activity(query: ActivityQuery): Promise<ReadonlyMap<number, BrokerActivity | null>>
+  /** Returns 0 for a service that has never been used. */
+  partitionCountOf(service: MeteredService): number
+  /** Returns the features that are known to be unused in the whole cluster. */
+  unusedFeatures(): Promise<OptionalFeature[]>
   /** Audits a change whose Kafka requests are not audited, such as offset commits. */
   recordChange(caller: Caller, api: string, names: readonly string[]): void
   /** Runs a Kafka request on a broker as `caller`. See `RoundTrip` for the frames. */

@@ -1,3 +1,5 @@
+import type { ServicePart, ServiceTraffic } from './service-traffic.ts'
+
 /** The traffic of one broker, either as totals or per second. */
 export interface Traffic {
   readonly recordsIn: number
@@ -8,6 +10,7 @@ export interface Traffic {
   readonly errors: number
   /** The Produce requests in each bucket of `DURATION_BOUNDS_MS`. Empty if the broker does not time requests. */
   readonly produceDurations: readonly number[]
+  readonly services: readonly ServiceTraffic[]
 }
 
 /** One connection to a Kafka listener. */
@@ -37,10 +40,11 @@ export interface ClientPage {
   readonly items: readonly ConnectedClient[]
 }
 
-export type ActivityQuery = 'rates' | ClientQuery
+export type ActivityQuery = 'rates' | 'usage' | ClientQuery
 
 /** A broker's response to an `ActivityQuery`. Only the requested field is set. */
 export interface BrokerActivity {
   readonly rates?: Traffic | undefined
+  readonly emptyServices?: readonly ServicePart[] | undefined
   readonly clients?: ClientPage | undefined
 }

@@ -1479,6 +1479,96 @@ export type ClientQuotas = {
   "next": string | null
 }
 
+/** The traffic of the jobs service. */
+export type JobsRates = {
+  /** Jobs enqueued per second. */
+  "enqueued": number | null
+  /** Jobs completed per second. */
+  "completed": number | null
+  /** Failed attempts per second, including those that are retried. */
+  "failed": number | null
+  /** The number of jobs that wait for a worker. */
+  "waiting_count": number | null
+  /** The number of retained jobs that failed permanently. */
+  "failed_count": number | null
+}
+
+/** The traffic of the schedules service. */
+export type SchedulesRates = {
+  /** Runs fired per second. */
+  "fired": number | null
+  /** Runs skipped per second. */
+  "missed": number | null
+  /** Runs that failed permanently, per second. */
+  "failed": number | null
+}
+
+/** The traffic of the webhooks service. */
+export type WebhooksRates = {
+  /** Successful deliveries per second. */
+  "delivered": number | null
+  /** Unsuccessful delivery attempts per second. */
+  "failed": number | null
+}
+
+/** The traffic of the limits service. */
+export type LimitsRates = {
+  /** Checks allowed per second. */
+  "allowed": number | null
+  /** Checks rejected per second. */
+  "rejected": number | null
+}
+
+/** The traffic of the counters service. */
+export type CountersRates = {
+  /** Increments per second. */
+  "increments": number | null
+  /** Invalid input records per second. */
+  "skipped": number | null
+}
+
+/** The traffic of the locks service. */
+export type LocksRates = {
+  /** Locks acquired per second. */
+  "acquired": number | null
+  /** Leases that expired, per second. */
+  "expired": number | null
+  /** The number of lock holders. */
+  "held_count": number | null
+  /** The number of requests that wait for a lock. */
+  "waiting_count": number | null
+}
+
+/** The traffic of the keyspace service. */
+export type KeyspaceRates = {
+  /** Redis commands per second. */
+  "commands": number | null
+  /** Commands that exceeded a limit, per second. */
+  "rolled_back": number | null
+  /** The number of keys. */
+  "key_count": number | null
+}
+
+/** The traffic of the outbox service. */
+export type OutboxRates = {
+  /** Rows applied per second. */
+  "applied": number | null
+  /** Rows per second that were rejected, or whose batch failed. */
+  "failed": number | null
+}
+
+/** The traffic of each service in the whole cluster. Its values are null if they are unknown, as during a failover. */
+export type ServiceRates = {
+  "jobs": JobsRates
+  "schedules": SchedulesRates
+  "webhooks": WebhooksRates
+  "limits": LimitsRates
+  "counters": CountersRates
+  "locks": LocksRates
+  "keyspace": KeyspaceRates
+  "outbox": OutboxRates
+}
+
 /** The current traffic of one broker. */
 export type BrokerRates = {
   /** The broker ID. */
@@ -1519,10 +1609,17 @@ export type ClusterRates = {
   "produce_p50_ms": number | null
   /** The 99th percentile of the Produce latency, estimated from a histogram. Null if there were no such requests. */
   "produce_p99_ms": number | null
+  "services": ServiceRates
   /** The rates of each broker. */
   "brokers": (BrokerRates)[]
   /** The IDs of the brokers that did not respond, and are not included. */
   "unreachable_brokers": (number)[]
+}
+
+/** Which features the cluster uses. */
+export type ClusterUsage = {
+  /** The features that are known to be unused. */
+  "unused": ("jobs" | "schedules" | "webhooks" | "limits" | "counters" | "locks" | "keyspace" | "outbox" | "topics" | "groups" | "delayed" | "links" | "erasures")[]
 }
 
 /** One connection of a Kafka client. */
@@ -5940,6 +6037,22 @@ export interface Paths {
       requestBody?: never
       responses: {
         200: { headers: { [name: string]: unknown }; content: { "application/json": ClusterRates } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
+    put?: never
+    post?: never
+    delete?: never
+  }
+  "/v1/cluster/usage": {
+    /** List unused features */
+    get: {
+      parameters: { query?: never; header?: never; path?: never; cookie?: never }
+      requestBody?: never
+      responses: {
+        200: { headers: { [name: string]: unknown }; content: { "application/json": ClusterUsage } }
         401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
         403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
         default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }

@@ -14,6 +14,7 @@ export const COUNTERS_SECTION: Section = {
   path: 'counters',
   label: 'Counters',
   icon: Hash,
+  features: ['counters'],
   pagePermission: (namespace) => ['read', 'counter', namespace],
   View({ segments: [namespace, name] }) {
     if (!namespace) return <NamespaceList />

@@ -1,9 +1,11 @@
 import { MailWarning } from 'lucide'
+import { useContext } from 'preact/hooks'
 import type { DeadLetter } from '../../../../sdk/javascript/src/client.ts'
 import { api } from '../../lib/api.ts'
 import { formatNumber } from '../../lib/format.ts'
 import { href, parameter, setParameters } from '../../lib/router.ts'
 import type { Section } from '../../lib/section.ts'
+import { UnusedFeatures } from '../../lib/usage.ts'
 import { useGet, useQuery } from '../../lib/use-query.ts'
 import { CheckField } from '../../ui/fields.tsx'
 import { Page, Properties, Stat, Stats } from '../../ui/layout.tsx'
@@ -15,6 +17,7 @@ import { Preview, RecordDetails, RecordLink } from '../records/record-view.tsx'
 import { SearchResults } from '../records/search-results.tsx'
 import { reloadRecords } from '../records/use-record-search.ts'
 import { useRowData } from '../records/use-row-data.ts'
+import { FailedJobs } from './failed-jobs.tsx'
 import { RedriveAction } from './redrive-action.tsx'
 
 const SOURCES = {
@@ -29,6 +32,7 @@ export const DEAD_LETTERS_SECTION: Section = {
   path: 'dead-letters',
   label: 'Dead letters',
   icon: MailWarning,
+  features: ['topics', 'jobs'],
   pagePermission: (topic) => ['read', 'topic', topic],
   View: ({ segments: [topic] }) => (topic ? <DeadLetterPage topic={topic} /> : <DeadLetterTopics />),
   async search(search, signal) {
@@ -54,11 +58,12 @@ function DeadLetterTopics() {
     loadSummary,
     REFRESH_MS,
   )
+  const unused = useContext(UnusedFeatures)
   const next = query.data?.next
   return (
     <Page
       title="Dead letters"
-      description="Records that a consumer, webhook, job queue or delay topic could not process."
+      description="Failed jobs, and records that a consumer, webhook or delay topic could not process."
     >
       <div class="row">
         <Filter label="Filter by name" />
@@ -68,6 +73,7 @@ function DeadLetterTopics() {
           onChange={(isOn) => setParameters({ inspect: isOn ? 1 : '', cursor: '' })}
         />
       </div>
+      {unused?.includes('jobs') === false && <FailedJobs search={search} />}
       <QueryError of={summaries} />
       <PagedTable
         label="Dead-letter topics"
@@ -75,7 +81,7 @@ function DeadLetterTopics() {
         rows={({ topics }) => topics.map(({ name }) => ({ name, ...summaries.data.get(name) }))}
         rowKey={({ name }) => name}
         empty={
-          <EmptyList title={next ? 'None so far: select Next to check more topics' : 'No dead letters'}>
+          <EmptyList title={next ? 'None so far: select Next to check more topics' : 'No dead-letter topics'}>
             <p>
               A record that fails after all retries goes to a dead-letter topic. Topics whose names start with
               "dlq." or end in .dlq or .dlt appear here.

@@ -20,6 +20,7 @@ export const DELAYED_SECTION: Section = {
   path: 'delayed',
   label: 'Delayed records',
   icon: Hourglass,
+  features: ['delayed'],
   pagePermission: (topic) => ['read', 'topic', topic],
   View: ({ segments: [topic] }) => (topic ? <DelayTopicPage topic={topic} /> : <DelayTopics />),
   async search(search, signal) {

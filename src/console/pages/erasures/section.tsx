@@ -16,6 +16,7 @@ export const ERASURES_SECTION: Section = {
   path: 'erasures',
   label: 'Erasures',
   icon: Eraser,
+  features: ['erasures'],
   View: ({ segments: [id] }) => (id ? <ErasurePage id={id} /> : <ErasureList />),
 }
 

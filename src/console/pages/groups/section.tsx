@@ -9,6 +9,7 @@ export const GROUPS_SECTION: Section = {
   path: 'groups',
   label: 'Consumer groups',
   icon: Users,
+  features: ['groups'],
   // A key with a tilde can be a shortened group ID, which only the broker can resolve.
   pagePermission: (key) => (key.includes('~') ? null : ['describe', 'group', key]),
   View: ({ segments: [key] }) =>

@@ -27,6 +27,7 @@ export const KEYSPACE_SECTION: Section = {
   path: 'keyspace',
   label: 'Redis keys',
   icon: Database,
+  features: ['keyspace'],
   pagePermission: () => keyPermission('read', parameter('name')),
   View: ({ segments: [page] }) => (page ? <KeyPage name={parameter('name')} /> : <KeyList />),
 }

@@ -16,6 +16,7 @@ export const LIMITS_SECTION: Section = {
   path: 'limits',
   label: 'Rate limits',
   icon: Gauge,
+  features: ['limits'],
   pagePermission: () => ['describe', 'limit', parameter('domain', DEFAULT_DOMAIN)],
   View: ({ segments: [name] }) =>
     name ? <LimitPage name={name} domain={parameter('domain', DEFAULT_DOMAIN)} /> : <LimitList />,

@@ -14,6 +14,7 @@ export const LINKS_SECTION: Section = {
   path: 'links',
   label: 'Links',
   icon: ArrowLeftRight,
+  features: ['links'],
   pagePermission: () => ['describe', 'cluster'],
   View: ({ segments: [name] }) =>
     name ? (

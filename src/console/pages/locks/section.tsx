@@ -13,6 +13,7 @@ export const LOCKS_SECTION: Section = {
   path: 'locks',
   label: 'Locks',
   icon: Lock,
+  features: ['locks'],
   pagePermission: (name) => ['describe', 'lock', name],
   View: ({ segments: [name] }) => (name ? <LockPage name={name} /> : <LockList />),
   async search(prefix, signal) {

@@ -70,8 +70,8 @@ export function Brokers({ rates }: { readonly rates: ClusterRates | undefined })
           { header: 'Status', cell: (broker) => <BrokerStatus broker={broker} /> },
           { header: 'Address', cell: ({ host, port }) => `${host}:${port}` },
           { header: 'Leaders', kind: 'number', cell: ({ leaders }) => formatNumber(leaders) },
-          { header: 'In', kind: 'number', cell: ({ id }) => rateOf(id, 'bytes_in') },
-          { header: 'Out', kind: 'number', cell: ({ id }) => rateOf(id, 'bytes_out') },
+          { header: 'Kafka in', kind: 'number', cell: ({ id }) => rateOf(id, 'bytes_in') },
+          { header: 'Kafka out', kind: 'number', cell: ({ id }) => rateOf(id, 'bytes_out') },
           { header: 'Disk', cell: (broker) => <DiskUsage broker={broker} /> },
         ]}
       />

@@ -1,22 +1,34 @@
 import type { Schedule, Webhook } from '../../../../sdk/javascript/src/client.ts'
-import type { Queue } from '../../../../sdk/javascript/src/generated/paths.ts'
+import type { Queue, Run } from '../../../../sdk/javascript/src/generated/paths.ts'
 import { api } from '../../lib/api.ts'
 import { formatCount, formatNumber } from '../../lib/format.ts'
+import { isUnrestricted } from '../../lib/permissions.ts'
 import { href } from '../../lib/router.ts'
 import { useQuery } from '../../lib/use-query.ts'
 import { Card } from '../../ui/layout.tsx'
 import { Badge, Empty } from '../../ui/status.tsx'
 import { LoadedTable } from '../../ui/table.tsx'
+import { TenantLink } from '../webhooks/webhook-table.tsx'
 
 const PER_KIND_MAX = 4
 /** The number of failing queues from which the worst are chosen. */
 const RANKED_QUEUES_MAX = 100
 const ERROR_LENGTH_MAX = 120
+/** Every run waits briefly, even if a worker is free. */
+const RUN_WAIT_MS_MIN = 5_000
 const SECTIONS = { Queue: 'queues', Webhook: 'webhooks', Schedule: 'schedules' }
+
+interface Failure {
+  readonly kind: keyof typeof SECTIONS
+  readonly id: string
+  readonly problem: string
+  readonly tenant?: string | undefined
+}
 
 /** The job queues, webhooks and schedules that fail, each with the reason. */
 export function FailingServices() {
   const query = useQuery([], loadFailures, { refreshMs: 5_000 })
+  const none = isUnrestricted() ? 'Nothing is failing' : 'Nothing that you may access is failing'
   return (
     <Card
       title="Failing queues, webhooks and schedules"
@@ -30,9 +42,21 @@ export function FailingServices() {
         query={query}
         rows={({ failures }) => failures}
         rowKey={({ kind, id }) => `${kind} ${id}`}
-        empty={<Empty title={query.error ? 'The current state is unknown' : 'Nothing is failing'} />}
+        empty={<Empty title={query.error ? 'The current state is unknown' : none} />}
         columns={[
-          { header: 'Name', cell: ({ kind, id }) => <a href={href([SECTIONS[kind], id])}>{id}</a> },
+          {
+            header: 'Name',
+            cell: ({ kind, id, tenant }) => (
+              <>
+                <a href={href([SECTIONS[kind], id])}>{id}</a>
+                {tenant && (
+                  <p class="muted small">
+                    Tenant <TenantLink tenant={tenant} />
+                  </p>
+                )}
+              </>
+            ),
+          },
           { header: 'Kind', cell: ({ kind }) => <Badge tone="bad">{kind}</Badge> },
           { header: 'Problem', kind: 'wrap', cell: ({ problem }) => problem },
         ]}
@@ -43,10 +67,11 @@ export function FailingServices() {
 
 async function loadFailures(signal: AbortSignal) {
   const params = { query: { only: 'failing', limit: PER_KIND_MAX } } as const
-  const [{ data: queues }, { data: webhooks }, { data: schedules }] = await Promise.all([
+  const [{ data: queues }, { data: webhooks }, { data: schedules }, runs] = await Promise.all([
     api.GET('/v1/queues', { params: { query: { ...params.query, limit: RANKED_QUEUES_MAX } }, signal }),
     api.GET('/v1/webhooks', { params, signal }),
     api.GET('/v1/schedules', { params, signal }),
+    api.GET('/v1/runs', { params: { query: { state: 'available', limit: 1_000 } }, signal }),
   ])
   const worst = queues.queues
     .toSorted(
@@ -55,17 +80,22 @@ async function loadFailures(signal: AbortSignal) {
         b.status.recently_failed - a.status.recently_failed,
     )
     .slice(0, PER_KIND_MAX)
-  const failures = [
+  // The browser's clock can differ from the broker's.
+  const nowMs = Date.parse(runs.response.headers.get('date') ?? '') || Date.now()
+  const overdue = runs.data.runs.filter((run) => nowMs - Date.parse(run.fired_at) >= RUN_WAIT_MS_MIN)
+  const troubled = scheduleFailures(schedules.schedules, overdue)
+  const failures: Failure[] = [
     ...worst.map((each) => ({ kind: 'Queue', id: each.name, problem: queueProblem(each) }) as const),
     ...webhooks.webhooks.map(
-      (each) => ({ kind: 'Webhook', id: each.id, problem: webhookProblem(each) }) as const,
+      (each) =>
+        ({ kind: 'Webhook', id: each.id, tenant: each.tenant, problem: webhookProblem(each) }) as const,
     ),
-    ...schedules.schedules.map(
-      (each) => ({ kind: 'Schedule', id: each.id, problem: scheduleProblem(each) }) as const,
-    ),
+    ...troubled.slice(0, PER_KIND_MAX),
   ]
   const isPartial =
-    worst.length < queues.queues.length || [queues, webhooks, schedules].some(({ next }) => next !== null)
+    worst.length < queues.queues.length ||
+    troubled.length > PER_KIND_MAX ||
+    [queues, webhooks, schedules, runs.data].some(({ next }) => next !== null)
   return { data: { failures, isPartial } }
 }
 
@@ -89,6 +119,16 @@ function webhookProblem({ state }: Webhook): string {
   return state.waiting === 0
     ? 'The last delivery failed'
     : `${formatNumber(state.waiting)} waiting for a retry`
+}
+
+function scheduleFailures(failing: readonly Schedule[], waiting: readonly Run[]): Failure[] {
+  const problems = new Map(failing.map((each) => [each.id, scheduleProblem(each)]))
+  for (const id of new Set(waiting.map((run) => run.schedule_id))) {
+    const runs = waiting.filter((run) => run.schedule_id === id)
+    const wait = `${formatCount(runs.length, 'run')} waiting for a worker of queue ${runs[0]!.queue}`
+    problems.set(id, problems.has(id) ? `${wait}. ${problems.get(id)}` : wait)
+  }
+  return Array.from(problems, ([id, problem]) => ({ kind: 'Schedule', id, problem }))
 }
 
 function scheduleProblem({ state }: Schedule): string {

@@ -1,17 +1,22 @@
 import { LayoutDashboard } from 'lucide'
+import { useContext, useRef } from 'preact/hooks'
 import { formatCompact, formatNumber } from '../../lib/format.ts'
-import { useDenial, useMissingPermission } from '../../lib/permissions.ts'
+import { useAllowed, useDenial, useMissingPermission } from '../../lib/permissions.ts'
 import { href } from '../../lib/router.ts'
 import type { Section } from '../../lib/section.ts'
+import { type Feature, UnusedFeatures } from '../../lib/usage.ts'
 import { useGet } from '../../lib/use-query.ts'
-import { Card, Page, Stat, Stats } from '../../ui/layout.tsx'
-import { Loaded, Notice } from '../../ui/status.tsx'
+import { useHistory } from '../../ui/chart.tsx'
+import { Card, Collapsible, Page, Stat, Stats } from '../../ui/layout.tsx'
+import { Loaded, Notice, QueryError } from '../../ui/status.tsx'
 import { Code } from '../../ui/values.tsx'
+import { SaveQueue } from '../queues/queue-actions.tsx'
 import { CreateTopic } from '../topics/topic-actions.tsx'
 import { Brokers, Health } from './cluster-status.tsx'
 import { FailingServices } from './failing-services.tsx'
 import { LargestLags } from './largest-lags.tsx'
-import { TrafficCharts } from './traffic-charts.tsx'
+import { SERVICES, ServiceChart } from './service-charts.tsx'
+import { type RateHistory, TrafficCharts } from './traffic-charts.tsx'
 import './overview.css'
 
 const RATES_POLLING = { refreshMs: 1_000 }
@@ -31,9 +36,8 @@ function Overview() {
 
   const health = useGet('/v1/cluster/health', seesCluster ? {} : null)
   const rates = useGet('/v1/cluster/rates', seesCluster ? {} : null, RATES_POLLING)
-  const topics = useGet('/v1/topics', COUNT_ONLY)
-  const groups = useGet('/v1/groups', COUNT_ONLY, COUNT_POLLING)
-  const clients = useGet('/v1/cluster/clients', seesCluster ? COUNT_ONLY : null, COUNT_POLLING)
+  const points = useHistory(rates.data)
+  const unused = useContext(UnusedFeatures)
   return (
     <Page title="Overview">
       {seesCluster && <Loaded query={health}>{(data) => <Health health={data} />}</Loaded>}
@@ -42,7 +46,66 @@ function Overview() {
           Health, traffic and brokers require the describe permission on the cluster.
         </Notice>
       )}
-      {topics.data?.total === 0 && <FirstRecord />}
+      <QueryError of={rates} />
+      <Loaded query={{ data: unused }}>{(data) => <Activity unused={data} points={points} />}</Loaded>
+      {seesCluster && <Brokers rates={rates.data} />}
+    </Page>
+  )
+}
+
+/** The failures and traffic of every feature that is not known to be unused. */
+function Activity({ unused, points }: { readonly unused: readonly Feature[]; readonly points: RateHistory }) {
+  const seesCluster = useAllowed(['describe', 'cluster'])
+  const uses = (feature: Feature) => !unused.includes(feature)
+  const services = SERVICES.filter(uses)
+  const hasSeenRecords = useRef(false)
+  hasSeenRecords.current ||= points.some(({ sample }) => sample.records_in + sample.records_out > 0)
+  // An idle topic next to a service may only be that service's input or dead-letter topic.
+  const usesKafka = uses('groups') || hasSeenRecords.current || (uses('topics') && services.length === 0)
+  const canFail = uses('jobs') || uses('webhooks') || uses('schedules')
+  return (
+    <>
+      {!usesKafka && services.length === 0 && <GetStarted />}
+      {(canFail || uses('groups')) && (
+        <div class="columns">
+          {canFail && <FailingServices />}
+          {uses('groups') && <LargestLags />}
+        </div>
+      )}
+      {seesCluster && services.length > 0 && (
+        <div class="service-charts">
+          {services.map((service) => (
+            <ServiceChart key={service} service={service} points={points} />
+          ))}
+        </div>
+      )}
+      {usesKafka ? (
+        <>
+          <h2>Kafka traffic</h2>
+          <KafkaTraffic points={points} />
+        </>
+      ) : (
+        <Collapsible summary="Kafka traffic">
+          <KafkaTraffic points={points} />
+        </Collapsible>
+      )}
+    </>
+  )
+}
+
+function KafkaTraffic({ points }: { readonly points: RateHistory }) {
+  const seesCluster = useAllowed(['describe', 'cluster'])
+  const topics = useGet('/v1/topics', COUNT_ONLY)
+  const groups = useGet('/v1/groups', COUNT_ONLY, COUNT_POLLING)
+  const clients = useGet('/v1/cluster/clients', seesCluster ? COUNT_ONLY : null, COUNT_POLLING)
+  const rates = points.at(-1)?.sample
+  return (
+    <>
+      {rates && rates.unreachable_brokers.length > 0 && (
+        <Notice tone="warning">
+          These figures omit the brokers that did not respond: {rates.unreachable_brokers.join(', ')}.
+        </Notice>
+      )}
       <Stats>
         <CountStat label="Topics" count={topics.data?.total} url={href(['topics'])} />
         <CountStat label="Consumer groups" count={groups.data?.total} url={href(['groups'])} />
@@ -53,18 +116,13 @@ function Overview() {
               count={clients.data?.total}
               url={href(['cluster'], { tab: 'clients' })}
             />
-            <Stat label="Requests per second" value={rates.data && formatCompact(rates.data.requests)} />
-            <Stat label="Errors per second" value={rates.data && formatCompact(rates.data.errors)} />
+            <Stat label="Requests per second" value={rates && formatCompact(rates.requests)} />
+            <Stat label="Errors per second" value={rates && formatCompact(rates.errors)} />
           </>
         )}
       </Stats>
-      <div class="columns">
-        <FailingServices />
-        <LargestLags />
-      </div>
-      {seesCluster && <TrafficCharts rates={rates} />}
-      {seesCluster && <Brokers rates={rates.data} />}
-    </Page>
+      {seesCluster && <TrafficCharts points={points} />}
+    </>
   )
 }
 
@@ -92,15 +150,22 @@ function CountStat({
   )
 }
 
-function FirstRecord() {
-  if (useDenial(['create', 'topic']) !== null) return null
+function GetStarted() {
+  const mayCreateQueue = useDenial(['alter', 'queue']) === null
+  const mayCreateTopic = useDenial(['create', 'topic']) === null
+  if (!mayCreateQueue && !mayCreateTopic) return null
   return (
     <Card
-      title="Write your first record"
-      description="Create a topic, and then select Produce record on its page."
-      actions={<CreateTopic />}
+      title="Get started"
+      description="Create a queue for jobs, or a topic for records. Each service appears here once you use it."
+      actions={
+        <>
+          <SaveQueue />
+          <CreateTopic />
+        </>
+      }
     >
-      <p>You can also connect any Kafka client to the broker, or use a terminal:</p>
+      <p>You can also connect an SDK or any Kafka client to the broker, or use a terminal:</p>
       <Code label="command" text="echo 'hello' | millrace produce greetings" />
       <p class="muted small">
         To explore a broker with sample traffic, run <code>millrace demo</code>.

@@ -18,6 +18,7 @@ export const QUEUES_SECTION: Section = {
   path: 'queues',
   label: 'Job queues',
   icon: ListChecks,
+  features: ['jobs'],
   pagePermission: (queue, id) => [id ? 'read' : 'describe', 'queue', queue],
   View({ segments: [queue, id] }) {
     if (!queue) return <QueueList />

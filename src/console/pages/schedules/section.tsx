@@ -20,6 +20,7 @@ export const SCHEDULES_SECTION: Section = {
   path: 'schedules',
   label: 'Schedules',
   icon: CalendarClock,
+  features: ['schedules'],
   pagePermission: (id) => ['describe', 'schedule', id],
   View: ({ segments: [id] }) => (id ? <SchedulePage id={id} /> : <ScheduleList />),
   async search(prefix, signal) {

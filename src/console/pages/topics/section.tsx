@@ -9,6 +9,7 @@ export const TOPICS_SECTION: Section = {
   path: 'topics',
   label: 'Topics',
   icon: Layers,
+  features: ['topics'],
   pagePermission: (topic, records) => [records ? 'read' : 'describe', 'topic', topic],
   View({ segments: [topic, , partition, offset] }) {
     if (!topic) return <TopicList />

@@ -11,6 +11,7 @@ export const WEBHOOKS_SECTION: Section = {
   path: 'webhooks',
   label: 'Webhooks',
   icon: Webhook,
+  features: ['webhooks'],
   pagePermission: (id, tenant) => (tenant ? null : ['describe', 'webhook', id]),
   View: ({ segments: [id, tenant] }) =>
     tenant ? <TenantPage tenant={tenant} /> : id ? <WebhookPage id={id} /> : <WebhookList />,

@@ -23,6 +23,11 @@ export class ServiceStatus {
     return this.#options.metrics ?? []
   }
 
+  /** Returns the partitions that `samples` covers. */
+  partitions(): number[] {
+    return Array.from(this.#host.entries(), ([partition]) => partition)
+  }
+
   /** Yields a metric's samples from all partitions that this broker leads. */
   *samples(metric: string): Iterable<ServiceSample> {
     const { environment } = this.#options

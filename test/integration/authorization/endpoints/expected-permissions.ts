@@ -90,6 +90,7 @@ export const EXPECTATIONS: readonly Expectation[] = [
     ['GET /console/assets/missing.js', '', { ...PUBLIC, error: '404' }],
     ['GET /metrics', 'describe cluster'],
     ['GET /v1/cluster/rates', 'describe cluster'],
+    ['GET /v1/cluster/usage', 'describe cluster'],
     ['GET /v1/cluster/clients', 'describe cluster'],
     ['GET /debug/profile/cpu?seconds=0.001', 'alter cluster'],
     ['GET /debug/profile/heap?seconds=0.001', 'alter cluster'],

@@ -155,6 +155,7 @@ export const KAFKA_EQUIVALENTS: Readonly<Record<string, readonly KafkaRequest[]>
   ],
 
   'GET /v1/cluster/rates': [LOG_DIRS],
+  'GET /v1/cluster/usage': [LOG_DIRS],
   'GET /v1/cluster/clients': [LOG_DIRS],
   'GET /v1/cluster/health': [LOG_DIRS, LIST_MOVES],
   'GET /v1/cluster/brokers': [['DescribeCluster', 0, {}], LOG_DIRS],
