@@ -34,7 +34,7 @@ test('shows only the services in use, and keeps the others reachable', async () 
   const charts = ui.page.getByRole('figure')
   await vi.waitFor(async () => {
     await api.call('POST', '/v1/queues/emails/jobs', { payload: null })
-    expect(await charts.first().innerText()).toMatch(/Added [1-9]/)
+    expect(await charts.first().innerText()).toMatch(/Enqueued\s[1-9]/)
   }, 20_000)
   await ui.see('waiting, 2 failed')
   expect(await charts.count()).toBe(2)

@@ -18,8 +18,8 @@ import { WEBHOOKS_SECTION } from '../pages/webhooks/section.tsx'
 
 /** The groups of links in the sidebar, from top to bottom. */
 export const NAVIGATION = [
-  { heading: '', sections: [OVERVIEW_SECTION] },
-  { heading: 'Streaming', sections: [TOPICS_SECTION, GROUPS_SECTION, DEAD_LETTERS_SECTION, DELAYED_SECTION] },
+  { heading: '', sections: [OVERVIEW_SECTION, DEAD_LETTERS_SECTION] },
+  { heading: 'Streaming', sections: [TOPICS_SECTION, GROUPS_SECTION, DELAYED_SECTION] },
   {
     heading: 'Services',
     sections: [

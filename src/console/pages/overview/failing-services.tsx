@@ -57,8 +57,15 @@ export function FailingServices() {
               </>
             ),
           },
-          { header: 'Kind', cell: ({ kind }) => <Badge tone="bad">{kind}</Badge> },
-          { header: 'Problem', kind: 'wrap', cell: ({ problem }) => problem },
+          {
+            header: 'Problem',
+            kind: 'wrap',
+            cell: ({ kind, problem }) => (
+              <>
+                <Badge tone="bad">{kind}</Badge> {problem}
+              </>
+            ),
+          },
         ]}
       />
     </Card>

@@ -73,7 +73,7 @@ function Activity({ unused, points }: { readonly unused: readonly Feature[]; rea
         </div>
       )}
       {seesCluster && services.length > 0 && (
-        <div class="service-charts">
+        <div class="charts service-charts">
           {services.map((service) => (
             <ServiceChart key={service} service={service} points={points} />
           ))}

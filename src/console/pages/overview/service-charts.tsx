@@ -22,8 +22,8 @@ const CARDS: { readonly [Name in Service]: ServiceCard<keyof Figures[Name]> } = 
     title: 'Job queues',
     path: 'queues',
     series: [
-      ['enqueued', 'Added', 'neutral'],
-      ['completed', 'Done', 'good'],
+      ['enqueued', 'Enqueued', 'neutral'],
+      ['completed', 'Completed', 'good'],
       ['failed', 'Errors', 'bad'],
     ],
     summary: (jobs) =>
