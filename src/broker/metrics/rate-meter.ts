@@ -5,8 +5,7 @@ import type { Traffic } from '../../model/broker/broker-activity.ts'
 import { isReservedTopic } from '../metadata/internal-topics.ts'
 import type { ApiCounters } from '../net/request-dispatcher.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
-import type { HostedServices } from '../service-host/hosted-services.ts'
-import { readServiceTotals, serviceRates } from './service-traffic.ts'
+import { type MeteredServices, readServiceTotals, serviceRates } from './service-traffic.ts'
 
 const WINDOW_MS_MIN = 500
 const WINDOW_MS_MAX = 6_000
@@ -22,7 +21,7 @@ export class RateMeter {
   readonly #environment: Environment
   readonly #registry: PartitionRegistry
   readonly #apis: readonly ApiCounters[]
-  readonly #services: HostedServices
+  readonly #services: MeteredServices
   #samples: Sample[] = []
   #result: Promise<Traffic> | null = null
   #resultExpiresMs = 0
@@ -31,7 +30,7 @@ export class RateMeter {
     environment: Environment,
     registry: PartitionRegistry,
     apis: readonly ApiCounters[],
-    services: HostedServices,
+    services: MeteredServices,
   ) {
     this.#environment = environment
     this.#registry = registry

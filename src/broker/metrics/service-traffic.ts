@@ -6,9 +6,12 @@ import {
   type ServiceTraffic,
 } from '../../model/broker/service-traffic.ts'
 import type { ServiceStatus } from '../../state-machine/service/status/service-status.ts'
-import type { HostedServices } from '../service-host/hosted-services.ts'
 
-type Services = Pick<HostedServices, 'hosts' | 'relayedRows'>
+/** The running services by name, and the counts of outbox rows. */
+export interface MeteredServices {
+  readonly hosts: ReadonlyMap<string, { readonly status: ServiceStatus }>
+  readonly relayedRows: { readonly applied: number; readonly failed: number }
+}
 
 /** Adds up a metric's samples, or only those with this `state` label. */
 type Sum = (metric: string, state?: string) => number
@@ -19,7 +22,7 @@ export const SERVICE_SOURCES: {
     readonly host: string
     /** Set for the services whose topics an outbox relay creates even if the application does not use them. */
     isEmpty?(sum: Sum, hasSamples: (metric: string) => boolean): boolean
-    read(sum: Sum, services: Services): Record<keyof (typeof SERVICE_FIGURES)[Service], number>
+    read(sum: Sum, services: MeteredServices): Record<keyof (typeof SERVICE_FIGURES)[Service], number>
   }
 } = {
   jobs: {
@@ -86,7 +89,7 @@ export const SERVICE_SOURCES: {
 }
 
 /** Returns the totals of the service partitions that this broker serves. */
-export function readServiceTotals(services: Services): ServiceTraffic[] {
+export function readServiceTotals(services: MeteredServices): ServiceTraffic[] {
   return METERED_SERVICES.map((service) => {
     const { host, read } = SERVICE_SOURCES[service]
     const status = services.hosts.get(host)?.status
@@ -99,7 +102,7 @@ export function readServiceTotals(services: Services): ServiceTraffic[] {
 }
 
 /** Returns the services that are known to hold nothing in the partitions that this broker serves. */
-export function readEmptyServices({ hosts }: Services): ServicePart[] {
+export function readEmptyServices({ hosts }: MeteredServices): ServicePart[] {
   return METERED_SERVICES.flatMap((service) => {
     const { host, isEmpty } = SERVICE_SOURCES[service]
     const status = hosts.get(host)?.status

@@ -136,7 +136,7 @@ export function ServiceChart({
         series={series.map(([field, label, tone]) => ({
           label,
           tone,
-          value: (point) => figuresOf(point)[field] ?? null,
+          value: (point: RateHistory[number]) => figuresOf(point)[field] ?? null,
         }))}
       />
     </Card>
