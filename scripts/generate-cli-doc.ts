@@ -22,9 +22,12 @@ also work with other Kafka-compatible clusters. Run \`./millrace\` in a clone, o
 that depends on the package. \`millrace help COMMAND\` prints the same information as this page.`
 
 const CONVENTIONS = `Data goes to stdout, and status messages go to stderr. With \`--json\`, errors are printed on stderr as
-\`{"error":"...","code":"...","exitCode":1}\`. The \`code\` field is present if the broker returned a Kafka error.
-Fields that come from the [HTTP API](http.md) keep their snake_case names, so that you can send them back to it.
-Fields that come from the Kafka protocol are in camelCase.
+\`{"error":"...","code":"...","exit_code":1}\`. The \`code\` field is present if the broker returned a Kafka error.
+Fields are in snake_case, with the names of the [HTTP API](http.md). Keys that are data, such as config names and
+payloads, are printed unchanged.
+
+Resources share the verbs \`list\`, \`describe\` and \`delete\`. \`create\` never changes an existing resource, and \`alter\`
+never creates one. \`set\` does both, and keeps the settings that you omit.
 
 Durations combine the units \`ms\`, \`s\`, \`m\`, \`h\`, \`d\` and \`w\`, as in \`90s\` or \`1h30m\`.
 
@@ -36,7 +39,8 @@ after 30 seconds, \`consume\` after one minute and \`produce\` after two.
 | Variable | Meaning |
 | --- | --- |
 | \`MILLRACE_BOOTSTRAP\` | Default for \`--bootstrap\`. |
-| \`MILLRACE_HTTP\` | Default for \`--http\`. If neither is set, commands use port 9644 on the bootstrap hosts. |
+| \`MILLRACE_HTTP\` | Default for \`--http\`. |
+| \`MILLRACE_URL\` | The SDKs' variable. Default for \`--http\` if no other address of a broker is set. If a bootstrap address is set, commands use port 9644 on its hosts. |
 | \`MILLRACE_COMMAND_CONFIG\` | Default for \`--command-config\`. |
 | \`NO_COLOR\` | Disables colored output. |
 | \`UV_THREADPOOL_SIZE\` | Number of threads for the broker's file I/O. Default: 16. If you preload a module with \`--import\`, Node.js starts 4 threads first, so set it yourself. |
@@ -144,14 +148,10 @@ function afterHelp(command: Command): string[] {
     })
 }
 
-function aliasNote(command: Command): string {
-  return command.aliases().length === 0 ? '' : ` Alias: \`${command.aliases().join('`, `')}\`.`
-}
-
 function commandSection(command: Command): string[] {
   const path = pathOf(command)
   const heading = `${path.includes(' ') ? '###' : '##'} ${path}`
-  const description = sentence(command.description()) + aliasNote(command)
+  const description = sentence(command.description())
   const children = command.commands.flatMap(commandSection)
   if (children.length > 0 && command.options.length === 0) return [heading, description, ...children]
   const options = command.options.filter(({ flags, hidden }) => flags !== HTTP_OPTION && !hidden)

@@ -94,7 +94,7 @@ async function measureFailover({ directory, scale }: Plan, byteLength: number, m
     await runWireLoad({ ...WRITE, port: primary.port, batches: Math.ceil(byteLength / BATCH_BYTES) })
     await primary.schedule('5s')
     const follower = await primary.follow(standby)
-    const nextBackupMs = async () => Date.parse(JSON.parse(await follower.nextLine(BACKUP_MS_MAX)).createdAt)
+    const nextBackupMs = async () => Date.parse(JSON.parse(await follower.nextLine(BACKUP_MS_MAX)).created_at)
     const batchesPerSecond = LOAD_BYTES_PER_SECOND / BATCH_BYTES
     const load = await WireLoad.prepare({ ...WRITE, port: primary.port, batchesPerSecond })
     writer = load

@@ -88,10 +88,10 @@ describe('config', () => {
     expect(lines.map((line) => JSON.parse(line))).toEqual([
       {
         topic: 't',
-        config: 'segment.bytes',
+        name: 'segment.bytes',
         value: '2000',
         source: 'default',
-        readOnly: false,
+        read_only: false,
         sensitive: false,
       },
     ])

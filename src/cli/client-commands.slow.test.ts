@@ -28,10 +28,10 @@ describe('topic', () => {
     expect(described.lines).toHaveLength(6)
     expect(jsonOf(await cli('topic describe life --json'))).toMatchObject([
       {
-        topic: 'life',
+        name: 'life',
         internal: false,
         configs: { 'retention.ms': '60000' },
-        partitions: [{ partition: 0, leader: 1, start: 0, end: 0 }, {}, {}],
+        partitions: [{ partition: 0, leader: 1, start_offset: 0, end_offset: 0 }, {}, {}],
       },
     ])
     expect(await cli('topic delete life')).toMatchObject({ exitCode: 0, notes: ['deleted topic life'] })
@@ -67,8 +67,8 @@ describe('bulk topic operations and config changes', () => {
     ])
     expect(await cli('topic create many-a -p 2')).toMatchObject({ exitCode: 0 })
     expect(jsonOf(await cli('topic create many-a many-b -p 3 --if-not-exists --json'))).toEqual([
-      { topic: 'many-a', partitions: 2, replicationFactor: 1, created: false },
-      { topic: 'many-b', partitions: 3, replicationFactor: 1, created: true },
+      { name: 'many-a', partition_count: 2, replication_factor: 1, created: false },
+      { name: 'many-b', partition_count: 3, replication_factor: 1, created: true },
     ])
     expect(await cli('topic create many-a many-c')).toMatchObject({
       exitCode: 1,
@@ -87,12 +87,12 @@ describe('bulk topic operations and config changes', () => {
   it('selects topics by regular expression, and deletes them only with --execute', async () => {
     await cli('topic create by-name-1 by-name-2 other')
     expect(jsonOf(await cli('topic list by-name-.* -r --json'))).toMatchObject([
-      { topic: 'by-name-1' },
-      { topic: 'by-name-2' },
+      { name: 'by-name-1' },
+      { name: 'by-name-2' },
     ])
     expect(jsonOf(await cli('topic describe by-name-1|other --regex --json'))).toMatchObject([
-      { topic: 'by-name-1' },
-      { topic: 'other' },
+      { name: 'by-name-1' },
+      { name: 'other' },
     ])
     expect(await cli('topic list nosuch other')).toMatchObject({
       exitCode: 3,
@@ -370,7 +370,9 @@ describe('group reset-offsets and delete', () => {
     ])
     expect((await cli('consume reset --group r --exit-at-end')).lines).toEqual(['3', '4'])
     await cli('group reset-offsets r --to 99 --execute')
-    expect(jsonOf(await cli('group describe r --json'))).toMatchObject([{ progress: [{ committed: 5 }, {}] }])
+    expect(jsonOf(await cli('group describe r --json'))).toMatchObject([
+      { partitions: [{ committed_offset: 5 }, {}] },
+    ])
     expect(await cli('group reset-offsets r')).toMatchObject({ exitCode: 2 })
     expect(await cli('group reset-offsets r --to end --partition 0')).toMatchObject({ exitCode: 2 })
     expect(await cli('group reset-offsets nosuch --to end')).toMatchObject({ exitCode: 3 })
@@ -418,7 +420,7 @@ describe('group seek and describe', () => {
     expect((await cli('group describe sum-1 --by-topic')).lines[1]).toBe('sum-1  summed           2    1')
     expect((await cli('group describe --json')).lines.length).toBeGreaterThan(1)
     expect(jsonOf(await cli('group list --state empty --json'))).toContainEqual(
-      expect.objectContaining({ group: 'sum-1' }),
+      expect.objectContaining({ id: 'sum-1' }),
     )
     expect((await cli('group list --state Stable')).notes).toEqual(['no groups'])
     expect(await cli('group describe sum-1 --summary --commits')).toMatchObject({ exitCode: 2 })
@@ -469,7 +471,7 @@ describe('cluster describe and bench', () => {
       phase: 'produce',
       records: 500,
       bytes: 50_000,
-      latencyMs: { p50: expect.any(Number) },
+      latency_ms: { p50: expect.any(Number) },
     })
     expect(consumed).toMatchObject({ phase: 'consume', records: 500, bytes: 50_000 })
     expect((await cli('topic list')).out).not.toContain('millrace-bench')
@@ -491,12 +493,12 @@ describe('consumer groups', () => {
     })
     expect(jsonOf(await cli('group describe g --json'))).toMatchObject([
       {
-        group: 'g',
+        id: 'g',
         state: 'Empty',
         type: 'classic',
-        progress: [
-          { topic: 'shared', partition: 0, committed: 2, end: 5, lag: 3, memberId: null },
-          { topic: 'shared', partition: 1, committed: 0, end: 0, lag: 0 },
+        partitions: [
+          { topic: 'shared', partition: 0, committed_offset: 2, end_offset: 5, lag: 3, member_id: null },
+          { topic: 'shared', partition: 1, committed_offset: 0, end_offset: 0, lag: 0 },
         ],
       },
     ])

@@ -22,7 +22,7 @@ it.each([
   ['lock watch report', 'data: {"name":"report","holders":[],"waiting":0}\n\n'],
   ['counter watch web home', 'data: {"value":"1"}\n\n'],
   ['limit watch', 'data: {"limits":[]}\n\n'],
-  ['erase status 1 --wait', '{"id":"1","completed_at_ms":null,"pending":[],"copies":[]}'],
+  ['erase describe 1 --wait', '{"id":"1","completed_at_ms":null,"pending":[],"copies":[]}'],
   ['archive check', '{"id":"1","done":false}'],
   ['job worker emails --run true', null],
 ])("%s ends on a broker's rejection, and on no temporary fault", async (line, firstBody) => {

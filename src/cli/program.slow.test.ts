@@ -51,7 +51,7 @@ describe('help', () => {
   it('supports the top level, command groups and aliases', async () => {
     expect((await cli('help')).out).toBe((await cli('--help')).out)
     expect((await cli('help', 'topic')).out).toContain('Usage: millrace topic [options] [command]')
-    expect((await cli('help', 'txn', 'list')).out).toContain('Usage: millrace transaction list|ls')
+    expect((await cli('help', 'txn', 'list')).out).toContain('Usage: millrace transaction list [options]')
   })
 
   it('lists the exit codes and has no colours by default', async () => {
@@ -129,7 +129,7 @@ describe('invalid command line', () => {
     const { exitCode, io } = await cli(...args)
     expect(exitCode).toBe(2)
     expect(io.notes.map((note) => JSON.parse(note))).toEqual([
-      { error: expect.stringContaining(message), exitCode: 2 },
+      { error: expect.stringContaining(message), exit_code: 2 },
     ])
   })
 })
@@ -159,7 +159,7 @@ describe('unreachable broker', () => {
     io.variables['MILLRACE_BOOTSTRAP'] = '127.0.0.1:2'
     expect(await runCli(['--json', 'group', 'list'], io)).toBe(4)
     expect(JSON.parse(io.notes[0]!)).toMatchObject({
-      exitCode: 4,
+      exit_code: 4,
       error: expect.stringContaining('127.0.0.1:2'),
     })
   })

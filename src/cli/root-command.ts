@@ -51,6 +51,8 @@ export function createRootCommand(runner: CommandRunner): CliCommand {
     .configureHelp({
       showGlobalOptions: true,
       subcommandTerm: (command) => command.name(),
+      // A command has one documented name. Its aliases work, but the help omits them.
+      commandUsage: (command) => Help.prototype.commandUsage(command).replace(`|${command.alias()}`, ''),
       formatItem,
       ...(io.stdoutColour ? { styleTitle: bold } : {}),
     })

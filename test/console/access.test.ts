@@ -64,7 +64,7 @@ async function takeSecret(ui: ConsolePage): Promise<string> {
 
 test('gives a new user access to one topic, which KafkaJS can then use', async () => {
   const ui = await openAs('admin', 'access')
-  expect(await ui.act('Create user', { Name: 'billing' })).toBe('millrace user add billing')
+  expect(await ui.act('Create user', { Name: 'billing' })).toBe('millrace user create billing')
   const sasl = { mechanism: 'scram-sha-512', username: 'billing', password: await takeSecret(ui) } as const
   const kafka = new Kafka({
     brokers: [`127.0.0.1:${api.brokers[0]!.port}`],

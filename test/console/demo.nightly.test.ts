@@ -9,7 +9,7 @@ const open = useBrowser()
 test.each(sized([1], [1, 3]))(
   'the demo with %i brokers fills every section, and deletes its data on Ctrl-C',
   async (count) => {
-    const { child, http, dataDirectory } = await startDemo(count)
+    const { child, http, data_directory: dataDirectory } = await startDemo(count)
     onTestFinished(async () => void (await child.kill('SIGINT')))
     const ui = await open(http)
     for (const [, path, text] of DEMO_PAGES) {

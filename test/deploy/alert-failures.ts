@@ -331,7 +331,7 @@ export const FAILURES: readonly Failure[] = [
       const { fixture, cli, scrapeAfter } = await startBroker([webhooks], {
         'egress.allowed.networks': '127.0.0.0/8',
       })
-      await cli('webhook add shop http://127.0.0.1:1/ --topic t')
+      await cli('webhook set shop http://127.0.0.1:1/ --topic t')
       const before = await scrapeAfter(5_000)
       await cli('webhook pause shop')
       await fixture.write('undelivered')

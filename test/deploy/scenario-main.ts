@@ -145,7 +145,7 @@ async function install(release: Release): Promise<void> {
       await as(user, `$(cat /etc/millrace-auth/${user}-password)`, 'topic create other'),
       /authoriz|denied|permission/i,
     )
-  await release.exec(`cd /tmp; millrace user add billing --files billing
+  await release.exec(`cd /tmp; millrace user create billing --files billing
     millrace acl add User:billing --allow read,write --topic 'orders*'
     millrace --command-config billing/client.properties topic list
     millrace token create`)

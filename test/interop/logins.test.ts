@@ -20,7 +20,7 @@ describe('a user created with the CLI', () => {
       [],
     )
     bootstrap = `127.0.0.1:${broker.ports[1]}`
-    await runCli(broker.port, 'user add al=i,ce', { input: ['secret'] })
+    await runCli(broker.port, 'user create al=i,ce', { input: ['secret'] })
   })
   afterAll(() => broker.stop())
 

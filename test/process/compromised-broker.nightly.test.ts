@@ -193,9 +193,9 @@ it('the runbook for a compromised broker ends all access of that broker', { time
   }
   const secret = `whsec_${randomBytes(24).toString('base64')}`
   await shell(`millrace topic create orders
-millrace user add billing --files billing
-millrace user add intruder --files intruder
-millrace webhook add shop http://127.0.0.1:${(receiver.address() as AddressInfo).port}/ --topic orders --secret ${secret}
+millrace user create billing --files billing
+millrace user create intruder --files intruder
+millrace webhook set shop http://127.0.0.1:${(receiver.address() as AddressInfo).port}/ --topic orders --secret ${secret}
 millrace cluster health --brokers 3 --wait 4m`)
   expect(await isSignedWith(secret, 'before')).toBe(true)
   const attack = await steal()

@@ -109,14 +109,14 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "{{ $value }} partitions of link {{ $labels.link }} have stopped"
-          description: "The source has other records than the mirror, or has deleted records that were not copied. `millrace link show {{ $labels.link }}` prints the command that repairs it."
+          description: "The source has other records than the mirror, or has deleted records that were not copied. `millrace link describe {{ $labels.link }}` prints the command that repairs it."
       - alert: MillraceMirrorUnavailable
         expr: sum by (job, link) (millrace_mirror_partitions{state=~"starting|unavailable"}) > 0
         for: 5m
         labels: { severity: warning }
         annotations:
           summary: "{{ $value }} partitions of link {{ $labels.link }} are not being copied"
-          description: "Run `millrace link show {{ $labels.link }}` to see the error."
+          description: "Run `millrace link describe {{ $labels.link }}` to see the error."
       - alert: MillraceMirrorLagging
         # The value is +Inf while it is unknown. It moves with the controller, so last_over_time bridges the gap.
         expr: max by (job, link) (last_over_time(millrace_mirror_lag_seconds[1m])) > 60
@@ -124,14 +124,14 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "A failover of link {{ $labels.link }} now loses up to {{ $value }} seconds of records"
-          description: "+Inf means unknown. Run `millrace link show {{ $labels.link }}`. Look for a pause, a throttle, a first copy, or an open transaction at the source."
+          description: "+Inf means unknown. Run `millrace link describe {{ $labels.link }}`. Look for a pause, a throttle, a first copy, or an open transaction at the source."
       - alert: MillraceLinkSyncErrors
         expr: millrace_link_sync_errors > 0
         for: 5m
         labels: { severity: warning }
         annotations:
           summary: "Link {{ $labels.link }} does not copy some topics, offsets or ACLs"
-          description: "They would be missing or old after a failover. Run `millrace link show {{ $labels.link }}` to see the errors."
+          description: "They would be missing or old after a failover. Run `millrace link describe {{ $labels.link }}` to see the errors."
       - alert: MillraceFrequentElections
         expr: increase(millrace_leader_elections_total[10m]) > 0
         for: 1h
@@ -177,7 +177,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "An erasure request has been open for more than a day"
-          description: "Run `millrace erase list`, and then `millrace erase status ID` to see the pending copies."
+          description: "Run `millrace erase list`, and then `millrace erase describe ID` to see the pending copies."
       - alert: MillraceErasureFailing
         expr: increase(millrace_erasure_failures_total[15m]) > 0
         for: 1h
@@ -517,7 +517,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Link {{ $labels.link }} on {{ $labels.instance }} is not syncing the {{ $labels.service }} of {{ $labels.name }}"
-          description: "Counters lack the other region's increments, or rate limits are not global. Run `millrace link show {{ $labels.link }}`, or search the broker log for 'link stopped syncing a service'."
+          description: "Counters lack the other region's increments, or rate limits are not global. Run `millrace link describe {{ $labels.link }}`, or search the broker log for 'link stopped syncing a service'."
   # A failover moves the job metrics to another broker and resets their counters. These rules therefore drop the
   # instance label, and use max_over_time so that the gap does not resolve an alert.
   - name: millrace-jobs
@@ -588,7 +588,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "A job in queue {{ $labels.queue }} has waited for {{ $value | humanizeDuration }}"
-          description: "Add workers, or raise the concurrency and rate limits that `millrace queue get {{ $labels.queue }}` shows."
+          description: "Add workers, or raise the concurrency and rate limits that `millrace queue describe {{ $labels.queue }}` shows."
       - alert: MillraceJobBacklogGrowing
         expr: |
           sum by (job, queue) (millrace_jobs{state="waiting"}) > 1000

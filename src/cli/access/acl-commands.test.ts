@@ -86,6 +86,8 @@ describe('millrace role', () => {
     expect((await cli('role grant reader alice User:bob carl')).notes[1]).toBe('bob now has role reader')
     expect((await cli('role revoke reader carl')).notes).toEqual(['carl no longer has role reader'])
     expect((await cli('role list')).lines).toEqual(['ROLE    MEMBERS', 'reader  alice, bob', 'writer  -'])
+    expect((await cli('role describe reader')).out).toContain('alice')
+    expect((await cli('role describe read')).exitCode).toBe(3)
     expect((await cli('role delete reader')).notes).toEqual(['deleted role reader'])
     expect((await cli('role grant reader alice')).exitCode).toBe(3)
     expect(jsonOf(await cli('role list --json'))).toEqual([{ name: 'writer', members: [] }])

@@ -242,7 +242,7 @@ export function addAclCommands(program: CliCommand): void {
       "millrace acl add User:alice --allow read,write --topic 'orders*'",
       'millrace acl add Role:reader --allow read --topic orders --group readers',
     )
-  withPermissionOptions(group.command('remove <principal>').alias('rm'))
+  withPermissionOptions(group.command('remove <principal>').aliases(['rm', 'delete']))
     .description('remove the ACLs of a user or a role: all of them, or those that match the options exactly')
     .httpAction(aclRemove)
     .details('Without options, removes every ACL of the principal. Exits with code 3 if no ACL matches.')

@@ -4,6 +4,7 @@ import { usageError } from '../common/cli-error.ts'
 import type { HttpContext } from '../common/command-context.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import { withHttpOption } from '../common/http/http-options.ts'
+import { describeListed } from '../common/names/describe-listed.ts'
 import { parseDurationOption } from '../common/time-arguments.ts'
 import { formatPattern, parseOperations, parseResourcePatterns, withResourceOptions } from './acl-commands.ts'
 
@@ -54,8 +55,8 @@ function formatScope({ scope }: ApiKey): string {
   return scope.map((entry) => `${entry.operation} ${entry.type} ${formatPattern(entry)}`).join(', ')
 }
 
-/** Implements `apikey revoke`: invalidates API keys immediately on all brokers. */
-async function apiKeyRevoke({ output, http }: HttpContext, ids: readonly string[]): Promise<void> {
+/** Implements `apikey delete`: invalidates API keys immediately on all brokers. */
+async function apiKeyDelete({ output, http }: HttpContext, ids: readonly string[]): Promise<void> {
   for (const id of ids) {
     const { data } = await http.DELETE('/v1/api-keys/{id}', { params: { path: { id } } })
     await output.status(data, `revoked API key ${id}`)
@@ -81,8 +82,19 @@ export function addApiKeyCommands(program: CliCommand): void {
     .description('list your API keys, or all keys if you have describe permission on the cluster')
     .httpAction(apiKeyList)
     .examples('millrace apikey list')
-  withHttpOption(group.command('revoke <id...>'))
+  withHttpOption(group.command('describe <id>'))
+    .description('show the owner, scope and expiry of an API key')
+    .httpAction(async ({ output, http }, id: string) => {
+      const { keys } = (await http.GET('/v1/api-keys')).data
+      await describeListed(
+        output,
+        `API key ${id}`,
+        keys.find((key) => key.id === id),
+      )
+    })
+    .examples('millrace apikey describe Zk3vT0aB9xQe')
+  withHttpOption(group.command('delete <id...>').alias('revoke'))
     .description('revoke API keys immediately')
-    .httpAction(apiKeyRevoke)
-    .examples('millrace apikey revoke Zk3vT0aB9xQe')
+    .httpAction(apiKeyDelete)
+    .examples('millrace apikey delete Zk3vT0aB9xQe')
 }

@@ -37,6 +37,7 @@ it('a delegation token can be renewed by its renewer and authenticates until it 
   expect(created).toMatchObject({ owner: 'alice', renewers: ['bob'] })
   expect((await cli('topic list', token, password, true)).exitCode).toBe(0)
 
+  expect((await cli(`token describe ${token}`, 'bob', 'b')).lines).toContain('  owner alice')
   const listed = await cli('token list', 'bob', 'b')
   expect(listed.lines[1]).toMatch(new RegExp(`^${token} +alice +bob +20`))
   expect(listed.out + (await cli('token list --json', 'bob', 'b')).out).not.toContain(password)
@@ -44,7 +45,7 @@ it('a delegation token can be renewed by its renewer and authenticates until it 
     expect.stringContaining(`token ${token} expires at 20`),
   ])
 
-  expect((await cli(`token expire ${token}`, 'alice', 'a')).notes).toEqual([
+  expect((await cli(`token delete ${token}`, 'alice', 'a')).notes).toEqual([
     `delegation token ${token} is no longer valid`,
   ])
   expect((await cli('topic list', token, password, true)).exitCode).not.toBe(0)

@@ -7,6 +7,7 @@ import {
 } from '../../kafka-client/admin/token-admin.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'
+import { describeListed } from '../common/names/describe-listed.ts'
 import { forEachName } from '../common/names/name-arguments.ts'
 import { formatTimestamp, parseDurationOption } from '../common/time-arguments.ts'
 
@@ -66,8 +67,8 @@ async function tokenRenew(
   })
 }
 
-/** Implements `token expire`: invalidates delegation tokens. Continues if a token does not exist. */
-async function tokenExpire(session: CliSession, ids: readonly string[]): Promise<number> {
+/** Implements `token delete`: invalidates delegation tokens. Continues if a token does not exist. */
+async function tokenDelete(session: CliSession, ids: readonly string[]): Promise<number> {
   const { output } = session
   return forEachName(session, ids, async (id) => {
     await expireToken(session.cluster, id)
@@ -75,14 +76,14 @@ async function tokenExpire(session: CliSession, ids: readonly string[]): Promise
   })
 }
 
-function tokenToJson({ id, owner, renewers, issuedMs, expiresMs, lifetimeEndMs }: DelegationToken): object {
+function tokenToJson({ id, owner, renewers, issuedMs, expiresMs, lifetimeEndMs }: DelegationToken) {
   return {
     token: id,
     owner,
     renewers,
     issued: formatTimestamp(issuedMs),
     expires: formatTimestamp(expiresMs),
-    renewableUntil: formatTimestamp(lifetimeEndMs),
+    renewable_until: formatTimestamp(lifetimeEndMs),
   }
 }
 
@@ -110,6 +111,14 @@ export function addTokenCommands(program: CliCommand): void {
     .kafkaAction(tokenList)
     .examples('millrace token list')
   token
+    .command('describe <token>')
+    .description('show the owner, renewers and expiry of a delegation token')
+    .kafkaAction(async ({ output, cluster }, id: string) => {
+      const found = (await listTokens(cluster)).find((candidate) => candidate.id === id)
+      await describeListed(output, `delegation token ${id}`, found && tokenToJson(found))
+    })
+    .examples('millrace token describe Gg1xP3nZQ8mFh2yV5wKc7A')
+  token
     .command('renew <token...>')
     .description('extend the expiry time of delegation tokens')
     .option(
@@ -119,8 +128,9 @@ export function addTokenCommands(program: CliCommand): void {
     .kafkaAction(tokenRenew)
     .examples('millrace token renew Gg1xP3nZQ8mFh2yV5wKc7A --for 12h')
   token
-    .command('expire <token...>')
+    .command('delete <token...>')
+    .alias('expire')
     .description('expire delegation tokens immediately')
-    .kafkaAction(tokenExpire)
-    .examples('millrace token expire Gg1xP3nZQ8mFh2yV5wKc7A')
+    .kafkaAction(tokenDelete)
+    .examples('millrace token delete Gg1xP3nZQ8mFh2yV5wKc7A')
 }

@@ -3,6 +3,7 @@ import type { CliCommand } from '../common/command-runner.ts'
 import type { BrokerHttpClient } from '../common/http/broker-http-client.ts'
 import { fetchPages, type ListOptions } from '../common/http/fetch-pages.ts'
 import { withHttpOption } from '../common/http/http-options.ts'
+import { describeListed } from '../common/names/describe-listed.ts'
 import { parseCount } from '../common/option-parsers.ts'
 
 /**
@@ -37,6 +38,17 @@ export function addRoleCommands(program: CliCommand): void {
     .option('--count <count>', 'maximum number of roles to show', parseCount, 100)
     .httpAction(roleList)
     .examples('millrace role list')
+  withHttpOption(group.command('describe <role>'))
+    .description('show the members of a role')
+    .httpAction(async ({ output, http }, name: string) => {
+      const { items } = await listRoles(http, 1, name)
+      await describeListed(
+        output,
+        `role ${name}`,
+        items.find((role) => role.name === name),
+      )
+    })
+    .examples('millrace role describe reader')
   for (const [verb, method, description] of [
     ['create', 'PUT', 'create roles'],
     ['delete', 'DELETE', 'delete roles and their ACLs'],

@@ -8,6 +8,7 @@ import type { CliCommand } from '../common/command-runner.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'
 import { withHttpOption } from '../common/http/http-options.ts'
 import { formatBytes, formatCount } from '../common/io/format-quantities.ts'
+import { toSnakeCase } from '../common/io/json-output.ts'
 import { ProgressBar } from '../common/io/progress-bar.ts'
 import { parseDurationMs } from '../common/option-parsers.ts'
 import { formatTimestamp } from '../common/time-arguments.ts'
@@ -128,7 +129,7 @@ async function backupVerify(
   const { backupCount, partial, packCount, byteLength, deletedBytes, archive, errors } = verified
   if (backupCount === 0) throw new CliError(`no backup found in ${location}`, EXIT_NOT_FOUND)
   const counts = { backups: backupCount, partial: partial.length, packs: packCount, bytes: byteLength }
-  if (json) await output.json({ ...counts, deletedBytes, archive, errors })
+  if (json) await output.json(toSnakeCase({ ...counts, deletedBytes, archive, errors }))
   else {
     for (const errorMessage of errors) io.log(errorMessage)
     const outcome = errors.length === 0 ? 'no errors' : formatCount(errors.length, 'error')

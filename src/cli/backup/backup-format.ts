@@ -7,15 +7,15 @@ import { formatDuration } from '../common/time-arguments.ts'
 const LISTED_NAMES_MAX = 10
 
 /** Converts a backup's metadata to its `--json` output. */
-export function backupToJson({ sequence, takenAtMs, clusterId, ...rest }: ManifestHeader): object {
+export function backupToJson({ sequence, takenAtMs, clusterId, ...rest }: ManifestHeader) {
   return {
     backup: sequence,
-    createdAt: new Date(takenAtMs).toISOString(),
-    clusterId,
+    created_at: new Date(takenAtMs).toISOString(),
+    cluster_id: clusterId,
     partitions: rest.partitionCount,
     bytes: rest.byteLength,
-    newBytes: rest.newBytes,
-    behindPartitions: rest.behindCount,
+    new_bytes: rest.newBytes,
+    behind_partitions: rest.behindCount,
     behind: rest.behind,
   }
 }

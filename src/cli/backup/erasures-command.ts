@@ -4,6 +4,7 @@ import { nodeFileSystem } from '../../storage/files/node-file-system.ts'
 import { CliError, EXIT_NOT_FOUND } from '../common/cli-error.ts'
 import type { CommandContext } from '../common/command-context.ts'
 import type { CliCommand } from '../common/command-runner.ts'
+import { toSnakeCase } from '../common/io/json-output.ts'
 import { parseDirectory } from '../common/option-parsers.ts'
 import { type RepositoryAccessOptions, withRepository, withRepositoryArgument } from './repository-access.ts'
 import {
@@ -56,7 +57,7 @@ async function backupErasures(
   })
   await output.list(rows, {
     empty: 'no erasure requests',
-    toJson: (row) => row,
+    toJson: (row) => toSnakeCase(row),
     columns: [
       { title: 'ID', name: true, value: (row) => row.id },
       { title: 'NEW BACKUPS', value: (row) => row.newBackups },

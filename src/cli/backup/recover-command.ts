@@ -3,6 +3,7 @@ import { CliError } from '../common/cli-error.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'
 import { formatCount } from '../common/io/format-quantities.ts'
+import { toSnakeCase } from '../common/io/json-output.ts'
 import { ProgressBar } from '../common/io/progress-bar.ts'
 import { collectKeyValues, parseCount } from '../common/option-parsers.ts'
 import { type ArchiveOptions, openArchive, withArchiveOptions } from './archive-access.ts'
@@ -84,13 +85,12 @@ async function backupRecover(session: CliSession, location: string, options: Rec
   await output.status(
     {
       topic,
-      topicId: result.topicId,
+      topic_id: result.topicId,
       to,
       records,
       complete,
-      partitions,
-      otherTopics,
-      originalConfigs: overrides && Object.fromEntries(overrides),
+      ...toSnakeCase({ partitions, otherTopics }),
+      original_configs: overrides && Object.fromEntries(overrides),
     },
     `the recovery of ${topic} ${complete ? 'is complete' : 'has ended, but can lack the records listed above'}: ${written}`,
   )

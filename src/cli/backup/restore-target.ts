@@ -9,6 +9,7 @@ import type { CommandContext } from '../common/command-context.ts'
 import { type DataKeyOptions, fileSystemForRestore } from '../common/data-key.ts'
 import { formatBytes, formatCount } from '../common/io/format-quantities.ts'
 import type { Io } from '../common/io/io.ts'
+import { toSnakeCase } from '../common/io/json-output.ts'
 import { shellQuote } from '../common/shell-quote.ts'
 import { formatPartialWarning } from './backup-format.ts'
 
@@ -70,15 +71,9 @@ export async function reportRestore(
     const counts = { topics: topicCount, partitions: partitionCount, bytes: byteLength, seconds }
     const { sequence, behindCount: behindPartitions, behind } = backup
     const source = { backup: sequence, createdAt, final: restored.isFinal }
-    return output.json({
-      ...source,
-      clusterId,
-      data: path,
-      ...counts,
-      behindPartitions,
-      behind,
-      erasedSchedules,
-    })
+    return output.json(
+      toSnakeCase({ ...source, clusterId, data: path, ...counts, behindPartitions, behind, erasedSchedules }),
+    )
   }
   io.log(
     `restored the backup from ${createdAt} as new cluster ${clusterId}: ${formatCount(topicCount, 'topic')}, ${formatBytes(byteLength)} in ${seconds.toFixed(1)} s`,

@@ -24,7 +24,7 @@ async function backupRotateKey(
   )
   const keyId = keyIdOf(newKey)
   await output.status(
-    { keyId },
+    { key_id: keyId },
     `rotated the encryption key; the repository now requires the key with ID ${keyId}`,
   )
 }

@@ -72,7 +72,7 @@ function describeBackup({ sequence, takenAtMs }: ManifestHeader): string {
 }
 
 function lagToJson(lagMs: number | null) {
-  return { lagSeconds: lagMs === null ? null : Math.ceil(lagMs / 1_000) }
+  return { lag_seconds: lagMs === null ? null : Math.ceil(lagMs / 1_000) }
 }
 
 /** Implements `backup restore --follow`. */
@@ -220,7 +220,7 @@ async function backupPromote(
         switchToStandby(switchOptions(repository)),
       )
     await run(checkSwitch)
-    await output.status({ dryRun: true }, 'dry run: all checks passed, and nothing was changed')
+    await output.status({ dry_run: true }, 'dry run: all checks passed, and nothing was changed')
   } catch (error) {
     throw error instanceof SwitchError ? new CliError(error.message) : error
   }
@@ -282,7 +282,7 @@ async function promoteAndReport(
     return result
   })
   if (promoted === null)
-    return output.status({ data: path, alreadyPromoted: true }, `${path} is already promoted`)
+    return output.status({ data: path, already_promoted: true }, `${path} is already promoted`)
   const loss = promoted.isFinal
     ? 'the primary was fenced before this backup, so nothing is lost unless it was unfenced since'
     : 'writes that the primary acknowledged after this backup are not included'

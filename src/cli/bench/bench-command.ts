@@ -185,8 +185,8 @@ async function printJsonResult({ json, output }: CliSession, result: PhaseResult
   if (!json) return
   const { phase, records, seconds, bytes, latencies } = result
   const [p50, p95, p99, p999, max] = latencies ?? []
-  const rates = { recordsPerSecond: records / seconds, megabytesPerSecond: bytes / seconds / 1e6 }
-  const percentiles = latencies === null ? {} : { latencyMs: { p50, p95, p99, p999, max } }
+  const rates = { records_per_second: records / seconds, megabytes_per_second: bytes / seconds / 1e6 }
+  const percentiles = latencies === null ? {} : { latency_ms: { p50, p95, p99, p999, max } }
   await output.json({ phase, records, seconds, bytes, ...rates, ...percentiles })
 }
 

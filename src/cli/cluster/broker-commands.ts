@@ -19,6 +19,7 @@ import { CliError } from '../common/cli-error.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'
 import { formatBytes } from '../common/io/format-quantities.ts'
+import { toSnakeCase } from '../common/io/json-output.ts'
 import { checkBrokerExists } from '../common/names/name-arguments.ts'
 import { collectIntegers, parseNonNegative } from '../common/option-parsers.ts'
 import { addBrokerLifecycleCommands } from './broker-lifecycle-commands.ts'
@@ -69,7 +70,10 @@ async function brokerDescribe(session: CliSession, ids: readonly number[]): Prom
       ? null
       : await describeLogDirectories(cluster, broker.brokerId).catch(ignoreClientError)
     const list = directories?.map(({ path, totalBytes, usableBytes }) => ({ path, totalBytes, usableBytes }))
-    await output.data({ ...toJson(broker), directories: list ?? null }, formatBroker(broker, directories))
+    await output.data(
+      { ...toJson(broker), disks: toSnakeCase(list ?? null) },
+      formatBroker(broker, directories),
+    )
   }
 }
 
@@ -100,8 +104,8 @@ function formatRoles({ controller, voter, fenced, state }: BrokerSummary): strin
   return roles.filter((role) => role !== '').join(', ')
 }
 
-function toJson({ brokerId, leaderCount, ...fields }: BrokerSummary): object {
-  return { broker: brokerId, leaders: leaderCount, ...fields }
+function toJson({ brokerId, leaderCount, fenced, ...fields }: BrokerSummary) {
+  return toSnakeCase({ id: brokerId, online: !fenced, leaders: leaderCount, ...fields })
 }
 
 async function fetchBrokerSummaries({ cluster }: CliSession): Promise<BrokerSummary[]> {

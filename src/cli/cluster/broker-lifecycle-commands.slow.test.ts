@@ -11,14 +11,14 @@ const settings = { 'peer.listener': '127.0.0.1:0', 'broker.session.timeout.ms': 
 const cli = (args: string) => runCli(brokers[0]!.port, args)
 
 interface BrokerSummary {
-  readonly broker: number
+  readonly id: number
   readonly state: string
   readonly leaders: number
   readonly replicas: number
 }
 
 const listBrokers = async () => jsonOf(await cli('broker list --json')) as BrokerSummary[]
-const summaryOf = async (id: number) => (await listBrokers()).find(({ broker }) => broker === id)!
+const summaryOf = async (id: number) => (await listBrokers()).find((broker) => broker.id === id)!
 
 async function addBroker(): Promise<void> {
   brokers.push(await MemoryBroker.start({ ...settings, 'peer.join': `127.0.0.1:${brokers[0]!.peerPort}` }))

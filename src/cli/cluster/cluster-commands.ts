@@ -9,6 +9,7 @@ import { listTopics } from '../../kafka-client/admin/topic-admin.ts'
 import type { TopicMetadata } from '../../kafka-client/topic-metadata.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'
+import { toSnakeCase } from '../common/io/json-output.ts'
 import { addDiscardEntryCommand } from './discard-entry-command.ts'
 import { addClusterFeaturesCommand } from './features-command.ts'
 import { addClusterFenceCommands } from './fence-commands.ts'
@@ -25,8 +26,10 @@ async function clusterDescribe(session: CliSession): Promise<void> {
   const features = await describeFeatures(cluster, brokers)
   const levels = Object.fromEntries(features.map(({ feature, level }) => [feature, level]))
   if (json) {
-    const list = brokers.map(({ brokerId, ...rest }) => ({ broker: brokerId, ...rest }))
-    return output.json({ cluster: clusterId, ...counts, features: levels, brokers: list })
+    const list = brokers.map(({ brokerId, fenced, ...rest }) =>
+      toSnakeCase({ id: brokerId, online: !fenced, ...rest }),
+    )
+    return output.json({ cluster_id: clusterId, ...toSnakeCase(counts), features: levels, brokers: list })
   }
   const name = output.bold(clusterId ?? '-')
   const table = output.formatTable(brokers, [

@@ -24,7 +24,7 @@ it('shows the feature levels of a new cluster as finalized', async () => {
   expect((await cli('cluster describe')).lines).toContain(
     'group.version 1, metadata.version 25, millrace.version 1, share.version 2, streams.version 1, transaction.version 2',
   )
-  expect(jsonOf(await cli('cluster health --json'))).toMatchObject([{ healthy: true, pendingFeatures: [] }])
+  expect(jsonOf(await cli('cluster health --json'))).toMatchObject([{ healthy: true, pending_features: [] }])
 })
 
 it('turns automatic finalization off with --hold and on with --no-hold', async () => {

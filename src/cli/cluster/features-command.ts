@@ -7,6 +7,7 @@ import {
 } from '../../kafka-client/admin/feature-admin.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'
+import { toSnakeCase } from '../common/io/json-output.ts'
 
 const AUTO_ACTIVATION_CONFIG = 'features.auto.activation'
 
@@ -42,7 +43,7 @@ async function clusterFeatures(
   const { brokers } = await describeBrokers(cluster)
   const features = await (upgrade ? finalizeFeatures : describeFeatures)(cluster, brokers)
   if (json) {
-    for (const feature of features) await output.json(feature)
+    for (const { feature: name, ...levels } of features) await output.json(toSnakeCase({ name, ...levels }))
     return
   }
   await io.out(

@@ -33,7 +33,7 @@ it('reports a full disk as unhealthy until space is available', async () => {
   )
   expect(JSON.parse((await health('--json')).lines[0]!)).toMatchObject({
     healthy: false,
-    disks: [{ brokerId: 1, state: 'full' }],
+    disks: [{ broker_id: 1, state: 'full' }],
   })
   fileSystem.capacityBytes = Number.POSITIVE_INFINITY
   expect((await health('--wait 30s')).exitCode).toBe(0)

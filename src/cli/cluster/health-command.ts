@@ -13,6 +13,7 @@ import type { CommandContext } from '../common/command-context.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import { openCluster } from '../common/connection/cli-session.ts'
 import type { Io } from '../common/io/io.ts'
+import { toSnakeCase } from '../common/io/json-output.ts'
 import { parseCount } from '../common/option-parsers.ts'
 import { parseDurationOption } from '../common/time-arguments.ts'
 
@@ -77,7 +78,7 @@ async function printHealth(
 ): Promise<number> {
   const healthy = isHealthy(health, brokersMin)
   const { unfinalizedFeatures: pendingFeatures, ...findings } = health
-  if (json) await output.json({ healthy, ...findings, pendingFeatures })
+  if (json) await output.json(toSnakeCase({ healthy, ...findings, pendingFeatures }))
   else {
     const { brokers, topics, partitions } = health
     const colour = healthy ? 32 : 31

@@ -71,8 +71,8 @@ function aggregateUsage(
   return [...rows.values()].sort((a, b) => b.bytes - a.bytes || (a.topic < b.topic ? -1 : 1))
 }
 
-function rowToJson({ bytes, partitions, ...row }: UsageRow, by: LogDirsLevel): object {
-  const groupFields = LEVELS.slice(0, LEVELS.indexOf(by) + 1).map((level) => [level, row[level]])
+function rowToJson({ bytes, partitions, ...row }: UsageRow, by: LogDirsLevel) {
+  const groupFields = LEVELS.slice(0, LEVELS.indexOf(by) + 1).map((level) => [level, row[level]] as const)
   return { ...Object.fromEntries(groupFields), ...(by === 'partition' ? {} : { partitions }), bytes }
 }
 

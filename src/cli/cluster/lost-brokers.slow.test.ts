@@ -75,7 +75,7 @@ it('a partition stays leaderless if its only replica returns with an empty disk'
   await cluster.pass(120_000)
   await waitForUnhealthy(/^partitions without a leader: t \[0\]$/m)
   const [partition] = jsonOf(await cli('partition describe t --json'))
-  expect(partition).toMatchObject({ leader: null, replicas: [3], inSync: [] })
+  expect(partition).toMatchObject({ leader: null, replicas: [3], in_sync: [] })
 })
 
 it('partition transfer to an offline broker fails and keeps the preferred leader', async () => {

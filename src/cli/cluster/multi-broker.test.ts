@@ -38,7 +38,7 @@ it('partition commands exit with 3 for an unknown replica, partition or topic', 
 
 it('broker list and broker describe show the load and role of each broker', async () => {
   const listed = jsonOf(await cli('broker list --json')) as { leaders: number }[]
-  expect(listed).toMatchObject([1, 2, 3].map((broker) => ({ broker, replicas: 3, fenced: false })))
+  expect(listed).toMatchObject([1, 2, 3].map((id) => ({ id, replicas: 3, online: true })))
   expect(listed.reduce((sum, { leaders }) => sum + leaders, 0)).toBe(3)
   expect((await cli('broker describe 2')).out).toMatch(
     /^broker 2 \(voter\)\n {2}address .*\n(?:.*\n)* {2}data .* free\n$/,

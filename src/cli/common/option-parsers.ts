@@ -125,7 +125,9 @@ export interface BrokerHttpAddress extends Address {
 export function parseHttpBrokers(text: string): readonly BrokerHttpAddress[] {
   return text.split(',').map((entry) => {
     const [, scheme] = /^(https?):\/\//i.exec(entry.trim()) ?? []
-    const address = parseHttpAddress(entry.trim().replace(/^https:/i, 'http:'))
+    const port = scheme?.toLowerCase() === 'https' ? 443 : 80
+    const url = entry.trim().replace(/^(https?:\/\/(?:[^:/]+|\[.*\]))\/?$/i, `$1:${port}`)
+    const address = parseHttpAddress(url.replace(/^https:/i, 'http:'))
     return scheme === undefined ? address : { ...address, scheme: scheme.toLowerCase() as 'http' | 'https' }
   })
 }

@@ -1,5 +1,6 @@
 import { Argument } from 'commander'
 import type { CliCommand } from '../common/command-runner.ts'
+import { formatJson } from '../common/io/json-output.ts'
 import { completionScript, SHELLS, type Shell } from './completion-script.ts'
 
 /** Registers the `completion` command. */
@@ -10,7 +11,7 @@ export function addCompletionCommand(program: CliCommand): void {
     .addArgument(new Argument('<shell>', 'shell to generate the script for').choices(SHELLS))
     .localAction(async ({ io, json }, shell: Shell) => {
       const script = completionScript(program, shell)
-      await io.out(json ? `${JSON.stringify({ shell, script })}\n` : script)
+      await io.out(json ? `${formatJson({ shell, script })}\n` : script)
     })
     .examples(
       'millrace completion bash > /etc/bash_completion.d/millrace',

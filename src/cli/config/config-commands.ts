@@ -37,10 +37,10 @@ async function configGet(
     empty: unknown === undefined ? 'no config overrides (use --all to show defaults)' : undefined,
     toJson: ({ name, value, origin, readOnly, sensitive }) => ({
       ...resourceToJson(resource),
-      config: name,
+      name,
       value,
       source: origin,
-      readOnly,
+      read_only: readOnly,
       sensitive,
     }),
     columns: [

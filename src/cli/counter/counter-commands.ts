@@ -86,7 +86,7 @@ async function counterWatch(context: HttpContext, namespace: string, name: strin
     if (counter.value === lastValue) continue
     lastValue = counter.value
     const atMs = io.environment.wallMs()
-    await output.data({ atMs, ...counter }, `${formatTimestamp(atMs)}  ${name} ${counter.value}`)
+    await output.data({ at_ms: atMs, ...counter }, `${formatTimestamp(atMs)}  ${name} ${counter.value}`)
   }
 }
 

@@ -6,6 +6,7 @@ import { EmbeddedBroker } from '../../embedded/embedded-broker.ts'
 import { CliError } from '../common/cli-error.ts'
 import type { CommandContext } from '../common/command-context.ts'
 import type { Io } from '../common/io/io.ts'
+import { formatJson } from '../common/io/json-output.ts'
 import { manageProcessMemory } from '../start/process-memory.ts'
 import { shopSetupCommands } from './shop-setup.ts'
 import { ShopWorkload } from './shop-workload.ts'
@@ -100,7 +101,7 @@ async function runSetupCommand(command: string, broker: EmbeddedBroker, io: Io, 
     // The user's own variables could point to a real cluster.
     variables: { MILLRACE_BOOTSTRAP: broker.bootstrap, MILLRACE_HTTP: broker.httpUrl! },
     isInteractive: false,
-    // `user add` reads a password from stdin.
+    // `user create` reads a password from stdin.
     input: () => Readable.from([Buffer.from(io.environment.randomBytes(16).toString('hex'))]),
     out: async () => {},
     log: (line) => messages.push(line),
@@ -113,7 +114,9 @@ function printAddresses({ io, json }: CommandContext, broker: EmbeddedBroker) {
   const { bootstrap, httpUrl, redisAddress: redis, dataDirectory } = broker
   const url = `${httpUrl}/console/`
   if (json)
-    return io.out(`${JSON.stringify({ console: url, bootstrap, http: httpUrl, redis, dataDirectory })}\n`)
+    return io.out(
+      `${formatJson({ console: url, bootstrap, http: httpUrl, redis, data_directory: dataDirectory })}\n`,
+    )
   return io.out(`The Millrace demo is running a simulated online shop.
 
   Console  ${url}

@@ -64,31 +64,31 @@ describe('dlq list', () => {
       headers: { '__connect.errors.topic': 'orders' },
     })
     await cli('produce notes --from-json', { value: 'x', headers: { colour: 'red' } })
-    const newest = expect.stringMatching(/^20\d\d-/)
+    const newest = expect.any(Number)
     expect(jsonOf(await cli('dlq list --json'))).toEqual([
       {
-        topic: 'billing.dlq',
+        name: 'billing.dlq',
         records: 3,
         pending: 3,
-        newest,
+        newest_timestamp: newest,
         reasons: [
           { reason: 'timeout', count: 2 },
           { reason: 'no', count: 1 },
         ],
       },
-      { topic: 'connect-errors', records: 1, pending: 1, newest, reasons: [] },
-      { topic: 'orders.DLT', records: 0, pending: 0, newest: null, reasons: [] },
+      { name: 'connect-errors', records: 1, pending: 1, newest_timestamp: newest, reasons: [] },
+      { name: 'orders.DLT', records: 0, pending: 0, newest_timestamp: null, reasons: [] },
     ])
     expect((await cli('dlq list')).lines[1]).toMatch(/^billing\.dlq +3 +3 +20\S+Z +timeout$/)
   })
 })
 
-describe('dlq show', () => {
+describe('dlq describe', () => {
   it('shows the origin of a Spring Kafka dead letter', async () => {
     await cli('produce orders.DLT --from-json', SPRING_DEAD_LETTER)
-    const { lines } = await cli('dlq show orders.DLT')
+    const { lines } = await cli('dlq describe orders.DLT')
     expect(lines[1]).toMatch(/^0\/0 +20\S+Z +orders\/7\/258 +no bean +- +tea$/)
-    expect(jsonOf(await cli('dlq show orders.DLT --json'))).toMatchObject([
+    expect(jsonOf(await cli('dlq describe orders.DLT --json'))).toMatchObject([
       {
         value: 'tea',
         origin: { topic: 'orders', partition: 7, offset: 258, reason: 'no bean', redrives: 0 },
@@ -103,7 +103,7 @@ describe('dlq show', () => {
       deadLetter('2', 'no', 2),
       deadLetter('3', 'no', 3),
     )
-    expect(jsonOf(await cli('dlq show billing.dlq --count 2 --json'))).toMatchObject([
+    expect(jsonOf(await cli('dlq describe billing.dlq --count 2 --json'))).toMatchObject([
       { value: '2' },
       { value: '3' },
     ])

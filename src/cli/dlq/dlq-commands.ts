@@ -30,30 +30,30 @@ async function dlqList({ output, cluster }: CliSession): Promise<void> {
     const partitions = await describeDeadLetterPartitions(cluster, topic, 'current')
     const { records, pending, newestMs, reasons } = await summarizeDeadLetters(scan, topic, partitions)
     summaries.push({
-      topic,
+      name: topic,
       records,
       pending,
-      newest: newestMs === null ? null : formatTimestamp(newestMs),
+      newest_timestamp: newestMs,
       reasons,
     })
   }
   await output.list(summaries, {
     empty: 'no dead-letter topics found',
     columns: [
-      { title: 'TOPIC', name: true, value: (summary) => summary.topic },
+      { title: 'TOPIC', name: true, value: (summary) => summary.name },
       { title: 'RECORDS', numeric: true, value: (summary) => summary.records },
       { title: 'PENDING', numeric: true, value: (summary) => summary.pending },
-      { title: 'NEWEST', value: (summary) => summary.newest },
+      { title: 'NEWEST', value: ({ newest_timestamp: ms }) => (ms === null ? null : formatTimestamp(ms)) },
       { title: 'REASON', value: (summary) => summary.reasons[0]?.reason },
     ],
   })
 }
 
 /**
- * Implements `dlq show`: prints the newest records of a dead-letter topic with their source and failure
+ * Implements `dlq describe`: prints the newest records of a dead-letter topic with their source and failure
  * reason.
  */
-async function dlqShow(session: CliSession, topic: string, { count }: ShowOptions): Promise<void> {
+async function dlqDescribe(session: CliSession, topic: string, { count }: ShowOptions): Promise<void> {
   const { output, cluster } = session
   const scan = unlimitedScanner(cluster)
   const { records, unavailable, skipped } = await scan({
@@ -107,10 +107,11 @@ export function addDlqCommands(program: CliCommand): void {
     )
     .examples('millrace dlq list')
   group
-    .command('show <topic>')
+    .command('describe <topic>')
+    .alias('show')
     .description('show the newest dead-lettered records with their source and failure reason')
     .option('-n, --count <count>', 'number of records to show', parseCount, 10)
-    .kafkaAction(dlqShow)
-    .examples('millrace dlq show billing.dlq', 'millrace dlq show billing.dlq --count 1 --json')
+    .kafkaAction(dlqDescribe)
+    .examples('millrace dlq describe billing.dlq', 'millrace dlq describe billing.dlq --count 1 --json')
   addRedriveCommand(group)
 }

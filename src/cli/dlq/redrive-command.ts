@@ -38,12 +38,12 @@ async function dlqRedrive(session: CliSession, topic: string, options: RedriveOp
   const dryRun = options.dryRun === true
   for (const [target, records] of counts)
     await output.status(
-      { topic, to: target, records, dryRun },
+      { topic, to: target, records, dry_run: dryRun },
       `${dryRun ? 'would send' : 'sent'} ${formatCount(records, 'record')} to ${target}`,
     )
   if (unverifiedCount > 0)
     throw new CliError(
-      `skipped ${formatCount(unverifiedCount, 'record')} that any writer of ${topic} could have forged: inspect the topic with 'millrace dlq show', then pass --include-unverified, with --record to select records`,
+      `skipped ${formatCount(unverifiedCount, 'record')} that any writer of ${topic} could have forged: inspect the topic with 'millrace dlq describe', then pass --include-unverified, with --record to select records`,
     )
   if (unconfirmedCounts.size > 0) {
     const skipped = Array.from(

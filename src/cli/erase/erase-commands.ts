@@ -53,7 +53,7 @@ async function erase(context: HttpContext, options: EraseOptions): Promise<void>
     body: { ...(selection ?? { services }), confirm: true },
     params: { header: idempotencyKey === undefined ? {} : { 'Idempotency-Key': idempotencyKey } },
   })
-  output.info(`started to erase ${subject}; follow it with 'millrace erase status ${data.id}'`)
+  output.info(`started to erase ${subject}; follow it with 'millrace erase describe ${data.id}'`)
   await (options.wait ? showStatus(context, data.id, options) : output.data(data, data.id))
 }
 
@@ -231,12 +231,12 @@ export function addEraseCommands(program: CliCommand): void {
         child.error(`error: unknown option '${option.long}'`)
     }
   })
-  withHttpOption(command.command('status'))
+  withHttpOption(command.command('describe').alias('status'))
     .description('show which copies an erasure request has reached')
     .argument('<id>', 'the ID of the request')
     .option('--wait', waitHelp)
     .httpAction(showStatus)
-    .examples('millrace erase status 5d1c0a7be2f94c36a81b07de')
+    .examples('millrace erase describe 5d1c0a7be2f94c36a81b07de')
   withHttpOption(command.command('list'))
     .description('list erasure requests, newest first')
     .option('--count <n>', 'the most requests to list', parseCount, 100)

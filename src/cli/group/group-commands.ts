@@ -6,6 +6,7 @@ import { comparePartitions, groupByTopic } from '../../kafka-client/topic-partit
 import { usageError } from '../common/cli-error.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'
+import { toSnakeCase } from '../common/io/json-output.ts'
 import { forEachName, REGEX_HELP } from '../common/names/name-arguments.ts'
 import { matchingNames } from '../common/names/name-selection.ts'
 import { collectStrings } from '../common/option-parsers.ts'
@@ -27,7 +28,7 @@ async function groupList(
   await output.list(groups, {
     empty: 'no groups',
     toJson: ({ groupId, state, type, protocolType }) => ({
-      group: groupId,
+      id: groupId,
       state,
       type,
       protocol: protocolType,
@@ -139,8 +140,22 @@ function formatTopicTable({ output }: CliSession, groups: readonly GroupDescript
   ])
 }
 
-function groupToJson({ groupId, ...rest }: GroupDescription): object {
-  return { group: groupId, ...rest }
+function groupToJson({ groupId, members, progress, ...rest }: GroupDescription) {
+  return toSnakeCase({
+    id: groupId,
+    ...rest,
+    members: members.map(({ memberId: id, clientHost: host, isClassic: classic, ...member }) => ({
+      id,
+      host,
+      classic,
+      ...member,
+    })),
+    partitions: progress.map(({ committed, end, ...lag }) => ({
+      ...lag,
+      committed_offset: committed,
+      end_offset: end,
+    })),
+  })
 }
 
 /** Registers the `group` command and its subcommands. */

@@ -50,8 +50,8 @@ export async function jobList(
   if (hasMore) io.log(`showing the newest ${formatCount(options.count, 'job')}; more jobs may match`)
 }
 
-/** Implements `job get`. */
-export async function jobGet(
+/** Implements `job describe`. */
+export async function jobDescribe(
   { io, json, http }: HttpContext,
   queue: string,
   ids: readonly string[],

@@ -34,8 +34,8 @@ it('enqueues, shows, cancels and retries a job without changing its payload', as
   const enqueue = () => cli("job enqueue exact '[9007199254740993,\n1.0]' --deduplication-id a")
   const [id] = (await enqueue()).lines
   expect(await enqueue()).toMatchObject({ lines: [id], notes: [expect.stringContaining('no job was added')] })
-  expect((await cli(`job get exact ${id}`)).lines).toContain('  payload [9007199254740993,1.0]')
-  expect((await cli(`job get exact ${id} --json`)).lines).toEqual([expect.stringContaining('993,1.0]')])
+  expect((await cli(`job describe exact ${id}`)).lines).toContain('  payload [9007199254740993,1.0]')
+  expect((await cli(`job describe exact ${id} --json`)).lines).toEqual([expect.stringContaining('993,1.0]')])
   expect((await cli(`job cancel exact ${id}`)).notes).toEqual([`job ${id} is cancelled`])
   expect(jsonOf(await cli('job list exact --state cancelled --json'))).toMatchObject([{ id }])
   expect((await cli(`job retry exact ${id}`)).notes).toEqual([`job ${id} is waiting`])
@@ -52,7 +52,7 @@ it('enqueues one job per line of stdin, up to the first invalid line', async () 
   expect([exitCode, lines.length]).toEqual([2, 1_501])
   expect(notes.join()).toContain('line 1503 is not valid JSON')
   const [id] = (await cli('job enqueue bulk --text', 'word')).lines
-  expect(jsonOf(await cli(`job get bulk ${id} --json`))).toMatchObject([{ payload: 'word' }])
+  expect(jsonOf(await cli(`job describe bulk ${id} --json`))).toMatchObject([{ payload: 'word' }])
   expect((await cli('job list bulk --count 2000 --json')).lines).toHaveLength(1_502)
 })
 
@@ -63,7 +63,7 @@ it('runs jobs with a shell command that receives their exact payload', async () 
   const { notes } = await cli('job worker shell --run cat --save-output --concurrency 2 --count 2')
   expect(notes.slice(1).sort()).toEqual([`${ids[0]} completed`, `${ids[1]} completed`].sort())
   await cli("job worker shell --run 'exit $MILLRACE_JOB_ATTEMPT' --count 1")
-  expect(jsonOf(await cli(`job get shell ${ids.join(' ')} --json`))).toMatchObject([
+  expect(jsonOf(await cli(`job describe shell ${ids.join(' ')} --json`))).toMatchObject([
     { result: '[9007199254740993, 1.0]' },
     { result: 'text' },
     { state: 'failed', error: 'exit code 1' },
@@ -86,7 +86,7 @@ it('sets the limits of a queue, and pauses and resumes it', async () => {
   expect((await cli('queue pause limited')).notes).toEqual(['paused queue limited'])
   expect((await cli('queue list --prefix limited')).lines[1]).toMatch(/ paused$/)
   expect((await cli('queue resume limited')).notes).toEqual(['resumed queue limited'])
-  expect((await cli('queue get limited')).lines).toEqual(
+  expect((await cli('queue describe limited')).lines).toEqual(
     expect.arrayContaining(['  concurrency 3', '  status ok', '  workers 0']),
   )
 })
@@ -96,7 +96,7 @@ it('enqueues a job with a timeout, a group and dependencies', async () => {
   const { lines: ids } = await cli('job enqueue chain', '1\n2')
   const flags = `--timeout 1m --group acme --depends-on ${ids.join(' --depends-on ')}`
   const [id] = (await cli(`job enqueue chain 3 ${flags}`)).lines
-  expect(jsonOf(await cli(`job get chain ${id} --json`))).toMatchObject([
+  expect(jsonOf(await cli(`job describe chain ${id} --json`))).toMatchObject([
     { state: 'blocked', timeout_ms: 60_000, group: 'acme', depends_on: ids },
   ])
 })
@@ -123,7 +123,7 @@ it('shows why jobs failed, and retries those with one type of error', async () =
     expect.stringMatching(/^ +2 +exit code 3 .* exit code 3: \\x1b\[0mlast$/),
     expect.stringMatching(/^ +1 +exit code 4 /),
   ])
-  expect((await cli(`job get broken ${ids[0]}`)).out).toMatch(
+  expect((await cli(`job describe broken ${ids[0]}`)).out).toMatch(
     /\nattempt 1: failed\n {2}worker .+\n {2}started_at .+\n {2}ended_at [\s\S]+ {2}error_stack\n {4}first\n {4}\\x1b\[0mlast\n/,
   )
   expect((await cli("job retry broken --error-type 'exit code 3'")).notes).toEqual([
@@ -189,7 +189,7 @@ it('runs and filters jobs by name, and shows those that no worker handles', asyn
   await outputOf('job list named --name new').toMatch(
     /^ID +NAME +STATE +REASON .*\n\S+ +new +waiting +no-handler .*\n$/,
   )
-  await outputOf('queue get named').toMatch(/\n {2}unhandled 1\n/)
+  await outputOf('queue describe named').toMatch(/\n {2}unhandled 1\n/)
   await cli('job enqueue named 1 --name b')
   await worker
   expect((await cli('job errors named --name b')).lines.slice(1)).toEqual([expect.stringMatching(/: b$/)])
@@ -213,7 +213,7 @@ it('completes a job whose output is too large to save', async () => {
   const [id] = (await cli('job enqueue verbose 1')).lines
   const { notes } = await cli("job worker verbose --run 'seq 100000' --save-output --count 1")
   expect(notes[1]).toContain('completed without its output')
-  expect(jsonOf(await cli(`job get verbose ${id} --json`))).toMatchObject([
+  expect(jsonOf(await cli(`job describe verbose ${id} --json`))).toMatchObject([
     { state: 'completed', error: expect.stringContaining('too large') },
   ])
 })

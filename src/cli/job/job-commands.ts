@@ -3,7 +3,7 @@ import { withHttpOption, withLockOptions } from '../common/http/http-options.ts'
 import { parseCount } from '../common/option-parsers.ts'
 import { defineJobChangeCommand } from './change-commands.ts'
 import { defineJobEnqueueCommand } from './enqueue-command.ts'
-import { jobErrors, jobGet, jobList } from './inspect-commands.ts'
+import { jobDescribe, jobErrors, jobList } from './inspect-commands.ts'
 import { withJobFilterOptions } from './job-filter.ts'
 import { defineWorkerCommand } from './worker-command.ts'
 
@@ -18,11 +18,12 @@ export function addJobCommands(program: CliCommand): void {
     .option('--count <count>', 'maximum number of jobs to list', parseCount, 100)
     .httpAction(jobList)
     .examples('millrace job list emails --state failed', 'millrace job list emails --search ann@ --since 2h')
-  command('get <queue> <id...>')
+  command('describe <queue> <id...>')
+    .alias('get')
     .alias('show')
     .description('show jobs with their payload, result and attempts')
-    .httpAction(jobGet)
-    .examples('millrace job get emails 262144-87zln')
+    .httpAction(jobDescribe)
+    .examples('millrace job describe emails 262144-87zln')
   command('errors <queue>')
     .description('count the failed jobs of a queue by error type')
     .option('--name <name>', 'count only jobs with this name')

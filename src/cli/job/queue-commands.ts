@@ -1,16 +1,21 @@
 import { InvalidArgumentError } from 'commander'
-import type { JobRateLimit, Queue } from '../../../sdk/javascript/src/generated/paths.ts'
+import type { JobRateLimit, Queue, QueueSettings } from '../../../sdk/javascript/src/generated/paths.ts'
 import { JOB_STATES } from '../../extensions/jobs/state/job-commands.ts'
 import type { HttpContext } from '../common/command-context.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import { fetchPages, type ListOptions } from '../common/http/fetch-pages.ts'
 import { withHttpOption, withLockOptions } from '../common/http/http-options.ts'
+import {
+  type DefinitionOptions,
+  saveDefinition,
+  withDefinitionOptions,
+} from '../common/http/save-definition.ts'
 import { formatFields } from '../common/io/output.ts'
 import { parseCount, parseDurationMs } from '../common/option-parsers.ts'
 import { formatDuration } from '../common/time-arguments.ts'
 import { type RetryOptions, toRetry, withRetryOptions } from './retry-options.ts'
 
-interface SetOptions extends RetryOptions {
+interface SetOptions extends RetryOptions, DefinitionOptions {
   readonly timeout?: number
   readonly concurrency?: number
   readonly rateLimit?: JobRateLimit
@@ -23,7 +28,7 @@ interface SetOptions extends RetryOptions {
 }
 
 async function queueSet({ output, http }: HttpContext, queue: string, options: SetOptions): Promise<void> {
-  const body = {
+  const changes = {
     retry: toRetry(options),
     timeout_ms: options.timeout,
     concurrency: options.concurrency,
@@ -35,7 +40,13 @@ async function queueSet({ output, http }: HttpContext, queue: string, options: S
     retention_jobs: options.retentionJobs,
     deduplication_window_ms: options.deduplicationWindow,
   }
-  const { data, response } = await http.PUT('/v1/queues/{queue}', { params: { path: { queue } }, body })
+  const path = { queue }
+  const { data, response } = await saveDefinition(output, options, {
+    read: () => http.GET('/v1/queues/{queue}', { params: { path } }),
+    write: (body: QueueSettings, header) =>
+      http.PUT('/v1/queues/{queue}', { params: { path, header }, body }),
+    changes: () => changes,
+  })
   await output.status(data, `${response.status === 201 ? 'created' : 'updated'} queue ${queue}`)
 }
 
@@ -71,7 +82,7 @@ function statusOf({ status }: Queue): string {
   return status.recently_failed > 0 ? 'failing' : 'ok'
 }
 
-async function queueGet({ output, http }: HttpContext, queues: readonly string[]): Promise<void> {
+async function queueDescribe({ output, http }: HttpContext, queues: readonly string[]): Promise<void> {
   for (const queue of queues) {
     const { data } = await http.GET('/v1/queues/{queue}', { params: { path: { queue } } })
     const { name, counts, status, ...settings } = data
@@ -111,7 +122,7 @@ function parseRateLimit(text: string): JobRateLimit {
 
 function defineQueueSetCommand(command: CliCommand): void {
   withRetryOptions(command, 'queue')
-    .description('create a job queue, or replace its settings')
+    .description('create a job queue, or change its settings')
     .option('--timeout <duration>', 'time limit of each attempt (default: none)', parseDurationMs)
     .option('--concurrency <count>', 'maximum number of running jobs, across all workers', parseCount)
     .option(
@@ -133,10 +144,9 @@ function defineQueueSetCommand(command: CliCommand): void {
       "minimum time for which a job's deduplication ID is remembered (default: 5m)",
       parseDurationMs,
     )
+  withDefinitionOptions(command)
     .httpAction(queueSet)
-    .details(
-      'An existing queue keeps its jobs, and stays paused if it was. Settings that you omit return to their defaults.',
-    )
+    .details('An existing queue keeps its jobs, and stays paused if it was.')
     .examples(
       'millrace queue set emails --attempts 5 --dead-letter emails.dlq',
       'millrace queue set exports --timeout 10m --rate-limit 100/1m --group-concurrency 2',
@@ -158,12 +168,13 @@ export function addQueueCommands(program: CliCommand): void {
       'The status is the first that applies: paused, stalled (jobs wait, but none starts), failing (jobs failed in the last hour) or ok.',
     )
     .examples('millrace queue list')
-  command('get <name...>')
+  command('describe <name...>')
+    .alias('get')
     .alias('show')
     .description('show the settings, status and job counts of queues')
-    .httpAction(queueGet)
+    .httpAction(queueDescribe)
     .details('"unhandled" counts the waiting jobs whose name none of the workers has a handler for.')
-    .examples('millrace queue get emails')
+    .examples('millrace queue describe emails')
   withLockOptions(command('pause <name...>'))
     .description('stop starting the jobs of queues; running ones continue')
     .httpAction(pauseOrResume('pause'))

@@ -74,7 +74,7 @@ describe('millrace limit', () => {
       '  tracked keys 0',
     ])
     expect((await cliInDomain('set login --limit 5 --window 1h')).notes[0]).toContain(
-      'replaced rate limit login',
+      'updated rate limit login',
     )
     expect(jsonOf(await cliInDomain('describe login --json'))).toMatchObject([
       { limit: 5, counts: { rejected: 1 } },
@@ -138,7 +138,7 @@ describe('millrace limit', () => {
     ['set a --limit many --window 1m', 2, 'expected an integer'],
     ['set a --limit 3 --window 1m --algorithm magic', 2, 'Allowed choices are token_bucket'],
     ['set a --limit 3 --window 1m --share low=2', 2, 'with a fraction from 0 to 1'],
-    ['set __proto__ --limit 3 --window 1m', 2, 'the rate limit name must have'],
+    ['set __proto__ --limit 3 --window 1m', 2, "rate limit name '__proto__': the name must have"],
     ['set a --limit 3 --window 1m --domain ..', 2, 'domain must have'],
     ['describe ..', 2, "invalid rate limit name '..': the name must have"],
     ['top knwon', 3, 'did you mean known?'],

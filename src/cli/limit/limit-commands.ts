@@ -2,24 +2,41 @@ import type { LimitWithCounts } from '../../../sdk/javascript/src/generated/path
 import type { HttpContext } from '../common/command-context.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import { withHttpOption } from '../common/http/http-options.ts'
+import {
+  type DefinitionOptions,
+  saveDefinition,
+  withDefinitionOptions,
+} from '../common/http/save-definition.ts'
 import { parseCount } from '../common/option-parsers.ts'
 import { formatDuration } from '../common/time-arguments.ts'
 import { defineLimitCheckCommand } from './check-command.ts'
 import { defineLimitImportCommand } from './import-command.ts'
-import { type LimitRuleOptions, limitRuleFromOptions, withRuleOptions } from './limit-options.ts'
+import {
+  type LimitRuleOptions,
+  limitFieldsFromOptions,
+  toLimitRule,
+  withRuleOptions,
+} from './limit-options.ts'
 import { type DomainOptions, formatLimitFields, LimitsClient } from './limits-client.ts'
 import { addLimitOverrideCommands } from './override-commands.ts'
 import { defineLimitWatchCommand } from './watch-command.ts'
 
-/** Implements `limit set`: creates or replaces a rate limit. */
+/** Implements `limit set`: creates or changes a rate limit. */
 async function limitSet(
   { output, http }: HttpContext,
   name: string,
-  options: LimitRuleOptions & DomainOptions,
+  options: LimitRuleOptions & DomainOptions & DefinitionOptions,
 ): Promise<void> {
-  const rule = limitRuleFromOptions(name, options)
-  const outcome = await new LimitsClient(http, options).set(rule)
-  await output.status(rule, `${outcome} rate limit ${name}: ${formatLimitFields(rule).join(', ')}`)
+  const client = new LimitsClient(http, options)
+  await saveDefinition(output, options, {
+    read: () => client.read(name),
+    changes: () => limitFieldsFromOptions(options),
+    write: async (fields: object, precondition) => {
+      const rule = toLimitRule(name, fields)
+      const outcome = (await client.set(rule, precondition)) === 'created' ? 'created' : 'updated'
+      await output.status(rule, `${outcome} rate limit ${name}: ${formatLimitFields(rule).join(', ')}`)
+    },
+  })
 }
 
 /** Implements `limit list`: lists rate limits with their allowed and rejected counts. */
@@ -148,11 +165,12 @@ export function addLimitCommands(program: CliCommand): void {
       `domain (namespace) of the rate limits; if omitted, ${fallback}`,
     )
   const command = (usage: string, fallback?: string) => withOptions(group.command(usage), fallback)
-  withRuleOptions(command('set <name>'))
-    .description('create or replace a rate limit')
+  withDefinitionOptions(withRuleOptions(command('set <name>')))
+    .description('create a rate limit, or change its settings')
     .httpAction(limitSet)
     .examples(
       'millrace limit set login --limit 3 --window 1m',
+      'millrace limit set login --unset shadow',
       'millrace limit set exports --limit 100 --window day --algorithm fixed_window --zone Europe/Berlin',
       "millrace limit set writes --limit 50 --window 1s --match 'user=*' --match method=POST",
     )

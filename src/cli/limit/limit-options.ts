@@ -88,16 +88,20 @@ export function withRuleOptions(command: CliCommand): CliCommand {
     )
 }
 
-/**
- * Builds a rate limit definition from command-line options.
- * @throws CliError if the definition is invalid
- */
-export function limitRuleFromOptions(name: string, options: LimitRuleOptions): LimitRule {
+/** Returns the fields of a rate limit that the options give. */
+export function limitFieldsFromOptions(options: LimitRuleOptions): object {
   const { algorithm, limit, window, burst, zone, parts, rounding, keys, lease } = options
   const { match, replaces, share: shares, shadow, events, onError: on_error, mode, sync } = options
   const rate = { algorithm, limit, window, burst, zone, parts, rounding, keys, lease }
-  const entries = Object.entries({ ...rate, match, replaces, shares, shadow, events, on_error, mode, sync })
-  const rule = parseLimitRule(name, Object.fromEntries(entries.filter(([, value]) => value !== undefined)))
+  return { ...rate, match, replaces, shares, shadow, events, on_error, mode, sync }
+}
+
+/**
+ * Validates the definition of a rate limit.
+ * @throws CliError if it is invalid
+ */
+export function toLimitRule(name: string, fields: object): LimitRule {
+  const rule = parseLimitRule(name, fields)
   if (typeof rule === 'string') throw usageError(rule)
   return rule
 }

@@ -15,6 +15,7 @@ import { isLimitName, LIMIT_NAME_REQUIREMENT } from '../../extensions/rate-limit
 import { CliError, usageError } from '../common/cli-error.ts'
 import type { BrokerHttpClient } from '../common/http/broker-http-client.ts'
 import { BrokerHttpError } from '../common/http/broker-http-error.ts'
+import type { Precondition } from '../common/http/save-definition.ts'
 
 /** The `--domain` option, which selects a namespace of rate limits. */
 export interface DomainOptions {
@@ -32,8 +33,14 @@ export class LimitsClient {
   }
 
   /** Creates a rate limit, or replaces the limit with the same name. */
-  async set({ name, ...body }: RequestInput<Limit>): Promise<'created' | 'replaced'> {
-    const { response } = await this.#http.PUT('/v1/limits/{name}', { params: this.#params(name), body })
+  async set(
+    { name, ...body }: RequestInput<Limit>,
+    header: Precondition = {},
+  ): Promise<'created' | 'replaced'> {
+    const { response } = await this.#http.PUT('/v1/limits/{name}', {
+      params: { ...this.#params(name), header },
+      body,
+    })
     return response.status === 201 ? 'created' : 'replaced'
   }
 
@@ -51,7 +58,14 @@ export class LimitsClient {
   }
 
   get(name: string): Promise<LimitWithCounts> {
-    return this.#withSuggestions(this.#http.GET('/v1/limits/{name}', { params: this.#params(name) }))
+    return this.#withSuggestions(this.read(name))
+  }
+
+  /** Like `get`, but also returns the response, which has the ETag. */
+  read(
+    name: string,
+  ): Promise<{ readonly data: LimitWithCounts; readonly response: Pick<Response, 'headers'> }> {
+    return this.#http.GET('/v1/limits/{name}', { params: this.#params(name) })
   }
 
   top(name: string, by: 'used' | 'rejected'): Promise<TopKeys> {
@@ -79,6 +93,11 @@ export class LimitsClient {
   ): Promise<LimitOverridePage> {
     const params = { ...this.#params(name), query: { ...this.#query, ...page } }
     return this.#withSuggestions(this.#http.GET('/v1/limits/{name}/overrides', { params }))
+  }
+
+  async findOverride(name: string, key: string): Promise<LimitOverride | undefined> {
+    const { overrides } = await this.listOverrides(name, { prefix: key, cursor: '', limit: 1 })
+    return overrides.find((override) => override.key === key)
   }
 
   deleteOverride(name: string, key: string): Promise<LimitOverride> {

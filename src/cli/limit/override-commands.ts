@@ -1,27 +1,45 @@
-import type { LimitOverride } from '../../../sdk/javascript/src/generated/paths.ts'
+import type { LimitOverride, LimitOverrideDefinition } from '../../../sdk/javascript/src/generated/paths.ts'
 import type { HttpContext } from '../common/command-context.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import { fetchPages, type ListOptions } from '../common/http/fetch-pages.ts'
+import {
+  type DefinitionOptions,
+  saveDefinition,
+  withDefinitionOptions,
+} from '../common/http/save-definition.ts'
+import { describeListed } from '../common/names/describe-listed.ts'
 import { parseCount } from '../common/option-parsers.ts'
 import { formatTimestamp } from '../common/time-arguments.ts'
 import { type DomainOptions, LimitsClient } from './limits-client.ts'
 
 /** The options of `limit override set`. */
-interface OverrideOptions extends DomainOptions {
-  readonly limit: number
+interface OverrideOptions extends DomainOptions, DefinitionOptions {
+  readonly limit?: number
   readonly burst?: number
   readonly expiresIn?: string
 }
 
 async function overrideSet(
-  { output, http }: HttpContext,
+  { io, output, http }: HttpContext,
   name: string,
   key: string,
   options: OverrideOptions,
 ): Promise<void> {
-  const { limit, burst, expiresIn } = options
-  const body = { limit, burst, expires_in: expiresIn }
-  const override = await new LimitsClient(http, options).setOverride(name, key, body)
+  const client = new LimitsClient(http, options)
+  const override = await saveDefinition(output, options, {
+    read: async () => {
+      const data = await client.findOverride(name, key)
+      return data === undefined ? null : { data }
+    },
+    write: ({ key: _, expires_at_ms: expiresAtMs, ...body }: LimitOverride & LimitOverrideDefinition) => {
+      // The API returns a point in time, but accepts only a duration.
+      if (expiresAtMs !== undefined)
+        body.expires_in ??= `${Math.max(1, Math.round((expiresAtMs - io.environment.wallMs()) / 1_000))}s`
+      return client.setOverride(name, key, body)
+    },
+    changes: () => ({ limit: options.limit, burst: options.burst, expires_in: options.expiresIn }),
+  })
+  const { limit, burst } = override
   const until = expiryOf(override)
   const size = `limit ${limit}${burst === undefined ? '' : `, burst ${burst}`}`
   await output.status(
@@ -76,19 +94,16 @@ export function addLimitOverrideCommands(
   withOptions: (command: CliCommand) => CliCommand,
 ): void {
   const group = parent.command('override').description('raise or lower the rate limit of one key')
-  withOptions(group.command('set <name> <key>'))
+  const set = withOptions(group.command('set <name> <key>'))
     .description('give one key its own limit')
-    .requiredOption(
-      '--limit <number>',
-      'units that the key may use per window, or at the same time',
-      parseCount,
-    )
+    .option('--limit <number>', 'units that the key may use per window, or at the same time', parseCount)
     .option(
       '--burst <number>',
       "maximum burst (default: the rate limit's, in proportion to --limit)",
       parseCount,
     )
     .option('--expires-in <duration>', 'delete the override after this duration, such as 7d (default: never)')
+  withDefinitionOptions(set)
     .httpAction(overrideSet)
     .examples(
       'millrace limit override set api acme --limit 5000',
@@ -101,6 +116,13 @@ export function addLimitOverrideCommands(
     .option('--count <count>', 'maximum number of overrides to list', parseCount, 100)
     .httpAction(overrideList)
     .examples('millrace limit override list api')
+  withOptions(group.command('describe <name> <key>'))
+    .description('show the override of one key')
+    .httpAction(async ({ output, http }, name: string, key: string, options: DomainOptions) => {
+      const override = await new LimitsClient(http, options).findOverride(name, key)
+      await describeListed(output, `override ${key} of rate limit ${name}`, override)
+    })
+    .examples('millrace limit override describe api acme')
   withOptions(group.command('delete <name> <key...>'))
     .description('return keys to the limit that other keys have')
     .httpAction(overrideDelete)

@@ -25,7 +25,7 @@ async function limitWatch(context: HttpContext, { domain }: DomainOptions): Prom
       for (const { name, counts } of limits) {
         const delta = diffCounts(counts, previous.get(name))
         if (OUTCOMES.every((kind) => delta[kind] === 0)) continue
-        await output.data({ atMs, name, ...delta }, formatDelta(atMs, name, delta))
+        await output.data({ at_ms: atMs, name, ...delta }, formatDelta(atMs, name, delta))
       }
     previous = new Map(limits.map(({ name, counts }) => [name, counts]))
   }

@@ -98,7 +98,7 @@ async function linkCheck({ io, output, http }: HttpContext, options: LinkOptions
   )
   const errorCount = data.problems.filter(({ severity }) => severity === 'error').length
   if (errorCount > 0) throw new CliError(`the check found ${formatCount(errorCount, 'error')}`)
-  output.info('the link can be added')
+  output.info('the link can be created')
 }
 
 async function linkSave(
@@ -110,7 +110,7 @@ async function linkSave(
   const params = { path: { name }, query: { create_only: stored === undefined } }
   const { data } = await http.PUT('/v1/links/{name}', { params, body: definitionOf(io, options, stored) })
   for (const problem of data.problems) output.info(formatProblem(problem))
-  await output.status(data, `${stored === undefined ? 'added' : 'updated'} link ${name}`)
+  await output.status(data, `${stored === undefined ? 'created' : 'updated'} link ${name}`)
 }
 
 async function linkList({ output, http }: HttpContext): Promise<void> {
@@ -125,7 +125,7 @@ async function linkList({ output, http }: HttpContext): Promise<void> {
   })
 }
 
-async function linkShow(
+async function linkDescribe(
   context: HttpContext,
   name: string,
   options: { partitions?: boolean },
@@ -260,7 +260,7 @@ async function linkRepair(
   const changed = data.partitions.map(({ topic, partition }) => `${topic} [${partition}]`).join(', ')
   if (changed === '' && !erasedAtSource)
     throw new CliError(
-      `nothing was changed: no selected partition ${copyAgain ? 'has stopped' : 'has a gap that can be accepted'}; see 'millrace link show ${name}'`,
+      `nothing was changed: no selected partition ${copyAgain ? 'has stopped' : 'has a gap that can be accepted'}; see 'millrace link describe ${name}'`,
     )
   await output.status(
     data,
@@ -287,29 +287,30 @@ export function addLinkCommands(program: CliCommand): void {
   withLinkOptions(command('check'))
     .description('show what a link would and would not copy')
     .httpAction(linkCheck)
-    .details('Changes nothing. Exits with code 1 if `link add` would fail.')
+    .details('Changes nothing. Exits with code 1 if `link create` would fail.')
     .examples("millrace link check --from kafka.example:9092 --topics '*'")
-  withLinkOptions(command('add <name>'))
+  withLinkOptions(command('create <name>').alias('add'))
     .description('verify a source and start to mirror it')
     .httpAction((context, name: string, options: LinkOptions) => linkSave(context, name, options))
-    .examples("millrace link add kafka --from kafka.example:9092 --topics '*'")
-  withLinkOptions(command('update <name>'))
+    .examples("millrace link create kafka --from kafka.example:9092 --topics '*'")
+  withLinkOptions(command('alter <name>').alias('update'))
     .description('change the settings or credentials of a link')
     .httpAction(async (context, name: string, options: LinkOptions) =>
       linkSave(context, name, options, (await context.http.GET('/v1/links/{name}', pathOf(name))).data),
     )
     .details('Settings without an option stay. If you change an address, pass --source-config again.')
-    .examples('millrace link update kafka --throttle 20MB')
+    .examples('millrace link alter kafka --throttle 20MB')
   command('list')
     .alias('ls')
     .description('list links with their state and lag')
     .httpAction(linkList)
     .examples('millrace link list')
-  command('show <name>')
+  command('describe <name>')
+    .alias('show')
     .description('show the settings, lag and problems of a link')
     .option('--partitions', 'list every partition')
-    .httpAction(linkShow)
-    .examples('millrace link show kafka --partitions')
+    .httpAction(linkDescribe)
+    .examples('millrace link describe kafka --partitions')
   addStateCommands(command)
 }
 
@@ -365,10 +366,11 @@ function addStateCommands(command: (usage: string) => CliCommand): void {
       'millrace link repair kafka --topics orders --partitions 3 --copy-again',
       'millrace link repair kafka --accept-gap',
     )
-  command('remove <name>')
-    .description('remove a link that has no mirror topics left')
+  command('delete <name>')
+    .alias('remove')
+    .description('delete a link that has no mirror topics left')
     .httpAction(async ({ output, http }, name: string) =>
-      output.status((await http.DELETE('/v1/links/{name}', pathOf(name))).data, `removed link ${name}`),
+      output.status((await http.DELETE('/v1/links/{name}', pathOf(name))).data, `deleted link ${name}`),
     )
-    .examples('millrace link remove kafka')
+    .examples('millrace link delete kafka')
 }

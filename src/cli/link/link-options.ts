@@ -28,7 +28,7 @@ export interface LinkOptions {
   readonly limits?: string[]
 }
 
-/** Adds the options that `link check`, `link add` and `link update` share. */
+/** Adds the options that `link check`, `link create` and `link alter` share. */
 export function withLinkOptions(command: CliCommand): CliCommand {
   const list = (text: string, previous: readonly string[] = []) => [...previous, ...splitList(text)]
   return command

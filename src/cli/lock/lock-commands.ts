@@ -31,8 +31,8 @@ async function lockRelease({ output, http }: HttpContext, name: string, token: n
   await output.status(data, `released lock ${name}`)
 }
 
-/** Implements `lock get`: prints the current holders of the given locks. */
-async function lockGet({ output, http }: HttpContext, names: readonly string[]): Promise<void> {
+/** Implements `lock describe`: prints the current holders of the given locks. */
+async function lockDescribe({ output, http }: HttpContext, names: readonly string[]): Promise<void> {
   for (const name of names) {
     const { data } = await http.GET('/v1/locks/{name}', { params: { path: { name } } })
     await output.data(data, formatLock(data))
@@ -74,7 +74,7 @@ async function lockWatch({ io, output, http, interruptSignal }: HttpContext, nam
     if (tokens === lastTokens) continue
     lastTokens = tokens
     const atMs = io.environment.wallMs()
-    await output.data({ atMs, ...lock }, `${formatTimestamp(atMs)}  ${formatLock(lock)}`)
+    await output.data({ at_ms: atMs, ...lock }, `${formatTimestamp(atMs)}  ${formatLock(lock)}`)
   }
 }
 
@@ -101,17 +101,18 @@ export function addLockCommands(program: CliCommand): void {
     .httpAction(lockRenew)
     .examples('millrace lock renew report 7')
   command('release <name>')
-    .argument('<token>', 'the fencing token printed by `lock acquire` or `lock get`', parseCount)
+    .argument('<token>', 'the fencing token printed by `lock acquire` or `lock describe`', parseCount)
     .description('release a lock')
     .httpAction(lockRelease)
     .details(
-      'To force the release of a lock whose holder has crashed, use the fencing token shown by `lock get`.',
+      'To force the release of a lock whose holder has crashed, use the fencing token shown by `lock describe`.',
     )
     .examples('millrace lock release report 7')
-  command('get <name...>')
+  command('describe <name...>')
+    .alias('get')
     .description('show the current holders of locks')
-    .httpAction(lockGet)
-    .examples('millrace lock get report')
+    .httpAction(lockDescribe)
+    .examples('millrace lock describe report')
   command('list')
     .alias('ls')
     .description('list the locks that are currently held')

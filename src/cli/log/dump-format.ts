@@ -85,7 +85,7 @@ export function formatRecordLine({ offset, timestamp, key, value, headers }: Dec
 }
 
 /** Converts a record to its `log dump --json` output. */
-export function dumpedRecordToJson({ offset, timestamp, key, value, headers }: DecodedRecord): object {
+export function dumpedRecordToJson({ offset, timestamp, key, value, headers }: DecodedRecord) {
   return {
     offset,
     timestamp,

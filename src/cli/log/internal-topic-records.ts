@@ -9,6 +9,7 @@ import { bytesToJson } from '../../kafka-client/json-record.ts'
 import { MalformedError } from '../../protocol/reader.ts'
 import type { DecodedRecord } from '../../protocol/records.ts'
 import type { EventCodec } from '../../state-machine/state-machine.ts'
+import { toSnakeCase } from '../common/io/json-output.ts'
 
 /** The record codec of each internal topic. */
 const CODECS: Readonly<Record<string, EventCodec<unknown>>> = {
@@ -32,14 +33,16 @@ export function topicHasSecrets(topic: string): boolean {
  * Decodes a record of an internal topic and redacts its secrets. Returns null for other topics and for record
  * types unknown to this version.
  */
-export function decodeInternalRecord(topic: string, { key, value }: DecodedRecord): object | null {
+export function decodeInternalRecord(
+  topic: string,
+  { key, value }: DecodedRecord,
+): Record<string, unknown> | null {
   const codec = Object.hasOwn(CODECS, topic) ? CODECS[topic] : undefined
   if (codec === undefined) return null
   try {
     const event = codec.decode(key, value)
-    return toJsonValue(topicHasSecrets(topic) ? redactSecrets(event as MetadataEvent) : event, '') as
-      | object
-      | null
+    const fields = toJsonValue(topicHasSecrets(topic) ? redactSecrets(event as MetadataEvent) : event, '')
+    return toSnakeCase(fields) as Record<string, unknown> | null
   } catch (error) {
     if (error instanceof MalformedError || error instanceof MetadataRecordError)
       return { error: error.message }

@@ -281,7 +281,7 @@ describe('log dump', () => {
       expect.stringMatching(/^ {4}offset 3 /),
     ])
     const json = await dump(fileSystem, '/data/t-0', {}, true)
-    expect(json.lines.map((line) => JSON.parse(line).batch.baseOffset)).toEqual([
+    expect(json.lines.map((line) => JSON.parse(line).batch.base_offset)).toEqual([
       0, 2, 4, 6, 8, 10, 12, 14, 16, 18,
     ])
   })
@@ -310,9 +310,13 @@ describe('log dump', () => {
     const path = '/data/__consumer_offsets-0/00000000000000000000.log'
     fileSystem.poke(path, 0, batch)
     const { lines } = await dump(fileSystem, path, { decode: true })
-    expect(lines[2]).toBe(`    offset 0  ${JSON.stringify(event)}`)
+    const printed = { kind: 'offset', group_id: 'g', topic: 't', partition: 3, committed: null }
+    expect(lines[2]).toBe(`    offset 0  ${JSON.stringify(printed)}`)
     const json = await dump(fileSystem, path, { decode: true }, true)
-    expect(JSON.parse(json.lines[1]!)).toEqual({ file: path, record: { offset: 0, timestamp: 0, event } })
+    expect(JSON.parse(json.lines[1]!)).toEqual({
+      file: path,
+      record: { offset: 0, timestamp: 0, event: printed },
+    })
     expect((await dump(fileSystem, LOG, { decode: true, batches: 1 })).lines[2]).toContain('key null')
   })
 

@@ -26,6 +26,7 @@ import type { CliCommand } from '../common/command-runner.ts'
 import { type DataKeyOptions, fileSystemForInspection, withDataKeyOptions } from '../common/data-key.ts'
 import { formatBytes, formatCount } from '../common/io/format-quantities.ts'
 import type { Io } from '../common/io/io.ts'
+import { formatJson, toSnakeCase } from '../common/io/json-output.ts'
 import { ProgressBar } from '../common/io/progress-bar.ts'
 import { parseCount, parseOffset } from '../common/option-parsers.ts'
 import { isProcessDirectory, listBrokerDirectories } from '../start/supervisor/process-directories.ts'
@@ -97,7 +98,7 @@ export async function logRepair(context: LogContext, path: string, options: Repa
       if (options.yes === true) await applyRepair(fileSystem, repair)
       const { action, path: file } = repair
       const done = options.yes === true
-      if (json) await io.out(`${JSON.stringify({ action, file, savedTo: savedDataPath(repair), done })}\n`)
+      if (json) await io.out(`${formatJson({ action, file, saved_to: savedDataPath(repair), done })}\n`)
       else await io.out(`${done ? 'done:' : 'would'} ${formatRepair(repair)}\n`)
     }
     const damaged = before.findings.filter(({ kind }) => kind === 'damaged').length
@@ -164,8 +165,8 @@ async function acceptLosses(context: LogContext, path: string, shouldApply: bool
     for (const { from, to } of loss.lostRanges) {
       count += to - from
       const { topic, partition } = loss
-      const fields = { action: 'accept-loss', topic, partition, firstOffset: from, lastOffset: to - 1 }
-      if (json) await io.out(`${JSON.stringify({ ...fields, done: shouldApply })}\n`)
+      const fields = { action: 'accept-loss', topic, partition, first_offset: from, last_offset: to - 1 }
+      if (json) await io.out(`${formatJson({ ...fields, done: shouldApply })}\n`)
       else {
         const range = to - from === 1 ? `record ${from}` : `records ${from} to ${to - 1}`
         await io.out(`${shouldApply ? 'discarded' : 'would discard'}: ${range} of ${topic} [${partition}]\n`)
@@ -221,7 +222,7 @@ async function removeOtherReplicas(
       removedBrokers,
       done: shouldApply,
     }
-    if (json) await io.out(`${JSON.stringify(fields)}\n`)
+    if (json) await io.out(`${formatJson(toSnakeCase(fields))}\n`)
     else {
       const removal =
         removedBrokers.length === 0
@@ -364,9 +365,9 @@ async function printReport(io: Io, json: boolean, report: LogCheckReport): Promi
   if (json) {
     for (const { kind, path, position, message, repairs } of findings)
       await io.out(
-        `${JSON.stringify({ kind, file: path, position, message, repairs: repairs.map(({ action }) => action) })}\n`,
+        `${formatJson({ kind, file: path, position, message, repairs: repairs.map(({ action }) => action) })}\n`,
       )
-    await io.out(`${JSON.stringify({ ...counts, ok: exitCodeForReport(report) === EXIT_OK })}\n`)
+    await io.out(`${formatJson({ ...toSnakeCase(counts), ok: exitCodeForReport(report) === EXIT_OK })}\n`)
     return
   }
   for (const finding of findings) await io.out(`${formatFinding(io, finding)}\n`)

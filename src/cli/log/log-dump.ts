@@ -21,6 +21,7 @@ import { listWalFiles } from '../../storage/wal/wal-replay.ts'
 import { CliError, EXIT_FAILED, EXIT_OK } from '../common/cli-error.ts'
 import type { InspectionFileSystem } from '../common/data-key.ts'
 import type { Io } from '../common/io/io.ts'
+import { formatJson, toSnakeCase } from '../common/io/json-output.ts'
 import { escapeControlChars } from '../common/io/table.ts'
 import {
   dumpedRecordToJson,
@@ -105,7 +106,7 @@ async function dumpFile(context: DumpContext, path: string): Promise<void> {
 }
 
 async function printEntry(context: DumpContext, path: string, fields: object): Promise<void> {
-  if (context.json) return context.io.out(`${JSON.stringify({ file: path, ...fields })}\n`)
+  if (context.json) return context.io.out(`${formatJson({ file: path, ...toSnakeCase(fields) })}\n`)
   const parts = Object.entries(fields).map(([name, value]) => `${name} ${formatValue(value)}`)
   await context.io.out(`${'line' in fields ? String(fields['line']) : parts.join('  ')}\n`)
 }
@@ -222,7 +223,9 @@ async function dumpBatch(context: DumpContext, path: string, batch: DumpedBatch)
   const { io, json, options } = context
   const fields = readBatchFields(batch)
   if (!batch.isValid) context.exitCode = EXIT_FAILED
-  await io.out(json ? `${JSON.stringify({ file: path, batch: fields })}\n` : `${formatBatchLine(fields)}\n`)
+  await io.out(
+    json ? `${formatJson({ file: path, batch: toSnakeCase(fields) })}\n` : `${formatBatchLine(fields)}\n`,
+  )
   if ((options.records !== true && options.decode !== true) || !batch.isValid) return
   try {
     const records = decodeRecords(batch.buffer, batch.position)
@@ -233,13 +236,13 @@ async function dumpBatch(context: DumpContext, path: string, batch: DumpedBatch)
       const event = isDecoded && !isControl ? decodeInternalRecord(topic, record) : null
       if (event !== null)
         return json
-          ? JSON.stringify({
+          ? formatJson({
               file: path,
               record: { offset: record.offset, timestamp: record.timestamp, event },
             })
           : `    offset ${record.offset}  ${escapeControlChars(JSON.stringify(event))}`
       if (json)
-        return JSON.stringify({
+        return formatJson({
           file: path,
           record: dumpedRecordToJson(record),
           ...(isControl ? { marker: formatControlRecord(record) } : {}),

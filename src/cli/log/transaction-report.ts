@@ -2,6 +2,7 @@ import type { TopicPartition } from '../../kafka-client/topic-partition.ts'
 import type { RecoveredTransactionOutcome } from '../../storage/inspection/transaction-outcomes.ts'
 import type { TransactionPart } from '../../storage/inspection/transaction-scanner.ts'
 import { formatCount } from '../common/io/format-quantities.ts'
+import { formatJson, toSnakeCase } from '../common/io/json-output.ts'
 import type { LogContext } from './log-dump.ts'
 
 const REASONS: Readonly<Record<RecoveredTransactionOutcome, string>> = {
@@ -26,7 +27,7 @@ export async function reportTransaction(
   if (json) {
     const action = isCommitted ? 'commit-transaction' : 'abort-transaction'
     const records = { topic, partition, producerId, firstOffset, lastOffset, recordCount }
-    await io.out(`${JSON.stringify({ action, ...records, outcome, done })}\n`)
+    await io.out(`${formatJson({ action, ...toSnakeCase(records), outcome, done })}\n`)
     return
   }
   const verb = `${done ? 'treated' : 'would treat'} as ${isCommitted ? 'committed' : 'aborted'}`

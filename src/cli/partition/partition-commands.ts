@@ -4,6 +4,7 @@ import { CliError, EXIT_NOT_FOUND, EXIT_OK } from '../common/cli-error.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import { type CliSession, printError } from '../common/connection/cli-session.ts'
 import { formatCount } from '../common/io/format-quantities.ts'
+import { toSnakeCase } from '../common/io/json-output.ts'
 import {
   listAllPartitions,
   resolvePartitionArguments,
@@ -28,6 +29,7 @@ async function partitionDescribe(session: CliSession, args: readonly string[]): 
   })
   await output.list(rows, {
     empty: 'no partitions',
+    toJson: (row) => toSnakeCase(row),
     columns: [
       ...PARTITION_COLUMNS,
       { title: 'LEADER', numeric: true, value: (row) => row.leader ?? 'none' },

@@ -9,6 +9,7 @@ import { BrokerHttpClient, type HttpOptions } from '../common/http/broker-http-c
 import { BrokerHttpError } from '../common/http/broker-http-error.ts'
 import { withHttpOption } from '../common/http/http-options.ts'
 import type { Io } from '../common/io/io.ts'
+import { formatJson } from '../common/io/json-output.ts'
 
 /** The supported profile types, keyed by their path under `/debug/profile/`. */
 const PROFILES = {
@@ -57,7 +58,7 @@ export async function captureProfile(
   } finally {
     io.setStatus('')
   }
-  await io.out(json ? `${JSON.stringify({ profile: name, file: output })}\n` : `${output}\n`)
+  await io.out(json ? `${formatJson({ profile: name, file: output })}\n` : `${output}\n`)
   return EXIT_OK
 }
 

@@ -34,8 +34,8 @@ describe('millrace quota', () => {
       'consumer_byte_rate     7000  client-id (default)',
     ])
     expect(jsonOf(await cli('describe --name client-id=other --name ip=127.0.0.9 --json'))).toEqual([
-      { quota: 'producer_byte_rate', value: 500, from: { 'client-id': null } },
-      { quota: 'consumer_byte_rate', value: 7000, from: { 'client-id': null } },
+      { quota: 'producer_byte_rate', value: 500, from: { client_id: null } },
+      { quota: 'consumer_byte_rate', value: 7000, from: { client_id: null } },
       { quota: 'connection_creation_rate', value: 5, from: { ip: '127.0.0.9' } },
     ])
   })
@@ -47,7 +47,7 @@ describe('millrace quota', () => {
     await cli(`set producer_byte_rate=2000 ${names}`)
     const effectiveQuotas = async () =>
       jsonOf(await cli(`describe ${names} --json`)).filter((one) => JSON.stringify(one).includes('"wide"'))
-    const from = { 'client-id': 'wide' }
+    const from = { client_id: 'wide' }
     const brokerQuota = { quota: 'producer_byte_rate', value: 2000, from }
     const clusterQuota = { quota: 'cluster_producer_byte_rate', value: 5000, from }
     expect(await effectiveQuotas()).toEqual([brokerQuota, clusterQuota])
@@ -60,11 +60,11 @@ describe('millrace quota', () => {
     await cli('set producer_byte_rate=5 --name user=u')
     const planned = await cli('set producer_byte_rate=none --name user=u --dry-run --json')
     expect(jsonOf(planned)).toEqual([
-      { clients: { user: 'u' }, quotas: { producer_byte_rate: null }, executed: false },
+      { entity: { user: 'u' }, values: { producer_byte_rate: null }, executed: false },
     ])
     const userQuotas = async () =>
       jsonOf(await cli('list --json')).filter((one) => JSON.stringify(one).includes('"user"'))
-    expect(await userQuotas()).toEqual([{ clients: { user: 'u' }, quotas: { producer_byte_rate: 5 } }])
+    expect(await userQuotas()).toEqual([{ entity: { user: 'u' }, values: { producer_byte_rate: 5 } }])
     await cli('set producer_byte_rate=none --name user=u')
     expect(await userQuotas()).toEqual([])
   })

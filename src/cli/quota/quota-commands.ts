@@ -59,9 +59,13 @@ async function quotaSet(session: CliSession, pairs: readonly string[], options: 
   await alterQuotas(cluster, names, quotas, { validateOnly: dryRun })
   const changes = Array.from(quotas, ([quota, value]) => `${quota}=${value ?? NONE}`).join(', ')
   await output.status(
-    { clients: Object.fromEntries(names), quotas: Object.fromEntries(quotas), executed: !dryRun },
+    { entity: entityToJson(names), values: Object.fromEntries(quotas), executed: !dryRun },
     `${dryRun ? 'would change' : 'changed'} the quotas of ${formatEntity(names)}: ${changes}`,
   )
+}
+
+function entityToJson(names: ReadonlyMap<string, string | null>) {
+  return Object.fromEntries(Array.from(names, ([kind, name]) => [kind.replace('-', '_'), name]))
 }
 
 /** Implements `quota list`: lists all configured client quotas. */
@@ -69,16 +73,16 @@ async function quotaList({ json, output, cluster }: CliSession): Promise<void> {
   const entries = await describeQuotas(cluster)
   if (json) {
     for (const { names, quotas } of entries)
-      await output.json({ clients: Object.fromEntries(names), quotas: Object.fromEntries(quotas) })
+      await output.json({ entity: entityToJson(names), values: Object.fromEntries(quotas) })
     return
   }
   const rows = entries.flatMap(({ names, quotas }) =>
-    [...quotas].map(([quota, value]) => ({ names, quota, value })),
+    [...quotas].map(([quota, value]) => ({ entity: formatEntity(names), quota, value })),
   )
   await output.list(rows, {
     empty: 'no quotas',
     columns: [
-      { title: 'ENTITY', name: true, value: (row) => formatEntity(row.names) },
+      { title: 'ENTITY', name: true, value: (row) => row.entity },
       { title: 'QUOTA', value: (row) => row.quota },
       { title: 'VALUE', numeric: true, value: (row) => row.value },
     ],
@@ -92,7 +96,7 @@ async function quotaDescribe({ output, cluster }: CliSession, names: EntityNames
   const entries = await describeQuotas(cluster)
   await output.list(effectiveQuotas(names, entries), {
     empty: 'no quota applies to this client',
-    toJson: ({ quota, value, entity }) => ({ quota, value, from: Object.fromEntries(entity) }),
+    toJson: ({ quota, value, entity }) => ({ quota, value, from: entityToJson(entity) }),
     columns: [
       { title: 'QUOTA', name: true, value: (applied) => applied.quota },
       { title: 'VALUE', numeric: true, value: (applied) => applied.value },

@@ -19,6 +19,7 @@ import type { CliCommand } from '../common/command-runner.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'
 import { ignoreOutage } from '../common/connection/ignore-outage.ts'
 import { CONSUME_HELP } from '../common/help-text.ts'
+import { formatJson } from '../common/io/json-output.ts'
 import { ProgressBar } from '../common/io/progress-bar.ts'
 import { REGEX_HELP, resolveTopicNames } from '../common/names/name-arguments.ts'
 import { collectIntegers, collectPairs, parseCount } from '../common/option-parsers.ts'
@@ -171,9 +172,7 @@ function isBeforeEnd({ topic, partition, offset }: PartitionOffset, ends: Readon
 
 function jsonPrinter(base64: boolean): (record: ConsumedRecord & { deliveryCount?: number }) => Buffer {
   return (record) =>
-    Buffer.from(
-      `${JSON.stringify({ ...recordToJson(record, base64), deliveryCount: record.deliveryCount })}\n`,
-    )
+    Buffer.from(`${formatJson({ ...recordToJson(record, base64), delivery_count: record.deliveryCount })}\n`)
 }
 
 async function selectPartitions(

@@ -3,6 +3,7 @@ import { usageError } from '../common/cli-error.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'
 import { POSITION_HELP } from '../common/help-text.ts'
+import { toSnakeCase } from '../common/io/json-output.ts'
 import { parseNonNegative } from '../common/option-parsers.ts'
 import { parsePosition } from '../common/time-arguments.ts'
 
@@ -31,7 +32,7 @@ async function recordsDelete(
     validateOnly: !executed,
   })
   await output.list(plan, {
-    toJson: (entry) => ({ topic, ...entry, executed }),
+    toJson: (entry) => toSnakeCase({ topic, ...entry, executed }),
     columns: [
       { title: 'PARTITION', numeric: true, value: (entry) => entry.partition },
       { title: 'START', numeric: true, value: (entry) => entry.start },

@@ -11,6 +11,7 @@ import type { CliCommand } from '../common/command-runner.ts'
 import { type CliSession, printError } from '../common/connection/cli-session.ts'
 import { PRODUCE_HELP } from '../common/help-text.ts'
 import { formatCount } from '../common/io/format-quantities.ts'
+import { formatJson } from '../common/io/json-output.ts'
 import { ProgressBar } from '../common/io/progress-bar.ts'
 import { fileReadError } from '../common/io/read-file.ts'
 import { LINE_BYTES_MAX, splitLines } from '../common/io/split-lines.ts'
@@ -190,7 +191,7 @@ class TargetTopic {
       )
       if (this.#missing === null) return
       const { suggestion } = this.#missing
-      if (json) io.log(JSON.stringify({ topic, partitions: partitions.length, created: true }))
+      if (json) io.log(formatJson({ topic, partitions: partitions.length, created: true }))
       else
         io.log(
           `auto-created topic ${topic} with ${formatCount(partitions.length, 'partition')}${suggestion === null ? '' : ` (${suggestion})`}`,
@@ -343,7 +344,7 @@ class SendTracker {
   #onAcknowledged({ topic, partition, offset, timestampMs }: ProduceReceipt): void {
     this.pendingCount--
     if (this.#session.json)
-      this.#lines.push(`${JSON.stringify({ topic, partition, offset, timestamp: timestampMs })}\n`)
+      this.#lines.push(`${formatJson({ topic, partition, offset, timestamp: timestampMs })}\n`)
     const range = this.#ranges.get(partition)
     if (range === undefined) this.#ranges.set(partition, { count: 1, first: offset, last: offset })
     else {

@@ -33,8 +33,8 @@ async function scheduleList(context: HttpContext, { prefix, count }: ListOptions
   if (hasMore) io.log(`showing the first ${count} schedules; use --count to show more`)
 }
 
-/** Implements `schedule get`: prints the definition and state of schedules. */
-async function scheduleGet({ output, http }: HttpContext, ids: readonly string[]): Promise<void> {
+/** Implements `schedule describe`: prints the definition and state of schedules. */
+async function scheduleDescribe({ output, http }: HttpContext, ids: readonly string[]): Promise<void> {
   for (const id of ids) {
     const { data } = await http.GET('/v1/schedules/{id}', { params: { path: { id } } })
     const { id: _, state, ...definition } = data
@@ -86,10 +86,11 @@ export function addScheduleListCommands(createCommand: (usage: string) => CliCom
     .option('--count <count>', 'maximum number of schedules to list', parseCount, 100)
     .httpAction(scheduleList)
     .examples('millrace schedule list')
-  createCommand('get <name...>')
+  createCommand('describe <name...>')
+    .alias('get')
     .description('show the definition and state of schedules')
-    .httpAction(scheduleGet)
-    .examples('millrace schedule get report')
+    .httpAction(scheduleDescribe)
+    .examples('millrace schedule describe report')
   createCommand('next <name>')
     .description('show the next run times of an existing schedule')
     .option('--count <count>', 'number of upcoming run times to show', parseCount, 10)

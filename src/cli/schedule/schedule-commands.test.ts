@@ -267,6 +267,6 @@ describe('schedule management', () => {
         { state: 'failed', error: 'exit code 3' },
         { state: 'completed', error: null, queue: 'jobs', job_id: done.notes[1]!.split(' ')[0] },
       ])
-    expect((await brokerCli('set job @manually')).notes[0]).toContain('needs exactly one target')
+    expect((await brokerCli('set job @manually --replace')).notes[0]).toContain('needs exactly one target')
   })
 })

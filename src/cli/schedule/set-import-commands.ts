@@ -1,5 +1,5 @@
 import { InvalidArgumentError } from 'commander'
-import type { Schedule, ScheduleBatchItem } from '../../../sdk/javascript/src/generated/paths.ts'
+import type { NewSchedule, Schedule } from '../../../sdk/javascript/src/generated/paths.ts'
 import type { RequestInput } from '../../../sdk/javascript/src/http-client.ts'
 import { parseObject } from '../../../sdk/javascript/src/transport/encoding.ts'
 import { isJson } from '../../base/json-syntax.ts'
@@ -17,6 +17,11 @@ import {
 import { CliError, usageError } from '../common/cli-error.ts'
 import type { HttpContext } from '../common/command-context.ts'
 import type { CliCommand } from '../common/command-runner.ts'
+import {
+  type DefinitionOptions,
+  saveDefinition,
+  withDefinitionOptions,
+} from '../common/http/save-definition.ts'
 import { formatCount } from '../common/io/format-quantities.ts'
 import { readInputFile } from '../common/io/read-file.ts'
 import {
@@ -35,7 +40,7 @@ import {
 } from './schedule-options.ts'
 import { formatNextRun } from './time-format.ts'
 
-interface SetOptions extends Omit<ScheduleTimingOptions, 'name'> {
+interface SetOptions extends Omit<ScheduleTimingOptions, 'name'>, DefinitionOptions {
   readonly topic?: string
   readonly webhook?: string
   readonly queue?: string
@@ -59,21 +64,27 @@ interface SetOptions extends Omit<ScheduleTimingOptions, 'name'> {
   readonly any?: boolean
 }
 
+const TARGET_KINDS = ['topic', 'webhook', 'queue'] as const
+
 /** Limits on the number and total size of the schedules in one import request. */
 const BATCH_SCHEDULES_MAX = 200
 const BATCH_BYTES_MAX = 500_000
 
-/** Implements `schedule set`: creates or replaces a cron schedule. */
+/** Implements `schedule set`: creates or changes a cron schedule. */
 async function scheduleSet(
   { output, http }: HttpContext,
   id: string,
   words: string[],
   options: SetOptions,
 ): Promise<void> {
-  // A schedule that runs after other schedules needs no cron pattern.
-  const pattern = words.length === 0 && options.after !== undefined ? '@manually' : words.join(' ')
-  const body = { schedules: [buildDefinition(id, pattern, options)] }
-  const saved = (await http.POST('/v1/schedules', { body })).data.schedules[0]!
+  const path = { id }
+  const hasTarget = TARGET_KINDS.some((kind) => options[kind] !== undefined)
+  const { data: saved } = await saveDefinition(output, options, {
+    read: () => http.GET('/v1/schedules/{id}', { params: { path } }),
+    write: (body: NewSchedule, header) => http.PUT('/v1/schedules/{id}', { params: { path, header }, body }),
+    changes: (base) => buildChanges(id, words, options, base),
+    superseded: hasTarget ? TARGET_KINDS.map((kind) => `target.${kind}`) : [],
+  })
   const hint = hasNoFutureRuns(saved) ? ' (all of its run times are in the past)' : ''
   await output.status(saved, `saved schedule ${id}, next run: ${formatNextRun(saved)}${hint}`)
 }
@@ -83,14 +94,22 @@ function hasNoFutureRuns(saved: Schedule): boolean {
   return formatNextRun(saved) === 'never' && !saved.pattern.endsWith('@manually')
 }
 
-function buildDefinition(id: string, pattern: string, options: SetOptions): RequestInput<ScheduleBatchItem> {
+function buildChanges(
+  id: string,
+  words: string[],
+  options: SetOptions,
+  base: Partial<NewSchedule>,
+): RequestInput<NewSchedule> {
+  // A schedule that runs after other schedules needs no cron pattern.
+  const pattern = words.join(' ') || (options.after === undefined ? (base.pattern ?? '') : '@manually')
+  const merged = { ...base.target, ...options }
   const { zone, dst, jitter, exclude, start, end, limit, topic, webhook, queue, key, value, payload } =
     options
-  if ([topic, webhook, queue].filter((target) => target !== undefined).length !== 1)
+  if (TARGET_KINDS.filter((kind) => merged[kind] !== undefined).length !== 1)
     throw usageError('a schedule needs exactly one target: specify --topic, --webhook or --queue')
-  if ((queue === undefined ? payload : value) !== undefined)
+  if ((merged.queue === undefined ? payload : value) !== undefined)
     throw usageError('use --payload with --queue, and --value with --topic or --webhook')
-  const timetable = scheduleFromOptions(pattern, { ...options, name: id })
+  const timetable = scheduleFromOptions(pattern, { ...base, ...options, name: id })
   const toIsoTime = (text: string | undefined, option: string) =>
     text === undefined ? undefined : new Date(parseZonedTime(text, timetable.zone, option)).toISOString()
   const misfire = unlessEmpty({
@@ -99,7 +118,6 @@ function buildDefinition(id: string, pattern: string, options: SetOptions): Requ
     max: options.misfireMax,
   })
   return {
-    id,
     pattern,
     dialect: options.dialect,
     zone,
@@ -239,7 +257,7 @@ function withTargetOptions(command: CliCommand): CliCommand {
 /** Defines the options, help and action of `schedule set` on a subcommand that the caller created. */
 export function defineScheduleSetCommand(command: CliCommand): void {
   withTargetOptions(withTimingOptions(withZoneOption(command)))
-    .description('create or replace a schedule')
+    .description('create a schedule, or change its settings')
     .choiceOption(
       '--misfire <policy>',
       'how to catch up on schedule runs missed while no broker was available (default: fire_once)',
@@ -271,6 +289,7 @@ export function defineScheduleSetCommand(command: CliCommand): void {
       collectStrings,
     )
     .option('--any', 'run as soon as any one of the --after schedules finishes, instead of waiting for all')
+  withDefinitionOptions(command)
     .httpAction(scheduleSet)
     .details(
       "The schedule's pattern is a cron expression, or a shorthand such as @daily, @every 90m, @at <time> or @manually. Quote it so that the shell does not expand *. With --after, omit the pattern.",

@@ -18,7 +18,7 @@ describe('millrace user', () => {
   it('adds users, lists them, changes their passwords and deletes them', async () => {
     expect((await cli('list')).notes).toEqual(['no users'])
     const added = await cli('add bob', ['sec', 'ret\nmore'])
-    expect([added.exitCode, added.notes]).toEqual([0, ['added user bob']])
+    expect([added.exitCode, added.notes]).toEqual([0, ['created user bob']])
     await cli('add alice', ['secret'])
     expect((await cli('list')).lines).toEqual([
       'USER   MECHANISMS',
@@ -37,10 +37,14 @@ describe('millrace user', () => {
       ['Password: ', 'Confirm password: ', 'error: the passwords do not match; nothing was changed'],
     ])
     expect((await cli('add carol --json', ['one', 'one'], true)).lines).toEqual([
-      '{"user":"carol","added":true}',
+      '{"user":"carol","created":true}',
     ])
     const iterations = { 'SCRAM-SHA-256': 4096, 'SCRAM-SHA-512': 4096 }
-    expect(jsonOf(await cli('list --json'))).toEqual([{ user: 'carol', iterations }])
+    expect(jsonOf(await cli('list --json'))).toEqual([
+      { name: 'carol', mechanisms: Object.keys(iterations), iterations },
+    ])
+    expect((await cli('describe carol --json')).out).toBe((await cli('list --json')).out)
+    expect((await cli('describe car')).exitCode).toBe(3)
     await cli('delete carol')
   })
 
@@ -82,8 +86,8 @@ describe('millrace user --files', () => {
 
   it('writes client config files for a new user with mode 600', async () => {
     const directory = join(testDirectory(), 'bob')
-    const added = await admin(`user add bob --files ${directory}`)
-    expect([added.exitCode, added.notes]).toEqual([0, ['added user bob']])
+    const added = await admin(`user create bob --files ${directory}`)
+    expect([added.exitCode, added.notes]).toEqual([0, ['created user bob']])
     const names = ['ca.pem', 'client.properties', 'curl.conf', 'kafkajs.mjs', 'kcat.conf', 'redis-cli.sh']
     expect(added.lines.sort()).toEqual(names.map((name) => join(directory, name)))
     expect(readdirSync(directory).sort()).toEqual(['.gitignore', ...names])
@@ -97,13 +101,13 @@ describe('millrace user --files', () => {
     const [config, directory] = [join(testDirectory(), 'admin.properties'), join(testDirectory(), 'gina')]
     const line = 'http.url=https://broker.example:8443'
     writeFileSync(config, `${readFileSync(join(security, 'client.properties'), 'utf8')}${line}\n`)
-    await cliAs(config, `user add gina --files ${directory}`)
+    await cliAs(config, `user create gina --files ${directory}`)
     expect(readFileSync(join(directory, 'client.properties'), 'utf8').split('\n')).toContain(line)
   })
 
   it('reports a missing ACL as denied access, not as a missing topic', async () => {
     const directory = join(testDirectory(), 'frank')
-    await admin(`user add frank --files ${directory}`)
+    await admin(`user create frank --files ${directory}`)
     const config = join(directory, 'client.properties')
     const { notes } = await runCli(broker.port, `produce jobs --command-config ${config}`, { input: ['x\n'] })
     expect(notes.at(-1)).toContain('cannot access topic jobs: the user is not authorized')
@@ -112,7 +116,7 @@ describe('millrace user --files', () => {
   it('neither overwrites a file nor adds the user if a file already exists', async () => {
     const directory = testDirectory()
     writeFileSync(join(directory, 'kcat.conf'), 'mine')
-    const rejected = await admin(`user add carol --files ${directory}`)
+    const rejected = await admin(`user create carol --files ${directory}`)
     expect([rejected.exitCode, rejected.notes.join()]).toEqual([
       1,
       expect.stringContaining('kcat.conf already exists and will not be overwritten'),
@@ -123,7 +127,7 @@ describe('millrace user --files', () => {
 
   it('also works with user passwd', async () => {
     const [first, second] = [join(testDirectory(), 'dave'), join(testDirectory(), 'dave')]
-    await admin(`user add dave --files ${first}`)
+    await admin(`user create dave --files ${first}`)
     const changed = await admin(`user passwd dave --files ${second} --json`)
     expect(jsonOf(changed)).toEqual([{ user: 'dave', changed: true, files: expect.any(Array) }])
     expect((await cliAs(join(first, 'client.properties'), 'topic list')).notes.join()).toContain(
@@ -133,8 +137,8 @@ describe('millrace user --files', () => {
   })
 
   it.each([
-    ['user add erin --files DIR --password-file p', 'cannot be used with option'],
-    ["user add 'er in' --files DIR", 'a name can contain only letters'],
+    ['user create erin --files DIR --password-file p', 'cannot be used with option'],
+    ["user create 'er in' --files DIR", 'a name can contain only letters'],
   ])('rejects "%s"', async (args, text) => {
     const directory = join(testDirectory(), 'none')
     const rejected = await admin(args.replaceAll('DIR', directory))
@@ -146,7 +150,7 @@ describe('millrace user --files', () => {
   it('requires SASL_SSL', async () => {
     const open = await MemoryBroker.start()
     try {
-      const rejected = await runCli(open.port, `user add erin --files ${join(testDirectory(), 'erin')}`)
+      const rejected = await runCli(open.port, `user create erin --files ${join(testDirectory(), 'erin')}`)
       expect([rejected.exitCode, rejected.notes.join()]).toEqual([
         2,
         expect.stringContaining('--files requires a --command-config file with security.protocol=SASL_SSL'),

@@ -9,6 +9,7 @@ import { SCRAM_MECHANISMS, type ScramMechanism } from '../../protocol/scram/keys
 import { CliError } from '../common/cli-error.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'
+import { describeListed } from '../common/names/describe-listed.ts'
 import { randomPassword, readNewPassword } from './password-input.ts'
 import { writeUserConfigFiles } from './user-config-files.ts'
 import { addUserDeleteCommand } from './user-delete-command.ts'
@@ -19,11 +20,11 @@ interface PasswordOptions {
   readonly files?: string
 }
 
-/** Implements `user add`: creates a user with credentials for all password mechanisms. */
-async function userAdd(session: CliSession, name: string, options: PasswordOptions): Promise<void> {
+/** Implements `user create`: creates a user with credentials for all password mechanisms. */
+async function userCreate(session: CliSession, name: string, options: PasswordOptions): Promise<void> {
   if ((await findUserMechanisms(session.cluster, name)).length > 0)
     throw new CliError(`user ${name} already exists; use 'millrace user passwd' to change the password`)
-  await printResult(session, name, 'added', await assignPassword(session, name, SCRAM_MECHANISMS, options))
+  await printResult(session, name, 'created', await assignPassword(session, name, SCRAM_MECHANISMS, options))
 }
 
 /** Implements `user passwd`: replaces a user's password and keeps the user's SCRAM mechanisms. */
@@ -64,7 +65,7 @@ async function userList({ output, cluster }: CliSession): Promise<void> {
   users.sort((a, b) => (a.name < b.name ? -1 : 1))
   await output.list(users, {
     empty: 'no users',
-    toJson: ({ name, iterations }) => ({ user: name, iterations: Object.fromEntries(iterations) }),
+    toJson: userToJson,
     columns: [
       { title: 'USER', name: true, value: (user) => user.name },
       { title: 'MECHANISMS', value: (user) => [...user.iterations.keys()].join(', ') },
@@ -72,10 +73,19 @@ async function userList({ output, cluster }: CliSession): Promise<void> {
   })
 }
 
+function userToJson({ name, iterations }: Awaited<ReturnType<typeof describeUsers>>[number]) {
+  return { name, mechanisms: [...iterations.keys()], iterations: Object.fromEntries(iterations) }
+}
+
+async function userDescribe({ output, cluster }: CliSession, name: string): Promise<void> {
+  const user = (await describeUsers(cluster, null)).find((user) => user.name === name)
+  await describeListed(output, `user ${name}`, user && userToJson(user))
+}
+
 async function printResult(
   { io, json, output }: CliSession,
   user: string,
-  outcome: 'added' | 'changed',
+  outcome: 'created' | 'changed',
   files: readonly string[],
 ): Promise<void> {
   if (json) {
@@ -99,16 +109,18 @@ function withPasswordOptions(command: CliCommand): CliCommand {
 /** Registers the `user` command and its subcommands. */
 export function addUserCommands(program: CliCommand): void {
   const user = program.command('user').description('manage users and passwords')
-  withPasswordOptions(user.command('add <name>'))
-    .description('add a user; the password is prompted for or read from stdin unless an option provides it')
-    .kafkaAction(userAdd)
+  withPasswordOptions(user.command('create <name>').alias('add'))
+    .description(
+      'create a user; the password is prompted for or read from stdin unless an option provides it',
+    )
+    .kafkaAction(userCreate)
     .details(
       "The new user can authenticate with SCRAM-SHA-256, SCRAM-SHA-512 or PLAIN. If the broker has an authorizer, grant permissions with 'millrace acl add'.",
       '--files requires a SASL_SSL connection. It writes ca.pem and settings for Java, kcat, KafkaJS, curl and redis-cli, and never overwrites a file.',
     )
     .examples(
-      'millrace user add alice --files ./alice',
-      'millrace user add billing --password-file billing.password',
+      'millrace user create alice --files ./alice',
+      'millrace user create billing --password-file billing.password',
     )
   user
     .command('list')
@@ -116,6 +128,11 @@ export function addUserCommands(program: CliCommand): void {
     .description('list users and their SCRAM mechanisms')
     .kafkaAction(userList)
     .examples('millrace user list')
+  user
+    .command('describe <name>')
+    .description("show a user's SCRAM mechanisms")
+    .kafkaAction(userDescribe)
+    .examples('millrace user describe alice')
   withPasswordOptions(user.command('passwd <name>'))
     .description("change a user's password")
     .kafkaAction(userPasswd)

@@ -24,7 +24,7 @@ function cli(args: string, httpUrl = broker.httpUrl) {
 }
 
 it('lists the leftover ACLs, quotas and roles of a deleted user, with commands to remove them', async () => {
-  await cli('user add bob')
+  await cli('user create bob')
   await cli('acl add bob --allow read --topic orders')
   await cli('role create reader writer')
   await cli('role grant reader bob alice')
@@ -41,12 +41,12 @@ it('lists the leftover ACLs, quotas and roles of a deleted user, with commands t
     'leftover role reader would apply to a new user named bob; to remove: millrace role revoke reader bob',
   ])
   for (const line of leftovers) expect((await cli(line.replace(/^.*: millrace /, ''))).exitCode).toBe(0)
-  await cli('user add bob')
+  await cli('user create bob')
   expect((await cli('user delete bob --json')).notes).toEqual([])
 })
 
 it('detects ACLs on Millrace-specific resources, and shell-quotes user names', async () => {
-  await cli("user add 'car ol'")
+  await cli("user create 'car ol'")
   await cli("acl add 'User:car ol' --allow write --limit default")
   expect((await cli("user delete 'car ol'")).notes).toEqual([
     'deleted user car ol',
@@ -55,7 +55,7 @@ it('detects ACLs on Millrace-specific resources, and shell-quotes user names', a
 })
 
 it('warns if it cannot check for all leftovers', async () => {
-  await cli('user add dave')
+  await cli('user create dave')
   await cli('acl add dave --allow read --topic orders')
   const { exitCode, notes } = await cli('user delete dave', 'http://127.0.0.1:1')
   expect([exitCode, ...notes]).toEqual([
@@ -76,7 +76,7 @@ it('does not delete the logged-in user, who may be the only administrator', asyn
       runCli(secure.port, `${args} --command-config ${join(files, 'client.properties')}`, {
         input: ['secret'],
       })
-    await adminCli('user add bob')
+    await adminCli('user create bob')
     expect(await adminCli('user delete bob admin')).toMatchObject({
       exitCode: 2,
       notes: [expect.stringContaining('cannot delete admin while you are logged in as that user')],

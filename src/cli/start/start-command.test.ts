@@ -198,9 +198,9 @@ describe('millrace start', () => {
       ready: true,
       console: null,
       port: 4711,
-      nodeId: 1,
-      clusterId: 'cluster',
-      dataDirectory: '/data',
+      node_id: 1,
+      cluster_id: 'cluster',
+      data_directory: '/data',
     })
     io.interrupt()
     await running

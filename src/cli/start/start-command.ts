@@ -8,6 +8,7 @@ import { CliError, EXIT_FAILED, EXIT_OK } from '../common/cli-error.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import { BOOTSTRAP_DEFAULT } from '../common/connection/cli-session.ts'
 import type { Io } from '../common/io/io.ts'
+import { formatJson, toSnakeCase } from '../common/io/json-output.ts'
 import {
   collectKeyValues,
   collectPeers,
@@ -103,7 +104,7 @@ async function runBroker(
   const stopped = waitForShutdown(io, broker)
   const consoleUrl = consoleUrlOf(broker, options)
   const showsBanner = !json && io.columns !== null
-  if (json) await io.out(`${JSON.stringify({ ...readyJson(broker), console: consoleUrl })}\n`)
+  if (json) await io.out(`${formatJson({ ...toSnakeCase(readyJson(broker)), console: consoleUrl })}\n`)
   else if (showsBanner) await io.out(formatStartupBanner(io, broker, options))
   if (!json && !(showsBanner && io.stderrColumns !== null))
     logger.info('ready', { ...readyLogFields(broker), console: consoleUrl ?? undefined })
@@ -134,7 +135,7 @@ function waitForShutdown(io: Io, broker: RunningBroker): Promise<Error | null> {
   })
 }
 
-function readyJson(broker: RunningBroker): object {
+function readyJson(broker: RunningBroker) {
   const { listeners, http, resp, rls, portal, nodeId, clusterId, dataDirectory, processes } = broker
   const [first] = listeners
   return {

@@ -14,6 +14,7 @@ import { delayTopicOf } from '../../model/formats/delay-headers.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'
 import { formatBytes, formatCount } from '../common/io/format-quantities.ts'
+import { toSnakeCase } from '../common/io/json-output.ts'
 import { forEachName, listUserTopics, REGEX_HELP, resolveTopicNames } from '../common/names/name-arguments.ts'
 import { collectKeyValues, parseCount } from '../common/option-parsers.ts'
 import { addTopicChangeCommands } from './alter-commands.ts'
@@ -99,7 +100,13 @@ async function createAndReport(
   try {
     const created = await createTopic(cluster, specification, { validateOnly })
     const { partitions, replicationFactor } = created
-    if (json) await output.json({ topic: name, partitions, replicationFactor, created: !validateOnly })
+    if (json)
+      await output.json({
+        name,
+        partition_count: partitions,
+        replication_factor: replicationFactor,
+        created: !validateOnly,
+      })
     else {
       const verb = validateOnly ? 'would create' : 'created'
       io.log(`${verb} topic ${name}${formatLayout(partitions, replicationFactor)}`)
@@ -114,7 +121,7 @@ async function createAndReport(
     const { partitions } = await findTopic(cluster, name)
     const replicationFactor = partitions[0]?.replicas.length ?? 0
     await output.status(
-      { topic: name, partitions: partitions.length, replicationFactor, created: false },
+      { name, partition_count: partitions.length, replication_factor: replicationFactor, created: false },
       `topic ${name} already exists${formatLayout(partitions.length, replicationFactor)}`,
     )
     return partitions.length
@@ -154,25 +161,25 @@ async function topicList(
   const rows = topics.map(({ name, partitions, internal }) => {
     const replicationFactor = partitions[0]?.replicas.length ?? 0
     return {
-      topic: name,
-      partitions: partitions.length,
-      replicationFactor,
+      name,
+      partition_count: partitions.length,
+      replication_factor: replicationFactor,
       internal,
-      sizeBytes: sizeOf?.(name),
+      ...sizeToJson(sizeOf?.(name)),
     }
   })
   await output.list(rows, {
     empty: missing === undefined ? 'no topics' : undefined,
     columns: [
-      { title: 'TOPIC', name: true, value: (row) => row.topic },
-      { title: 'PARTITIONS', numeric: true, value: (row) => row.partitions },
-      { title: 'REPLICAS', numeric: true, value: (row) => row.replicationFactor },
-      { title: 'LOCAL', numeric: true, isHidden: !sizeOf, value: (row) => formatSize(row.sizeBytes?.local) },
+      { title: 'TOPIC', name: true, value: (row) => row.name },
+      { title: 'PARTITIONS', numeric: true, value: (row) => row.partition_count },
+      { title: 'REPLICAS', numeric: true, value: (row) => row.replication_factor },
+      { title: 'LOCAL', numeric: true, isHidden: !sizeOf, value: (row) => formatSize(row.size_bytes) },
       {
         title: 'ARCHIVED',
         numeric: true,
         isHidden: !sizeOf,
-        value: (row) => formatSize(row.sizeBytes?.archived),
+        value: (row) => formatSize(row.archived_bytes),
       },
     ],
   })
@@ -191,6 +198,10 @@ async function readSizes(
   const counts = new Map(topics.map(({ name, partitions }) => [name, partitions.length]))
   return (name) =>
     totalSize(Array.from({ length: counts.get(name)! }, (_, index) => sizes.get(partitionKey(name, index))))
+}
+
+function sizeToJson(size: LogSize | undefined) {
+  return { size_bytes: size?.local, archived_bytes: size?.archived }
 }
 
 function formatSize(bytes: number | null | undefined): string | undefined {
@@ -215,21 +226,23 @@ async function topicDescribe(
     const isTiered = topic.configs['remote.storage.enable']?.trim().toLowerCase() === 'true'
     const size = isTiered ? (await readSizes(session, [topic]))(name) : undefined
     const sizeBytes = size && { ...size, archived: size.archived ?? null }
-    if (json) await output.json({ ...topicToJson(topic), sizeBytes })
+    if (json) await output.json({ ...topicToJson(topic), ...sizeToJson(sizeBytes) })
     else await io.out(`${index > 0 ? '\n' : ''}${formatTopic(session, topic, sizeBytes)}`)
   })
 }
 
-function topicToJson(topic: TopicDescription): object {
+function topicToJson(topic: TopicDescription) {
   return {
-    topic: topic.name,
+    name: topic.name,
     id: topic.id,
     internal: topic.internal,
     configs: topic.configs,
-    partitions: topic.partitions.map(({ partition, leaderId: leader, ...rest }) => ({
+    partitions: topic.partitions.map(({ partition, leaderId: leader, start, end, ...rest }) => ({
       partition,
       leader,
-      ...rest,
+      ...toSnakeCase(rest),
+      start_offset: start,
+      end_offset: end,
     })),
   }
 }

@@ -9,6 +9,7 @@ import {
 import { usageError } from '../common/cli-error.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import type { CliSession } from '../common/connection/cli-session.ts'
+import { toSnakeCase } from '../common/io/json-output.ts'
 import { collectStrings, parseNonNegative, parseOffset } from '../common/option-parsers.ts'
 import { formatDuration, formatTimestamp, parseDurationOption } from '../common/time-arguments.ts'
 
@@ -29,8 +30,8 @@ async function transactionList(session: CliSession, options: TransactionListOpti
   await output.list(transactions, {
     empty: 'no transactions',
     toJson: ({ transactionalId, producerId, state, coordinatorId }) => ({
-      transaction: transactionalId,
-      producerId,
+      id: transactionalId,
+      producer_id: producerId,
       state,
       coordinator: coordinatorId,
     }),
@@ -50,13 +51,13 @@ async function transactionDescribe(session: CliSession, transactionalId: string)
   const { state, producerId, producerEpoch, coordinatorId, timeoutMs, startMs, partitions } = transaction
   if (json)
     return output.json({
-      transaction: transactionalId,
+      id: transactionalId,
       state,
-      producerId,
-      producerEpoch,
+      producer_id: producerId,
+      producer_epoch: producerEpoch,
       coordinator: coordinatorId,
-      timeoutMs,
-      startMs,
+      timeout_ms: timeoutMs,
+      started_at_ms: startMs,
       partitions,
     })
   const name = output.bold(transactionalId)
@@ -102,7 +103,7 @@ async function transactionProducers(
     .filter(({ transactionStart }) => options.open !== true || transactionStart !== null)
   await output.list(producers, {
     empty: 'no producers',
-    toJson: (producer) => ({ topic, ...producer }),
+    toJson: (producer) => toSnakeCase({ topic, ...producer }),
     columns: [
       { title: 'PARTITION', numeric: true, value: (producer) => producer.partition },
       { title: 'PRODUCER', numeric: true, value: (producer) => producer.producerId },
@@ -146,7 +147,7 @@ async function transactionAbort(
   const location = { topic: topic!, partition: partition!, startOffset: startOffset! }
   const { producerId, producerEpoch } = await abortHangingTransaction(cluster, location)
   await output.status(
-    { ...location, producerId, producerEpoch, aborted: true },
+    toSnakeCase({ ...location, producerId, producerEpoch, aborted: true }),
     `aborted the transaction of producer ${producerId} that started at offset ${startOffset} in ${topic} [${partition}]`,
   )
 }

@@ -6,6 +6,7 @@ import { CliError } from '../common/cli-error.ts'
 import type { CommandContext } from '../common/command-context.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import { formatCount } from '../common/io/format-quantities.ts'
+import { toSnakeCase } from '../common/io/json-output.ts'
 import { escapeControlChars } from '../common/io/table.ts'
 import { collectStrings, parseDurationMs, parseNonNegative } from '../common/option-parsers.ts'
 import { formatTimestamp } from '../common/time-arguments.ts'
@@ -34,7 +35,7 @@ async function webhookListen(context: CommandContext, options: ListenOptions): P
     if (delivery.times > 1) counts.duplicates++
     if (delivery.problem !== null) counts.rejected++
     else if (delivery.status >= 300) counts.failed++
-    void output.data(delivery, formatDelivery(delivery, secrets.length > 0))
+    void output.data(toSnakeCase(delivery), formatDelivery(delivery, secrets.length > 0))
   }
   // Imported lazily, because no other command needs this HTTP server.
   const { WebhookReceiver } = await import('./webhook-receiver.ts')

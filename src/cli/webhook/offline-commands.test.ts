@@ -142,7 +142,7 @@ describe('millrace webhook verify', () => {
     const args = ['webhook', 'verify', '--secret', SECRET, '--headers', path, '--body', file]
     expect(await cli(['-J', ...args, '-H', `Webhook-Id: ${id}`])).toMatchObject({
       exitCode: 0,
-      out: '{"signedBy":"webhook-signature"}\n',
+      out: '{"signed_by":"webhook-signature"}\n',
     })
     expect((await cli(args)).notes.join()).toContain('the webhook-id header is missing')
     expect((await cli([...args, '--body', join(directory, 'none')])).notes.join()).toContain('cannot read')

@@ -29,7 +29,7 @@ async function webhookVerify({ io, output }: CommandContext, options: VerifyOpti
   const body = options.body === undefined ? await buffer(io.input()) : await readInputFile(options.body)
   const { signedBy, problem } = verifyDelivery({ headers, body }, secret, io.environment.wallMs(), tolerance)
   if (problem !== null) throw new CliError(problem)
-  await output.status({ signedBy }, `the webhook signature in the ${signedBy} header is valid`)
+  await output.status({ signed_by: signedBy }, `the webhook signature in the ${signedBy} header is valid`)
 }
 
 /**

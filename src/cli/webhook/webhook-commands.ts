@@ -2,11 +2,11 @@ import type { HttpContext } from '../common/command-context.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import { withHttpOption, withLockOptions } from '../common/http/http-options.ts'
 import { parseDurationMs } from '../common/option-parsers.ts'
-import { defineWebhookAddCommand } from './add-command.ts'
 import { addWebhookListCommands } from './list-commands.ts'
 import { addWebhookListenCommand } from './listen-command.ts'
 import { defineWebhookPortalCommand } from './portal-command.ts'
 import { addWebhookPreviewCommand } from './preview-command.ts'
+import { defineWebhookSetCommand } from './set-command.ts'
 import { addWebhookSendCommands } from './test-replay-commands.ts'
 import { addWebhookVerifyCommand } from './verify-command.ts'
 import { describeBlockedWebhook, printSigningSecret } from './webhook-api.ts'
@@ -87,7 +87,7 @@ export function addWebhookCommands(program: CliCommand): void {
     .description('manage webhooks that deliver records to HTTP endpoints')
   const command = (usage: string): CliCommand => withHttpOption(group.command(usage))
   const fencedCommand = (usage: string): CliCommand => withLockOptions(command(usage))
-  defineWebhookAddCommand(fencedCommand('add <name> [url]'))
+  defineWebhookSetCommand(fencedCommand('set <name> [url]').alias('add'))
   addWebhookListCommands(command)
   addWebhookChangeCommands(fencedCommand)
   addWebhookSendCommands(group)

@@ -5,7 +5,7 @@ import { missingSamples } from './stored-kinds.ts'
 
 /** Fields whose values depend on the process or on the exact time. Only their presence is checked. */
 const VOLATILE_FIELDS: readonly RegExp[] = [
-  /\.(port|leaderEpoch|expires_in_ms|reset_ms|lag_ms|oldest_waiting_ms)$/,
+  /\.(port|leader_epoch|expires_in_ms|reset_ms|lag_ms|oldest_waiting_ms)$/,
   // New tokens and leases.
   /^http POST (queues\/\w+\/take.*\.token|limit-checks\.lease)$/,
   // Statistics since the leader started.
@@ -18,12 +18,12 @@ const VOLATILE_FIELDS: readonly RegExp[] = [
 /** The differences that a restore causes by design. */
 const CHANGED_BY_RESTORE: readonly RegExp[] = [
   // It aborts open transactions. Their records must stay invisible.
-  /^(http GET transactions\/open|cli transaction describe open\.0)\.(state|producer_?epoch|partitions):/i,
+  /^(http GET transactions\/open|cli transaction describe open\.0)\.(state|producer_epoch|partitions):/,
   /^commitTransaction open: .* found "PRODUCER_FENCED"$/,
   /^values open: .* found \[\]$/,
   // It removes the members of groups, and keeps their offsets. The group `consumer` has none.
-  /^(http GET groups\/\w+|cli group describe \w+\.0)\.(state|member_count|assignor|members|\w+\.\d+\.member_?id):/i,
-  /^cli group describe consumer\.0\.progress: .* found \[\]$/,
+  /^(http GET groups\/\w+|cli group describe \w+\.0)\.(state|member_count|assignor|members|\w+\.\d+\.member_id):/,
+  /^cli group describe consumer\.0\.partitions: .* found \[\]$/,
   // It revokes portal links, and drops the states of brokers.
   /^http GET (tenants\/acme\/portal-links\.links: .* found \[\]$|\/api\/link failed: .* 401 )/,
   /^configs broker \.\w+\.brokers:/,

@@ -248,7 +248,7 @@ const erasure: Sample = async (site) => {
   const request = { keys: ['erased'], topics: ['personal', 'tiered'], confirm: true }
   const { id } = await site.http<{ id: string }>('POST erasures', request)
   await untilErased(site, id)
-  return [['records', 'personal'], ...cli(`erase status ${id}`)]
+  return [['records', 'personal'], ...cli(`erase describe ${id}`)]
 }
 
 export function untilErased(site: Site, id: string): Promise<void> {

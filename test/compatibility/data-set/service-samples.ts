@@ -91,7 +91,7 @@ const locks: Sample = async (site) => {
   await site.http('POST counters/fenced', { name: 'a' }, fence(token))
   return [
     ...get('locks', 'locks/report'),
-    ...cli('lock list', 'lock get report'),
+    ...cli('lock list', 'lock describe report'),
     ['http', 'POST locks/report/renew', { token }],
     ['http', 'POST counters/fenced', { name: 'a' }, fence(former.token), 409],
   ]
@@ -165,7 +165,7 @@ const jobs: Sample = async (site) => {
   await site.http('DELETE queues/deleted')
   return [
     ...get('queues/emails', ...ids.map((id) => `queues/emails/jobs/${id}`)),
-    ...cli('queue get emails', 'job list emails', `job get emails ${ids[0]}`),
+    ...cli('queue describe emails', 'job list emails', `job describe emails ${ids[0]}`),
     ['records', 'emails.dlq'],
     ['http', 'POST queues/emails/jobs', { payload: 'again', deduplication_id: 'once' }],
     ['http', 'POST queues/emails/reports', { reports: [{ ...leased, action: 'complete' }] }],
@@ -198,7 +198,7 @@ const schedules: Sample = async (site) => {
   const leased = await take(site, 'reports')
   return [
     ...get('schedules', 'runs?schedule=report'),
-    ...cli('schedule get tick'),
+    ...cli('schedule describe tick'),
     ['http', 'POST queues/reports/reports', { reports: [{ ...leased, action: 'complete' }] }],
   ]
 }

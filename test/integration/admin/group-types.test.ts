@@ -68,9 +68,9 @@ test('omits acknowledged records from the lag of a share group, and resets it on
   expect((await reset()).status).toBe(409)
   await consumer.close()
   const next = async () => JSON.parse((await cli('consume jobs --share-group workers -n 1 --json')).out)
-  expect(await next()).toMatchObject({ offset: 0, deliveryCount: 2 })
+  expect(await next()).toMatchObject({ offset: 0, delivery_count: 2 })
   expect((await reset()).status).toBe(200)
-  expect(await next()).toMatchObject({ offset: 2, deliveryCount: 1 })
+  expect(await next()).toMatchObject({ offset: 2, delivery_count: 1 })
 })
 
 test('creates a share group from the offsets of another group, and deletes only whole topics', async () => {

@@ -78,7 +78,7 @@ it('backs up a running three-broker cluster and restores it to a single broker',
   const first = await runBackup(`create ${repository} ${http()} --json`)
   expect(first.notes).toEqual([])
   expect(jsonOf(first)).toEqual([
-    expect.objectContaining({ backup: 1, clusterId: brokers[0]!.broker.clusterId }),
+    expect.objectContaining({ backup: 1, cluster_id: brokers[0]!.broker.clusterId }),
   ])
   const between = new Date().toISOString()
   await write('second', 1)
@@ -110,7 +110,7 @@ it('backs up a running three-broker cluster and restores it to a single broker',
   const describe = async () => (await runCli(copy.port, 'partition describe orders --json')).lines
   await expect
     .poll(describe, { timeout: 30_000 })
-    .toEqual([0, 1, 2].map(() => expect.stringMatching(/"inSync":\[(\d,){2}\d\]/)))
+    .toEqual([0, 1, 2].map(() => expect.stringMatching(/"in_sync":\[(\d,){2}\d\]/)))
   client.close()
   await Promise.all(others.map((other) => other.stop()))
   await copy.close()
@@ -197,7 +197,7 @@ it('a user can create backups only with the ACLs listed in docs/operations/backu
   const commands = readFileSync(new URL('../../../docs/operations/backup.md', import.meta.url), 'utf8')
   const rules = [...commands.matchAll(/^millrace (acl add User:backup .*)$/gm)].map(([, command]) => command!)
   expect(rules).toHaveLength(2)
-  await admin(`user add backup --files ${files}`)
+  await admin(`user create backup --files ${files}`)
   await admin('topic create orders')
   expect(await create()).toMatchObject({ exitCode: 2 })
   for (const command of rules) await admin(`${command} --http ${http}`)
@@ -230,7 +230,7 @@ it('a leaderless partition fails the backup unless --partial is passed', async (
   )
   const partial = await runClusterBackup(`create ${repository} --partial --json`)
   expect(jsonOf(partial)).toMatchObject([
-    { backup: 2, behindPartitions: 1, behind: [`single:${lostPartition}`] },
+    { backup: 2, behind_partitions: 1, behind: [`single:${lostPartition}`] },
   ])
   const expectedNotes = [expect.stringMatching(new RegExp(`^backup 2 IS PARTIAL.* single:${lostPartition}$`))]
   expect(partial.notes).toEqual(expectedNotes)

@@ -104,6 +104,8 @@ it('a restore asks for the config file only if the backup has users or ACLs', as
     return notes.find((note) => note.startsWith('start the broker'))
   }
   expect(await startAdvice()).not.toContain('--config')
-  expect(await runCli(broker.port, `user add ann --password-file ${keys}/new`)).toMatchObject({ exitCode: 0 })
+  expect(await runCli(broker.port, `user create ann --password-file ${keys}/new`)).toMatchObject({
+    exitCode: 0,
+  })
   expect(await startAdvice()).toContain('--config FILE')
 })

@@ -3,7 +3,7 @@ import { type Member, MemoryCluster } from '../../support/brokers/memory-cluster
 import { jsonOf, runCli } from '../../support/clients/run-cli.ts'
 
 interface ListedBroker {
-  readonly hostId: string
+  readonly host_id: string
   readonly voter: boolean
   readonly leaders: number
   readonly replicas: number
@@ -36,7 +36,7 @@ test('three hosts of two brokers survive the loss of a host, and report replicas
   await cli('topic create t --partitions 6')
   await join('bbcc')
   await untilHealthy()
-  expect(await brokers('hostId')).toEqual([...'aabbcc'])
+  expect(await brokers('host_id')).toEqual([...'aabbcc'])
   expect(await brokers('voter')).toEqual([true, false, true, false, true, false])
 
   await cli('topic create manual')

@@ -37,7 +37,7 @@ it("a failback by the guide attaches a topic to which the old cluster's schedule
   const headers = { 'content-type': 'application/json' }
   await fetch(`${east.httpUrl}/v1/schedules/tick`, { method: 'PUT', headers, body })
   await expect.poll(east.end, WAIT).toBeGreaterThan(0)
-  await west.admin(`link add us --from ${east.bootstrap} --topics orders`)
+  await west.admin(`link create us --from ${east.bootstrap} --topics orders`)
   await east.admin('cluster fence --reason switch')
   await west.admin('link promote us')
   expect(await west.write('written in the west')).toBe(0)
@@ -47,7 +47,7 @@ it("a failback by the guide attaches a topic to which the old cluster's schedule
 
   await east.admin(fromGuide('cluster fence'))
   expect(await east.write('a forgotten producer')).not.toBe(0)
-  await east.admin(fromGuide('link add').replace('eu.example:9092', west.bootstrap))
+  await east.admin(fromGuide('link create').replace('eu.example:9092', west.bootstrap))
   await west.admin('cluster fence --reason failback')
   await east.admin(fromGuide('link promote'))
   const end = await west.end()

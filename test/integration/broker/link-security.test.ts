@@ -323,7 +323,7 @@ it("reports a link whose user may not read the source's erasure requests, and co
   await b.expectStatus({ state: 'mirroring', lag_records: 0 })
   await revoke(a, acl)
   await b.expectProblem('l', fix)
-  expect(JSON.stringify((await b.api.call('GET', '/v1/cluster/health')).body)).toContain('link show l')
+  expect(JSON.stringify((await b.api.call('GET', '/v1/cluster/health')).body)).toContain('link describe l')
   const source = await a.api.brokers[0]!.broker.erasures.load()
   const topics = [source.context.metadata.image.topics.get('orders')!]
   await source.submit(await source.prepare(topics, [Buffer.from('k')]), 'User:admin')

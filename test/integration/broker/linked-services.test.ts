@@ -106,7 +106,7 @@ describe('counters', { timeout: 60_000 }, () => {
       sync_age_seconds: expect.any(Number),
       error: null,
     })
-    const { lines } = await runCli(b.broker.port, `link show other --http ${b.broker.httpUrl}`)
+    const { lines } = await runCli(b.broker.port, `link describe other --http ${b.broker.httpUrl}`)
     expect(lines).toContainEqual(expect.stringMatching(/^counters web: synced \d+\.\ds ago$/))
   })
 
@@ -232,7 +232,7 @@ describe('links with services', { timeout: 60_000 }, () => {
     const source = `--from 127.0.0.1:${home.broker.port} --source-http ${home.url}`
     const added = await runCli(
       other.broker.port,
-      `link add other ${source} --limits global --http ${other.broker.httpUrl}`,
+      `link create other ${source} --limits global --http ${other.broker.httpUrl}`,
     )
     expect(added.exitCode, added.notes.join()).toBe(0)
     await eventually(other.status).toMatchObject({ sync_age_seconds: expect.any(Number) })

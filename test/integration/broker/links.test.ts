@@ -183,7 +183,7 @@ describe('the sync', () => {
   })
 })
 
-describe('link add', () => {
+describe('link create', () => {
   it('rejects a wrong address, this cluster, an existing topic and an unknown topic, and stores nothing', async () => {
     const [a, b] = await startPair()
     await a.create('fresh')

@@ -83,7 +83,7 @@ it("the guide's ACLs let Karapace write its topic, and read it in its own groups
   const runAs = (user: string, line: string, ...input: string[]) =>
     runCli(secured.port, `${line} --command-config ${join(user, 'client.properties')}`, { input })
   const section = page.split('\n### ').find((text) => /^.*Karapace/.test(text))!
-  const addUser = /`millrace (user add .*?)`/
+  const addUser = /`millrace (user create .*?)`/
     .exec(page)![1]!
     .replace('--files registry', `--files ${registry}`)
   for (const command of [addUser, ...section.match(/(?<=^millrace ).*/gm)!])

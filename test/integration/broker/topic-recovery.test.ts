@@ -109,7 +109,7 @@ class Original {
     const line = `backup recover ${await copyToDisk(this.backups.store)} --archive ${archive} --topic t --to ${to} --json`
     const result = await runCli(target.port, `${line} ${options}`.trim())
     expect(result.exitCode, result.notes.join()).toBe(0)
-    const [report] = jsonOf(result) as { otherTopics: { topicId: string; until: string | null }[] }[]
+    const [report] = jsonOf(result) as { other_topics: { topic_id: string; until: string | null }[] }[]
     return { ...report!, values: await valuesOf(to) }
   }
 
@@ -372,11 +372,11 @@ describe('a recovery from several sources', () => {
     await fixture.deleteTopic()
     await fixture.createTopic({})
     await original.backUp()
-    const { otherTopics } = await original.recoverAll()
+    const { other_topics } = await original.recoverAll()
     await original.mark()
     await original.backUp()
     expect(await original.prune()).toEqual([1, 3])
-    expect(await original.recoverAll(`--until ${otherTopics[0]!.until}`)).toMatchObject({
+    expect(await original.recoverAll(`--until ${other_topics[0]!.until}`)).toMatchObject({
       values: ['a', 'ahead', 'b'].slice(0, archivedEnd),
       complete: false,
       partitions: [{ from: 0, to: archivedEnd, missing: [], ending: 'unknown' }],
@@ -439,12 +439,12 @@ describe('a recovery from several sources', () => {
     await original.backUp()
     await original.backUp()
     await original.prune()
-    const [second, first] = (await original.recoverAll()).otherTopics
+    const [second, first] = (await original.recoverAll()).other_topics
     expect((await original.recoverAll(`--until ${first!.until}`)).values).toEqual(['first'])
     expect(second!.until).toBeNull()
-    expect(await original.recoverAll(`--topic-id=${second!.topicId}`)).toMatchObject({
+    expect(await original.recoverAll(`--topic-id=${second!.topic_id}`)).toMatchObject({
       values: ['second'],
-      originalConfigs: null,
+      original_configs: null,
     })
     const other = `--to other --archive ${testDirectory()} --until ${first!.until}`
     expect(await original.recover(other)).toMatch(/^2: .*is not the archive/)

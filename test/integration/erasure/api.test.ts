@@ -53,7 +53,9 @@ it('runs the examples of the guide, and erases nothing without confirmation', as
   expect(await cli(example('erase --key .*--wait'))).toMatch(
     /completed at .*replica on broker 1: 1 of 1 done.*does not wait for these copies:\n {2}backups/s,
   )
-  expect(await cli(`${example('erase status').replace(/\w{24}/, id!)} --wait`)).toMatch(/^0: .*completed at/)
+  expect(await cli(`${example('erase describe').replace(/\w{24}/, id!)} --wait`)).toMatch(
+    /^0: .*completed at/,
+  )
   expect(await cli(`erase --key ${KEY} --key ${KEY}x --dry-run`)).toMatch(/would erase 0 records/)
   expect(await cli(`erase --key ${KEY}`, 'erase\n')).toMatch(/^0: \w{24}\n/)
 

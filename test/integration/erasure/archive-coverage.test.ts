@@ -34,7 +34,7 @@ async function cli({ cluster, running }: ArchiveFixture, line: string): Promise<
 
 /** Waits until the status of a request gives a matching reason, and the archive is its only pending copy. */
 async function untilBlocked(fixture: ArchiveFixture, id: string, reason: RegExp): Promise<void> {
-  await fixture.eventually(async () => reason.test(await cli(fixture, `erase status ${id}`)), true)
+  await fixture.eventually(async () => reason.test(await cli(fixture, `erase describe ${id}`)), true)
   await fixture.cluster.pass(5_000)
   expect(await pendingCopies(fixture, id)).toEqual(['archive null'])
 }
@@ -84,7 +84,7 @@ describe('a missing object', () => {
     await putBack()
     const putBackLater = await lose(fixture, 1)
     const hasReason = async () =>
-      /services, t \[0\]: cannot read offset 2/.test(await cli(fixture, `erase status ${id}`))
+      /services, t \[0\]: cannot read offset 2/.test(await cli(fixture, `erase describe ${id}`))
     await fixture.eventually(hasReason, true)
     await putBackLater()
     await untilErased(fixture, id)

@@ -186,14 +186,14 @@ it('reports, verifies and keeps a request as long as an older backup exists', as
   expect((await status()).exitCode).toBe(3)
   await untilErased(fixture, id)
   await backUp()
-  const olderBackupsExpireAt = new Date(old.takenAtMs + 2 * 86_400_000).toJSON()
+  const older_backups_expire_at = new Date(old.takenAtMs + 2 * 86_400_000).toJSON()
   expect(jsonOf(await status('--keep-daily 2'))).toEqual([
     {
       id,
-      newBackups: 'done',
-      firstCleanBackup: 2,
-      olderBackups: 1,
-      olderBackupsExpireAt,
+      new_backups: 'done',
+      first_clean_backup: 2,
+      older_backups: 1,
+      older_backups_expire_at,
       standby: 'unknown',
     },
   ])

@@ -45,7 +45,7 @@ it('reports an invalid request until an operator discards it, and continues with
   }
   await api.call('POST', '/v1/topics', { name: 't' })
   await forge((await api.brokers[0]!.broker.erasures.load()).context, `erasure:${ID}`)
-  for (const line of ['cluster health', 'erase list', `erase status ${ID}`])
+  for (const line of ['cluster health', 'erase list', `erase describe ${ID}`])
     expect(await cli(line)).toMatch(new RegExp(`^[1-9]: (?=.*invalid).*erasure:${ID}`, 's'))
   expect(await (await fetch(`${api.httpUrl}/metrics`)).text()).toMatch(
     /millrace_erasure_open_requests 1\n.*millrace_erasure_oldest_open_seconds \d{10}/s,

@@ -34,6 +34,6 @@ it('names the restored schedules that write an erased key, but not the key', asy
   expect(notes.join('\n')).toMatch(/millrace schedule delete deleted-later stays$/m)
   expect(notes.join()).not.toContain(KEY)
   expect(jsonOf(await restore('--json'))).toMatchObject([
-    { erasedSchedules: [{ name: 'stays', topic: 't', erasure }] },
+    { erased_schedules: [{ name: 'stays', topic: 't', erasure }] },
   ])
 })

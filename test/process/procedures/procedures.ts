@@ -267,7 +267,7 @@ async function secureCluster([a, b, c]: Machines): Promise<void> {
   }
   await a.run(health(3))
   await fill(a)
-  const saveWebhook = `millrace webhook add shop https://shop.example/ --topic orders --secret whsec_${'A'.repeat(32)}`
+  const saveWebhook = `millrace webhook set shop https://shop.example/ --topic orders --secret whsec_${'A'.repeat(32)}`
   await a.run(saveWebhook)
   const key = 'millrace-security/secrets.key'
   for (const change of [`${security('Stored secrets')('openssl')} >> ${key}`, `sed -i '1{h;d};$G' ${key}`]) {

@@ -1,4 +1,5 @@
 import { onTestFinished } from 'vitest'
+import type { SnakeCased } from '../../../src/cli/common/io/json-output.ts'
 import type { ProcessStatus } from '../../../src/cli/start/supervisor/protocol.ts'
 import { Child } from '../../support/runtime/child-process.ts'
 import { builtFile } from '../../support/runtime/package-root.ts'
@@ -12,7 +13,7 @@ interface ReadyLine {
   readonly port: number
   readonly http: { readonly port: number }
   readonly resp: { readonly port: number }
-  readonly processes: readonly ProcessStatus[]
+  readonly processes: readonly SnakeCased<ProcessStatus>[]
 }
 
 /** Runs `millrace start --json` until the end of the test. */

@@ -30,7 +30,7 @@ it.for([0, 2])(
     }
 
     // The config bypasses the CLI's check of the order, as does cancelling the decommission of a later process.
-    const { nodeId, pid } = host.processes[index]!
+    const { node_id: nodeId, pid } = host.processes[index]!
     await succeed(host.port, `broker drain ${nodeId} --wait 1m`)
     await succeed(host.port, `config set broker all leaving.brokers=${nodeId}`)
     const isVoter = async () =>

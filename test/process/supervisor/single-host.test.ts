@@ -62,7 +62,7 @@ it('shares its addresses, restarts a dead process, and survives being killed', a
   process.kill(second!.pid, 'SIGKILL')
   await Promise.all(ends)
   const { restarted } = JSON.parse(await host.child.nextLine())
-  expect(restarted).toMatchObject({ index: 1, nodeId: second!.nodeId })
+  expect(restarted).toMatchObject({ index: 1, node_id: second!.node_id })
   expect((await get('/health/ready')).status).toBe(200)
 
   // Both get new peer ports, so process 1 must wait for that of process 0.
@@ -113,9 +113,9 @@ it("grows a single broker's directory, and shrinks it only after a drain", async
   renameSync(`${directory}.unmounted`, `${directory}/processes`)
 
   const draining = await readyHost(spawnLocalHost(directory, 2))
-  const first = await runCli(draining.port, `broker decommission ${draining.processes[0]!.nodeId}`)
+  const first = await runCli(draining.port, `broker decommission ${draining.processes[0]!.node_id}`)
   expect([first.exitCode, first.notes.join()]).toEqual([1, expect.stringContaining('not the last process')])
-  await succeed(draining.port, `broker decommission ${draining.processes[1]!.nodeId} --wait 1m`)
+  await succeed(draining.port, `broker decommission ${draining.processes[1]!.node_id} --wait 1m`)
   // The broker deletes its replicas shortly after the command returns.
   await expect.poll(() => requiredProcessCount(nodeFileSystem, directory, 1), PATIENTLY).toBe(1)
   await draining.child.kill()

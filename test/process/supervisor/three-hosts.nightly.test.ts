@@ -53,7 +53,7 @@ it('three secured hosts form a cluster, lose one host, restart, and restore a ba
   const startAll = async () => (await Promise.all([2, 1, 0].map((index) => start(index)))).reverse()
 
   const hosts = await startAll()
-  expect(hosts.map(({ processes }) => processes.map(({ nodeId }) => nodeId))).toEqual([
+  expect(hosts.map(({ processes }) => processes.map(({ node_id }) => node_id))).toEqual([
     [1, 1001],
     [2, 1002],
     [3, 1003],

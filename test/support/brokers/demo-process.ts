@@ -40,5 +40,5 @@ export async function startDemo(brokerCount: number) {
     pattern: /^\{"console".*\}$/m,
     withinMs: 60_000,
   })
-  return { child, ...(JSON.parse(match[0]) as { http: string; dataDirectory: string }) }
+  return { child, ...(JSON.parse(match[0]) as { http: string; data_directory: string }) }
 }

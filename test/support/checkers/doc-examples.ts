@@ -24,7 +24,7 @@ const RECEIVER_PORT = /\b9700\b/g
 /**
  * A command that shows asynchronous results. It is repeated until it prints as many lines as the page shows.
  */
-const POLLED_COMMAND = /^(?:\.\/)?millrace (?:webhook attempts|dlq show) /
+const POLLED_COMMAND = /^(?:\.\/)?millrace (?:webhook attempts|dlq describe) /
 const POLLS_MAX = 200
 const POLL_MS = 25
 

@@ -26,7 +26,7 @@
     {{- end -}}
   {{- end -}}
   {{- if hasKey .Values.config "sasl.jaas.config" -}}
-    {{- fail "config has sasl.jaas.config, which would remove the chart's users: run 'millrace user add' instead" -}}
+    {{- fail "config has sasl.jaas.config, which would remove the chart's users: run 'millrace user create' instead" -}}
   {{- end -}}
 {{- end -}}
 

@@ -205,7 +205,7 @@ export class OffsetCopier {
     const denial = group.offsets.length === 0 ? null : ownerDenial(context, link, commitPermissions(group))
     if (denial !== null) return errorProblem('group', groupId, denial)
     const conflict = kind === 'periodic' ? warningProblem : errorProblem
-    const exclusion = `run 'millrace link update ${link.name} --exclude-groups' to keep them`
+    const exclusion = `run 'millrace link alter ${link.name} --exclude-groups' to keep them`
     try {
       const committed = await fetchCommittedOffsets(local, groupId, null, false)
       const { commits, moved, ahead, stale } = planOffsets(group.offsets, committed, endOffsets)

@@ -342,7 +342,7 @@ async function checkSecurity(
   // An empty list also selects all users. Kafka 4.3 never responds to null if it denies the request.
   const users = await describeUsers(source, []).catch(ignoreClientError)
   if (link.login !== undefined || users?.length)
-    warn("users and passwords are not copied: create them with 'millrace user add'")
+    warn("users and passwords are not copied: create them with 'millrace user create'")
   const quotas = await describeQuotas(source).catch(ignoreClientError)
   if (quotas?.length !== 0)
     warn(

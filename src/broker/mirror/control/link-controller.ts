@@ -149,7 +149,7 @@ export class LinkController {
       if (isStopped || this.#syncs.get(name)?.problems.some(isError))
         found.push({
           kind: 'link-stopped',
-          message: `link ${name} does not copy everything (see 'millrace link show ${name}')`,
+          message: `link ${name} does not copy everything (see 'millrace link describe ${name}')`,
         })
     }
     return found
@@ -300,7 +300,7 @@ export class LinkController {
     if (failures.length > 0)
       throw new LinkError(
         'conflict',
-        `link ${link.name} was saved, but not all topics were attached: ${formatProblems(failures)}; run 'millrace link update ${link.name} --attach'`,
+        `link ${link.name} was saved, but not all topics were attached: ${formatProblems(failures)}; run 'millrace link alter ${link.name} --attach'`,
       )
   }
 

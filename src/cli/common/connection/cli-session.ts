@@ -18,9 +18,9 @@ import {
   NOT_FOUND_ERRORS,
   usageError,
 } from '../cli-error.ts'
-
 import type { CommandContext } from '../command-context.ts'
 import type { Io } from '../io/io.ts'
+import { formatJson } from '../io/json-output.ts'
 import { BOOTSTRAP_ENV, loadCommandConfig, securityHint } from './command-config.ts'
 import { reportWaitReasons } from './report-wait-reasons.ts'
 
@@ -67,7 +67,7 @@ export function printError(io: Io, json: boolean, error: unknown): number {
   if (!(error instanceof CliError || error instanceof ClientError)) throw error
   const exitCode = exitCodeForError(error)
   const code = error instanceof KafkaError ? error.name : undefined
-  if (json) io.log(JSON.stringify({ error: error.message, code, exitCode }))
+  if (json) io.log(formatJson({ error: error.message, code, exit_code: exitCode }))
   else io.log(`${io.stderrColour ? '\x1b[31merror:\x1b[39m' : 'error:'} ${error.message}`)
   return exitCode
 }

@@ -1,6 +1,7 @@
 import { PeriodicTask } from '../../../base/timing.ts'
 import type { StallTracker } from '../../../kafka-client/connection/stall-tracker.ts'
 import type { Io } from '../io/io.ts'
+import { formatJson } from '../io/json-output.ts'
 
 const POLL_INTERVAL_MS = 250
 /** Waits shorter than this are not reported, because an ordinary leader change can cause them. */
@@ -15,13 +16,13 @@ export function reportWaitReasons(io: Io, json: boolean, waitReasons: StallTrack
   const reported = new Set<string>()
   let hasReported = false
   const printReason = (text: string): void =>
-    io.log(json ? JSON.stringify({ waiting: text }) : `waiting: ${text}`)
+    io.log(json ? formatJson({ waiting: text }) : `waiting: ${text}`)
   const poll = (): void => {
     const reason = waitReasons.oldest
     if (reason === null && hasReported) {
       hasReported = false
       reported.clear()
-      io.log(json ? JSON.stringify({ waiting: null }) : 'resumed')
+      io.log(json ? formatJson({ waiting: null }) : 'resumed')
     } else if (reason !== null && environment.monotonicMs() - reason.sinceMs >= REPORT_DELAY_MS) {
       hasReported = true
       if (!reported.has(reason.text)) printReason(reason.text)

@@ -54,7 +54,7 @@ const SOCKET_CLOSED_CODE = 'UND_ERR_SOCKET'
 
 /**
  * The CLI's client for the broker HTTP API. Uses the first responding address from `--http`, MILLRACE_HTTP,
- * the command config file or the default.
+ * the command config file, the bootstrap hosts, MILLRACE_URL or the default.
  *
  * `GET`, `PUT`, `POST` and `DELETE` time out after 30 s. They reject with a BrokerHttpError for an error
  * response, and with a CliError if no broker returns JSON.
@@ -85,9 +85,9 @@ export class BrokerHttpClient implements HttpClient {
     }
     const config = loadCommandConfig(io)
     const kafka = io.variables[BOOTSTRAP_ENV] ?? config.bootstrap
-    const brokers =
-      http ??
-      parseConfiguredBrokers(io.variables['MILLRACE_HTTP'] ?? config.http ?? defaultHttpAddresses(kafka))
+    // MILLRACE_URL may belong to another cluster than the one that the user has selected for the CLI.
+    const fallback = (!kafka && io.variables['MILLRACE_URL']) || defaultHttpAddresses(kafka)
+    const brokers = http ?? parseConfiguredBrokers(io.variables['MILLRACE_HTTP'] ?? config.http ?? fallback)
     // `:PORT` without a host means localhost.
     this.#brokers = brokers.map((broker) => (broker.host === '' ? { ...broker, host: '127.0.0.1' } : broker))
     this.#config = config
@@ -324,6 +324,6 @@ function parseConfiguredBrokers(text: string): readonly BrokerHttpAddress[] {
     return parseHttpBrokers(text)
   } catch (error) {
     if (!(error instanceof InvalidArgumentError)) throw error
-    throw usageError(`invalid MILLRACE_HTTP value '${text}': ${error.message}`)
+    throw usageError(`invalid MILLRACE_HTTP or MILLRACE_URL value '${text}': ${error.message}`)
   }
 }

@@ -5,7 +5,7 @@ import { HTTP_DEFAULT, parseCount, parseHttpBrokers } from '../option-parsers.ts
 export function withHttpOption(command: CliCommand): CliCommand {
   return command.option(
     '--http <host:port,...>',
-    `HTTP addresses of brokers; the first that responds is used (default: $MILLRACE_HTTP, or ${HTTP_DEFAULT})`,
+    `HTTP addresses of brokers; the first that responds is used (default: $MILLRACE_HTTP, $MILLRACE_URL, or ${HTTP_DEFAULT})`,
     parseHttpBrokers,
   )
 }

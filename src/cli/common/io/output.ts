@@ -1,4 +1,5 @@
 import type { Io } from './io.ts'
+import { formatJson, type SnakeCaseOnly } from './json-output.ts'
 import { renderTable, type TableColumn } from './table.ts'
 
 /** A table column together with the function that computes its cells. A missing value is shown as `-`. */
@@ -7,12 +8,10 @@ export interface Column<Item> extends TableColumn {
   value(item: Item): string | number | null | undefined
 }
 
-/** Specifies how a list is printed as a table and as JSON. */
+/** Specifies how a list is printed as a table. */
 interface ListFormat<Item> {
   /** The message that replaces an empty table. Default: no message. */
   readonly empty?: string | undefined
-  /** Converts an item to its `--json` output. Default: the item itself. */
-  readonly toJson?: (item: Item) => unknown
   readonly columns: readonly Column<Item>[]
 }
 
@@ -27,18 +26,18 @@ export class Output {
   }
 
   /** Prints `value` as one line of JSON, with or without `--json`. */
-  json(value: unknown): Promise<void> {
-    return this.#io.out(`${JSON.stringify(value)}\n`)
+  json<Value>(value: Value & SnakeCaseOnly<Value>): Promise<void> {
+    return this.#io.out(`${formatJson<Value>(value)}\n`)
   }
 
   /** Prints requested data: `value` with `--json`, otherwise `text` and a newline on stdout. */
-  data(value: unknown, text: string): Promise<void> {
-    return this.#isJson ? this.json(value) : this.#io.out(`${text}\n`)
+  data<Value>(value: Value & SnakeCaseOnly<Value>, text: string): Promise<void> {
+    return this.#isJson ? this.json<Value>(value) : this.#io.out(`${text}\n`)
   }
 
   /** Prints the outcome of a change: `value` with `--json`, otherwise `message` on stderr. */
-  async status(value: unknown, message: string): Promise<void> {
-    if (this.#isJson) await this.json(value)
+  async status<Value>(value: Value & SnakeCaseOnly<Value>, message: string): Promise<void> {
+    if (this.#isJson) await this.json<Value>(value)
     else this.#io.log(message)
   }
 
@@ -47,12 +46,20 @@ export class Output {
     if (!this.#isJson) this.#io.log(message)
   }
 
-  /** Prints items as a table, or with `--json` as one line each. */
+  /** Prints items as a table, or with `--json` as one line each, converted by `toJson` if it is given. */
+  list<Item, Json>(
+    items: readonly Item[],
+    format: ListFormat<NoInfer<Item>> & {
+      readonly toJson: (item: NoInfer<Item>) => Json & SnakeCaseOnly<Json>
+    },
+  ): Promise<void>
+  list<Item>(items: readonly Item[] & SnakeCaseOnly<Item>, format: ListFormat<NoInfer<Item>>): Promise<void>
   async list<Item>(
     items: readonly Item[],
-    { empty, toJson, columns }: ListFormat<NoInfer<Item>>,
+    { empty, toJson, columns }: ListFormat<Item> & { readonly toJson?: (item: Item) => unknown },
   ): Promise<void> {
-    if (this.#isJson) for (const item of items) await this.json(toJson?.(item) ?? item)
+    if (this.#isJson)
+      for (const item of items) await this.#io.out(`${JSON.stringify(toJson?.(item) ?? item)}\n`)
     else if (items.length > 0) await this.#io.out(this.formatTable(items, columns))
     else if (empty !== undefined) this.#io.log(empty)
   }

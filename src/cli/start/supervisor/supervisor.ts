@@ -8,6 +8,7 @@ import { warnIfPortalIsUnencrypted } from '../../../broker/options/insecure-list
 import type { FileLock } from '../../../storage/files/file-system.ts'
 import { nodeFileSystem } from '../../../storage/files/node-file-system.ts'
 import type { Io } from '../../common/io/io.ts'
+import { formatJson, toSnakeCase } from '../../common/io/json-output.ts'
 import { restrictDataDirectory } from '../data-directory-permissions.ts'
 import type { OptionalListeners, RunningBroker } from '../start-broker.ts'
 import { BrokerProcess, type ProcessOwner } from './broker-process.ts'
@@ -183,8 +184,8 @@ export class Supervisor {
       },
       onReady: () => {
         this.#announcePorts()
-        const restarted = statusOf(this.#processes[index]!)
-        if (this.#hasStarted && json) io.out(`${JSON.stringify({ restarted })}\n`).catch(() => {})
+        const restarted = toSnakeCase(statusOf(this.#processes[index]!))
+        if (this.#hasStarted && json) io.out(`${formatJson({ restarted })}\n`).catch(() => {})
         this.#checkStarted()
       },
       onRemoved: (error) => {

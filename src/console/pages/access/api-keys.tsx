@@ -104,7 +104,7 @@ function RevokeKeys({ keys }: { readonly keys: readonly ApiKey[] }) {
         credential !== 'api-key' && keys.every(({ owner }) => owner === user) ? null : MANAGE_ACCESS
       }
       confirmText="revoke"
-      command={() => cliCommand('apikey revoke', ids)}
+      command={() => cliCommand('apikey delete', ids)}
       submit={(_, _header, sendEach) =>
         sendEach(ids, (id) => api.DELETE('/v1/api-keys/{id}', { params: { path: { id } } }))
       }

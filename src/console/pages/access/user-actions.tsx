@@ -71,7 +71,7 @@ export function CreateUser({ name = '' }) {
           <PasswordField {...bind('password')} />
         </>
       )}
-      command={({ name }) => cliCommand('user add', [name])}
+      command={({ name }) => cliCommand('user create', [name])}
       submit={async (values) => {
         const password = values.password || randomPassword()
         await api.POST('/v1/users', { body: { name: values.name, password } })

@@ -118,7 +118,7 @@ function definitionOf(values: Values): LimitDefinition {
   }
 }
 
-function commandOf(values: Values): string {
+function commandOf(values: Values, replace: boolean): string {
   const {
     name = 'NAME',
     domain,
@@ -134,6 +134,7 @@ function commandOf(values: Values): string {
     ...options,
     'on-error': on_error,
     ...lists,
+    replace,
   })
 }
 
@@ -147,7 +148,7 @@ export function SaveLimit({ domain, saved }: { readonly domain: string; readonly
       permission={saved ? ['alter', 'limit', domain] : ['alter', 'limit']}
       initial={valuesOf(domain, saved?.definition)}
       fields={(form) => <LimitFields {...form} isNew={!saved} />}
-      command={commandOf}
+      command={(values) => commandOf(values, saved !== undefined)}
       submit={(values, header) => {
         const { name, domain } = values
         const params = { path: { name }, query: { domain }, header: { ...header, ...precondition(saved) } }

@@ -41,7 +41,7 @@ export function LinkActions({ link }: { readonly link: Link }) {
         permission={ALTER}
         disabledReason={topicCount > 0 ? 'Promote, fail over or delete the mirror topics first.' : null}
         confirmText={name}
-        command={() => cliCommand('link remove', [name])}
+        command={() => cliCommand('link delete', [name])}
         submit={() => api.DELETE('/v1/links/{name}', { params })}
         success="Link removed"
         onDone={() => navigate(['links'])}

@@ -72,7 +72,7 @@ function LinkList() {
       empty={
         <Empty title="No links">
           <p>
-            To mirror topics from Kafka or another Millrace cluster, run <code>millrace link add</code>.
+            To mirror topics from Kafka or another Millrace cluster, run <code>millrace link create</code>.
           </p>
         </Empty>
       }

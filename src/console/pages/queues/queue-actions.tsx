@@ -117,7 +117,7 @@ const ROWS: FieldRows = [
 export const QUEUE_FIELDS = ROWS.flat()
 
 /** Returns the `queue set` command for a form. A comment names the settings for which the CLI has no option. */
-function setCommand(texts: Texts, settings: QueueSettings): string {
+function setCommand(texts: Texts, settings: QueueSettings, replace: boolean): string {
   const rate = (limit: QueueSettings['rate_limit']) => limit && `${limit.limit}/${limit.window}`
   const command = cliCommand('queue set', [texts['queue']!], {
     ...flagsOf(
@@ -127,6 +127,7 @@ function setCommand(texts: Texts, settings: QueueSettings): string {
     ),
     'rate-limit': rate(settings.rate_limit),
     'group-rate-limit': rate(settings.group_rate_limit),
+    replace,
   })
   const omitted = Object.keys(
     settingsOf(
@@ -155,7 +156,7 @@ export function SaveQueue({ saved }: { readonly saved?: Saved<Queue> }) {
           <Fields rows={ROWS} form={form} />
         </>
       )}
-      command={(texts) => setCommand(texts, build(texts))}
+      command={(texts) => setCommand(texts, build(texts), saved !== undefined)}
       submit={(texts, header) =>
         api.PUT('/v1/queues/{queue}', {
           params: { path: { queue: texts['queue']! }, header: { ...header, ...precondition(saved) } },

@@ -58,7 +58,11 @@ export function SaveSchedule({ saved }: { readonly saved?: Saved<Schedule> }) {
         const flags = flagsOf(SCHEDULE_FIELDS, texts, definition)
         const topic = newTopic(definition)
         const save = flags
-          ? cliCommand('schedule set', [texts['id']!, definition.pattern], { ...flags, pattern: null })
+          ? cliCommand('schedule set', [texts['id']!, definition.pattern], {
+              ...flags,
+              pattern: null,
+              replace: saved !== undefined,
+            })
           : pipeJson({ id: texts['id'], ...definition }, cliCommand('schedule import', ['/dev/stdin']))
         return topic ? `${cliCommand('topic create', [topic], { 'if-not-exists': true })}\n${save}` : save
       }}

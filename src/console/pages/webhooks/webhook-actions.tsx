@@ -37,7 +37,7 @@ export function SaveWebhook({ saved }: { readonly saved?: Saved<Webhook> }) {
           ))}
         </>
       )}
-      command={(texts) => saveCommand(texts, build(texts))}
+      command={(texts) => saveCommand(texts, build(texts), saved !== undefined)}
       submit={(texts, header) =>
         api.PUT('/v1/webhooks/{id}', {
           params: { path: { id: texts['id']! }, header: { ...header, ...precondition(saved) } },
@@ -52,7 +52,7 @@ export function SaveWebhook({ saved }: { readonly saved?: Saved<Webhook> }) {
 }
 
 /** Returns the command that saves a webhook, with a placeholder for each value that can be a credential. */
-function saveCommand(texts: Texts, definition: NewWebhook): string {
+function saveCommand(texts: Texts, definition: NewWebhook, replace: boolean): string {
   const { url, headers, tls, secret } = definition
   const redacted = {
     ...definition,
@@ -70,8 +70,8 @@ function saveCommand(texts: Texts, definition: NewWebhook): string {
   }
   const flags = flagsOf(WEBHOOK_FIELDS, texts, definition)
   const command = flags
-    ? cliCommand('webhook add', [texts['id']!, redacted.url], { ...flags, url: null })
-    : pipeJson(redacted, cliCommand('webhook add', [texts['id']!], { file: '/dev/stdin' }))
+    ? cliCommand('webhook set', [texts['id']!, redacted.url], { ...flags, url: null, replace })
+    : pipeJson(redacted, cliCommand('webhook set', [texts['id']!], { file: '/dev/stdin' }))
   return command.includes(REDACTED) ? `# Replace ${REDACTED} to set a new credential\n${command}` : command
 }
 

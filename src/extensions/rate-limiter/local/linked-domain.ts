@@ -157,7 +157,7 @@ export class LinkedDomain {
 
   /** Returns the results that the limits' `on_error` settings prescribe. Only the link's status has the cause. */
   #unavailable(checks: readonly LimitCheck[]): CheckBatchResult {
-    const error = `the home cluster of domain ${this.#home.name} is unavailable (see millrace link show ${this.#home.link})`
+    const error = `the home cluster of domain ${this.#home.name} is unavailable (see millrace link describe ${this.#home.link})`
     const isAllowed = ({ action, target }: LimitCheck) =>
       action.kind === 'check' && !this.cached.deniesOnError(target)
     return { results: checks.map((check) => ({ allowed: isAllowed(check), error })), nowMs: 0 }

@@ -44,7 +44,7 @@ export async function startLinkedSource(
   const producer = await millraceProducer({ ...target, record, tickMs, recordsPerTick: PARTITIONS })
   const login = ['--source-config', join(directory, 'security', 'client.properties')]
   return {
-    linkCommand: ['link', 'add', 'source', '--from', bootstrap, '--topics', MIRRORED_TOPIC, ...login],
+    linkCommand: ['link', 'create', 'source', '--from', bootstrap, '--topics', MIRRORED_TOPIC, ...login],
     async finish(mirror) {
       await producer.stop()
       let violations: readonly Violation[] = []

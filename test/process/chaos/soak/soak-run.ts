@@ -102,7 +102,7 @@ export class SoakRun implements SteadyRun {
     const files = join(this.#plan.directory, USER)
     const grant = ['acl', 'add', `User:${USER}`, '--allow', 'all']
     const types = ['topic', 'group', 'transactional-id', ...SERVICE_RESOURCES.map(({ name }) => name)]
-    await asAdmin(['user', 'add', USER, '--files', files])
+    await asAdmin(['user', 'create', USER, '--files', files])
     await asAdmin([...grant, '--cluster', ...types.flatMap((type) => [`--${type}`, '*'])])
     await asAdmin([...grant, ...SERVICE_HISTORY_TOPICS.flatMap((topic) => ['--topic', topic])])
     await asAdmin(this.#plan.source.linkCommand)

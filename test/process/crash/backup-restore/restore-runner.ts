@@ -123,7 +123,7 @@ export async function runRestoreDrill(
         ? await backUpWithKill(args, { cluster, random, backupMs, log })
         : await millrace(...args)
       if (!hasKill) backupMs = performance.now() - startMs
-      const { createdAt: takenAt } = JSON.parse(output) as { readonly createdAt: string }
+      const { created_at: takenAt } = JSON.parse(output) as { readonly created_at: string }
       backups.push({ takenAt, before })
       log?.(`backup ${backups.length} of ${rounds}: ${output.trim()}`)
     }

@@ -57,7 +57,7 @@ export async function runLinkSwitches(plan: SwitchPlan, entry?: string) {
         : await promote(old, next)
       await next.run('cluster unfence')
       const lostCount = await producers.moveTo(next.index, next.brokers.bootstrap, lossFromMs)
-      await next.run(`link remove ${LINK}`)
+      await next.run(`link delete ${LINK}`)
       if (isDisaster) await Promise.all(old.brokers.ids.map((id) => old.brokers.start(id)))
       await old.run('cluster fence --reason failback --allow-links')
       const seconds = ((performance.now() - startMs) / 1_000).toFixed(0)
@@ -106,7 +106,7 @@ async function prepareSite(
 }
 
 async function addLink(site: Site, source: StableAddresses, mayHaveDiverged: boolean): Promise<string> {
-  const add = `link add ${LINK} --from ${source.bootstrap} --topics ${PRODUCED_TOPIC} --attach`
+  const add = `link create ${LINK} --from ${source.bootstrap} --topics ${PRODUCED_TOPIC} --attach`
   try {
     await site.run(add)
     return 'linked'

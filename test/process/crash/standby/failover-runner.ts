@@ -136,7 +136,7 @@ class RegionSwitch {
     if (this.#kind === 'planned') return Number.POSITIVE_INFINITY
     // The promotion must have every backup that was reported as created.
     const reported = schedules.flatMap(({ stdout }) => stdout.trim().split('\n'))
-    return Math.max(promotedMs, ...reported.map((line) => Date.parse(JSON.parse(line).createdAt)))
+    return Math.max(promotedMs, ...reported.map((line) => Date.parse(JSON.parse(line).created_at)))
   }
 
   async #maybeKill(victim: string, kill: () => Promise<unknown>, pauseMsMax = PAUSE_MS_MAX): Promise<void> {
@@ -163,10 +163,10 @@ class RegionSwitch {
       promotion = start()
     }
     await this.#maybeKill('promotion', kill, PROMOTION_MS)
-    const promoted = await resultOf<{ readonly createdAt?: string; readonly final?: boolean }>(promotion)
+    const promoted = await resultOf<{ readonly created_at?: string; readonly final?: boolean }>(promotion)
     if (this.#kind === 'planned' && promoted.final === false)
       throw new Error('a planned switch promoted an early backup')
-    return Date.parse(promoted.createdAt ?? '') || 0
+    return Date.parse(promoted.created_at ?? '') || 0
   }
 
   async #startNext(): Promise<void> {

@@ -24,7 +24,7 @@ export async function recordsOf({ log, topic, index }: Partition) {
     }))
 }
 
-/** Checks that a failover now would lose no more than `link show` says. */
+/** Checks that a failover now would lose no more than `link describe` says. */
 export async function checkFigure(pair: Pair): Promise<void> {
   const startMs = pair.nowMs
   const status = await pair.attempt(pair.status())

@@ -133,12 +133,12 @@ export class Pair {
     return work(client, linkOf(client.context.metadata.image, LINK))
   }
 
-  /** Runs `link show`. */
+  /** Runs `link describe`. */
   status() {
     return this.onLinks((client, link) => describeLink(client, link!, () => true))
   }
 
-  /** Runs `link add` or `link update`. */
+  /** Runs `link create` or `link alter`. */
   save(fields: Partial<Link>, attaches = false): Promise<unknown> {
     const added: Link = {
       ...{ name: LINK, sourceClusterId: '', topics: ['*'], prefix: '', groups: ['*'] },

@@ -1,15 +1,18 @@
 import { InvalidArgumentError } from 'commander'
 import type { NewWebhook, WebhookRetry } from '../../../sdk/javascript/src/generated/paths.ts'
 import type { RequestInput } from '../../../sdk/javascript/src/http-client.ts'
-import { parseObject } from '../../../sdk/javascript/src/transport/encoding.ts'
 import { groupBy } from '../../base/collections.ts'
 import { ORDERINGS } from '../../extensions/webhooks/definition.ts'
 import { WEBHOOK_MODES } from '../../extensions/webhooks/message/settings.ts'
 import { RETRY_PROFILES } from '../../extensions/webhooks/worker/retry-policy.ts'
-import { CliError, usageError } from '../common/cli-error.ts'
+import { usageError } from '../common/cli-error.ts'
 import type { HttpContext } from '../common/command-context.ts'
 import type { CliCommand } from '../common/command-runner.ts'
-import { readInputFile } from '../common/io/read-file.ts'
+import {
+  type DefinitionOptions,
+  saveDefinition,
+  withDefinitionOptions,
+} from '../common/http/save-definition.ts'
 import {
   collectKeyValues,
   collectPairs,
@@ -19,8 +22,7 @@ import {
 } from '../common/option-parsers.ts'
 import { describeBlockedWebhook, printSigningSecret } from './webhook-api.ts'
 
-interface AddOptions {
-  readonly file?: string
+interface SetOptions extends DefinitionOptions {
   readonly topic?: readonly string[]
   readonly tenant?: string
   readonly eventType?: readonly string[]
@@ -39,24 +41,31 @@ interface AddOptions {
   readonly fromBeginning?: true
 }
 
-/** Implements `webhook add`: creates or replaces a webhook. */
-async function webhookAdd(
+/** Implements `webhook set`: creates or changes a webhook. */
+async function webhookSet(
   { io, json, output, http }: HttpContext,
   id: string,
   url: string | undefined,
-  options: AddOptions,
+  options: SetOptions,
 ): Promise<void> {
-  const flags = Object.entries(buildDefinition(url, options)).filter(([, value]) => value !== undefined)
-  const definition: Partial<NewWebhook> = {
-    ...(options.file === undefined ? {} : await readDefinitionFile(options.file)),
-    ...Object.fromEntries(flags),
-  }
-  if (definition.url === undefined)
-    throw usageError('missing webhook URL: run millrace webhook add <name> <url>')
-  if (definition.topics === undefined)
-    throw usageError('missing source topic for the webhook: pass --topic <name>')
-  const body = { ...definition, url: definition.url, topics: definition.topics }
-  const { data: webhook, response } = await http.PUT('/v1/webhooks/{id}', { params: { path: { id } }, body })
+  const path = { id }
+  const {
+    data: webhook,
+    response,
+    isSecretGiven,
+  } = await saveDefinition(output, options, {
+    read: () => http.GET('/v1/webhooks/{id}', { params: { path } }),
+    write: async (body: NewWebhook, header) => {
+      if (body.url === undefined)
+        throw usageError('missing webhook URL: run millrace webhook set <name> <url>')
+      if (body.topics === undefined)
+        throw usageError('missing source topic for the webhook: pass --topic <name>')
+      const saved = await http.PUT('/v1/webhooks/{id}', { params: { path, header }, body })
+      return { ...saved, isSecretGiven: 'secret' in body }
+    },
+    changes: () => buildDefinition(url, options),
+    superseded: options.retry === undefined ? [] : ['retry.schedule_ms'],
+  })
   if (json) return output.json(webhook)
   const isNew = response.status === 201
   io.log(
@@ -67,10 +76,10 @@ async function webhookAdd(
   for (const topic of webhook.state.missing_topics)
     io.log(`topic ${topic} does not exist yet; webhook delivery starts when it is created`)
   // Do not echo a secret that the user supplied.
-  if (webhook.secret !== undefined && !('secret' in definition)) await printSigningSecret(io, webhook.secret)
+  if (webhook.secret !== undefined && !isSecretGiven) await printSigningSecret(io, webhook.secret)
 }
 
-function buildDefinition(url: string | undefined, options: AddOptions): RequestInput<Partial<NewWebhook>> {
+function buildDefinition(url: string | undefined, options: SetOptions): RequestInput<Partial<NewWebhook>> {
   const { match, rate } = options
   const matchesByHeader = [...groupBy(match ?? [], ([header]) => header)]
   return {
@@ -95,24 +104,18 @@ function buildDefinition(url: string | undefined, options: AddOptions): RequestI
   }
 }
 
-async function readDefinitionFile(file: string): Promise<object> {
-  const value = parseObject(String(await readInputFile(file)))
-  if (value !== null && !Array.isArray(value)) return value
-  throw new CliError(`invalid webhook definition in ${file}: the file must contain a JSON object`)
-}
-
 /** Parses a request rate such as `100/1s`. */
-function parseRate(text: string): NonNullable<AddOptions['rate']> {
+function parseRate(text: string): NonNullable<SetOptions['rate']> {
   const [, limit, count = '1', unit] = /^(\d{1,9})\/(\d{1,9})?(ms|s|m|h|d)$/.exec(text) ?? []
   if (limit === undefined)
     throw new InvalidArgumentError('expected a request count and a duration, such as 100/1s.')
   return { limit: Number(limit), window: `${count}${unit}` }
 }
 
-/** Defines the options, help and action of `webhook add` on a subcommand that the caller created. */
-export function defineWebhookAddCommand(command: CliCommand): void {
+/** Defines the options, help and action of `webhook set` on a subcommand that the caller created. */
+export function defineWebhookSetCommand(command: CliCommand): void {
   command
-    .description('create or replace a webhook')
+    .description('create a webhook, or change its settings')
     .option('--topic <name>', 'topic whose records the webhook delivers; repeatable', collectStrings)
     .option(
       '--tenant <name>',
@@ -166,17 +169,16 @@ export function defineWebhookAddCommand(command: CliCommand): void {
       'topic for events about the webhook, such as failing and recovered (default: with --tenant, the first topic plus .status)',
     )
     .option('--from-beginning', "also deliver the records that are already in the webhook's topics")
-    .option('--file <path>', 'read the webhook definition from a JSON file; flags override it')
-    .httpAction(webhookAdd)
+  withDefinitionOptions(command)
+    .httpAction(webhookSet)
     .details(
-      'The command replaces the whole webhook definition, so settings that you omit return to their defaults. A generated signing secret is printed only once.',
-      'Some webhook settings have no flag. Pass them with --file, in the format that "millrace webhook describe --json" prints.',
+      'A generated signing secret is printed only once.',
       'The webhook URL must use HTTPS on port 443 and resolve to a public address, unless the broker config egress.allowed.networks allows its address (SSRF protection).',
     )
     .examples(
-      'millrace webhook add shop https://shop.example/hook --topic orders',
-      'millrace webhook add eu https://eu.example/hook --topic orders --match region=eu --rate 100/1s',
-      'millrace webhook add acme-billing https://acme.example/hook --topic webhook-events --tenant acme',
-      'millrace webhook add shop --file shop.json',
+      'millrace webhook set shop https://shop.example/hook --topic orders',
+      'millrace webhook set eu https://eu.example/hook --topic orders --match region=eu --rate 100/1s',
+      'millrace webhook set acme-billing https://acme.example/hook --topic webhook-events --tenant acme',
+      'millrace webhook set shop --file shop.json',
     )
 }

@@ -1,0 +1,102 @@
+import type { RequestInput } from '../../../../sdk/javascript/src/http-client.ts'
+import { parseObject } from '../../../../sdk/javascript/src/transport/encoding.ts'
+import { CliError } from '../cli-error.ts'
+import type { CliCommand } from '../command-runner.ts'
+import type { Output } from '../io/output.ts'
+import { readInputFile } from '../io/read-file.ts'
+import { collectStrings } from '../option-parsers.ts'
+import { hasHttpStatus, nullIfNotFound } from './broker-http-error.ts'
+
+/** How often a command reads and writes a definition that other clients keep changing. */
+const ATTEMPTS_MAX = 5
+/** The fields that group several settings. Any other object, such as a payload, is one value. */
+const GROUPS = new Set(['retry', 'rate_limit', 'group_rate_limit', 'misfire', 'target'])
+/** The fields that `describe` prints, but that are not settings. */
+const READ_ONLY_FIELDS = ['id', 'name', 'counts', 'state', 'status', 'owner', 'blocked_reason', 'secrets']
+
+type Fields = Record<string, unknown>
+
+/** The options that `withDefinitionOptions` adds. */
+export interface DefinitionOptions {
+  readonly unset?: readonly string[]
+  readonly replace?: true
+  readonly file?: string
+}
+
+/** The headers that make a write fail if the resource has changed since it was read. */
+export type Precondition = { 'If-Match'?: string; 'If-None-Match'?: string }
+
+interface Resource<Definition, Result> {
+  /** Resolves to null, or rejects with a 404, if the resource does not exist. */
+  read(): Promise<{ readonly data: object; readonly response?: Pick<Response, 'headers'> } | null>
+  /** Returns the settings that the command line gives. They are applied to `base`. */
+  changes(base: Partial<Definition>): RequestInput<Partial<Definition>>
+  /** The paths of stored settings that are alternatives to the changes. */
+  readonly superseded?: readonly string[]
+  write(definition: Definition, precondition: Precondition): Promise<Result>
+}
+
+/** Adds the options and help that all users of `saveDefinition` share. */
+export function withDefinitionOptions(command: CliCommand): CliCommand {
+  return command
+    .option(
+      '--unset <field>',
+      'return a setting to its default, by its JSON name or dotted path; repeatable',
+      collectStrings,
+    )
+    .option('--replace', 'return all settings that you omit to their defaults')
+    .option('--file <path>', 'replace all settings with those of a JSON file; other options override them')
+    .details(
+      'Settings that you omit keep their values, and a repeatable option replaces its whole list. For a setting that has no option, edit the output of `describe --json` and pass it with --file.',
+    )
+}
+
+/**
+ * Implements a `set` command: creates a resource, or changes only the given settings of it. The HTTP API replaces
+ * whole definitions, so this function reads the definition first. It does not validate the result.
+ */
+export async function saveDefinition<Definition, Result>(
+  output: Output,
+  { unset = [], replace, file }: DefinitionOptions,
+  resource: Resource<Definition, Result>,
+): Promise<Result> {
+  const write = (base: Fields, precondition: Precondition) => {
+    for (const path of unset)
+      if (!removeField(base, path)) output.info(`--unset ${path}: no such setting is set`)
+    for (const path of [...READ_ONLY_FIELDS, ...(resource.superseded ?? [])]) removeField(base, path)
+    const changes = resource.changes(base as Partial<Definition>)
+    return resource.write(merge(base, changes as Fields) as Definition, precondition)
+  }
+  if (file !== undefined) return write(await readDefinitionFile(file), {})
+  if (replace) return write({}, {})
+  for (let attempt = 1; ; attempt++) {
+    const stored = await resource.read().catch(nullIfNotFound)
+    const etag = stored?.response?.headers.get('etag')
+    try {
+      return await write({ ...stored?.data }, etag ? { 'If-Match': etag } : { 'If-None-Match': '*' })
+    } catch (error) {
+      if (!hasHttpStatus(error, 412) || attempt === ATTEMPTS_MAX) throw error
+    }
+  }
+}
+
+function merge(base: unknown, changes: Fields): Fields {
+  const merged = { ...(base as Fields | undefined) }
+  for (const [name, value] of Object.entries(changes))
+    if (value !== undefined) merged[name] = GROUPS.has(name) ? merge(merged[name], value as Fields) : value
+  return merged
+}
+
+/** Deletes the field at a dotted path, and returns whether it existed. */
+function removeField(fields: unknown, path: string): boolean {
+  if (typeof fields !== 'object' || fields === null || Array.isArray(fields)) return false
+  if (Object.hasOwn(fields, path)) return Reflect.deleteProperty(fields, path)
+  const [name, ...rest] = path.split('.') as [string, ...string[]]
+  return Object.hasOwn(fields, name) && removeField(Reflect.get(fields, name), rest.join('.'))
+}
+
+async function readDefinitionFile(file: string): Promise<Fields> {
+  const value = parseObject(String(await readInputFile(file)))
+  if (value !== null && !Array.isArray(value)) return { ...value }
+  throw new CliError(`invalid definition in ${file}: the file must contain a JSON object`)
+}

@@ -1,0 +1,265 @@
+import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
+import type { Command } from 'commander'
+import { afterAll, beforeAll, describe, expect, expectTypeOf, it } from 'vitest'
+import type { Job } from '../../sdk/javascript/src/generated/paths.ts'
+import { MemoryBroker } from '../../test/support/brokers/memory-broker.ts'
+import { jsonOf, runCli } from '../../test/support/clients/run-cli.ts'
+import { FakeIo } from '../../test/support/fakes/fake-cli-io.ts'
+import { packageRoot } from '../../test/support/runtime/package-root.ts'
+import { testDirectory } from '../../test/support/runtime/test-directory.ts'
+import { BUILT_IN_SERVICES } from '../broker/service-host/hosted-services.ts'
+import { CommandRunner } from './common/command-runner.ts'
+import { BrokerHttpClient } from './common/http/broker-http-client.ts'
+import { formatJson, type MisnamedFields, type SnakeCased, toSnakeCase } from './common/io/json-output.ts'
+import { Output } from './common/io/output.ts'
+import { definitionOf } from './link/link-options.ts'
+import { buildProgram } from './program.ts'
+
+function descendants(parent: Command, prefix = ''): [string, Command][] {
+  return parent.commands.flatMap((child): [string, Command][] => [
+    [prefix + child.name(), child],
+    ...descendants(child, `${prefix}${child.name()} `),
+  ])
+}
+
+const commands = new Map(descendants(buildProgram(new CommandRunner(new FakeIo()))))
+const groupsWith = (verb: string) => [...commands.keys()].filter((path) => commands.has(`${path} ${verb}`))
+const directory = testDirectory()
+let broker: MemoryBroker
+
+const cli = (line: string) =>
+  runCli(broker.port, `${line} --json --command-config ${directory}/client.properties`)
+
+async function json(line: string): Promise<Record<string, unknown>> {
+  const result = await cli(line)
+  expect(result.exitCode, `${line}: ${result.notes}`).toBe(0)
+  return jsonOf(result)[0] as Record<string, unknown>
+}
+
+function fileWith(value: object): string {
+  writeFileSync(`${directory}/input.json`, JSON.stringify(value))
+  return `${directory}/input.json`
+}
+
+beforeAll(async () => {
+  broker = await MemoryBroker.start(
+    { 'http.listener': '127.0.0.1:0', 'egress.allowed.networks': '127.0.0.0/8' },
+    { services: BUILT_IN_SERVICES },
+  )
+  writeFileSync(`${directory}/client.properties`, `http.url=${broker.httpUrl}`)
+  for (const line of ['topic create myTopic', 'queue set jobs', 'limit set api --limit 1 --window 1h'])
+    await json(line)
+})
+afterAll(() => broker.stop())
+
+describe('JSON output', () => {
+  it('does not compile with a camelCase field', () => {
+    const output = new Output(new FakeIo(), true)
+    const misnamed = { items: [{ topicId: 1 }] }
+    const configs: Record<string, string> = {}
+    expectTypeOf<MisnamedFields<typeof misnamed | null>>().toEqualTypeOf<'topicId'>()
+    expect(formatJson({ ...toSnakeCase(misnamed), configs })).toBe('{"items":[{"topic_id":1}],"configs":{}}')
+    type Misnamed = typeof misnamed
+    expectTypeOf(misnamed).not.toExtend<Parameters<typeof output.status<Misnamed>>[0]>()
+    expectTypeOf(misnamed).not.toExtend<Parameters<typeof formatJson<Misnamed>>[0]>()
+    expectTypeOf([misnamed]).not.toExtend<Parameters<typeof output.list<Misnamed>>[0]>()
+    expectTypeOf(() => misnamed).not.toExtend<Parameters<typeof output.list<1, Misnamed>>[1]['toJson']>()
+    expectTypeOf<MisnamedFields<object>>().not.toBeNever()
+    expectTypeOf<MisnamedFields<SnakeCased<typeof configs>>>().not.toBeNever()
+  })
+
+  it('is serialized only by formatJson and Output', () => {
+    const root = `${packageRoot}/src/cli`
+    const calls = readdirSync(root, { recursive: true, encoding: 'utf8' })
+      .filter((path) => /(?<!\.test)\.ts$/.test(path) && !path.startsWith('common/io/'))
+      .map((path) => [path, readFileSync(`${root}/${path}`, 'utf8').split('JSON.stringify').length - 1])
+    // These calls build requests, text output, logs and Kafka's file formats.
+    expect(Object.fromEntries(calls.filter(([, count]) => count))).toEqual({
+      'demo/run-demo.ts': 1,
+      'demo/shop-workload.ts': 1,
+      'job/enqueue-command.ts': 2,
+      'job/inspect-commands.ts': 1,
+      'log/log-dump.ts': 2,
+      'partition/reassignment-file.ts': 1,
+      'schedule/set-import-commands.ts': 1,
+      'start/broker-logger.ts': 2,
+      'webhook/verify-delivery.ts': 1,
+    })
+  })
+
+  it('has no camelCase in the jobs that commands pass on as text', () => {
+    expectTypeOf<MisnamedFields<Job>>().toBeNever()
+  })
+
+  it.each([
+    ['topic list', 'topics', 'topics'],
+    ['broker describe', 'cluster/brokers', 'brokers'],
+  ])('of %s has the field names of the HTTP API', async (line, path, field) => {
+    const page = (await (await fetch(`${broker.httpUrl}/v1/${path}`)).json()) as Record<string, object[]>
+    expect(Object.keys(page[field]![0]!)).toEqual(expect.arrayContaining(Object.keys(await json(line))))
+  })
+})
+
+describe('verbs', () => {
+  it('include describe and delete wherever there is list', () => {
+    const missing = groupsWith('list').flatMap((group) =>
+      [`${group} describe`, `${group} delete`].filter((path) => !commands.has(path)),
+    )
+    const exceptions = {
+      'is a value, or has no name': ['counter describe', 'quota delete', 'acl describe', 'acl delete'],
+      'is a record or a topic': ['delayed describe', 'delayed delete', 'dlq delete'],
+      'is pruned by retention': ['backup describe', 'backup delete'],
+      'ends by a protocol of its own': ['transaction delete', 'lock delete', 'broker delete', 'erase delete'],
+    }
+    expect(missing.sort()).toEqual(Object.values(exceptions).flat().sort())
+    expect(groupsWith('list')).toEqual(
+      expect.arrayContaining([...groupsWith('create'), ...groupsWith('alter')]),
+    )
+  })
+
+  it('have one meaning each', () => {
+    expect(groupsWith('get')).toEqual(['counter', 'config'])
+    expect(groupsWith('add')).toEqual(['counter', 'broker', 'acl'])
+    expect(groupsWith('remove')).toEqual(['acl'])
+    expect(['show', 'info', 'inspect', 'update', 'edit', 'put', 'rm', 'ls'].flatMap(groupsWith)).toEqual([])
+  })
+
+  it.each([
+    ...['queue get', 'job get', 'schedule get', 'lock get', 'dlq show', 'erase status', 'webhook add'],
+    ...['link add', 'link update', 'link show', 'link remove', 'user add', 'apikey revoke', 'token expire'],
+  ])('have the undocumented synonym %s', async (line) => {
+    const [usage] = (await cli(`${line} --help`)).lines
+    expect(usage).toMatch(/^Usage: millrace \w+ (create|alter|set|describe|delete) /)
+  })
+
+  it('describe a resource by its exact name', async () => {
+    await json('limit override set api acme --limit 2')
+    await json('limit override set api acme-eu --limit 3')
+    expect(await json('limit override describe api acme')).toEqual({ key: 'acme', limit: 2 })
+    expect((await cli('limit override describe api ac')).exitCode).toBe(3)
+  })
+})
+
+describe('set', () => {
+  const rate_limit = { limit: 5, window: '1m', algorithm: 'token_bucket', burst: 2 }
+  const target = { queue: 'jobs', payload: { userId: 1, retry: null }, retry: { jitter: 0.3 } }
+  const cases = [
+    {
+      group: 'queue',
+      stored: { retry: { jitter: 0.3 }, rate_limit, concurrency: 4 },
+      flags: '--attempts 7 --rate-limit 9/1m',
+      changed: { retry: { jitter: 0.3, attempts: 7 }, rate_limit: { ...rate_limit, limit: 9 } },
+      optional: 'concurrency',
+    },
+    {
+      group: 'limit',
+      stored: { limit: 5, window: '1m', match: { userId: '*' }, shadow: true },
+      flags: '--limit 9',
+      changed: { limit: 9 },
+      optional: 'shadow',
+    },
+    {
+      group: 'limit override',
+      name: 'api kept',
+      stored: { limit: 5, burst: 2 },
+      flags: '--limit 9',
+      changed: { limit: 9 },
+      optional: 'burst',
+    },
+    {
+      group: 'schedule',
+      stored: { pattern: '@daily', zone: 'Asia/Tokyo', target },
+      flags: '--attempts 7 --start 2090-01-02',
+      changed: {
+        start: '2090-01-01T15:00:00.000Z',
+        target: { ...target, retry: { jitter: 0.3, attempts: 7 } },
+      },
+      optional: 'zone',
+    },
+    {
+      group: 'webhook',
+      stored: {
+        url: 'http://127.0.0.1:1/',
+        topics: ['myTopic'],
+        description: 'shop',
+        headers: { 'X-Key': 'secret' },
+        retry: { schedule_ms: [1_000], jitter: 0.3 },
+      },
+      flags: '--retry short',
+      changed: { headers: { 'X-Key': '[redacted]' }, retry: { profile: 'short', jitter: 0.3 } },
+      optional: 'description',
+    },
+  ]
+
+  it('is tested for every resource', () => {
+    // Kafka's APIs change configs and quotas one at a time.
+    expect(groupsWith('set').sort()).toEqual([...cases.map(({ group }) => group), 'config', 'quota'].sort())
+  })
+
+  it.each(cases)('keeps the other settings of a $group', async ({ group, name = 'kept', ...test }) => {
+    const set = async (flags: string) => {
+      await json(`${group} set ${name} ${flags}`)
+      return json(`${group} describe ${name}`)
+    }
+    await set(`--file ${fileWith(test.stored)}`)
+    const expected = { ...test.stored, ...test.changed }
+    const described = await set(test.flags)
+    expect(described).toMatchObject(expected)
+    expect(await set(`--unset ${test.optional}`)).not.toHaveProperty(test.optional)
+    expect(await set(`--file ${fileWith(described)}`)).toMatchObject(expected)
+    const file = fileWith({ ...described, [test.optional]: undefined })
+    expect(await set(`--file ${file}`)).not.toHaveProperty(test.optional)
+  })
+
+  it('keeps the expiry of an override, unless it replaces the override', async () => {
+    await json('limit override set api trial --limit 2 --expires-in 7d')
+    expect(await json('limit override set api trial --limit 3')).toHaveProperty('expires_at_ms')
+    expect(await json('limit override set api trial --limit 3 --replace')).toEqual({ key: 'trial', limit: 3 })
+  })
+
+  it("replaces a schedule's kind of target, and its payload as a whole", async () => {
+    await json('schedule set moved @daily --topic myTopic')
+    await json('schedule set moved --queue jobs --payload {"a":1}')
+    expect((await json('schedule set moved --payload {"b":1}'))['target']).toEqual({
+      queue: 'jobs',
+      payload: { b: 1 },
+    })
+  })
+
+  it('keeps the changes of concurrent commands', async () => {
+    for (const count of [2, 3]) {
+      const flags = ['--concurrency', '--group-concurrency', '--retention-jobs']
+      await Promise.all(flags.map((flag) => json(`queue set raced ${flag} ${count}`)))
+      expect(await json('queue describe raced')).toMatchObject({
+        concurrency: count,
+        group_concurrency: count,
+        retention_jobs: count,
+      })
+    }
+  })
+
+  it('has counterparts that cover the schemas of links and counter namespaces', () => {
+    const { schemas } = JSON.parse(
+      readFileSync(`${packageRoot}/docs/reference/openapi.json`, 'utf8'),
+    ).components
+    const { attach: _, ...fields } = schemas.LinkDefinition.properties
+    const link = { ...fields, services: { urls: ['u'], counters: ['c'], limits: ['l'] } }
+    expect(definitionOf(new FakeIo(), {}, link)).toMatchObject(link)
+    const flags = commands
+      .get('counter configure')!
+      .options.map((option) => option.name().replaceAll('-', '_'))
+    expect([...flags, 'owner', 'blocked_reason']).toEqual(
+      expect.arrayContaining(Object.keys(schemas.CounterSettings.properties)),
+    )
+  })
+})
+
+it.each([
+  [{}, 'sdk.example:443'],
+  [{ MILLRACE_HTTP: 'cli.example:1' }, 'cli.example:1'],
+  [{ MILLRACE_BOOTSTRAP: 'cli.example:1' }, 'cli.example:9644'],
+])('MILLRACE_URL with %j selects %s', (variables, address) => {
+  const io = new FakeIo()
+  Object.assign(io.variables, { MILLRACE_URL: 'https://sdk.example/,http://b:1', ...variables })
+  expect(new BrokerHttpClient(io, {}).address).toBe(address)
+})
