@@ -228,4 +228,4 @@ spec:
         resources:
           requests:
             storage: 100Gi
-# Checksum: d72916982bed0aab6336eb6cb6fb2bb1df11e126f1811f226ffeebc67279456e
+# Checksum: 9ade73d65452b6ebf44ca683050a0fec10491c9ece9501d904e98c0a66f19b9f
