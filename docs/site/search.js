@@ -37,6 +37,9 @@ export function searchOptions(summaries) {
           if (id.includes('#row-')) return title === term ? 3 : 0.35
           if (id.includes('/reference/')) return 0.5
           const pageBoost = titles.length === 0 ? 1.3 : 1
+          // The main guide of a service comes before its side topics.
+          if (/\/guides\/(jobs|scheduling|rate-limiting|customer-webhooks|counters|locks)\./.test(id))
+            return pageBoost * 1.4
           return pageBoost * (/\/(guides\/|operations\/|getting-started\.|install\.)/.test(id) ? 1 : 0.65)
         },
       },

@@ -11,6 +11,7 @@ import pytest
 from django.conf import settings
 from django.core.handlers.wsgi import WSGIHandler
 from django.http import HttpResponse, StreamingHttpResponse
+from django.test import RequestFactory
 from django.urls import path
 from fake_broker import FakeBroker
 from werkzeug.test import Client
@@ -115,3 +116,13 @@ def test_an_asyncio_client_is_rejected() -> None:
     client: Any = AsyncMillrace("http://a")
     with pytest.raises(TypeError, match=r"millrace\.asgi"):
         rate_limit_middleware(client, limit="api")
+
+
+def test_django_middleware_decorates_a_view_with_url_parameters(broker: FakeBroker) -> None:
+    broker.once["checkLimits"] = [{"results": [{"allowed": True, "headers": HEADERS}]}]
+    broker.always["checkLimits"] = {"results": [{"allowed": False, "headers": HEADERS}]}
+    with Millrace("http://a", check_timeout=60) as client:
+        view = rate_limit_middleware(client, limit="api")(lambda _, order: HttpResponse(order))
+        request = RequestFactory().get("/")
+        assert view(request, order="7").content == b"7"
+        assert view(request, order="7").status_code == 429

@@ -124,7 +124,7 @@ export function defineJobChangeCommand(command: CliCommand, action: Action): Cli
       const hasFilter = Object.values(toJobFilter(options, 0)).some((value) => value !== undefined)
       if ([ids.length > 0, hasFilter, options.all].filter(Boolean).length !== 1)
         throw usageError(
-          `select the jobs to ${action} in one way: by ID, by filters such as --state, or with --all`,
+          `select the jobs to ${action} in queue ${queue} in one way: by IDs after the queue's name, by filters such as --state, or with --all`,
         )
       if (ids.length > 0) for (const id of ids) await changeJob(context, action, queue, id)
       else await changeMatches(context, action, queue, options)

@@ -78,7 +78,7 @@ export async function jobErrors(
     group.messages.map((each) => ({ ...group, messages: [each] })),
   )
   await output.list(json ? data.errors : perMessage, {
-    empty: 'no failed jobs',
+    empty: "no failed jobs; a job that waits for its next attempt is in 'job list --state delayed'",
     columns: [
       { title: 'JOBS', numeric: true, value: (row) => row.messages[0]!.count },
       { title: 'ERROR-TYPE', name: true, value: (row) => row.error_type || null },

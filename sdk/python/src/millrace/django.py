@@ -2,7 +2,7 @@
 
 from collections.abc import Callable
 from contextlib import ExitStack
-from functools import cache
+from functools import cache, wraps
 from typing import Any
 
 from django.conf import settings
@@ -14,7 +14,7 @@ from ._middleware import MiddlewareOptions, blocking_limiter
 
 __all__ = ["client_address", "get_client", "rate_limit_middleware"]
 
-Handler = Callable[[Any], Any]
+Handler = Callable[..., Any]
 
 
 @cache
@@ -36,18 +36,21 @@ def rate_limit_middleware(
     Assign the result to a name in one of your modules, and list that name in `MIDDLEWARE`. Pass `limit` or
     `descriptor`. The functions `key`, `descriptor`, `cost` and `skip` receive the `HttpRequest`. If a check
     fails, the request is allowed, or with `fail_closed` gets status 503.
+
+    To limit one synchronous view instead, use the result as its decorator.
     """
     limiter = blocking_limiter(client, options, client_address)
 
     def middleware(get_response: Handler) -> Handler:
-        def handle(request: Any) -> Any:
+        @wraps(get_response)
+        def handle(request: Any, /, *args: Any, **kwargs: Any) -> Any:
             decision = limiter.decide_blocking(request)
             if decision.status:
                 return HttpResponse(decision.body, status=decision.status.value, headers=decision.headers)
             with ExitStack() as cleanup:
                 if decision.slot:
                     cleanup.callback(limiter.release_blocking, *decision.slot)
-                response = get_response(request)
+                response = get_response(request, *args, **kwargs)
                 for name, value in decision.headers.items():
                     # These headers are lists, and an inner limit may have added its own entry.
                     earlier = response.get(name)

@@ -27,6 +27,7 @@ const DEPENDENTS_MAX = 1_000
 const ACTIONS: Record<JobAction, (job: Job, changes: JobChanges) => string | null> = {
   retry(job, changes) {
     const state = STATE_OF_STAGE[job.stage]
+    if (state === 'delayed') return 'only a failed or cancelled job can be retried; to run it now, promote it'
     if (state !== 'failed' && state !== 'cancelled') return 'only a failed or cancelled job can be retried'
     const { groups, dependencies } = changes.queue.jobs
     if (groups.isNew(job.group) && groups.size >= GROUPS_MAX)
