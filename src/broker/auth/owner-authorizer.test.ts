@@ -20,7 +20,7 @@ async function startFixture(allows: Authorizer['allows'] | null, isReachable = t
       audit: null,
       counters: { allowed: 0, denied: 0 },
       accounts: { idOf: () => null },
-      tables: { subscribe() {} },
+      tables: { subscribe() {}, entries: () => new Map() },
     },
     metadata: {
       image: { topics: new Map() } as never,

@@ -9,6 +9,7 @@ import {
   type Principal,
   type ScopeRule,
 } from '../../model/security/access-control.ts'
+import { serializeUserKeys } from '../../model/security/credential-changes.ts'
 import type { Owner } from '../../model/security/owner.ts'
 import {
   createPermissionCheck,
@@ -20,7 +21,7 @@ import type { AclAuthorizer } from '../../security/acl/acl-authorizer.ts'
 import { createApiKeyScope } from '../../security/api-keys/key-scope.ts'
 import type { AccessCounters } from '../../security/audit/access-counters.ts'
 import type { AuditLog } from '../../security/audit/audit-log.ts'
-import type { SecurityStore } from '../../security/security-store.ts'
+import { hashOfSecret, type SecurityStore } from '../../security/security-store.ts'
 import { accountIdOf } from '../../security/users/scram-keys-codec.ts'
 import type { UserAccounts } from '../../security/users/user-accounts.ts'
 import {
@@ -54,7 +55,7 @@ interface OwnerAuthorizerOptions {
     readonly audit: Pick<AuditLog, 'recordDecision'> | null
     readonly counters: Pick<AccessCounters, 'allowed' | 'denied'>
     readonly accounts: Pick<UserAccounts, 'idOf'>
-    readonly tables: Pick<SecurityStore, 'subscribe'>
+    readonly tables: Pick<SecurityStore, 'subscribe' | 'entries'>
   }
   readonly metadata: Pick<MetadataNode, 'image' | 'subscribe'> & {
     readonly barrier: Pick<MetadataNode['barrier'], 'pass'>
@@ -240,6 +241,15 @@ export class OwnerAuthorizer {
       this.#options.security.aclAuthorizer?.hasExclusions(callerOf(client), operation, type) ?? false,
     hasDenyRule: (client, { operation, type, name }) =>
       this.#options.security.aclAuthorizer?.hasDenyRule(callerOf(client), operation, type, name) ?? false,
+    credentialIdOf: ({ apiKeyHash, credential }) =>
+      apiKeyHash ?? (credential && hashOfSecret(credential.keys)),
+    hasCredential: (user, id) => {
+      const { tables } = this.#options.security
+      return (
+        tables.entries('api-key').has(id) ||
+        id === hashOfSecret(serializeUserKeys(tables.entries('user').get(user)))
+      )
+    },
   }
 
   /** Returns why an owner lacks one of the permissions, or null. Unlike `denialOf`, it ignores `fence.required`. */

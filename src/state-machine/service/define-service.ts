@@ -213,6 +213,11 @@ export class ServicePort<Command, Reply, Query = never> {
     return this.#access.authorize(request, permissions)
   }
 
+  /** See `ClientAccess.credentialIdOf`. */
+  credentialIdOf({ principal }: DefinitionRequest): string | undefined {
+    return this.#access?.clientAccess.credentialIdOf(principal)
+  }
+
   /** See `ClientAccess.hasDenyRule`. Returns true while the service is not hosted yet. */
   hasDenyRule(client: Owner | undefined, permission: Permission): boolean {
     return this.#access?.clientAccess.hasDenyRule(client, permission) ?? true
@@ -355,6 +360,7 @@ export interface RoutePort<Command, Reply, Query = never>
     ServicePort<Command, Reply, Query>,
     | 'authorize'
     | 'hasDenyRule'
+    | 'credentialIdOf'
     | 'query'
     | 'isUnused'
     | 'isIsolated'

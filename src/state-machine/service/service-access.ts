@@ -1,6 +1,6 @@
 import type { Uuid } from '../../base/uuid.ts'
 import type { HttpRequest } from '../../endpoint/http-route.ts'
-import type { Operation, ResourceType } from '../../model/security/access-control.ts'
+import type { Operation, Principal, ResourceType } from '../../model/security/access-control.ts'
 import type { Owner } from '../../model/security/owner.ts'
 import type { Permission } from '../../model/security/permissions.ts'
 
@@ -51,6 +51,10 @@ export interface ClientAccess {
   hasExclusions(client: Owner, operation: Operation, type: ResourceType): boolean
   /** Returns whether a deny rule applies. Check it if a permission on one resource gives access to another. */
   hasDenyRule(client: Owner | undefined, permission: Permission): boolean
+  /** Returns a hash that identifies a client's API key or stored password, or undefined for another credential. */
+  credentialIdOf(principal: Principal): string | undefined
+  /** Returns whether a user still has the credential with this ID. */
+  hasCredential(user: string, credentialId: string): boolean
 }
 
 /** Authorizes the work that a built-in service does on behalf of the users who configured it (ADR 45). */
@@ -87,7 +91,13 @@ export const UNRESTRICTED_ACCESS: ServiceAccess = {
   version: 0,
   authorize: () => undefined,
   denialOf: () => null,
-  clientAccess: { audit() {}, hasExclusions: () => false, hasDenyRule: () => false },
+  clientAccess: {
+    audit() {},
+    hasExclusions: () => false,
+    hasDenyRule: () => false,
+    credentialIdOf: () => undefined,
+    hasCredential: () => true,
+  },
   sourceDenial: () => null,
   formerSourceDenial: () => null,
   sourceOwner: () => undefined,

@@ -24,6 +24,7 @@ function locksOf(
     isUnused: async () => false,
     authorize: () => undefined,
     hasDenyRule: () => false,
+    credentialIdOf: () => undefined,
     sourceTopics: null,
     validateRecord: () => null,
     portalUrl: null,

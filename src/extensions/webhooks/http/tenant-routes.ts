@@ -79,7 +79,12 @@ const createPortalLink = defineRoute('POST', '/v1/tenants/:tenant/portal-links',
     // Like an API key, a link does not outlive the credential that created it.
     const { expiresMs = Number.POSITIVE_INFINITY } = request.principal
     const ttlMs = Math.min(request.body.ttl_ms, expiresMs - environment.wallMs())
-    const command = { kind: 'create-link', link: { id, template, eventTypes, owner }, ttlMs } as const
+    const credentialId = webhooks.port.credentialIdOf(request)
+    const command = {
+      kind: 'create-link',
+      link: { id, template, eventTypes, owner, credentialId },
+      ttlMs,
+    } as const
     const [link] = await webhooks.changeLinks(command, request)
     return jsonResponse(201, { ...linkJson(link!), url: `${portalUrl}/#token=${token}` })
   },

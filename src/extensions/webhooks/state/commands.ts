@@ -64,6 +64,8 @@ export interface PortalLink {
   readonly eventTypes: readonly string[]
   /** The user who created the link. The link works only while this user could save `template`. */
   readonly owner?: Owner | undefined
+  /** Identifies the owner's API key or password. Revoking a leaked credential also ends its links. */
+  readonly credentialId?: string | undefined
   readonly createdMs: number
   readonly expiresMs: number
   /** The timeline of the log in which the link was created. A later timeline may have lost its revocation. */

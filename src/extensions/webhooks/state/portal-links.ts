@@ -36,11 +36,10 @@ export class PortalLinks {
   }
 
   /** Returns a tenant's unexpired links, oldest first. With `linkId`, returns that link only if it may be used now. */
-  find(tenant: string, linkId: string | undefined, { wallMs, denialOf }: ServiceContext): PortalLink[] {
+  find(tenant: string, linkId: string | undefined, context: ServiceContext): PortalLink[] {
     return this.#select(tenant, linkId).filter(
       (link) =>
-        !this.#isExpired(link, wallMs) &&
-        (linkId === undefined || denialOf(link.owner, link.template, webhookOwnerPermissions) === null),
+        !this.#isExpired(link, context.wallMs) && (linkId === undefined || isAuthorized(link, context)),
     )
   }
 
@@ -119,6 +118,11 @@ export class PortalLinks {
   *checkpoint(): Generator<WebhookEvent, void, undefined> {
     for (const [, link] of this.#links.checkpointEntries()) yield { kind: 'link', link }
   }
+}
+
+function isAuthorized({ owner, credentialId, template }: PortalLink, context: ServiceContext): boolean {
+  const isRevoked = credentialId && !context.clientAccess?.hasCredential(owner!.name, credentialId)
+  return !isRevoked && context.denialOf(owner, template, webhookOwnerPermissions) === null
 }
 
 function removalOf({ id }: PortalLink): WebhookEvent {
