@@ -1,6 +1,7 @@
 import { getOrCreate } from '../../base/collections.ts'
 import { type Uuid, uuidFromString, uuidToString } from '../../base/uuid.ts'
 import type { Erasure } from '../../model/broker/erasure.ts'
+import { isRelayedRecord } from '../../model/formats/outbox-rows.ts'
 import { originOf } from '../../model/formats/record-origin.ts'
 import type { EffectRecord, PartitionId } from '../../state-machine/service/service-machine.ts'
 import type { ErasedRecords } from '../../storage/compaction/compaction-filter.ts'
@@ -33,6 +34,11 @@ export class ErasedRecordMatcher {
       this.#filter.recordsOf(uuidToString(topicId), partition),
     )
     return erased?.isErased({ bytes: key, keyPosition: 0, keyLength: key.length, offset } as never) === true
+  }
+
+  /** Like `hasOriginOf`, for a service's output. It ignores an origin that the writer of an outbox row chose. */
+  isServiceCopy(record: EffectRecord): boolean {
+    return !isRelayedRecord(record) && this.hasOriginOf(record)
   }
 
   /** Returns whether a record is a dead letter, delivery or copy of an erased record. */

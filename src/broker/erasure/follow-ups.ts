@@ -228,7 +228,9 @@ export class FollowUps {
     // The first query proves that the state is loaded, and the second that it is committed.
     const isServing = async () => !isRejected(await partitions!.queryPartition(index, { kind: 'ping' }))
     if (before === undefined || erased === undefined || !(await isServing())) return false
-    return !before.some((record) => erased.hasOriginOf(record)) && (await isServing()) && outbox() === before
+    return (
+      !before.some((record) => erased.isServiceCopy(record)) && (await isServing()) && outbox() === before
+    )
   }
 
   #matchersOf(id: string) {

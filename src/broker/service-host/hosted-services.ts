@@ -82,7 +82,7 @@ const KEY_INDEX_SHARE = 0.05
 /** Recognizes the erased records that services still have in memory. */
 interface ErasedInputs {
   has(source: PartitionId, offset: number, key: Buffer | null): boolean
-  hasOriginOf(record: EffectRecord): boolean
+  isServiceCopy(record: EffectRecord): boolean
 }
 
 /** The broker components that the built-in services depend on. */
@@ -137,7 +137,7 @@ export class HostedServices implements ServiceHooks {
   readonly #loadFailures = new Map<string, HealthProblem>()
   readonly #erasureChecks = {
     isErased: ({ source, offset, key }: SourceRecord) => this.erased?.().has(source, offset, key) === true,
-    isErasedCopy: (record: EffectRecord) => this.erased?.().hasOriginOf(record) === true,
+    isErasedCopy: (record: EffectRecord) => this.erased?.().isServiceCopy(record) === true,
   }
   #isClosed = false
 

@@ -1,6 +1,7 @@
 import { rethrowAssertion } from '../../base/assert.ts'
 import type { Environment } from '../../base/environment.ts'
 import { either, integerInRange, nullOr, objectOf, oneOf } from '../../base/peer-schemas.ts'
+import { isRelayedRecord } from '../../model/formats/outbox-rows.ts'
 import { AUDIT_TOPIC } from '../../model/security/audit-topic.ts'
 import {
   batchBaseTimestamp,
@@ -11,11 +12,13 @@ import {
   MACHINE_PRODUCER_ID_MIN,
   validateBatchHeader,
 } from '../../protocol/record-batch.ts'
+import { RecordCursor, readRecord } from '../../protocol/records.ts'
 import type { EffectTargets, OutboxProduceResult } from '../../state-machine/service/outbox/outbox-sender.ts'
 import type { PartitionId } from '../../state-machine/service/service-machine.ts'
 import type { PartitionLeaderRpc } from '../cluster/partition-leader-rpc.ts'
 import type { MetadataNode } from '../metadata/metadata-node.ts'
 import type { ProducerIdAllocator } from '../metadata/producer-id-allocator.ts'
+import { writeFenceOf } from '../metadata/write-fence.ts'
 import type { Partition } from '../partition/partition.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
 import { NO_EPOCH } from '../partition/replica.ts'
@@ -32,6 +35,11 @@ const COMMIT_TIMEOUT_MS = 30_000
 function isValidBatch(value: unknown): value is Buffer {
   if (!Buffer.isBuffer(value) || validateBatchHeader(value, 0, value.length) !== null) return false
   return batchBytes(value, 0) === value.length && isBatchCrcValid(value, 0)
+}
+
+function isRelayedBatch(batch: Buffer): boolean {
+  const cursor = new RecordCursor(batch, 0)
+  return cursor.next() && isRelayedRecord(readRecord(cursor))
 }
 
 const UNAVAILABLE: OutboxProduceResult = { kind: 'unavailable' }
@@ -93,6 +101,18 @@ export class EffectWriter implements EffectTargets {
     return barrier.isAbsent(({ topicsById }) => topicsById.get(topicId))
   }
 
+  /**
+   * The records of outbox tables are clients' writes, so they must not use the last disk space. They were acknowledged
+   * before any fence, so they pass it until another cluster has taken over: a link copies only topics.
+   */
+  #mustWait(partition: Partition, batch: Buffer): boolean {
+    if (partition.topic === AUDIT_TOPIC) return false
+    if (partition.log.isLowOnSpace && isRelayedBatch(batch)) return true
+    if (!partition.isWriteFenced()) return false
+    const fence = writeFenceOf(this.#metadata.image)
+    return fence === null || fence.isReplaced || fence.allowsLinks || !isRelayedBatch(batch)
+  }
+
   async #deliverLocally(
     { topicId, partition: index }: PartitionId,
     batch: Buffer,
@@ -111,7 +131,7 @@ export class EffectWriter implements EffectTargets {
     const result = partition.producers.check(batch, 0, true)
     switch (result.kind) {
       case 'ok': {
-        if (partition.isWriteFenced() && partition.topic !== AUDIT_TOPIC) return UNAVAILABLE
+        if (this.#mustWait(partition, batch)) return UNAVAILABLE
         const appended = partition.appendInternal(batch)
         return 'endOffset' in appended ? waitForCommit(partition, appended.endOffset) : UNAVAILABLE
       }

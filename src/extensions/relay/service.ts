@@ -14,6 +14,10 @@ const ROUTE_ERRORS = {
   'needs-key': 'it is compacted, and the record has no key',
   denied: "the relay's user may not write to it",
 }
+const LOW_DISK_SPACE: RowError = {
+  error: 'cannot store the record: the broker is critically low on disk space',
+  isTemporary: true,
+}
 
 /**
  * Commits a row's record together with its receipt, and then writes the record to its topic exactly once. The state
@@ -22,9 +26,13 @@ const ROUTE_ERRORS = {
 export const relayService = defineService<never, never, readonly string[], null>({
   ...relayManifest,
   codec: messagePackCodec(),
-  createMachine: () => ({
-    rows: { applyRow: writeRecord },
+  createMachine: (_timers, _tokenFloor, { disk }) => ({
+    rows: {
+      applyRow: (record: RelayedRecord, context: ServiceContext) =>
+        disk.fitsLocally(1) ? writeRecord(record, context) : LOW_DISK_SPACE,
+    },
     commitsDeliveriesAtOnce: true,
+    deliversWhileFenced: true,
     query(_query: null, context: ServiceContext) {
       const values = new Set<string>()
       for (const { headers } of context.pendingRecords!()) values.add(String(headers!.at(-1)!.value))

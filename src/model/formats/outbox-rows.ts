@@ -14,6 +14,15 @@ export const ROW_BODY_BYTES_MAX = 400 * 1024
  */
 export const ORDERING_HEADER = 'outbox-order'
 
+/** Returns whether a record that a service writes comes from an outbox table. A client then chose its other headers. */
+export function isRelayedRecord({
+  headers,
+}: {
+  readonly headers?: readonly RecordHeader[] | undefined
+}): boolean {
+  return headers?.at(-1)?.key === ORDERING_HEADER
+}
+
 /** The change that the relay service applies for a record or a webhook event. */
 export interface RelayedRecord {
   readonly topic: string

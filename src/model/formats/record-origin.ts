@@ -18,7 +18,7 @@ const ORIGIN_HEADERS = [
 
 /**
  * Returns the position from which a dead letter or delayed record was last copied, or null if its headers name none.
- * A service appends its headers, so in its records, the last origin is never one that a producer chose.
+ * A service appends its headers, so in its copies, the last origin is never one that a producer chose.
  */
 export function originOf(
   headers: readonly RecordHeader[],

@@ -5,7 +5,7 @@ import type { Member } from '../../support/brokers/memory-cluster.ts'
 import { brokerFilesWithMarker, requestErasure, untilErased } from '../../support/fixtures/erasure.ts'
 import { startServiceCluster } from '../../support/fixtures/service-erasure.ts'
 import { sized } from '../../support/runtime/test-size.ts'
-import { type Row, row } from './rows.ts'
+import { delayRecords, type Row, row } from './rows.ts'
 
 const BATCHES = 'outboxes/outbox-a/batches'
 
@@ -108,4 +108,36 @@ it('erases a relayed record from the log of the relay service, and keeps its rec
   await fixture.cluster.done(fixture.running[0]!.broker.restart())
   await close()
   expect(table).toEqual([])
+})
+
+it('stores a record whose header names an erased record as its origin, as it does for a producer', async () => {
+  const { fixture, call, table, drain, values } = await startCluster(1)
+  await call('POST', 'topics/t/records', { key: 'ann', value: 'old' })
+  await untilErased(fixture, await requestErasure(fixture, ['ann']))
+  table.push(row('record', 't', { key: 'ann', value: 'new', headers: { 'scheduled-in': 't/0/0' } }))
+  await drain()
+  await fixture.cluster.pass(500)
+  expect(await values()).toBe('new')
+})
+
+it('neither accepts nor writes records while disk space is critically low', async () => {
+  const { fixture, table, request, close, drain, values } = await startCluster(1)
+  const { cluster, running } = fixture
+  const { fileSystem } = running[0]!.broker
+  const resume = delayRecords()
+  table.push(row('record', 't', { value: 'a' }))
+  await drain()
+  fileSystem.capacityBytes = 100_000_000
+  fileSystem.foreignBytes = 96_000_000 - fileSystem.usedBytes()
+  await cluster.pass(5_000)
+  resume()
+  table.push(row('record', 't', { value: 'b' }))
+  expect.soft(await cluster.done(request()(running[0]!))).toMatch(/low on disk space.*"is_temporary":true/)
+  await close()
+  await cluster.pass(500)
+  expect(await values()).toBe('')
+  fileSystem.foreignBytes = 0
+  await cluster.pass(3_000)
+  await drain()
+  await fixture.eventually(values, 'a,b')
 })

@@ -1,9 +1,7 @@
-import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest'
+import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest'
 import type { LeasedJobs, OutboxBatchResult } from '../../../sdk/javascript/src/generated/paths.ts'
-import { EffectWriter } from '../../../src/broker/service-host/outbox-record-writer.ts'
-import { deferred } from '../../support/runtime/wait.ts'
 import { ADMIN_IDENTITY, EndpointFixture } from '../authorization/endpoints/endpoint-fixture.ts'
-import { type Row, row } from './rows.ts'
+import { delayRecords, type Row, row } from './rows.ts'
 
 const BATCHES = 'POST /v1/outboxes/outbox-a/batches'
 let fixture: EndpointFixture
@@ -39,21 +37,6 @@ const matching = (...patterns: string[]) => patterns.map((pattern) => expect.str
 async function recordsOf(topic: string) {
   await fixture.pass(500)
   return (await fixture.admin<{ records: object[] }>(`GET /v1/topics/${topic}/records`)).records
-}
-
-/** Delays the services' writes to topics until the result is called. */
-function delayRecords(): () => void {
-  const { promise, resolve } = deferred<void>()
-  const { deliver } = EffectWriter.prototype
-  const spy = vi.spyOn(EffectWriter.prototype, 'deliver')
-  spy.mockImplementation(function (this: EffectWriter, ...args) {
-    return promise.then(() => deliver.apply(this, args))
-  })
-  onTestFinished(() => {
-    resolve()
-    spy.mockRestore()
-  })
-  return resolve
 }
 
 it('applies each kind of row once, and wakes a waiting worker', async () => {
@@ -185,4 +168,25 @@ it('rejects the batches of another cluster, and a batch with a repeated ID', asy
   expect(await fixture.adminText(`${path}/close`, { cluster_id: 'x' })).toMatch(/^409.*other-cluster/)
   expect(await fixture.adminText(path, { rows: [one, one] })).toMatch(/^400/)
   expect(await fixture.admin(`${path}/close`, {})).toMatchObject({ applied: [] })
+})
+
+it('writes the applied records to their topics in a fenced cluster, so that a link copies them', async () => {
+  await fixture.createTopics(['linked'])
+  const resume = delayRecords()
+  for (const value of ['a', 'b'])
+    expect(await send([row('record', 'linked', { value })])).toEqual(['applied'])
+  await fixture.admin('PUT /v1/cluster/fence', { reason: 'switch' })
+  onTestFinished(() => fixture.admin<void>('DELETE /v1/cluster/fence'))
+  resume()
+  expect(await recordsOf('linked')).toMatchObject([{ value: 'a' }, { value: 'b' }])
+})
+
+it('holds the applied records during a failback, in which only links may write', async () => {
+  await fixture.createTopics(['returning'])
+  const resume = delayRecords()
+  expect(await send([row('record', 'returning', { value: 'a' })])).toEqual(['applied'])
+  await fixture.admin('PUT /v1/cluster/fence', { reason: 'failback', allow_links: true })
+  onTestFinished(() => fixture.admin<void>('DELETE /v1/cluster/fence'))
+  resume()
+  expect(await recordsOf('returning')).toEqual([])
 })

@@ -141,6 +141,7 @@ export class ServiceAdapter<Command, Event, Reply, Query = never>
 
   /** A fenced cluster serves a service's queries. In a failback, it also lets an operator stop a definition. */
   isStoppedByFence(command: AdapterCommand<Command>, isFailingBack: boolean): boolean {
+    if (this.machine.deliversWhileFenced && command.kind !== 'relay') return false
     return !(isFailingBack && command.kind === 'command' && this.machine.stopsDefinition?.(command.command))
   }
 
