@@ -20,6 +20,7 @@ import {
   takeCommand,
 } from '../../../../test/support/fixtures/queue-fixture.ts'
 import { brokerTrailerOf } from '../../../model/formats/dead-letter-headers.ts'
+import { JobGroups } from './limits/job-groups.ts'
 import { TEXTS_MAX } from './text-table.ts'
 
 beforeEach(() => startQueue())
@@ -44,6 +45,21 @@ describe('jobs with names', () => {
       enqueue(...many(1_000).map((_, index) => ({ name: 'new', group: `${batch} ${index}` })))
     const ids = enqueue({ name: 'old', group: '3 999' }, { name: 'old' })
     expect(idsOf(take({ names: ['old'] }))).toEqual(ids)
+  })
+
+  it.each(['deleted', 'taken', 'replaced'])('leave no uncharged memory in their group when %s', (end) => {
+    const tally = vi.spyOn(JobGroups.prototype, 'tally')
+    const ids = enqueue({ name: 'kept', group: 'acme' })
+    const [group] = (tally.mock.contexts[0] as JobGroups).turns()
+    tally.mockRestore()
+    for (let index = 0; index < 50; index++) {
+      const name = `name ${index}`
+      const [id] = enqueue({ name, group: 'acme', deduplicationId: 'a', debounces: true })
+      if (end === 'deleted') change('delete', id)
+      if (end === 'taken') report('complete', take({ names: [name] }))
+    }
+    expect(group!.lanes.length).toBeLessThanOrEqual(2 * counts().waiting)
+    expect(idsOf(take({ names: ['kept'] }))).toEqual(ids)
   })
 
   it('reach a waiting worker behind many that lack the handler', () => {

@@ -290,6 +290,7 @@ export class JobTable {
       this.#tally(job, 1)
     } else this.#rows.delete(numberKey(job.number))
     if (before !== undefined) this.#tally(before, -1)
+    if (before?.stage === 'waiting') this.#pruneLanes(this.groups.get(before.group))
     if (!isKept || job.stage === 'tombstone') this.attempts.removeJob(job.number)
     this.dependencies.onChanged(job)
     const hash = isKept ? job.hash : null
@@ -298,6 +299,12 @@ export class JobTable {
       if (hash) this.#hashes.set(hashKey(hash, job.number))
     }
     return before
+  }
+
+  /** A group's lanes are not charged, so their number must stay proportional to that of its waiting jobs. */
+  #pruneLanes(group: Group | undefined): void {
+    if (group === undefined || group.lanes.length <= 2 * group.waitingCount) return
+    group.lanes = group.lanes.filter((lane) => Number.isFinite(this.#firstPlace(group.id, lane, 0)))
   }
 
   #tally(job: Job, sign: 1 | -1): void {

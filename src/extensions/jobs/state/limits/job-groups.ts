@@ -41,6 +41,10 @@ export class JobGroups {
     return this.#rotation.size
   }
 
+  get(id: number): Group | undefined {
+    return id === 0 ? this.#ungrouped : this.#groups.get(id)
+  }
+
   /** Returns whether a job of this group would add a group. */
   isNew(id: number): boolean {
     return id !== 0 && !this.#groups.has(id)
@@ -50,7 +54,7 @@ export class JobGroups {
   tally(job: Job, sign: 1 | -1): void {
     if (isFinished(job)) return
     if (this.isNew(job.group)) this.#groups.set(job.group, createGroup(job.group))
-    const group = job.group === 0 ? this.#ungrouped : this.#groups.get(job.group)!
+    const group = this.get(job.group)!
     group.unfinishedCount += sign
     if (job.stage === 'waiting') group.waitingCount += sign
     else if (isRunning(job)) group.runningCount += sign
