@@ -1,9 +1,11 @@
 import { setImmediate as nextIteration } from 'node:timers/promises'
 import { describe, expect, it, vi } from 'vitest'
 import { httpRequest } from '../../../../test/support/fakes/http-request.ts'
+import { enqueue, fixture, queue, show, startQueue } from '../../../../test/support/fixtures/queue-fixture.ts'
 import { systemEnvironment } from '../../../base/environment.ts'
 import type { HttpRequest } from '../../../endpoint/http-route.ts'
 import { jobService } from '../service.ts'
+import type { JobCommand, JobQuery } from '../state/job-commands.ts'
 
 const FLOOD_SIZE = 500
 const NO_JOBS = { kind: 'polled', statuses: [], jobs: [] }
@@ -87,4 +89,27 @@ it("skips each page of other users' queues in a time slice of its own", async ()
   await call(1, 'GET /v1/queues', { isVisible: () => false }, user)
   for (const name of ['a', 'b']) await replyToAll({ kind: 'queues', states: [{ name }], hasMore: true })
   expect(user.nextSlice).toHaveBeenCalledTimes(2)
+})
+
+it.each([
+  ['delete', 0],
+  ['cancel', 5],
+])('a bulk %s skips a job that was replaced after it matched (age: %i ms)', async (action, ageMs) => {
+  startQueue()
+  const debounced = { deduplicationId: 'acme', debounces: true }
+  const [id] = enqueue({ ...debounced, payload: '"old"' }, { deduplicationId: 'b', payload: '"old"' })
+  fixture.pass(ageMs)
+  const routes = jobService.code().routes!({
+    isUnused: async () => false,
+    query: async (_route: string, query: JobQuery) => fixture.query(query),
+    async submit(_route: string, command: JobCommand) {
+      enqueue({ ...debounced, payload: '"new"' })
+      return fixture.execute(command)
+    },
+  } as never)
+  const request = { parameters: { queue }, body: { action, search: 'old', cursor: '' } }
+  const route = routes.find(({ path }) => path.endsWith('/job-actions'))!
+  const { body } = await route.handle(httpRequest(request as object as HttpRequest))
+  expect(show(id)).toMatchObject({ state: 'waiting', payload: 'new' })
+  expect(JSON.parse(String(body))).toMatchObject({ changed: 1, skipped: 1 })
 })

@@ -105,6 +105,7 @@ const changeJobs = defineRoute('POST', '/v1/queues/:queue/job-actions', {
       ...parameters,
       action,
       ids,
+      revisions: jobs.map(({ revision }) => revision!),
       deduplicationId,
       state,
       next,

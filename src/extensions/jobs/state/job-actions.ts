@@ -1,4 +1,5 @@
 import { replyWith } from '../../../state-machine/service/service-machine.ts'
+import { isReplacedSince } from './deduplication.ts'
 import { dependencyState } from './dependencies/resolve-dependencies.ts'
 import type { JobChanges } from './job-changes.ts'
 import type { JobAction, JobCommand } from './job-commands.ts'
@@ -100,6 +101,7 @@ export function changeJobs(
   changes: JobChanges,
   {
     ids: scanned,
+    revisions,
     deduplicationId,
     action,
     state,
@@ -118,6 +120,8 @@ export function changeJobs(
   for (let cost = 0; doneCount < ids.length && cost < STEP_DEPENDENCIES_MAX; doneCount++) {
     const job = changes.find(ids[doneCount]!)
     if (job === undefined || (state !== undefined && STATE_OF_STAGE[job.stage] !== state)) continue
+    const revision = revisions?.[doneCount]
+    if (revision !== undefined && isReplacedSince(job, revision)) continue
     const isRepeated = action === 'cancel' && job.stage === 'cancelled'
     if (!isRepeated && ACTIONS[action](job, changes) === null) changedCount++
     const { dependencies } = changes.queue.jobs

@@ -99,6 +99,8 @@ export type JobCommand = { readonly queue: string } & (
       readonly kind: 'change-jobs'
       readonly action: JobAction
       readonly ids: readonly string[]
+      /** The scanned revision of each of `ids`. A job that was replaced since is skipped. */
+      readonly revisions?: readonly JobRevision[]
       /** Selects the jobs instead of `ids`, atomically with the action. */
       readonly deduplicationId?: string | undefined
       readonly state: JobState | undefined
@@ -252,9 +254,14 @@ export interface JobSummary {
   readonly isResultDropped: boolean
 }
 
+/** Identifies one payload of a job, because a debounced job replaces the payload but keeps the ID. */
+export type JobRevision = readonly [field: 'enqueuedMs' | 'payloadOffset', value: number]
+
 /** A job with the stored values that were requested. See `job-values.ts` for their form. */
 export interface StoredJob {
   readonly job: JobSummary
+  /** Set by a scan. */
+  readonly revision?: JobRevision
   readonly payload?: StoredValue
   /** The record of the last attempt that has ended. */
   readonly last?: StoredValue | undefined

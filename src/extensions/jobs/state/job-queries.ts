@@ -1,5 +1,6 @@
 import { groupBy } from '../../../base/collections.ts'
 import type { ServiceContext } from '../../../state-machine/service/service-machine.ts'
+import { revisionOf } from './deduplication.ts'
 import type { JobReply, JobScan, JobSummary, StoredAttempt, StoredJob } from './job-commands.ts'
 import { isFinished, type Job, jobIdOf, STATE_OF_STAGE } from './job-row.ts'
 import { HISTORY_ATTEMPTS_MAX, jobNumberOfKey, payloadKey, progressKey, recordKey } from './job-values.ts'
@@ -45,7 +46,7 @@ export function scanJobs(
   queue: Queue,
   query: JobScan,
   unhandled: ReadonlySet<number>,
-  { readValue }: ServiceContext,
+  { readValue, wallMs }: ServiceContext,
 ): JobReply {
   const { jobs: table, hasher } = queue
   const { errorType, values, limit } = query
@@ -55,13 +56,13 @@ export function scanJobs(
   const next = scanCandidates(queue, query, (job) => {
     const record = job.sequence > 0 ? table.attempts.get(recordKey(job, 1)) : undefined
     if (errorHash !== undefined && record?.errorHash !== errorHash) return ++visitCount < ERROR_LOOKUPS_MAX
-    const summary = summarize(queue, job, unhandled)
-    if (values === undefined) return jobs.push({ job: summary }) < limit
+    const found = { job: summarize(queue, job, unhandled), revision: revisionOf(job, wallMs) }
+    if (values === undefined) return jobs.push(found) < limit
     const isNeeded = record !== undefined && (record.errorHash !== 0 || values === 'results')
     bytes += job.payloadBytes + (isNeeded ? record.bytes : 0)
     const last = isNeeded ? readValue(record.key, true) : undefined
     return (
-      jobs.push({ job: summary, payload: readValue(payloadKey(job), true), last }) < limit &&
+      jobs.push({ payload: readValue(payloadKey(job), true), last, ...found }) < limit &&
       bytes < SCAN_BYTES_MAX
     )
   })
