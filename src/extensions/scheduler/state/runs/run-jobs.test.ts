@@ -148,6 +148,14 @@ describe("an operator's retry of a job", () => {
     expect(fixture.newRuns('b')).toHaveLength(1)
   })
 
+  it('ends its run if the queue is deleted before the dependent schedules are notified', () => {
+    save({ target: { topic: 'runs' }, depends_on: { all: [{ id: 'a', on: 'completion' }] } }, 'b')
+    change('retry', failRun())
+    fixture.execute({ kind: 'delete-queue', queue })
+    fixture.pass(0)
+    expect(runs()).toMatchObject([{ state: 'failed', error: expect.stringContaining('deleted') }])
+  })
+
   it.each([
     ['skip', 1],
     ['allow_all', 2],

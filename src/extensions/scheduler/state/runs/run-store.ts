@@ -214,7 +214,9 @@ export class RunStore {
     if (before?.work?.key && before.work.key !== after?.work?.key) this.#byKey.delete(before.work.key)
     if (after?.work?.key) this.#byKey.set(after.work.key, after as QueueRun)
     const [oldMs, wakeMs] = [before, after].map((run) => (run ? runWakeTimeMs(run) : null))
-    if (oldMs !== wakeMs) this.#setTimer((after ?? before)!.id, wakeMs ?? null)
+    // The last notification consumes the timer, and a reopened run can be due for a check at the same time.
+    const hasNotified = before?.lastNotified !== undefined && after?.lastNotified === undefined
+    if (oldMs !== wakeMs || hasNotified) this.#setTimer((after ?? before)!.id, wakeMs ?? null)
   }
 
   /** Sets the timers of a schedule's unfinished runs again, because `leadMs` may have grown. */
