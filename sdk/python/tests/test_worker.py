@@ -1,6 +1,8 @@
 import asyncio
 import math
 import time
+from collections.abc import AsyncIterator, Callable, Iterator
+from concurrent.futures import Future
 from contextlib import suppress
 
 import pytest
@@ -43,6 +45,26 @@ async def test_any_error_fails_only_its_attempt(
     async with client.jobs.worker("mail", handler):
         await asyncio.sleep(1)
     assert [outcome["action"] for outcome in broker.outcomes.values()] == ["fail", "fail"]
+
+
+def generator() -> Iterator[None]:
+    yield
+
+
+async def async_generator() -> AsyncIterator[None]:
+    yield
+
+
+@pytest.mark.parametrize(
+    "work", [lambda: asyncio.sleep(0), generator, async_generator, asyncio.Future, Future]
+)
+async def test_a_handler_that_returns_unfinished_work_fails_its_job(
+    client: AsyncMillrace, broker: FakeBroker, work: Callable[[], object]
+) -> None:
+    broker.waiting = ["a"]
+    async with client.jobs.worker("mail", lambda _: asyncio.sleep(0, work())):
+        await asyncio.sleep(1)
+    assert (broker.outcomes["a"]["action"], broker.outcomes["a"].get("retryable")) == ("fail", False)
 
 
 async def test_a_result_is_reported_after_a_long_outage(client: AsyncMillrace, broker: FakeBroker) -> None:

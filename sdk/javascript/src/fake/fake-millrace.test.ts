@@ -42,6 +42,17 @@ it('runs jobs by name with their dependencies, and leaves new delayed jobs for t
   await expect(fake.runJobs()).rejects.toThrow('no worker')
 })
 
+it.each([function* () {}, async function* () {}])(
+  'fails a job whose handler is a generator',
+  async (handler) => {
+    const fake = new FakeMillrace()
+    fake.jobs.worker('a', handler)
+    await fake.jobs.enqueue('a', 1)
+    await expect(fake.runJobs()).rejects.toThrow('generator')
+    expect(fake.recorded.jobs).toMatchObject([{ state: 'failed' }])
+  },
+)
+
 it("rejects with a handler's error, and retries in the next run", async () => {
   const fake = new FakeMillrace()
   const errors = [new SnoozeError(1), new Error('temporary'), new NonRetryableError('final')]

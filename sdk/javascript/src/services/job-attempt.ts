@@ -1,5 +1,5 @@
 import { types } from 'node:util'
-import { LeaseLostError, SnoozeError } from '../errors.ts'
+import { LeaseLostError, NonRetryableError, SnoozeError } from '../errors.ts'
 import type { LeasedJob } from '../generated/models.ts'
 import type { JobReport, JobReportResult } from '../generated/paths.ts'
 import { Lease } from '../lease.ts'
@@ -224,8 +224,13 @@ export class JobAttempt {
 
 const LEASE_LOST = { error: 'the worker lost the lease', error_type: 'LeaseExpired' }
 
-/** Returns the ending of a successful attempt. A result that cannot be sent does not fail it. */
+/**
+ * Returns the ending of a successful attempt. A result that cannot be sent does not fail it.
+ * @throws NonRetryableError if the result is a generator, whose work has not run
+ */
 export function completionOf(result: unknown): Ending {
+  if (typeof result === 'object' && types.isGeneratorObject(result))
+    throw new NonRetryableError('the job handler returned a generator: run it, and return a value')
   try {
     return { outcome: 'completed', fields: COMPLETE, result: toJobValue('the result', result) }
   } catch (error) {

@@ -6,6 +6,7 @@ import threading
 import time
 import types
 from collections.abc import Awaitable, Callable, Generator
+from concurrent.futures import Future
 from contextlib import suppress
 from typing import Any
 
@@ -18,19 +19,33 @@ from ._request import path
 from ._runner import logger
 from ._tracing import process_span
 from ._transport import Transport
-from .errors import SnoozeError
+from .errors import NonRetryableError, SnoozeError
 
 # The time that a cancelled handler has to end. After that, it counts as hung.
 CANCEL_SECONDS = 1
 PROGRESS_INTERVAL_SECONDS = 1
 LOG_LENGTH_MAX = 4000
 DEPENDENCY_REQUESTS_MAX = 10
+_UNFINISHED_WORK = (
+    types.CoroutineType,
+    types.GeneratorType,
+    types.AsyncGeneratorType,
+    asyncio.Future,
+    Future,
+)
 
 AsyncHandler = Callable[[LeasedJob], Awaitable[object]]
 
 
 def completion(result: object) -> JsonObject:
-    """Returns the `complete` report. The work is done, so a result without a JSON form is only dropped."""
+    """Returns the `complete` report. A result without a JSON form is dropped, but unfinished work raises."""
+    if isinstance(result, _UNFINISHED_WORK):
+        if isinstance(result, types.CoroutineType):
+            result.close()
+        raise NonRetryableError(
+            f"the job handler returned unfinished work ({type(result).__name__}): "
+            "await it in an `async def` handler, or run it to its end"
+        )
     try:
         return {"action": "complete", "result": json_copy(result, "result")}
     except Exception as error:

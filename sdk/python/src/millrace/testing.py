@@ -138,11 +138,7 @@ class _Run:
 
     def call(self) -> None:
         with self.hooks.around(self.leased):
-            result = self.work(self.leased)
-            if inspect.iscoroutine(result):
-                result.close()
-                raise TypeError("the handler returned a coroutine: define it with `async def`")
-            self.complete(result)
+            self.complete(self.work(self.leased))
 
     async def call_async(self) -> None:
         async with self.hooks.around_async(self.leased):
