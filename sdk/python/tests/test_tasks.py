@@ -9,11 +9,12 @@ from uuid import UUID
 
 import pytest
 from fake_broker import FakeBroker, problem
-from pydantic import BaseModel, Field
+from pydantic import BaseModel, Field, SecretStr, field_serializer
 from typing_extensions import assert_type
 
 from millrace import (
     AsyncMillrace,
+    InvalidRequestError,
     JobFailedError,
     LeasedJob,
     LeaseLostError,
@@ -128,6 +129,44 @@ async def test_pydantic_models_are_restored_and_validated(client: AsyncMillrace,
         await asyncio.sleep(1)
     assert broker.outcomes["a"]["result"] == "2027-01-02"
     assert broker.outcomes["b"]["error_type"] == "InvalidPayloadError"
+
+
+class Login(BaseModel):
+    password: SecretStr
+
+
+class RevealedLogin(Login):
+    @field_serializer("password", when_used="json")
+    def reveal(self, password: SecretStr) -> str:
+        return password.get_secret_value()
+
+
+def test_an_argument_that_pydantic_would_mask_is_rejected(client: AsyncMillrace) -> None:
+    @client.task(name="save")
+    def save(value: object) -> None: ...
+
+    with pytest.raises(InvalidRequestError, match="secret"):
+        save.new_job([Login(password=SecretStr("a"))])
+    assert save.new_job(RevealedLogin(password=SecretStr("a"))).payload == {"value": {"password": "a"}}
+    assert save.new_job("*" * 10).payload == {"value": "*" * 10}
+
+
+def test_a_keyword_cannot_overwrite_a_positional_argument(client: AsyncMillrace) -> None:
+    @client.task(name="run")
+    def run(*args: int, **kwargs: object) -> None: ...
+
+    with pytest.raises(TypeError, match="rename"):
+        run.new_job(1, args=[2])
+
+
+async def test_a_queue_that_was_created_meanwhile_keeps_its_settings(
+    client: AsyncMillrace, broker: FakeBroker
+) -> None:
+    missing = problem(404, "queue-not-found")
+    broker.once["enqueueJob"] = [missing, {"id": "a"}]
+    broker.always |= {"getQueue": missing, "putQueue": problem(412, "precondition-failed")}
+    assert (await client.task(name="run")(lambda: None).enqueue_async()).id == "a"
+    assert broker.received["putQueue"][0].request.headers["if-none-match"] == "*"
 
 
 async def test_a_worker_creates_its_queue_after_an_outage_and_never_changes_it(

@@ -1,11 +1,11 @@
 """Tasks: functions that are enqueued with their own arguments."""
 
-import asyncio
 import copy
 import inspect
 import re
 import sys
 from collections.abc import Callable, Coroutine, Iterator, Mapping
+from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from datetime import timedelta
 from functools import cached_property, update_wrapper
@@ -16,17 +16,24 @@ from typing import Any, Generic, ParamSpec, TypeVar, overload
 from typing_extensions import Self, Unpack, get_type_hints
 
 from ._bridge import block_on
-from ._codec import JsonObject, json_copy, milliseconds, present, settings_body
+from ._codec import JsonObject, json_copy, milliseconds, present, settings_body, unmasked
 from ._django import on_commit
 from ._hints import CONVERSION_ERRORS, from_json
 from ._hooks import Hook, Hooks
 from ._job import LeasedJob
 from ._options import JobOptions, check_names
 from ._outbox import AsyncOutbox, Outbox
+from ._request import Policy, path
 from ._services import AsyncJobs, AsyncQueues
 from ._transport import Transport
 from ._writes import job_body
-from .errors import InvalidPayloadError, InvalidRequestError, JobFailedError, QueueNotFoundError
+from .errors import (
+    ConflictError,
+    InvalidPayloadError,
+    InvalidRequestError,
+    JobFailedError,
+    QueueNotFoundError,
+)
 from .models import EnqueuedJob, NewJob
 from .settings import Duration, Key, ScheduleOptions, ScheduleSettings, ScheduleTarget
 
@@ -109,8 +116,10 @@ class Task(Generic[P, R]):
         payload: JsonObject = {}
         for name, value in self._signature.bind(*args, **kwargs).arguments.items():
             is_rest = self._signature.parameters[name].kind is inspect.Parameter.VAR_KEYWORD
+            if is_rest and (taken := value.keys() & (self._signature.parameters.keys() - {name})):
+                raise TypeError(f"the keyword {min(taken)} is also a parameter of {self.name}: rename one")
             payload |= value if is_rest else {name: value}
-        return NewJob(json_copy(payload, "payload"), name=self.name, **self._job_options)
+        return NewJob(json_copy(payload, "payload", unmasked), name=self.name, **self._job_options)
 
     def enqueue(self, /, *args: P.args, **kwargs: P.kwargs) -> "TaskJob[R]":
         """Stores a job that calls the function with these arguments. Creates the queue if it is missing."""
@@ -148,7 +157,9 @@ class Task(Generic[P, R]):
         try:
             await queues.get(self.queue)
         except QueueNotFoundError:
-            await queues.set(self.queue)
+            only_if_missing = Policy(headers=(("if-none-match", "*"),))
+            with suppress(ConflictError):
+                await queues._call("PUT", path("/v1/queues/{}", self.queue), {}, only_if_missing)
 
     def schedule(
         self: "Task[..., Any]",
@@ -181,11 +192,7 @@ class Task(Generic[P, R]):
 
     def _run(self, job: LeasedJob) -> Any:
         call = self._arguments({} if job.payload is None else job.payload)
-        result = self._function(*call.args, **call.kwargs)
-        if asyncio.iscoroutine(result) and not self._is_async:
-            result.close()
-            raise TypeError(f"task {self.name} returned a coroutine: define it with `async def`")
-        return result
+        return self._function(*call.args, **call.kwargs)
 
     def _arguments(self, payload: object) -> inspect.BoundArguments:
         problem = f"the payload does not fit {self.name}({', '.join(self._signature.parameters)})"
