@@ -120,6 +120,9 @@ class RandomLeader {
       group: random.pick([undefined, 'ann', 'bob']),
       timeoutMs: random.pick([undefined, 100]),
       dependsOn: [id, `#${index - 1}`].filter((reference) => reference !== '#-1' && random.chance(0.3)),
+      name: random.pick([undefined, 'mail', 'bill', 'scan']),
+      retry: random.pick([undefined, { attempts: 2 }, { stalls: 0 }]),
+      ...(random.chance(0.3) && { debounces: true, deduplicationId: 'x', dependsOn: [] }),
     }))
     const reports = Array.from({ length: random.below(3) }, (): JobReport => {
       const action = random.pick(['renew', 'complete', 'fail', 'release', 'abandon'] as const)
