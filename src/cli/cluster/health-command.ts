@@ -77,8 +77,9 @@ async function printHealth(
   brokersMin: number,
 ): Promise<number> {
   const healthy = isHealthy(health, brokersMin)
-  const { unfinalizedFeatures: pendingFeatures, ...findings } = health
-  if (json) await output.json(toSnakeCase({ healthy, ...findings, pendingFeatures }))
+  const { unfinalizedFeatures: pendingFeatures, ...details } = health
+  if (json)
+    await output.json(toSnakeCase({ healthy, findings: healthFindings(health), ...details, pendingFeatures }))
   else {
     const { brokers, topics, partitions } = health
     const colour = healthy ? 32 : 31
