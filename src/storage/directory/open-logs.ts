@@ -3,12 +3,14 @@ import type { Uuid } from '../../base/uuid.ts'
 import type { EpochStart, Mark } from '../../raft/model/term-marks.ts'
 import { parsePartitionName, partitionName } from '../files/file-names.ts'
 import { forEachConcurrently } from '../files/for-each-concurrently.ts'
+import { ignoreResourceExhaustion } from '../files/storage-error.ts'
 import { groupsByPartitionName } from '../journal/journal-loader.ts'
 import type { JournalGroup } from '../journal/journal-record.ts'
 import type { Log } from '../log/log.ts'
 import type { LogConfig } from '../log/log-config.ts'
 import type { LogContext, LogHooks } from '../log/log-context.ts'
 import { LogLoader, type RecoveryReport } from '../recovery/log-loader.ts'
+import { heldPath, isHeldPath, removeHeldEntries } from '../wal/held-entries.ts'
 import { loadCleanerCheckpoint } from './kafka-checkpoint-writer.ts'
 import { createOwnerCheck, KafkaFileReader } from './kafka-file-reader.ts'
 import { handleMissingPartitions } from './partition-directories.ts'
@@ -67,7 +69,24 @@ export async function openLogs(
   )
   // Imports and repairs append to the journal. Those records must be durable before any request is served.
   await journal.durable(journal.lastLsn)
+  if (!journal.wasCleanShutdown) await releaseWalEntries(context, options.path, entries, logs.values())
   return { logs, recoveryReports: reports }
+}
+
+/** An intact log now takes writes. A WAL file that the operator puts back later must not overwrite them. */
+async function releaseWalEntries(
+  { fileSystem, journal }: LogContext,
+  directory: string,
+  names: readonly string[],
+  logs: Iterable<Log>,
+): Promise<void> {
+  const held = new Set(names.map((name) => `${directory}/${name}`).filter(isHeldPath))
+  for (const { damage, group, batches } of logs) {
+    if (damage !== null) continue
+    if (held.has(heldPath(directory, group.ref))) await removeHeldEntries(fileSystem, directory, group.ref)
+    if (batches.segments.active.isOnDisk) journal.raiseWalEpoch(group)
+  }
+  await journal.durableUnlessFull(journal.lastLsn).catch(ignoreResourceExhaustion)
 }
 
 /**

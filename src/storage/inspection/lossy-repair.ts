@@ -196,6 +196,7 @@ class LossyRepair {
     const { ref, purgedEnd } = this.group
     const endOffset = this.lostRanges.at(-1)!.to
     journal.append({ type: 'gaps', ref })
+    journal.raiseWalEpoch(this.group)
     // Markers or tombstones may be missing, so a follower must not combine its own records with these (ADR
     // 37).
     const mayMissDeletions = this.#hasTransactions || this.group.cleanedEnd !== null

@@ -190,6 +190,11 @@ export class Journal {
     return lsn
   }
 
+  /** Makes the group's entries in the write-ahead log obsolete. Returns the log sequence number. */
+  raiseWalEpoch({ ref, purgedEnd, walEpoch }: JournalGroup): number {
+    return this.append({ type: 'purged', ref, endOffset: purgedEnd, walEpoch: walEpoch + 1 })
+  }
+
   #applyAndEnqueue(record: JournalRecord): number {
     this.#snapshot?.beforeChange(record.ref)
     applyJournalRecord(this.#groups, record)

@@ -54,6 +54,8 @@ export class LogBatches {
   readonly #onProgress: () => void
   #endOffset: number
   #gapsEnd: number
+  /** `Appender.syncedBytes` at the last fence. A roll that is repeated on a full disk must not fill the journal. */
+  #fencedBytes = -1
   #isTruncating = false
   /**
    * The number of truncations and resets started so far. Readers compare it to detect a concurrent
@@ -253,11 +255,16 @@ export class LogBatches {
   async fenceWal(): Promise<number> {
     const { wal, journal, health } = this.context
     await this.appender.syncLogged()
-    if (!wal.covers(this.appender)) return 0
+    const isCovered = wal.covers(this.appender)
+    const { syncedBytes } = this.appender
+    // Entries that a checkpoint has removed can return with a copy of their file. Their fence needs no wait.
+    if (!isCovered && (syncedBytes === this.#fencedBytes || journal.isClosing || health.failure !== null))
+      return 0
     if (health.failure !== null) throw health.failure
     if (journal.isClosing) throw new StorageError('io', this.path, 'the data directory is closing')
-    const { ref, purgedEnd, walEpoch } = this.group
-    return journal.append({ type: 'purged', ref, endOffset: purgedEnd, walEpoch: walEpoch + 1 })
+    this.#fencedBytes = syncedBytes
+    const lsn = journal.raiseWalEpoch(this.group)
+    return isCovered ? lsn : 0
   }
 
   /** Writes the pending producer snapshots and seals `from`, which must be fully written and fsynced. */

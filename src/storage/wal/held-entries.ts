@@ -12,7 +12,7 @@ import { asFatalError } from '../files/storage-error.ts'
 import { RoundEncoder, SALT_BYTES, type StoredEntry } from './wal-format.ts'
 
 /*
- * A file `wal.held.<group ID>` has the WAL entries of a partition whose only replica was absent during a replay, as one
+ * A file `wal.held.<group ID>` has the WAL entries of a partition whose only replica a replay could not complete, as one
  * round. The log is damaged meanwhile. It thus takes no writes, and erasure and key retirement wait for it.
  */
 

@@ -54,6 +54,8 @@ export interface StoredRound {
   /** Counts the rounds of one process, across files. */
   readonly number: number
   readonly position: number
+  /** The position of the next round. */
+  readonly end: number
   /** Whether the round repeats the place of the latest entry of every log in the WAL. */
   readonly hasSummary: boolean
   readonly entries: readonly StoredEntry[]
@@ -132,7 +134,7 @@ export function decodeRounds(
   path: string,
   bytes: Buffer,
   cipher: BlockCipher | undefined,
-  salt: Buffer = Buffer.from(path.slice(-2 * SALT_BYTES), 'hex'),
+  salt: Buffer = saltOf(path),
 ): StoredRound[] {
   const rounds: StoredRound[] = []
   for (let position = 0; position + ROUND_HEADER_BYTES <= bytes.length; position += PAGE_BYTES) {
@@ -156,12 +158,17 @@ export function decodeRounds(
     rounds.push({
       number,
       position,
+      end: position + alignToPage(round.length),
       hasSummary: (flags & HAS_SUMMARY) !== 0,
       entries: decodeEntries(body, isEncrypted),
     })
     position += alignToPage(round.length) - PAGE_BYTES
   }
   return rounds
+}
+
+export function saltOf(path: string): Buffer {
+  return Buffer.from(path.slice(-2 * SALT_BYTES), 'hex')
 }
 
 function decodeEntries(body: Buffer, isEncrypted: boolean): StoredEntry[] {

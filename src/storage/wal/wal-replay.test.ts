@@ -14,10 +14,18 @@ import { replicaIdOf } from '../../raft/model/replica-id.ts'
 import { createPartitionDirectory } from '../directory/partition-directories.ts'
 import { HEADER_BYTES, STREAMS_MAX } from '../encryption/segment-header.ts'
 import { deletedPartitionName } from '../files/file-names.ts'
-import { type FileSystem, withFile, writeFileAndSync } from '../files/file-system.ts'
+import {
+  type FileSystem,
+  withFile,
+  wrapFile,
+  wrapFileSystem,
+  writeFileAndSync,
+} from '../files/file-system.ts'
 import { MemoryFileSystem } from '../files/memory-file-system.ts'
+import { StorageError } from '../files/storage-error.ts'
 import { replayWalOffline } from '../inspection/inspection-target.ts'
 import { planLossyRepairs } from '../inspection/lossy-repair.ts'
+import { PAGE_BYTES } from './wal-format.ts'
 import { listWalFiles } from './wal-replay.ts'
 
 const SEGMENT = '/data/t-0/00000000000000000000.log'
@@ -104,6 +112,138 @@ it('ignores a WAL that a version without one has left behind', async () => {
   expect(await listWalFiles(disk, '/data')).toEqual([])
 })
 
+describe('an old WAL file that is put back', () => {
+  async function copyWal(disk: MemoryFileSystem) {
+    const path = (await listWalFiles(disk, '/data'))[0]!
+    return { path, bytes: disk.peek(path) }
+  }
+
+  async function expectIgnored(disk: MemoryFileSystem, wal: { path: string; bytes: Buffer }): Promise<void> {
+    const before = disk.peek(SEGMENT)
+    disk.poke(wal.path, 0, wal.bytes)
+    const { logs } = await openDirectory(disk)
+    expect(disk.peek(SEGMENT).equals(before)).toBe(true)
+    for (const log of logs.values()) expect(log.damage).toBeNull()
+  }
+
+  async function crashWithoutWal(isClaimed: boolean) {
+    const { disk: first, directory } = await start()
+    if (isClaimed) directory.journal.writeClaims()
+    await settled()
+    const disk = first.crash()
+    const wal = await copyWal(disk)
+    await disk.unlink(wal.path)
+    return { disk, wal }
+  }
+
+  it('completes a log that has waited for it', async () => {
+    const { disk, wal } = await crashWithoutWal(true)
+    await (await openDirectory(disk)).close()
+    disk.poke(wal.path, 0, wal.bytes)
+    expect((await openDirectory(disk)).get('t', 0)).toMatchObject({ damage: null, endOffset: 3 })
+  })
+
+  it('does not overwrite a log that has continued without it', async () => {
+    const { disk, wal } = await crashWithoutWal(false)
+    await appendFlushed(await openAsLeader(await openDirectory(disk)), 1, { valueBytes: 500 })
+    await expectIgnored(disk.crash(), wal)
+  })
+
+  it('does not overwrite a lossy repair', async () => {
+    const { disk, wal } = await crashWithoutWal(true)
+    disk.poke(SEGMENT, 70, Buffer.from('x'))
+    for (const repair of await planLossyRepairs(disk, '/data')) await repair.accept()
+    await expectIgnored(disk.crash(), wal)
+  })
+
+  it('does not undo a change that followed its checkpoint', async () => {
+    const { disk, directory, log } = await start()
+    const wal = await copyWal(disk)
+    await directory.wal.purge()
+    await log.replica.truncateTo({ ...log.replica.position(), offset: 1 })
+    await appendFlushed(log, 1, { valueBytes: 66_000 })
+    await expectIgnored(disk.crash(), wal)
+  })
+
+  it('does not write to another topic that has its group ID in a new journal', async () => {
+    const disk = new MemoryFileSystem()
+    const request = { topic: 't', topicId: OTHER_ID, partition: 0, replicaId: '1', voters: ['1'] }
+    await appendFlushed(await (await openDirectory(disk)).createPartition(request), 1, { valueBytes: 500 })
+    await expectIgnored(disk.crash(), await copyWal((await start()).disk))
+  })
+})
+
+describe('an unreadable page of the WAL', () => {
+  /** The rounds take the pages 0, 1, 2, and 3 to 6. */
+  async function crashWithBadPages(...pages: number[]) {
+    const { disk: first, log } = await start()
+    await appendFlushed(log, 1, { valueBytes: 3 * PAGE_BYTES })
+    const disk = first.crash()
+    const faulty = wrapFileSystem(disk, {
+      async open(path, mode) {
+        const file = await disk.open(path, mode)
+        const read = async (target: Buffer, at: number) => {
+          if (pages.some((page) => at <= page * PAGE_BYTES && page * PAGE_BYTES < at + target.length))
+            throw new StorageError('unreadable', path, 'bad sector')
+          return file.read(target, at)
+        }
+        return path.includes('/wal.') ? wrapFile(file, { read }) : file
+      },
+    })
+    return { disk, faulty }
+  }
+
+  it.each([[[0, 1, 2, 3]], [[3]], [[4]]])('does not pass for a torn write: %j', async (pages) => {
+    const { disk, faulty } = await crashWithBadPages(...pages)
+    await expect(openDirectory(faulty).then(() => 'started')).rejects.toThrow('--accept-loss')
+    expect((await openDirectory(disk.crash())).get('t', 0)!.endOffset).toBe(4)
+  })
+
+  it('can be given up by the operator', async () => {
+    const { faulty } = await crashWithBadPages(3)
+    await replayWalOffline(faulty, '/data', true)
+    expect((await openDirectory(faulty)).get('t', 0)!.endOffset).toBe(3)
+  })
+
+  it('is harmless in the unused space', async () => {
+    expect((await openDirectory((await crashWithBadPages(9)).faulty)).get('t', 0)!.endOffset).toBe(4)
+  })
+})
+
+describe('a segment that the replay cannot complete', () => {
+  async function expectComplete(disk: FileSystem): Promise<void> {
+    const { damage, endOffset } = (await openDirectory(disk)).get('t', 0)!
+    expect([damage, endOffset, await listWalFiles(disk, '/data')]).toEqual([null, 3, []])
+  }
+
+  it('gets its records when the file is back', async () => {
+    const disk = (await start()).disk.crash()
+    await disk.rename(SEGMENT, '/aside')
+    await (await openDirectory(disk)).close()
+    await disk.rename('/aside', SEGMENT)
+    await expectComplete(disk)
+  })
+
+  it('gets its records when the file is readable again', async () => {
+    const keyStreams = new KeyStreamMonitor()
+    const disk = (await start(keyStreams)).disk.crash()
+    disk.onOperation = ({ kind, path }) => (kind === 'read' && path === SEGMENT ? 'io' : null)
+    await openDirectory(keyStreams.encrypt(disk))
+    await expectComplete(keyStreams.encrypt(disk.crash()))
+  })
+
+  it('leaves no held file if it turns out to be intact', async () => {
+    const keyStreams = new KeyStreamMonitor()
+    const disk = (await start(keyStreams)).disk.kill()
+    let isReplayed = false
+    disk.onOperation = ({ kind, path }) => {
+      isReplayed ||= kind === 'unlink' && path.includes('/wal.')
+      return kind === 'read' && path === SEGMENT && !isReplayed ? 'io' : null
+    }
+    await expectComplete(keyStreams.encrypt(disk))
+  })
+})
+
 it('keeps the appends that directly follow a clean shutdown', async () => {
   const { disk, directory } = await start()
   await directory.close()
@@ -154,6 +294,14 @@ describe.each(['missing', 'an empty mount point'])('a partition directory that i
       }
     },
   )
+
+  it('keeps its records if the held file is unreadable for one start', async () => {
+    const { disk } = await crashAndMove()
+    await (await openDirectory(disk)).close()
+    disk.onOperation = ({ kind, path }) => (kind === 'read' && path.includes('/wal.') ? 'io' : null)
+    await openDirectory(disk)
+    await expectRestored(disk.crash())
+  })
 
   it('leaves no records after its deletion', async () => {
     const { disk } = await crashAndMove()

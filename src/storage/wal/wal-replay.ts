@@ -1,6 +1,7 @@
 import { getOrCreate } from '../../base/collections.ts'
 import { TimeSlice } from '../../base/time-slice.ts'
 import type { Uuid } from '../../base/uuid.ts'
+import { batchBaseOffset } from '../../protocol/record-batch.ts'
 import { hasOtherVoters } from '../../raft/model/term-marks.ts'
 import { throwIfEncryptedSegment } from '../encryption/unencrypted-directory.ts'
 import type { DiskContext } from '../files/disk-space-monitor.ts'
@@ -27,7 +28,14 @@ import {
 import type { Journal } from '../journal/journal.ts'
 import type { JournalGroup } from '../journal/journal-record.ts'
 import { heldPath, isHeldPath, writeHeldEntries } from './held-entries.ts'
-import { decodeRounds, PAGE_BYTES, SALT_BYTES, type StoredEntry, type StoredRound } from './wal-format.ts'
+import {
+  decodeRounds,
+  PAGE_BYTES,
+  SALT_BYTES,
+  type StoredEntry,
+  type StoredRound,
+  saltOf,
+} from './wal-format.ts'
 
 /** A power failure leaves one run of a segment to restore. More are damage, and must not use up its key streams. */
 const NEW_KEY_STREAMS_MAX = 8
@@ -35,6 +43,8 @@ const NEW_KEY_STREAMS_MAX = 8
 interface StoredFile {
   readonly path: string
   readonly rounds: readonly StoredRound[]
+  /** The position of a read error that may hide rounds after the last valid one. */
+  readonly unreadableTail: number | undefined
 }
 
 /** The valid entries for one segment, in the order in which they were written. */
@@ -65,8 +75,8 @@ export async function listWalFiles(fileSystem: FileSystem, directory: string): P
  * opened, with the directory's lock. It can be interrupted and repeated.
  *
  * If rounds are damaged, the journal records how far each log may have acknowledged. Log recovery then verifies the segment,
- * and treats what is missing like any other lost records. The entries of an absent partition without other replicas move
- * to a held file, for a later replay.
+ * and treats what is missing like any other lost records. If the only replica of a segment is absent or unreadable, its
+ * entries move to a held file, for a later replay.
  * @throws StorageError `corrupt` if it is unknown which logs a damaged round covered
  */
 export async function replayWal(
@@ -109,22 +119,23 @@ export async function replayWal(
   const toHold = new Map<string, StoredEntry[][]>()
   await forEachConcurrently([...segments], timeSlice, async ([path, segment]) => {
     if (damage !== null) requireVerification(journal, segment)
-    const replay = () =>
-      replaySegment(context, path, segment).catch(async (error: unknown) => {
-        if (isCorruptOrUnreadable(error)) return requireVerification(journal, segment)
-        // The claim reveals a file that was lost, as opposed to deleted with its records.
+    const replay = async () => {
+      const isDone = await replaySegment(context, path, segment).catch((error: unknown) => {
+        if (isCorruptOrUnreadable(error)) return false
         nullIfMissing(error)
-        if ((await fileSystem.stat(`${parentDirectory(path)}/${PARTITION_METADATA_NAME}`)) !== null) return
-        // The directory was moved, or its mount has failed. The operator may put it back.
-        requireVerification(journal, segment)
-        const { group } = segment
-        if (
-          group !== null &&
-          group.damagedFrom !== null &&
-          !hasOtherVoters(group.marks.last(), group.replicaId)
-        )
-          getOrCreate(toHold, heldPath(directory, group.ref), () => []).push(segment.entries)
+        return mayBeDeleted(fileSystem, path, segment)
       })
+      if (isDone) return
+      // The operator may put the file back, or repair its mount.
+      requireVerification(journal, segment)
+      const { group } = segment
+      if (
+        group !== null &&
+        group.damagedFrom !== null &&
+        !hasOtherVoters(group.marks.last(), group.replicaId)
+      )
+        getOrCreate(toHold, heldPath(directory, group.ref), () => []).push(segment.entries)
+    }
     await retryWrite(context, path, options, replay)
   })
   for (const [path, lists] of toHold)
@@ -133,9 +144,29 @@ export async function replayWal(
     )
   if (toHold.size > 0) await fileSystem.syncDirectory(directory)
   await journal.durable(journal.lastLsn)
-  for (const path of paths) if (!toHold.has(path)) await fileSystem.unlink(path)
+  // A held file that was unreadable may be readable at the next start.
+  const unread = [...journal.groups.values()]
+    .flatMap(({ ref, damagedFrom }) => (damagedFrom === null ? [] : heldPath(directory, ref)))
+    .filter((path) => !held.has(path))
+  for (const path of paths) if (!toHold.has(path) && !unread.includes(path)) await fileSystem.unlink(path)
   await fileSystem.syncDirectory(directory)
   logger.info('write-ahead log replayed', { path: directory, segments: segments.size })
+}
+
+/**
+ * Resolves to whether the broker may have deleted a missing segment with all its records. On a full disk, that needs no
+ * fence, and the WAL can have a failed write at the log start offset.
+ */
+async function mayBeDeleted(
+  fileSystem: FileSystem,
+  path: string,
+  { group, entries }: SegmentEntries,
+): Promise<boolean> {
+  const start = group?.startOffset ?? 0
+  const isLive = ({ bytes, baseOffset }: StoredEntry) =>
+    bytes.length > 0 && (baseOffset >= start || batchBaseOffset(bytes, 0) > start)
+  if (entries.some(isLive)) return false
+  return (await fileSystem.stat(`${parentDirectory(path)}/${PARTITION_METADATA_NAME}`)) !== null
 }
 
 async function retryWrite(
@@ -156,8 +187,9 @@ async function retryWrite(
 
 function unattributedDamageMessage(directory: string): string {
   return (
-    'the write-ahead log is corrupt, and the last acknowledged records of any partition may be lost: ' +
-    "in a cluster, replace this broker's disk, and keep the old one until the cluster is healthy. " +
+    'the write-ahead log is corrupt or unreadable, and the last acknowledged records of any partition may be lost: ' +
+    'after a temporary disk error, start the broker again. ' +
+    "Otherwise, in a cluster, replace this broker's disk, and keep the old one until the cluster is healthy. " +
     `On a single broker, run 'millrace log repair ${directory} --accept-loss --yes'`
   )
 }
@@ -166,8 +198,12 @@ function unattributedDamageMessage(directory: string): string {
 async function readFiles(fileSystem: FileSystem, paths: readonly string[]): Promise<StoredFile[]> {
   const files: StoredFile[] = []
   for (const path of paths) {
-    const bytes = await withFile(fileSystem, path, 'read', readReadablePages)
-    files.push({ path, rounds: decodeRounds(path, bytes, fileSystem.cipher) })
+    const { bytes, unreadable } = await withFile(fileSystem, path, 'read', readReadablePages)
+    const rounds = decodeRounds(path, bytes, fileSystem.cipher)
+    const end = rounds.at(-1)?.end ?? 0
+    const hasPartialRound = saltOf(path).equals(bytes.subarray(end, end + SALT_BYTES))
+    const unreadableTail = unreadable.find((at) => at === end || (at > end && hasPartialRound))
+    files.push({ path, rounds, unreadableTail })
   }
   return files.sort((a, b) => (a.rounds[0]?.number ?? 0) - (b.rounds[0]?.number ?? 0))
 }
@@ -176,7 +212,7 @@ async function readFiles(fileSystem: FileSystem, paths: readonly string[]): Prom
 async function readHeldEntries(fileSystem: FileSystem, paths: readonly string[], journal: Journal) {
   const held = new Map<string, readonly StoredEntry[]>()
   for (const path of paths) {
-    const bytes = await withFile(fileSystem, path, 'read', readReadablePages)
+    const { bytes } = await withFile(fileSystem, path, 'read', readReadablePages)
     const [round] = decodeRounds(path, bytes, fileSystem.cipher, Buffer.from(bytes.subarray(0, SALT_BYTES)))
     if (round?.position === 0 && journal.groups.get(round.entries[0]!.ref)?.damagedFrom !== null)
       held.set(path, round.entries)
@@ -184,13 +220,15 @@ async function readHeldEntries(fileSystem: FileSystem, paths: readonly string[],
   return held
 }
 
-/** Reads a whole file. A bad sector reads as zeros. */
-async function readReadablePages(file: OpenFile): Promise<Buffer> {
+/** Reads a whole file. A page with a bad sector reads as zeros, and `unreadable` has its position. */
+async function readReadablePages(file: OpenFile): Promise<{ bytes: Buffer; unreadable: number[] }> {
   const bytes = Buffer.alloc(await file.byteLength())
-  if ((await file.read(bytes, 0).catch(nullIfDamaged)) !== null) return bytes
+  const unreadable: number[] = []
+  if ((await file.read(bytes, 0).catch(nullIfDamaged)) !== null) return { bytes, unreadable }
   for (let at = 0; at < bytes.length; at += PAGE_BYTES)
-    await file.read(bytes.subarray(at, at + PAGE_BYTES), at).catch(nullIfDamaged)
-  return bytes
+    if ((await file.read(bytes.subarray(at, at + PAGE_BYTES), at).catch(nullIfDamaged)) === null)
+      unreadable.push(at)
+  return { bytes, unreadable }
 }
 
 /**
@@ -198,6 +236,10 @@ async function readReadablePages(file: OpenFile): Promise<Buffer> {
  * is not a torn write. The next round shows the logs of one lost round, and a summary those of all.
  */
 function findDamage(files: readonly StoredFile[]) {
+  // A read error is not a torn write either, and no later round shows what it hides.
+  for (const { path, rounds, unreadableTail } of files)
+    if (unreadableTail !== undefined && (rounds.length === 0 || path === files.at(-1)!.path))
+      return { path, position: unreadableTail, isAttributed: false }
   let damage: { path: string; position: number } | null = null
   let isAttributed = true
   let previous: number | null = null
@@ -224,6 +266,8 @@ function groupBySegment(
   for (const entry of entries) {
     const group = journal.groups.get(entry.ref)
     if (group === undefined || entry.epoch < group.walEpoch) continue
+    // A rebuilt journal, or that of another broker, uses the same IDs for other logs.
+    if (entry.topicId !== group.topicId || entry.partition !== group.partition) continue
     if (latest.get(entry.ref)?.[0]?.baseOffset !== entry.baseOffset) {
       const path = `${directory}/${partitionName(group.topic, group.partition)}/${formatFileOffset(entry.baseOffset)}.log`
       latest.set(entry.ref, getOrCreate(segments, path, () => ({ group, entries: [] })).entries)
@@ -273,15 +317,15 @@ function requireVerification(journal: Journal, { group, entries }: SegmentEntrie
   journal.append({ type: 'damage', ref: group.ref, from, claim: { term, minor, offset: end } })
 }
 
+/** Resolves to false if the file cannot take the entries. */
 function replaySegment(
   { fileSystem, journal }: { readonly fileSystem: FileSystem; readonly journal: Journal },
   path: string,
   segment: SegmentEntries,
-): Promise<void> {
+): Promise<boolean> {
   return withFile(fileSystem, path, 'update', async (file) => {
     // A file that has lost its encryption header passes for a plain one.
-    if (segment.entries.some(({ isEncrypted }) => isEncrypted) && !(await file.isEncrypted?.()))
-      return requireVerification(journal, segment)
+    if (segment.entries.some(({ isEncrypted }) => isEncrypted) && !(await file.isEncrypted?.())) return false
     let keyStreamCount = 0
     for (const { position, parts } of contiguousRuns(segment.entries)) {
       if (keyStreamCount === NEW_KEY_STREAMS_MAX) {
@@ -296,6 +340,7 @@ function replaySegment(
       if (await restoreBytes(file, parts, position)) keyStreamCount++
     }
     await file.sync().catch((error: unknown) => Promise.reject(asFatalError(error, path)))
+    return true
   })
 }
 
