@@ -139,6 +139,28 @@ it('revokes allow rules, and creates no topic, while the metadata rejects deny r
   expect([usersWith(b, 'read', 'payroll'), await b.topics()]).toEqual([[], ['payroll']])
 })
 
+it("copies a new group's offsets only when it has stored the group's deny rules", async () => {
+  const [a, b] = await start()
+  await a.create('orders', 2)
+  await call(a, 'POST', 'access/rules', { rules: [{ ...aclOf('User:eve deny read *'), type: 'group' }] })
+  await a.commit('old', 'orders', 1)
+  await link(a, b)
+  await b.expectOffsets('old', { orders: 1 })
+  const spy = vi
+    .spyOn(MetadataSecurityStore.prototype, 'change')
+    .mockImplementation(async (changes) => changes.map(() => 'full'))
+  onTestFinished(() => spy.mockRestore())
+  for (const group of ['*', 'new', 'old']) await a.commit(group, 'orders', 2)
+  await b.expectProblem('new', /was not stored/)
+  await b.expectOffsets('old', { orders: 2 })
+  expect(await b.offsets('new')).toEqual({})
+  await b.expectProblem('new', /when its deny rules/)
+  spy.mockRestore()
+  await b.expectOffsets('new', { orders: 2 })
+  expect(JSON.stringify(await promote(b))).toContain('no ACL can name')
+  expect(await b.offsets('*')).toEqual({})
+})
+
 it('has the deny rules before it creates a topic, and reports a local wildcard rule', async () => {
   const [a, b] = await start()
   await grant(a, 'User:eve deny read payroll')

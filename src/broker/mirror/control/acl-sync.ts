@@ -72,6 +72,8 @@ export class AclCopier {
   readonly #sync: LinkAccess
   /** By topic name. A new controller starts the durations again, so it holds a revocation longer, but never shorter. */
   #holds = new Map<string, Hold>()
+  /** The groups that had all their deny rules when the ACLs were last copied. */
+  #protectedGroups = new Set<string>()
 
   constructor(context: LinkContext, sync: LinkAccess) {
     this.#context = context
@@ -98,6 +100,14 @@ export class AclCopier {
       problems.push(errorProblem('topic', topic.name, message))
       return false
     })
+  }
+
+  /** Returns why a group must not get offsets, which a local ACL would expose to denied users, or null. Call it after `run`. */
+  groupObstacle(link: Link, groupId: string): LinkProblem | null {
+    if (!link.copiesAcls || this.#protectedGroups.has(groupId)) return null
+    return copiesGroup(link, groupId)
+      ? errorProblem('group', groupId, 'its offsets can be copied when its deny rules have been copied')
+      : warningProblem('group', groupId, 'it is skipped, because no ACL can name only this group')
   }
 
   /**
@@ -152,8 +162,11 @@ export class AclCopier {
       for (const problem of planner.problems) problems.push(problem)
       const failed = await new AclWriter(context, link, problems).apply(plans, planner)
       this.#holds = holds
-      const ready = plans.filter((plan) => plan.type === 'topic' && !plan.isTooLarge && !failed.has(plan))
-      return new Set(ready.map(({ name }) => name))
+      const ready = plans.filter((plan) => plan.state !== 'dropped' && !plan.isTooLarge && !failed.has(plan))
+      const namesOf = (type: Target['type']) =>
+        new Set(ready.flatMap((plan) => (plan.type === type ? plan.name : [])))
+      this.#protectedGroups = namesOf('group')
+      return namesOf('topic')
     })
   }
 

@@ -26,7 +26,7 @@ const GROUPS_MAX = 20_000
 const GROUP_ID_LENGTH_MAX = 1_000
 
 /** A group of the source. `state` is '' if the source is too old to list it. */
-interface SourceGroup {
+export interface SourceGroup {
   readonly groupId: string
   readonly state: string
   readonly type: GroupType

@@ -18,6 +18,7 @@ import {
   type RoundKind,
   readGroupOffsets,
   requireCoordinators,
+  type SourceGroup,
   shareGroupWarning,
 } from './group-sync.ts'
 import {
@@ -54,7 +55,7 @@ interface Round {
   /** The groups that a later round handles. */
   readonly deferred: Set<string>
   topics: readonly SourceTopic[]
-  groupIds: readonly string[]
+  groups: readonly SourceGroup[]
 }
 
 /**
@@ -125,7 +126,7 @@ export class LinkSync {
     promoted: ReadonlySet<string> | null = null,
   ): Promise<readonly LinkProblem[]> {
     const startMs = this.#context.environment.monotonicMs()
-    const round: Round = { link, kind, problems: [], deferred: new Set(), topics: [], groupIds: [] }
+    const round: Round = { link, kind, problems: [], deferred: new Set(), topics: [], groups: [] }
     const attempt = async (subject: string, step: () => Promise<unknown>): Promise<boolean> => {
       const { length } = round.problems
       const error = await step().then(() => null, failureOf)
@@ -135,12 +136,14 @@ export class LinkSync {
       return error === null
     }
     const hasTopics = await attempt('topics', () => this.#copyTopics(round))
-    const hasOffsets = hasTopics && (await attempt('group offsets', () => this.#copyOffsets(round, promoted)))
+    const hasGroups = hasTopics && (await attempt('groups', () => this.#listGroups(round)))
+    const hasAcls = await attempt('ACLs', () => this.#copyAcls(round))
+    const hasOffsets = hasGroups && (await attempt('group offsets', () => this.#copyOffsets(round, promoted)))
     const names = new Set(round.topics.map(({ name }) => name))
     const hasErasures = await attempt('erasure requests', () =>
       this.#erasures.run(link, names, round.problems),
     )
-    const isComplete = (await attempt('ACLs', () => this.#copyAcls(round))) && hasOffsets && hasErasures
+    const isComplete = hasAcls && hasOffsets && hasErasures
     round.problems.push(...this.#offsets.notices.values())
     if (kind !== 'periodic') return round.problems
     this.#roundCount++
@@ -217,15 +220,19 @@ export class LinkSync {
       this.covered = { atMs: startMs, names: listed.map(({ name }) => name) }
   }
 
-  async #copyOffsets(round: Round, promoted: ReadonlySet<string> | null): Promise<void> {
+  async #listGroups(round: Round): Promise<void> {
     const { link, problems, kind } = round
-    const isFinal = kind === 'final'
-    const context = this.#context
     const retry = kind === 'periodic' ? PERIODIC_RETRY : undefined
     const groups = await this.read(link, (source) => listSourceGroups(link, source, problems, retry))
     if (kind !== 'periodic' && link.groups.length > 0) await this.read(link, requireCoordinators)
-    round.groupIds = groups.map(({ groupId }) => groupId)
-    this.#offsets.retainOnly(new Set(round.groupIds))
+    round.groups = groups
+    this.#offsets.retainOnly(new Set(groups.map(({ groupId }) => groupId)))
+  }
+
+  async #copyOffsets(round: Round, promoted: ReadonlySet<string> | null): Promise<void> {
+    const { link, problems, kind, groups } = round
+    const isFinal = kind === 'final'
+    const context = this.#context
     const topics = new Set(round.topics.map(({ name }) => name).filter((name) => promoted?.has(name) ?? true))
     if (topics.size === 0) return
     const statuses = await partitionStatusOf(
@@ -252,6 +259,8 @@ export class LinkSync {
       const copy = (local: Cluster) =>
         mapInChunks(results, async (group) => {
           if ('severity' in group) return group
+          const unprotected = group.offsets.length > 0 && this.acls.groupObstacle(link, group.groupId)
+          if (unprotected) return unprotected
           const obstacle = isFinal ? promotionObstacle(group, endOffsets) : null
           if (obstacle !== null) return errorProblem('group', group.groupId, obstacle)
           return this.#offsets.copy(context, link, local, group, endOffsets, kind)
@@ -263,8 +272,9 @@ export class LinkSync {
       for (const { groupId, type } of groups) if (type === 'share') problems.push(shareGroupWarning(groupId))
   }
 
-  #copyAcls(round: Round): Promise<void> {
-    return this.acls.run(round.link, { ...round, isFinal: round.kind !== 'periodic' }, round.problems)
+  #copyAcls({ link, topics, groups, kind, problems }: Round): Promise<void> {
+    const groupIds = groups.map(({ groupId }) => groupId)
+    return this.acls.run(link, { topics, groupIds, isFinal: kind !== 'periodic' }, problems)
   }
 }
 
