@@ -325,6 +325,12 @@ export class HostedServices implements ServiceHooks {
     return lowestOffset(guards.map((guard) => guard.firstNeededOffset(partition)))
   }
 
+  /** Resolves to whether a worker, such as a webhook's, has stored a position in a partition, or to null if that is unknown. */
+  async hasWorkerPosition(source: PartitionId): Promise<boolean | null> {
+    const results = await Promise.all(this.#workerRetentionGuards.map((guard) => guard.hasPosition(source)))
+    return results.includes(null) ? null : results.includes(true)
+  }
+
   compactionLimit(partition: Partition): Promise<number> | null {
     return lowestOffset(this.#sourceRetentionGuards.map((guard) => guard.compactionLimit(partition)))
   }

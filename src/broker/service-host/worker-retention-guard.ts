@@ -71,6 +71,17 @@ export class WorkerRetentionGuard {
     })
   }
 
+  /** Resolves to whether a worker has stored a position in a partition, or to null if the service is unavailable. */
+  async hasPosition(source: SourceStart['source']): Promise<boolean | null> {
+    const offset = await this.#service.neededByAny({
+      source,
+      startOffset: 0,
+      desiredStartOffset: 0,
+      isFormer: true,
+    })
+    return offset === null ? null : Number.isFinite(offset)
+  }
+
   /**
    * Resolves to whether a definition that is paused, or was recently, may need records that retention would
    * delete.

@@ -262,6 +262,10 @@ async function linkRepair(
     throw new CliError(
       `nothing was changed: no selected partition ${copyAgain ? 'has stopped' : 'has a gap that can be accepted'}; see 'millrace link show ${name}'`,
     )
+  if (copyAgain && changed !== '')
+    output.info(
+      "warning: this cluster's webhooks, consumer groups and share groups keep their offsets. If the source has replaced records, they skip the new ones: delete all webhooks of the topic, then add them again, and run 'millrace group reset-offsets'",
+    )
   await output.status(
     data,
     copyAgain ? `copying ${changed || topics} again` : `accepted the gap in ${changed}`,

@@ -3,6 +3,7 @@ import { readByteSource } from '../../../src/base/byte-source.ts'
 import { ZERO_UUID } from '../../../src/base/uuid.ts'
 import { ReplicaEraser } from '../../../src/broker/erasure/replica-eraser.ts'
 import { erasuresOf, removeErasure } from '../../../src/broker/erasure/stored-erasure.ts'
+import { MirrorPartition, MirrorStopped } from '../../../src/broker/mirror/fetch/mirror-partition.ts'
 import { counterService } from '../../../src/extensions/counters/service.ts'
 import { webhooks } from '../../../src/extensions/webhooks/service.ts'
 import { alterConfigs } from '../../../src/kafka-client/admin/config-admin.ts'
@@ -234,6 +235,65 @@ describe('the readers of a partition that is copied again', () => {
     await a.produce('orders')
     const requests = await receiver.waitForRequests('/', 6)
     expect(new Set(requests.map(({ headers }) => headers['webhook-id'])).size).toBe(6)
+  })
+
+  async function startWithWebhook() {
+    const settings = { 'egress.allowed.networks': '127.0.0.0/8' }
+    const [a, b] = await Promise.all([
+      LinkedCluster.start(),
+      LinkedCluster.start({ settings, services: [webhooks] }),
+    ])
+    const receiver = await WebhookReceiver.open()
+    onTestFinished(() => receiver.close())
+    const addWebhook = (start: string) =>
+      b.api.call('PUT', '/v1/webhooks/w', { url: receiver.url, topics: ['orders'], starts_at: start })
+    await a.create('orders')
+    const producer = new Producer(a.kafka, {})
+    await producer
+      .send('orders', { key: null, value: Buffer.alloc(200_000, 'a') })
+      .finally(() => producer.close())
+    await a.produce('orders', 4)
+    await b.mirror(a)
+    await addWebhook('earliest')
+    await receiver.waitForRequests('/', 5)
+    return { a, b, receiver, addWebhook }
+  }
+
+  it.each(['topic', 'webhook'])(
+    'include no webhook after a divergence: the operator deletes the %s',
+    async (deleted) => {
+      const { b, receiver, addWebhook } = await startWithWebhook()
+      const spy = vi
+        .spyOn(MirrorPartition.prototype, 'receive')
+        .mockRejectedValueOnce(new MirrorStopped('diverged', 'the source has other records'))
+      onTestFinished(() => spy.mockRestore())
+      await b.expectStatus({ state: 'stopped' })
+      expect(await b.link('repair l --copy-again')).toMatchObject(failure(/webhooks would skip/))
+      await expectEnd(b, 5)
+      if (deleted === 'topic') await deleteTopic(b.kafka, 'orders')
+      else {
+        await b.api.call('DELETE', '/v1/webhooks/w')
+        expect(await b.link('repair l --copy-again')).toMatchObject(success(/keep their offsets/))
+        await expectEnd(b, 5)
+        await addWebhook('earliest')
+      }
+      await receiver.waitForRequests('/', 10)
+    },
+  )
+
+  it('get a warning from a failover that reuses their offsets', async () => {
+    const { a, b, receiver, addWebhook } = await startWithWebhook()
+    // The first batch uses up the throttle.
+    await b.link('update l --throttle 10KB')
+    await b.expectStatus({ state: 'mirroring' })
+    await copyAgain(b)
+    await expectEnd(b, 1)
+    await a.api.stop()
+    expect(await b.link('failover l')).toMatchObject(success(/beyond offset 1 would skip new records/))
+    await b.api.call('DELETE', '/v1/webhooks/w')
+    await addWebhook('latest')
+    await b.produce('orders')
+    await receiver.waitForRequests('/', 6)
   })
 
   it('count the local records that reuse offsets after a failover', async () => {

@@ -101,9 +101,27 @@ async function applyRepair(
         `cannot copy ${topic} [${partition}] again, because the source does not have the mirrored topic any more: nothing was changed; choose other topics with --topics`,
       )
   }
+  for (const { topic, partition, isMatched } of statuses)
+    if (!isMatched) await requireNoWebhooks(context, byName.get(topic)!, partition)
   for (const { topic, partition } of statuses) await reset(context, byName.get(topic)!, partition)
   await context.metadata.waitForPropagation()
   return statuses.map(({ topic, partition }) => ({ topic, partition }))
+}
+
+/** A webhook's position never decreases, and a diverged source has other records below it. */
+async function requireNoWebhooks(
+  { services }: LinkContext,
+  { id, name }: MirrorTopic,
+  partition: number,
+): Promise<void> {
+  const isRead = await services.hasWorkerPosition({ topicId: id, partition })
+  if (isRead === null)
+    throw new LinkError('unavailable', `cannot check whether webhooks read ${name} [${partition}]: try again`)
+  if (isRead)
+    throw new LinkError(
+      'conflict',
+      `cannot copy ${name} [${partition}] again, because its webhooks would skip the source's records at the offsets that they have passed: delete the webhooks and add them again after the repair, or delete the mirror topic to copy and deliver all its records again`,
+    )
 }
 
 async function forgetErasures(context: LinkContext, topics: readonly string[]): Promise<void> {

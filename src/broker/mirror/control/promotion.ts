@@ -2,6 +2,7 @@ import { sleep } from '../../../base/timing.ts'
 import { offsetsAt, READ_COMMITTED } from '../../../kafka-client/consume/offset-lookup.ts'
 import { partitionKey } from '../../../kafka-client/topic-partition.ts'
 import type { Link, MirrorPartitionStatus } from '../../../model/broker/link.ts'
+import { TERMS_SKIPPED } from '../../../raft/model/unsafe-recovery-term-gap.ts'
 import { startDeferredErasures } from './erasure-sync.ts'
 import {
   changeMirrors,
@@ -117,6 +118,18 @@ function uncheckedProblems({ topic, partition, state, error, doubt }: MirrorPart
     : [errorProblem('topic', topic, `partition ${partition} may differ from the source: ${doubt}`)]
 }
 
+/** Returns an error if a partition's log was replaced, and is not known to have caught up with the source since. */
+function reusedOffsetProblems(
+  { metadata }: LinkContext,
+  { topic, partition, endOffset, lagMs }: MirrorPartitionStatus,
+): LinkProblem[] {
+  const leaderEpoch = metadata.image.topics.get(topic)?.partitions[partition]?.leaderEpoch ?? 0
+  if (leaderEpoch < TERMS_SKIPPED || lagMs !== null) return []
+  const end = endOffset === null ? 'its end' : `offset ${endOffset}`
+  const message = `partition ${partition} was copied again or restored, and may be shorter than before. Webhooks and groups beyond ${end} would skip new records: before you start the producers, delete all webhooks of the topic, then add them again, and run 'millrace group reset-offsets'`
+  return [errorProblem('topic', topic, message)]
+}
+
 /** Prepares a failover of these topics, and resolves to warnings about everything that it makes writable without a check. */
 export async function prepareFailover(
   context: LinkContext,
@@ -133,7 +146,8 @@ export async function prepareFailover(
     link,
     topics.map(({ name }) => name),
   )
-  const partitions = (await partitionStatusOf(context, topics))
+  const statuses = await partitionStatusOf(context, topics)
+  const partitions = statuses
     // That the source is unreachable is the reason for a failover. The lag covers it.
     .flatMap((status) =>
       uncheckedProblems(isStoppedForGood(status) ? status : { ...status, state: 'mirroring' }),
@@ -151,6 +165,7 @@ export async function prepareFailover(
       link.name,
       `topics, configs${link.copiesAcls ? ', ACLs, revoked writes' : ''} and group offsets were not checked; the age of their last complete copy ${age}`,
     ),
+    ...statuses.flatMap((status) => reusedOffsetProblems(context, status)),
     ...partitions,
     ...known.filter(({ type, name }) => type === 'group' || (type === 'topic' && isChosen(name))),
   ].map((problem) => ({ ...problem, severity: 'warning' }))

@@ -54,7 +54,7 @@ const REPAIRS = [
   [
     'copy_again',
     'Copy again',
-    'Discards the records of the stopped partitions, and copies them from the source.',
+    'Discards the records of the stopped partitions, and copies them from the source. Webhooks and groups keep their offsets, so reset them if the source has replaced records.',
   ],
   [
     'accept_gap',
