@@ -3,13 +3,12 @@ import { chunksOf } from '../../base/collections.ts'
 import { expiryMs } from '../../base/environment.ts'
 import { messageOf } from '../../base/errors.ts'
 import { TimeSlice } from '../../base/time-slice.ts'
-import { isStoreError } from '../../storage/objects/object-store.ts'
 import { ARCHIVE_STATES } from '../metadata/archive-entry.ts'
 import { isWriteFenced } from '../metadata/write-fence.ts'
 import type { ArchiveContext } from './archive-context.ts'
 import { EVERYTHING, planRemoval, type Removal, recordDeletion, recordRemoval } from './archive-deletions.ts'
 import { expectedArchiveId } from './archive-identity.ts'
-import { type ObjectLocation, readHeader } from './archive-object.ts'
+import type { ObjectLocation } from './archive-object.ts'
 import {
   type ArchiveFolder,
   type ArchiveState,
@@ -21,7 +20,7 @@ import {
 } from './archive-state.ts'
 import type { ArchiveStore } from './archive-store.ts'
 import { removeObsoleteErasures } from './archived-erasures.ts'
-import { parseDiscardedKey, parseObjectKey } from './folder-index.ts'
+import { endOffsetOf, parseDiscardedKey, parseObjectKey } from './folder-index.ts'
 
 const CONCURRENT_DELETIONS = 8
 
@@ -114,8 +113,13 @@ async function cleanFolders(
 
 /** Deletes the objects of a folder that end at or below `offset`. */
 async function removeObjects(store: ArchiveStore, { path }: ArchiveFolder, offset: number): Promise<void> {
-  /** The objects with the highest first offset so far. They end at or below the first offset of the next one. */
-  let newest: ObjectLocation[] = []
+  // A late upload of a deposed leader can start within an object, so the next name proves its end only if it is corrupt.
+  const remove = async (object: ObjectLocation, hasSuccessor: boolean) => {
+    const end = offset === EVERYTHING ? offset : await endOffsetOf(store, object)
+    if (end < 0 ? hasSuccessor : end <= offset) await store.delete(object.key)
+  }
+  /** The objects with the highest first offset so far. Only their headers show where they end. */
+  const newest: ObjectLocation[] = []
   for await (const page of store.scan(path)) {
     const expired: ObjectLocation[] = []
     let isPastOffset = false
@@ -130,21 +134,8 @@ async function removeObjects(store: ArchiveStore, { path }: ArchiveFolder, offse
       newest.push({ key, firstOffset })
     }
     for (const chunk of chunksOf(expired, CONCURRENT_DELETIONS))
-      await Promise.all(chunk.map(({ key }) => store.delete(key)))
+      await Promise.all(chunk.map((object) => remove(object, true)))
     if (isPastOffset) break
   }
-  if (offset < EVERYTHING) newest = await endingBy(store, newest, offset)
-  for (const { key } of newest) await store.delete(key)
-}
-
-/** Returns the objects whose header shows that they end at or below `offset`. */
-async function endingBy(store: ArchiveStore, objects: readonly ObjectLocation[], offset: number) {
-  const found: ObjectLocation[] = []
-  for (const object of objects.filter(({ firstOffset }) => firstOffset < offset))
-    try {
-      if ((await readHeader(store, object)).endOffset <= offset) found.push(object)
-    } catch (error) {
-      if (!isStoreError(error, 'missing', 'corrupt')) throw error
-    }
-  return found
+  for (const object of newest) if (object.firstOffset < offset) await remove(object, false)
 }

@@ -369,7 +369,7 @@ export class ArchiveLeader {
     const index = await untilLoaded(() => this.index())
     const folder = this.#state?.folders.at(-1)
     if (folder?.endOffset !== null) return index
-    const listed = await listingSlots.run(1, () => FolderIndex.load(store, folder))
+    const listed = await listingSlots.run(1, () => FolderIndex.load(store, folder, this.#state?.startOffset))
     const startOffset = this.#state?.startOffset ?? 0
     const isComplete = listed.every(
       (first, end) => end <= startOffset || index.findObject(first)?.firstOffset === first,

@@ -10,6 +10,9 @@ import type { ArchiveFolder } from './archive-state.ts'
  */
 const OBJECT_NAME = /^(\d{20})\.(0|[1-9]\d{0,15})$/
 
+/** How many objects before a DeleteRecords are checked for overlaps. Each deposed leader can add one. */
+const OVERLAPS_MAX = 4
+
 /** The content of an object that only occupies a name, so that a late upload fails. No object with records is that short. */
 export const SEAL = Buffer.from('sealed\n')
 
@@ -56,7 +59,7 @@ export function partitionOfKey(key: string): { writer: string; topicId: string; 
 }
 
 /** Resolves to the end of an object, or to -1 if it is corrupt or gone. After erasure, its size does not show that. */
-async function endOffsetOf(store: Source, location: ObjectLocation): Promise<number> {
+export async function endOffsetOf(store: Source, location: ObjectLocation): Promise<number> {
   try {
     return (await readHeader(store, location)).endOffset
   } catch (error) {
@@ -87,10 +90,19 @@ export class FolderIndex {
     this.path = path
   }
 
-  /** Lists the objects of a folder that start before its end offset. @throws StoreError */
-  static async load(store: Source, folder: ArchiveFolder): Promise<FolderIndex> {
+  /**
+   * Lists the objects of a folder that start before its end offset.
+   * @param startOffset The partition's start offset, if known. Objects can overlap only in a folder with deleted records.
+   * @throws StoreError
+   */
+  static async load(
+    store: Source,
+    folder: ArchiveFolder,
+    startOffset = Number.POSITIVE_INFINITY,
+  ): Promise<FolderIndex> {
     const index = new FolderIndex(folder.path)
     await index.#list(store, folder.endOffset ?? Number.POSITIVE_INFINITY)
+    if (startOffset > folder.startOffset) await index.#dropNested(store, folder)
     if (index.#firstOffsets.length === 0) index.#addName(folder.startOffset, 0)
     else {
       // The listed size, unlike that in the header, shows that the object was truncated.
@@ -137,6 +149,33 @@ export class FolderIndex {
         this.#addName(name.firstOffset, name.previousTimestampMs)
         this.#byteLengths.push(byteLength)
       }
+  }
+
+  /**
+   * Omits the objects that lie within an earlier one, if they would hide its last records. After a DeleteRecords, a leader
+   * continues at the start offset with the timestamp 0, and an upload of another leader can span that offset. Only the
+   * latest such name matters, because the records before it are deleted. The cleaner may have removed its object.
+   */
+  async #dropNested(store: Source, folder: ArchiveFolder): Promise<void> {
+    const offsets = this.#firstOffsets
+    const restart = Math.max(0, this.#previousTimestamps.lastIndexOf(0))
+    const restartOffset = offsets[restart]!
+    let longest = { index: -1, end: -1 }
+    for (
+      let index = Math.max(0, restart - OVERLAPS_MAX);
+      index < offsets.length && offsets.length > 1;
+      index++
+    ) {
+      const firstOffset = offsets[index]!
+      if (firstOffset > restartOffset && firstOffset >= longest.end) return
+      const end = await endOffsetOf(store, { key: this.#keyAt(index), firstOffset })
+      if (end > longest.end) longest = { index, end }
+      const neededEnd = Math.min(longest.end, offsets[index + 1] ?? folder.endOffset ?? longest.end)
+      if (end < 0 || end >= neededEnd) continue
+      for (const list of [offsets, this.#previousTimestamps, this.#byteLengths])
+        list.splice(longest.index + 1, index - longest.index)
+      index = longest.index
+    }
   }
 
   #addMark(mark: DiscardedMark | null): void {

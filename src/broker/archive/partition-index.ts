@@ -43,7 +43,11 @@ export class PartitionIndex {
         const { startOffset } = folder
         const endOffset = folder.endOffset ?? Number.POSITIVE_INFINITY
         if (endOffset <= Math.max(startOffset, state.startOffset)) continue
-        parts.push({ objects: await FolderIndex.load(store, folder), startOffset, endOffset })
+        parts.push({
+          objects: await FolderIndex.load(store, folder, state.startOffset),
+          startOffset,
+          endOffset,
+        })
       }
       // A directory that was unmounted meanwhile has listed nothing.
       await store.identify(state.archiveId)

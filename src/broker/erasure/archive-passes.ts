@@ -167,7 +167,7 @@ export class StatePass {
   async #seal(folder: ArchiveFolder): Promise<void> {
     const { store, metadata } = this.#context.archive
     if ((await store.ownerOf(writerOf(folder))) !== metadata.image.clusterId) return
-    const index = await FolderIndex.load(store, { ...folder, endOffset: null })
+    const index = await FolderIndex.load(store, { ...folder, endOffset: null }, this.#state.startOffset)
     const listed = index.next
     // After a deletion beyond the last object, uploads continue at the start offset.
     index.trimBelow(this.#state.startOffset)

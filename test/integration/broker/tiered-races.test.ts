@@ -1,4 +1,6 @@
 import { expect, it } from 'vitest'
+import { buildObject } from '../../../src/broker/archive/build-object.ts'
+import { formatFileOffset } from '../../../src/storage/files/file-names.ts'
 import type { Member } from '../../support/brokers/memory-cluster.ts'
 import { createTopics } from '../../support/clients/kafka-request-helpers.ts'
 import { isRecordObject, OUTAGE } from '../../support/fakes/faulty-store.ts'
@@ -26,6 +28,47 @@ it('continues to upload after a failover to a replica that had to keep what the 
   await fixture.untilArchived()
   expect(await fixture.read()).toEqual(['a', 'b'])
 }, 60_000)
+
+it.each([
+  { start: 1, later: [] },
+  { start: 1, later: ['e'] },
+  { start: 2, later: ['e'] },
+])(
+  'keeps and reads an object in which a late upload starts and ends: %j',
+  async ({ start, later }) => {
+    const fixture = await ArchiveFixture.start(3)
+    const { cluster, store } = fixture
+    await fixture.createTopic({ 'remote.storage.enable': 'true' })
+    const values = ['a', 'b', 'c', 'd']
+    for (const value of values) await fixture.write(value)
+    await fixture.alter({ 'segment.ms': '1' })
+    for (const value of later) await fixture.write(value)
+    const leader = await fixture.leader()
+    const partition = await partitionOf(leader)
+    await cluster.done(partition.log.rollSegment())
+    await fixture.untilObjectCount(1 + later.length)
+    // A leader with shorter segments sends this after a DeleteRecords, if the first object has not arrived yet.
+    const key = (await store.recordKeys())[0]!.replace(/[^/]+$/, `${formatFileOffset(1)}.0`)
+    const context = {
+      environment: cluster.environment,
+      erasures: { latestStartOf: async () => null } as never,
+    }
+    const late = await cluster.done(buildObject(partition, { key, firstOffset: 1 }, 2, context))
+    await fixture.alter(TIERED)
+    await fixture.untilArchived()
+    await cluster.pass(2_000)
+    await fixture.deleteRecords(start)
+    await store.direct.put(key, late)
+    await fixture.stop(leader)
+    await cluster.pass(20_000)
+    expect.soft(await store.recordKeys()).toContainEqual(expect.stringMatching(/\/0{20}\.0$/))
+    await fixture.archive('f')
+    expect(await fixture.read(start)).toEqual([...values.slice(start), ...later, 'f'])
+    await fixture.deleteRecords(4)
+    await fixture.untilObjectCount(1 + later.length)
+  },
+  60_000,
+)
 
 it('keeps the downloaded blocks of a topic when a request erases another topic', async () => {
   const fixture = await ArchiveFixture.start()

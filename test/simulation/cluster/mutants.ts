@@ -276,11 +276,7 @@ export const SIM_MUTANTS: readonly SimMutant[] = [
       symptom: /unaccounted/,
       options: { tiered: true, workloads: 'topics', only: 'archive outage', minutes: 0.5, faults: 2 },
     },
-    edit(
-      'src/broker/archive/archive-cleaner.js',
-      'for (const { key } of newest)',
-      'for (const { key } of [])',
-    ),
+    edit('src/broker/archive/archive-cleaner.js', 'for (const object of newest)', 'for (const object of [])'),
   ),
   ...GROUP_MUTANTS.map(({ name, workload, symptom, edits }) =>
     mutant(
