@@ -81,7 +81,7 @@ const LINK_MUTANTS: readonly LifecycleMutant[] = [
       'firstSerialOf(this.#metadata.image.clusterId) + block.first',
       'block.first',
     ),
-    edit('src/broker/metadata/metadata-node.js', 'log.leaderEpoch, producerIdGap)', 'log.leaderEpoch, 0)'),
+    edit('src/broker/metadata/metadata-node.js', 'log.leaderEpoch, producerIdGap,', 'log.leaderEpoch, 0,'),
     edit('src/broker/partition/surviving-producers.js', 'return isAmbiguous && ', 'return false && '),
   ),
   mutant(
