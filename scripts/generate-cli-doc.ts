@@ -40,7 +40,7 @@ after 30 seconds, \`consume\` after one minute and \`produce\` after two.
 | --- | --- |
 | \`MILLRACE_BOOTSTRAP\` | Default for \`--bootstrap\`. |
 | \`MILLRACE_HTTP\` | Default for \`--http\`. |
-| \`MILLRACE_URL\` | The SDKs' variable. Default for \`--http\` if no other address of a broker is set. If a bootstrap address is set, commands use port 9644 on its hosts. |
+| \`MILLRACE_URL\` | The SDKs' variable. Default for \`--http\` if neither a command config nor another address is set. Commands that use the Kafka protocol or a backup repository ignore it. If a bootstrap address is set, commands use port 9644 on its hosts. |
 | \`MILLRACE_COMMAND_CONFIG\` | Default for \`--command-config\`. |
 | \`NO_COLOR\` | Disables colored output. |
 | \`UV_THREADPOOL_SIZE\` | Number of threads for the broker's file I/O. Default: 16. If you preload a module with \`--import\`, Node.js starts 4 threads first, so set it yourself. |

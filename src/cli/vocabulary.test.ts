@@ -7,13 +7,14 @@ import { jsonOf, runCli } from '../../test/support/clients/run-cli.ts'
 import { FakeIo } from '../../test/support/fakes/fake-cli-io.ts'
 import { packageRoot } from '../../test/support/runtime/package-root.ts'
 import { testDirectory } from '../../test/support/runtime/test-directory.ts'
+import { systemEnvironment } from '../base/environment.ts'
 import { BUILT_IN_SERVICES } from '../broker/service-host/hosted-services.ts'
 import { CommandRunner } from './common/command-runner.ts'
 import { BrokerHttpClient } from './common/http/broker-http-client.ts'
 import { formatJson, type MisnamedFields, type SnakeCased, toSnakeCase } from './common/io/json-output.ts'
 import { Output } from './common/io/output.ts'
 import { definitionOf } from './link/link-options.ts'
-import { buildProgram } from './program.ts'
+import { buildProgram, runCli as runProgram } from './program.ts'
 
 function descendants(parent: Command, prefix = ''): [string, Command][] {
   return parent.commands.flatMap((child): [string, Command][] => [
@@ -226,6 +227,58 @@ describe('set', () => {
     })
   })
 
+  it.each([
+    ['schedule set kind', '@daily --queue jobs --payload 1', '--topic myTopic', 'target.payload'],
+    ['limit set kind', '--limit 5 --window 1m --burst 2', '--algorithm fixed_window', 'burst'],
+  ])('explains that %s conflicts with a stored setting', async (set, stored, change, field) => {
+    await json(`${set} ${stored}`)
+    expect((await cli(`${set} ${change}`)).notes.join()).toMatch(new RegExp(`${field}.*--unset`))
+    await json(`${set} ${change} --unset ${field}`)
+  })
+
+  it('changes nothing if --unset names no stored setting', async () => {
+    await json('queue set typo --timeout 1s')
+    const { exitCode, notes } = await cli('queue set typo --unset timeout --concurrency 2')
+    expect([exitCode, notes.join()]).toEqual([2, expect.stringContaining('timeout_ms')])
+    expect(await json('queue describe typo')).not.toHaveProperty('concurrency')
+  })
+
+  it("keeps the expiry of an override although the CLI's clock is wrong", async () => {
+    const before = await json('limit override set api skewed --limit 2 --expires-in 1h')
+    const environment = { ...systemEnvironment, wallMs: () => systemEnvironment.wallMs() + 7_200_000 }
+    const line = `limit override set api skewed --limit 3 --json --http ${broker.httpUrl}`
+    expect(jsonOf(await runCli(broker.port, line, { environment }))).toMatchObject([
+      { expires_at_ms: expect.closeTo(Number(before['expires_at_ms']), -5) },
+    ])
+  })
+
+  it('keeps a schedule paused, and keeps its start time', async () => {
+    const start = '2090-01-01T00:00:00.123+00:00'
+    await json(`schedule import ${fileWith({ id: 'python', pattern: '@daily', start, target })}`)
+    await json('schedule pause python')
+    expect(await json('schedule set python --attempts 2')).toMatchObject({ start, state: { paused: true } })
+  })
+
+  it("changes a schedule's --after and --any separately", async () => {
+    for (const id of ['a', 'b']) await json(`schedule set ${id} @daily --queue jobs`)
+    const set = async (flags: string) => (await json(`schedule set last ${flags}`))['depends_on']
+    await set('--after a --queue jobs')
+    expect(await set('--any')).toEqual({ any: [{ id: 'a' }] })
+    expect(await set('--after b')).toEqual({ any: [{ id: 'b' }] })
+    expect(await set('--unset depends_on --after b')).toEqual({ all: [{ id: 'b' }] })
+  })
+
+  it('keeps a webhook paused, and does not move its credentials to another host', async () => {
+    await json('webhook set held http://127.0.0.1:1/token --topic myTopic --header X-Key=secret')
+    const { secrets } = await json('webhook describe held')
+    await json('webhook pause held')
+    expect(await json('webhook set held --concurrency 2')).toMatchObject({
+      secrets,
+      state: { status: 'paused' },
+    })
+    expect((await cli('webhook set held http://127.0.0.2:1/')).notes.join()).toContain('cannot keep')
+  })
+
   it('keeps the changes of concurrent commands', async () => {
     for (const count of [2, 3]) {
       const flags = ['--concurrency', '--group-concurrency', '--retention-jobs']
@@ -258,8 +311,16 @@ it.each([
   [{}, 'sdk.example:443'],
   [{ MILLRACE_HTTP: 'cli.example:1' }, 'cli.example:1'],
   [{ MILLRACE_BOOTSTRAP: 'cli.example:1' }, 'cli.example:9644'],
+  [{ MILLRACE_COMMAND_CONFIG: '/dev/null' }, '127.0.0.1:9644'],
 ])('MILLRACE_URL with %j selects %s', (variables, address) => {
   const io = new FakeIo()
   Object.assign(io.variables, { MILLRACE_URL: 'https://sdk.example/,http://b:1', ...variables })
-  expect(new BrokerHttpClient(io, {}).address).toBe(address)
+  expect(new BrokerHttpClient(io, {}, true).address).toBe(address)
+})
+
+it('MILLRACE_URL applies to HTTP commands, but not to the HTTP half of a Kafka command', async () => {
+  const io = new FakeIo(systemEnvironment)
+  io.variables['MILLRACE_URL'] = broker.httpUrl
+  expect(await runProgram(['queue', 'describe', 'jobs'], io)).toBe(0)
+  expect(new BrokerHttpClient(io, {}).address).toBe('127.0.0.1:9644')
 })

@@ -90,7 +90,7 @@ export class CliCommand extends Command {
   httpAction<Args extends unknown[]>(action: Action<HttpContext, Args>): this {
     return this.localAction(async (context, ...args: Args) => {
       const { BrokerHttpClient } = await import('./http/broker-http-client.ts')
-      return action({ ...context, http: new BrokerHttpClient(context.io, this.opts()) }, ...args)
+      return action({ ...context, http: new BrokerHttpClient(context.io, this.opts(), true) }, ...args)
     })
   }
 

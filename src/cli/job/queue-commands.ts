@@ -41,7 +41,7 @@ async function queueSet({ output, http }: HttpContext, queue: string, options: S
     deduplication_window_ms: options.deduplicationWindow,
   }
   const path = { queue }
-  const { data, response } = await saveDefinition(output, options, {
+  const { data, response } = await saveDefinition(options, {
     read: () => http.GET('/v1/queues/{queue}', { params: { path } }),
     write: (body: QueueSettings, header) =>
       http.PUT('/v1/queues/{queue}', { params: { path, header }, body }),

@@ -28,7 +28,7 @@ async function limitSet(
   options: LimitRuleOptions & DomainOptions & DefinitionOptions,
 ): Promise<void> {
   const client = new LimitsClient(http, options)
-  await saveDefinition(output, options, {
+  await saveDefinition(options, {
     read: () => client.read(name),
     changes: () => limitFieldsFromOptions(options),
     write: async (fields: object, precondition) => {

@@ -20,13 +20,13 @@ interface OverrideOptions extends DomainOptions, DefinitionOptions {
 }
 
 async function overrideSet(
-  { io, output, http }: HttpContext,
+  { output, http }: HttpContext,
   name: string,
   key: string,
   options: OverrideOptions,
 ): Promise<void> {
   const client = new LimitsClient(http, options)
-  const override = await saveDefinition(output, options, {
+  const override = await saveDefinition(options, {
     read: async () => {
       const data = await client.findOverride(name, key)
       return data === undefined ? null : { data }
@@ -34,7 +34,7 @@ async function overrideSet(
     write: ({ key: _, expires_at_ms: expiresAtMs, ...body }: LimitOverride & LimitOverrideDefinition) => {
       // The API returns a point in time, but accepts only a duration.
       if (expiresAtMs !== undefined)
-        body.expires_in ??= `${Math.max(1, Math.round((expiresAtMs - io.environment.wallMs()) / 1_000))}s`
+        body.expires_in ??= `${Math.max(1, Math.round((expiresAtMs - http.brokerWallMs) / 1_000))}s`
       return client.setOverride(name, key, body)
     },
     changes: () => ({ limit: options.limit, burst: options.burst, expires_in: options.expiresIn }),

@@ -40,7 +40,7 @@ export async function captureProfile(
   options: ProfileOptions,
 ): Promise<number> {
   const { extension, hasDuration } = PROFILES[name]
-  const broker = new BrokerHttpClient(io, options)
+  const broker = new BrokerHttpClient(io, options, true)
   const seconds = options.seconds ?? 10
   const output = options.output ?? `millrace.${extension}`
   io.setStatus(hasDuration ? `profiling for ${seconds} s` : 'taking a heap snapshot')

@@ -79,7 +79,7 @@ async function scheduleSet(
 ): Promise<void> {
   const path = { id }
   const hasTarget = TARGET_KINDS.some((kind) => options[kind] !== undefined)
-  const { data: saved } = await saveDefinition(output, options, {
+  const { data: saved } = await saveDefinition(options, {
     read: () => http.GET('/v1/schedules/{id}', { params: { path } }),
     write: (body: NewSchedule, header) => http.PUT('/v1/schedules/{id}', { params: { path, header }, body }),
     changes: (base) => buildChanges(id, words, options, base),
@@ -144,16 +144,16 @@ function buildChanges(
     },
     overlap: options.overlap,
     deadline_ms: options.deadline,
-    depends_on: parseDependencies(options),
+    depends_on: parseDependencies(options, base.depends_on),
   }
 }
 
-/**
- * Parses the `--after NAME[:OUTCOME]` options into schedule dependencies. Returns undefined if there are
- * none.
- */
-function parseDependencies(options: SetOptions): ScheduleDependencies | undefined {
-  const all = options.after?.map((text) => {
+/** Applies `--after NAME[:OUTCOME]` and `--any` to the stored dependencies. Returns undefined to keep them. */
+function parseDependencies(
+  options: SetOptions,
+  stored: ScheduleDependencies = {},
+): ScheduleDependencies | undefined {
+  const given = options.after?.map((text) => {
     const [id, on] = text.split(':') as [string, ...DependencyOutcome[]]
     if (on !== undefined && !DEPENDENCY_OUTCOMES.includes(on))
       throw usageError(
@@ -161,7 +161,8 @@ function parseDependencies(options: SetOptions): ScheduleDependencies | undefine
       )
     return { id, ...(on === undefined ? {} : { on }) }
   })
-  return all && (options.any === true ? { any: all } : { all })
+  const all = given ?? stored.all
+  return all && (options.any || stored.any ? { any: all } : { all })
 }
 
 /** Returns `fields`, or undefined if all of its properties are undefined. */

@@ -53,7 +53,7 @@ async function webhookSet(
     data: webhook,
     response,
     isSecretGiven,
-  } = await saveDefinition(output, options, {
+  } = await saveDefinition(options, {
     read: () => http.GET('/v1/webhooks/{id}', { params: { path } }),
     write: async (body: NewWebhook, header) => {
       if (body.url === undefined)

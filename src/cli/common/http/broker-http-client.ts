@@ -17,6 +17,7 @@ import { toConnectionError } from '../../../kafka-client/connection/socket.ts'
 import { CliError, EXIT_UNREACHABLE, usageError } from '../cli-error.ts'
 import {
   BOOTSTRAP_ENV,
+  COMMAND_CONFIG_ENV,
   type CommandConfig,
   loadCommandConfig,
   securityHint,
@@ -75,8 +76,10 @@ export class BrokerHttpClient implements HttpClient {
   #hasResponded = false
   /** Until a request has succeeded, a failure is probably a wrong address, and not an outage. */
   #contact: 'none' | 'working' | 'outage' = 'none'
+  #responseDate = ''
 
-  constructor(io: Io, { http, lock, token }: HttpOptions) {
+  /** @param usesSdkUrl Whether MILLRACE_URL applies. It must not if the command also uses the Kafka protocol. */
+  constructor(io: Io, { http, lock, token }: HttpOptions, usesSdkUrl = false) {
     this.#io = io
     this.#fencingHeaders = {
       // In the acl and apikey commands, --lock is a list of resources and not a fence.
@@ -85,8 +88,9 @@ export class BrokerHttpClient implements HttpClient {
     }
     const config = loadCommandConfig(io)
     const kafka = io.variables[BOOTSTRAP_ENV] ?? config.bootstrap
-    // MILLRACE_URL may belong to another cluster than the one that the user has selected for the CLI.
-    const fallback = (!kafka && io.variables['MILLRACE_URL']) || defaultHttpAddresses(kafka)
+    // MILLRACE_URL may belong to another cluster than the CLI's bootstrap address and credentials.
+    const isSdkUrlAllowed = usesSdkUrl && !kafka && !io.variables[COMMAND_CONFIG_ENV]
+    const fallback = (isSdkUrlAllowed && io.variables['MILLRACE_URL']) || defaultHttpAddresses(kafka)
     const brokers = http ?? parseConfiguredBrokers(io.variables['MILLRACE_HTTP'] ?? config.http ?? fallback)
     // `:PORT` without a host means localhost.
     this.#brokers = brokers.map((broker) => (broker.host === '' ? { ...broker, host: '127.0.0.1' } : broker))
@@ -96,6 +100,11 @@ export class BrokerHttpClient implements HttpClient {
   /** The `host:port` of the currently selected broker. */
   get address(): string {
     return formatAddress(this.#broker)
+  }
+
+  /** The broker's time at its last JSON response, to the second. Before any response, the local time. */
+  get brokerWallMs(): number {
+    return Date.parse(this.#responseDate) || this.#io.environment.wallMs()
   }
 
   /** The options with which the SDK uses the same credentials and brokers, starting with the selected one. */
@@ -267,6 +276,7 @@ export class BrokerHttpClient implements HttpClient {
     if (body === null) throw this.#foreignResponseError('JSON')
     if (status >= 300) throw this.#responseError(status, body)
     this.#contact = 'working'
+    this.#responseDate = String(headers['date'])
     return new Response(text, { status, headers: headers as Record<string, string> })
   }
 

@@ -1,8 +1,7 @@
 import type { RequestInput } from '../../../../sdk/javascript/src/http-client.ts'
 import { parseObject } from '../../../../sdk/javascript/src/transport/encoding.ts'
-import { CliError } from '../cli-error.ts'
+import { CliError, EXIT_USAGE, usageError } from '../cli-error.ts'
 import type { CliCommand } from '../command-runner.ts'
-import type { Output } from '../io/output.ts'
 import { readInputFile } from '../io/read-file.ts'
 import { collectStrings } from '../option-parsers.ts'
 import { hasHttpStatus, nullIfNotFound } from './broker-http-error.ts'
@@ -56,25 +55,34 @@ export function withDefinitionOptions(command: CliCommand): CliCommand {
  * whole definitions, so this function reads the definition first. It does not validate the result.
  */
 export async function saveDefinition<Definition, Result>(
-  output: Output,
   { unset = [], replace, file }: DefinitionOptions,
   resource: Resource<Definition, Result>,
 ): Promise<Result> {
   const write = (base: Fields, precondition: Precondition) => {
+    for (const path of READ_ONLY_FIELDS) removeField(base, path)
     for (const path of unset)
-      if (!removeField(base, path)) output.info(`--unset ${path}: no such setting is set`)
-    for (const path of [...READ_ONLY_FIELDS, ...(resource.superseded ?? [])]) removeField(base, path)
+      if (!removeField(base, path))
+        throw usageError(
+          `cannot unset ${path}, because it is not set; the settings are: ${Object.keys(base).join(', ') || 'none'}`,
+        )
+    for (const path of resource.superseded ?? []) removeField(base, path)
     const changes = resource.changes(base as Partial<Definition>)
     return resource.write(merge(base, changes as Fields) as Definition, precondition)
   }
   if (file !== undefined) return write(await readDefinitionFile(file), {})
   if (replace) return write({}, {})
   for (let attempt = 1; ; attempt++) {
-    const stored = await resource.read().catch(nullIfNotFound)
+    const stored = await resource.read().catch((error) => {
+      if (hasHttpStatus(error, 403))
+        error.message += ' (to save without reading the stored settings, pass --replace)'
+      return nullIfNotFound(error)
+    })
     const etag = stored?.response?.headers.get('etag')
     try {
       return await write({ ...stored?.data }, etag ? { 'If-Match': etag } : { 'If-None-Match': '*' })
     } catch (error) {
+      if (stored !== null && unset.length === 0 && error instanceof CliError && error.exitCode === EXIT_USAGE)
+        error.message += ' (stored settings are kept unless you pass --unset FIELD or --replace)'
       if (!hasHttpStatus(error, 412) || attempt === ATTEMPTS_MAX) throw error
     }
   }
