@@ -1,5 +1,6 @@
 import { scanInBackground } from '../../base/background-scan.ts'
 import type { Environment } from '../../base/environment.ts'
+import { TimeSlice } from '../../base/time-slice.ts'
 import { sleep } from '../../base/timing.ts'
 import type { Traffic } from '../../model/broker/broker-activity.ts'
 import { isReservedTopic } from '../metadata/internal-topics.ts'
@@ -59,7 +60,7 @@ export class RateMeter {
       last = await this.#sample()
     }
     this.#samples.push(last)
-    this.#resultExpiresMs = last.timeMs + WINDOW_MS_MIN
+    this.#resultExpiresMs = this.#environment.monotonicMs() + WINDOW_MS_MIN
     const first = this.#samples[0]!
     const rate = (from: number, to: number) => (Math.max(0, to - from) * 1000) / (last.timeMs - first.timeMs)
     return {
@@ -98,7 +99,8 @@ export class RateMeter {
       for (const count of errors.values()) totals.errors += count
     }
     const produceDurations = [...(this.#apis.find(({ name }) => name === 'Produce')?.durations?.counts ?? [])]
-    const services = readServiceTotals(this.#services)
-    return { ...totals, produceDurations, services, timeMs: this.#environment.monotonicMs() }
+    const timeMs = this.#environment.monotonicMs()
+    const services = await readServiceTotals(this.#services, new TimeSlice(this.#environment))
+    return { ...totals, produceDurations, services, timeMs }
   }
 }

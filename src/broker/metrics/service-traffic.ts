@@ -1,3 +1,4 @@
+import type { TimeSlice } from '../../base/time-slice.ts'
 import {
   METERED_SERVICES,
   type MeteredService,
@@ -89,8 +90,11 @@ export const SERVICE_SOURCES: {
 }
 
 /** Returns the totals of the service partitions that this broker serves. */
-export function readServiceTotals(services: MeteredServices): ServiceTraffic[] {
-  return METERED_SERVICES.map((service) => {
+export function readServiceTotals(
+  services: MeteredServices,
+  timeSlice: TimeSlice,
+): Promise<ServiceTraffic[]> {
+  return timeSlice.map(METERED_SERVICES, (service) => {
     const { host, read } = SERVICE_SOURCES[service]
     const status = services.hosts.get(host)?.status
     return {

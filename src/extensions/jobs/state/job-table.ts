@@ -132,13 +132,12 @@ export class JobTable {
 
   /** Counts all jobs, or those with one name. */
   countsByState(nameId?: number): Record<JobState, number> {
-    const byStage = nameId === undefined ? this.#counts : this.names.get(nameId).counts
-    const counts = Object.fromEntries(JOB_STATES.map((state) => [state, 0])) as Record<JobState, number>
-    for (const stage of STAGES) {
-      const state = STATE_OF_STAGE[stage]
-      if (state !== null) counts[state] += byStage[stageIndex(stage)]!
-    }
-    return counts
+    return sumByState([nameId === undefined ? this.#counts : this.names.get(nameId).counts])
+  }
+
+  /** Counts the jobs of several tables together. */
+  static totalsByState(tables: readonly JobTable[]): Record<JobState, number> {
+    return sumByState(tables.map((table) => table.#counts))
   }
 
   get(number: number): Job | undefined {
@@ -365,4 +364,15 @@ function hashKey([word]: DeduplicationHash, number: number): DataView {
   HASH_KEY.setInt32(0, word)
   write48(HASH_KEY, 4, number)
   return HASH_KEY
+}
+
+/** Adds up lists of counts that are indexed by `stageIndex`. */
+function sumByState(lists: readonly ArrayLike<number>[]): Record<JobState, number> {
+  const counts = Object.fromEntries(JOB_STATES.map((state) => [state, 0])) as Record<JobState, number>
+  for (const byStage of lists)
+    for (let index = 0; index < STAGES.length; index++) {
+      const state = byStage[index] === 0 ? null : STATE_OF_STAGE[STAGES[index]!]
+      if (state !== null) counts[state] += byStage[index]!
+    }
+  return counts
 }

@@ -681,6 +681,17 @@ it('keeps the states of the queues that have no metric series of their own', () 
   expect(samples).toEqual([{ labels: { queue: '__other', state: 'waiting' }, value: 2 }])
 })
 
+it.each(['millrace_jobs', 'millrace_jobs_enqueued_total'])(
+  'adds up the further queues in one sample of %s',
+  (metric) => {
+    for (let index = 0; index < 501; index++) put({}, `earlier-${index}`)
+    for (const name of [queue, 'earlier-99']) fixture.execute({ ...enqueueCommand({}), queue: name })
+    expect(fixture.samples(metric).filter(({ value }) => value > 0)).toMatchObject([
+      { labels: { queue: '__other' }, value: 2 },
+    ])
+  },
+)
+
 it('repeats the status of a dropped result after retention has removed the job', () => {
   startQueue(limitedMemory(20_000))
   put({ retention_jobs: 0 })

@@ -3,6 +3,7 @@ import type { ScrapeTime, ServiceSample } from '../../../state-machine/service/s
 import { JOB_COUNTERS, JOB_HISTOGRAMS, JOBS_BY_NAME_METRIC, NAME_COUNTERS, QUEUE_GAUGES } from '../metrics.ts'
 import { JOB_STATES, type QueueActivity, type QueueStatus } from './job-commands.ts'
 import { nameIdOfLane } from './job-row.ts'
+import { JobTable } from './job-table.ts'
 import { type Handlers, haveMismatch } from './leases/handler-lists.ts'
 import type { WaitingWorkers } from './leases/waiting-workers.ts'
 import { describeActivity } from './queue-activity.ts'
@@ -140,6 +141,21 @@ export class QueueMonitor {
     }
   }
 
+  /** Yields a counter, or the jobs by state. The console polls these, so `__other` is added up without samples. */
+  *#countSamples(
+    seriesMax: number,
+    counter?: keyof Queue['stats']['counts'],
+  ): Generator<ServiceSample, void, undefined> {
+    const all = [...this.#queues.from()]
+    const series = all.slice(0, seriesMax).map((queue): [string, Queue[]] => [queue.stored.name, [queue]])
+    if (all.length > seriesMax) series.push(['__other', all.slice(seriesMax)])
+    for (const [queue, members] of series)
+      if (counter) yield { labels: { queue }, value: sumBy(members, ({ stats }) => stats.counts[counter]) }
+      else
+        for (const [state, value] of Object.entries(JobTable.totalsByState(members.map(({ jobs }) => jobs))))
+          yield { labels: { queue, state }, value }
+  }
+
   /** Yields the samples of one of `JOB_METRICS`. The broker adds up samples that have the same labels. */
   *samples(metric: string, time: ScrapeTime): Generator<ServiceSample, void, undefined> {
     if (metric.startsWith(JOBS_BY_NAME_METRIC.name)) return yield* this.#samplesByName(metric)
@@ -149,12 +165,11 @@ export class QueueMonitor {
       JOB_HISTOGRAMS.find(({ name }) => name === metric)?.field,
     ]
     let freeCount = Math.floor((histogram ? HISTOGRAM_QUEUES_MAX : METRIC_QUEUES_MAX) / this.#seriesDivisor)
+    if (!gauge && !histogram) return yield* this.#countSamples(freeCount, counter)
     let oldestOtherMs = 0
     for (const queue of this.#queues.from()) {
       const labels = { queue: freeCount-- > 0 ? queue.stored.name : '__other' }
-      if (counter) yield { labels, value: queue.stats.counts[counter] }
-      else if (histogram)
-        yield { labels, value: queue.stats[histogram].sum, histogram: queue.stats[histogram] }
+      if (histogram) yield { labels, value: queue.stats[histogram].sum, histogram: queue.stats[histogram] }
       else if (gauge === 'hasHandlerMismatch')
         yield { labels, value: Number(haveMismatch(this.#handlersOf(queue))) }
       else if (gauge) {
@@ -162,9 +177,7 @@ export class QueueMonitor {
         if (gauge !== 'oldestWaitingMs') yield { labels, value }
         else if (freeCount >= 0) yield { labels, value: value / 1_000 }
         else oldestOtherMs = Math.max(oldestOtherMs, value)
-      } else
-        for (const [state, value] of Object.entries(queue.jobs.countsByState()))
-          yield { labels: { ...labels, state }, value }
+      }
     }
     if (gauge === 'oldestWaitingMs' && freeCount < 0)
       yield { labels: { queue: '__other' }, value: oldestOtherMs / 1_000 }
