@@ -15,7 +15,7 @@ export interface MeteredServices {
 }
 
 /** Adds up a metric's samples, or only those with this `state` label. */
-type Sum = (metric: string, state?: string) => number
+type Sum<Result = number> = (metric: string, state?: string) => Result
 
 /** How to read each service's figures. `host` is the name in its manifest. */
 export const SERVICE_SOURCES: {
@@ -23,40 +23,45 @@ export const SERVICE_SOURCES: {
     readonly host: string
     /** Set for the services whose topics an outbox relay creates even if the application does not use them. */
     isEmpty?(sum: Sum, hasSamples: (metric: string) => boolean): boolean
-    read(sum: Sum, services: MeteredServices): Record<keyof (typeof SERVICE_FIGURES)[Service], number>
+    read(
+      sum: Sum<Promise<number>>,
+      services: MeteredServices,
+    ): Promise<Record<keyof (typeof SERVICE_FIGURES)[Service], number>>
   }
 } = {
   jobs: {
     host: 'jobs',
     isEmpty: (_, hasSamples) => !hasSamples('millrace_jobs'),
-    read: (sum) => ({
-      enqueued: sum('millrace_jobs_enqueued_total'),
-      completed: sum('millrace_jobs_completed_total'),
-      failed: sum('millrace_jobs_failed_total') + sum('millrace_jobs_retried_total'),
-      waiting_count: sum('millrace_jobs', 'waiting'),
-      failed_count: sum('millrace_jobs', 'failed'),
+    read: async (sum) => ({
+      enqueued: await sum('millrace_jobs_enqueued_total'),
+      completed: await sum('millrace_jobs_completed_total'),
+      failed: (await sum('millrace_jobs_failed_total')) + (await sum('millrace_jobs_retried_total')),
+      waiting_count: await sum('millrace_jobs', 'waiting'),
+      failed_count: await sum('millrace_jobs', 'failed'),
     }),
   },
   schedules: {
     host: 'scheduler',
-    read: (sum) => ({
-      fired: sum('millrace_schedule_runs_total'),
-      missed: sum('millrace_schedule_missed_total'),
-      failed: sum('millrace_schedule_failed_total'),
+    read: async (sum) => ({
+      fired: await sum('millrace_schedule_runs_total'),
+      missed: await sum('millrace_schedule_missed_total'),
+      failed: await sum('millrace_schedule_failed_total'),
     }),
   },
   webhooks: {
     host: 'webhooks',
-    read(sum) {
-      const delivered = sum('millrace_webhook_attempts_total', 'delivered')
-      return { delivered, failed: sum('millrace_webhook_attempts_total') - delivered }
+    read: async (sum) => {
+      // Both sums start in the same event loop iteration, so their difference is exact.
+      const metric = 'millrace_webhook_attempts_total'
+      const [delivered, all] = await Promise.all([sum(metric, 'delivered'), sum(metric)])
+      return { delivered, failed: all - delivered }
     },
   },
   limits: {
     host: 'rate-limiter',
-    read: (sum) => ({
-      allowed: sum('millrace_limit_allowed_total'),
-      rejected: sum('millrace_limit_rejected_total'),
+    read: async (sum) => ({
+      allowed: await sum('millrace_limit_allowed_total'),
+      rejected: await sum('millrace_limit_rejected_total'),
     }),
   },
   counters: {
@@ -64,45 +69,51 @@ export const SERVICE_SOURCES: {
     isEmpty: (sum, hasSamples) =>
       !hasSamples('millrace_counters') &&
       sum('millrace_counter_sketches') + sum('millrace_counter_skipped_records_total') === 0,
-    read: (sum) => ({
-      increments: sum('millrace_counter_increments_total'),
-      skipped: sum('millrace_counter_skipped_records_total'),
+    read: async (sum) => ({
+      increments: await sum('millrace_counter_increments_total'),
+      skipped: await sum('millrace_counter_skipped_records_total'),
     }),
   },
   locks: {
     host: 'locks',
-    read: (sum) => ({
-      acquired: sum('millrace_lock_grants_total'),
-      expired: sum('millrace_lock_expired_total'),
-      held_count: sum('millrace_locks_held'),
-      waiting_count: sum('millrace_lock_waiters'),
+    read: async (sum) => ({
+      acquired: await sum('millrace_lock_grants_total'),
+      expired: await sum('millrace_lock_expired_total'),
+      held_count: await sum('millrace_locks_held'),
+      waiting_count: await sum('millrace_lock_waiters'),
     }),
   },
   keyspace: {
     host: 'keyspace',
-    read: (sum) => ({
-      commands: sum('millrace_keyspace_commands_total'),
-      rolled_back: sum('millrace_keyspace_rollbacks_total'),
-      key_count: sum('millrace_keyspace_keys'),
+    read: async (sum) => ({
+      commands: await sum('millrace_keyspace_commands_total'),
+      rolled_back: await sum('millrace_keyspace_rollbacks_total'),
+      key_count: await sum('millrace_keyspace_keys'),
     }),
   },
-  outbox: { host: 'relay', read: (_, { relayedRows }) => relayedRows },
+  outbox: { host: 'relay', read: async (_, { relayedRows }) => relayedRows },
 }
 
 /** Returns the totals of the service partitions that this broker serves. */
-export function readServiceTotals(
+export async function readServiceTotals(
   services: MeteredServices,
   timeSlice: TimeSlice,
 ): Promise<ServiceTraffic[]> {
-  return timeSlice.map(METERED_SERVICES, (service) => {
+  const totals: ServiceTraffic[] = []
+  for (const service of METERED_SERVICES) {
     const { host, read } = SERVICE_SOURCES[service]
     const status = services.hosts.get(host)?.status
-    return {
-      service,
-      partitions: status?.partitions() ?? [],
-      figures: Object.entries(read(sumOf(status), services)),
-    }
-  })
+    const partitions = status?.partitions() ?? []
+    const figures = await read(async (metric, state) => {
+      const total = sumOf(status)(metric, state)
+      if (timeSlice.isExpired) await timeSlice.next()
+      return total
+    }, services)
+    // After a leader change between two sums, the figures cover no partition reliably.
+    const isStable = status?.partitions().join() === partitions.join()
+    totals.push({ service, partitions: isStable ? partitions : [], figures: Object.entries(figures) })
+  }
+  return totals
 }
 
 /** Returns the services that are known to hold nothing in the partitions that this broker serves. */

@@ -284,7 +284,9 @@ export class LeaderLimit<Memory extends ByteAccount = ByteAccount> implements Ch
 
   get counts(): LimitCounts {
     const { keyCount: keys, evictionCount: evicted } = this.usage
-    return { ...this.#counts, keys, evicted, overrides: this.overrides?.byKey.size ?? 0 }
+    // A spread is many times slower, and the console polls this for every limit.
+    const { allowed, near, rejected, shadow } = this.#counts
+    return { allowed, near, rejected, shadow, keys, evicted, overrides: this.overrides?.byKey.size ?? 0 }
   }
 }
 
