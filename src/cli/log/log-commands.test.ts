@@ -20,6 +20,7 @@ import { encodeFormatFile } from '../../storage/directory/directory-format.ts'
 import { writeFileAndSync } from '../../storage/files/file-system.ts'
 import { MemoryFileSystem } from '../../storage/files/memory-file-system.ts'
 import { DEFAULT_LOG_CONFIG } from '../../storage/log/log-config.ts'
+import { listWalFiles } from '../../storage/wal/wal-replay.ts'
 import { fileSystemForInspection, fileSystemForRestore } from '../common/data-key.ts'
 import { logCheck, logRepair } from './log-commands.ts'
 import { logDump } from './log-dump.ts'
@@ -84,6 +85,32 @@ describe('log check', () => {
     await expect(check(disk)).rejects.toThrow('keep the wal.* files')
     expect((await check(disk.kill())).out).toContain('60 records')
   })
+
+  it.each(['missing', 'unreadable'])(
+    'fails for a write-ahead log that is %s, until the suggested repair',
+    async (state) => {
+      const { fileSystem: first, log } = await openTestLog()
+      for (let batch = 0; batch < 60; batch++) await appendFlushed(log)
+      const fileSystem = first.crash()
+      const [wal] = await listWalFiles(fileSystem, '/data')
+      if (state === 'missing') await fileSystem.unlink(wal!)
+      let readCount = 0
+      fileSystem.onOperation = ({ kind, path }) => {
+        if (kind === 'open' && path === wal) readCount = 0
+        return kind === 'read' && path === wal && readCount++ < 3 ? 'io' : null
+      }
+      const target = state === 'missing' ? '/data' : '/data/t-0'
+      await expect(check(fileSystem)).rejects.toThrow(`log repair ${target} --accept-loss --yes`)
+      const io = new FakeIo()
+      expect(await logRepair({ io, json: false, fileSystem }, target, { acceptLoss: true, yes: true })).toBe(
+        0,
+      )
+      expect(io.outText + io.notes).toContain(
+        state === 'missing' ? 'gave up the missing' : 'discarded: records',
+      )
+      expect((await openDirectory(fileSystem.crash())).get('t', 0)!.damage).toBeNull()
+    },
+  )
 
   it('replays an encrypted write-ahead log', async () => {
     const [io, disk, options] = [new FakeIo(), new MemoryFileSystem(), { dataKeyFile: '/key' }]

@@ -19,6 +19,7 @@ import { checkLog, type LogCheckReport } from '../../storage/inspection/log-chec
 import { applyRepair, collectRepairs, savedDataPath } from '../../storage/inspection/log-repair.ts'
 import { planLossyRepairs } from '../../storage/inspection/lossy-repair.ts'
 import { recordUnsafeRecovery } from '../../storage/inspection/unsafe-recovery-history.ts'
+import { listNeededWalFiles } from '../../storage/wal/wal-marker.ts'
 import { listWalFiles } from '../../storage/wal/wal-replay.ts'
 import { CliError, EXIT_FAILED, EXIT_NOT_FOUND, EXIT_OK, usageError } from '../common/cli-error.ts'
 import type { CommandContext } from '../common/command-context.ts'
@@ -126,7 +127,10 @@ async function replayAfterCrash(
   directory: string | null,
   acceptsLoss: boolean,
 ): Promise<void> {
-  if (directory === null || (await listWalFiles(fileSystem, directory)).length === 0) return
+  if (directory === null) return
+  const paths = await listWalFiles(fileSystem, directory)
+  const missing = (await listNeededWalFiles(fileSystem, directory)).filter((path) => !paths.includes(path))
+  if (paths.length + missing.length === 0) return
   const withKeys = (await fileSystem.forDirectory?.(directory)) ?? fileSystem
   const isReplayed = await replayWalOffline(withKeys, directory, acceptsLoss).catch((error: unknown) => {
     if (!isStorageError(error, 'no-space')) throw error
@@ -139,6 +143,11 @@ async function replayAfterCrash(
       ? 'the broker did not shut down cleanly: replayed its write-ahead log'
       : 'cannot replay the write-ahead log without an intact journal: after a power failure, the last records may be missing',
   )
+  if (isReplayed && acceptsLoss)
+    for (const path of missing)
+      io.log(
+        `gave up the missing file ${path}: the last second of records may be lost, even if no loss is listed`,
+      )
 }
 
 const RESTORE_FROM_REPLICA_HINT =

@@ -3,6 +3,7 @@ import { WAL_PREFIX } from '../files/file-names.ts'
 import { type OpenFile, syncDirectoryStrict, unlinkIfExists, writeFully } from '../files/file-system.ts'
 import { nullIfMissing } from '../files/storage-error.ts'
 import { type RoundEncoder, SALT_BYTES } from './wal-format.ts'
+import { createWalMarker, removeWalMarker } from './wal-marker.ts'
 
 /** A file doubles by at most this many zeros at a time. A write that overwrites them syncs no file metadata. */
 const GROWTH_BYTES_MAX = 262144
@@ -17,6 +18,8 @@ export class WalFile {
   readonly #directory: string
   #salt: Buffer
   #file: OpenFile | null = null
+  /** The creation of the marker for the current salt. No round waits for it, and a full disk may prevent it. */
+  #marking: Promise<unknown> | null = null
 
   constructor(context: DiskContext, directory: string) {
     this.#context = context
@@ -26,7 +29,7 @@ export class WalFile {
 
   /** Durably appends a round. The first round creates the file. After an error, the file must get no more rounds. */
   async write(round: RoundEncoder, number: number): Promise<void> {
-    const { fileSystem } = this.#context
+    const { fileSystem, health } = this.#context
     if (this.#file === null) {
       this.#file = await fileSystem.open(this.#pathOf(this.#salt), 'create')
       await syncDirectoryStrict(fileSystem, this.#directory)
@@ -38,11 +41,15 @@ export class WalFile {
     await writeFully(this.#file, buffers, this.position, true)
     this.position = end
     this.byteLength = Math.max(this.byteLength, end + zeroCount)
+    this.#marking ??= createWalMarker(fileSystem, this.#pathOf(this.#salt)).catch((error: unknown) =>
+      health.failUnlessExhausted(error, this.#directory),
+    )
   }
 
   /** Atomically and durably invalidates all rounds, and keeps the disk space for new ones. */
   async recycle(): Promise<void> {
     const { fileSystem, environment } = this.#context
+    await this.#unmark()
     const salt = environment.randomBytes(SALT_BYTES)
     const renamed = await fileSystem.rename(this.#pathOf(this.#salt), this.#pathOf(salt)).catch(nullIfMissing)
     if (renamed === null) {
@@ -63,6 +70,7 @@ export class WalFile {
   /** Durably deletes the file. */
   async remove(): Promise<void> {
     await this.close()
+    await this.#unmark()
     await unlinkIfExists(this.#context.fileSystem, this.#pathOf(this.#salt))
     await syncDirectoryStrict(this.#context.fileSystem, this.#directory)
   }
@@ -70,7 +78,15 @@ export class WalFile {
   async close(): Promise<void> {
     const file = this.#file
     this.#file = null
+    await this.#marking
     await file?.close()
+  }
+
+  async #unmark(): Promise<void> {
+    if (this.#marking === null) return
+    await this.#marking
+    await removeWalMarker(this.#context.fileSystem, this.#pathOf(this.#salt))
+    this.#marking = null
   }
 
   #pathOf(salt: Buffer): string {

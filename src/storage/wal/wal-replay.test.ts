@@ -6,10 +6,13 @@ import {
   openAsLeader,
   openDirectory,
   readAll,
+  startTerm,
+  TOPIC_ID,
 } from '../../../test/support/fixtures/storage.ts'
 import { advanceUntilSettled, settled } from '../../../test/support/runtime/wait.ts'
 import { ManualEnvironment } from '../../base/environment.ts'
-import { uuidFromRandom } from '../../base/uuid.ts'
+import { silentLogger } from '../../base/logger.ts'
+import { uuidFromRandom, uuidToString } from '../../base/uuid.ts'
 import { replicaIdOf } from '../../raft/model/replica-id.ts'
 import { createPartitionDirectory } from '../directory/partition-directories.ts'
 import { HEADER_BYTES, STREAMS_MAX } from '../encryption/segment-header.ts'
@@ -25,13 +28,15 @@ import { MemoryFileSystem } from '../files/memory-file-system.ts'
 import { StorageError } from '../files/storage-error.ts'
 import { replayWalOffline } from '../inspection/inspection-target.ts'
 import { planLossyRepairs } from '../inspection/lossy-repair.ts'
-import { PAGE_BYTES } from './wal-format.ts'
+import { PAGE_BYTES, saltOf } from './wal-format.ts'
+import { createWalMarker } from './wal-marker.ts'
 import { listWalFiles } from './wal-replay.ts'
 
 const SEGMENT = '/data/t-0/00000000000000000000.log'
 const JOURNAL = '/data/raft.journal'
 const OTHER_ID = uuidFromRandom(Buffer.alloc(16, 9))
 const walLimits = { writeRateMin: 0, fileBytes: 2 ** 24 }
+const SMALL_FILES = { writeRateMin: 0, fileBytes: 4 * PAGE_BYTES }
 
 /** Appends three records. The last two are durable only in the WAL. */
 async function start(keyStreams?: KeyStreamMonitor) {
@@ -63,6 +68,23 @@ describe.each([
     await expectRejected(next, 'belongs to topic u')
   })
 
+  it.each([0, 1])('waits for a file that was moved away, with %i spare files', async (spareCount) => {
+    const first = new MemoryFileSystem()
+    const log = await openAsLeader(await openDirectory(first, { walLimits: SMALL_FILES }))
+    for (let count = 0; count < 3 + 4 * spareCount; count++) await appendFlushed(log)
+    await settled()
+    const disk = first.crash()
+    const paths = await listWalFiles(disk, '/data')
+    expect(paths).toHaveLength(1 + spareCount)
+    const path = paths.find((path) => disk.peek(path).includes(saltOf(path)))!
+    await disk.rename(path, '/aside')
+    await expect(replay(disk).then(() => 'started')).rejects.toThrow(
+      `${path}: the write-ahead log is missing`,
+    )
+    await disk.rename('/aside', path)
+    expect((await openDirectory(disk)).get('t', 0)!.endOffset).toBe(log.endOffset)
+  })
+
   it("does not write to another broker's encrypted segment", async () => {
     const disk = (await start()).disk.crash()
     await writeFileAndSync(disk, SEGMENT, (await start(new KeyStreamMonitor())).disk.peek(SEGMENT))
@@ -91,6 +113,43 @@ it('restores the records at startup if the journal was moved away', async () => 
   expect((await openDirectory(disk)).get('t', 0)!.endOffset).toBe(3)
 })
 
+it('reports the records that it drops if both the journal and their directory are missing', async () => {
+  const disk = (await start()).disk.crash()
+  await disk.rename(JOURNAL, '/journal')
+  await disk.rename('/data/t-0', '/aside')
+  const warn = vi.fn()
+  await openDirectory(disk, { logger: { ...silentLogger, warn } })
+  expect(await listWalFiles(disk, '/data')).toEqual([])
+  expect(warn.mock.calls).toMatchObject([
+    [
+      expect.stringContaining('no directory'),
+      { topicId: uuidToString(TOPIC_ID), partition: 0, endOffset: 3 },
+    ],
+  ])
+})
+
+it('misses no file after a power failure at any step of a replay, a reuse or a removal', async () => {
+  for (let stepsMax = 0, isDone = false; !isDone; stepsMax++)
+    for (let survivor = 0; survivor < 3; survivor++) {
+      const disk = (await start()).disk.crash()
+      let stepCount = 0
+      isDone = await new Promise<boolean>((resolve) => {
+        disk.delay = ({ kind }) =>
+          kind !== 'sync-directory' || stepCount++ < stepsMax
+            ? Promise.resolve()
+            : new Promise(() => resolve(false))
+        void openDirectory(disk, { walLimits: SMALL_FILES }).then(async (directory) => {
+          for (let count = 0; count < 12; count++) await appendFlushed(directory.get('t', 0)!)
+          await directory.close()
+          resolve(true)
+        })
+      })
+      let changeCount = 0
+      const next = disk.crash(() => (changeCount++ === survivor ? 0 : 1))
+      expect((await openDirectory(next)).get('t', 0)!.damage).toBeNull()
+    }
+})
+
 it('replays offline after a crash in the compaction of the journal', async () => {
   const disk = (await start()).disk.crash()
   await disk.rename(JOURNAL, `${JOURNAL}.old`)
@@ -101,6 +160,7 @@ it('ignores a WAL that a version without one has left behind', async () => {
   const disk = (await start()).disk.kill()
   const [path] = await listWalFiles(disk, '/data')
   await disk.rename(path!, '/aside')
+  await replayWalOffline(disk, '/data', true)
   const directory = await openDirectory(disk)
   const log = directory.get('t', 0)!
   await log.replica.truncateTo({ ...log.replica.position(), offset: 1 })
@@ -108,6 +168,7 @@ it('ignores a WAL that a version without one has left behind', async () => {
   const expected = await readAll(log)
   await directory.close()
   await disk.rename('/aside', path!)
+  await createWalMarker(disk, `/data/wal.${'0'.repeat(32)}`)
   expect(await readAll((await openDirectory(disk)).get('t', 0)!)).toEqual(expected)
   expect(await listWalFiles(disk, '/data')).toEqual([])
 })
@@ -133,6 +194,7 @@ describe('an old WAL file that is put back', () => {
     const disk = first.crash()
     const wal = await copyWal(disk)
     await disk.unlink(wal.path)
+    await replayWalOffline(disk, '/data', true)
     return { disk, wal }
   }
 
@@ -175,8 +237,9 @@ describe('an old WAL file that is put back', () => {
 
 describe('an unreadable page of the WAL', () => {
   /** The rounds take the pages 0, 1, 2, and 3 to 6. */
-  async function crashWithBadPages(...pages: number[]) {
-    const { disk: first, log } = await start()
+  async function crashWithBadPages(pages: number[], voters?: string[]) {
+    const { disk: first, directory, log } = await start()
+    if (voters !== undefined) await directory.journal.durable(startTerm(log, 2, voters))
     await appendFlushed(log, 1, { valueBytes: 3 * PAGE_BYTES })
     const disk = first.crash()
     const faulty = wrapFileSystem(disk, {
@@ -194,19 +257,32 @@ describe('an unreadable page of the WAL', () => {
   }
 
   it.each([[[0, 1, 2, 3]], [[3]], [[4]]])('does not pass for a torn write: %j', async (pages) => {
-    const { disk, faulty } = await crashWithBadPages(...pages)
+    const { disk, faulty } = await crashWithBadPages(pages)
     await expect(openDirectory(faulty).then(() => 'started')).rejects.toThrow('--accept-loss')
     expect((await openDirectory(disk.crash())).get('t', 0)!.endOffset).toBe(4)
   })
 
+  it.each([1, 2])('keeps the only copy of the records in the middle: page %i', async (page) => {
+    const { disk, faulty } = await crashWithBadPages([page])
+    await expect(openDirectory(faulty).then(() => 'started')).rejects.toThrow('/data/t-0 --accept-loss')
+    expect((await openDirectory(disk.crash())).get('t', 0)).toMatchObject({ damage: null, endOffset: 4 })
+  })
+
+  it.each(['another replica', 'the operator'])('in the middle is left for %s to repair', async (actor) => {
+    const { faulty } = await crashWithBadPages([2], actor === 'the operator' ? ['1'] : ['1', '2', '3'])
+    if (actor === 'the operator') await replayWalOffline(faulty, '/data', true)
+    const { damage, replica } = (await openDirectory(faulty)).get('t', 0)!
+    expect([damage?.kind, replica.claim?.offset]).toEqual(['corrupt', 4])
+  })
+
   it('can be given up by the operator', async () => {
-    const { faulty } = await crashWithBadPages(3)
+    const { faulty } = await crashWithBadPages([3])
     await replayWalOffline(faulty, '/data', true)
     expect((await openDirectory(faulty)).get('t', 0)!.endOffset).toBe(3)
   })
 
   it('is harmless in the unused space', async () => {
-    expect((await openDirectory((await crashWithBadPages(9)).faulty)).get('t', 0)!.endOffset).toBe(4)
+    expect((await openDirectory((await crashWithBadPages([9])).faulty)).get('t', 0)!.endOffset).toBe(4)
   })
 })
 

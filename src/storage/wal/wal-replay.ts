@@ -1,6 +1,6 @@
 import { getOrCreate } from '../../base/collections.ts'
 import { TimeSlice } from '../../base/time-slice.ts'
-import type { Uuid } from '../../base/uuid.ts'
+import { type Uuid, uuidToString } from '../../base/uuid.ts'
 import { batchBaseOffset } from '../../protocol/record-batch.ts'
 import { hasOtherVoters } from '../../raft/model/term-marks.ts'
 import { throwIfEncryptedSegment } from '../encryption/unencrypted-directory.ts'
@@ -36,6 +36,7 @@ import {
   type StoredRound,
   saltOf,
 } from './wal-format.ts'
+import { listNeededWalFiles, removeWalMarker } from './wal-marker.ts'
 
 /** A power failure leaves one run of a segment to restore. More are damage, and must not use up its key streams. */
 const NEW_KEY_STREAMS_MAX = 8
@@ -45,6 +46,8 @@ interface StoredFile {
   readonly rounds: readonly StoredRound[]
   /** The position of a read error that may hide rounds after the last valid one. */
   readonly unreadableTail: number | undefined
+  /** Whether a read error may hide any round. */
+  readonly hasReadError: boolean
 }
 
 /** The valid entries for one segment, in the order in which they were written. */
@@ -55,7 +58,7 @@ interface SegmentEntries {
 }
 
 interface ReplayOptions {
-  /** Whether to continue after damage that cannot be attributed to partitions. */
+  /** Whether to continue without rounds that may return, or whose partitions are unknown. */
   readonly acceptsLoss: boolean
   /** Whether to wait if the disk is full. */
   readonly waitsForSpace: boolean
@@ -77,28 +80,33 @@ export async function listWalFiles(fileSystem: FileSystem, directory: string): P
  * If rounds are damaged, the journal records how far each log may have acknowledged. Log recovery then verifies the segment,
  * and treats what is missing like any other lost records. If the only replica of a segment is absent or unreadable, its
  * entries move to a held file, for a later replay.
- * @throws StorageError `corrupt` if it is unknown which logs a damaged round covered
+ * @throws StorageError `corrupt` if it is unknown which logs a damaged round or a missing file covered, or if a read error
+ * may hide the only copy of a record
  */
 export async function replayWal(
   context: DiskContext & { readonly journal: Journal },
   directory: string,
   options: ReplayOptions,
 ): Promise<void> {
-  const { fileSystem, environment, journal, logger } = context
+  const { fileSystem, journal, logger } = context
   const paths = await listWalFiles(fileSystem, directory)
-  if (paths.length === 0) return
+  const missing = (await listNeededWalFiles(fileSystem, directory)).filter((path) => !paths.includes(path))
+  if (paths.length + missing.length === 0) return
+  // The rebuild of a lost journal trusts the files that it finds.
+  if (missing.length > 0 && !options.acceptsLoss && !journal.endsWithCleanShutdown && journal.lastLsn > 0)
+    throw new StorageError(
+      'corrupt',
+      missing[0]!,
+      unknownLossMessage(directory, 'missing', 'put the file back'),
+    )
   const sharedPaths = paths.filter((path) => !isHeldPath(path))
   // A version without a WAL, or a repeated copy of the directory, has left these files. The segments may have changed since.
   const files = journal.endsWithCleanShutdown ? [] : await readFiles(fileSystem, sharedPaths)
   const damage = findDamage(files)
-  if (damage !== null) {
-    const { path, position, isAttributed } = damage
-    if (!isAttributed && !options.acceptsLoss)
-      throw new StorageError('corrupt', path, unattributedDamageMessage(directory), { position })
-    logger.error('the write-ahead log is corrupt; verifying the partitions that it covers', {
-      path,
-      position,
-    })
+  if (damage?.isAttributed === false && !options.acceptsLoss) {
+    const remedy = 'after a temporary disk error, start the broker again'
+    const message = unknownLossMessage(directory, 'corrupt or unreadable', remedy)
+    throw new StorageError('corrupt', damage.path, message, { position: damage.position })
   }
   const held = await readHeldEntries(fileSystem, paths.filter(isHeldPath), journal)
   const entries = files
@@ -107,8 +115,42 @@ export async function replayWal(
     .concat(...held.values())
   const segments =
     journal.lastLsn === 0
-      ? await groupWithoutJournal(entries, fileSystem, directory, options)
+      ? await groupWithoutJournal(entries, context, directory, options)
       : groupBySegment(entries, journal, directory)
+  if (damage !== null) {
+    if (!options.acceptsLoss) throwIfOnlyCopyIsUnreadable(files, segments)
+    const { path, position } = damage
+    logger.error('the write-ahead log is corrupt; verifying the partitions that it covers', {
+      path,
+      position,
+    })
+  }
+  const toHold = await replaySegments(context, directory, segments, damage !== null, options)
+  for (const [path, lists] of toHold)
+    await retryWrite(context, path, options, () =>
+      writeHeldEntries(context, path, held.has(path) ? null : lists.flat()),
+    )
+  if (toHold.size > 0) await fileSystem.syncDirectory(directory)
+  await journal.durable(journal.lastLsn)
+  // A held file that was unreadable may be readable at the next start.
+  const unread = [...journal.groups.values()]
+    .flatMap(({ ref, damagedFrom }) => (damagedFrom === null ? [] : heldPath(directory, ref)))
+    .filter((path) => !held.has(path))
+  for (const path of [...sharedPaths, ...missing]) await removeWalMarker(fileSystem, path)
+  for (const path of paths) if (!toHold.has(path) && !unread.includes(path)) await fileSystem.unlink(path)
+  await fileSystem.syncDirectory(directory)
+  logger.info('write-ahead log replayed', { path: directory, segments: segments.size })
+}
+
+/** Resolves to the entries that must be held, by the path of their held file. */
+async function replaySegments(
+  context: DiskContext & { readonly journal: Journal },
+  directory: string,
+  segments: ReadonlyMap<string, SegmentEntries>,
+  isWalDamaged: boolean,
+  options: ReplayOptions,
+): Promise<Map<string, StoredEntry[][]>> {
+  const { fileSystem, environment, journal } = context
   const timeSlice = new TimeSlice(environment)
   await fileSystem.withBlockingIo(() =>
     forEachConcurrently([...segments], timeSlice, async ([path, { group }]) => {
@@ -118,7 +160,7 @@ export async function replayWal(
   )
   const toHold = new Map<string, StoredEntry[][]>()
   await forEachConcurrently([...segments], timeSlice, async ([path, segment]) => {
-    if (damage !== null) requireVerification(journal, segment)
+    if (isWalDamaged) requireVerification(journal, segment)
     const replay = async () => {
       const isDone = await replaySegment(context, path, segment).catch((error: unknown) => {
         if (isCorruptOrUnreadable(error)) return false
@@ -138,19 +180,24 @@ export async function replayWal(
     }
     await retryWrite(context, path, options, replay)
   })
-  for (const [path, lists] of toHold)
-    await retryWrite(context, path, options, () =>
-      writeHeldEntries(context, path, held.has(path) ? null : lists.flat()),
-    )
-  if (toHold.size > 0) await fileSystem.syncDirectory(directory)
-  await journal.durable(journal.lastLsn)
-  // A held file that was unreadable may be readable at the next start.
-  const unread = [...journal.groups.values()]
-    .flatMap(({ ref, damagedFrom }) => (damagedFrom === null ? [] : heldPath(directory, ref)))
-    .filter((path) => !held.has(path))
-  for (const path of paths) if (!toHold.has(path) && !unread.includes(path)) await fileSystem.unlink(path)
-  await fileSystem.syncDirectory(directory)
-  logger.info('write-ahead log replayed', { path: directory, segments: segments.size })
+  return toHold
+}
+
+/** A read error can be temporary, and a replay deletes the WAL. A log with other replicas does not depend on it. */
+function throwIfOnlyCopyIsUnreadable(
+  files: readonly StoredFile[],
+  segments: ReadonlyMap<string, SegmentEntries>,
+): void {
+  const file = files.find(({ hasReadError }) => hasReadError)
+  if (file === undefined) return
+  for (const [path, { group }] of segments) {
+    if (group === null || hasOtherVoters(group.marks.last(), group.replicaId)) continue
+    const message =
+      'the write-ahead log is unreadable, and may have the only copy of acknowledged records: ' +
+      'after a temporary disk error, start the broker again. Otherwise, give up the unreadable part for all partitions ' +
+      `with 'millrace log repair ${parentDirectory(path)} --accept-loss --yes', and repair any other that the broker then reports`
+    throw new StorageError('corrupt', file.path, message)
+  }
 }
 
 /**
@@ -185,10 +232,9 @@ async function retryWrite(
   health.clearExhaustion(path)
 }
 
-function unattributedDamageMessage(directory: string): string {
+function unknownLossMessage(directory: string, state: string, remedy: string): string {
   return (
-    'the write-ahead log is corrupt or unreadable, and the last acknowledged records of any partition may be lost: ' +
-    'after a temporary disk error, start the broker again. ' +
+    `the write-ahead log is ${state}, and the last acknowledged records of any partition may be lost: ${remedy}. ` +
     "Otherwise, in a cluster, replace this broker's disk, and keep the old one until the cluster is healthy. " +
     `On a single broker, run 'millrace log repair ${directory} --accept-loss --yes'`
   )
@@ -203,7 +249,8 @@ async function readFiles(fileSystem: FileSystem, paths: readonly string[]): Prom
     const end = rounds.at(-1)?.end ?? 0
     const hasPartialRound = saltOf(path).equals(bytes.subarray(end, end + SALT_BYTES))
     const unreadableTail = unreadable.find((at) => at === end || (at > end && hasPartialRound))
-    files.push({ path, rounds, unreadableTail })
+    const hasReadError = unreadableTail !== undefined || unreadable.some((at) => at < end)
+    files.push({ path, rounds, unreadableTail, hasReadError })
   }
   return files.sort((a, b) => (a.rounds[0]?.number ?? 0) - (b.rounds[0]?.number ?? 0))
 }
@@ -283,7 +330,7 @@ function groupBySegment(
  */
 async function groupWithoutJournal(
   entries: readonly StoredEntry[],
-  fileSystem: FileSystem,
+  { fileSystem, logger }: DiskContext,
   directory: string,
   { readTopicId }: ReplayOptions,
 ): Promise<Map<string, SegmentEntries>> {
@@ -291,10 +338,12 @@ async function groupWithoutJournal(
   for (const entry of entries)
     getOrCreate(byPlace, `${entry.topicId} ${entry.partition} ${entry.baseOffset}`, () => []).push(entry)
   const segments = new Map<string, SegmentEntries>()
+  const absent = new Map(entries.map((entry) => [`${entry.topicId} ${entry.partition}`, entry]))
   for (const name of await fileSystem.list(directory)) {
     const parsed = parsePartitionName(name)
     const topicId = parsed && (await readTopicId?.(name))
     if (!topicId) continue
+    absent.delete(`${topicId} ${parsed.partition}`)
     const last =
       (await fileSystem.list(`${directory}/${name}`)).findLast((file) => file.endsWith('.log')) ?? ''
     const found = byPlace.get(`${topicId} ${parsed.partition} ${parseFileOffset(last, '.log')}`)
@@ -303,6 +352,14 @@ async function groupWithoutJournal(
     const current = found.filter((entry) => entry.ref === ref && entry.epoch === epoch)
     segments.set(`${directory}/${name}/${last}`, { group: null, entries: current })
   }
+  // Only the journal distinguishes a lost directory from a deleted topic, whose records must not be kept.
+  for (const { topicId, partition, endOffset } of absent.values())
+    logger.warn('discarded the records in the write-ahead log of a partition that has no directory', {
+      topicId: uuidToString(topicId),
+      partition,
+      endOffset,
+      action: 'none if the topic was deleted; otherwise, check for lost records before endOffset',
+    })
   return segments
 }
 

@@ -5,6 +5,13 @@ import { ManualEnvironment } from '../../base/environment.ts'
 import { PAGE_BYTES } from './wal-format.ts'
 import { listWalFiles } from './wal-replay.ts'
 
+it('acknowledges writes if the disk has no space for a marker', async () => {
+  const { fileSystem, log } = await openTestLog({ walLimits: { writeRateMin: 0, fileBytes: 2 ** 24 } })
+  fileSystem.onOperation = ({ path }) => (path.includes('/.needs-wal.') ? 'no-space' : null)
+  for (let count = 0; count < 3; count++) await appendFlushed(log)
+  expect((await openDirectory(fileSystem.crash())).get('t', 0)!.endOffset).toBe(3)
+})
+
 describe('a file that is deleted while the broker runs', () => {
   it.each([
     ['at its checkpoint', 4 * PAGE_BYTES, 0],

@@ -31,6 +31,13 @@ export const WAL_MUTANTS: readonly Mutant[] = [
     'this.#walAcceptedEnd) >= this.#writtenEnd && !this.#needsDirectorySync',
     'this.#walAcceptedEnd) >= this.#writtenEnd',
   ),
+  mutant(
+    2,
+    'a marker outlasts its file',
+    'src/storage/wal/wal-marker.js',
+    'await unlinkIfExists(fileSystem, markerPath(walPath));',
+    '',
+  ),
   mutant(2, 'a replay does not sync the segments', REPLAY, 'file.sync()', 'Promise.resolve()'),
   mutant(
     3,

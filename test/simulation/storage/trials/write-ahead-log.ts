@@ -86,6 +86,12 @@ const SCENARIOS: Record<string, () => Promise<void>> = {
     assert.equal(syncs.length, 1)
     assert.deepEqual(await recoveredEnds(disk.crash()), [2, 2, 2])
   },
+  async 'the first round is durable before its marker'() {
+    const { disk, appendToAll } = await start(1)
+    disk.delay = ({ path }) => (path.includes('/.needs-wal.') ? new Promise(() => {}) : Promise.resolve())
+    await appendToAll()
+    assert.deepEqual(await recoveredEnds(disk.crash()), [2])
+  },
   async 'a large append is written once'() {
     const { appendToAll, walFiles } = await start(1)
     await appendToAll(2, LARGE_BYTES)
