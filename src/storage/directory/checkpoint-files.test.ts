@@ -10,6 +10,7 @@ import {
   parseMetaProperties,
   parseOffsetCheckpoint,
   parsePartitionMetadata,
+  parsePartitionOwner,
 } from './checkpoint-files.ts'
 
 function errorKindOf(action: () => unknown): FormatErrorCode | null {
@@ -84,7 +85,11 @@ describe('partition.metadata', () => {
   it('matches the Kafka format', () => {
     const text = 'version: 0\ntopic_id: AAAAAAAAAAAAAAAAAAAAAQ'
     const topicId = uuidFromString('AAAAAAAAAAAAAAAAAAAAAQ')!
-    expect(formatPartitionMetadata(topicId)).toBe(text)
+    const ours = formatPartitionMetadata(topicId, 7)
+    expect(ours.split('\n', 2).join('\n')).toBe(text)
+    expect(parsePartitionOwner(ours)).toEqual({ topicId, partition: 7 })
+    for (const other of [text, ours.replace(': 7', ': 6')])
+      expect(parsePartitionOwner(other)).toEqual({ topicId, partition: null })
     expect(parsePartitionMetadata(text)).toBe(topicId)
     expect(parsePartitionMetadata(`${text}\r\n`)).toBe(topicId)
   })

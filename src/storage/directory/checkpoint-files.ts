@@ -1,4 +1,5 @@
 import { type Uuid, uuidFromString, uuidToString } from '../../base/uuid.ts'
+import { crc32c } from '../../protocol/crc32c.ts'
 import type { EpochStart } from '../../raft/model/term-marks.ts'
 import { FormatError } from '../files/format-error.ts'
 
@@ -91,8 +92,21 @@ export function parsePartitionMetadata(text: string): Uuid {
   return topicId
 }
 
-export function formatPartitionMetadata(topicId: Uuid): string {
-  return `version: ${PARTITION_METADATA_VERSION}\ntopic_id: ${uuidToString(topicId)}`
+/** Returns Kafka's two lines, and a third with the partition and a CRC-32C. Kafka reads only the first two. */
+export function formatPartitionMetadata(topicId: Uuid, partition: number): string {
+  const text = `version: ${PARTITION_METADATA_VERSION}\ntopic_id: ${uuidToString(topicId)}\npartition: ${partition}`
+  return `${text} ${(crc32c(Buffer.from(text), 0, text.length) >>> 0).toString(16)}`
+}
+
+/**
+ * Returns the topic ID and partition in a `partition.metadata` file. The partition is null if Kafka wrote the file, or
+ * if the checksum is wrong.
+ * @throws FormatError if the text is malformed.
+ */
+export function parsePartitionOwner(text: string): { topicId: Uuid; partition: number | null } {
+  const topicId = parsePartitionMetadata(text)
+  const partition = Number(/^partition: (\d+)/m.exec(text)?.[1])
+  return { topicId, partition: text === formatPartitionMetadata(topicId, partition) ? partition : null }
 }
 
 /**

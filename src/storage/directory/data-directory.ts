@@ -291,7 +291,7 @@ export class DataDirectory {
     this.#foldedNames?.add(name.toLowerCase())
     try {
       const lsn = await this.#operations.run(async () => {
-        await createPartitionDirectory(fileSystem, path, topicId)
+        await createPartitionDirectory(fileSystem, path, topicId, partition)
         await this.#syncDirectory()
         const identity = { ref, topicId, topic, partition, replicaId: request.replicaId }
         return journal.append({ type: 'create', ...identity, term: 0, startOffset: 0, marks: [initialMark] })

@@ -10,6 +10,7 @@ import {
   parseLeaderEpochCheckpoint,
   parseOffsetCheckpoint,
   parsePartitionMetadata,
+  parsePartitionOwner,
 } from './checkpoint-files.ts'
 
 /**
@@ -57,23 +58,6 @@ export class KafkaFileReader {
   }
 
   /**
-   * Rejects a partition directory that was moved here from another of `topics`, because its records would be
-   * served under the wrong name and ACLs. A `partition.metadata` file that is merely damaged is ignored.
-   *
-   * @throws StorageError 'mismatch'
-   */
-  async checkOwner(name: string, topicId: Uuid, topics: ReadonlyMap<Uuid, string>): Promise<void> {
-    const storedId = await this.readTopicId(name).catch((error: unknown) => {
-      if (error instanceof StorageError && error.kind === 'corrupt') return null
-      throw error
-    })
-    const owner = storedId === null || storedId === topicId ? undefined : topics.get(storedId)
-    if (owner === undefined) return
-    const message = `the directory belongs to topic ${owner}, according to its partition.metadata file: move it back`
-    throw new StorageError('mismatch', `${this.#path}/${name}`, message)
-  }
-
-  /**
    * Returns the entries of the partition's `leader-epoch-checkpoint`. The log's batches may contain further
    * epochs.
    */
@@ -82,16 +66,34 @@ export class KafkaFileReader {
   }
 }
 
-/** Returns `KafkaFileReader.checkOwner` for the logs in the journal of the data directory at `path`. */
+/**
+ * Returns a check that rejects a directory that was moved here from another log in the journal, with the StorageError
+ * `mismatch`. Its records would be served under the wrong name and ACLs, and a replay of the write-ahead log would
+ * overwrite them. A `partition.metadata` file that is merely damaged is ignored.
+ */
 export function createOwnerCheck(
   fileSystem: FileSystem,
   path: string,
   { groups }: Journal,
 ): (group: JournalGroup) => Promise<void> {
-  const reader = new KafkaFileReader(fileSystem, path)
   const topics = new Map([...groups.values()].map(({ topicId, topic }) => [topicId, topic]))
   return async ({ topic, partition, topicId }) => {
-    if (topics.size > 1) await reader.checkOwner(partitionName(topic, partition), topicId, topics)
+    if (groups.size === 1) return
+    const directory = `${path}/${partitionName(topic, partition)}`
+    const stored = await parseFileIfExists(
+      fileSystem,
+      `${directory}/partition.metadata`,
+      parsePartitionOwner,
+    ).catch((error: unknown) => {
+      if (error instanceof StorageError && error.kind === 'corrupt') return null
+      throw error
+    })
+    if (stored === null || !topics.has(stored.topicId)) return
+    const isSameTopic = stored.topicId === topicId
+    if (isSameTopic && (stored.partition ?? partition) === partition) return
+    const owner = isSameTopic ? `partition ${stored.partition}` : `topic ${topics.get(stored.topicId)}`
+    const message = `the directory belongs to ${owner}, according to its partition.metadata file: move it back`
+    throw new StorageError('mismatch', directory, message)
   }
 }
 

@@ -15,9 +15,10 @@ export async function createPartitionDirectory(
   fileSystem: FileSystem,
   path: string,
   topicId: Uuid,
+  partition: number,
 ): Promise<void> {
   await fileSystem.makeDirectory(path)
-  const content = Buffer.from(formatPartitionMetadata(topicId))
+  const content = Buffer.from(formatPartitionMetadata(topicId, partition))
   await replaceFileAtomically(fileSystem, path, PARTITION_METADATA_NAME, content)
 }
 
@@ -50,7 +51,7 @@ export async function handleMissingPartitions(
     logger.error('partition directory is missing; its records will be fetched from other replicas', {
       path: directory,
     })
-    await createPartitionDirectory(fileSystem, directory, topicId)
+    await createPartitionDirectory(fileSystem, directory, topicId, partition)
     recreated.push(name)
   }
   if (recreated.length > 0) await fileSystem.syncDirectory(path)

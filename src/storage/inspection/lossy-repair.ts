@@ -139,7 +139,12 @@ class LossyRepair {
   async accept(): Promise<void> {
     if (this.lostRanges.length > 0) await removeHeldEntries(this.#fileSystem, this.directory, this.group.ref)
     if (this.isMissing) {
-      await createPartitionDirectory(this.#fileSystem, this.#target.path, this.group.topicId)
+      await createPartitionDirectory(
+        this.#fileSystem,
+        this.#target.path,
+        this.group.topicId,
+        this.group.partition,
+      )
       await this.#fileSystem.syncDirectory(this.directory)
     }
     if (this.lostRanges.length === 0) return

@@ -433,7 +433,7 @@ describe('importing a Kafka log directory', () => {
     const { fileSystem, directory } = await openFilledLog(1)
     await directory.close()
     const next = fileSystem.kill()
-    next.poke('/data/u-0/partition.metadata', 0, Buffer.from(formatPartitionMetadata(TOPIC_ID)))
+    next.poke('/data/u-0/partition.metadata', 0, Buffer.from(formatPartitionMetadata(TOPIC_ID, 0)))
     next.poke('/data/photos-2024/cat.jpg', 0, Buffer.from('cat'))
     const restarted = await openDirectory(next)
     expect([...restarted.logs.keys()]).toEqual(['t-0'])

@@ -58,14 +58,17 @@ describe.each([
     expect(await listWalFiles(disk, '/data')).toHaveLength(1)
   }
 
-  it("does not write to another topic's directory", async () => {
+  it.each([
+    ['topic u', 'u', OTHER_ID, 0],
+    ['partition 1', 't', TOPIC_ID, 1],
+  ])('does not write to the directory of %s', async (owner, topic, topicId, partition) => {
     const { disk, directory } = await start()
-    const request = { topic: 'u', topicId: OTHER_ID, partition: 0, replicaId: '1', voters: ['1'] }
+    const request = { topic, topicId, partition, replicaId: '1', voters: ['1'] }
     await appendFlushed(await directory.createPartition(request), 1, { valueBytes: 500 })
     const next = disk.crash()
     await next.rename('/data/t-0', '/aside')
-    await next.rename('/data/u-0', '/data/t-0')
-    await expectRejected(next, 'belongs to topic u')
+    await next.rename(`/data/${topic}-${partition}`, '/data/t-0')
+    await expectRejected(next, `belongs to ${owner}`)
   })
 
   it.each([0, 1])('waits for a file that was moved away, with %i spare files', async (spareCount) => {
@@ -436,7 +439,7 @@ it('waits for disk space to record the removal of a torn write', async () => {
 it('syncs an imported segment that a killed recovery has emptied in the page cache', async () => {
   const disk = new MemoryFileSystem()
   await (await openDirectory(disk)).close()
-  await createPartitionDirectory(disk, '/data/t-0', OTHER_ID)
+  await createPartitionDirectory(disk, '/data/t-0', OTHER_ID, 0)
   await writeFileAndSync(disk, SEGMENT, Buffer.from('torn'))
   await withFile(disk, SEGMENT, 'update', (file) => file.truncate(0))
   await openDirectory(disk)
