@@ -4,6 +4,7 @@ import {
   type ArchiveState,
   archiveStateNames,
   archiveStateOf,
+  readableFolders,
   tieredPartitionsOf,
 } from '../../broker/archive/archive-state.ts'
 import { PartitionIndex } from '../../broker/archive/partition-index.ts'
@@ -133,13 +134,13 @@ async function openArchived(
       'corrupt',
       `the archive state of ${topic} [${partition}] in backup ${backup.sequence} is invalid: pass the time of an earlier backup with --until, or --skip-missing to continue without the archived records`,
     )
-  const last = state.folders.at(-1)
+  const folders = readableFolders(state)
+  const last = folders.at(-1)
   if (last !== undefined && archive === null && !skipsMissing)
     throw new StoreError(
       'rejected',
       `topic ${topic} is or was tiered, so backup ${backup.sequence} has only its local records: pass the cluster's remote.storage.url with --archive`,
     )
-  const { folders } = state
   const listed = { ...state, startOffset: includesDeleted ? 0 : state.startOffset }
   const index = archive && (await PartitionIndex.load(archive, listed, partition))
   // The end of an object with a corrupt header is unknown, but the object has at least one offset.

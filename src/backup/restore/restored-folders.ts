@@ -15,7 +15,11 @@ export function closeRestoredFolders(metadata: MetadataState, { partitions }: Ba
     const state = archiveStateOf(metadata, name)
     if (state === null) continue
     const localStart = localStarts.get(partitionRefKey({ topicId: uuidToString(topic.id), partition })) ?? 0
-    const configs = entryConfigs({ ...state, folders: closeFolders(state.folders, localStart) })
+    const configs = entryConfigs({
+      ...state,
+      localStartMax: localStart,
+      folders: closeFolders(state.folders, localStart),
+    })
     metadata.apply({ kind: 'configs-checkpoint', resource: 'cluster', name, configs })
   }
 }

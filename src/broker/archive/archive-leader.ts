@@ -23,12 +23,25 @@ const RETRY_MS_MIN = 1_000
 const RETRY_MS_MAX = 30_000
 const FOLDER_ID_BYTES = 6
 
+/** A new folder that must reach `endOffset` before it replaces the others. See `ArchiveFolder.isDraft`. */
+interface Draft {
+  readonly objects: FolderIndex
+  readonly endOffset: number
+  /** The `localDeletionEndOf` the state when the draft started. */
+  readonly deletedEnd: number
+}
+
+/** Returns the offset below which any replica may have deleted its local records. */
+function localDeletionEndOf(state: ArchiveState | null): number {
+  return Math.max(state?.startOffset ?? 0, state?.localStartMax ?? 0)
+}
+
 /**
  * Lists and extends the archive of one tiered partition, during one leader epoch.
  *
  * Uploads continue the newest folder. If that is impossible, a new folder starts at the local log start offset. That
  * happens after a restore, if the last objects are lost or corrupt, if an unsafe recovery or a rollback has reused
- * offsets, and if erasure has sealed the folder.
+ * offsets, and if erasure has sealed the folder. If another replica may have deleted more, the folder starts as a draft.
  */
 export class ArchiveLeader {
   readonly leaderEpoch: number
@@ -43,12 +56,13 @@ export class ArchiveLeader {
   #listing: { readonly folder: string | undefined; readonly index: Download<PartitionIndex> } | null = null
   /** The headers of the objects that are known to have this log's records, by key, while they reach to the local log. */
   readonly #matching = new Map<string, ObjectHeader>()
-  /** The index whose newest folder does not match the log. Until a new folder is stored, other leaders would trust it. */
+  /** The index whose newest folder must be replaced. Until a new folder is stored, other leaders would trust it. */
   #invalidIndex: PartitionIndex | null = null
   /** The header of the object before the local log at the last listing. Unlike those in `#matching`, it was not compared. */
   #preceding: ObjectHeader | null = null
   /** The end of the archive at the last listing. */
   #listedEnd = 0
+  #draft: Draft | null = null
   #isUploading = false
   #failureCount = 0
   #retryAtMs = 0
@@ -232,36 +246,80 @@ export class ArchiveLeader {
     }
   }
 
+  /** Takes the next step towards a new open folder: lists a draft, uploads one of its objects, or stores the folder. */
   async #startFolder(index: PartitionIndex): Promise<void> {
-    const { metadata, environment } = this.#context
-    const { topic, topicId, index: partition, log } = this.#partition
+    const { metadata, environment, uploadSlots } = this.#context
+    const { topicId, index: partition } = this.#partition
+    const draft = this.#usableDraft
+    if (draft !== null && draft.objects.endOffset < draft.endOffset) {
+      // An erasure pass would seal the draft.
+      this.#invalidIndex = index
+      return uploadSlots.run(1, () => this.#upload(draft.objects, draft.endOffset))
+    }
     const archiveId = await identifyArchive(this.#context)
     const id = environment.randomBytes(FOLDER_ID_BYTES).toString('hex')
     const path = `${metadata.image.clusterId}/${uuidToString(topicId)}/${partition}/${id}/`
     await this.#startChanges.run(async () => {
       await this.#confirmLeadership()
-      await updateArchiveState(metadata, this.name, (state) => {
-        if (!this.#isCurrent || this.loadedIndex !== index) return state
-        const from = log.startOffset
-        return {
-          topic,
-          archiveId,
-          startOffset: Math.min(state?.startOffset ?? from, from),
-          folders: [
-            ...closeFolders(state?.folders ?? [], from),
-            { path, startOffset: from, endOffset: null },
-          ],
-          // Backups can refer to the objects that this folder replaces, so their delay starts again.
-          deletions: state?.deletions.filter(({ offset }) => offset < from) ?? [],
-        }
-      })
+      await updateArchiveState(metadata, this.name, (state) =>
+        this.#isCurrent && this.loadedIndex === index && this.#usableDraft === draft
+          ? this.#withFolder(state, archiveId, draft?.objects.path ?? path, draft)
+          : state,
+      )
     })
   }
 
+  /** Returns the state with a new open folder. If that needs a draft and none is `uploaded`, it starts the draft instead. */
+  #withFolder(
+    state: ArchiveState | null,
+    archiveId: string,
+    path: string,
+    uploaded: Draft | null,
+  ): ArchiveState {
+    const { topic, log, replica } = this.#partition
+    const from = log.startOffset
+    const deletedEnd = localDeletionEndOf(state)
+    // An object ends at a batch boundary. After an unsafe recovery, the log can end below `deletedEnd`.
+    const segment = log.batches.segments.list.find(({ baseOffset }) => baseOffset >= deletedEnd)
+    const endOffset =
+      uploaded?.endOffset ?? Math.min(segment?.baseOffset ?? log.endOffset, replica.lastStableOffset)
+    const localStartMax = Math.min(deletedEnd, endOffset)
+    // Backups can refer to the objects that this folder replaces, so their delay starts again.
+    const deletions = state?.deletions.filter(({ offset }) => offset < from) ?? []
+    if (state !== null && uploaded === null && localStartMax > from) {
+      const folder = { path, startOffset: from, endOffset, isDraft: true }
+      this.#draft = { objects: FolderIndex.empty(folder), endOffset, deletedEnd }
+      return { ...state, archiveId, folders: [folder, ...state.folders], deletions, erased: undefined }
+    }
+    const earlier = state?.folders.filter((folder) => folder.path !== path) ?? []
+    return {
+      topic,
+      archiveId,
+      startOffset: Math.min(state?.startOffset ?? from, from),
+      localStartMax,
+      folders: [...closeFolders(earlier, from), { path, startOffset: from, endOffset: null }],
+      deletions,
+    }
+  }
+
+  /** This leader's draft, if the state lists it and no more records were deleted since it started. */
+  get #usableDraft(): Draft | null {
+    const [draft, state] = [this.#draft, this.#state]
+    const folder = state?.folders.find(({ path, isDraft }) => isDraft && path === draft?.objects.path)
+    const isListed =
+      folder?.startOffset === this.#partition.log.startOffset && folder.endOffset === draft?.endOffset
+    return isListed && draft.deletedEnd === localDeletionEndOf(state) ? draft : null
+  }
+
   async #uploadNext(index: PartitionIndex): Promise<void> {
-    const { store, bufferPool } = this.#context
     const folder = index.openFolder
-    if (folder === null || this.loadedIndex !== index || !this.#hasPendingRecords(index)) return
+    if (folder !== null && this.loadedIndex === index && this.#hasPendingRecords(index))
+      await this.#upload(folder, this.uploadableEndOffset)
+  }
+
+  /** Adds one object to a folder. It ends at or below `endOffset`, unless another leader has stored it. */
+  async #upload(folder: FolderIndex, endOffset: number): Promise<void> {
+    const { store, bufferPool } = this.#context
     const location = folder.next
     const archiveId = this.#state!.archiveId!
     await store.checkConditionalWrites(archiveId)
@@ -270,13 +328,7 @@ export class ArchiveLeader {
       buffers.push(bufferPool.acquire(byteLength))
       return buffers.at(-1)!.subarray(0, byteLength)
     }
-    const parts = await buildObject(
-      this.#partition,
-      location,
-      this.uploadableEndOffset,
-      this.#context,
-      allocate,
-    )
+    const parts = await buildObject(this.#partition, location, endOffset, this.#context, allocate)
     // A deposed leader thus has at most one upload in flight, and that holds committed records.
     await this.#confirmLeadership()
     await store.identify(archiveId)
@@ -288,7 +340,10 @@ export class ArchiveLeader {
       if (isStored) this.#matching.set(header.key, header)
       if (folder.next.key === location.key) folder.add(header)
     } catch (error) {
-      if (isStoreError(error, 'corrupt')) this.#listing = null
+      if (isStoreError(error, 'corrupt')) {
+        this.#listing = null
+        this.#draft = null
+      }
       throw error
     }
     if (!this.#matchesLog(folder)) this.#listing = null
@@ -326,6 +381,24 @@ export class ArchiveLeader {
     return damage === null && this.loadedIndex === index && index.openFolder !== null
       ? offset
       : log.startOffset
+  }
+
+  /**
+   * Stores that replicas may delete their local records below the `verified` offset, and resolves to the offset that
+   * they may use. The compare-and-swap orders the deletion and a new folder, also the late one of a deposed leader.
+   * @param index The `loadedIndex` before the verification.
+   * @throws EntryWriteError
+   */
+  async allowLocalDeletion(index: PartitionIndex | null, verified: number): Promise<number> {
+    const { log } = this.#partition
+    const isVerified = () => this.#isCurrent && index !== null && this.#isValid(index)
+    if (verified <= log.startOffset) return verified
+    await updateArchiveState(this.#context.metadata, this.name, (state) =>
+      state !== null && isVerified() && verified > localDeletionEndOf(state)
+        ? { ...state, localStartMax: verified }
+        : state,
+    )
+    return isVerified() ? verified : log.startOffset
   }
 
   /** See `ArchiveTier.archivedMs`. */

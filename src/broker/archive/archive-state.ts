@@ -70,6 +70,11 @@ export function archiveIdOf(metadata: ArchiveMetadata): string | null {
   return null
 }
 
+/** Returns the folders from which records are read, oldest first. */
+export function readableFolders({ folders }: ArchiveState): ArchiveFolder[] {
+  return folders.filter(({ isDraft }) => !isDraft)
+}
+
 /** Returns the folders, limited to the offsets below `endOffset`. */
 export function closeFolders(folders: readonly ArchiveFolder[], endOffset: number): ArchiveFolder[] {
   return folders.map((folder) => ({

@@ -12,6 +12,7 @@ import {
   archiveStateNames,
   archiveStateOf,
   archiveStatesOf,
+  readableFolders,
   tieredPartitionsOf,
   writerOf,
 } from './archive-state.ts'
@@ -81,7 +82,7 @@ export async function* checkArchive(
     if (state === null || end === null || state.startOffset >= end) continue
     const identify = () => (state.archiveId === null ? null : store.identify(state.archiveId))
     await identify()
-    for await (const range of checkFolders(store, state.folders, state.startOffset, end, options)) {
+    for await (const range of checkFolders(store, readableFolders(state), state.startOffset, end, options)) {
       // A directory may have been unmounted, or the records deleted, since the check started.
       await identify()
       const startOffset = Math.max(range.startOffset, archiveStateOf(metadata, name)?.startOffset ?? end)

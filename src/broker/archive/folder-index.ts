@@ -90,6 +90,13 @@ export class FolderIndex {
     this.path = path
   }
 
+  /** Returns the index of a folder without objects. */
+  static empty({ path, startOffset }: ArchiveFolder): FolderIndex {
+    const index = new FolderIndex(path)
+    index.#addName(startOffset, 0)
+    return index
+  }
+
   /**
    * Lists the objects of a folder that start before its end offset.
    * @param startOffset The partition's start offset, if known. Objects can overlap only in a folder with deleted records.

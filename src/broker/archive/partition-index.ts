@@ -1,7 +1,7 @@
 import type { SegmentRetentionInfo } from '../../storage/log/retention.ts'
 import { isStoreError, StoreError } from '../../storage/objects/object-store.ts'
 import { HEADER_BYTES, type ObjectHeader, readCheckedHeader, readHeader } from './archive-object.ts'
-import type { ArchiveState } from './archive-state.ts'
+import { type ArchiveState, readableFolders } from './archive-state.ts'
 import type { ArchiveStore } from './archive-store.ts'
 import { type ArchivedObject, type DiscardedMark, FolderIndex } from './folder-index.ts'
 
@@ -39,7 +39,7 @@ export class PartitionIndex {
     const parts: Part[] = []
     if (state?.archiveId) {
       await store.identify(state.archiveId)
-      for (const folder of state.folders) {
+      for (const folder of readableFolders(state)) {
         const { startOffset } = folder
         const endOffset = folder.endOffset ?? Number.POSITIVE_INFINITY
         if (endOffset <= Math.max(startOffset, state.startOffset)) continue

@@ -344,7 +344,8 @@ export class TieredLog implements ArchiveTier {
     // Only closed segments are uploaded.
     if (localEnd === log.endOffset && active.baseOffset < localEnd && active.byteLength > 0)
       if (replica.isReadyLeader && log.appendRejection() === null) await log.rollSegment()
-    return this.#applyLocalRetention(nowMs, await this.#verify(leader, localEnd), leader.name)
+    const limit = await leader.allowLocalDeletion(leader.loadedIndex, await this.#verify(leader, localEnd))
+    return this.#applyLocalRetention(nowMs, limit, leader.name)
   }
 
   async #verify(leader: ArchiveLeader, endOffset: number): Promise<number> {

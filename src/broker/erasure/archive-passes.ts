@@ -153,7 +153,7 @@ export class StatePass {
     const latest = archiveStateOf(metadata.image, this.#name) ?? this.#state
     const start = Math.max(from, latest.startOffset)
     const end = Math.min(to, folder.endOffset ?? to)
-    if (start >= Math.min(end, this.#endOffset)) return
+    if (folder.isDraft || start >= Math.min(end, this.#endOffset)) return
     const remedy =
       this.#live === null
         ? 'wait until remote.delete.delay.ms has passed'
@@ -174,8 +174,8 @@ export class StatePass {
     const skipped = new Set(index.sealedKeys)
     // The leader uses that name next, or it belongs to a missing object that an operator may put back.
     const isContinued = folder.endOffset === null && this.#live?.isUploading === true
-    if (isContinued || index.endOffset < (folder.endOffset ?? this.#live?.endOffset ?? 0))
-      skipped.add(index.next.key)
+    const isMissing = !folder.isDraft && index.endOffset < (folder.endOffset ?? this.#live?.endOffset ?? 0)
+    if (isContinued || isMissing) skipped.add(index.next.key)
     for (const { key, firstOffset } of [listed, index.next]) {
       if (skipped.has(key) || firstOffset >= this.#endOffset) continue
       if (!(await store.putIfAbsent(key, [SEAL]))) throw new Error(`${store.url}/${key} is new or corrupt`)
@@ -189,6 +189,9 @@ export class StatePass {
     await store.identify(this.#state.archiveId)
     await updateArchiveState(metadata, this.#name, (latest) => {
       if (latest === null || latest.folders.at(-1)?.path !== this.#state.folders.at(-1)?.path) return latest
+      // A draft that has started meanwhile was neither erased nor sealed.
+      const passed = new Set(this.#state.folders.map(({ path }) => path))
+      if (latest.folders.some(({ path }) => !passed.has(path))) return latest
       const advanced = this.#context.due.flatMap((erasure): ErasureMark[] => {
         const mark = markOf(latest, erasure)
         const { id } = erasure

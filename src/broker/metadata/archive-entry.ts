@@ -19,6 +19,11 @@ export interface ArchiveFolder {
   readonly startOffset: number
   /** The offset from which later folders replace this one, or null for the newest folder. */
   readonly endOffset: number | null
+  /**
+   * Set until a new folder has the records up to `endOffset`, which other replicas may have deleted. It then becomes the
+   * newest folder, unless the leader has changed. Only erasure and the cleaner use the objects of a draft.
+   */
+  readonly isDraft?: boolean | undefined
 }
 
 /** An earlier start offset of a partition. The objects below it are kept for a delay, because backups refer to them. */
@@ -41,7 +46,9 @@ export interface ArchiveState {
   readonly archiveId: string | null
   /** The offset below which retention or DeleteRecords has deleted the records. */
   readonly startOffset: number
-  /** Oldest first. */
+  /** The offset below which replicas may have deleted their local copies of archived records. Default: 0. */
+  readonly localStartMax?: number | undefined
+  /** The drafts, and then the other folders, oldest first. */
   readonly folders: readonly ArchiveFolder[]
   /** Oldest first. */
   readonly deletions: readonly ArchiveDeletion[]
@@ -70,8 +77,14 @@ const isState = objectOf<ArchiveState>({
   topic: boundedString(255),
   archiveId: nullOr(boundedString(64)),
   startOffset: isOffset,
+  localStartMax: optional(isOffset),
   folders: listOf(
-    objectOf<ArchiveFolder>({ path: isFolderPath, startOffset: isOffset, endOffset: nullOr(isOffset) }),
+    objectOf<ArchiveFolder>({
+      path: isFolderPath,
+      startOffset: isOffset,
+      endOffset: nullOr(isOffset),
+      isDraft: optional(oneOf(true, false)),
+    }),
     10_000,
   ),
   deletions: listOf(isDeletion, 100),
