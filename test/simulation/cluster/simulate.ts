@@ -292,8 +292,10 @@ async function checkData(simulation: ClusterSimulation, transactions: Transactio
     isolation: number,
   ): Promise<NonNullable<Awaited<ReturnType<typeof readPartition>>>> => {
     for (;;) {
+      const { endSeen } = target.history
       const found = await readPartition(client, target, isolation)
-      if (found !== null) return found
+      // A producer's last batch can be acknowledged during the read, beyond the end offset that the read has used.
+      if (found !== null && target.history.endSeen === endSeen) return found
       await client.process.sleep(RETRY_MS)
     }
   }
