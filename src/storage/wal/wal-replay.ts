@@ -94,19 +94,14 @@ export async function replayWal(
   if (paths.length + missing.length === 0) return
   // The rebuild of a lost journal trusts the files that it finds.
   if (missing.length > 0 && !options.acceptsLoss && !journal.endsWithCleanShutdown && journal.lastLsn > 0)
-    throw new StorageError(
-      'corrupt',
-      missing[0]!,
-      unknownLossMessage(directory, 'missing', 'put the file back'),
-    )
+    throw unknownLossError(missing[0]!, 'missing', 'put the file back')
   const sharedPaths = paths.filter((path) => !isHeldPath(path))
   // A version without a WAL, or a repeated copy of the directory, has left these files. The segments may have changed since.
   const files = journal.endsWithCleanShutdown ? [] : await readFiles(fileSystem, sharedPaths)
   const damage = findDamage(files)
   if (damage?.isAttributed === false && !options.acceptsLoss) {
     const remedy = 'after a temporary disk error, start the broker again'
-    const message = unknownLossMessage(directory, 'corrupt or unreadable', remedy)
-    throw new StorageError('corrupt', damage.path, message, { position: damage.position })
+    throw unknownLossError(damage.path, 'corrupt or unreadable', remedy, { position: damage.position })
   }
   const held = await readHeldEntries(fileSystem, paths.filter(isHeldPath), journal)
   const entries = files
@@ -232,12 +227,17 @@ async function retryWrite(
   health.clearExhaustion(path)
 }
 
-function unknownLossMessage(directory: string, state: string, remedy: string): string {
-  return (
+function unknownLossError(
+  path: string,
+  state: string,
+  remedy: string,
+  details?: { position: number },
+): StorageError {
+  const message =
     `the write-ahead log is ${state}, and the last acknowledged records of any partition may be lost: ${remedy}. ` +
     "Otherwise, in a cluster, replace this broker's disk, and keep the old one until the cluster is healthy. " +
-    `On a single broker, run 'millrace log repair ${directory} --accept-loss --yes'`
-  )
+    `On a single broker, run 'millrace log repair ${parentDirectory(path)} --accept-loss --yes'`
+  return new StorageError('corrupt', path, message, details)
 }
 
 /** Returns the WAL files, oldest first. */
