@@ -295,7 +295,7 @@ describe('promotion', () => {
     await a.commit('billing', 'orders', 3)
     const page = readFileSync(join(packageRoot, 'docs/guides/migrate-from-kafka.md'), 'utf8')
     const examples = [...page.matchAll(/^ *\$ millrace link (.*)\n((?: *[^`$ \n].*\n)*)/gm)]
-    expect(examples.map(([, args]) => args!.split(' ')[0])).toEqual(['check', 'add', 'promote'])
+    expect(examples.map(([, args]) => args!.split(' ')[0])).toEqual(['check', 'create', 'promote'])
     const linesOf = (text: string) =>
       text
         .replace(/[\d.]+ \w?i?B\b/, 'SIZE')
