@@ -124,7 +124,11 @@ export const LIFECYCLE_MUTANTS: readonly LifecycleMutant[] = [
     'an erasure completes although an object is missing',
     'erase,remove-object',
     /an erasure is complete, although/,
-    edit('src/broker/erasure/archive-passes.js', 'if (start >= Math.min(end, this.#endOffset))', 'if (true)'),
+    edit(
+      'src/broker/erasure/archive-passes.js',
+      'if (folder.isDraft || start >= Math.min(end, this.#endOffset))',
+      'if (true)',
+    ),
   ),
   mutant(
     'an erasure skips the folders that no state lists',
