@@ -112,6 +112,23 @@ describe('log check', () => {
     },
   )
 
+  it('lets a journal rebuild continue without a lost directory, and keeps the other records', async () => {
+    const { fileSystem: first, directory, log } = await openTestLog()
+    const request = { topic: 't', topicId: log.group.topicId, partition: 1, replicaId: '1', voters: ['1'] }
+    const other = await directory.createPartition(request)
+    for (let batch = 0; batch < 60; batch++) for (const each of [log, other]) await appendFlushed(each)
+    const fileSystem = first.crash()
+    await fileSystem.unlink('/data/raft.journal')
+    await fileSystem.removeDirectory('/data/t-1')
+    await expect(openDirectory(fileSystem)).rejects.toThrow('log repair /data --accept-loss --yes')
+    const context = { io: new FakeIo(), json: false, fileSystem }
+    await logRepair(context, '/data', { acceptLoss: true })
+    expect(await listWalFiles(fileSystem, '/data')).toHaveLength(1)
+    expect(await logRepair(context, '/data', { acceptLoss: true, yes: true })).toBe(0)
+    expect(await listWalFiles(fileSystem, '/data')).toEqual([])
+    expect((await openDirectory(fileSystem.crash())).get('t', 0)!.endOffset).toBe(60)
+  })
+
   it('replays an encrypted write-ahead log', async () => {
     const [io, disk, options] = [new FakeIo(), new MemoryFileSystem(), { dataKeyFile: '/key' }]
     await writeFileAndSync(disk, '/key', Buffer.from(randomBytes(32).toString('hex')))

@@ -2,7 +2,7 @@ import { systemEnvironment } from '../../base/environment.ts'
 import { silentLogger } from '../../base/logger.ts'
 import { uuidFromString } from '../../base/uuid.ts'
 import { checkJournalOwner, readMetaProperties } from '../directory/directory-identity.ts'
-import { createOwnerCheck } from '../directory/kafka-file-reader.ts'
+import { createOwnerCheck, KafkaFileReader } from '../directory/kafka-file-reader.ts'
 import { DirectoryHealth } from '../files/directory-health.ts'
 import {
   baseName,
@@ -147,7 +147,8 @@ export function openOfflineJournal(fileSystem: FileSystem, directory: string): P
 
 /**
  * Completes the segments of a broker that crashed, as its next start would. Resolves to false, without changes, if the
- * journal is missing or corrupt. The caller must hold the directory's lock.
+ * journal is missing or corrupt. With `acceptsLoss`, the empty journal of a rejected rebuild is sufficient.
+ * The caller must hold the directory's lock.
  * @throws StorageError as `replayWal` and `checkJournalOwner` do
  */
 export async function replayWalOffline(
@@ -156,12 +157,15 @@ export async function replayWalOffline(
   acceptsLoss: boolean,
 ): Promise<boolean> {
   const loaded = await loadJournal(fileSystem, directory).catch(nullIfDamaged)
-  if (loaded === null || loaded.lastLsn === 0) return false
+  if (loaded === null) return false
+  const mayRebuild = acceptsLoss && (await fileSystem.stat(`${directory}/${JOURNAL_NAME}`)) !== null
+  if (loaded.lastLsn === 0 && !mayRebuild) return false
   const meta = await readMetaProperties(fileSystem, directory).catch(nullIfDamaged)
   const directoryId = uuidFromString(meta?.directoryId ?? '')
   const journal = await openOfflineJournal(fileSystem, directory)
   if (directoryId !== null) await checkJournalOwner(journal, { directoryId })
   const checkOwner = createOwnerCheck(fileSystem, directory, journal)
+  const readTopicId = (name: string) => new KafkaFileReader(fileSystem, directory).readTopicId(name)
   const context = {
     fileSystem,
     journal,
@@ -169,8 +173,8 @@ export async function replayWalOffline(
     logger: silentLogger,
     health: new DirectoryHealth(),
   }
-  await replayWal(context, directory, { acceptsLoss, waitsForSpace: false, checkOwner }).finally(() =>
-    journal.abandon(),
+  await replayWal(context, directory, { acceptsLoss, waitsForSpace: false, checkOwner, readTopicId }).finally(
+    () => journal.abandon(),
   )
   return true
 }

@@ -7,6 +7,7 @@ import { createWalMarker, removeWalMarker } from './wal-marker.ts'
 
 /** A file doubles by at most this many zeros at a time. A write that overwrites them syncs no file metadata. */
 const GROWTH_BYTES_MAX = 262144
+const GROWTH_BYTES_MIN = 65536
 
 /** One file of the write-ahead log. `recycle` and `remove` can be repeated after ENOSPC or EMFILE. */
 export class WalFile {
@@ -34,9 +35,11 @@ export class WalFile {
       this.#file = await fileSystem.open(this.#pathOf(this.#salt), 'create')
       await syncDirectoryStrict(fileSystem, this.#directory)
     }
-    const pages = round.finish(this.#salt, number, fileSystem.cipher)
+    const pages = round.finish(this.#salt, number, fileSystem.cipher, this.byteLength)
     const end = this.position + pages.length
-    const zeroCount = end > this.byteLength ? Math.min(end, GROWTH_BYTES_MAX) : 0
+    const growthBytes = Math.min(Math.max(end, GROWTH_BYTES_MIN), GROWTH_BYTES_MAX)
+    // Grow early: a truncation in a round that passes the end of the file looks like a torn write.
+    const zeroCount = end + growthBytes / 4 > this.byteLength ? growthBytes : 0
     const buffers = zeroCount > 0 ? [pages, Buffer.alloc(zeroCount)] : [pages]
     await writeFully(this.#file, buffers, this.position, true)
     this.position = end

@@ -8,10 +8,12 @@ import { StorageError } from '../files/storage-error.ts'
  * A WAL file is named `wal.<salt in hex>`, and is a sequence of rounds. A round is one synced write. It starts at a page
  * boundary, so that a torn write cannot damage an earlier round. Integers are big-endian.
  *
- *     round   salt (16 bytes) · CRC-32C of the rest uint32 · length uint32 · number int64 · keyId uint32 · flags uint32
- *             · entries, which may be encrypted · zeros up to the next page
+ *     round   salt (16 bytes) · CRC-32C of the rest uint32 · length uint32 · number int64 · keyId uint32
+ *             · filePages uint24 · flags uint8 · entries, which may be encrypted · zeros up to the next page
  *     entry   ref uint32 · epoch uint32 · baseOffset int64 · endOffset int64 · position uint32 · length uint32
  *             · partition uint32 · topicId (16 bytes) · batches
+ *
+ * `filePages` is the durable size of the file before the round. No crash can leave the file shorter.
  *
  * A file gets a new random salt each time it is reused. Neither its old rounds, nor the records of a producer in them,
  * can thus pass for a new round.
@@ -19,7 +21,7 @@ import { StorageError } from '../files/storage-error.ts'
 
 export const PAGE_BYTES = 4096
 export const SALT_BYTES = 16
-const ROUND_HEADER_BYTES = 40
+export const ROUND_HEADER_BYTES = 40
 const ENTRY_HEADER_BYTES = 52
 const CRC_END = 20
 const ENCRYPTED = 1
@@ -98,7 +100,7 @@ export class RoundEncoder {
   }
 
   /** Returns the round as whole pages, which are valid until the next `add`. Use each `number` once per salt. */
-  finish(salt: Buffer, number: number, cipher: BlockCipher | undefined): Buffer {
+  finish(salt: Buffer, number: number, cipher: BlockCipher | undefined, fileBytes = 0): Buffer {
     const end = this.#end
     const pages = this.#buffer.subarray(0, alignToPage(end)).fill(0, end)
     const keyId = cipher?.currentKeyId() ?? 0
@@ -107,7 +109,8 @@ export class RoundEncoder {
     writeInt32(pages, 20, end)
     writeInt64(pages, 24, number)
     writeInt32(pages, 32, keyId)
-    writeInt32(pages, 36, this.#flags | (cipher === undefined ? 0 : ENCRYPTED))
+    pages.writeUIntBE(fileBytes / PAGE_BYTES, 36, 3)
+    pages[39] = this.#flags | (cipher === undefined ? 0 : ENCRYPTED)
     writeInt32(pages, SALT_BYTES, crc32c(pages, CRC_END, end))
     return pages
   }
@@ -143,7 +146,7 @@ export function decodeRounds(
     if (round.length < ROUND_HEADER_BYTES) continue
     if (crc32c(round, CRC_END, round.length) !== readInt32(round, SALT_BYTES) >>> 0) continue
     const number = readInt64(round, 24)
-    const flags = readInt32(round, 36)
+    const flags = round[39]!
     const body = round.subarray(ROUND_HEADER_BYTES)
     const isEncrypted = (flags & ENCRYPTED) !== 0
     if (isEncrypted) {
@@ -165,6 +168,16 @@ export function decodeRounds(
     position += alignToPage(round.length) - PAGE_BYTES
   }
   return rounds
+}
+
+/** Returns whether a file has shrunk so far that rounds may be missing after `last`, its last valid one. */
+export function isTruncatedAfter(last: StoredRound, bytes: Buffer, salt: Buffer): boolean {
+  const hasShrunkSince = (position: number) => bytes.length < bytes.readUIntBE(position + 36, 3) * PAGE_BYTES
+  const next = bytes.subarray(last.end)
+  if (next.length < ROUND_HEADER_BYTES) return hasShrunkSince(last.position)
+  return (
+    salt.equals(next.subarray(0, SALT_BYTES)) && next.length < readInt32(next, 20) && hasShrunkSince(last.end)
+  )
 }
 
 export function saltOf(path: string): Buffer {

@@ -2,8 +2,8 @@ import { baseName, isWalName, parentDirectory } from '../files/file-names.ts'
 import { type FileSystem, syncDirectoryStrict, unlinkIfExists, withFile } from '../files/file-system.ts'
 
 /*
- * An empty file `.needs-wal.<salt>` shows that a replay needs `wal.<salt>`. It is created after that name is durable, and
- * is durably removed before it, so a crash never leaves a marker alone. Neither `wal*` nor `*` matches it in a shell.
+ * An empty file `.needs-wal.<salt>` shows that a replay needs `wal.<salt>`. It is created after its first round is durable,
+ * and is durably removed before it, so a crash never leaves a marker alone. Neither `wal*` nor `*` matches it in a shell.
  */
 
 const MARKER_PREFIX = '.needs-'

@@ -11,7 +11,6 @@ import {
 } from '../../../test/support/fixtures/storage.ts'
 import { advanceUntilSettled, settled } from '../../../test/support/runtime/wait.ts'
 import { ManualEnvironment } from '../../base/environment.ts'
-import { silentLogger } from '../../base/logger.ts'
 import { uuidFromRandom, uuidToString } from '../../base/uuid.ts'
 import { replicaIdOf } from '../../raft/model/replica-id.ts'
 import { createPartitionDirectory } from '../directory/partition-directories.ts'
@@ -28,8 +27,8 @@ import { MemoryFileSystem } from '../files/memory-file-system.ts'
 import { StorageError } from '../files/storage-error.ts'
 import { replayWalOffline } from '../inspection/inspection-target.ts'
 import { planLossyRepairs } from '../inspection/lossy-repair.ts'
-import { PAGE_BYTES, saltOf } from './wal-format.ts'
-import { createWalMarker } from './wal-marker.ts'
+import { decodeRounds, PAGE_BYTES, saltOf } from './wal-format.ts'
+import { createWalMarker, listNeededWalFiles, removeWalMarker } from './wal-marker.ts'
 import { listWalFiles } from './wal-replay.ts'
 
 const SEGMENT = '/data/t-0/00000000000000000000.log'
@@ -116,19 +115,80 @@ it('restores the records at startup if the journal was moved away', async () => 
   expect((await openDirectory(disk)).get('t', 0)!.endOffset).toBe(3)
 })
 
-it('reports the records that it drops if both the journal and their directory are missing', async () => {
+it.each(['/data/t-0', SEGMENT])('does not rebuild the journal until %s is back', async (path) => {
   const disk = (await start()).disk.crash()
   await disk.rename(JOURNAL, '/journal')
-  await disk.rename('/data/t-0', '/aside')
-  const warn = vi.fn()
-  await openDirectory(disk, { logger: { ...silentLogger, warn } })
-  expect(await listWalFiles(disk, '/data')).toEqual([])
-  expect(warn.mock.calls).toMatchObject([
-    [
-      expect.stringContaining('no directory'),
-      { topicId: uuidToString(TOPIC_ID), partition: 0, endOffset: 3 },
-    ],
-  ])
+  await disk.rename(path, '/aside')
+  for (let count = 0; count < 2; count++)
+    await expect(openDirectory(disk).then(() => 'started')).rejects.toThrow(
+      `partition 0 of topic ID ${uuidToString(TOPIC_ID)} before offset 3`,
+    )
+  await disk.rename('/aside', path)
+  expect((await openDirectory(disk)).get('t', 0)!.endOffset).toBe(3)
+})
+
+describe('a truncated WAL file', () => {
+  async function crashAfter(recordCount: number, valueBytes: number, limits = walLimits) {
+    const first = new MemoryFileSystem()
+    const log = await openAsLeader(await openDirectory(first, { walLimits: limits }))
+    for (let count = 0; count < recordCount; count++) await appendFlushed(log, 1, { valueBytes })
+    await settled()
+    const disk = first.crash()
+    const path = (await listNeededWalFiles(disk, '/data'))[0]!
+    const bytes = Buffer.from(disk.peek(path))
+    return { disk, path, bytes, last: decodeRounds(path, bytes, undefined).at(-1)! }
+  }
+
+  it.each([
+    ['new', 40, 20, walLimits],
+    ['new, with longer rounds', 20, PAGE_BYTES, walLimits],
+    ['reused', 12, 20, SMALL_FILES],
+  ])('prevents startup until it is complete: %s', async (_, recordCount, valueBytes, limits) => {
+    const { disk, path, bytes, last } = await crashAfter(recordCount, valueBytes, limits)
+    for (let page = 0; page <= last.position; page += PAGE_BYTES)
+      for (const size of [page, page + 20, page + 100]) {
+        await writeFileAndSync(disk, path, bytes.subarray(0, size))
+        await expect(openDirectory(disk).then(() => size)).rejects.toThrow('the write-ahead log is truncated')
+      }
+    await writeFileAndSync(disk, path, bytes.subarray(0, last.end + PAGE_BYTES))
+    expect((await openDirectory(disk)).get('t', 0)).toMatchObject({ damage: null, endOffset: recordCount })
+  })
+
+  it('can be given up by the operator, who keeps the remaining rounds', async () => {
+    const { disk, path, bytes, last } = await crashAfter(5, 20)
+    await writeFileAndSync(disk, path, bytes.subarray(0, last.position))
+    await expect(replayWalOffline(disk, '/data', false)).rejects.toThrow('/data --accept-loss')
+    await replayWalOffline(disk, '/data', true)
+    expect((await openDirectory(disk)).get('t', 0)).toMatchObject({ damage: null, endOffset: 4 })
+  })
+
+  it('leaves its logs claiming the records if a newer file follows', async () => {
+    const first = new MemoryFileSystem()
+    const log = await openAsLeader(await openDirectory(first, { walLimits: SMALL_FILES }))
+    for (let count = 0; count < 2; count++) await appendFlushed(log)
+    const [older] = await listWalFiles(first, '/data')
+    first.delay = ({ kind, path }) =>
+      kind === 'sync' && path === SEGMENT ? new Promise(() => {}) : Promise.resolve()
+    for (let count = 0; count < 6; count++) await appendFlushed(log)
+    const disk = first.crash()
+    await withFile(disk, older!, 'update', (file) => file.truncate(PAGE_BYTES))
+    const { damage, replica } = (await openDirectory(disk)).get('t', 0)!
+    expect([damage?.kind, replica.claim?.offset]).toEqual(['corrupt', 8])
+  })
+
+  it.each([1, 2, 4])(
+    'is not suspected after a power failure while round %i extends the file',
+    async (count) => {
+      const sizeBefore = count === 1 ? 0 : (await crashAfter(count - 1, 60_000)).bytes.length
+      for (let size = sizeBefore, sizeAfter = size; size <= sizeAfter; size += PAGE_BYTES) {
+        const { disk, path, bytes } = await crashAfter(count, 60_000)
+        sizeAfter = bytes.length
+        if (count === 1) await removeWalMarker(disk, path)
+        await writeFileAndSync(disk, path, bytes.subarray(0, size))
+        expect((await openDirectory(disk)).get('t', 0)!.endOffset).toBeGreaterThanOrEqual(count - 1)
+      }
+    },
+  )
 })
 
 it('misses no file after a power failure at any step of a replay, a reuse or a removal', async () => {

@@ -30,7 +30,9 @@ import type { JournalGroup } from '../journal/journal-record.ts'
 import { heldPath, isHeldPath, writeHeldEntries } from './held-entries.ts'
 import {
   decodeRounds,
+  isTruncatedAfter,
   PAGE_BYTES,
+  ROUND_HEADER_BYTES,
   SALT_BYTES,
   type StoredEntry,
   type StoredRound,
@@ -48,6 +50,8 @@ interface StoredFile {
   readonly unreadableTail: number | undefined
   /** Whether a read error may hide any round. */
   readonly hasReadError: boolean
+  /** Whether rounds after the last valid one may be missing, in a way that no torn write explains. */
+  readonly isTruncated: boolean
 }
 
 /** The valid entries for one segment, in the order in which they were written. */
@@ -64,8 +68,8 @@ interface ReplayOptions {
   readonly waitsForSpace: boolean
   /** Rejects if the directory with the log's name belongs to another log. */
   checkOwner(group: JournalGroup): Promise<void>
-  /** Returns the topic ID that a partition directory stores. Without it, a replay needs the journal. */
-  readTopicId?(name: string): Promise<Uuid | null>
+  /** Returns the topic ID that a partition directory stores. */
+  readTopicId(name: string): Promise<Uuid | null>
 }
 
 /** Returns the paths of the WAL files in a data directory. A clean shutdown leaves only held files. */
@@ -80,8 +84,8 @@ export async function listWalFiles(fileSystem: FileSystem, directory: string): P
  * If rounds are damaged, the journal records how far each log may have acknowledged. Log recovery then verifies the segment,
  * and treats what is missing like any other lost records. If the only replica of a segment is absent or unreadable, its
  * entries move to a held file, for a later replay.
- * @throws StorageError `corrupt` if it is unknown which logs a damaged round or a missing file covered, or if a read error
- * may hide the only copy of a record
+ * @throws StorageError `corrupt` if it is unknown which logs a damaged round or a missing or truncated file covered, if a
+ * read error may hide the only copy of a record, or if both the journal and a segment are missing
  */
 export async function replayWal(
   context: DiskContext & { readonly journal: Journal },
@@ -90,18 +94,22 @@ export async function replayWal(
 ): Promise<void> {
   const { fileSystem, journal, logger } = context
   const paths = await listWalFiles(fileSystem, directory)
-  const missing = (await listNeededWalFiles(fileSystem, directory)).filter((path) => !paths.includes(path))
+  const needed = await listNeededWalFiles(fileSystem, directory)
+  const missing = needed.filter((path) => !paths.includes(path))
   if (paths.length + missing.length === 0) return
   // The rebuild of a lost journal trusts the files that it finds.
   if (missing.length > 0 && !options.acceptsLoss && !journal.endsWithCleanShutdown && journal.lastLsn > 0)
     throw unknownLossError(missing[0]!, 'missing', 'put the file back')
   const sharedPaths = paths.filter((path) => !isHeldPath(path))
   // A version without a WAL, or a repeated copy of the directory, has left these files. The segments may have changed since.
-  const files = journal.endsWithCleanShutdown ? [] : await readFiles(fileSystem, sharedPaths)
+  const files = journal.endsWithCleanShutdown ? [] : await readFiles(fileSystem, sharedPaths, needed)
   const damage = findDamage(files)
   if (damage?.isAttributed === false && !options.acceptsLoss) {
+    const { path, position } = damage
+    if (files.some((file) => file.path === path && file.isTruncated))
+      throw unknownLossError(path, 'truncated', 'put a complete copy of the file back', { position })
     const remedy = 'after a temporary disk error, start the broker again'
-    throw unknownLossError(damage.path, 'corrupt or unreadable', remedy, { position: damage.position })
+    throw unknownLossError(path, 'corrupt or unreadable', remedy, { position })
   }
   const held = await readHeldEntries(fileSystem, paths.filter(isHeldPath), journal)
   const entries = files
@@ -241,7 +249,11 @@ function unknownLossError(
 }
 
 /** Returns the WAL files, oldest first. */
-async function readFiles(fileSystem: FileSystem, paths: readonly string[]): Promise<StoredFile[]> {
+async function readFiles(
+  fileSystem: FileSystem,
+  paths: readonly string[],
+  needed: readonly string[],
+): Promise<StoredFile[]> {
   const files: StoredFile[] = []
   for (const path of paths) {
     const { bytes, unreadable } = await withFile(fileSystem, path, 'read', readReadablePages)
@@ -250,7 +262,13 @@ async function readFiles(fileSystem: FileSystem, paths: readonly string[]): Prom
     const hasPartialRound = saltOf(path).equals(bytes.subarray(end, end + SALT_BYTES))
     const unreadableTail = unreadable.find((at) => at === end || (at > end && hasPartialRound))
     const hasReadError = unreadableTail !== undefined || unreadable.some((at) => at < end)
-    files.push({ path, rounds, unreadableTail, hasReadError })
+    // A marker shows that the first round was durable, with the space after it.
+    const hasLostFirstWrite =
+      needed.includes(path) &&
+      (rounds.length === 0 ? !hasReadError : bytes.length < rounds[0]!.end + ROUND_HEADER_BYTES)
+    const isTruncated =
+      hasLostFirstWrite || (rounds.length > 0 && isTruncatedAfter(rounds.at(-1)!, bytes, saltOf(path)))
+    files.push({ path, rounds, unreadableTail, hasReadError, isTruncated })
   }
   return files.sort((a, b) => (a.rounds[0]?.number ?? 0) - (b.rounds[0]?.number ?? 0))
 }
@@ -283,10 +301,10 @@ async function readReadablePages(file: OpenFile): Promise<{ bytes: Buffer; unrea
  * is not a torn write. The next round shows the logs of one lost round, and a summary those of all.
  */
 function findDamage(files: readonly StoredFile[]) {
-  // A read error is not a torn write either, and no later round shows what it hides.
-  for (const { path, rounds, unreadableTail } of files)
-    if (unreadableTail !== undefined && (rounds.length === 0 || path === files.at(-1)!.path))
-      return { path, position: unreadableTail, isAttributed: false }
+  // A read error or a truncation is not a torn write either, and no later round shows what it hides.
+  for (const { path, rounds, unreadableTail, isTruncated } of files)
+    if ((unreadableTail !== undefined || isTruncated) && (rounds.length === 0 || path === files.at(-1)!.path))
+      return { path, position: unreadableTail ?? rounds.at(-1)?.end ?? 0, isAttributed: false }
   let damage: { path: string; position: number } | null = null
   let isAttributed = true
   let previous: number | null = null
@@ -330,9 +348,9 @@ function groupBySegment(
  */
 async function groupWithoutJournal(
   entries: readonly StoredEntry[],
-  { fileSystem, logger }: DiskContext,
+  { fileSystem }: DiskContext,
   directory: string,
-  { readTopicId }: ReplayOptions,
+  { readTopicId, acceptsLoss }: ReplayOptions,
 ): Promise<Map<string, SegmentEntries>> {
   const byPlace = new Map<string, StoredEntry[]>()
   for (const entry of entries)
@@ -341,26 +359,34 @@ async function groupWithoutJournal(
   const absent = new Map(entries.map((entry) => [`${entry.topicId} ${entry.partition}`, entry]))
   for (const name of await fileSystem.list(directory)) {
     const parsed = parsePartitionName(name)
-    const topicId = parsed && (await readTopicId?.(name))
+    const topicId = parsed && (await readTopicId(name))
     if (!topicId) continue
-    absent.delete(`${topicId} ${parsed.partition}`)
     const last =
       (await fileSystem.list(`${directory}/${name}`)).findLast((file) => file.endsWith('.log')) ?? ''
-    const found = byPlace.get(`${topicId} ${parsed.partition} ${parseFileOffset(last, '.log')}`)
+    const key = `${topicId} ${parsed.partition}`
+    const baseOffset = parseFileOffset(last, '.log') ?? -1
+    if (baseOffset >= (absent.get(key)?.baseOffset ?? 0)) absent.delete(key)
+    const found = byPlace.get(`${key} ${baseOffset}`)
     if (found === undefined) continue
     const { ref, epoch } = found.at(-1)!
     const current = found.filter((entry) => entry.ref === ref && entry.epoch === epoch)
     segments.set(`${directory}/${name}/${last}`, { group: null, entries: current })
   }
-  // Only the journal distinguishes a lost directory from a deleted topic, whose records must not be kept.
-  for (const { topicId, partition, endOffset } of absent.values())
-    logger.warn('discarded the records in the write-ahead log of a partition that has no directory', {
-      topicId: uuidToString(topicId),
-      partition,
-      endOffset,
-      action: 'none if the topic was deleted; otherwise, check for lost records before endOffset',
-    })
+  // Only the journal distinguishes lost files from deleted ones, whose records must not be kept.
+  if (absent.size > 0 && !acceptsLoss) throw absentSegmentsError(directory, [...absent.values()])
   return segments
+}
+
+function absentSegmentsError(directory: string, entries: readonly StoredEntry[]): StorageError {
+  const places = entries.map(
+    ({ topicId, partition, endOffset }) =>
+      `partition ${partition} of topic ID ${uuidToString(topicId)} before offset ${endOffset}`,
+  )
+  const message =
+    'cannot rebuild the journal, because the write-ahead log has records whose partition directory or segment is missing ' +
+    `(${places.join(', ')}): put the files back. If they were deleted or are lost, discard these records with ` +
+    `'millrace log repair ${directory} --accept-loss --yes'`
+  return new StorageError('corrupt', directory, message)
 }
 
 /** Makes log recovery check the CRCs in the segment, and expect all records that the WAL mentions. */

@@ -1,5 +1,7 @@
 import { afterEach, expect, test } from 'vitest'
+import { withFile } from '../../../src/storage/files/file-system.ts'
 import { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.ts'
+import { listWalFiles } from '../../../src/storage/wal/wal-replay.ts'
 import { MemoryCluster } from '../../support/brokers/memory-cluster.ts'
 import { batchOf, produce } from '../../support/clients/kafka-request-helpers.ts'
 
@@ -78,4 +80,25 @@ test('a cluster member does not start without its journal if its address book is
       if (name.startsWith('raft.') || name === 'peer-addresses.json') await disk.unlink(`/data/${name}`)
   }
   await expect(cluster.done(broker.restartInPlace(loseFiles))).rejects.toThrow('the journal file is missing')
+})
+
+test('a cluster member does not start with a truncated WAL, and its replacement gets all records', async () => {
+  cluster = await MemoryCluster.start({}, 2)
+  cluster.alwaysUsesWal = true
+  const { broker } = await cluster.join()
+  const { nodeId } = broker.broker
+  await cluster.createTopic('t')
+  for (const value of ['first', 'second', 'third']) await cluster.produce('t', value)
+  await cluster.pass(100)
+  broker.fileSystem.onOperation = () => 'io'
+  await cluster.done(broker.stop().catch(() => {}))
+  cluster.members.pop()
+  const disk = broker.fileSystem.crash()
+  await withFile(disk, (await listWalFiles(disk, '/data'))[0]!, 'update', (file) => file.truncate(8192))
+  await expect(cluster.join({}, disk)).rejects.toThrow('the write-ahead log is truncated')
+  const expected = (await cluster.produce('t', 'meanwhile')).by.broker.fileSystem.peek(PATH)
+  expect(expected.includes('third')).toBe(true)
+  const { fileSystem } = (await cluster.replace(nodeId)).broker
+  while ((await fileSystem.stat(PATH)) === null || !fileSystem.peek(PATH).equals(expected))
+    await cluster.pass(100)
 })
