@@ -109,7 +109,8 @@ export async function eraseObject(
   location: ObjectLocation,
   options: EraseOptions,
 ): Promise<EraseResult> {
-  for (let version = await context.store.versionOf(location.key); ; )
+  // A dry run needs the version only to distinguish a corrupt object from one that was replaced.
+  for (let version = options.isDryRun ? '' : await context.store.versionOf(location.key); ; )
     try {
       return await eraseVersion(context, location, version, options)
     } catch (error) {

@@ -122,6 +122,14 @@ describe('archive check', () => {
     return key
   }
 
+  it('requests no version of an intact object', async () => {
+    const fixture = await startWith(['a', MARKER])
+    await eraseAndPutBack(fixture)
+    const versionOf = vi.spyOn(fixture.store, 'versionOf')
+    expect(await cli(fixture, 'archive check')).toMatch(/^1: erased: /)
+    expect(versionOf).not.toHaveBeenCalled()
+  })
+
   it('finds erased records in an object that another request replaces during the check', async () => {
     const fixture = await startWith(['a', 'b', MARKER])
     const { store } = fixture
