@@ -36,6 +36,11 @@ function localDeletionEndOf(state: ArchiveState | null): number {
   return Math.max(state?.startOffset ?? 0, state?.localStartMax ?? 0)
 }
 
+/** Returns whether the state has only its open folder, and no leader has allowed a local deletion since that started. */
+function hasNoLocalDeletion({ folders: [first], localStartMax }: ArchiveState): boolean {
+  return first?.endOffset === null && localStartMax !== undefined && localStartMax <= first.startOffset
+}
+
 /**
  * Lists and extends the archive of one tiered partition, during one leader epoch.
  *
@@ -263,7 +268,7 @@ export class ArchiveLeader {
       await this.#confirmLeadership()
       await updateArchiveState(metadata, this.name, (state) =>
         this.#isCurrent && this.loadedIndex === index && this.#usableDraft === draft
-          ? this.#withFolder(state, archiveId, draft?.objects.path ?? path, draft)
+          ? this.#withFolder(state, index, archiveId, draft?.objects.path ?? path, draft)
           : state,
       )
     })
@@ -272,6 +277,7 @@ export class ArchiveLeader {
   /** Returns the state with a new open folder. If that needs a draft and none is `uploaded`, it starts the draft instead. */
   #withFolder(
     state: ArchiveState | null,
+    index: PartitionIndex,
     archiveId: string,
     path: string,
     uploaded: Draft | null,
@@ -292,10 +298,12 @@ export class ArchiveLeader {
       return { ...state, archiveId, folders: [folder, ...state.folders], deletions, erased: undefined }
     }
     const earlier = state?.folders.filter((folder) => folder.path !== path) ?? []
+    // This replica has deleted records before tiering was on, and a leader that did not know it has started the folder.
+    const wasDeletedBeforeTiering = state !== null && hasNoLocalDeletion(state) && index.endOffset < from
     return {
       topic,
       archiveId,
-      startOffset: Math.min(state?.startOffset ?? from, from),
+      startOffset: wasDeletedBeforeTiering ? from : Math.min(state?.startOffset ?? from, from),
       localStartMax,
       folders: [...closeFolders(earlier, from), { path, startOffset: from, endOffset: null }],
       deletions,

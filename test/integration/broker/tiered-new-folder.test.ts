@@ -4,7 +4,7 @@ import { SEAL } from '../../../src/broker/archive/folder-index.ts'
 import { erasuresOf } from '../../../src/broker/erasure/stored-erasure.ts'
 import type { Member } from '../../support/brokers/memory-cluster.ts'
 import { isRecordObject, OUTAGE } from '../../support/fakes/faulty-store.ts'
-import { ArchiveFixture, TIERED } from '../../support/fixtures/archive-fixture.ts'
+import { ArchiveFixture, OFFSETS, TIERED } from '../../support/fixtures/archive-fixture.ts'
 import { requestErasure } from '../../support/fixtures/erasure.ts'
 
 /* A new folder must not hide the records that another replica has only in the archive. */
@@ -116,3 +116,37 @@ it('rejects the late folder of a deposed leader after the next leader has delete
   await fixture.archive('d')
   expect(await fixture.read()).toEqual([...VALUES, 'd'])
 }, 60_000)
+
+it.each([0, 1, 2])(
+  'leaves no gap if tiering starts below the log start of another replica (%i uploads)',
+  async (count) => {
+    const fixture = await ArchiveFixture.start(3, { 'auto.leader.rebalance.enable': 'false' })
+    const { cluster, store } = fixture
+    await fixture.createTopic({ 'segment.ms': '1' })
+    for (const value of VALUES) await fixture.write(value)
+    const first = await fixture.leader()
+    const { log } = await partitionOf(first)
+    // The leader's retention deletes two records, and the leader stops before a follower learns that.
+    for (const member of fixture.running)
+      vi.spyOn((await partitionOf(member)).replica.consensus, 'receive').mockImplementation(() => {})
+    await cluster.done(log.advanceStartTo(2))
+    await fixture.stop(first)
+    vi.restoreAllMocks()
+    await fixture.write('d')
+    expect(await fixture.offset(OFFSETS.earliest)).toBe(0)
+    let putCount = 0
+    store.fault = (operation, key, send) =>
+      operation === 'put' && isRecordObject(key) && putCount++ >= count
+        ? OUTAGE(operation, key, send)
+        : send()
+    await fixture.alter({ 'remote.storage.enable': 'true' })
+    await cluster.until(() => putCount > count)
+    await elect(fixture, await fixture.join({}, first.broker.fileSystem))
+    store.fault = null
+    await fixture.alter(TIERED)
+    await fixture.archive('e')
+    const startOffset = (await fixture.offset(OFFSETS.earliest)) as number
+    expect(await fixture.read(startOffset)).toEqual([...VALUES, 'd', 'e'].slice(count === 2 ? 0 : 2))
+  },
+  60_000,
+)
