@@ -20,7 +20,7 @@ import {
 } from './archive-state.ts'
 import type { ArchiveStore } from './archive-store.ts'
 import { removeObsoleteErasures } from './archived-erasures.ts'
-import { endOffsetOf, parseDiscardedKey, parseObjectKey } from './folder-index.ts'
+import { endOffsetOf, parseDiscardedKey, parseObjectKey, SEAL } from './folder-index.ts'
 
 const CONCURRENT_DELETIONS = 8
 
@@ -123,14 +123,16 @@ async function removeObjects(store: ArchiveStore, { path }: ArchiveFolder, offse
   for await (const page of store.scan(path)) {
     const expired: ObjectLocation[] = []
     let isPastOffset = false
-    for (const { key } of page) {
+    for (const { key, byteLength } of page) {
       const firstOffset = parseObjectKey(path, key)?.firstOffset
       if (offset === EVERYTHING && parseDiscardedKey(path, key) !== null)
         expired.push({ key, firstOffset: 0 })
       if (firstOffset === undefined) continue
       isPastOffset = firstOffset > offset
       if (isPastOffset) break
-      if (firstOffset !== newest[0]?.firstOffset) expired.push(...newest.splice(0))
+      // A seal can lie within an object, so it is no successor.
+      if (firstOffset !== newest[0]?.firstOffset && byteLength !== SEAL.length)
+        expired.push(...newest.splice(0))
       newest.push({ key, firstOffset })
     }
     for (const chunk of chunksOf(expired, CONCURRENT_DELETIONS))

@@ -95,6 +95,7 @@ interface EraseOptions {
 
 interface EraseResult {
   readonly endOffset: number
+  readonly timestampMs: number
   readonly hadErasedRecords: boolean
 }
 
@@ -132,7 +133,7 @@ async function eraseVersion(
   const { blocks, endOffset, lastEpoch, timestampMs, builtMs } = header
   const erased = recordsOf(header)
   if (erased === null || location.firstOffset >= erased.endOffset)
-    return { endOffset, hadErasedRecords: false }
+    return { endOffset, timestampMs, hadErasedRecords: false }
   const encoder = new ObjectEncoder()
   let hadErasedRecords = false
   for (const entry of blocks) {
@@ -143,7 +144,7 @@ async function eraseVersion(
     const aborted = block.abortedBetween(0, Number.POSITIVE_INFINITY)
     encoder.add({ ...entry, batches: [retained ?? block.bytes], aborted })
   }
-  if (!hadErasedRecords || isDryRun) return { endOffset, hadErasedRecords }
+  if (!hadErasedRecords || isDryRun) return { endOffset, timestampMs, hadErasedRecords }
   await throttle(encoder.byteLength)
   if ((await store.ownerOf(partitionOfKey(key).writer)) !== metadata.image.clusterId)
     throw new Error(
@@ -152,5 +153,5 @@ async function eraseVersion(
   await store
     .replace(key, encoder.finish(key, lastEpoch, timestampMs, builtMs), version)
     .finally(() => cache.forget(key))
-  return { endOffset, hadErasedRecords }
+  return { endOffset, timestampMs, hadErasedRecords }
 }

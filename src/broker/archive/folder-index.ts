@@ -45,6 +45,10 @@ export interface ArchivedObject extends ObjectLocation {
 
 type Source = Pick<ObjectStore, 'url' | 'get' | 'scan'>
 
+export function objectKey(path: string, firstOffset: number, previousTimestampMs: number): string {
+  return `${path}${formatFileOffset(firstOffset)}.${previousTimestampMs}`
+}
+
 /** Returns the numbers in the name of a folder's object, or null for an object that no broker has written. */
 export function parseObjectKey(path: string, key: string) {
   const [, firstOffset, timestampMs] = OBJECT_NAME.exec(key.slice(path.length))?.map(Number) ?? []
@@ -261,6 +265,6 @@ export class FolderIndex {
   }
 
   #keyAt(index: number): string {
-    return `${this.path}${formatFileOffset(this.#firstOffsets[index]!)}.${this.#previousTimestamps[index]}`
+    return objectKey(this.path, this.#firstOffsets[index]!, this.#previousTimestamps[index]!)
   }
 }

@@ -3,7 +3,7 @@ import type { ErasureFilter } from '../../storage/erasure/erasure-filter.ts'
 import { isStoreError, nullIfObjectMissing } from '../../storage/objects/object-store.ts'
 import type { ArchiveContext } from '../archive/archive-context.ts'
 import { identifyArchive } from '../archive/archive-identity.ts'
-import { type ObjectAge, precedes } from '../archive/archive-object.ts'
+import { type ObjectAge, precedes, readHeader } from '../archive/archive-object.ts'
 import {
   type ArchiveFolder,
   type ArchiveState,
@@ -13,7 +13,7 @@ import {
 } from '../archive/archive-state.ts'
 import { archiveErasure } from '../archive/archived-erasures.ts'
 import { eraseObject, lineageObjects, markDiscarded } from '../archive/erase-object.ts'
-import { FolderIndex, parseObjectKey, SEAL } from '../archive/folder-index.ts'
+import { FolderIndex, objectKey, parseObjectKey, SEAL } from '../archive/folder-index.ts'
 import { type ErasureMark, partitionOfState } from '../metadata/archive-entry.ts'
 import { UNLISTED_ERASED } from '../metadata/erasure-entry.ts'
 import { endOffsetOf, erasureOf, markErasure, type StoredErasure } from './stored-erasure.ts'
@@ -126,11 +126,23 @@ export class StatePass {
     const endMin = Math.min(...due.map((erasure) => endOffsetOf(erasure, partition) ?? 0))
     const coveredMax = recordsOf({ timestampMs: 0, builtMs: null })?.endOffset ?? 0
     let coveredEnd = lastKey.startsWith(path) ? this.#position.endOffset : folder.startOffset
+    // A DeleteRecords during an upload starts a second chain of names. Each chain can end with an abandoned upload.
+    const chainStarts = [folder.startOffset, Math.max(folder.startOffset, this.#state.startOffset)].map(
+      (offset) => objectKey(path, offset, 0),
+    )
+    const unseen = new Set(chainStarts.filter((key) => key > lastKey))
     for await (const page of archive.store.scan(path))
       for (const { key, byteLength } of page) {
         const firstOffset = parseObjectKey(path, key)?.firstOffset
-        if (firstOffset === undefined || key <= lastKey || byteLength === SEAL.length) continue
+        unseen.delete(key)
+        if (firstOffset === undefined || key < lastKey || byteLength === SEAL.length) continue
+        if (key === lastKey) {
+          const header = await readHeader(archive.store, { key, firstOffset }).catch(nullIfObjectMissing)
+          if (header !== null) unseen.add(objectKey(path, header.endOffset, header.timestampMs))
+          continue
+        }
         this.#checkNoGap(folder, coveredEnd, firstOffset)
+        await this.#sealUnseen(folder, unseen, key)
         if (firstOffset >= coveredMax) return
         // If the object has disappeared since the listing, it leaves a gap.
         const erasing = eraseObject(archive, { key, firstOffset }, { recordsOf, throttle })
@@ -141,10 +153,44 @@ export class StatePass {
           unmarkedFrom = Number.POSITIVE_INFINITY
         }
         coveredEnd = Math.max(coveredEnd, result.endOffset)
-        this.#position = { lastKey: key, endOffset: coveredEnd }
+        // A pass that continues here finds only this object's chain, and those that start later.
+        if ([...unseen].every((name) => chainStarts.includes(name)))
+          this.#position = { lastKey: key, endOffset: coveredEnd }
+        unseen.add(objectKey(path, result.endOffset, result.timestampMs))
         yield
       }
     this.#checkNoGap(folder, coveredEnd, folder.endOffset ?? this.#live?.endOffset ?? 0)
+    await this.#sealUnseen(
+      folder,
+      unseen,
+      objectKey(path, this.#isContinued(folder) ? coveredEnd : this.#endOffset, 0),
+    )
+  }
+
+  #isContinued(folder: ArchiveFolder): boolean {
+    return folder.endOffset === null && this.#live?.isUploading === true
+  }
+
+  /** Seals and removes the keys before `endKey`. There must be no gap up to it, so that none names a missing object. */
+  async #sealUnseen(folder: ArchiveFolder, keys: Set<string>, endKey: string): Promise<void> {
+    const { store, metadata } = this.#context.archive
+    for (const key of keys) {
+      if (key >= endKey) continue
+      keys.delete(key)
+      const { firstOffset } = parseObjectKey(folder.path, key)!
+      const latest = archiveStateOf(metadata.image, this.#name)
+      const isCleaned =
+        !latest?.folders.some(({ path }) => path === folder.path) ||
+        latest.deletions.some(({ kind, offset }) => kind === 'removed' && offset > firstOffset)
+      if (isCleaned || firstOffset >= this.#endOffset) continue
+      await store.identify(this.#state.archiveId)
+      if ((await store.ownerOf(writerOf(folder))) === metadata.image.clusterId) await this.#putSeal(key)
+    }
+  }
+
+  async #putSeal(key: string): Promise<void> {
+    const { store } = this.#context.archive
+    if (!(await store.putIfAbsent(key, [SEAL]))) throw new Error(`${store.url}/${key} is new or corrupt`)
   }
 
   /** @throws Error if the folder must have a record in `[from, to)` that the requests can cover */
@@ -163,7 +209,7 @@ export class StatePass {
     )
   }
 
-  /** Occupies the names of a folder's abandoned uploads, which the bucket could otherwise store after the pass. */
+  /** Occupies the names of the abandoned uploads at a folder's end, which the bucket could otherwise store after the pass. */
   async #seal(folder: ArchiveFolder): Promise<void> {
     const { store, metadata } = this.#context.archive
     if ((await store.ownerOf(writerOf(folder))) !== metadata.image.clusterId) return
@@ -173,12 +219,11 @@ export class StatePass {
     index.trimBelow(this.#state.startOffset)
     const skipped = new Set(index.sealedKeys)
     // The leader uses that name next, or it belongs to a missing object that an operator may put back.
-    const isContinued = folder.endOffset === null && this.#live?.isUploading === true
     const isMissing = !folder.isDraft && index.endOffset < (folder.endOffset ?? this.#live?.endOffset ?? 0)
-    if (isContinued || isMissing) skipped.add(index.next.key)
+    if (this.#isContinued(folder) || isMissing) skipped.add(index.next.key)
     for (const { key, firstOffset } of [listed, index.next]) {
       if (skipped.has(key) || firstOffset >= this.#endOffset) continue
-      if (!(await store.putIfAbsent(key, [SEAL]))) throw new Error(`${store.url}/${key} is new or corrupt`)
+      await this.#putSeal(key)
       skipped.add(key)
     }
   }

@@ -5,7 +5,7 @@ import type { Member } from '../../support/brokers/memory-cluster.ts'
 import { createTopics } from '../../support/clients/kafka-request-helpers.ts'
 import { isRecordObject, OUTAGE } from '../../support/fakes/faulty-store.ts'
 import { ArchiveFixture, TIERED } from '../../support/fixtures/archive-fixture.ts'
-import { requestErasure } from '../../support/fixtures/erasure.ts'
+import { objectsWithMarker, requestErasure, untilErased } from '../../support/fixtures/erasure.ts'
 
 async function partitionOf({ broker }: Member) {
   return (await broker.broker.erasures.load()).context.registry.get('t', 0)!
@@ -66,6 +66,61 @@ it.each([
     expect(await fixture.read(start)).toEqual([...values.slice(start), ...later, 'f'])
     await fixture.deleteRecords(4)
     await fixture.untilObjectCount(1 + later.length)
+  },
+  60_000,
+)
+
+it.each([
+  { stored: [1, 2], late: 0, fails: false },
+  { stored: [0], late: 1, fails: false },
+  { stored: [0, 1], late: 2, fails: false },
+  { stored: [0, 1], late: 2, fails: true },
+])(
+  'blocks the late upload of each overlapping chain in an erasure: %j',
+  async ({ stored, late, fails }) => {
+    const fixture = await ArchiveFixture.start(1, { 'remote.delete.delay.ms': '86400000' })
+    const { cluster, store } = fixture
+    await fixture.createTopic({ 'remote.storage.enable': 'true' })
+    await fixture.write('a')
+    const timestamp = await fixture.write('x-personal')
+    await fixture.write('x-personal', 'd')
+    const leader = await fixture.leader()
+    const partition = await partitionOf(leader)
+    await cluster.done(partition.log.rollSegment())
+    await fixture.untilObjectCount(1)
+    const [firstKey] = await store.recordKeys()
+    const build = async (firstOffset: number, previousMs: number, end: number) => {
+      const key = firstKey!.replace(/[^/]+$/, `${formatFileOffset(firstOffset)}.${previousMs}`)
+      const { context } = leader.broker.broker.archive.loaded!
+      const parts = await cluster.done(buildObject(partition, { key, firstOffset }, end, context))
+      return () => store.direct.put(key, parts)
+    }
+    // One leader sends the first upload. After the DeleteRecords, one with shorter segments sends the others.
+    const uploads = [await build(0, 0, 4), await build(1, 0, 2), await build(2, timestamp, 4)]
+    await fixture.deleteRecords(1)
+    await fixture.stop(leader)
+    await store.take(firstKey!)
+    for (const index of stored) await uploads[index]!()
+    await fixture.join({}, leader.broker.fileSystem)
+    await fixture.write('e')
+    // The upload arrives between the listing and the seal, so the pass fails and continues later.
+    store.fault = async (operation, key, send) => {
+      if (fails && operation === 'put' && key.endsWith(`2.${timestamp}`))
+        await uploads[late]!().catch(() => {})
+      return send()
+    }
+    await untilErased(fixture, await requestErasure(fixture, ['x']))
+    await uploads[late]!().catch(() => {})
+    expect(await objectsWithMarker(store, 'x-personal')).toBe(0)
+    await fixture.alter(TIERED)
+    await fixture.archive('f')
+    expect(await fixture.read(1)).toEqual(['d', 'e', 'f'])
+    await fixture.stop(fixture.running[0]!)
+    await fixture.join({ 'remote.delete.delay.ms': '8000' }, leader.broker.fileSystem)
+    await fixture.archive('g')
+    expect(await fixture.read(1)).toEqual(['d', 'e', 'f', 'g'])
+    await fixture.deleteRecords(6)
+    await fixture.untilObjectCount(1)
   },
   60_000,
 )

@@ -43,7 +43,8 @@ it('replaces only the matching objects, also expired ones, under readers with ca
   const staleHeader = await readHeader(store.direct, { key: keys[0]!, firstOffset: 0 })
   store.requests.length = 0
   await untilErased(fixture, await requestErasure(fixture, ['x']))
-  expect(recordRequests(fixture, 'put')).toEqual(keys.toSpliced(1, 1))
+  const sealKey = keys[0]!.replace(/0\.0$/, '2.0')
+  expect(recordRequests(fixture, 'put')).toEqual(keys.toSpliced(1, 1, sealKey))
   expect(await objectsWithMarker(store, MARKER)).toBe(0)
   expect(await fixture.offset(timestamp)).toBe(4)
   expect((await readLatestBlock(store.direct, staleHeader, 0)).positions).toHaveLength(1)
