@@ -16,6 +16,7 @@ import { RecordCursor, readRecord } from '../../protocol/records.ts'
 import type { EffectTargets, OutboxProduceResult } from '../../state-machine/service/outbox/outbox-sender.ts'
 import type { PartitionId } from '../../state-machine/service/service-machine.ts'
 import type { PartitionLeaderRpc } from '../cluster/partition-leader-rpc.ts'
+import { isInternalTopic } from '../metadata/internal-topics.ts'
 import type { MetadataNode } from '../metadata/metadata-node.ts'
 import type { ProducerIdAllocator } from '../metadata/producer-id-allocator.ts'
 import { writeFenceOf } from '../metadata/write-fence.ts'
@@ -102,12 +103,12 @@ export class EffectWriter implements EffectTargets {
   }
 
   /**
-   * The records of outbox tables are clients' writes, so they must not use the last disk space. They were acknowledged
+   * Records for clients' topics must not use the last disk space. The records of outbox tables were acknowledged
    * before any fence, so they pass it until another cluster has taken over: a link copies only topics.
    */
   #mustWait(partition: Partition, batch: Buffer): boolean {
     if (partition.topic === AUDIT_TOPIC) return false
-    if (partition.log.isLowOnSpace && isRelayedBatch(batch)) return true
+    if (partition.log.isLowOnSpace && !isInternalTopic(partition.topic)) return true
     if (!partition.isWriteFenced()) return false
     const fence = writeFenceOf(this.#metadata.image)
     return fence === null || fence.isReplaced || fence.allowsLinks || !isRelayedBatch(batch)

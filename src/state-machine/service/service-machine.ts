@@ -312,6 +312,8 @@ export interface Shard {
 
 /** Handles the wall-clock timers that a state machine adds to its `TimerQueue`. */
 export interface TimerCapability<Command, Event, Reply> {
+  /** Holds all timers while disk space is critically low. Set it if timers alone can write without limit. */
+  readonly waitsForDiskSpace?: boolean
   /** Handles a timer. A timer can fire more than once or be obsolete, so check it against the state. */
   due(
     id: number,

@@ -1,8 +1,11 @@
 import { afterEach, describe, expect, it } from 'vitest'
 import { ZERO_UUID } from '../../../src/base/uuid.ts'
+import { delayedService } from '../../../src/extensions/delayed/service.ts'
 import { jobService } from '../../../src/extensions/jobs/service.ts'
+import { scheduler } from '../../../src/extensions/scheduler/service.ts'
 import { ERROR_CODES } from '../../../src/protocol/error-codes.ts'
 import { defaultMetadataRequest } from '../../../src/protocol/generated/metadata.ts'
+import type { BuiltInService } from '../../../src/state-machine/service/define-service.ts'
 import { type Member, MemoryCluster } from '../../support/brokers/memory-cluster.ts'
 import { batchOf, createTopics, produce } from '../../support/clients/kafka-request-helpers.ts'
 
@@ -168,5 +171,57 @@ describe('low disk space', () => {
     await deleteLarge(cluster.members[0]!)
     await cluster.pass(6000)
     await cluster.produce('t', 'after')
+  })
+})
+
+describe('while disk space is critically low', () => {
+  async function call(method: string, path: string, body?: object): Promise<string> {
+    const init = body && { headers: { 'content-type': 'application/json' }, body: JSON.stringify(body) }
+    const url = `${cluster.members[0]!.broker.httpUrl}/v1/${path}`
+    const response = await cluster.done(fetch(url, { method, ...init }))
+    const text = await cluster.done(response.text())
+    expect(response.ok, text).toBe(true)
+    return text
+  }
+  const recordCount = async () => JSON.parse(await call('GET', 'topics/t/records')).records.length
+
+  async function startBroker(services: readonly BuiltInService[]): Promise<Member> {
+    cluster = await MemoryCluster.start({ 'http.listener': '127.0.0.1:0' }, 1, services)
+    const single = cluster.members[0]!
+    await cluster.done(createTopics(single.client, ['t']))
+    return single
+  }
+
+  it('schedules use no space and can be deleted, and they resume afterwards', async () => {
+    const single = await startBroker([scheduler, jobService])
+    const value = 'x'.repeat(10_000)
+    await call('PUT', 'queues/q', {})
+    await call('PUT', 'schedules/record', { pattern: '@every 1s', target: { topic: 't', value } })
+    const target = { queue: 'q', payload: value }
+    await call('PUT', 'schedules/job', { pattern: '@every 1s', overlap: 'allow_all', target })
+    setFreeBytes(single, CRITICAL_FREE_BYTES)
+    await cluster.pass(6000)
+    const [usedBytes, count] = [single.broker.fileSystem.usedBytes(), await recordCount()]
+    await cluster.pass(10_000)
+    expect(single.broker.fileSystem.usedBytes() - usedBytes).toBeLessThan(value.length)
+    await call('DELETE', 'schedules/job')
+    setFreeBytes(single, 50 * MIB)
+    await cluster.pass(3000)
+    expect(await recordCount()).toBeGreaterThan(count + 10)
+  })
+
+  it('a delayed record waits, and is delivered afterwards', async () => {
+    const single = await startBroker([delayedService])
+    await cluster.done(createTopics(single.client, ['later'], { 'delayed.target': 't' }))
+    await call('POST', 'topics/later/records', {
+      value: 'v',
+      headers: [{ key: 'deliver-after', value: '6000' }],
+    })
+    setFreeBytes(single, CRITICAL_FREE_BYTES)
+    await cluster.pass(8000)
+    expect(await recordCount()).toBe(0)
+    setFreeBytes(single, 50 * MIB)
+    await cluster.pass(10_000)
+    expect(await recordCount()).toBe(1)
   })
 })

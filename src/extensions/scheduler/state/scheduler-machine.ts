@@ -47,6 +47,7 @@ export class SchedulerMachine
   readonly input: InputCapability<SchedulerEvent, SchedulerCommand> = this
   readonly outbox: OutboxCapability<SchedulerCommand, SchedulerEvent, SchedulerReply> = this
   readonly status: StatusCapability = this
+  readonly waitsForDiskSpace = true
   readonly #stores: SchedulerStores
   readonly #dispatcher: RunDispatcher
   readonly #starter: RunStarter

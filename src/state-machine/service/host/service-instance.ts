@@ -151,7 +151,8 @@ export class ServiceInstance<Command, Event, Reply, Query>
     this.#processor = processor
     this.#log = log
     this.#timerQueue = options.timerService.open({
-      onDue: (ids) => this.#dispatcher.dispatch(ids),
+      onDue: (ids) =>
+        !(log.isLowOnSpace && machine.timers?.waitsForDiskSpace) && this.#dispatcher.dispatch(ids),
       onLost: () => processor.restart(),
     })
     const restoredTerm = options.restoredTerm?.() ?? 0
