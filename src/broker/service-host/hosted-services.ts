@@ -3,6 +3,7 @@ import type { DescriptorBudget } from '../../base/descriptor-budget.ts'
 import type { HttpSender } from '../../base/http-sender.ts'
 import { errorFields } from '../../base/logger.ts'
 import { boundedString } from '../../base/peer-schemas.ts'
+import { sleep } from '../../base/timing.ts'
 import { SERVICES } from '../../extensions/services.ts'
 import { partitionOfKey } from '../../kafka-client/produce/partitioner.ts'
 import type { LockTokenRange } from '../../model/broker/fencing-token.ts'
@@ -16,9 +17,11 @@ import {
   NO_RECORD_CONSTRAINTS,
   validateUncompressedRecords,
 } from '../../protocol/records-validation.ts'
+import { isRejected } from '../../state-machine/pending-requests.ts'
 import type {
   BuiltInService,
   RunningService,
+  ServicePort,
   ServiceSources,
 } from '../../state-machine/service/define-service.ts'
 import { lazyService, prepareErasure } from '../../state-machine/service/define-service.ts'
@@ -78,6 +81,8 @@ export const BUILT_IN_SERVICES = SERVICES.map(({ manifest, load }) => lazyServic
 
 /** The memory for the index of a history topic, as a fraction of `service.memory.bytes` and in addition to it. */
 const KEY_INDEX_SHARE = 0.05
+const RELAY_WAIT_MS = 2_000
+const RELAY_POLL_MS = 50
 
 /** Recognizes the erased records that services still have in memory. */
 interface ErasedInputs {
@@ -316,6 +321,21 @@ export class HostedServices implements ServiceHooks {
       if (isUsed && !(await prepareErasure(service))) return service.name
     }
     return null
+  }
+
+  /** Waits briefly until the records of all applied outbox rows are in their topics. Resolves to whether they are. */
+  async waitForRelayedRecords(): Promise<boolean> {
+    const { environment } = this.#dependencies
+    const relay = this.#services.find(({ name }) => name === 'relay')
+    const port = relay?.port as ServicePort<never, readonly string[], null> | undefined
+    if (port === undefined || (await port.isUnused())) return true
+    const deadlineMs = environment.monotonicMs() + RELAY_WAIT_MS
+    while (!this.#isClosed && environment.monotonicMs() < deadlineMs) {
+      const unwritten = await port.query(0, null)
+      if (!isRejected(unwritten) && unwritten.length === 0) return true
+      await sleep(environment, RELAY_POLL_MS)
+    }
+    return false
   }
 
   healthProblems(): readonly HealthProblem[] {

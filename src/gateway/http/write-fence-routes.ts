@@ -33,6 +33,7 @@ interface Components {
     runSwitchStep(request: SwitchRequest): Promise<SwitchState | null>
     remove(options: { keepsReplaced: boolean }): Promise<WriteFenceOutcome>
   }
+  readonly services: { waitForRelayedRecords(): Promise<boolean> }
   readonly security: {
     readonly audit: { recordChange(actor: Actor, api: string, names: readonly string[]): void } | null
   }
@@ -122,6 +123,10 @@ const REPLACED = gatewayProblemResponse(
   'conflict',
   'a promoted standby has replaced this cluster, and both would accept writes and run the same schedules and webhooks. If the new cluster is shut down for good, unfence with --force',
 )
+const UNWRITTEN_RECORDS = gatewayProblemResponse(
+  'not-ready',
+  "the fence is set, but records of outbox rows may not have reached their topics, so a link would not copy them. Check 'millrace cluster health', and fence the cluster again before you promote a link",
+)
 const CHANGE = { requires: { operation: 'alter', type: 'cluster' }, isSelfAuditing: true } as const
 
 /** Returns the routes of `millrace cluster fence`. `getComponents` returns null while the broker is starting. */
@@ -193,11 +198,16 @@ const fenceReplacedCluster = defineRoute('PUT', '/v1/backups/fence', {
   },
 })
 
-async function setFence({ writeFence }: Components, request: WriteFenceRequest) {
+async function setFence({ writeFence, services }: Components, request: WriteFenceRequest) {
   const outcome = await writeFence.set(request)
   if ('rejected' in outcome) return NO_CONTROLLER
   const obstacle = describeUnconfirmed(outcome)
-  if (obstacle === null) return jsonResponse(200, fenceJson(writeFence.fence))
+  if (obstacle === null) {
+    const { fence } = writeFence
+    // These fences also stop the records of outbox rows.
+    const isSettled = fence?.isReplaced || fence?.allowsLinks || (await services.waitForRelayedRecords())
+    return isSettled ? jsonResponse(200, fenceJson(writeFence.fence)) : UNWRITTEN_RECORDS
+  }
   const detail = `the fence is set and the cluster rejects writes, but ${obstacle}. Start or reconnect them and fence the cluster again, or undo this with 'millrace cluster unfence'`
   return gatewayProblemResponse('fence-unconfirmed', detail, { brokers: outcome.unconfirmedBrokers })
 }

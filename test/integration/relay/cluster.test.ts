@@ -141,3 +141,21 @@ it('neither accepts nor writes records while disk space is critically low', asyn
   await drain()
   await fixture.eventually(values, 'a,b')
 })
+
+it('reports a fence as complete on any broker only when the applied records are in their topics', async () => {
+  const { fixture, table, drain, values } = await startCluster(3)
+  const init = { method: 'PUT', headers: { 'content-type': 'application/json' }, body: '{"reason":"switch"}' }
+  const expectFenceStatus = async (status: number) => {
+    for (const { broker } of fixture.running)
+      expect((await fixture.cluster.done(fetch(`${broker.httpUrl}/v1/cluster/fence`, init))).status).toBe(
+        status,
+      )
+  }
+  const resume = delayRecords()
+  table.push(row('record', 't', { value: 'a' }))
+  await drain()
+  await expectFenceStatus(503)
+  resume()
+  await expectFenceStatus(200)
+  expect(await values()).toBe('a')
+})

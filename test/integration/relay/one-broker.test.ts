@@ -175,9 +175,12 @@ it('writes the applied records to their topics in a fenced cluster, so that a li
   const resume = delayRecords()
   for (const value of ['a', 'b'])
     expect(await send([row('record', 'linked', { value })])).toEqual(['applied'])
-  await fixture.admin('PUT /v1/cluster/fence', { reason: 'switch' })
+  const fence = () => fixture.adminText('PUT /v1/cluster/fence', { reason: 'switch' })
   onTestFinished(() => fixture.admin<void>('DELETE /v1/cluster/fence'))
+  const [early] = await Promise.all([fence(), fixture.pass(3_000)])
+  expect(early).toMatch(/^503 .*may not have reached their topics/)
   resume()
+  expect(await fence()).toMatch(/^200/)
   expect(await recordsOf('linked')).toMatchObject([{ value: 'a' }, { value: 'b' }])
 })
 
