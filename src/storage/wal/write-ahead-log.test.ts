@@ -12,6 +12,18 @@ it('acknowledges writes if the disk has no space for a marker', async () => {
   expect((await openDirectory(fileSystem.crash())).get('t', 0)!.endOffset).toBe(3)
 })
 
+it('keeps at most two files, whether or not a round arrives during a checkpoint', async () => {
+  const { fileSystem, log } = await openTestLog({ walLimits: { writeRateMin: 0, fileBytes: 4 * PAGE_BYTES } })
+  const fileCounts = new Set<number>()
+  for (let count = 0; count < 60; count++) {
+    await appendFlushed(log)
+    if (count % 3 > 0) continue
+    await settled()
+    fileCounts.add((await listWalFiles(fileSystem, '/data')).length)
+  }
+  expect(Math.max(...fileCounts)).toBe(2)
+})
+
 describe('a file that is deleted while the broker runs', () => {
   it.each([
     ['at its checkpoint', 4 * PAGE_BYTES, 0],

@@ -18,6 +18,8 @@ export const CACHED_SYNC_MS = 100
 const ROUND_BYTES_MAX = 4 * MIB
 /** Bounds the time and memory of a replay. */
 const FILE_BYTES_MAX = 128 * MIB
+/** Two files, and a new one while a purge removes them. */
+const FILES_MAX = 3
 const FILE_DISK_SHARE_MAX = 1 / 200
 /** A checkpoint syncs each log once. The file grows with the logs, so that the syncs per byte do not. */
 const LOGS_PER_FILE_UNIT = 256
@@ -83,7 +85,8 @@ export class WriteAheadLog {
   /** The current file, and one that is in a checkpoint or is spare. */
   readonly #files = new Set<WalFile>()
   #current: WalFile | null = null
-  #spare: WalFile | null = null
+  /** Both files are spare if no round has arrived during the last checkpoint. */
+  #spares: WalFile[] = []
   #isCheckpointDue = false
   #isPurgeDue = false
   readonly #checkpointPause = new Wakeup()
@@ -269,9 +272,9 @@ export class WriteAheadLog {
   #startFile(): WalFile {
     // A replay cannot count the lost rounds at the start of the WAL, so the second round needs a summary.
     this.#appendsSinceSummary = Infinity
-    this.#current = this.#spare ?? new WalFile(this.#context, this.#directory)
-    this.#spare = null
+    this.#current = this.#spares.pop() ?? new WalFile(this.#context, this.#directory)
     this.#files.add(this.#current)
+    assert(this.#files.size <= FILES_MAX, 'the write-ahead log must reuse or remove each of its files')
     return this.#current
   }
 
@@ -291,7 +294,7 @@ export class WriteAheadLog {
         const retire = () => (isPurge ? file.remove() : file.recycle())
         await retryOnExhaustion(environment, retire, () => signal.aborted, signal)
         if (isPurge) this.#files.delete(file)
-        else this.#spare = file
+        else this.#spares.push(file)
       }
     } catch (error) {
       health.failUnlessExhausted(error, this.#directory)
@@ -316,7 +319,7 @@ export class WriteAheadLog {
       await this.#writeRound()
     }
     const files = [...this.#files].filter((file) => isPurge || file === this.#current)
-    if (isPurge) this.#spare = null
+    if (isPurge) this.#spares = []
     this.#current = null
     this.#isCheckpointDue = false
     return { files, finished, isPurge }

@@ -42,4 +42,5 @@ const broker = await Broker.start({
   services: [{ ...service, open: (dependencies) => service.open({ ...dependencies, sizes: SIZES }) }],
 })
 process.on('SIGTERM', () => void broker.close().then(() => process.exit(0)))
-process.stdout.write(`${JSON.stringify({ ready: true, port: broker.listeners[0]!.port })}\n`)
+const listeners = broker.listeners.map(({ port }) => ({ port }))
+process.stdout.write(`${JSON.stringify({ ready: true, port: listeners[0]!.port, listeners })}\n`)
