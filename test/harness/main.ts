@@ -37,6 +37,8 @@ async function main(name: string, args: readonly string[]): Promise<boolean> {
   if (name === '--long') return runLong(args.length > 0 ? args : Object.keys(HARNESSES))
   const { summary, load } = entryOf(name)
   const { harness } = await load()
+  // The default action skips the exit handlers, which kill the brokers. A harness can have its own listener.
+  process.once('SIGTERM', () => process.listenerCount('SIGTERM') === 0 && process.exit(143))
   if (!args.includes('--help')) return await harness.run(args)
   console.log(`npm run harness -- ${name} [options]\n${summary}\n\n${harness.help}`)
   return true

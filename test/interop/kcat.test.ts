@@ -50,7 +50,9 @@ describe.skipIf(kcat.missing)(kcat.title, { concurrent: true }, () => {
   it.each(['none', 'gzip', 'snappy', 'lz4', 'zstd'])('produces and consumes with %s', async (codec) => {
     const topic = uniqueName('kcat')
     const lines = Array.from({ length: 200 }, (_, index) => `key${index}:value ${index} ${'x'.repeat(index)}`)
-    await produce(topic, lines.join('\n'), '-K', ':', '-z', codec, '-H', 'codec=it', '-H', 'empty=')
+    // Without idempotence, a retry after a leader change writes the batch twice.
+    const settings = ['-X', 'enable.idempotence=true', '-z', codec]
+    await produce(topic, lines.join('\n'), '-K', ':', ...settings, '-H', 'codec=it', '-H', 'empty=')
     const messages = await consume(topic, '-X', 'check.crcs=true')
     expect(messages.map(({ key, payload }) => `${key}:${payload}`)).toEqual(lines)
     expect(messages.map(({ offset }) => offset)).toEqual(lines.map((_, index) => index))

@@ -4,6 +4,7 @@ Prints the results as one JSON value.
 """
 import json
 import sys
+import time
 
 from confluent_kafka import Consumer, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, ConfigResource, NewPartitions, NewTopic
@@ -49,5 +50,9 @@ consumer.close()
 
 observations["groups"] = group in [each.id for each in admin.list_groups(timeout=30)]
 settle(admin.delete_topics([topic], operation_timeout=30))
-observations["topic left"] = topic in admin.list_topics(timeout=30).topics
+# As in Kafka, the other brokers apply the deletion after its response.
+deadline = time.monotonic() + 10
+observations["topic left"] = True
+while observations["topic left"] and time.monotonic() < deadline:
+    observations["topic left"] = topic in admin.list_topics(timeout=30).topics
 print(json.dumps(observations))

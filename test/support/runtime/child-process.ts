@@ -12,6 +12,8 @@ interface Outcome {
 export interface RunOptions {
   readonly input?: string | Buffer
   readonly timeoutMs?: number
+  /** The time before `timeoutMs` at which the program gets SIGTERM, so that it can stop its own children. */
+  readonly graceMs?: number
   readonly directory?: string
   readonly environment?: Readonly<Record<string, string>>
   /** Receives each line of stdout, which is then not buffered. */
@@ -164,8 +166,10 @@ export async function runUnchecked(
 ): Promise<Outcome> {
   const child = new Child(command, args, options)
   child.process.stdin!.end(options.input ?? '')
-  const timer = setTimeout(() => child.process.kill('SIGKILL'), options.timeoutMs ?? TIMEOUT_MS)
-  return await child.exited.finally(() => clearTimeout(timer))
+  const { timeoutMs = TIMEOUT_MS, graceMs } = options
+  const timers = [setTimeout(() => child.process.kill('SIGKILL'), timeoutMs)]
+  if (graceMs !== undefined) timers.push(setTimeout(() => child.process.kill('SIGTERM'), timeoutMs - graceMs))
+  return await child.exited.finally(() => timers.forEach(clearTimeout))
 }
 
 /** Runs a program to completion. Rejects with its output if the exit code is not 0. */
