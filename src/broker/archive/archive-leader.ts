@@ -299,7 +299,11 @@ export class ArchiveLeader {
     }
     const earlier = state?.folders.filter((folder) => folder.path !== path) ?? []
     // This replica has deleted records before tiering was on, and a leader that did not know it has started the folder.
-    const wasDeletedBeforeTiering = state !== null && hasNoLocalDeletion(state) && index.endOffset < from
+    const wasDeletedBeforeTiering =
+      state !== null &&
+      hasNoLocalDeletion(state) &&
+      index.endOffset < from &&
+      !this.#context.metadata.mayHaveLostChanges
     return {
       topic,
       archiveId,

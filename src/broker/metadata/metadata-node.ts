@@ -6,7 +6,7 @@ import { type Uuid, uuidFromRandom, uuidToString } from '../../base/uuid.ts'
 import { countHosts } from '../../model/broker/host.ts'
 import { ERROR_CODES } from '../../protocol/error-codes.ts'
 import type { ReplicaId } from '../../raft/model/replica-id.ts'
-import { IDS_PER_TERM } from '../../raft/model/unsafe-recovery-term-gap.ts'
+import { IDS_PER_TERM, timelineOf } from '../../raft/model/unsafe-recovery-term-gap.ts'
 import type { MachineLog } from '../../state-machine/machine-log.ts'
 import { MachineSupervisor } from '../../state-machine/machine-supervisor.ts'
 import type { Rejection } from '../../state-machine/state-machine.ts'
@@ -93,6 +93,8 @@ interface MetadataNodeOptions {
   readonly ignoresCase?: boolean
   /** The ID of this process in inter-broker handshakes. Default: a random ID. */
   readonly incarnation?: Uuid | undefined
+  /** Returns the Raft term of the metadata log. Default: 0. */
+  readonly getTerm?: () => number
   readonly options: BrokerOptions
   readonly environment: Environment
   readonly logger: Logger
@@ -166,6 +168,12 @@ export class MetadataNode {
 
   get image(): MetadataImage {
     return this.#image
+  }
+
+  /** Whether an unsafe recovery may have made the metadata older than the partitions. A restore keeps them consistent. */
+  get mayHaveLostChanges(): boolean {
+    const { restoredTerm } = this.#image.lastIssued
+    return timelineOf(this.#context.getTerm?.() ?? 0, restoredTerm) > restoredTerm
   }
 
   /** The broker epoch of this process, or -1 before registration. */

@@ -1,7 +1,8 @@
-import { expect, it, vi } from 'vitest'
+import { expect, it, onTestFinished, vi } from 'vitest'
 import { archiveStatesOf } from '../../../src/broker/archive/archive-state.ts'
 import { SEAL } from '../../../src/broker/archive/folder-index.ts'
 import { erasuresOf } from '../../../src/broker/erasure/stored-erasure.ts'
+import { MetadataNode } from '../../../src/broker/metadata/metadata-node.ts'
 import type { Member } from '../../support/brokers/memory-cluster.ts'
 import { isRecordObject, OUTAGE } from '../../support/fakes/faulty-store.ts'
 import { ArchiveFixture, OFFSETS, TIERED } from '../../support/fixtures/archive-fixture.ts'
@@ -117,9 +118,14 @@ it('rejects the late folder of a deposed leader after the next leader has delete
   expect(await fixture.read()).toEqual([...VALUES, 'd'])
 }, 60_000)
 
-it.each([0, 1, 2])(
-  'leaves no gap if tiering starts below the log start of another replica (%i uploads)',
-  async (count) => {
+it.each([
+  [0, false],
+  [1, false],
+  [2, false],
+  [1, true],
+])(
+  'handles tiering that starts below the log start of another replica (%i uploads, recovered metadata: %s)',
+  async (count, isRecovered) => {
     const fixture = await ArchiveFixture.start(3, { 'auto.leader.rebalance.enable': 'false' })
     const { cluster, store } = fixture
     await fixture.createTopic({ 'segment.ms': '1' })
@@ -141,8 +147,17 @@ it.each([0, 1, 2])(
         : send()
     await fixture.alter({ 'remote.storage.enable': 'true' })
     await cluster.until(() => putCount > count)
+    if (isRecovered) {
+      const spy = vi.spyOn(MetadataNode.prototype, 'mayHaveLostChanges', 'get').mockReturnValue(true)
+      onTestFinished(() => spy.mockRestore())
+    }
     await elect(fixture, await fixture.join({}, first.broker.fileSystem))
     store.fault = null
+    // The gap can then be a lost object, so the records before it must stay.
+    if (isRecovered) {
+      await fixture.untilObjectCount(2)
+      return expect(await fixture.offset(OFFSETS.earliest)).toBe(0)
+    }
     await fixture.alter(TIERED)
     await fixture.archive('e')
     const startOffset = (await fixture.offset(OFFSETS.earliest)) as number

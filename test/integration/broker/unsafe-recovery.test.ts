@@ -24,6 +24,8 @@ test('unsafe-recover lets one of three brokers continue alone and replicate to a
     !survivor!.broker.fileSystem.peek(PATH).equals(bytes)
   )
     await cluster.pass(10)
+  const metadata = async () => (await survivor!.broker.broker.erasures.load()).context.metadata
+  expect((await metadata()).mayHaveLostChanges).toBe(false)
   for (const { broker } of cluster.members.splice(1)) await cluster.done(broker.stop())
   const io = new FakeIo()
   await cluster.done(
@@ -36,6 +38,7 @@ test('unsafe-recover lets one of three brokers continue alone and replicate to a
       expect(await unsafeRecover({ io, json: false, fileSystem }, '/data', [], { yes: true })).toBe(0)
     }),
   )
+  expect((await metadata()).mayHaveLostChanges).toBe(true)
   const warning = 'partitions were recovered with unsafe-recover; records may have been lost'
   expect(survivor!.lines.filter((line) => line.includes(warning))).toHaveLength(1)
   expect(io.outText).toContain(
