@@ -79,13 +79,8 @@ export async function openMetadata(
   const controllerClient =
     member && new PeerControllerClient(member.peers, environment, partition.replica.consensus)
   const incarnation = member?.peers.context.identity.incarnation
-  const local = {
-    clusterId,
-    directoryId,
-    ignoresCase,
-    incarnation,
-    getTerm: () => partition.replica.leaderEpoch,
-  }
+  const getTerm = () => partition.replica.leaderEpoch
+  const local = { clusterId, directoryId, ignoresCase, incarnation, getTerm }
   const metadata = new MetadataNode({ ...settings, ...local, controllerClient })
   // If the disk fails while startup is waiting for other brokers, stop waiting and fail.
   directory.health.onFailure(() => metadata.close())
