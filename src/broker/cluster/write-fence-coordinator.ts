@@ -83,17 +83,22 @@ export class WriteFenceCoordinator {
   }
 
   /** Fences the cluster, and waits until all brokers that are not down have confirmed that. */
-  async set({ reason, isReplaced = false, allowsLinks }: WriteFenceRequest): Promise<WriteFenceOutcome> {
+  async set(request: WriteFenceRequest): Promise<WriteFenceOutcome> {
+    const { reason, isReplaced = false } = request
     const { environment } = this.#dependencies
     if (!(await this.catchUp())) return UNAVAILABLE
     const unconfirmed = { id: environment.randomBytes(12).toString('hex'), reason, isConfirmed: false }
     const sinceMs = Math.floor(environment.wallMs())
     const withMode = (fence: WriteFence | null): WriteFence => {
-      if (fence === null)
-        return { ...unconfirmed, sinceMs, isReplaced, allowsLinks: allowsLinks ?? false, excludedBrokers: [] }
-      if (allowsLinks === undefined || allowsLinks === fence.allowsLinks) return fence
-      // The new ID keeps a backup from before the links have written from counting as final.
-      return { ...fence, ...unconfirmed, allowsLinks }
+      const wasDraining = fence?.drainsOutput ?? false
+      const { allowsLinks = fence?.allowsLinks ?? false, drainsOutput = wasDraining } = request
+      // The new ID keeps a backup from before the links or services have written from counting as final.
+      const changes = { ...unconfirmed, allowsLinks, drainsOutput }
+      if (fence === null) return { ...changes, sinceMs, isReplaced, excludedBrokers: [] }
+      if (allowsLinks !== fence.allowsLinks) return { ...fence, ...changes }
+      if (drainsOutput === wasDraining || fence.isReplaced) return fence
+      // The operator's reason wins, because a cancelled switch removes a fence that has the switch's reason.
+      return { ...fence, ...changes, reason: drainsOutput ? reason : fence.reason }
     }
     // A promotion that has happened overrides the mark of an unfinished switch, which can then not be undone.
     const isSet = await this.#update((fence) =>
@@ -172,7 +177,7 @@ export class WriteFenceCoordinator {
       const snapshot = await this.#dependencies.takeSnapshot()
       if ('rejected' in snapshot) obstacle = describeSnapshotRejection(snapshot)
     } else if (step === 'fence') {
-      const outcome = await this.set({ reason })
+      const outcome = await this.set({ reason, drainsOutput: false })
       if ('rejected' in outcome) return null
       obstacle = describeUnconfirmed(outcome)
     } else if (step === 'commit') {

@@ -30,6 +30,7 @@ const isFence = objectOf<WriteFence>({
   isReplaced: booleanValue,
   replacedBy: optional(boundedString(1_000)),
   allowsLinks: booleanValue,
+  drainsOutput: optional(booleanValue),
   excludedBrokers: listOf(integerInRange(0), 10_000),
 })
 

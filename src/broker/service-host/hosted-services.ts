@@ -3,7 +3,6 @@ import type { DescriptorBudget } from '../../base/descriptor-budget.ts'
 import type { HttpSender } from '../../base/http-sender.ts'
 import { errorFields } from '../../base/logger.ts'
 import { boundedString } from '../../base/peer-schemas.ts'
-import { sleep } from '../../base/timing.ts'
 import { SERVICES } from '../../extensions/services.ts'
 import { partitionOfKey } from '../../kafka-client/produce/partitioner.ts'
 import type { LockTokenRange } from '../../model/broker/fencing-token.ts'
@@ -17,11 +16,9 @@ import {
   NO_RECORD_CONSTRAINTS,
   validateUncompressedRecords,
 } from '../../protocol/records-validation.ts'
-import { isRejected } from '../../state-machine/pending-requests.ts'
 import type {
   BuiltInService,
   RunningService,
-  ServicePort,
   ServiceSources,
 } from '../../state-machine/service/define-service.ts'
 import { lazyService, prepareErasure } from '../../state-machine/service/define-service.ts'
@@ -74,6 +71,7 @@ import { BrokerServiceAccess } from './service-topic-authorizer.ts'
 import { SourceReaderManager } from './source-reader-manager.ts'
 import { SourceRetentionGuard } from './source-retention-guard.ts'
 import { TruncatedServiceMonitor } from './truncated-service-monitor.ts'
+import { waitForOutput } from './unwritten-output.ts'
 import { WorkerRetentionGuard } from './worker-retention-guard.ts'
 
 /** The services that a broker hosts by default. Each one loads its code on first use. */
@@ -81,8 +79,6 @@ export const BUILT_IN_SERVICES = SERVICES.map(({ manifest, load }) => lazyServic
 
 /** The memory for the index of a history topic, as a fraction of `service.memory.bytes` and in addition to it. */
 const KEY_INDEX_SHARE = 0.05
-const RELAY_WAIT_MS = 2_000
-const RELAY_POLL_MS = 50
 
 /** Recognizes the erased records that services still have in memory. */
 interface ErasedInputs {
@@ -125,6 +121,7 @@ export class HostedServices implements ServiceHooks {
   readonly pauseMonitor: PausedDefinitionMonitor
   /** The work for the links that have `services`. Null until there is such a link. */
   links: LinkedServices | null = null
+  readonly #hostsWithOutput = new Map<string, RunningService>()
   readonly #linkable: LinkableService[] = []
   readonly #queryLinkStatus
   readonly #readers: SourceReaderManager[] = []
@@ -267,6 +264,7 @@ export class HostedServices implements ServiceHooks {
       memory,
     })
     this.hosts.set(service.name, host)
+    if (service.memorySplit?.outbox !== 0) this.#hostsWithOutput.set(service.name, host)
     if (service.copiesRecords) this.copyingHosts.set(name, host)
     if (service.isLazy) await topic.attachHostOnFirstUse(host.partitions, () => this.#load(service))
     else await topic.attachHost(host.partitions)
@@ -323,19 +321,9 @@ export class HostedServices implements ServiceHooks {
     return null
   }
 
-  /** Waits briefly until the records of all applied outbox rows are in their topics. Resolves to whether they are. */
-  async waitForRelayedRecords(): Promise<boolean> {
-    const { environment } = this.#dependencies
-    const relay = this.#services.find(({ name }) => name === 'relay')
-    const port = relay?.port as ServicePort<never, readonly string[], null> | undefined
-    if (port === undefined || (await port.isUnused())) return true
-    const deadlineMs = environment.monotonicMs() + RELAY_WAIT_MS
-    while (!this.#isClosed && environment.monotonicMs() < deadlineMs) {
-      const unwritten = await port.query(0, null)
-      if (!isRejected(unwritten) && unwritten.length === 0) return true
-      await sleep(environment, RELAY_POLL_MS)
-    }
-    return false
+  /** Waits until a fenced cluster's services have written their output. Resolves to descriptions of what is left. */
+  waitForOutput(): Promise<readonly string[]> {
+    return waitForOutput(this.#hostsWithOutput, this.#dependencies, () => this.#isClosed)
   }
 
   healthProblems(): readonly HealthProblem[] {

@@ -1,7 +1,7 @@
 import { rethrowAssertion } from '../../base/assert.ts'
 import type { Environment } from '../../base/environment.ts'
 import { either, integerInRange, nullOr, objectOf, oneOf } from '../../base/peer-schemas.ts'
-import { isRelayedRecord } from '../../model/formats/outbox-rows.ts'
+import { isDrainingOutput } from '../../model/broker/write-fence.ts'
 import { AUDIT_TOPIC } from '../../model/security/audit-topic.ts'
 import {
   batchBaseTimestamp,
@@ -12,7 +12,6 @@ import {
   MACHINE_PRODUCER_ID_MIN,
   validateBatchHeader,
 } from '../../protocol/record-batch.ts'
-import { RecordCursor, readRecord } from '../../protocol/records.ts'
 import type { EffectTargets, OutboxProduceResult } from '../../state-machine/service/outbox/outbox-sender.ts'
 import type { PartitionId } from '../../state-machine/service/service-machine.ts'
 import type { PartitionLeaderRpc } from '../cluster/partition-leader-rpc.ts'
@@ -36,11 +35,6 @@ const COMMIT_TIMEOUT_MS = 30_000
 function isValidBatch(value: unknown): value is Buffer {
   if (!Buffer.isBuffer(value) || validateBatchHeader(value, 0, value.length) !== null) return false
   return batchBytes(value, 0) === value.length && isBatchCrcValid(value, 0)
-}
-
-function isRelayedBatch(batch: Buffer): boolean {
-  const cursor = new RecordCursor(batch, 0)
-  return cursor.next() && isRelayedRecord(readRecord(cursor))
 }
 
 const UNAVAILABLE: OutboxProduceResult = { kind: 'unavailable' }
@@ -102,16 +96,11 @@ export class EffectWriter implements EffectTargets {
     return barrier.isAbsent(({ topicsById }) => topicsById.get(topicId))
   }
 
-  /**
-   * Records for clients' topics must not use the last disk space. The records of outbox tables were acknowledged
-   * before any fence, so they pass it until another cluster has taken over: a link copies only topics.
-   */
-  #mustWait(partition: Partition, batch: Buffer): boolean {
+  /** Records for clients' topics must not use the last disk space. Only a fence that drains output lets records pass. */
+  #mustWait(partition: Partition): boolean {
     if (partition.topic === AUDIT_TOPIC) return false
     if (partition.log.isLowOnSpace && !isInternalTopic(partition.topic)) return true
-    if (!partition.isWriteFenced()) return false
-    const fence = writeFenceOf(this.#metadata.image)
-    return fence === null || fence.isReplaced || fence.allowsLinks || !isRelayedBatch(batch)
+    return partition.isWriteFenced() && !isDrainingOutput(writeFenceOf(this.#metadata.image))
   }
 
   async #deliverLocally(
@@ -132,7 +121,7 @@ export class EffectWriter implements EffectTargets {
     const result = partition.producers.check(batch, 0, true)
     switch (result.kind) {
       case 'ok': {
-        if (this.#mustWait(partition, batch)) return UNAVAILABLE
+        if (this.#mustWait(partition)) return UNAVAILABLE
         const appended = partition.appendInternal(batch)
         return 'endOffset' in appended ? waitForCommit(partition, appended.endOffset) : UNAVAILABLE
       }

@@ -53,7 +53,7 @@ export function addClusterFenceCommands(cluster: CliCommand): void {
     .option('--status', 'only show whether the cluster is fenced')
     .httpAction(clusterFence)
     .details(
-      'Succeeds when every broker has confirmed the fence, except for brokers that are down and that no partition depends on. A backup that starts afterwards has every acknowledged write. Consumers, logins and backups keep working. The fence survives restarts, and a restored cluster is not fenced.',
+      'Succeeds when every broker has confirmed the fence, except for brokers that are down and that no partition depends on, and the services have written their buffered output. A backup that starts afterwards has every acknowledged write. Consumers, logins and backups keep working. The fence survives restarts, and a restored cluster is not fenced.',
     )
     .examples(
       "millrace cluster fence --reason 'switch to eu-west'",

@@ -32,7 +32,6 @@ export const relayService = defineService<never, never, readonly string[], null>
         disk.fitsLocally(1) ? writeRecord(record, context) : LOW_DISK_SPACE,
     },
     commitsDeliveriesAtOnce: true,
-    deliversWhileFenced: true,
     query(_query: null, context: ServiceContext) {
       const values = new Set<string>()
       for (const { headers } of context.pendingRecords!()) values.add(String(headers!.at(-1)!.value))

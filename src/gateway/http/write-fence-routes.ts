@@ -13,6 +13,7 @@ import {
 } from '../../endpoint/json-schemas.ts'
 import {
   describeUnconfirmed,
+  isDrainingOutput,
   type SwitchRequest,
   type SwitchState,
   type WriteFence,
@@ -33,7 +34,7 @@ interface Components {
     runSwitchStep(request: SwitchRequest): Promise<SwitchState | null>
     remove(options: { keepsReplaced: boolean }): Promise<WriteFenceOutcome>
   }
-  readonly services: { waitForRelayedRecords(): Promise<boolean> }
+  readonly services: { waitForOutput(): Promise<readonly string[]> }
   readonly security: {
     readonly audit: { recordChange(actor: Actor, api: string, names: readonly string[]): void } | null
   }
@@ -86,7 +87,7 @@ const DOCS = {
   fenceCluster: {
     summary: 'Fence the cluster',
     description:
-      'Makes the cluster reject client writes and stop its services, until it is unfenced. Succeeds when every broker has confirmed that, except for brokers that are down and that no partition depends on. Otherwise the status is 503, the fence may be set, and you can repeat the request. An existing fence keeps its reason.',
+      'Makes the cluster reject client writes and stop its services, until it is unfenced. Succeeds when every broker has confirmed that, except for brokers that are down and that no partition depends on, and the services have written their buffered output. Otherwise the status is 503, the fence may be set, and you can repeat the request. An existing fence keeps its reason.',
     example: { request: { reason: REASON }, response: FENCED },
   },
   fenceReplacedCluster: {
@@ -123,10 +124,7 @@ const REPLACED = gatewayProblemResponse(
   'conflict',
   'a promoted standby has replaced this cluster, and both would accept writes and run the same schedules and webhooks. If the new cluster is shut down for good, unfence with --force',
 )
-const UNWRITTEN_RECORDS = gatewayProblemResponse(
-  'not-ready',
-  "the fence is set, but records of outbox rows may not have reached their topics, so a link would not copy them. Check 'millrace cluster health', and fence the cluster again before you promote a link",
-)
+const LISTED_MAX = 10
 const CHANGE = { requires: { operation: 'alter', type: 'cluster' }, isSelfAuditing: true } as const
 
 /** Returns the routes of `millrace cluster fence`. `getComponents` returns null while the broker is starting. */
@@ -175,7 +173,8 @@ const fenceCluster = defineRoute('PUT', '/v1/cluster/fence', {
         'the reason is blank: state why the cluster rejects writes',
       )
     getComponents().security.audit?.recordChange(request, 'fenceCluster', [request.body.reason])
-    return setFence(getComponents(), { reason: request.body.reason, allowsLinks: request.body.allow_links })
+    const { reason, allow_links: allowsLinks } = request.body
+    return setFence(getComponents(), { reason, allowsLinks, drainsOutput: !allowsLinks })
   },
 })
 
@@ -204,12 +203,20 @@ async function setFence({ writeFence, services }: Components, request: WriteFenc
   const obstacle = describeUnconfirmed(outcome)
   if (obstacle === null) {
     const { fence } = writeFence
-    // These fences also stop the records of outbox rows.
-    const isSettled = fence?.isReplaced || fence?.allowsLinks || (await services.waitForRelayedRecords())
-    return isSettled ? jsonResponse(200, fenceJson(writeFence.fence)) : UNWRITTEN_RECORDS
+    const left = isDrainingOutput(fence) ? await services.waitForOutput() : []
+    if (writeFence.fence?.id !== fence?.id) return NO_CONTROLLER
+    return left.length === 0 ? jsonResponse(200, fenceJson(writeFence.fence)) : unwrittenOutputResponse(left)
   }
   const detail = `the fence is set and the cluster rejects writes, but ${obstacle}. Start or reconnect them and fence the cluster again, or undo this with 'millrace cluster unfence'`
   return gatewayProblemResponse('fence-unconfirmed', detail, { brokers: outcome.unconfirmedBrokers })
+}
+
+function unwrittenOutputResponse(left: readonly string[]) {
+  const more = left.length > LISTED_MAX ? `; and ${left.length - LISTED_MAX} more` : ''
+  return gatewayProblemResponse(
+    'not-ready',
+    `the fence is set and the cluster rejects writes, but records of services may not have reached their topics: ${left.slice(0, LISTED_MAX).join('; ')}${more}. Check 'millrace cluster health', and fence the cluster again. For a missing or denied topic, first unfence the cluster, and create the topic or grant the permission. If you promote a link now, it lacks these records; a backup has them`,
+  )
 }
 
 const runSwitchStep = defineRoute('POST', '/v1/cluster/switch', {

@@ -15,6 +15,8 @@ export interface WriteFence {
   readonly replacedBy?: string | undefined
   /** Whether links, and the admin changes and offset commits that they need, continue. A failback uses this. */
   readonly allowsLinks: boolean
+  /** Set by `cluster fence`, and cleared by a switch to a standby. Read it through `isDrainingOutput`. */
+  readonly drainsOutput?: boolean | undefined
   /**
    * The brokers that were down when the fence was set, and have not seen it since. The other brokers ignore their
    * replicas, so they cannot become leaders or commit a record.
@@ -22,11 +24,20 @@ export interface WriteFence {
   readonly excludedBrokers: readonly number[]
 }
 
-/** The options of a new fence. An existing fence keeps its reason, and its mode unless `allowsLinks` is given. */
+/**
+ * Returns whether services still write the records that they committed before the fence, so that a link copies them.
+ * The topics of a cluster that is replaced or fails back would diverge through such records.
+ */
+export function isDrainingOutput(fence: WriteFence | null): boolean {
+  return fence?.drainsOutput === true && !fence.isReplaced && !fence.allowsLinks
+}
+
+/** The options of a new fence. An existing fence stays as it is, unless `allowsLinks` or `drainsOutput` differs. */
 export interface WriteFenceRequest {
   readonly reason: string
   readonly isReplaced?: boolean
   readonly allowsLinks?: boolean
+  readonly drainsOutput?: boolean
 }
 
 /** The outcome of setting or removing the fence. */

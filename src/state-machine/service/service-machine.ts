@@ -259,8 +259,6 @@ export interface ServiceMachine<Command, Event, Reply, Query = never> {
   readonly checkpointSizes?: CheckpointSizes
   /** Removes delivered records from the outbox at once, at the cost of a write. Default: every few seconds. */
   readonly commitsDeliveriesAtOnce?: boolean
-  /** Keeps sending the outbox's records in a fenced cluster. Only for a service whose sole input is `rows`. */
-  readonly deliversWhileFenced?: boolean
 
   readonly timers?: TimerCapability<Command, Event, Reply>
   readonly values?: ValueCapability

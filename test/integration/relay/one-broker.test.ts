@@ -177,7 +177,7 @@ it('writes the applied records to their topics in a fenced cluster, so that a li
     expect(await send([row('record', 'linked', { value })])).toEqual(['applied'])
   const fence = () => fixture.adminText('PUT /v1/cluster/fence', { reason: 'switch' })
   onTestFinished(() => fixture.admin<void>('DELETE /v1/cluster/fence'))
-  const [early] = await Promise.all([fence(), fixture.pass(3_000)])
+  const [early] = await Promise.all([fence(), fixture.pass(11_000)])
   expect(early).toMatch(/^503 .*may not have reached their topics/)
   resume()
   expect(await fence()).toMatch(/^200/)

@@ -63,6 +63,7 @@ export type AdapterCommand<Command> =
   | ({ readonly kind: 'source-start' } & SourceStart)
   | ({ readonly kind: 'limit' } & SourceLimit)
   | { readonly kind: 'producer'; readonly producerId: number }
+  /** Stores the progress that is only in memory. The reply is an `OutputReply`. */
   | { readonly kind: 'commit-progress' }
   /** Writes stored values again, so that the log can be trimmed. */
   | { readonly kind: 'relocate'; readonly values: readonly ValueWrite[] }
@@ -111,10 +112,16 @@ export interface LimitsReply {
   readonly version: string
 }
 
+/** The partitions for which a service's outbox still has records. */
+export interface OutputReply {
+  readonly pendingTargets: readonly PartitionId[]
+}
+
 /** The replies that the adapter returns itself, instead of the service. */
 export type AdapterReply =
   | PositionReply
   | LimitsReply
+  | OutputReply
   | RetentionReply
   | IdempotencyRejection
   | FenceRejection

@@ -49,6 +49,17 @@ type ClientCommand<Command> = Extract<AdapterCommand<Command>, { kind: 'command'
 const EAGER_COMMIT_SHARE = 1 / 8
 
 /**
+ * The commands that only track the delivery of the outbox's records, and so run in a fenced cluster. 'topic-deleted'
+ * is not one of them: it can add records, or move them back to state that a link does not copy.
+ */
+const DELIVERY_COMMANDS: readonly AdapterCommand<never>['kind'][] = [
+  'producer',
+  'producer-state-lost',
+  'acknowledged',
+  'commit-progress',
+]
+
+/**
  * Adapts a `ServiceMachine` to `CommandProcessor`. It routes each command and event either to the service or
  * to the state that all services have: the outbox, consumed offsets, idempotency keys and fencing tokens.
  *
@@ -141,7 +152,7 @@ export class ServiceAdapter<Command, Event, Reply, Query = never>
 
   /** A fenced cluster serves a service's queries. In a failback, it also lets an operator stop a definition. */
   isStoppedByFence(command: AdapterCommand<Command>, isFailingBack: boolean): boolean {
-    if (this.machine.deliversWhileFenced && command.kind !== 'relay') return false
+    if (DELIVERY_COMMANDS.includes(command.kind)) return false
     return !(isFailingBack && command.kind === 'command' && this.machine.stopsDefinition?.(command.command))
   }
 
@@ -178,6 +189,10 @@ export class ServiceAdapter<Command, Event, Reply, Query = never>
       return decideSourceStart(this, command, requestId, this.contextFactory.create(context))
     const outcome = this.#decideInternal(command, context)
     if (requestId < 0) return outcome
+    if (command.kind === 'commit-progress') {
+      const reply = () => ({ pendingTargets: [...this.outbox.pendingTargets()] })
+      return { ...outcome, next: () => ({ ...EMPTY_DECISION, replies: [{ requestId, reply: reply() }] }) }
+    }
     return { ...outcome, replies: [...outcome.replies, { requestId, reply: { position: null } }] }
   }
 

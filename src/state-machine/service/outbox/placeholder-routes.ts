@@ -5,7 +5,8 @@ import type { EffectRecord, PartitionId, ServiceContext, ServiceDecision } from 
 
 /** Topic IDs that no topic has. Internal topics have their own, so that a user's records cannot block them. */
 const USER_PLACEHOLDER_ID = 'millrace-waiting' as Uuid
-const INTERNAL_PLACEHOLDER_ID = 'millrace-service' as Uuid
+/** Records wait under this ID until their internal topic is created. */
+export const INTERNAL_PLACEHOLDER_ID = 'millrace-service' as Uuid
 /** Waiting records are hashed by topic into this many queues, so a topic that cannot be created blocks few others. */
 const PLACEHOLDER_PARTITION_COUNT = 1_000
 
