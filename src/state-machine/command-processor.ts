@@ -169,6 +169,8 @@ export class CommandProcessor<Command, Event, Reply, Effect = never, Query = nev
     const rejection = this.#isStoppedByFence(command) ? 'write-fenced' : this.#checkAvailability()
     if (rejection !== null) return Promise.resolve({ rejected: rejection })
     if (this.#machine.isOverloaded?.(command) === true) return Promise.resolve({ rejected: 'overloaded' })
+    if (this.#log.isOutOfSpace && this.#machine.needsDiskSpace?.(command))
+      return Promise.resolve({ rejected: 'unavailable' })
     return new Promise((resolve) => {
       const requestId = this.#requests.register(
         resolve,

@@ -63,6 +63,11 @@ export interface HostedMachine<Command, Event, Reply, Effect = never, Query = ne
    */
   isOverloaded?(command: Command): boolean
   /**
+   * Returns true if a request must not use the reserved disk space. It is rejected as 'unavailable' while no
+   * other space is left. Return false for requests that free space or finish earlier work (ADR 29).
+   */
+  needsDiskSpace?(command: Command): boolean
+  /**
    * Returns true if the command must not run while the cluster is fenced. A request is then rejected as
    * 'write-fenced'. A timer is dropped, so a machine with such timers must be reloaded after the fence.
    * @param isFailingBack See `MachineLog.isFailingBack`.

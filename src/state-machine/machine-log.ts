@@ -41,6 +41,8 @@ export interface MachineLog {
   readonly highWatermark: number
   /** Whether the disk is nearly full. Appends still succeed. */
   readonly isLowOnSpace: boolean
+  /** Whether the remaining disk space is reserved. See `HostedMachine.needsDiskSpace`. */
+  readonly isOutOfSpace?: boolean
   /** The size that the log can reach before the disk is nearly full. Default: unlimited. */
   readonly capacityBytes?: number
   /** Whether the cluster is fenced. Appends still succeed; see `HostedMachine.isStoppedByFence`. */

@@ -1,11 +1,11 @@
+import { METADATA_TOPIC } from '../../base/metadata-topic.ts'
 import type { Uuid } from '../../base/uuid.ts'
 import { AUDIT_TOPIC } from '../../model/security/audit-topic.ts'
 import { HISTORY_TOPICS, isProtectedTopic, STATE_TOPIC_PREFIX } from '../../security/protected-topics.ts'
 import type { BrokerOptions } from '../options/broker-options.ts'
 import { BROKER_DEFAULT } from './metadata-command.ts'
 
-/** The topic name of the metadata log. The metadata image does not list this topic. */
-export const METADATA_TOPIC = '__millrace_metadata'
+export { METADATA_TOPIC }
 
 /**
  * The topic id of the metadata log. It is the same in every cluster, and is ASCII so that it is recognizable

@@ -64,6 +64,10 @@ export class StateMachinePartition implements MachineLog {
     return this.#partition.replica.highWatermark
   }
 
+  get isOutOfSpace(): boolean {
+    return this.#partition.log.isOutOfSpace
+  }
+
   get isLowOnSpace(): boolean {
     return this.#partition.log.isLowOnSpace
   }
@@ -85,6 +89,7 @@ export class StateMachinePartition implements MachineLog {
     const partition = this.#partition
     if (partition.replica.leaderEpoch !== this.leaderEpoch || partition.replica.checkLeader(NO_EPOCH) !== 0)
       return 'not-leader'
+    if (partition.log.replica.isRejecting) return 'unavailable'
     const isSteppingDown = partition.isDraining || partition.replica.isResigning
     return isSteppingDown || partition.log.appendRejection() !== null ? 'unavailable' : null
   }

@@ -254,6 +254,8 @@ export interface ServiceMachine<Command, Event, Reply, Query = never> {
    * definition that has moved to another cluster need not run in both.
    */
   stopsDefinition?(command: Command): boolean
+  /** Returns whether a command deletes stored values. It may then use the reserved disk space. */
+  freesDiskSpace?(command: Command): boolean
 
   /** Overrides how often checkpoints are written. */
   readonly checkpointSizes?: CheckpointSizes

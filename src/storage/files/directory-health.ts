@@ -33,6 +33,13 @@ export class DirectoryHealth {
    * are then rejected, but internal topics stay writable.
    */
   isLowOnSpace = false
+  /**
+   * Whether the remaining disk space is kept for restarts, failovers and deletions. Coordinators and services
+   * then reject writes from clients.
+   */
+  isOutOfSpace = false
+  /** The bytes that internal topics, except the metadata log, may still append. Finite while `isOutOfSpace`. */
+  internalBytes = Number.POSITIVE_INFINITY
   /** The bytes that could be written at the last poll before disk space would be critical. */
   spareBytes = Number.POSITIVE_INFINITY
   /** The size of the file system. Infinite until the first poll. */

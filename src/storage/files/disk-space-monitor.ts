@@ -22,6 +22,10 @@ const RESERVE_BYTES_MAX = 64 * 1024 * 1024
 const STANDING_RESERVE_BYTES = 1024 * 1024
 /** The size of the reserve file as a fraction of the file system. */
 const RESERVE_FRACTION = 0.01
+/** The level of `DirectoryHealth.isOutOfSpace`, as a multiple of the reserve file's full size. */
+const OUT_OF_SPACE_FACTOR = 2
+/** The share of the last disk space for `DirectoryHealth.internalBytes`. */
+const INTERNAL_SHARE = 1 / 4
 const CHUNK_BYTES = 256 * 1024
 
 /** Returns the free space below which a broker rejects produce requests. */
@@ -51,8 +55,8 @@ interface DiskSpace {
 }
 
 /**
- * Polls free disk space and updates `DirectoryHealth`, so that producers cannot use up the space needed for
- * metadata, offset commits and deletions. It keeps a reserve file, which it enlarges while space is low, and
+ * Polls free disk space and updates `DirectoryHealth`, so that clients cannot use up the space needed for
+ * metadata, failovers and deletions. It keeps a reserve file, which it enlarges while space is low, and
  * deletes when a log or the Raft journal hits ENOSPC.
  */
 export class DiskSpaceMonitor {
@@ -121,6 +125,18 @@ export class DiskSpaceMonitor {
     this.#criticalSinceMs = isCritical ? (this.#criticalSinceMs ?? nowMs) : null
     health.isLowOnSpace = isCritical && (health.isFull || nowMs - this.#criticalSinceMs! >= CRITICAL_GRACE_MS)
     if (!isCritical) health.isReserveReleased = false
+    const floorPercent = OUT_OF_SPACE_FACTOR * RESERVE_FRACTION * 100
+    const isOutOfSpace =
+      isCritical && isBelow(floorPercent, OUT_OF_SPACE_FACTOR * RESERVE_BYTES_MAX, health.isOutOfSpace)
+    if (isOutOfSpace && !health.isOutOfSpace)
+      logger.error(
+        'disk space is nearly used up; rejecting offset commits, transactions and writes to services',
+        { path: this.#directory, freeBytes },
+      )
+    health.isOutOfSpace = isOutOfSpace
+    health.internalBytes = isOutOfSpace
+      ? Math.min(health.internalBytes, freeBytes * INTERNAL_SHARE)
+      : Number.POSITIVE_INFINITY
   }
 
   get #reservePath(): string {
@@ -134,7 +150,7 @@ export class DiskSpaceMonitor {
       health.isReserveReleased = true
       health.failoverBytes = this.#reservedBytes / 2
       logger.warn(
-        'disk is full; released the reserved space so that metadata changes, offset commits and deletions can continue',
+        'disk is full; released the reserved space so that metadata changes, failovers and deletions can continue',
         { path: this.#directory },
       )
       return

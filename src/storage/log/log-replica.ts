@@ -1,4 +1,5 @@
 import { assert } from '../../base/assert.ts'
+import { METADATA_TOPIC } from '../../base/metadata-topic.ts'
 import { comparePositions, type LogPosition } from '../../raft/model/log-position.ts'
 import type { ReplicaId } from '../../raft/model/replica-id.ts'
 import { hasOtherVoters, type Mark, type Marks } from '../../raft/model/term-marks.ts'
@@ -15,6 +16,8 @@ import { TermMarkWriter } from './term-mark-writer.ts'
  * segment files. Batches are appended through `Log.append`.
  */
 export class LogReplica {
+  /** Whether appends count against `DirectoryHealth.internalBytes`. */
+  readonly usesInternalBytes: boolean
   readonly #journal: Journal
   readonly #group: JournalGroup
   readonly #batches: LogBatches
@@ -52,6 +55,7 @@ export class LogReplica {
     const { batches, damage } = options
     const { group } = batches
     const { journal } = batches.context
+    this.usesInternalBytes = hasInternalTopicPrefix(group.topic) && group.topic !== METADATA_TOPIC
     this.#journal = journal
     this.#group = group
     this.#batches = batches
@@ -149,7 +153,8 @@ export class LogReplica {
    * is stalled.
    */
   get isRejecting(): boolean {
-    const { isReserveReleased } = this.#batches.context.health
+    const { isReserveReleased, internalBytes } = this.#batches.context.health
+    if (this.usesInternalBytes && internalBytes < 0) return true
     return !this.acceptsMarks || (isReserveReleased && !hasInternalTopicPrefix(this.#group.topic))
   }
 

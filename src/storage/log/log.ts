@@ -221,6 +221,11 @@ export class Log {
     return this.#context.health.isLowOnSpace
   }
 
+  /** See `DirectoryHealth.isOutOfSpace`. */
+  get isOutOfSpace(): boolean {
+    return this.#context.health.isOutOfSpace
+  }
+
   /** The bytes that all logs together can grow before disk space is critical. Updated once per second. */
   get spareDiskBytes(): number {
     return this.#context.health.spareBytes
@@ -246,6 +251,7 @@ export class Log {
       "a batch's leader epoch must match the log's current term",
     )
     this.batches.append(batch)
+    if (this.replica.usesInternalBytes) this.#context.health.internalBytes -= batch.length
     this.#context.busyLogs.add(this)
   }
 

@@ -1,13 +1,20 @@
 import { afterEach, describe, expect, it } from 'vitest'
 import { ZERO_UUID } from '../../../src/base/uuid.ts'
+import { counterService } from '../../../src/extensions/counters/service.ts'
 import { delayedService } from '../../../src/extensions/delayed/service.ts'
 import { jobService } from '../../../src/extensions/jobs/service.ts'
+import { keyspaceService } from '../../../src/extensions/keyspace/service.ts'
 import { scheduler } from '../../../src/extensions/scheduler/service.ts'
 import { ERROR_CODES } from '../../../src/protocol/error-codes.ts'
 import { defaultMetadataRequest } from '../../../src/protocol/generated/metadata.ts'
+import {
+  defaultOffsetCommitRequest,
+  defaultOffsetFetchRequest,
+} from '../../../src/protocol/generated/offsets.ts'
 import type { BuiltInService } from '../../../src/state-machine/service/define-service.ts'
 import { type Member, MemoryCluster } from '../../support/brokers/memory-cluster.ts'
 import { batchOf, createTopics, produce } from '../../support/clients/kafka-request-helpers.ts'
+import { RespSocket } from '../../support/clients/resp-socket.ts'
 
 const { KAFKA_STORAGE_ERROR, NONE } = ERROR_CODES
 const MIB = 1024 * 1024
@@ -19,8 +26,16 @@ let cluster: MemoryCluster
 afterEach(() => cluster.stop())
 
 /** Starts `count` brokers with several megabytes in topic `large` and one record in `t`. */
-async function startCluster(count: number, settings: Readonly<Record<string, string>> = {}): Promise<void> {
-  cluster = await MemoryCluster.start({ 'connections.first.byte.timeout.ms': '0', ...settings }, count)
+async function startCluster(
+  count: number,
+  settings: Readonly<Record<string, string>> = {},
+  services: readonly BuiltInService[] = [],
+): Promise<void> {
+  cluster = await MemoryCluster.start(
+    { 'connections.first.byte.timeout.ms': '0', ...settings },
+    count,
+    services,
+  )
   for (const name of ['large', 't'])
     expect(
       await cluster.done(createTopics(cluster.members[0]!.client, [name], {}, { replicationFactor: count })),
@@ -223,5 +238,126 @@ describe('while disk space is critically low', () => {
     setFreeBytes(single, 50 * MIB)
     await cluster.pass(10_000)
     expect(await recordCount()).toBe(1)
+  })
+})
+
+describe('clients that keep writing to nearly full disks', () => {
+  const SETTINGS = {
+    'http.listener': '127.0.0.1:0',
+    'resp.listener': '127.0.0.1:0',
+    'offsets.topic.num.partitions': '1',
+    'offset.metadata.max.bytes': '100000',
+  }
+  /** Makes a request of about `bytes`, and resolves to whether it succeeded. */
+  type Write = (bytes: number) => Promise<boolean>
+
+  const commitOffset: Write = async (bytes) => {
+    await cluster.done(
+      cluster.members[0]!.client.call('FindCoordinator', 3, { key: 'g', keyType: 0, coordinatorKeys: [] }),
+    )
+    const { client } = await cluster.leaderOf('__consumer_offsets')
+    const partition = {
+      partitionIndex: 0,
+      committedOffset: 1,
+      committedLeaderEpoch: -1,
+      committedMetadata: 'x'.repeat(Math.min(bytes, 32_000)),
+    }
+    const topics = [{ name: 't', topicId: ZERO_UUID, partitions: [partition] }]
+    const response = await cluster.done(
+      client.call('OffsetCommit', 8, { ...defaultOffsetCommitRequest(), groupId: 'g', topics }),
+    )
+    return response.topics[0]!.partitions[0]!.errorCode === NONE
+  }
+
+  const setKey: Write = async (bytes) => {
+    const socket = await RespSocket.open('127.0.0.1', cluster.members[0]!.broker.broker.resp!.port)
+    const { text } = await cluster.done(socket.call('SET', 'k', 'x'.repeat(bytes)))
+    socket.close()
+    return text === 'OK'
+  }
+
+  async function statusOf(method: string, path: string, body?: object): Promise<number> {
+    const init = body && { headers: { 'content-type': 'application/json' }, body: JSON.stringify(body) }
+    const url = `${cluster.members[0]!.broker.httpUrl}/v1/${path}`
+    return (await cluster.done(fetch(url, { method, ...init }))).status
+  }
+
+  async function eventually(write: Write): Promise<void> {
+    while (!(await write(1))) await cluster.pass(500)
+  }
+
+  /** Fills the disks. The requests shrink with the free space, so that they could take its last bytes. */
+  async function fill(write: Write, members = cluster.members): Promise<void> {
+    await eventually(write)
+    for (const member of members) setFreeBytes(member, CRITICAL_FREE_BYTES)
+    await cluster.pass(5000)
+    await eventually(write)
+    for (const member of members) setFreeBytes(member, 0)
+    const freeBytes = () => members.map(({ broker }) => broker.fileSystem.availableBytes())
+    for (let failures = 0; failures < 3; ) {
+      if (await write(Math.min(100_000, ...freeBytes()) / 2)) continue
+      failures++
+      await cluster.pass(2000)
+    }
+  }
+
+  async function restart(index: number): Promise<void> {
+    const member = cluster.members[index]!
+    await cluster.done(member.broker.restartInPlace())
+    cluster.members[index] = { ...member, client: await member.broker.connect() }
+  }
+
+  it.each([
+    ['offset commits', commitOffset],
+    ['Redis commands', setKey],
+  ])('leave a single broker the space to restart and delete a topic: %s', async (_name, write) => {
+    await startCluster(1, SETTINGS, [keyspaceService])
+    await fill(write)
+    await restart(0)
+    expect((await deleteLarge(cluster.members[0]!)).responses[0]!.errorCode).toBe(NONE)
+    await eventually(write)
+  })
+
+  it('leave a cluster the space to fail over and delete records', async () => {
+    await startCluster(3, SETTINGS)
+    await fill(commitOffset)
+    expect(cluster.members[0]!.broker.fileSystem.availableBytes()).toBeGreaterThan(MIB / 2)
+    const [stopped] = cluster.members.splice(cluster.members.indexOf(await cluster.leaderOf('large')), 1)
+    await cluster.done(stopped!.broker.stop())
+    await cluster.pass(3000)
+    const { client } = await cluster.leaderOf('large')
+    const topics = [{ name: 'large', partitions: [{ partitionIndex: 0, offset: -1 }] }]
+    const response = await cluster.done(client.call('DeleteRecords', 2, { topics, timeoutMs: 5000 }))
+    expect(response.topics[0]!.partitions[0]!.errorCode).toBe(NONE)
+    await eventually(commitOffset)
+  })
+
+  it('cannot fill followers through a leader that has space, and resume when a little is added', async () => {
+    await startCluster(3, SETTINGS)
+    const followers = cluster.members.slice(1)
+    await fill(commitOffset, followers)
+    for (const follower of followers) {
+      expect(follower.broker.fileSystem.availableBytes()).toBeGreaterThan(MIB / 2)
+      setFreeBytes(follower, CRITICAL_FREE_BYTES)
+    }
+    await cluster.pass(2000)
+    expect(await commitOffset(1)).toBe(true)
+  })
+
+  it.each([1, 3])('can still read, and free space by deleting a queue, on %i broker(s)', async (count) => {
+    await startCluster(count, SETTINGS, [jobService, counterService])
+    const add = () => statusOf('POST', 'counters/web', { name: 'home' })
+    expect(await add()).toBeLessThan(300)
+    await statusOf('PUT', 'queues/q', {})
+    for (let job = 0; job < 20; job++)
+      await statusOf('POST', 'queues/q/jobs', { payload: 'x'.repeat(250_000) })
+    await fill(commitOffset)
+    expect([await add(), await statusOf('GET', 'counters/web/home')]).toEqual([503, 200])
+    const { client } = await cluster.leaderOf('__consumer_offsets')
+    const request = { ...defaultOffsetFetchRequest(), groupId: 'g', topics: null }
+    expect((await cluster.done(client.call('OffsetFetch', 7, request))).errorCode).toBe(NONE)
+    expect(await statusOf('DELETE', 'queues/q')).toBeLessThan(300)
+    await eventually(commitOffset)
+    expect(await add()).toBeLessThan(300)
   })
 })

@@ -49,6 +49,7 @@ export class DiskHealthReconciler {
    */
   #yielding = new Map<Partition, number>()
   #wasDegraded = false
+  #wasOutOfSpace = false
 
   constructor(context: ClusterContext, health: DirectoryHealth) {
     this.#context = context
@@ -78,9 +79,10 @@ export class DiskHealthReconciler {
     if (this.#health.isSlow) this.#slowUntilMs = this.#context.environment.monotonicMs() + SLOW_COOLDOWN_MS
     if (this.#health.failure !== null) return
     // The leaders do not know that this broker dropped their appends while its disk was degraded.
-    if (this.#wasDegraded && !this.#isDegraded)
+    if ((this.#wasDegraded && !this.#isDegraded) || (this.#wasOutOfSpace && !this.#health.isOutOfSpace))
       for (const { replica } of this.#context.registry.partitions()) replica.consensus.onLogProgress()
     this.#wasDegraded = this.#isDegraded
+    this.#wasOutOfSpace = this.#health.isOutOfSpace
     const healthy = this.#isDegraded ? await this.#healthyPeers() : new Set<number>()
     const isHealthy = (voter: ReplicaId): boolean => healthy.has(nodeOfReplica(voter))
     const yielding = new Set<Partition>()

@@ -136,6 +136,10 @@ export class GroupMachine implements HostedMachine<GroupCommand, GroupEvent, Gro
     )
   }
 
+  needsDiskSpace({ kind }: GroupCommand): boolean {
+    return kind === 'commit' || kind === 'transactional-commit'
+  }
+
   apply(event: GroupEvent): void {
     const group = this.#groupOf(event)
     if (event.kind === 'record') {

@@ -140,6 +140,10 @@ export class TransactionMachine
     return kind === 'init' || kind === 'add-partitions' || (kind === 'end' && command.isCommit)
   }
 
+  needsDiskSpace({ kind }: TransactionCommand): boolean {
+    return kind === 'init' || kind === 'add-partitions'
+  }
+
   decide(command: TransactionCommand, requestId: number, context: DecisionContext): TransactionDecision {
     this.#lastContext = context
     const decision = new TransactionDecisionBuilder(context)

@@ -90,6 +90,10 @@ export class JobMachine implements ServiceMachine<Command, QueueEvent, JobReply,
     return chainSteps(this.#decide(command, requestId, context))
   }
 
+  freesDiskSpace(command: Command): boolean {
+    return command.kind === 'delete-queue' || ('action' in command && command.action === 'delete')
+  }
+
   *#decide(command: Command, requestId: number, context: ServiceContext): Steps {
     this.#maintenance.detectOutage((command.kind === 'continue-poll' ? command.poll : command).queue, context)
     switch (command.kind) {

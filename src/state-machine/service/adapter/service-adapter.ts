@@ -158,6 +158,18 @@ export class ServiceAdapter<Command, Event, Reply, Query = never>
     return canAddEffects && this.outbox.byteLength > this.#sizes.outboxBytesMax
   }
 
+  /** A service's own workers continue, because their progress lets retention delete their input. */
+  needsDiskSpace(request: AdapterCommand<Command>): boolean {
+    if (request.kind !== 'command') return request.kind === 'relay'
+    const { command, onDecided } = request
+    const isFromWorker = onDecided !== undefined
+    return !(
+      isFromWorker ||
+      this.machine.stopsDefinition?.(command) ||
+      this.machine.freesDiskSpace?.(command)
+    )
+  }
+
   decide(
     command: AdapterCommand<Command>,
     requestId: number,
