@@ -107,7 +107,7 @@ describe('millrace limit', () => {
     const cliInDomain = (args: string) => cli(`${args} --domain top`)
     await cliInDomain('set login --limit 3 --window 1h')
     expect((await cliInDomain('top login')).notes).toEqual([
-      expect.stringMatching(/^no requests were allowed in the last 1m/),
+      expect.stringMatching(/^no requests were allowed in the last (1m\d\ds|2m00s) by/),
     ])
     for (const check of ['ann', 'bob --cost 3', 'bob', 'bob']) await cliInDomain(`check login=${check}`)
     await cliInDomain('override set login ann --limit 50')
