@@ -8,9 +8,11 @@ Output lines:
 """
 import faulthandler
 import json
+import os
 import random
 import select
 import sys
+import threading
 import time
 
 from login import login_settings
@@ -20,6 +22,7 @@ faulthandler.enable()
 settings = json.loads(sys.argv[1])
 source, target = settings["source"], settings["target"]
 TRY_S = 5
+HUNG_S = 20
 RECORDS_MAX = 200
 TRANSACTION_S_MAX = 0.15
 ABORT_CHANCE = 0.05
@@ -73,6 +76,25 @@ def with_retries(call):
                 raise
 
 
+def send_offsets(offsets, group):
+    """Sends offsets, and exits if the call ignores its timeout.
+
+    If a Metadata response omits the restarting group coordinator, librdkafka can wait without sending a request
+    (issues 5511 and 5456). A broker that does not respond makes the call fail within its timeout instead.
+    """
+
+    def give_up():
+        emit("ended send_offsets_to_transaction ignored its timeout")
+        os._exit(3)
+
+    watchdog = threading.Timer(HUNG_S, give_up)
+    watchdog.start()
+    try:
+        producer.send_offsets_to_transaction(offsets, group, TRY_S)
+    finally:
+        watchdog.cancel()
+
+
 class Transaction:
     """The open transaction, if any. Holds a range [first, end) for each source partition."""
 
@@ -100,7 +122,7 @@ class Transaction:
             self.commit_carelessly(offsets)
         else:
             group = consumer.consumer_group_metadata()
-            with_retries(lambda: producer.send_offsets_to_transaction(offsets, group, TRY_S))
+            with_retries(lambda: send_offsets(offsets, group))
             with_retries(lambda: producer.commit_transaction(TRY_S))
         taken = [f"{partition}:{first}:{end}" for partition, (first, end) in self.ranges.items()]
         emit("committed " + " ".join(taken))
