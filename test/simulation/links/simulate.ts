@@ -1,10 +1,17 @@
 import { isDeepStrictEqual } from 'node:util'
+import { uuidToString } from '../../../src/base/uuid.ts'
 import type { Partition } from '../../../src/broker/partition/partition.ts'
 import { AbortedTransactionFilter } from '../../../src/protocol/aborted-transaction-filter.ts'
 import { loadCompression } from '../../../src/protocol/compression.ts'
-import { batchIsControl, COMPRESSIONS } from '../../../src/protocol/record-batch.ts'
+import {
+  batchBaseOffset,
+  batchIsControl,
+  batchIsTransactional,
+  batchProducerId,
+  COMPRESSIONS,
+} from '../../../src/protocol/record-batch.ts'
 import { decodeRecords, encodeBatch } from '../../../src/protocol/records.ts'
-import { batchesOf, withoutEpoch } from '../../support/fixtures/mirror-control.ts'
+import { batchesOf, LINK_NAME, withoutEpoch } from '../../support/fixtures/mirror-control.ts'
 import { type ClusterClient, nullIfNoResponse } from '../cluster/cluster-client.ts'
 import { ensureTopic } from '../cluster/cluster-state.ts'
 import { sendBatch } from '../cluster/producers.ts'
@@ -13,9 +20,12 @@ import { Violation } from '../cluster/violation.ts'
 import { LinkSimulation, type Region } from './link-simulation.ts'
 
 const PARTITIONS = 2
+const COMPACTION = { 'cleanup.policy': 'compact', 'segment.ms': '2000', 'min.cleanable.dirty.ratio': '0.1' }
 const TOPICS: Readonly<Record<string, Record<string, string>>> = {
   plain: { 'segment.ms': '5000' },
-  compacted: { 'cleanup.policy': 'compact', 'segment.ms': '2000', 'min.cleanable.dirty.ratio': '0.1' },
+  compacted: COMPACTION,
+  // This topic has no transactions, so its mirror must survive every fault without a repair.
+  table: COMPACTION,
 }
 const ADDRESSES = Object.keys(TOPICS).flatMap((topic) =>
   Array.from({ length: PARTITIONS }, (_, partition) => ({ topic, partition })),
@@ -42,7 +52,7 @@ export async function simulate(
     await Promise.all([west.linkTo(east), east.linkTo(west)])
     for (const [topic, configs] of Object.entries(TOPICS)) {
       await ensureTopic(east.client, topic, { partitions: PARTITIONS, configs })
-      await west.control.createMirror(topic, configs, PARTITIONS)
+      await west.control.createMirror(topic, configs, PARTITIONS, topicIdOf(east, topic))
     }
   })
   for (const [source, mirror] of [
@@ -55,7 +65,7 @@ export async function simulate(
         await compare(simulation, source, mirror)
         if (mirror !== west) return
         await withFaults(simulation, promote(west))
-        for (const topic of topics) await east.control.attach(topic)
+        for (const topic of topics) await east.control.attach(topic, topicIdOf(west, topic))
         // A compacted topic can be attached only while the source still has its last batch.
         await compare(simulation, west, east)
       },
@@ -74,6 +84,10 @@ export async function simulate(
     10 * phaseMs + 240_000,
   )
   return simulation.events.digest()
+}
+
+function topicIdOf(region: Region, topic: string): string {
+  return uuidToString(region.replicas(topic)[0]!.topicId)
 }
 
 /** Kills brokers of both clusters and cuts their connections until `work` ends. */
@@ -133,7 +147,10 @@ async function load(
     const client = simulation.newClient(region.hosts)
     const producer = new TransactionalProducer(client, name, version)
     while (!isDone) {
-      const writes = ADDRESSES.map((address) => ({ address, records: recordsOf(client) }))
+      const writes = ADDRESSES.filter(({ topic }) => topic !== 'table').map((address) => ({
+        address,
+        records: recordsOf(client),
+      }))
       const outcome = await producer.run(writes, random() < 0.7, 1_000 * random())
       if (outcome === 'committed')
         for (const { address, records } of writes) acknowledge(address.topic, records)
@@ -177,14 +194,57 @@ async function settle(simulation: LinkSimulation, region: Region): Promise<void>
   while (!ADDRESSES.every(isSettled))
 }
 
-/** Checks every replica of the mirror against the source, once the mirror has caught up. */
-async function compare(simulation: LinkSimulation, source: Region, mirror: Region): Promise<void> {
-  await settle(simulation, source)
-  for (const topic of Object.keys(TOPICS))
-    await mirror.control.until(topic, ({ state, error, partition, endOffset }) => {
+/**
+ * Waits until a mirror has caught up. A partition may stop only if the source can no longer supply the outcome of a
+ * transaction. It is then copied again, as its error advises.
+ */
+async function catchUp(source: Region, mirror: Region, topic: string): Promise<void> {
+  for (;;) {
+    const statuses = await mirror.control.until(topic, ({ state, error, partition, endOffset }) => {
+      if (state === 'overtaken' && /purged the marker/.test(error!)) return true
       if (state === 'diverged' || state === 'overtaken') throw new Violation(`${topic} is ${state}: ${error}`)
       return state === 'mirroring' && endOffset === source.leader(topic, partition)?.log.endOffset
     })
+    const stopped = statuses.find(({ state }) => state === 'overtaken')
+    if (stopped === undefined) return
+    const { partition, error } = stopped
+    if (!(await isOutcomeLost(source.replicas(topic, partition), mirror.leader(topic, partition)!)))
+      throw new Violation(`${topic} is overtaken without a cause: ${error}`)
+    const links = await mirror.hosts[0]!.broker!.links.load()
+    const selection = { topics: [topic], partitions: [partition], isErasedAtSource: false }
+    await links.call('repair', { name: LINK_NAME, action: 'copy_again', ...selection })
+    await mirror.control.until(
+      topic,
+      (status) => status.partition !== partition || status.state !== 'overtaken',
+    )
+  }
+}
+
+/** Whether a replica of the source has compacted away every copied batch of a transaction that is open in the mirror. */
+async function isOutcomeLost(sources: readonly Partition[], mirror: Partition): Promise<boolean> {
+  const offsetsByProducer = new Map<number, number[]>()
+  for (const batch of await batchesOf(mirror.log)) {
+    const producerId = batchProducerId(batch, 0)
+    if (batchIsControl(batch, 0)) offsetsByProducer.delete(producerId)
+    else if (batchIsTransactional(batch, 0))
+      offsetsByProducer.set(producerId, [
+        ...(offsetsByProducer.get(producerId) ?? []),
+        batchBaseOffset(batch, 0),
+      ])
+  }
+  for (const { log } of sources) {
+    const batches = (await batchesOf(log)).filter((batch) => batchIsTransactional(batch, 0))
+    const retained = new Set(batches.map((batch) => batchBaseOffset(batch, 0)))
+    for (const offsets of offsetsByProducer.values())
+      if (!offsets.some((offset) => retained.has(offset))) return true
+  }
+  return false
+}
+
+/** Checks every replica of the mirror against the source, once the mirror has caught up. */
+async function compare(simulation: LinkSimulation, source: Region, mirror: Region): Promise<void> {
+  await settle(simulation, source)
+  for (const topic of Object.keys(TOPICS)) await catchUp(source, mirror, topic)
   await settle(simulation, mirror)
   const contentOf = async (replica: Partition) =>
     replica.config.isCompacted
