@@ -114,7 +114,7 @@ async function retryInterruptedLogin<Result>(send: () => Promise<Result>): Promi
     try {
       return await send()
     } catch (error) {
-      if (!String(error).includes('authentication failed: Connection error')) throw error
+      if (!/authentication failed: (Connection error|Not connected)/.test(String(error))) throw error
     }
   }
 }
