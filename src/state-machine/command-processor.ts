@@ -118,6 +118,11 @@ export class CommandProcessor<Command, Event, Reply, Effect = never, Query = nev
     return this.#rejection ?? this.#log.rejection()
   }
 
+  /** Whether the replay has finished and the state machine has not been unloaded since. */
+  get isLoaded(): boolean {
+    return this.#rejection === null
+  }
+
   /** The number of requests that wait for a reply or a commit. */
   get pendingCount(): number {
     return this.#requests.count

@@ -97,6 +97,23 @@ test('reloads a state machine that throws without affecting the others', async (
   expect([...host.machines()]).toEqual([instances[2]!.machine, instances[1]!.machine])
 })
 
+test('lists no state machine that is still loading or has been unloaded', async () => {
+  const { host, instances } = createHost()
+  const log = new MemoryMachineLog()
+  log.replay = nextTurn
+  const listed = () => [[...host.machines()], [...host.entries()]]
+  const loaded = host.lead(0, log)
+  expect(listed()).toEqual([[], []])
+  await loaded
+  const { machine } = instances[0]!
+  // The state is still complete while the log rejects writes.
+  log.setRejection('unavailable')
+  expect(listed()).toEqual([[machine], [[0, machine]]])
+  log.setRejection(null)
+  await host.submitToPartition(0, { kind: 'broken' })
+  expect(listed()).toEqual([[], []])
+})
+
 test('retries loading after a transient log error until closed, but not after a permanent error', async () => {
   const { host, instances, environment } = createHost()
   const exhausted = new MemoryMachineLog()

@@ -112,7 +112,7 @@ export class MachineHost<
   }
 
   /**
-   * Yields the state machines of the partitions that this broker leads. Use them only in the current event
+   * Yields the loaded state machines of the partitions that this broker leads. Use them only in the current event
    * loop iteration.
    */
   *machines(): Iterable<MachineType> {

@@ -72,11 +72,11 @@ export class MachineSupervisor<
   }
 
   /**
-   * The most recent state machine instance, which may be loading, serving or unloaded. Null before `load` is
-   * called.
+   * The state machine, or null while it is loading or unloaded. A reader would mistake the partial state of such an
+   * instance for the partition's state.
    */
   get machine(): MachineType | null {
-    return this.#machine
+    return this.#processor?.isLoaded ? this.#machine : null
   }
 
   get log(): MachineLog {

@@ -256,7 +256,7 @@ export class ServiceRouter<Command, Event, Reply, Query = never> {
     if (isConfirmed && !isRejected(await this.partitions.submitToAll({ kind: 'topic-deleted', topicId })))
       return
     // A machine that loads later checks its topics itself.
-    if (isConfirmed || [...this.partitions.machines()].length > 0)
+    if (isConfirmed || [...this.partitions.partitions].length > 0)
       environment.setTimer(DELETION_RETRY_MS, () => this.topicDeleted(topicId))
   }
 }
