@@ -96,8 +96,10 @@ async function eachBatch(payload: EachBatchPayload): Promise<void> {
 process.on('uncaughtException', exitWithError)
 process.on('unhandledRejection', exitWithError)
 consumer.on('consumer.crash', ({ payload }) => exitWithError(payload.error))
-// Initialise the transactional id before fetching offsets, so that the predecessor's transaction has ended.
 await producer.connect()
+// Initialise the transactional id before fetching offsets, so that the predecessor's transaction has ended.
+// kafkajs does that in its first transaction, not in `connect`.
+await (await producer.transaction()).abort()
 printReady()
 await consumer.connect()
 await consumer.subscribe({ topic: source, fromBeginning: true })
