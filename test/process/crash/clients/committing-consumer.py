@@ -24,6 +24,9 @@ consumer = Consumer({
     "auto.offset.reset": "earliest",
     "fetch.wait.max.ms": 100,
     "fetch.error.backoff.ms": 50,
+    # librdkafka 2.16 does not repeat a Metadata request that a re-bootstrap discarded. A join that waits for the
+    # response continues only after the next refresh.
+    "topic.metadata.refresh.interval.ms": 10000,
     "reconnect.backoff.ms": 20,
     "reconnect.backoff.max.ms": 200,
     "retry.backoff.ms": 50,

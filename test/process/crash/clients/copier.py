@@ -16,7 +16,7 @@ import threading
 import time
 
 from login import login_settings
-from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition, libversion
+from confluent_kafka import Consumer, KafkaError, KafkaException, Producer, TopicPartition, libversion
 
 faulthandler.enable()
 settings = json.loads(sys.argv[1])
@@ -59,6 +59,9 @@ consumer = Consumer({
     "auto.offset.reset": "earliest",
     "fetch.wait.max.ms": 50,
     "fetch.error.backoff.ms": 50,
+    # librdkafka 2.16 does not repeat a Metadata request that a re-bootstrap discarded. A join that waits for the
+    # response continues only after the next refresh.
+    "topic.metadata.refresh.interval.ms": 10000,
 })
 
 
@@ -156,7 +159,8 @@ class Transaction:
 
 def work(transaction):
     record = consumer.poll(0.02)
-    if record is not None and record.error() is not None and record.error().fatal():
+    # A consumer reports a fatal error with the code _FATAL, and does not set the error's fatal flag.
+    if record is not None and record.error() is not None and record.error().code() == KafkaError._FATAL:
         raise KafkaException(record.error())
     try:
         if record is not None and record.error() is None:
