@@ -27,8 +27,10 @@ export class Auditor {
       const bytes = site.bucket.objects.get(key)
       const isUpload = operation === 'put' && name && bytes && !site.bucket.previousVersions.has(bytes)
       // An erasure also marks the folders of a discarded history, which continue no backup.
-      if (isUpload && !name.startsWith('discarded-from'))
-        site.folders.set(`${topicId}/${partition}`, key.slice(0, -name.length))
+      if (!isUpload || name.startsWith('discarded-from')) return
+      site.folders.set(`${topicId}/${partition}`, key.slice(0, -name.length))
+      for (const topic of site.model.timeline.topics.values())
+        if (topic.id === topicId) topic.wasArchived = true
     }
   }
 

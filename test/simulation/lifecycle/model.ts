@@ -32,6 +32,8 @@ export interface TopicModel {
   readonly partitions: readonly PartitionModel[]
   readonly segmentMs: number
   isTiered: boolean
+  /** Whether an object of the topic has been uploaded. */
+  wasArchived: boolean
   isCompacted: boolean
   wasCompacted: boolean
   /** -1 for no limit. */

@@ -36,7 +36,7 @@ export async function createTopic(site: Site, name: string): Promise<void> {
     deletedEnd: 0,
     releasedEnd: 0,
   }))
-  const state = { isTiered, isCompacted: false, wasCompacted: false, retentionMs: -1 }
+  const state = { isTiered, wasArchived: false, isCompacted: false, wasCompacted: false, retentionMs: -1 }
   site.model.timeline.topics.set(name, { id, name, partitions, segmentMs, ...state })
 }
 

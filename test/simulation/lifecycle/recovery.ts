@@ -93,9 +93,12 @@ async function recoverAndCheck(
   const applied =
     base === undefined ? [] : erasuresSince(backups, base.backup).flatMap(({ values }) => values)
   const putBack = valuesIn(site.objectsOf().flatMap(([, bytes]) => (site.wasPutBack(bytes) ? [bytes] : [])))
-  // Without a backup of the tiered topic, the records come from the repository, which gets a request with the next backup.
-  const isTieredIn = ({ timeline }: BackupModel) => timeline.topics.get(name)?.isTiered !== false
-  if (!backups.all.some(isTieredIn)) putBack.clear()
+  // If no backup refers to archived objects, the records come from the repository, which gets a request with the next backup.
+  const usesArchive = ({ timeline }: BackupModel) => {
+    const topic = timeline.topics.get(name)
+    return topic === undefined || (topic.isTiered && topic.wasArchived)
+  }
+  if (!backups.all.some(usesArchive)) putBack.clear()
   for (const [position, value] of recovered.entries()) {
     const { outcome, topicId } = site.model.written.get(value)!
     if (outcome === 'aborted' || recovered.indexOf(value) < position || (base && topicId !== base.topic.id))
