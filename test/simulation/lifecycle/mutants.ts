@@ -153,6 +153,12 @@ export const LIFECYCLE_MUTANTS: readonly LifecycleMutant[] = [
     edit('src/broker/archive/block-cache.js', 'retained ? block.withBatches(retained) : block', 'block'),
   ),
   mutant(
+    'a recovery ignores the erasures that came after the last backup',
+    'back-up,erase,recover,previous-version,tiering-on',
+    /the recovery of .* has the erased/,
+    edit('src/backup/recover/recovery-erasures.js', 'createdMs >= newest.takenAtMs', 'false'),
+  ),
+  mutant(
     'an object has the records of several segments',
     'retention,tiering-on',
     /beyond their retention/,

@@ -34,7 +34,8 @@ common = {
     "reconnect.backoff.ms": 20,
     "reconnect.backoff.max.ms": 200,
     "retry.backoff.ms": 50,
-    "log_level": 0,
+    # Warnings and errors go to stderr, which the harness prints if the copier stalls.
+    "log_level": 4,
 }
 # After a re-bootstrap, which librdkafka 2.10 added, send_offsets_to_transaction waits for a connection that the
 # client has discarded, also against Kafka (librdkafka issue 5511).

@@ -46,6 +46,7 @@ interface Copier {
 
 /** The delay before a copier that exited is replaced. */
 const RESTART_MS = 200
+const LOG_TAIL_LENGTH = 3_000
 
 /** Runs the copier processes of one client library and replaces any that exit. */
 export class Pipeline {
@@ -99,6 +100,13 @@ export class Pipeline {
     this.#stalled.add(copier)
     this.#replace(slot, isAbandoned)
     return () => copier.child.process.kill('SIGCONT')
+  }
+
+  /** Returns the end of each running copier's log, to explain a stall. */
+  recentLogs(): string[] {
+    return this.#copiers.map(
+      ({ slot, child }) => `${this.plan.name} copier ${slot}:\n${child.stderr.slice(-LOG_TAIL_LENGTH)}`,
+    )
   }
 
   /** Kills all copiers that were paused, including resumed ones. */

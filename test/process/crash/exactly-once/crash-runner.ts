@@ -215,7 +215,8 @@ class CopyRun {
     await new Promise<void>((resolve, reject) => {
       const timer = setTimeout(() => {
         const names = idle().map(({ plan, exitReasons }) => `${plan.name} (${describeExits(exitReasons)})`)
-        reject(new Error(`no transaction committed by ${names.join(', ')} in ${PROGRESS_MS} ms`))
+        const summary = `no transaction committed by ${names.join(', ')} in ${PROGRESS_MS} ms`
+        reject(new Error([summary, ...idle().flatMap((pipeline) => pipeline.recentLogs())].join('\n')))
       }, PROGRESS_MS)
       this.#onCommit = () => {
         if (idle().length > 0) return
