@@ -1,41 +1,83 @@
-/** The definition of the outbox in PostgreSQL 14 or later. Applying it again changes nothing. */
-export const OUTBOX_SCHEMA = `CREATE TABLE IF NOT EXISTS millrace_outbox (
-  id bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY,
-  -- Your application sets these four columns.
-  kind text NOT NULL CHECK (kind IN ('job', 'webhook', 'record', 'counter')),
-  target varchar(255) NOT NULL,
-  body json NOT NULL,
-  ordering_key varchar(255),
-  -- The relay sets these if a row is rejected. An invalid row has an infinite retry_at.
-  error text,
-  attempts integer NOT NULL DEFAULT 0,
-  retry_at timestamptz,
-  -- The relay sets this while the row waits behind a rejected row with its ordering key.
-  is_held boolean NOT NULL DEFAULT false,
-  created_at timestamptz NOT NULL DEFAULT clock_timestamp(),
-  body_bytes integer GENERATED ALWAYS AS (octet_length(body::text)) STORED,
-  -- Distinguishes two rows that get the same id, as they can after a restore.
-  nonce integer NOT NULL DEFAULT (random() * 1e9)::integer,
-  -- In a database with another encoding, one character without a UTF-8 form would fail every read.
-  CHECK (convert_to(concat_ws(' ', target, body, ordering_key), 'UTF8') IS NOT NULL)
-) WITH (autovacuum_vacuum_scale_factor = 0, autovacuum_vacuum_threshold = 1000);
+import { ROW_BODY_BYTES_MAX } from '../../model/formats/outbox-rows.ts'
 
-CREATE INDEX IF NOT EXISTS millrace_outbox_ready ON millrace_outbox ((id + 0)) WHERE retry_at IS NULL AND NOT is_held;
-CREATE INDEX IF NOT EXISTS millrace_outbox_retries ON millrace_outbox (retry_at) WHERE retry_at IS NOT NULL;
-CREATE INDEX IF NOT EXISTS millrace_outbox_held ON millrace_outbox (ordering_key, id)
-  WHERE retry_at IS NOT NULL OR is_held;
-CREATE INDEX IF NOT EXISTS millrace_outbox_targets ON millrace_outbox (target, retry_at) WHERE isfinite(retry_at);
+/**
+ * The definition of the outbox in PostgreSQL 14 or later. Applying it again takes no lock that blocks an insert. It is
+ * one statement without percent signs or single colons, so that migration tools pass it on unchanged.
+ */
+export const OUTBOX_SCHEMA = `DO $outbox$
+DECLARE
+  statement text;
+BEGIN
+  IF to_regclass('millrace.outbox') IS NULL THEN
+    IF to_regnamespace('millrace') IS NULL THEN
+      CREATE SCHEMA millrace;
+      FOR statement IN
+        SELECT DISTINCT 'REVOKE ALL ON SCHEMA millrace FROM ' || coalesce(nullif(grantee, 0)::regrole::text, 'PUBLIC')
+        FROM pg_namespace, aclexplode(nspacl) WHERE nspname = 'millrace' AND grantee <> nspowner
+      LOOP EXECUTE statement; END LOOP;
+    END IF;
 
--- The position of the relay, which inserts the only row.
-CREATE TABLE IF NOT EXISTS millrace_outbox_state (
-  singleton boolean PRIMARY KEY DEFAULT true CHECK (singleton),
-  id text NOT NULL DEFAULT 'outbox-' || gen_random_uuid(),
-  batch bigint NOT NULL DEFAULT 0,
-  cluster_id text
-);
+    -- A restore copies ordinary columns, but computes generated ones again. This function thus detects restored rows.
+    -- It is declared immutable only because a generated column requires that.
+    CREATE OR REPLACE FUNCTION millrace.is_restored(transaction_start timestamptz) RETURNS boolean
+      LANGUAGE plpgsql IMMUTABLE AS 'BEGIN RETURN transaction_start <> pg_catalog.now(); END';
+    GRANT EXECUTE ON FUNCTION millrace.is_restored TO PUBLIC;
 
--- Wakes the relay on commit. Without the trigger, a row waits for up to a second.
-CREATE OR REPLACE FUNCTION millrace_outbox_notify() RETURNS trigger LANGUAGE plpgsql
-  AS 'BEGIN NOTIFY millrace_outbox; RETURN NULL; END';
-CREATE OR REPLACE TRIGGER millrace_outbox_notify AFTER INSERT ON millrace_outbox
-  FOR EACH STATEMENT EXECUTE FUNCTION millrace_outbox_notify();`
+    CREATE TABLE millrace.outbox (
+      id bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY,
+      -- Your application sets these four columns.
+      kind text NOT NULL CHECK (kind = ANY ('{job,webhook,record,counter}')),
+      target varchar(255) NOT NULL,
+      body json NOT NULL,
+      ordering_key varchar(255),
+      -- The relay sets these if a row is rejected. A row that is invalid or in doubt has an infinite retry_at.
+      error text,
+      attempts integer NOT NULL DEFAULT 0,
+      retry_at timestamptz,
+      -- The relay sets this while the row waits behind a rejected row with its ordering key.
+      is_held boolean NOT NULL DEFAULT false,
+      created_at timestamptz NOT NULL DEFAULT clock_timestamp(),
+      body_bytes integer GENERATED ALWAYS AS (octet_length(body::text)) STORED,
+      -- Distinguishes two rows that get the same id, as they can after a failover or a restore.
+      nonce uuid NOT NULL DEFAULT gen_random_uuid(),
+      transaction_start timestamptz NOT NULL DEFAULT now(),
+      is_restored boolean GENERATED ALWAYS AS (millrace.is_restored(transaction_start)) STORED,
+      CONSTRAINT body_is_at_most_400_kib CHECK (octet_length(convert_to(body::text, 'UTF8')) <= ${ROW_BODY_BYTES_MAX}),
+      -- In a database with another encoding, one character without a UTF-8 form would fail every read.
+      CONSTRAINT names_are_utf8 CHECK (convert_to(concat(target, ' ', ordering_key), 'UTF8') IS NOT NULL)
+    ) WITH (autovacuum_vacuum_scale_factor = 0, autovacuum_vacuum_threshold = 1000, vacuum_truncate = false);
+    CREATE INDEX outbox_ready ON millrace.outbox ((id + 0)) WHERE retry_at IS NULL AND NOT is_held;
+    CREATE INDEX outbox_retries ON millrace.outbox (retry_at) WHERE retry_at IS NOT NULL;
+    CREATE INDEX outbox_held ON millrace.outbox (ordering_key, id) WHERE retry_at IS NOT NULL OR is_held;
+    CREATE INDEX outbox_targets ON millrace.outbox (target, retry_at) WHERE isfinite(retry_at);
+
+    -- One row, which only the millrace outbox commands may change.
+    CREATE TABLE IF NOT EXISTS millrace.outbox_state (
+      singleton boolean PRIMARY KEY DEFAULT true CHECK (singleton),
+      id text NOT NULL DEFAULT 'outbox-' || gen_random_uuid(),
+      batch bigint NOT NULL DEFAULT 0,
+      cluster_id text,
+      -- The active relay.
+      relay text,
+      -- Where the outbox was last used. A relay stops if these show that the database may be a copy.
+      database_oid oid NOT NULL,
+      server_start timestamptz,
+      address text,
+      transaction_start timestamptz NOT NULL DEFAULT now(),
+      is_restored boolean GENERATED ALWAYS AS (millrace.is_restored(transaction_start)) STORED
+    );
+
+    -- Removes what ALTER DEFAULT PRIVILEGES has granted. A role that can insert a row acts as the relay's user.
+    FOR statement IN
+      SELECT DISTINCT 'REVOKE ALL ON millrace.' || relname || ' FROM '
+        || coalesce(nullif(grantee, 0)::regrole::text, 'PUBLIC')
+      FROM pg_class, aclexplode(relacl)
+      WHERE relnamespace = 'millrace'::regnamespace AND relname IN ('outbox', 'outbox_id_seq', 'outbox_state')
+        AND grantee <> relowner
+    LOOP EXECUTE statement; END LOOP;
+  END IF;
+
+  IF NOT EXISTS (SELECT FROM millrace.outbox_state) THEN
+    INSERT INTO millrace.outbox_state (database_oid) SELECT oid FROM pg_database WHERE datname = current_database();
+  END IF;
+END $outbox$;`
