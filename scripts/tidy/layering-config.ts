@@ -611,7 +611,7 @@ export const PURE_EXCEPTIONS = [
   'src/state-machine/service/timers/timer-dispatcher.ts',
   'src/state-machine/service/values/value-store.ts',
   'src/state-machine/service/input/authorized-topics.ts',
-  'src/state-machine/service/outbox/outbox-sender.ts',
+  'src/state-machine/service/output-buffer/output-sender.ts',
   'src/state-machine/service/input/source-reader.ts',
   'src/state-machine/service/input/source-log.ts',
   'src/state-machine/service/host/service-router.ts',

@@ -19,7 +19,7 @@ import { DelayedMachine } from './delayed/state/delayed-machine.ts'
 import type { ScheduleDefinition } from './scheduler/definition.ts'
 import { SchedulerMachine } from './scheduler/state/scheduler-machine.ts'
 
-const OUTBOX_BYTES = 200_000
+const OUTPUT_BYTES = 200_000
 const VALUE = 'x'.repeat(10_000)
 
 const idOf = (topic: string) => topic.padEnd(16).slice(0, 16) as Uuid
@@ -34,7 +34,7 @@ async function hostMachine<Command, Event, Reply, Query>(
   {
     deadPartitions = 1,
     lookupMs = 0,
-    outboxBytesMax = OUTBOX_BYTES,
+    outputBytesMax = OUTPUT_BYTES,
     userPercent = 100,
     batchBytesMax = 8_000_000,
   } = {},
@@ -43,7 +43,7 @@ async function hostMachine<Command, Event, Reply, Query>(
   const keys = { dead: [] as string[], healthy: [] as string[] }
   let isDead = true
   const config = {
-    totalBytes: () => OUTBOX_BYTES * 2,
+    totalBytes: () => OUTPUT_BYTES * 2,
     fraction: () => 1,
     userPercent: () => userPercent,
     resourcePercent: () => 100,
@@ -86,8 +86,8 @@ async function hostMachine<Command, Event, Reply, Query>(
     environment,
     logger: silentLogger,
     batchBytesMax,
-    sizes: { ...DEFAULT_SERVICE_SIZES, outboxBytesMax },
-    budget: new MemoryBudget('test', ONE_REPLICA, config, { outbox: 50 }),
+    sizes: { ...DEFAULT_SERVICE_SIZES, outputBytesMax },
+    budget: new MemoryBudget('test', ONE_REPLICA, config, { output: 50 }),
   })
   await host.partitions.lead(0, new MemoryMachineLog())
   const advance = async (seconds: number) => {
@@ -169,13 +169,13 @@ it('delayed records that become due during a recovery do not overtake the postpo
   expect(keys.dead).toEqual(dead)
 })
 
-it('an unavailable topic with many partitions does not fill the outbox', async () => {
+it('an unavailable topic with many partitions does not fill the output buffer', async () => {
   const { keys, advance, recover, delay } = await hostMachine(
     (timerQueue) => new DelayedMachine(timerQueue),
     delayedCodec,
     {
       deadPartitions: 100,
-      outboxBytesMax: 4 * OUTBOX_BYTES,
+      outputBytesMax: 4 * OUTPUT_BYTES,
     },
   )
   const dead = delay('dead', 100, 10)
@@ -192,7 +192,7 @@ it('an unavailable topic with many partitions does not fill the outbox', async (
  * `definitions`.
  */
 async function sharedScheduler(definitions: readonly ScheduleDefinition[]) {
-  const options = { userPercent: 50, outboxBytesMax: 4 * OUTBOX_BYTES, batchBytesMax: OUTBOX_BYTES }
+  const options = { userPercent: 50, outputBytesMax: 4 * OUTPUT_BYTES, batchBytesMax: OUTPUT_BYTES }
   const fixture = await hostMachine(
     (timerQueue) => new SchedulerMachine(timerQueue),
     messagePackCodec(),
@@ -219,7 +219,7 @@ it("one user's unavailable targets do not block another user's schedules", async
   expect(keys.healthy.length).toBeGreaterThanOrEqual(9)
 })
 
-it('a burst of triggers does not fill the outbox before the stalled target is detected', async () => {
+it('a burst of triggers does not fill the output buffer before the stalled target is detected', async () => {
   const { host, keys, advance } = await sharedScheduler([
     { pattern: '@manually', target: { topic: 'dead', value: VALUE } },
   ])
@@ -227,5 +227,5 @@ it('a burst of triggers does not fill the outbox before the stalled target is de
     void host.submit('', { kind: 'trigger', id: 'mallory0' }, undefined, undefined, 'mallory')
   await advance(10)
   expect(keys.healthy.length).toBeGreaterThanOrEqual(9)
-  expect([...host.partitions.machines()][0]!.outbox.byteLength).toBeLessThan(OUTBOX_BYTES / 2)
+  expect([...host.partitions.machines()][0]!.outputBuffer.byteLength).toBeLessThan(OUTPUT_BYTES / 2)
 })

@@ -139,7 +139,7 @@ async function runWorker(machine: WebhookMachine): Promise<ReadonlyMap<string, R
   })
   const worker = new WebhookWorker(machine.store, {
     saturatedTopics: () => new Set(),
-    isOutboxFull: () => false,
+    isOutputFull: () => false,
     submit: (command) => {
       const { events, replies = [] } = machine.decide(
         command,

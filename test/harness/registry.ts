@@ -34,7 +34,7 @@ export const HARNESSES: Readonly<Record<string, Entry>> = {
     long: ['', '--encrypted', '--mutants'],
   },
   effects: {
-    summary: 'simulate the outboxes of state machines under faults',
+    summary: 'simulate the output buffers of state machines under faults',
     load: () => import('../simulation/effects/harness.ts'),
     long: ['', '--mutants'],
   },

@@ -1,7 +1,7 @@
 import { AUDIT_TOPIC } from '../../model/security/audit-topic.ts'
 import { encodeBatch } from '../../protocol/records.ts'
 import type { AuditRecord } from '../../security/audit/audit-log.ts'
-import type { EffectTargets } from '../../state-machine/service/outbox/outbox-sender.ts'
+import type { EffectTargets } from '../../state-machine/service/output-buffer/output-sender.ts'
 import type { MetadataNode } from '../metadata/metadata-node.ts'
 
 /**

@@ -3,8 +3,8 @@ import { serviceTopic } from '../metadata/internal-topics.ts'
 import type { ErasureContext, ErasureRun, ErasureWorker } from './erasure-worker.ts'
 import { endOffsetOf, type StoredErasure } from './stored-erasure.ts'
 
-/** How long a checkpoint waits for an empty outbox. It would otherwise copy records that are about to leave. */
-const OUTBOX_WAIT_MS = 30_000
+/** How long a checkpoint waits for an empty output buffer. It would otherwise copy records that are about to leave. */
+const OUTPUT_WAIT_MS = 30_000
 
 /**
  * Makes the services that this broker leads replace the logs that a request without keys covers with a checkpoint.
@@ -41,7 +41,7 @@ export class CheckpointEraser implements ErasureWorker {
         if (partition === undefined) continue
         const isDue = (erasure: StoredErasure) =>
           erasure.kind === 'services' &&
-          (machine.outbox.byteLength === 0 || waitedMs(erasure) > OUTBOX_WAIT_MS)
+          (machine.outputBuffer.byteLength === 0 || waitedMs(erasure) > OUTPUT_WAIT_MS)
         const offset = Math.max(
           0,
           ...open.filter(isDue).map((erasure) => endOffsetOf(erasure, partition) ?? 0),

@@ -5,7 +5,7 @@ import type { StoredErasure } from '../metadata/erasure-entry.ts'
 /** The pause after a follow-up starts at this and doubles, so a producer that forges origins causes few of them. */
 const PAUSE_MS_MIN = 100
 
-/** The result of the controller's search for a request's copies, after the services' outboxes were drained. */
+/** The result of the controller's search for a request's copies, after the services' output buffers were drained. */
 interface Findings {
   /** The copies that were written after the request's end offsets. */
   readonly lateCopies: readonly ErasureTopic[]

@@ -49,8 +49,9 @@ interface Requests {
 
 /**
  * Erases the copies that a request's own end offsets do not cover (ADR 103). When all other copies are done, the
- * controller waits until no outbox has an erased record, and then stores follow-up requests, one at a time: for the
- * copies that were written meanwhile, and last for the logs of the services through which records pass.
+ * controller waits until no output buffer has an erased record, and then stores follow-up requests, one at a
+ * time: for the copies that were written meanwhile, and last for the logs of the services through which
+ * records pass.
  */
 export class FollowUps {
   readonly #erasures: Requests
@@ -71,8 +72,8 @@ export class FollowUps {
     this.#context = context
     const { routing } = context.services
     this.#scan = registerLeaderQuery(routing, 'erasure-scan', isScan, (at, scan) => this.#scanPage(at, scan))
-    this.#isDrained = registerLeaderQuery(routing, 'erasure-outbox', boundedString(24), (at, id) =>
-      this.#isOutboxDrained(at, id),
+    this.#isDrained = registerLeaderQuery(routing, 'erasure-output', boundedString(24), (at, id) =>
+      this.#isOutputDrained(at, id),
     )
     this.#updateServices()
     context.metadata.subscribe((change) => isErasureChange(change) && this.#updateServices())
@@ -123,9 +124,9 @@ export class FollowUps {
       this.#obstacles.delete(erasure.id)
       return step === 'done'
     }
-    // A copy that is still in an outbox would arrive after the search.
+    // A copy that is still in an output buffer would arrive after the search.
     const logs = copyingLogs(this.#context)
-    if (!(await this.#areOutboxesDrained(logs, erasure.id))) return false
+    if (!(await this.#areOutputsDrained(logs, erasure.id))) return false
     const lateCopies = await this.#findLateCopies(erasure)
     if (lateCopies === null) return false
     const { topics, topicsById } = metadata.image
@@ -154,7 +155,7 @@ export class FollowUps {
     return { ...erasure, createdMs: Math.floor(environment.wallMs()), topics }
   }
 
-  async #areOutboxesDrained(logs: readonly TopicImage[], id: string): Promise<boolean> {
+  async #areOutputsDrained(logs: readonly TopicImage[], id: string): Promise<boolean> {
     for (const { id: topicId, partitions } of logs)
       for (const { index: partition } of partitions)
         if (!(await this.#isDrained({ topicId, partition }, id))) return false
@@ -220,16 +221,18 @@ export class FollowUps {
     return end === undefined ? null : { offsets, next: { id, offset: end, laterKeys: [...later] } }
   }
 
-  async #isOutboxDrained({ topic, index }: Partition, id: string): Promise<boolean> {
+  async #isOutputDrained({ topic, index }: Partition, id: string): Promise<boolean> {
     const { partitions } = this.#context.services.copyingHosts.get(topic) ?? {}
-    const outbox = () => new Map(partitions?.entries()).get(index)?.outbox
-    const before = outbox()
+    const outputBuffer = () => new Map(partitions?.entries()).get(index)?.outputBuffer
+    const before = outputBuffer()
     const erased = this.#matchersOf(id)?.erased
     // The first query proves that the state is loaded, and the second that it is committed.
     const isServing = async () => !isRejected(await partitions!.queryPartition(index, { kind: 'ping' }))
     if (before === undefined || erased === undefined || !(await isServing())) return false
     return (
-      !before.some((record) => erased.isServiceCopy(record)) && (await isServing()) && outbox() === before
+      !before.some((record) => erased.isServiceCopy(record)) &&
+      (await isServing()) &&
+      outputBuffer() === before
     )
   }
 

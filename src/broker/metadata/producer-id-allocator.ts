@@ -30,7 +30,7 @@ export class ProducerIdAllocator {
   }
 
   /**
-   * Allocates a block as soon as a service is in use. Its outbox needs an id for its first record, which may
+   * Allocates a block as soon as a service is in use. Its output buffer needs an id for its first record, which may
    * become due while the controller is unavailable.
    */
   reserveForServices(): void {

@@ -59,9 +59,9 @@ import type { Partition } from '../partition/partition.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
 import type { ServiceHooks } from '../partition/service-hooks.ts'
 import { SourceRemovalGuard } from './drain-input-on-config-removal.ts'
+import type { EffectWriter } from './effect-writer.ts'
 import { registerKeySearch } from './key-index.ts'
 import type { LinkableService, LinkedServices } from './links/linked-services.ts'
-import type { EffectWriter } from './outbox-record-writer.ts'
 import { type LeaderRouting, registerLeaderQuery, type SourceDependencies } from './partition-leader-query.ts'
 import { PausedDefinitionMonitor } from './paused-definition-monitor.ts'
 import { RecordLookup } from './record-lookup.ts'
@@ -264,7 +264,7 @@ export class HostedServices implements ServiceHooks {
       memory,
     })
     this.hosts.set(service.name, host)
-    if (service.memorySplit?.outbox !== 0) this.#hostsWithOutput.set(service.name, host)
+    if (service.memorySplit?.output !== 0) this.#hostsWithOutput.set(service.name, host)
     if (service.copiesRecords) this.copyingHosts.set(name, host)
     if (service.isLazy) await topic.attachHostOnFirstUse(host.partitions, () => this.#load(service))
     else await topic.attachHost(host.partitions)

@@ -2,10 +2,10 @@ import type { Environment } from '../../base/environment.ts'
 import { sleep, withTimeout } from '../../base/timing.ts'
 import type { OutputReply } from '../../state-machine/service/adapter/adapter-command.ts'
 import type { RunningService } from '../../state-machine/service/define-service.ts'
-import { INTERNAL_PLACEHOLDER_ID } from '../../state-machine/service/outbox/placeholder-routes.ts'
+import { INTERNAL_PLACEHOLDER_ID } from '../../state-machine/service/output-buffer/placeholder-routes.ts'
 import type { MetadataNode } from '../metadata/metadata-node.ts'
 
-/** This exceeds the longest backoff of `OutboxSender`. */
+/** This exceeds the longest backoff of `OutputSender`. */
 const WAIT_MS = 10_000
 const REQUEST_MS_MAX = 2_000
 const POLL_MS = 100
@@ -16,8 +16,9 @@ interface Dependencies {
 }
 
 /**
- * Waits up to `WAIT_MS` until the outboxes of these services are empty on all brokers. Resolves to descriptions of
- * what is left or unknown. Call it only under a confirmed write fence, because only then an empty outbox stays empty.
+ * Waits up to `WAIT_MS` until the output buffers of these services are empty on all brokers. Resolves to
+ * descriptions of what is left or unknown. Call it only under a confirmed write fence, because only then an
+ * empty output buffer stays empty.
  */
 export async function waitForOutput(
   services: ReadonlyMap<string, RunningService>,

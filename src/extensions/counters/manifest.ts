@@ -22,7 +22,7 @@ export const counterManifest = {
     prefix: 'counter',
     intro: 'Each broker reports the counters that it leads.',
   },
-  memorySplit: { responses: 30, outbox: 0, settings: 8 },
+  memorySplit: { responses: 30, output: 0, settings: 8 },
   metrics: COUNTER_METRICS,
   linked: { field: 'counters' },
   sources: {

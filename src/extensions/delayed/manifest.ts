@@ -41,7 +41,7 @@ export const delayedManifest = {
     intro: 'Each broker reports the records that it delivers.',
   },
   copiesRecords: true,
-  memorySplit: { responses: 3, outbox: 20 },
+  memorySplit: { responses: 3, output: 20 },
   metrics: DELAYED_METRICS,
   sources: {
     reads: (topic, { sourceValues }) => DELAYED_TARGET.name in sourceValues || topic === DELAYED_COPIES_TOPIC,

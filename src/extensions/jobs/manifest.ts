@@ -22,7 +22,7 @@ export const jobManifest = {
     prefix: 'jobs',
     intro: 'Each broker reports the queues that it leads. Counters start at 0 after a failover.',
   },
-  memorySplit: { outbox: 3, responses: 3.4, fences: 0.4 },
+  memorySplit: { output: 3, responses: 3.4, fences: 0.4 },
   metrics: JOB_METRICS,
   sources: { reads: (topic) => topic === RUN_MESSAGES_TOPIC },
 } satisfies HostingManifest

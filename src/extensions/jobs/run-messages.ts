@@ -6,7 +6,7 @@ import { getOrCreate } from '../../base/collections.ts'
 import { RUN_MESSAGES_TOPIC } from '../../model/formats/runs-topic.ts'
 import { textHeader } from '../../protocol/record-fields.ts'
 import type { SourceDigest } from '../../state-machine/service/input/source-digest.ts'
-import { routeOrWait } from '../../state-machine/service/outbox/placeholder-routes.ts'
+import { routeOrWait } from '../../state-machine/service/output-buffer/placeholder-routes.ts'
 import { SERVICE_ACTOR } from '../../state-machine/service/service-access.ts'
 import type { Effect, EffectRecord, ServiceContext } from '../../state-machine/service/service-machine.ts'
 import type { JobState, NewJob } from './state/job-commands.ts'
@@ -71,7 +71,7 @@ export type RunReport =
   | { readonly kind: 'no-job'; readonly key: string; readonly error: string }
   | { readonly kind: 'queue-deleted'; readonly name: string }
 
-/** Returns the effects (outbox entries) that send messages. `user` is charged while they are in the outbox. */
+/** Returns the effects (output records) that send messages. `user` is charged while they are in the output buffer. */
 export function runMessageEffects(
   messages: readonly (RunRequest | RunReport)[],
   context: ServiceContext,
@@ -86,7 +86,7 @@ export function runMessageEffects(
   return [{ target: routeOrWait(RUN_MESSAGES_TOPIC, records[0]!, SERVICE_ACTOR, context), records, user }]
 }
 
-/** Returns whether an outbox record is a run message. A schedule's custom headers never come last. */
+/** Returns whether an output record is a run message. A schedule's custom headers never come last. */
 export function isRunMessage({ headers = [] }: EffectRecord): boolean {
   return headers.at(-1)?.key === KIND_HEADER
 }

@@ -11,7 +11,7 @@ export const keyspaceManifest = {
     { name: 'key', description: 'Redis key', order: 6 },
     { name: 'channel', description: 'Redis pub/sub channel', order: 6 },
   ],
-  memorySplit: { responses: 1, fences: 1, outbox: 0 },
+  memorySplit: { responses: 1, fences: 1, output: 0 },
   openApiTags: [
     { name: 'Keyspace', description: 'List, inspect and delete the keys of Redis clients.', order: 7 },
   ],

@@ -16,7 +16,7 @@ export const lockManifest = {
     },
   ],
   metricsSection: { title: 'Locks', prefix: 'lock', intro: 'Each broker reports the locks that it leads.' },
-  memorySplit: { responses: 30, outbox: 0 },
+  memorySplit: { responses: 30, output: 0 },
   metrics: LOCK_METRICS,
   issuesFencingTokens: true,
 } satisfies HostingManifest

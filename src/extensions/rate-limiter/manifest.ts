@@ -21,7 +21,7 @@ export const rateLimiterManifest = {
     intro:
       'The broker that leads a domain reports its limits. If the domain is partitioned by key, each broker reports the keys that it leads, so sum over the brokers.',
   },
-  memorySplit: { responses: 10, outbox: 3, cache: 10 },
+  memorySplit: { responses: 10, output: 3, cache: 10 },
   workersReadTopics: false,
   metrics: LIMIT_METRICS,
   linked: { field: 'limits', isDelegated: true },

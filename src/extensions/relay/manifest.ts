@@ -12,6 +12,6 @@ export const relayManifest = {
         'Apply the rows of a transactional outbox exactly once. `millrace outbox relay` uses these operations.',
     },
   ],
-  memorySplit: { responses: 0, fences: 10, outbox: 90 },
+  memorySplit: { responses: 0, fences: 10, output: 90 },
   copiesRecords: true,
 } satisfies HostingManifest

@@ -94,7 +94,7 @@ it('new runs finish after the topic of the messages has restarted empty', async 
     const runs = await cluster.take(10_000)
     expect(idsOf(runs)).toEqual(ids)
     await cluster.complete(runs)
-    // The outboxes store their acknowledgements in this time. Otherwise they would send the messages again.
+    // The output buffers store their acknowledgements in this time. Otherwise they would send the messages again.
     await sleep(environment, 6_000)
     await cluster.awaitCompleted(round * QUEUES.length)
     return cluster.broker

@@ -30,7 +30,7 @@ export const webhookManifest = {
   },
   metrics: WEBHOOK_METRICS,
   copiesRecords: true,
-  memorySplit: { responses: 3, fences: 1, outbox: 10, cache: 30 },
+  memorySplit: { responses: 3, fences: 1, output: 10, cache: 30 },
   workersReadTopics: true,
 } satisfies HostingManifest
 

@@ -1,5 +1,5 @@
 import { headerText, textHeader } from '../../protocol/record-fields.ts'
-import { routeOrWait } from '../../state-machine/service/outbox/placeholder-routes.ts'
+import { routeOrWait } from '../../state-machine/service/output-buffer/placeholder-routes.ts'
 import type { Effect, EffectRecord, ServiceContext } from '../../state-machine/service/service-machine.ts'
 import { webhookOrigin } from './credentials.ts'
 import type { WebhookDefinition } from './definition.ts'
@@ -19,7 +19,7 @@ export function statusTopicOf({
 }
 
 /**
- * Returns the effect (outbox entry) that writes an event to a webhook's status topic. Returns null if there is no
+ * Returns the effect (output record) that writes an event to a webhook's status topic. Returns null if there is no
  * such topic, and 'blocked' if too many records are waiting for it: deliveries must not stop for a notification.
  */
 export function statusEffect(
@@ -50,7 +50,7 @@ export function statusEffect(
   return context.isBlocked(target, owner?.name) ? 'blocked' : { target, records: [record], user: owner?.name }
 }
 
-/** Returns whether a record that the outbox could not deliver is a status event of this webhook. */
+/** Returns whether a record that the output buffer could not deliver is a status event of this webhook. */
 export function isStatusEventOf({ instance = '' }: Webhook, { headers = [] }: EffectRecord): boolean {
   return headerText(headers, INSTANCE_HEADER) === instance && headerText(headers, 'event-type') !== null
 }

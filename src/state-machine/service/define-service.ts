@@ -83,7 +83,10 @@ export interface HostingManifest extends ServiceManifest {
    * Required if the service has workers but no `sources`. If true, they may read any topic and delay its retention.
    */
   readonly workersReadTopics?: boolean
-  /** Set if records of user topics pass through the outbox, with an origin for `originOf`. Erasure follows them. */
+  /**
+   * Set if records of user topics pass through the output buffer, with an origin for `originOf`. Erasure
+   * follows them.
+   */
   readonly copiesRecords?: true
   /** A command that removes hidden copies of deleted data from a partition's state, so that no checkpoint keeps them. */
   readonly commandBeforeErasure?: { readonly kind: string }
@@ -301,7 +304,8 @@ export class ServicePort<Command, Reply, Query = never> {
 
   /**
    * Returns the error that a producer would get for breaking a service's record format in `topic`. Returns null if
-   * the record is valid or the topic is unknown. The outbox does not check this, because it cannot report errors.
+   * the record is valid or the topic is unknown. The output buffer does not check this, because it cannot
+   * report errors.
    */
   validateRecord(topic: string, record: EffectRecord): string | null {
     return this.#validateRecord?.(topic, record) ?? null
@@ -383,7 +387,7 @@ export interface RoutePort<Command, Reply, Query = never>
   submit(key: Route, command: Command, request: CommandOrigin | null): Promise<Reply | Rejected>
 }
 
-/** The view of `ServicePort` for other services. They change its state only through the outbox. */
+/** The view of `ServicePort` for other services. They change its state only through the output buffer. */
 type PeerPort<Reply = unknown, Query = never> = Pick<
   ServicePort<never, Reply, Query>,
   'query' | 'isUnused' | 'partitionOf'

@@ -26,7 +26,7 @@ export interface MemorySplit {
   /** The percentage of a service's memory for the fencing tokens that requests have carried, and for `RowReceipts`. */
   readonly fences: number
   /** The percentage of a service's memory for records that wait to be written to other topics. */
-  readonly outbox: number
+  readonly output: number
   /** The percentage of a service's memory for settings that every partition has a copy of. */
   readonly settings: number
   /** The percentage of a service's memory for cached data that can be fetched again. */
@@ -54,7 +54,7 @@ export interface MemoryUsage {
   readonly capacityBytes: number
 }
 
-const DEFAULT_SPLIT: MemorySplit = { responses: 15, fences: 2, outbox: 15, settings: 0, cache: 0 }
+const DEFAULT_SPLIT: MemorySplit = { responses: 15, fences: 2, output: 15, settings: 0, cache: 0 }
 const STATE_RESERVE_PERCENT = 10
 
 /** The name of the broker config behind each kind of memory limit. */
@@ -115,7 +115,7 @@ export class MemoryBudget {
       state: new MemoryPool(this.#limitsOf('state'), STATE_RESERVE_PERCENT),
       responses: new MemoryPool(this.#limitsOf('responses')),
       fences: new MemoryPool(this.#limitsOf('fences')),
-      outbox: new MemoryPool(this.#limitsOf('outbox')),
+      output: new MemoryPool(this.#limitsOf('output')),
       settings: new MemoryPool(this.#limitsOf('settings')),
       cache: new MemoryPool(this.#limitsOf('cache')),
       disk: new MemoryPool(this.#diskLimits(log), STATE_RESERVE_PERCENT),

@@ -23,7 +23,7 @@ export function partitionLogFields({ topicId, partition }: PartitionId): LogFiel
 }
 
 /**
- * A record that a state machine writes to another partition through its outbox. The record's timestamp is the
+ * A record that a state machine writes to another partition through its output buffer. The record's timestamp is the
  * time of the decision.
  */
 export interface EffectRecord {
@@ -49,10 +49,10 @@ export type EffectRouter = (
   origin?: PartitionId,
 ) => EffectRoute
 
-/** Records that a state machine writes to another partition through its outbox, in order and exactly once. */
+/** Records that a state machine writes to another partition through its output buffer, in order and exactly once. */
 export interface Effect {
   /**
-   * The user that is charged for these records while they wait in the outbox: the owner of the schedule,
+   * The user that is charged for these records while they wait in the output buffer: the owner of the schedule,
    * webhook or other definition. Absent for the service's own records.
    */
   readonly user?: string | undefined
@@ -124,15 +124,15 @@ export interface ServiceContext extends DecisionContext, ValueReader {
    */
   storesReply(requestId: number): boolean
   /**
-   * Returns true if the target partition or the user has filled its share of the outbox. Postpone or drop the
+   * Returns true if the target partition or the user has filled its share of the output buffer. Postpone or drop the
    * work that would write to that target.
    */
   isBlocked(target: PartitionId, user?: string): boolean
-  /** Returns true if a user has filled its share of the outbox, across all targets. */
-  isOutboxFull(user: string | undefined): boolean
-  /** Returns true if the outbox holds records for a target partition. */
+  /** Returns true if a user has filled its share of the output buffer, across all targets. */
+  isOutputFull(user: string | undefined): boolean
+  /** Returns true if the output buffer holds records for a target partition. */
   hasPendingEffects(target: PartitionId): boolean
-  /** Yields the records that the outbox holds. Absent if the state machine runs outside a broker. */
+  /** Yields the records that the output buffer holds. Absent if the state machine runs outside a broker. */
   pendingRecords?(): Iterable<EffectRecord>
   /**
    * Returns the next offset to consume from an input partition, or null if nothing has been consumed from it.
@@ -259,7 +259,7 @@ export interface ServiceMachine<Command, Event, Reply, Query = never> {
 
   /** Overrides how often checkpoints are written. */
   readonly checkpointSizes?: CheckpointSizes
-  /** Removes delivered records from the outbox at once, at the cost of a write. Default: every few seconds. */
+  /** Removes delivered records from the output buffer at once, at the cost of a write. Default: every few seconds. */
   readonly commitsDeliveriesAtOnce?: boolean
 
   readonly timers?: TimerCapability<Command, Event, Reply>
@@ -267,7 +267,7 @@ export interface ServiceMachine<Command, Event, Reply, Query = never> {
   readonly receipts?: ReceiptCapability<Command, Reply>
   readonly input?: InputCapability<Event, Command>
   readonly retention?: RetentionCapability<Event>
-  readonly outbox?: OutboxCapability<Command, Event, Reply>
+  readonly output?: OutputCapability<Command, Event, Reply>
   readonly topics?: TopicCapability<Event>
   readonly status?: StatusCapability
   readonly rows?: RowCapability<Command, Event, Reply>
@@ -394,9 +394,9 @@ export interface RecordReferences<Event> {
   deletedBefore(source: PartitionId, offset: number, isClientDeletion: boolean): readonly Event[]
 }
 
-/** Takes back the effects that the outbox cannot deliver. Without this capability, they are dropped. */
-export interface OutboxCapability<Command, Event, Reply> {
-  /** Handles outbox records whose target topic was deleted before they were delivered. */
+/** Takes back the effects that the output buffer cannot deliver. Without this capability, they are dropped. */
+export interface OutputCapability<Command, Event, Reply> {
+  /** Handles output records whose target topic was deleted before they were delivered. */
   undeliverable(effect: Effect, context: ServiceContext): ServiceDecision<Command, Event, Reply>
 }
 

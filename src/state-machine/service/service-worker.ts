@@ -17,15 +17,15 @@ export interface WorkerContext<Command, Reply> {
    */
   submit(command: Command): { readonly decided: Reply | undefined; readonly committed: Promise<unknown> }
   /**
-   * Returns the topics that have filled their share of the outbox. The worker should hold back records for
+   * Returns the topics that have filled their share of the output buffer. The worker should hold back records for
    * them.
    */
   saturatedTopics(): ReadonlySet<Uuid>
   /**
-   * Returns true if a user has filled its share of the outbox. The worker should hold back that user's
+   * Returns true if a user has filled its share of the output buffer. The worker should hold back that user's
    * records.
    */
-  isOutboxFull(user: string | undefined): boolean
+  isOutputFull(user: string | undefined): boolean
   /** Returns true if a record that the worker has read is covered by an erasure request. It must not be sent. */
   readonly isErased?: ((record: SourceRecord) => boolean) | undefined
   readonly sourceTopics: SourceTopics

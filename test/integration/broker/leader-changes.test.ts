@@ -10,7 +10,7 @@ import { MetadataQuorumMonitor } from '../../../src/broker/cluster/metadata-quor
 import type { RequestContext } from '../../../src/broker/net/handler.ts'
 import type { PartitionRegistry } from '../../../src/broker/partition/partition-registry.ts'
 import { ReplicationThrottle } from '../../../src/broker/partition/replication-throttle.ts'
-import { EffectWriter } from '../../../src/broker/service-host/outbox-record-writer.ts'
+import { EffectWriter } from '../../../src/broker/service-host/effect-writer.ts'
 import { ANONYMOUS } from '../../../src/model/security/access-control.ts'
 import { ERROR_CODES } from '../../../src/protocol/error-codes.ts'
 import {

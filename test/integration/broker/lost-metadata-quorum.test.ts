@@ -105,7 +105,7 @@ it('loses no record to the changes that a broker missed during a network partiti
   await queue.acknowledge(0, REJECT)
   await delayRecord(queue)
   expect(await countIn('orders')).toBe(2)
-  // The service commits its outbox's progress periodically.
+  // The service commits its output buffer's progress periodically.
   await cluster.pass(6000)
 
   setLinks('unblock')

@@ -1,5 +1,5 @@
 import { expect, it, onTestFinished, vi } from 'vitest'
-import { EffectWriter } from '../../../src/broker/service-host/outbox-record-writer.ts'
+import { EffectWriter } from '../../../src/broker/service-host/effect-writer.ts'
 import { PartitionShareLog } from '../../../src/broker/share/partition-share-log.ts'
 import { SharePartitionCache } from '../../../src/broker/share/share-partition-cache.ts'
 import { offsetAt } from '../../support/clients/kafka-request-helpers.ts'
@@ -141,7 +141,7 @@ it('writes dead letters again if their topic was deleted before they arrived', a
   deliver.mockRestore()
   await queue.createTopic('dlq.jobs', ENABLED)
   expect(await queue.deadLetters(2)).toMatchObject([{ value: 'a', 'delivery.count': '1' }, { value: 'c' }])
-  // The outbox stores its confirmations every 5 s.
+  // The output buffer stores its confirmations every 5 s.
   await queue.cluster.pass(6000)
   await queue.call('DeleteTopics', 5, { topicNames: ['dlq.jobs'], topics: [], timeoutMs: 60_000 })
   expect([await queue.fetch(), await queue.offsets()]).toEqual([[], [[4, 0]]])

@@ -3,7 +3,7 @@ import '../../../src/broker/startup/admin-backend.ts'
 import { expect, it, vi } from 'vitest'
 import { readHeader, readLatestBlock } from '../../../src/broker/archive/archive-object.ts'
 import { selectTopics } from '../../../src/broker/erasure/erasure-preview.ts'
-import { EffectWriter } from '../../../src/broker/service-host/outbox-record-writer.ts'
+import { EffectWriter } from '../../../src/broker/service-host/effect-writer.ts'
 import { MACHINE_PRODUCER_ID_MIN } from '../../../src/protocol/record-batch.ts'
 import { encodeBatch } from '../../../src/protocol/records.ts'
 import { StoreError } from '../../../src/storage/objects/object-store.ts'
@@ -135,8 +135,8 @@ it.each(['read-only', 'deleted', 'trimmed'])(
   },
 )
 
-/** Returns a function that writes one record as a service's outbox does. All records have the current time. */
-function outboxOf({ cluster }: ArchiveFixture) {
+/** Returns a function that writes one record as a service's output buffer does. All records have the current time. */
+function effectWriterOf({ cluster }: ArchiveFixture) {
   const timestamp = cluster.environment.wallMs()
   return async (fixture: ArchiveFixture, producerEpoch: number, baseSequence: number, value: string) => {
     const { context } = await (await fixture.leader()).broker.broker.erasures.load()
@@ -156,7 +156,7 @@ async function startRestored({ store }: ArchiveFixture, backups: MemoryBackups):
 
 it('does not let a restored service repeat an archived record that was erased', async () => {
   const original = await start()
-  const deliver = outboxOf(original)
+  const deliver = effectWriterOf(original)
   for (const [sequence, value] of [MARKER, 'c'].entries()) await deliver(original, 0, sequence, value)
   await original.untilArchived()
   const erasedKey = (await original.store.recordKeys())[2]!
@@ -187,7 +187,7 @@ it.each(['upload', 'backup'])(
   async (copy) => {
     const original = await ArchiveFixture.start()
     await original.createTopic({})
-    const deliver = outboxOf(original)
+    const deliver = effectWriterOf(original)
     await deliver(original, 0, 0, MARKER)
     await original.write('a')
     await untilErased(original, await requestErasure(original, ['x']))

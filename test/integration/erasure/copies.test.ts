@@ -1,8 +1,8 @@
 import { expect, it, onTestFinished, vi } from 'vitest'
 import type { ErasurePreview } from '../../../sdk/javascript/src/generated/paths.ts'
 import { systemEnvironment } from '../../../src/base/environment.ts'
+import { EffectWriter } from '../../../src/broker/service-host/effect-writer.ts'
 import { BUILT_IN_SERVICES } from '../../../src/broker/service-host/hosted-services.ts'
-import { EffectWriter } from '../../../src/broker/service-host/outbox-record-writer.ts'
 import { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.ts'
 import { DirectoryStore } from '../../../src/storage/objects/directory-store.ts'
 import { WebhookReceiver } from '../../support/fakes/webhook-receiver.ts'
@@ -125,7 +125,7 @@ it('erases a record that is redriven during the request, unless its key was prod
   expect(await fixture.read()).toEqual(['later', 'later-redriven'])
 })
 
-it('erases a delayed record that an outbox delivers after the request, and keeps later records of its key', async () => {
+it('erases a delayed record that an output buffer delivers after the request, and keeps later records of its key', async () => {
   const { fixture, call, createTopic, produce } = await startServiceCluster(3)
   await createTopic('t')
   await createTopic('d', { 'delayed.target': 't' })
@@ -147,7 +147,7 @@ it('erases a delayed record that an outbox delivers after the request, and keeps
   expect(await call('GET', 'delayed/d')).toMatchObject({ records: [] })
 })
 
-it('erases a record that an outbox delivers after the restore of an older backup', async () => {
+it('erases a record that an output buffer delivers after the restore of an older backup', async () => {
   const { fixture, createTopic, produce } = await startServiceCluster(1)
   await createTopic('t')
   await createTopic('d', { 'delayed.target': 't' })

@@ -5,8 +5,8 @@ import type { BackupManifest } from '../../../src/backup/repository/manifest.ts'
 import { Repository } from '../../../src/backup/repository/repository.ts'
 import { systemEnvironment } from '../../../src/base/environment.ts'
 import { erasuresOf } from '../../../src/broker/erasure/stored-erasure.ts'
+import { EffectWriter } from '../../../src/broker/service-host/effect-writer.ts'
 import { BUILT_IN_SERVICES } from '../../../src/broker/service-host/hosted-services.ts'
-import { EffectWriter } from '../../../src/broker/service-host/outbox-record-writer.ts'
 import { loadCodecIfNeeded } from '../../../src/protocol/compression.ts'
 import { encodeBatch } from '../../../src/protocol/records.ts'
 import { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.ts'
@@ -233,7 +233,7 @@ it('leaves the marker in no copy, despite kills, a full disk and a returning rep
   onTestFinished(() => blocked.mockRestore())
   for (const topic of ['delay', 'late']) await post(topic, 'x', MARKER, { 'deliver-after': '0' })
   await cluster.pass(3000)
-  const withOutbox = await backUp()
+  const withBufferedOutput = await backUp()
 
   const offline = kill(fixture, running[2]!)
   const full = running[1]!.broker.fileSystem
@@ -284,5 +284,6 @@ it('leaves the marker in no copy, despite kills, a full disk and a returning rep
   for (const marker of [MARKER, STATE_MARKER])
     expect(await filesWithMarker(standby.disk, '/data', marker)).toEqual([])
 
-  for (const backup of [old, withOutbox]) await expectCleanRestore(fixture, await backups.restore(backup))
+  for (const backup of [old, withBufferedOutput])
+    await expectCleanRestore(fixture, await backups.restore(backup))
 }, 900_000)

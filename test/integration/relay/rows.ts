@@ -1,5 +1,5 @@
 import { onTestFinished, vi } from 'vitest'
-import { EffectWriter } from '../../../src/broker/service-host/outbox-record-writer.ts'
+import { EffectWriter } from '../../../src/broker/service-host/effect-writer.ts'
 import { deferred } from '../../support/runtime/wait.ts'
 
 let rowCount = 0

@@ -9,8 +9,8 @@ import { DEFAULT_SERVICE_SIZES } from '../../../src/state-machine/service/host/s
 import { type SourceConsumers, SourceReader } from '../../../src/state-machine/service/input/source-reader.ts'
 import type {
   EffectTargets,
-  OutboxProduceResult,
-} from '../../../src/state-machine/service/outbox/outbox-sender.ts'
+  OutputProduceResult,
+} from '../../../src/state-machine/service/output-buffer/output-sender.ts'
 import { UNRESTRICTED_ACCESS } from '../../../src/state-machine/service/service-access.ts'
 import { Random } from '../../fuzz/random.ts'
 import {
@@ -40,7 +40,7 @@ interface RunProfile {
   readonly beginsNearWrap: boolean
   /** Whether output partitions lose their idempotent producer state, which permits duplicate records. */
   readonly losesProducerState: boolean
-  readonly outboxBytesMax: number
+  readonly outputBytesMax: number
   readonly batchBytesMax: number
   readonly digestRecordsMax: number
 }
@@ -102,7 +102,7 @@ export class EffectsSimulation {
       outrunsReaders: random.chance(0.2),
       beginsNearWrap: random.chance(0.2),
       losesProducerState: random.chance(0.1),
-      outboxBytesMax: random.chance(0.3) ? 1_000 : 1_000_000,
+      outputBytesMax: random.chance(0.3) ? 1_000 : 1_000_000,
       batchBytesMax: random.chance(0.5) ? (hasLargeDigests ? DIGEST_BATCH_BYTES : 1_200) : 100_000,
       digestRecordsMax: hasLargeDigests ? 8 : 3,
     }
@@ -166,7 +166,7 @@ export class EffectsSimulation {
       batchBytesMax: this.profile.batchBytesMax,
       sizes: {
         ...DEFAULT_SERVICE_SIZES,
-        outboxBytesMax: this.profile.outboxBytesMax,
+        outputBytesMax: this.profile.outputBytesMax,
         effectBatchBytesMax: this.random.chance(0.5) ? 300 : 10_000,
         checkpoint: { intervalBytesMin: 1_000, sliceBytesMin: 1 },
       },
@@ -174,7 +174,7 @@ export class EffectsSimulation {
   }
 
   #newTargets(): EffectTargets {
-    const timeoutResult: OutboxProduceResult = { kind: 'unavailable' }
+    const timeoutResult: OutputProduceResult = { kind: 'unavailable' }
     return {
       newProducerId: () => this.network.call<number | null>(async () => this.#nextProducerId++, null),
       deliver: (target, batch) =>

@@ -2,12 +2,12 @@ import { edit, type Mutant } from '../../harness/mutant.ts'
 
 const PROCESSOR = 'src/state-machine/command-processor.js'
 const CYCLE = 'src/state-machine/rolling-checkpoint.js'
-const OUTBOX = 'src/state-machine/service/outbox/outbox.js'
+const OUTPUT_BUFFER = 'src/state-machine/service/output-buffer/output-buffer.js'
 const STORED_REPLIES = 'src/state-machine/service/requests/idempotency-store.js'
 const ADAPTER = 'src/state-machine/service/adapter/service-adapter.js'
 const BUILDER = 'src/state-machine/service/adapter/decision-builder.js'
 const INPUT = 'src/state-machine/service/input/input-decisions.js'
-const SENDER = 'src/state-machine/service/outbox/outbox-sender.js'
+const SENDER = 'src/state-machine/service/output-buffer/output-sender.js'
 const READER = 'src/state-machine/service/input/source-reader.js'
 /**
  * The compiled file of the simulated output partition. It implements part of the exactly-once protocol, so
@@ -40,13 +40,13 @@ export const MUTANTS: readonly Mutant[] = [
   ),
   mutant(
     'the sequence number of an effect is assigned at apply time',
-    OUTBOX,
+    OUTPUT_BUFFER,
     'const target = this.#getOrCreateTarget(event.target, event.firstSequence);',
     'const target = this.#getOrCreateTarget(event.target, 0); event = { ...event, firstSequence: target.nextSequence };',
   ),
   mutant(
     'a re-created topic is confused with the deleted one',
-    OUTBOX,
+    OUTPUT_BUFFER,
     'function partitionKey({ topicId, partition }) {',
     'function partitionKey({ topicId, partition }) { return String(partition);',
   ),
@@ -54,7 +54,7 @@ export const MUTANTS: readonly Mutant[] = [
     'effects are sent with an uncommitted producer ID',
     SENDER,
     'return this.#producerIdCommit;',
-    'return this.#outbox.producerId !== null ? Promise.resolve(true) : this.#producerIdCommit;',
+    'return this.#outputBuffer.producerId !== null ? Promise.resolve(true) : this.#producerIdCommit;',
   ),
   mutant(
     'a timeout counts as an acknowledgement',
@@ -100,7 +100,7 @@ export const MUTANTS: readonly Mutant[] = [
   ),
   mutant(
     'sequence numbers do not wrap after 2^31 - 1',
-    OUTBOX,
+    OUTPUT_BUFFER,
     'return (sequence - epochStart) % WIRE_SEQUENCE_MODULUS',
     'return sequence - epochStart',
   ),
@@ -173,11 +173,11 @@ export const MUTANTS: readonly Mutant[] = [
     'function idOf({ user, key }) { return key;',
   ),
   mutant('a checkpoint omits stored replies', ADAPTER, 'of this.#idempotency.checkpoint()', 'of []'),
-  mutant('a checkpoint omits sequence numbers', OUTBOX, 'yield toTargetEvent(target);', ''),
-  mutant('a checkpoint omits pending effects', OUTBOX, 'yield effects;', ''),
+  mutant('a checkpoint omits sequence numbers', OUTPUT_BUFFER, 'yield toTargetEvent(target);', ''),
+  mutant('a checkpoint omits pending effects', OUTPUT_BUFFER, 'yield effects;', ''),
   mutant(
     'a checkpoint omits the producer ID',
-    OUTBOX,
+    OUTPUT_BUFFER,
     "yield { kind: 'producer', producerId: this.producerId };",
     ';',
   ),

@@ -244,5 +244,5 @@ function replay(batches: readonly Buffer[]) {
 function describe(batches: readonly Buffer[]): string {
   const { adapter } = replay(batches)
   const events = [...adapter.checkpoint()].map((event) => JSON.stringify(event))
-  return `${adapter.outbox.byteLength} bytes pending, ${events.sort().join('\n')}`
+  return `${adapter.outputBuffer.byteLength} bytes pending, ${events.sort().join('\n')}`
 }

@@ -4,15 +4,15 @@ import {
   batchProducerId,
   stampBatch,
 } from '../../../src/protocol/record-batch.ts'
-import type { OutboxProduceResult } from '../../../src/state-machine/service/outbox/outbox-sender.ts'
+import type { OutputProduceResult } from '../../../src/state-machine/service/output-buffer/output-sender.ts'
 import type { PartitionId } from '../../../src/state-machine/service/service-machine.ts'
 import { ProducerStateManager } from '../../../src/storage/producers/producer-state-manager.ts'
 import type { Random } from '../../fuzz/random.ts'
 
 interface PendingResponse {
   readonly endOffset: number
-  readonly resolve: (delivery: OutboxProduceResult) => void
-  readonly delivery: OutboxProduceResult
+  readonly resolve: (delivery: OutputProduceResult) => void
+  readonly delivery: OutputProduceResult
 }
 
 /**
@@ -54,7 +54,7 @@ export class TargetPartition {
   }
 
   /** Resolves when the state behind the response is committed. Never resolves if the leader changes first. */
-  produce(borrowed: Buffer): Promise<OutboxProduceResult> {
+  produce(borrowed: Buffer): Promise<OutputProduceResult> {
     if (this.isDeleted) return Promise.resolve({ kind: 'topic-deleted' })
     const batch = Buffer.from(borrowed)
     const verdict = this.#producers.check(batch, 0, true)
@@ -79,7 +79,7 @@ export class TargetPartition {
     this.#producers.append(batch, 0)
   }
 
-  #committedTo(endOffset: number, delivery: OutboxProduceResult): Promise<OutboxProduceResult> {
+  #committedTo(endOffset: number, delivery: OutputProduceResult): Promise<OutputProduceResult> {
     if (endOffset <= this.#offsetOf(this.#committedCount)) return Promise.resolve(delivery)
     return new Promise((resolve) => this.#waiting.push({ endOffset, resolve, delivery }))
   }

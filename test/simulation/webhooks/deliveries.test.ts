@@ -229,7 +229,7 @@ it('limits pending dead letters while the dead letter topic cannot be created', 
   expect(fixture.requestTimes.get('a')).toHaveLength(1_000)
 })
 
-it('dead letters wait while their topic has filled its share of the outbox, and other webhooks continue', async () => {
+it('dead letters wait while their topic has filled its share of the output buffer, and other webhooks continue', async () => {
   const fixture = new DeliveryFixture(() => FAILED)
   const { topicId } = fixture.topics.logsOf('orders.dlq')[0]!.id
   const letterCount = () =>

@@ -2,7 +2,7 @@ import type { OutboundRequest, OutboundResponse } from '../../../src/base/http-s
 import { WEBHOOK_DEFAULTS, type WebhookDefinition } from '../../../src/extensions/webhooks/definition.ts'
 import type { WebhookPause } from '../../../src/extensions/webhooks/state/commands.ts'
 import type { DecodedRecord } from '../../../src/protocol/records.ts'
-import { partitionKey } from '../../../src/state-machine/service/outbox/outbox.ts'
+import { partitionKey } from '../../../src/state-machine/service/output-buffer/output-buffer.ts'
 import type { Log } from './topics.ts'
 
 const RETRY_DELAYS_MS = [1_000, 2_000, 4_000, 8_000, 16_000]

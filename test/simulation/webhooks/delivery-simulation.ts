@@ -2,7 +2,7 @@ import { WEBHOOK_ATTEMPTS_TOPIC } from '../../../src/extensions/webhooks/attempt
 import type { WebhookDefinition } from '../../../src/extensions/webhooks/definition.ts'
 import type { PartitionReplay, WebhookStartOffset } from '../../../src/extensions/webhooks/state/commands.ts'
 import type { StoredRecord } from '../../../src/protocol/records.ts'
-import { partitionKey } from '../../../src/state-machine/service/outbox/outbox.ts'
+import { partitionKey } from '../../../src/state-machine/service/output-buffer/output-buffer.ts'
 import type { Effect } from '../../../src/state-machine/service/service-machine.ts'
 import { Random } from '../../fuzz/random.ts'
 import { SimulatedClock, SimulatedProcess } from '../cluster/clock.ts'

@@ -64,7 +64,7 @@ export class SimulatedLeader {
   process: SimulatedProcess
   /** If set, every command from the worker is rejected with this reason. */
   rejection: Rejection | null = null
-  /** The topics that are reported to the webhook worker as having too many pending writes in the outbox. */
+  /** The topics that are reported to the webhook worker as having too many pending writes in the output buffer. */
   readonly saturatedTopics = new Set<Uuid>()
   /** While true, the worker's commands are decided but not committed. */
   isStalled = false
@@ -141,7 +141,7 @@ export class SimulatedLeader {
     const { process } = this
     this.#worker = new WebhookWorker(this.machine.store, {
       saturatedTopics: () => this.saturatedTopics,
-      isOutboxFull: () => false,
+      isOutputFull: () => false,
       submit: (command) => this.#submit(process, command),
       ...this.#topics.portsFor(process),
       sender: this.#receivers.senderFor(process, () => process !== this.process || this.#worker === null),
@@ -207,7 +207,7 @@ export class SimulatedLeader {
       ...NO_VALUES,
       storesReply: () => false,
       isBlocked: () => false,
-      isOutboxFull: () => false,
+      isOutputFull: () => false,
       positionOf: () => null,
       hasPendingEffects: () => false,
       topicIdOf: () => null,

@@ -20,7 +20,7 @@ export function fakeServiceContext(wallMs = 0, target: PartitionId | null = null
     sourceOwner: () => undefined,
     storesReply: () => false,
     isBlocked: () => false,
-    isOutboxFull: () => false,
+    isOutputFull: () => false,
     hasPendingEffects: () => false,
     positionOf: () => null,
     topicIdOf: () => null,

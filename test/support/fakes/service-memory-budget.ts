@@ -24,7 +24,7 @@ export function limitedMemory(bytes: number, userPercent = 100, resourcePercent 
     state: pool(),
     responses: pool(),
     fences: pool(),
-    outbox: pool(),
+    output: pool(),
     settings: pool(),
     cache: pool(),
     disk: pool(),

@@ -6,7 +6,7 @@ import type {
   Effect,
   InputCapability,
   InputDecision,
-  OutboxCapability,
+  OutputCapability,
   ServiceContext,
   ServiceDecision,
   ServiceMachine,
@@ -45,7 +45,7 @@ type Decision = ServiceDecision<WordCommand, WordEvent, WordReply>
 export class WordCount implements ServiceMachine<WordCommand, WordEvent, WordReply, WordQuery> {
   readonly timers: TimerCapability<WordCommand, WordEvent, WordReply> = this
   readonly input: InputCapability<WordEvent> = this
-  readonly outbox: OutboxCapability<WordCommand, WordEvent, WordReply> = this
+  readonly output: OutputCapability<WordCommand, WordEvent, WordReply> = this
   readonly counts = new StateMap<string, number>()
   readonly #waiting = new StateMap<number, { readonly word: string; readonly dueMs: number }>()
   readonly #timerQueue: TimerQueue

@@ -44,7 +44,7 @@ const MANIFEST = {
   name: 'share-state',
   partitionCount: 4,
   copiesRecords: true,
-  memorySplit: { responses: 0, fences: 0, outbox: 25 },
+  memorySplit: { responses: 0, fences: 0, output: 25 },
 } satisfies HostingManifest
 
 type Service = TypedService<ShareStateCommand, ShareStateEvent, ShareStateReply, ShareStateQuery>

@@ -5,7 +5,7 @@ import type { PartitionMemory } from '../../../state-machine/service/memory-budg
 import { messagePackCodec } from '../../../state-machine/service/message-pack-codec.ts'
 import type {
   Effect,
-  OutboxCapability,
+  OutputCapability,
   ServiceContext,
   ServiceDecision,
   ServiceMachine,
@@ -39,14 +39,14 @@ const OUT_OF_MEMORY: Outcome = {
   },
 }
 const STORED = { isStored: true } as const
-/** At its hard limit, the outbox would reject the acknowledgements of every group. */
-const OUTBOX_BYTES_MAX = DEFAULT_SERVICE_SIZES.outboxBytesMax / 2
+/** At its hard limit, the output buffer would reject the acknowledgements of every group. */
+const OUTPUT_BYTES_MAX = DEFAULT_SERVICE_SIZES.outputBytesMax / 2
 
 /** Stores which records each share group has finished, and writes their dead letters exactly once (ADR 61). */
 export class ShareStateMachine
   implements ServiceMachine<ShareStateCommand, ShareStateEvent, ShareStateReply, ShareStateQuery>
 {
-  readonly outbox: OutboxCapability<never, ShareStateEvent, never> = this
+  readonly output: OutputCapability<never, ShareStateEvent, never> = this
   readonly topics: TopicCapability<ShareStateEvent> = this
   readonly table: ShareStateTable
   readonly #memory: PartitionMemory
@@ -161,7 +161,7 @@ export class ShareStateMachine
   ): boolean {
     const route = context.routeOf(topic, records[0]!, owner)
     if (typeof route === 'string' || route.topicId !== target.topicId) return false
-    return !context.isBlocked(target, user) && this.#memory.outbox.usedBytes < OUTBOX_BYTES_MAX
+    return !context.isBlocked(target, user) && this.#memory.output.usedBytes < OUTPUT_BYTES_MAX
   }
 
   /** Makes records wait again if the dead-letter topic was deleted before their dead letters arrived. */

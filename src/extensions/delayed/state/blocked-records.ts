@@ -1,4 +1,4 @@
-import { partitionKey } from '../../../state-machine/service/outbox/outbox.ts'
+import { partitionKey } from '../../../state-machine/service/output-buffer/output-buffer.ts'
 import type { Effect, PartitionId, ServiceContext } from '../../../state-machine/service/service-machine.ts'
 import type { TimerChange } from '../../../state-machine/state-machine.ts'
 import type { TimerQueue } from '../../../state-machine/timers/timer-queue.ts'

@@ -1,5 +1,5 @@
 import { getOrCreate } from '../../../base/collections.ts'
-import { routeDeadLetter } from '../../../state-machine/service/outbox/dead-letter.ts'
+import { routeDeadLetter } from '../../../state-machine/service/output-buffer/dead-letter.ts'
 import type {
   Effect,
   EffectRecord,
@@ -60,7 +60,7 @@ export class DeadLetterRouter {
 
   /**
    * Returns whether the dead-letter topic has been missing for so long that records should wait in the delay
-   * topic instead of the outbox.
+   * topic instead of the output buffer.
    */
   hasCreationTimedOut(delayTopic: string, { monotonicMs }: ServiceContext): boolean {
     return monotonicMs - (this.#missingSinceMs.get(delayTopic) ?? monotonicMs) >= MISSING_MS_MAX

@@ -9,7 +9,7 @@ import {
   type InputCapability,
   type InputDecision,
   NO_CHANGE,
-  type OutboxCapability,
+  type OutputCapability,
   type PartitionId,
   type RecordReference,
   type RecordReferences,
@@ -86,7 +86,7 @@ export class DelayedMachine
   readonly input: InputCapability<DelayedEvent> = this
   readonly retention: RetentionCapability<DelayedEvent> = this
   readonly references: RecordReferences<DelayedEvent> = this
-  readonly outbox: OutboxCapability<DelayedCommand, DelayedEvent, DelayedReply> = this
+  readonly output: OutputCapability<DelayedCommand, DelayedEvent, DelayedReply> = this
   readonly topics: TopicCapability<DelayedEvent> = this
   readonly status: StatusCapability = this
   readonly #timerQueue: TimerQueue

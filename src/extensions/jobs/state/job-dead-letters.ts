@@ -1,6 +1,6 @@
 import { QUEUE_HEADER } from '../../../model/formats/job-headers.ts'
 import { textHeader } from '../../../protocol/record-fields.ts'
-import { routeOrWait } from '../../../state-machine/service/outbox/placeholder-routes.ts'
+import { routeOrWait } from '../../../state-machine/service/output-buffer/placeholder-routes.ts'
 import type { DenialOf } from '../../../state-machine/service/service-access.ts'
 import {
   type Effect,
@@ -28,7 +28,7 @@ export function queueDenialReason(stored: StoredQueue, denialOf: DenialOf): stri
 }
 
 /**
- * Moves some of a queue's pending dead letters to the outbox, in the timer `timerId`. Changes nothing while
+ * Moves some of a queue's pending dead letters to the output buffer, in the timer `timerId`. Changes nothing while
  * the topic is blocked or the payloads are being read from disk.
  */
 export function writeDeadLetters(queue: Queue, timerId: number, context: ServiceContext): JobDecision {
@@ -50,7 +50,7 @@ export function writeDeadLetters(queue: Queue, timerId: number, context: Service
   const effects: Effect[] = []
   for (const [index, job] of jobs.entries()) {
     const record = deadLetter(queue, job, texts[2 * index], texts[2 * index + 1])
-    // The record waits in the outbox while the topic is missing.
+    // The record waits in the output buffer while the topic is missing.
     const target = routeOrWait(settings.dead_letter, record, owner, context)
     if (context.isBlocked(target, owner?.name)) break
     effects.push({ target, records: [record], user: owner?.name })
@@ -83,7 +83,7 @@ function deadLetter(
   return { key: Buffer.from(id), value: Buffer.from(payload), headers }
 }
 
-/** Returns the queue name if an outbox record is a job's dead letter. */
+/** Returns the queue name if an output record is a job's dead letter. */
 export function queueOfDeadLetter({ headers = [] }: EffectRecord): string | undefined {
   const last = headers.at(-1)
   return last?.key === QUEUE_HEADER ? String(last.value) : undefined

@@ -1,6 +1,6 @@
 import { RUN_MESSAGES_TOPIC } from '../../../model/formats/runs-topic.ts'
 import { unlimitedMemory } from '../../../state-machine/service/memory-budget.ts'
-import { routeOrCreateTopic } from '../../../state-machine/service/outbox/placeholder-routes.ts'
+import { routeOrCreateTopic } from '../../../state-machine/service/output-buffer/placeholder-routes.ts'
 import type { RowError } from '../../../state-machine/service/requests/relayed-rows.ts'
 import {
   type DefinitionStatus,
@@ -12,7 +12,7 @@ import {
   type InputCapability,
   type InputDecision,
   NO_CHANGE,
-  type OutboxCapability,
+  type OutputCapability,
   type RowCapability,
   replyWith,
   type ServiceContext,
@@ -52,7 +52,7 @@ export class JobMachine implements ServiceMachine<Command, QueueEvent, JobReply,
   readonly values: ValueCapability
   readonly receipts = ENQUEUE_RECEIPTS
   readonly input: InputCapability<QueueEvent, Command> = this
-  readonly outbox: OutboxCapability<Command, QueueEvent, JobReply> = this
+  readonly output: OutputCapability<Command, QueueEvent, JobReply> = this
   readonly status: StatusCapability = this
   readonly rows: RowCapability<Command, QueueEvent, JobReply> = this
   readonly #store: QueueStore

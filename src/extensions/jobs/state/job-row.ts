@@ -15,7 +15,7 @@ export const STATE_OF_STAGE = {
   stopping: 'running',
   completed: 'completed',
   failed: 'failed',
-  /** Failed, and exempt from retention until its dead letter is in the outbox. */
+  /** Failed, and exempt from retention until its dead letter is in the output buffer. */
   'dead-lettering': 'failed',
   cancelled: 'cancelled',
   /** Past its retention, but a dependent job may still need its result or its retry. */

@@ -4,7 +4,7 @@ import type { Owner } from '../../../model/security/owner.ts'
 import type { Effect, EffectRecord, ServiceContext } from '../../../state-machine/service/service-machine.ts'
 
 /**
- * Returns the effect (outbox entry) that writes a record to a topic on behalf of `owner`, or an error
+ * Returns the effect (output record) that writes a record to a topic on behalf of `owner`, or an error
  * message.
  */
 export function topicEffect(

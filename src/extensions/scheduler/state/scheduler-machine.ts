@@ -6,7 +6,7 @@ import {
   type InputCapability,
   type InputDecision,
   NO_CHANGE,
-  type OutboxCapability,
+  type OutputCapability,
   type ServiceContext,
   type ServiceMachine,
   type StatusCapability,
@@ -45,7 +45,7 @@ export class SchedulerMachine
 {
   readonly timers: TimerCapability<SchedulerCommand, SchedulerEvent, SchedulerReply> = this
   readonly input: InputCapability<SchedulerEvent, SchedulerCommand> = this
-  readonly outbox: OutboxCapability<SchedulerCommand, SchedulerEvent, SchedulerReply> = this
+  readonly output: OutputCapability<SchedulerCommand, SchedulerEvent, SchedulerReply> = this
   readonly status: StatusCapability = this
   readonly waitsForDiskSpace = true
   readonly #stores: SchedulerStores

@@ -1,7 +1,7 @@
 import type { PageRequest } from '../../../base/page-collector.ts'
 import type { VersionCondition } from '../../../endpoint/version-condition.ts'
 import type { Owner } from '../../../model/security/owner.ts'
-import type { DeadLetter } from '../../../state-machine/service/outbox/dead-letter.ts'
+import type { DeadLetter } from '../../../state-machine/service/output-buffer/dead-letter.ts'
 import type { EffectRecord, PartitionId } from '../../../state-machine/service/service-machine.ts'
 import type { WebhookDefinition } from '../definition.ts'
 import type { CursorUpdate } from './delivery-cursor.ts'

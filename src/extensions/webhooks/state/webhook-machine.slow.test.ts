@@ -6,7 +6,7 @@ import { limitedMemory } from '../../../../test/support/fakes/service-memory-bud
 import { sized } from '../../../../test/support/runtime/test-size.ts'
 import type { Uuid } from '../../../base/uuid.ts'
 import type { PartitionMemory } from '../../../state-machine/service/memory-budget.ts'
-import { partitionKey } from '../../../state-machine/service/outbox/outbox.ts'
+import { partitionKey } from '../../../state-machine/service/output-buffer/output-buffer.ts'
 import type { WebhookDefinition } from '../definition.ts'
 import type { ProgressCommand, WebhookCommand, WebhookEvent, WebhookReply } from './commands.ts'
 import { WebhookMachine } from './webhook-machine.ts'

@@ -3,8 +3,8 @@ import { PageCollector } from '../../../base/page-collector.ts'
 import { validateVersionCondition } from '../../../endpoint/version-condition.ts'
 import { isSameOwner } from '../../../model/security/owner.ts'
 import type { PartitionMemory } from '../../../state-machine/service/memory-budget.ts'
-import { type DeadLetter, routeDeadLetter } from '../../../state-machine/service/outbox/dead-letter.ts'
-import { partitionKey } from '../../../state-machine/service/outbox/outbox.ts'
+import { type DeadLetter, routeDeadLetter } from '../../../state-machine/service/output-buffer/dead-letter.ts'
+import { partitionKey } from '../../../state-machine/service/output-buffer/output-buffer.ts'
 import {
   type DefinitionStatus,
   type DenialChecks,
@@ -14,7 +14,7 @@ import {
   type Effect,
   type EffectRecord,
   NO_CHANGE,
-  type OutboxCapability,
+  type OutputCapability,
   type PartitionId,
   type RetentionCapability,
   replyWith,
@@ -76,7 +76,7 @@ export class WebhookMachine
   implements ServiceMachine<WebhookCommand, WebhookEvent, WebhookReply, WebhookQuery>
 {
   readonly retention: RetentionCapability<WebhookEvent> = this
-  readonly outbox: OutboxCapability<WebhookCommand, WebhookEvent, WebhookReply> = this
+  readonly output: OutputCapability<WebhookCommand, WebhookEvent, WebhookReply> = this
   readonly status: StatusCapability = this
   readonly store: WebhookStore
 
@@ -430,7 +430,7 @@ function withDenials(reply: WebhookReply, { denialOf }: ServiceContext): Webhook
 }
 
 /**
- * Returns the effects (outbox entries) that write history records and dead letters, and the names of any
+ * Returns the effects (output records) that write history records and dead letters, and the names of any
  * missing topics.
  */
 function progressEffects(

@@ -1,5 +1,5 @@
 import { contentBytes, decodedBytes } from '../../../protocol/record-fields.ts'
-import type { DeadLetter } from '../../../state-machine/service/outbox/dead-letter.ts'
+import type { DeadLetter } from '../../../state-machine/service/output-buffer/dead-letter.ts'
 import { SERVICE_ACTOR } from '../../../state-machine/service/service-access.ts'
 import type { EffectRecord, PartitionId } from '../../../state-machine/service/service-machine.ts'
 import type { WorkerContext } from '../../../state-machine/service/service-worker.ts'
@@ -341,15 +341,15 @@ export class ProgressCommitter {
   }
 
   /**
-   * Returns a function that checks whether the outbox has capacity for a dead letter. The function returns
+   * Returns a function that checks whether the output buffer has capacity for a dead letter. The function returns
    * null if the topic does not exist.
    */
   #createCapacityCheck(): (deadLetter: DeadLetter) => boolean | null {
-    const { sourceTopics, saturatedTopics, isOutboxFull } = this.#dependencies
+    const { sourceTopics, saturatedTopics, isOutputFull } = this.#dependencies
     const saturated = saturatedTopics()
     return ({ topic: name, owner }) => {
       const topic = sourceTopics.find(name)
-      return topic === null ? null : !saturated.has(topic.topicId) && !isOutboxFull(owner?.name)
+      return topic === null ? null : !saturated.has(topic.topicId) && !isOutputFull(owner?.name)
     }
   }
 

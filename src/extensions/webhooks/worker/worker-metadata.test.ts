@@ -46,7 +46,7 @@ it.each<[string, SourceTopic | null, boolean, boolean]>([
   const configOf = () => topic && { sourceValues: {} }
   const worker = new WebhookWorker(machine.store, {
     saturatedTopics: () => new Set(),
-    isOutboxFull: () => false,
+    isOutputFull: () => false,
     ...{ submit, environment, logger: silentLogger, sender: {} as never },
     keyring: new Keyring(),
     access: UNRESTRICTED_ACCESS,

@@ -5,7 +5,7 @@ import type { HttpSender } from '../../../base/http-sender.ts'
 import { silentLogger } from '../../../base/logger.ts'
 import type { Uuid } from '../../../base/uuid.ts'
 import { Keyring } from '../../../model/security/keyring.ts'
-import { partitionKey } from '../../../state-machine/service/outbox/outbox.ts'
+import { partitionKey } from '../../../state-machine/service/output-buffer/output-buffer.ts'
 import { UNRESTRICTED_ACCESS } from '../../../state-machine/service/service-access.ts'
 import type { PartitionId, SourceRecord } from '../../../state-machine/service/service-machine.ts'
 import type { WebhookDefinition } from '../definition.ts'
@@ -63,7 +63,7 @@ function recordAt(offset: number): SourceRecord {
 function startWorker(store: WebhookStore, senderOverrides: Partial<HttpSender> = {}): WebhookWorker {
   const worker = new WebhookWorker(store, {
     saturatedTopics: () => new Set(),
-    isOutboxFull: () => false,
+    isOutputFull: () => false,
     submit: () => ({ decided: undefined, committed: new Promise(() => {}) }),
     access: UNRESTRICTED_ACCESS,
     sourceTopics: {

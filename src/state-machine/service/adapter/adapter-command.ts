@@ -11,7 +11,7 @@ import type { AdapterEvent, InternalEvent } from './adapter-event.ts'
 
 /**
  * A command to a `ServiceAdapter`, from a client of the service or from the host's source readers, timers and
- * outbox sender.
+ * output sender.
  */
 export type AdapterCommand<Command> =
   /**
@@ -49,7 +49,7 @@ export type AdapterCommand<Command> =
       readonly command: Command
       readonly isEndOfIteration: boolean
     }
-  /** The target has committed all outbox records up to and including `sequence`. */
+  /** The target has committed all output records up to and including `sequence`. */
   | { readonly kind: 'acknowledged'; readonly target: PartitionId; readonly sequence: number }
   /**
    * The target has lost its producer state for records that it acknowledged, up to and including `sequence`.
@@ -112,7 +112,7 @@ export interface LimitsReply {
   readonly version: string
 }
 
-/** The partitions for which a service's outbox still has records. */
+/** The partitions for which a service's output buffer still has records. */
 export interface OutputReply {
   readonly pendingTargets: readonly PartitionId[]
 }
@@ -137,7 +137,7 @@ export type AdapterQuery<Query> =
   | { readonly kind: 'ping' }
 
 /**
- * Notifies the outbox sender that the records for `target` up to and including `lastSequence` are committed
+ * Notifies the output sender that the records for `target` up to and including `lastSequence` are committed
  * and may be sent.
  */
 export interface OutgoingEffects {

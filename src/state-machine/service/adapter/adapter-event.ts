@@ -9,7 +9,7 @@ import type { EffectRecord, PartitionId } from '../service-machine.ts'
 import type { ValueBlock } from '../values/value-block.ts'
 
 /**
- * Adds records for one target partition to the outbox. Their sequences are permanent, start at 0 for each
+ * Adds records for one target partition to the output buffer. Their sequences are permanent, start at 0 for each
  * target and never reset. `firstSequence` therefore identifies the entry, and a checkpoint can repeat the
  * event.
  */
@@ -25,10 +25,10 @@ export interface EffectsEvent {
 }
 
 /**
- * Sets the outbox's delivery state for a target partition: the producer epoch, the sequence at which that
+ * Sets the output buffer's delivery state for a target partition: the producer epoch, the sequence at which that
  * epoch starts, the next sequence to assign, and the last delivered sequence.
  */
-export interface OutboxTargetEvent {
+export interface OutputTargetEvent {
   readonly kind: 'target'
   readonly target: PartitionId
   readonly epoch: number
@@ -102,14 +102,14 @@ export type InternalEvent =
   | FencingTokenEvent
   | RowReceiptsEvent
   /**
-   * An event recording that the target partition has committed all outbox records up to and including
+   * An event recording that the target partition has committed all output records up to and including
    * `sequence`.
    */
   | { readonly kind: 'delivered'; readonly target: PartitionId; readonly sequence: number }
-  | OutboxTargetEvent
-  /** Removes all outbox and inbox state for a deleted topic. */
+  | OutputTargetEvent
+  /** Removes all output buffer and inbox state for a deleted topic. */
   | { readonly kind: 'topic-deleted'; readonly topicId: Uuid }
-  /** Assigns the permanent producer ID with which the outbox writes to every target. */
+  /** Assigns the permanent producer ID with which the output buffer writes to every target. */
   | { readonly kind: 'producer'; readonly producerId: number }
   /**
    * Ends a checkpoint: the records from `startOffset` to this event contain the complete state. See
@@ -282,7 +282,7 @@ type EncodedTarget = [number, number, number, number]
 type EncodedRecord = [Buffer | null, Buffer | null, [string, Buffer | null][]?]
 
 /**
- * Decodes an outbox record. The bytes are copied, because the batch buffer is valid only during the replay
+ * Decodes an output record. The bytes are copied, because the batch buffer is valid only during the replay
  * callback.
  */
 function decodeRecord([key, value, headers]: EncodedRecord): EffectRecord {

@@ -1,5 +1,5 @@
 import { type DecisionContext, EMPTY_DECISION } from '../../state-machine.ts'
-import { effectRecordBytes, type Outbox } from '../outbox/outbox.ts'
+import { effectRecordBytes, type OutputBuffer } from '../output-buffer/output-buffer.ts'
 import type { IdempotencyStore } from '../requests/idempotency-store.ts'
 import type { Effect, ServiceContext, ServiceDecision } from '../service-machine.ts'
 import { toValueBlocks } from '../values/value-block.ts'
@@ -10,7 +10,7 @@ import type { BackgroundInput, PoisonPills } from './poison-pills.ts'
 import type { ServiceContextFactory } from './service-context-factory.ts'
 
 interface DecisionBuilderOptions<Reply> {
-  readonly outbox: Outbox
+  readonly outputBuffer: OutputBuffer
   readonly idempotency: IdempotencyStore<Reply>
   readonly values: ValueStore | null
   readonly contextFactory: ServiceContextFactory
@@ -56,7 +56,7 @@ export class DecisionBuilder<Command, Event, Reply> {
     if (effects === undefined || effects.length === 0) return outcome
     this.#options.contextFactory.verify(effects)
     const outgoing: OutgoingEffects[] = []
-    for (const internal of this.#options.outbox.eventsFor(effects, context.wallMs)) {
+    for (const internal of this.#options.outputBuffer.eventsFor(effects, context.wallMs)) {
       adapterEvents.push({ internal, event: null })
       outgoing.push({
         target: internal.target,

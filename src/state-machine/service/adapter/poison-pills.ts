@@ -1,5 +1,5 @@
 import type { LogFields, Logger } from '../../../base/logger.ts'
-import type { OutboxRecord } from '../outbox/outbox.ts'
+import type { OutputRecord } from '../output-buffer/output-buffer.ts'
 import { partitionLogFields, type SourceRecord } from '../service-machine.ts'
 
 /** A due timer, identified by a name that stays the same when the state machine is reloaded. */
@@ -9,9 +9,9 @@ interface NamedTimer {
 
 /**
  * A state machine input with no client to return an error to: the digest that starts at a source
- * offset, an undeliverable outbox record, a wall-clock timer, or the key of an in-memory timer.
+ * offset, an undeliverable output record, a wall-clock timer, or the key of an in-memory timer.
  */
-export type BackgroundInput = Pick<SourceRecord, 'source' | 'offset'> | OutboxRecord | NamedTimer | string
+export type BackgroundInput = Pick<SourceRecord, 'source' | 'offset'> | OutputRecord | NamedTimer | string
 
 /**
  * The number of failures after which a state machine input counts as a poison pill. An input is retried once,

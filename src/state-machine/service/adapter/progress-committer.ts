@@ -1,18 +1,18 @@
 import type { Uuid } from '../../../base/uuid.ts'
 import { EMPTY_DECISION } from '../../state-machine.ts'
 import type { Inbox } from '../input/inbox.ts'
-import { partitionKey } from '../outbox/outbox.ts'
+import { partitionKey } from '../output-buffer/output-buffer.ts'
 import type { PartitionId } from '../service-machine.ts'
 import { type AdapterDecision, internalDecision } from './adapter-command.ts'
 import type { InternalEvent } from './adapter-event.ts'
 
 /**
- * How long consumed offsets and outbox acknowledgements may stay only in memory. After a crash that work is
+ * How long consumed offsets and output buffer acknowledgements may stay only in memory. After a crash that work is
  * repeated, with no visible effect.
  */
 const COMMIT_INTERVAL_MS = 5_000
 
-/** Batches the writes of progress that is safe to lose: consumed offsets and outbox acknowledgements. */
+/** Batches the writes of progress that is safe to lose: consumed offsets and output buffer acknowledgements. */
 export class ProgressCommitter {
   readonly #inbox: Inbox
   /** The latest acknowledgement of each target partition that is not in the log yet. */
@@ -45,7 +45,7 @@ export class ProgressCommitter {
     return { ...EMPTY_DECISION, timers: [{ key: 'adapter: commit', delayMs: COMMIT_INTERVAL_MS, command }] }
   }
 
-  /** Stores the consumed offsets and outbox acknowledgements that are only in memory. */
+  /** Stores the consumed offsets and output buffer acknowledgements that are only in memory. */
   commit(): AdapterDecision<never, never, never> {
     const events = [...this.#inbox.positionEvents(), ...this.#acknowledged.values()]
     this.#acknowledged.clear()

@@ -7,9 +7,9 @@ import { DEFAULT_SERVICE_SIZES, type ServiceSizes } from '../host/service-size-l
 import { Inbox } from '../input/inbox.ts'
 import { consumeSlice, decideSourceStart } from '../input/input-decisions.ts'
 import { type PartitionMemory, unlimitedMemory } from '../memory-budget.ts'
-import { Outbox } from '../outbox/outbox.ts'
-import { OutboxQuotas } from '../outbox/outbox-quotas.ts'
-import { returnUndeliverable } from '../outbox/undeliverable-records.ts'
+import { OutputBuffer } from '../output-buffer/output-buffer.ts'
+import { OutputQuotas } from '../output-buffer/output-quotas.ts'
+import { returnUndeliverable } from '../output-buffer/undeliverable-records.ts'
 import { FencingTokenStore } from '../requests/fencing-token-store.ts'
 import { IdempotencyStore } from '../requests/idempotency-store.ts'
 import type { ReceiptStore } from '../requests/receipt-store.ts'
@@ -43,14 +43,15 @@ import { ServiceContextFactory } from './service-context-factory.ts'
 type ClientCommand<Command> = Extract<AdapterCommand<Command>, { kind: 'command' }>
 
 /**
- * Above this fraction of the outbox limit, acknowledgements are committed immediately, because records stay
+ * Above this fraction of the output buffer limit, acknowledgements are committed immediately, because records stay
  * in memory until then.
  */
 const EAGER_COMMIT_SHARE = 1 / 8
 
 /**
- * The commands that only track the delivery of the outbox's records, and so run in a fenced cluster. 'topic-deleted'
- * is not one of them: it can add records, or move them back to state that a link does not copy.
+ * The commands that only track the delivery of the output buffer's records, and so run in a fenced cluster.
+ * 'topic-deleted' is not one of them: it can add records, or move them back to state that a link does not
+ * copy.
  */
 const DELIVERY_COMMANDS: readonly AdapterCommand<never>['kind'][] = [
   'producer',
@@ -61,7 +62,7 @@ const DELIVERY_COMMANDS: readonly AdapterCommand<never>['kind'][] = [
 
 /**
  * Adapts a `ServiceMachine` to `CommandProcessor`. It routes each command and event either to the service or
- * to the state that all services have: the outbox, consumed offsets, idempotency keys and fencing tokens.
+ * to the state that all services have: the output buffer, consumed offsets, idempotency keys and fencing tokens.
  *
  * The adapter stores its state in the service's log, so that state changes atomically with the service's
  * events. The adapter performs no I/O; `ServiceInstance` does.
@@ -79,8 +80,8 @@ export class ServiceAdapter<Command, Event, Reply, Query = never>
   readonly isAtomic = true
   readonly checkpointSizes: CheckpointSizes | undefined
   readonly memory: PartitionMemory
-  readonly outbox: Outbox
-  readonly quotas: OutboxQuotas
+  readonly outputBuffer: OutputBuffer
+  readonly quotas: OutputQuotas
   /**
    * The topics that the state machine needs and that do not exist. `createMissingTopics` creates them and
    * clears the map.
@@ -115,24 +116,24 @@ export class ServiceAdapter<Command, Event, Reply, Query = never>
     this.machine = machine
     this.#sizes = sizes
     this.memory = memory
-    this.outbox = new Outbox(memory.outbox)
-    this.quotas = new OutboxQuotas(this.outbox, memory.outbox)
+    this.outputBuffer = new OutputBuffer(memory.output)
+    this.quotas = new OutputQuotas(this.outputBuffer, memory.output)
     this.#idempotency = new IdempotencyStore(memory.responses, receipts)
     this.#fencingTokens = new FencingTokenStore(memory.fences)
     this.#rowReceipts = new RowReceipts(memory.fences)
-    const { inbox, outbox, quotas } = this
+    const { inbox, outputBuffer, quotas } = this
     const { storesReply } = this.#idempotency
     this.contextFactory = new ServiceContextFactory({
       routeOf,
       access,
       inbox,
-      outbox,
+      outputBuffer,
       quotas,
       storesReply,
       values: values ?? NO_VALUES,
     })
     this.decisions = new DecisionBuilder({
-      outbox: this.outbox,
+      outputBuffer: this.outputBuffer,
       idempotency: this.#idempotency,
       contextFactory: this.contextFactory,
       values,
@@ -166,7 +167,7 @@ export class ServiceAdapter<Command, Event, Reply, Query = never>
     const hasRows = kind === 'relay' && command.rows.length > 0
     const canAddEffects =
       hasRows || kind === 'command' || kind === 'consume' || kind === 'due' || kind === 'timer'
-    return canAddEffects && this.outbox.byteLength > this.#sizes.outboxBytesMax
+    return canAddEffects && this.outputBuffer.byteLength > this.#sizes.outputBytesMax
   }
 
   /** A service's own workers continue, because their progress lets retention delete their input. */
@@ -202,7 +203,7 @@ export class ServiceAdapter<Command, Event, Reply, Query = never>
     const outcome = this.#decideInternal(command, context)
     if (requestId < 0) return outcome
     if (command.kind === 'commit-progress') {
-      const reply = () => ({ pendingTargets: [...this.outbox.pendingTargets()] })
+      const reply = () => ({ pendingTargets: [...this.outputBuffer.pendingTargets()] })
       return { ...outcome, next: () => ({ ...EMPTY_DECISION, replies: [{ requestId, reply: reply() }] }) }
     }
     return { ...outcome, replies: [...outcome.replies, { requestId, reply: { position: null } }] }
@@ -284,12 +285,12 @@ export class ServiceAdapter<Command, Event, Reply, Query = never>
         const { target, sequence } = command
         this.quotas.onAcknowledged(target)
         this.progress.onAcknowledged(target, sequence)
-        const isLarge = this.outbox.byteLength > this.#sizes.outboxBytesMax * EAGER_COMMIT_SHARE
+        const isLarge = this.outputBuffer.byteLength > this.#sizes.outputBytesMax * EAGER_COMMIT_SHARE
         const isUrgent = this.quotas.isBusy || isLarge || this.machine.commitsDeliveriesAtOnce
         return isUrgent ? this.progress.commit() : this.progress.scheduleCommit()
       }
       case 'producer-state-lost': {
-        const restart = this.outbox.epochBumpEvent(command.target, command.sequence)
+        const restart = this.outputBuffer.epochBumpEvent(command.target, command.sequence)
         return restart === null ? EMPTY_DECISION : internalDecision([restart])
       }
       case 'topic-deleted':
@@ -301,7 +302,7 @@ export class ServiceAdapter<Command, Event, Reply, Query = never>
       case 'relocate':
         return internalDecision(toValueBlocks(command.values))
       case 'producer':
-        return internalDecision(this.outbox.producerId === null ? [command] : [])
+        return internalDecision(this.outputBuffer.producerId === null ? [command] : [])
       case 'commit-progress':
         return this.progress.onTimer()
     }
@@ -325,7 +326,7 @@ export class ServiceAdapter<Command, Event, Reply, Query = never>
       for (const key of internal.keys) this.machine.values?.setValueOffset(key, offset)
       this.#values?.add(internal, offset)
     } else {
-      this.outbox.apply(internal)
+      this.outputBuffer.apply(internal)
       this.inbox.apply(internal)
       this.#idempotency.apply(internal)
       this.#fencingTokens.apply(internal)
@@ -358,10 +359,10 @@ export class ServiceAdapter<Command, Event, Reply, Query = never>
     this.#idempotency.removeExpired(context.wallMs)
     const resumed = this.machine.resume?.(this.contextFactory.create(context))
     const outcome = this.decisions.build(resumed ?? NO_CHANGE, context)
-    // The sender must deliver all records that earlier leaders left in the outbox.
-    const pending = Array.from(this.outbox.pendingTargets(), (target) => ({
+    // The sender must deliver all records that earlier leaders left in the output buffer.
+    const pending = Array.from(this.outputBuffer.pendingTargets(), (target) => ({
       target,
-      lastSequence: this.outbox.rangeOf(target)!.nextSequence - 1,
+      lastSequence: this.outputBuffer.rangeOf(target)!.nextSequence - 1,
     }))
     const events = [...internalDecision(this.logStart.acceptanceEvents()).events, ...outcome.events]
     return { ...outcome, events, effects: [...pending, ...(outcome.effects ?? [])] }
@@ -377,7 +378,7 @@ export class ServiceAdapter<Command, Event, Reply, Query = never>
   }
 
   *checkpoint(startOffset = 0): Generator<AdapterEvent<Event> | null, void, undefined> {
-    for (const internal of this.outbox.checkpoint()) yield { internal, event: null }
+    for (const internal of this.outputBuffer.checkpoint()) yield { internal, event: null }
     for (const internal of this.inbox.checkpoint()) yield { internal, event: null }
     for (const internal of this.#idempotency.checkpoint()) yield { internal, event: null }
     for (const internal of this.#fencingTokens.checkpoint()) yield { internal, event: null }
@@ -393,7 +394,7 @@ export class ServiceAdapter<Command, Event, Reply, Query = never>
   /** Returns the IDs of the topics that the state machine has written to, has consumed or has state for. */
   topicIds(): ReadonlySet<Uuid> {
     return new Set([
-      ...this.outbox.topicIds(),
+      ...this.outputBuffer.topicIds(),
       ...this.inbox.topicIds(),
       ...(this.machine.topics?.topicIds?.() ?? []),
     ])

@@ -1,8 +1,8 @@
 import { type Uuid, uuidToString } from '../../../base/uuid.ts'
 import type { DecisionContext } from '../../state-machine.ts'
 import type { Inbox } from '../input/inbox.ts'
-import type { Outbox } from '../outbox/outbox.ts'
-import type { OutboxQuotas } from '../outbox/outbox-quotas.ts'
+import type { OutputBuffer } from '../output-buffer/output-buffer.ts'
+import type { OutputQuotas } from '../output-buffer/output-quotas.ts'
 import type { ServiceAccess } from '../service-access.ts'
 import type {
   Effect,
@@ -17,7 +17,7 @@ import type {
 const PROBE_RECORD: EffectRecord = { key: Buffer.alloc(0), value: null }
 /**
  * The prefix of the placeholder IDs for topics that do not exist yet. Effects for these IDs are returned to
- * `OutboxCapability.undeliverable`.
+ * `OutputCapability.undeliverable`.
  */
 const PLACEHOLDER_PREFIX = 'millrace-'
 
@@ -26,8 +26,8 @@ interface ServiceContextFactoryOptions {
   readonly access: ServiceAccess
   readonly inbox: Inbox
   readonly values: ValueReader
-  readonly outbox: Outbox
-  readonly quotas: OutboxQuotas
+  readonly outputBuffer: OutputBuffer
+  readonly quotas: OutputQuotas
   readonly storesReply: ServiceContext['storesReply']
 }
 
@@ -87,7 +87,7 @@ export class ServiceContextFactory {
         quotas.isUserFull(user) ||
         (principal !== null && quotas.isBacklogged(target, user)) ||
         quotas.isBlocked(target, monotonicMs),
-      isOutboxFull: this.#isOutboxFull,
+      isOutputFull: this.#isOutputFull,
       hasPendingEffects: this.#hasPendingEffects,
       pendingRecords: this.#pendingRecords,
       positionOf: this.#positionOf,
@@ -109,11 +109,11 @@ export class ServiceContextFactory {
     return this.#sourceOwner(topicId)?.name ?? null
   }
 
-  readonly #isOutboxFull = (user: string | undefined) => this.#options.quotas.isUserFull(user)
+  readonly #isOutputFull = (user: string | undefined) => this.#options.quotas.isUserFull(user)
 
-  readonly #hasPendingEffects = (target: PartitionId) => this.#options.outbox.bytesOf(target) > 0
+  readonly #hasPendingEffects = (target: PartitionId) => this.#options.outputBuffer.bytesOf(target) > 0
 
-  readonly #pendingRecords = () => this.#options.outbox.records()
+  readonly #pendingRecords = () => this.#options.outputBuffer.records()
 
   readonly #sourceOwner = (topicId: Uuid) => this.#options.access.sourceOwner(topicId)
 

@@ -21,7 +21,7 @@ import { ServiceAdapter } from '../adapter/service-adapter.ts'
 import { authorizedLookups, authorizedTopics } from '../input/authorized-topics.ts'
 import type { RecordLookups, SourceTopics } from '../input/source-topics.ts'
 import type { PartitionMemory } from '../memory-budget.ts'
-import { type EffectTargets, OutboxSender } from '../outbox/outbox-sender.ts'
+import { type EffectTargets, OutputSender } from '../output-buffer/output-sender.ts'
 import type { ReceiptMemory } from '../requests/receipt-memory.ts'
 import { ReceiptStore } from '../requests/receipt-store.ts'
 import type { ServiceAccess } from '../service-access.ts'
@@ -54,7 +54,7 @@ export interface ServiceInstanceOptions<Command, Event, Reply, Query> {
   readonly validateRecord?: (topic: string, record: EffectRecord) => string | null
   /** See `WorkerContext.isErased`. */
   readonly isErased?: WorkerContext<never, never>['isErased']
-  /** See `Outbox.isErasedCopy`. */
+  /** See `OutputBuffer.isErasedCopy`. */
   readonly isErasedCopy?: ((record: EffectRecord) => boolean) | undefined
   readonly routeOf: EffectRouter
   readonly access: ServiceAccess
@@ -116,7 +116,7 @@ export const DELETION_RETRY_MS = 5_000
 const VALUE_CACHE_BYTES = 4 * 1024 * 1024
 
 /**
- * One load of a service partition: the state machine with the timers, value store, outbox sender and worker
+ * One load of a service partition: the state machine with the timers, value store, output sender and worker
  * that perform its I/O. All of them stop when the machine is unloaded.
  */
 export class ServiceInstance<Command, Event, Reply, Query>
@@ -128,7 +128,7 @@ export class ServiceInstance<Command, Event, Reply, Query>
   readonly #log: MachineLog
   readonly #timerQueue: TimerQueueHandle
   readonly #dispatcher: TimerDispatcher
-  readonly #sender: OutboxSender
+  readonly #sender: OutputSender
   readonly #values: ValueStore | null = null
   readonly #receipts: ReceiptStore<Reply> | null = null
   #worker: ServiceWorker | undefined
@@ -191,7 +191,7 @@ export class ServiceInstance<Command, Event, Reply, Query>
       this.#values,
       this.#receipts,
     )
-    this.machine.outbox.isErasedCopy = options.isErasedCopy
+    this.machine.outputBuffer.isErasedCopy = options.isErasedCopy
     if (options.isLossAccepted?.(partition, log.startOffset))
       this.machine.logStart.acceptLossBefore(log.startOffset)
     this.#dispatcher = new TimerDispatcher({
@@ -230,10 +230,10 @@ export class ServiceInstance<Command, Event, Reply, Query>
   readonly #trySubmit = (command: AdapterCommand<Command>): Promise<boolean> =>
     this.#processor.submit(command).then((reply) => !isRejected(reply))
 
-  #createSender(): OutboxSender {
+  #createSender(): OutputSender {
     const { targets, environment, logger, access, lookups, sizes = DEFAULT_SERVICE_SIZES } = this.#options
-    return new OutboxSender({
-      outbox: this.machine.outbox,
+    return new OutputSender({
+      outputBuffer: this.machine.outputBuffer,
       targets,
       environment,
       logger,
@@ -269,7 +269,7 @@ export class ServiceInstance<Command, Event, Reply, Query>
         return { decided: decided as Reply | undefined, committed }
       },
       saturatedTopics: () => quotas.saturatedTopics(),
-      isOutboxFull: (user) => quotas.isUserFull(user),
+      isOutputFull: (user) => quotas.isUserFull(user),
       isErased: this.#options.isErased,
       sourceTopics: authorizedTopics(sourceTopics!, access),
       lookups: authorizedLookups(lookups!, access),

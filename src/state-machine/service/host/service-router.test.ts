@@ -24,7 +24,7 @@ import { END_OF_ITERATION } from '../../state-machine.ts'
 import type { TimerQueue } from '../../timers/timer-queue.ts'
 import { TimerService } from '../../timers/timer-service.ts'
 import type { RecordLookups } from '../input/source-topics.ts'
-import type { EffectTargets, OutboxProduceResult } from '../outbox/outbox-sender.ts'
+import type { EffectTargets, OutputProduceResult } from '../output-buffer/output-sender.ts'
 import { UNRESTRICTED_ACCESS } from '../service-access.ts'
 import type { Effect, PartitionId, ServiceContext } from '../service-machine.ts'
 import { ServiceRouter } from './service-router.ts'
@@ -42,9 +42,9 @@ class FakeTarget implements EffectTargets {
   readonly values: string[] = []
   readonly batches: { base: number; last: number; epoch: number }[] = []
   /** Overrides for the next deliveries, in order. */
-  readonly nextResults: (OutboxProduceResult | 'append-without-ack')[] = []
+  readonly nextResults: (OutputProduceResult | 'append-without-ack')[] = []
   /** If set, the result of every delivery. */
-  fixedResult: OutboxProduceResult | null = null
+  fixedResult: OutputProduceResult | null = null
   deliveryCount = 0
   #last: number | null = null
   #epoch = 0
@@ -58,7 +58,7 @@ class FakeTarget implements EffectTargets {
     this.#last = null
   }
 
-  async deliver(_target: PartitionId, batch: Buffer): Promise<OutboxProduceResult> {
+  async deliver(_target: PartitionId, batch: Buffer): Promise<OutputProduceResult> {
     expect(batchProducerId(batch, 0)).toBe(7)
     this.deliveryCount++
     if (this.fixedResult !== null) return this.fixedResult
@@ -488,10 +488,10 @@ test('rejects a deferred command that throws without disabling later deferred co
   expect(await add('a')).toEqual({ count: 1 })
 })
 
-test('pauses timers and commands while the outbox is full, and resumes when it drains', async () => {
+test('pauses timers and commands while the output buffer is full, and resumes when it drains', async () => {
   const target = new FakeTarget()
   target.fixedResult = { kind: 'unavailable' }
-  const sizes = { ...DEFAULT_SERVICE_SIZES, outboxBytesMax: 1_000, effectBatchBytesMax: 1_000 }
+  const sizes = { ...DEFAULT_SERVICE_SIZES, outputBytesMax: 1_000, effectBatchBytesMax: 1_000 }
   const { host, log, add, environment, machine } = createFixture({ Machine: TickingMachine, target, sizes })
   await host.partitions.lead(0, log)
   const advance = async (seconds: number) => {

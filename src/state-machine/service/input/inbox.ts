@@ -1,7 +1,7 @@
 import type { Uuid } from '../../../base/uuid.ts'
 import { StateMap } from '../../state-map.ts'
 import type { InternalEvent } from '../adapter/adapter-event.ts'
-import { partitionKey } from '../outbox/outbox.ts'
+import { partitionKey } from '../output-buffer/output-buffer.ts'
 import type { PartitionId } from '../service-machine.ts'
 
 /** How far a service's state machine has consumed an input partition. */

@@ -96,7 +96,7 @@ it("evicts only a user's own outboxes without receipts, and then still rejects t
 
 it('closes a batch while the service has too many undelivered records for more rows', () => {
   const { adapter } = new ReceiptsFixture()
-  adapter.memory.outbox.add(DEFAULT_SERVICE_SIZES.outboxBytesMax + 1)
+  adapter.memory.output.add(DEFAULT_SERVICE_SIZES.outputBytesMax + 1)
   const close = { kind: 'relay', outbox: 'a', batch: 1, principal: 'ann', rows: [] } as const
   expect(adapter.isOverloaded({ ...close, rows: [{ id: '1', orderingKey: null, change: '1' }] })).toBe(true)
   expect(adapter.isOverloaded(close)).toBe(false)

@@ -40,13 +40,11 @@ export class ServiceStatus {
     for (const [partition, adapter] of this.#host.entries())
       for (const [pool, { usedBytes, limits }] of Object.entries(adapter.memory)) {
         const capacityBytes = limits.capacityBytes()
-        // For users, an outbox is a table in their database.
-        const label = pool === 'outbox' ? 'output' : pool
-        if (capacityBytes > 0 && pool !== 'disk') yield { partition, pool: label, usedBytes, capacityBytes }
+        if (capacityBytes > 0 && pool !== 'disk') yield { partition, pool, usedBytes, capacityBytes }
       }
   }
 
-  /** Returns the number of target partitions that have stalled and filled their share of an outbox. */
+  /** Returns the number of target partitions that have stalled and filled their share of an output buffer. */
   blockedTargetCount(): number {
     const nowMs = this.#options.environment.monotonicMs()
     return [...this.#host.machines()].reduce((count, { quotas }) => count + quotas.blockedCount(nowMs), 0)

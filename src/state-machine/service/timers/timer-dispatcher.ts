@@ -5,15 +5,15 @@ import { sleep } from '../../../base/timing.ts'
 import type { AdapterCommand } from '../adapter/adapter-command.ts'
 import { authorizedLookups } from '../input/authorized-topics.ts'
 import type { RecordLookups } from '../input/source-topics.ts'
-import { partitionKey } from '../outbox/outbox.ts'
-import type { OutboxQuotas } from '../outbox/outbox-quotas.ts'
+import { partitionKey } from '../output-buffer/output-buffer.ts'
+import type { OutputQuotas } from '../output-buffer/output-quotas.ts'
 import type { Actor, ServiceAccess } from '../service-access.ts'
 import type { FoundRecord, PartitionId, RecordReference } from '../service-machine.ts'
 
 /** The parts of a `ServiceAdapter` that are needed to dispatch timers. */
 interface DispatchTarget {
   readonly missingTopics: Map<string, Actor>
-  readonly quotas: Pick<OutboxQuotas, 'isCongested'>
+  readonly quotas: Pick<OutputQuotas, 'isCongested'>
   isOverloaded(command: AdapterCommand<never>): boolean
   recordFor(id: number): RecordReference | null | undefined
 }
@@ -64,7 +64,7 @@ const BATCH_SIZE_MAX = 1_000
  */
 const TIMERS_PER_COMMAND_MAX = 250
 const READ_RETRY_MS = 100
-/** The interval at which a congested outbox is checked again. */
+/** The interval at which a congested output buffer is checked again. */
 const CONGESTION_POLL_MS = 2
 
 /**
@@ -198,7 +198,7 @@ export class TimerDispatcher {
     if (access.sourceDenial(source.topicId) !== null) return null
     const offsets = [...new Set(batch.map(({ offset }) => offset))].sort((a, b) => a - b)
     // The state machine routes each record by the metadata. Without a quorum, the metadata may be stale, so the
-    // outbox keeps the record until its target is confirmed.
+    // output buffer keeps the record until its target is confirmed.
     const [found, isCurrent] = await Promise.all([lookups!.find(source, offsets), lookups!.passBarrier()])
     if (found === null || !isCurrent) return null
     if (found.endOffset <= offsets.at(-1)!) return 'too-many'

@@ -14,7 +14,7 @@ import { ServiceRouter } from '../host/service-router.ts'
 import { DEFAULT_SERVICE_SIZES } from '../host/service-size-limits.ts'
 import { MemoryBudget, ONE_REPLICA } from '../memory-budget.ts'
 import { messagePackCodec } from '../message-pack-codec.ts'
-import type { EffectTargets } from '../outbox/outbox-sender.ts'
+import type { EffectTargets } from '../output-buffer/output-sender.ts'
 import { UNRESTRICTED_ACCESS } from '../service-access.ts'
 import {
   NO_CHANGE,

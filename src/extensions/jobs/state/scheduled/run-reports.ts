@@ -22,8 +22,9 @@ export function jobStatus(job: Job, { owner, error }: Pick<JobStatus, 'owner' | 
 }
 
 /**
- * Returns the effects that report the scheduled jobs among `changed`, which the queue has yet to store. If the outbox
- * is full, changes between unfinished states are left out, because workers can cause any number of them.
+ * Returns the effects that report the scheduled jobs among `changed`, which the queue has yet to store. If
+ * the output buffer is full, changes between unfinished states are left out, because workers can cause any
+ * number of them.
  */
 export function reportChanges(
   queue: Queue,

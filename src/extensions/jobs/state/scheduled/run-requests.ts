@@ -80,7 +80,7 @@ function* enqueue(
   const requests: EnqueueRequest[] = []
   for (const request of batch) {
     const { key } = request
-    // An outbox repeats its messages if their topic has lost data.
+    // An output buffer repeats its messages if their topic has lost data.
     if (findJob(queue, key) || requests.some((other) => other.key === key)) continue
     if (queue.jobs.busySchedules.has(exclusiveScheduleOf({ isScheduled: true, hash: hashOfRunKey(key) })))
       yield send([{ kind: 'no-job', key, error: OVERLAP_ERROR }], context)

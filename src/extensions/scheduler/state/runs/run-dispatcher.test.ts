@@ -362,7 +362,7 @@ describe('a run whose messages are delayed or lost', () => {
     expect(runsOf('a')).toEqual(['1 available'])
   })
 
-  it('waits while the outbox is full', () => {
+  it('waits while the output buffer is full', () => {
     put('a', { pattern: '@manually' })
     fixture.context = { isBlocked: () => true }
     trigger()

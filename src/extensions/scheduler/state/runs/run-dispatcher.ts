@@ -18,7 +18,7 @@ import type { SchedulerDecision } from '../commands.ts'
 import type { SchedulerStores } from '../scheduler-stores.ts'
 import type { ScheduleStore, StoredSchedule } from '../schedules/schedule-store.ts'
 import { applyOverlapPolicy, nextBufferedRun } from './overlap-policy.ts'
-import { OUTBOX_FULL_REASON, runEffect, scheduleDenialReason } from './run-output.ts'
+import { OUTPUT_FULL_REASON, runEffect, scheduleDenialReason } from './run-output.ts'
 import { runRecord } from './run-record.ts'
 import {
   type FiredRun,
@@ -245,7 +245,7 @@ export class RunDispatcher {
     const effect = runMessageEffects([request], context, stored.owner?.name)[0]!
     const reason =
       scheduleDenialReason(stored, context.denialOf) ??
-      (context.isBlocked(effect.target, effect.user) ? OUTBOX_FULL_REASON : null)
+      (context.isBlocked(effect.target, effect.user) ? OUTPUT_FULL_REASON : null)
     if (reason !== null) return postpone(run, context.wallMs + BLOCKED_RETRY_MS, reason)
     // A blocked run stays blocked until the queue has accepted its job.
     const state = run.state === 'blocked' ? run.state : 'available'
@@ -271,7 +271,7 @@ export class RunDispatcher {
   }
 }
 
-/** Returns the effects (outbox entries) that cancel the jobs of a deleted schedule. */
+/** Returns the effects (output records) that cancel the jobs of a deleted schedule. */
 export function terminateJobs(
   stored: StoredSchedule,
   runs: readonly Run[],

@@ -1,5 +1,5 @@
 import { RUNS_TOPIC } from '../../../../model/formats/runs-topic.ts'
-import { routeOrWait } from '../../../../state-machine/service/outbox/placeholder-routes.ts'
+import { routeOrWait } from '../../../../state-machine/service/output-buffer/placeholder-routes.ts'
 import { SERVICE_ACTOR } from '../../../../state-machine/service/service-access.ts'
 import type { EffectRecord, ServiceContext } from '../../../../state-machine/service/service-machine.ts'
 import { runJson } from '../../run-json.ts'

@@ -69,7 +69,7 @@ it('a deadline fails a waiting job', () => {
   expect(show(runs()[0]!.job_id!)).toMatchObject({ state: 'failed', error_type: 'DeadlineExceeded' })
 })
 
-it('a full outbox and a queue without retention still report the outcome', () => {
+it('a full output buffer and a queue without retention still report the outcome', () => {
   put({ retention_jobs: 0 })
   trigger()
   fixture.context = { isBlocked: () => true }

@@ -1,5 +1,5 @@
 import { WEBHOOK_CALLS_TOPIC } from '../../../../model/formats/scheduled-webhook-records.ts'
-import { routeOrWait } from '../../../../state-machine/service/outbox/placeholder-routes.ts'
+import { routeOrWait } from '../../../../state-machine/service/output-buffer/placeholder-routes.ts'
 import { type DenialOf, SERVICE_ACTOR } from '../../../../state-machine/service/service-access.ts'
 import type {
   Effect,
@@ -27,14 +27,14 @@ export function scheduleDenialReason(
 }
 
 /**
- * The message for a run that is postponed because the outbox (records not yet written to their topics) is
+ * The message for a run that is postponed because the output buffer (records not yet written to their topics) is
  * full.
  */
-export const OUTBOX_FULL_REASON =
+export const OUTPUT_FULL_REASON =
   "the target partition is unavailable or too slow, and its share or the owner's share of the output buffer is full"
 
 /**
- * Returns the effect (outbox entry) that sends a run's record to its target topic or webhook, or the reason
+ * Returns the effect (output record) that sends a run's record to its target topic or webhook, or the reason
  * why the run must wait.
  */
 export function runEffect(
@@ -49,7 +49,7 @@ export function runEffect(
     effect = { target, records: [record], user: owner?.name }
   } else effect = topicEffect(topic, record, owner, context)
   const isBlocked = typeof effect === 'object' && context.isBlocked(effect.target, effect.user)
-  return isBlocked ? OUTBOX_FULL_REASON : effect
+  return isBlocked ? OUTPUT_FULL_REASON : effect
 }
 
 /** Returns why a schedule cannot write to its target topic, or null if it can. */
@@ -76,14 +76,14 @@ export function describeSchedule(
   return {
     schedule,
     blockedReason: isDue
-      ? (checkTargetTopic(schedule, context) ?? outboxBlockedReason(schedule, context))
+      ? (checkTargetTopic(schedule, context) ?? outputBlockedReason(schedule, context))
       : (dependencyChecker?.blockedReason(schedule, context) ?? null),
   }
 }
 
-function outboxBlockedReason(named: NamedSchedule, context: ServiceContext): string | null {
+function outputBlockedReason(named: NamedSchedule, context: ServiceContext): string | null {
   const { target } = named.definition
   if (target.queue !== undefined) return null
   const effect = runEffect(named, runRecord(target, named.id, PROBE_RUN), context)
-  return effect === OUTBOX_FULL_REASON ? OUTBOX_FULL_REASON : null
+  return effect === OUTPUT_FULL_REASON ? OUTPUT_FULL_REASON : null
 }

@@ -7,20 +7,20 @@ import type { PoisonPills } from '../adapter/poison-pills.ts'
 import type { ProgressCommitter } from '../adapter/progress-committer.ts'
 import type { Actor } from '../service-access.ts'
 import type { ServiceContext, ServiceMachine } from '../service-machine.ts'
-import { type Outbox, type OutboxRecord, partitionKey } from './outbox.ts'
+import { type OutputBuffer, type OutputRecord, partitionKey } from './output-buffer.ts'
 
 /** The parts of a `ServiceAdapter` that handle the deletion of an effect's target. */
-interface OutboxParts<Command, Event, Reply> {
+interface OutputParts<Command, Event, Reply> {
   readonly machine: ServiceMachine<Command, Event, Reply>
   readonly decisions: DecisionBuilder<Command, Event, Reply>
   readonly progress: ProgressCommitter
   readonly poisonPills: PoisonPills
-  readonly outbox: Outbox
+  readonly outputBuffer: OutputBuffer
   readonly missingTopics: Map<string, Actor>
 }
 
 /**
- * The maximum number of outbox records for a deleted topic that one command returns to the state machine.
+ * The maximum number of output records for a deleted topic that one command returns to the state machine.
  * This takes a few milliseconds.
  */
 const UNDELIVERABLE_RECORDS_MAX = 1_000
@@ -31,14 +31,14 @@ const UNDELIVERABLE_RECORDS_MAX = 1_000
  * remain.
  */
 export function returnUndeliverable<Command, Event, Reply>(
-  adapter: OutboxParts<Command, Event, Reply>,
+  adapter: OutputParts<Command, Event, Reply>,
   topicId: Uuid,
   context: DecisionContext,
 ): AdapterDecision<Command, Event, Reply> {
-  const pending = adapter.outbox.pendingRecords(topicId, UNDELIVERABLE_RECORDS_MAX, (record) =>
+  const pending = adapter.outputBuffer.pendingRecords(topicId, UNDELIVERABLE_RECORDS_MAX, (record) =>
     adapter.poisonPills.has(record),
   )
-  /** For each partition, the first sequence that stays in the outbox until a missing topic is created. */
+  /** For each partition, the first sequence that stays in the output buffer until a missing topic is created. */
   const heldFrom = new Map<string, number>()
   return adapter.decisions.decideEach(
     pending,
@@ -60,13 +60,13 @@ export function returnUndeliverable<Command, Event, Reply>(
 }
 
 function returnRecord<Command, Event, Reply>(
-  adapter: OutboxParts<Command, Event, Reply>,
-  { target, sequence, record }: OutboxRecord,
+  adapter: OutputParts<Command, Event, Reply>,
+  { target, sequence, record }: OutputRecord,
   heldFrom: Map<string, number>,
   context: ServiceContext,
 ) {
   if (heldFrom.has(partitionKey(target))) return undefined
-  const decision = adapter.machine.outbox?.undeliverable({ target, records: [record] }, context)
+  const decision = adapter.machine.output?.undeliverable({ target, records: [record] }, context)
   if (decision?.missingTopic === undefined) return decision
   adapter.missingTopics.set(decision.missingTopic.name, decision.missingTopic.actor)
   heldFrom.set(partitionKey(target), sequence)
@@ -74,10 +74,10 @@ function returnRecord<Command, Event, Reply>(
 }
 
 function removeTopic<Command, Event, Reply>(
-  adapter: OutboxParts<Command, Event, Reply>,
+  adapter: OutputParts<Command, Event, Reply>,
   topicId: Uuid,
 ): AdapterDecision<Command, Event, Reply> {
-  if (adapter.outbox.pendingRecords(topicId, 1).length > 0) return EMPTY_DECISION
+  if (adapter.outputBuffer.pendingRecords(topicId, 1).length > 0) return EMPTY_DECISION
   adapter.progress.onTopicDeleted(topicId)
   const events = adapter.machine.topics?.topicDeleted(topicId) ?? []
   return { ...internalDecision([{ kind: 'topic-deleted', topicId }]), next: () => serviceDecision(events) }

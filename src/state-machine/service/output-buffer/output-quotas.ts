@@ -2,40 +2,40 @@ import { groupBy } from '../../../base/collections.ts'
 import type { MemoryPool } from '../../../base/memory-pool.ts'
 import type { Uuid } from '../../../base/uuid.ts'
 import type { PartitionId } from '../service-machine.ts'
-import { type Outbox, partitionKey } from './outbox.ts'
+import { type OutputBuffer, partitionKey } from './output-buffer.ts'
 
 /**
  * A target partition that acknowledges nothing for this long counts as stalled, and no longer delays the
  * other targets.
  */
 const STALLED_MS = 1_000
-/** The fraction of the outbox that a target partition can always use, however many others are blocked. */
+/** The fraction of the output buffer that a target partition can always use, however many others are blocked. */
 const TARGET_SHARE_MIN = 1 / 64
-/** Below this fraction of the outbox's capacity, every target partition is within its share. */
+/** Below this fraction of the output buffer's capacity, every target partition is within its share. */
 const BUSY_SHARE = 1 / 8
 /**
- * The limit on one user's undelivered records, as a multiple of the outbox's capacity. It leaves space below
+ * The limit on one user's undelivered records, as a multiple of the output buffer's capacity. It leaves space below
  * the hard limit for other users.
  */
 const USER_CAPACITY_FACTOR = 2
 /**
  * A client's request is rejected if both its user and its target partition exceed these fractions of the
- * outbox's capacity.
+ * output buffer's capacity.
  */
 const REQUEST_USER_SHARE = 1 / 4
 const REQUEST_TARGET_SHARE = 1 / 256
 
 /**
- * Divides an outbox's memory between its target partitions. A target may hold half of what the other targets
+ * Divides an output buffer's memory between its target partitions. A target may hold half of what the other targets
  * leave free. Above that share, a target that still acknowledges records pauses the state machine's timers
  * until it catches up, which preserves their order. A stalled target is blocked instead: the state machine
  * postpones the work for that target and continues with the rest.
  *
- * Each partition has a minimum share, so a topic's total is also limited, to the outbox's capacity. For the
+ * Each partition has a minimum share, so a topic's total is also limited, to the output buffer's capacity. For the
  * same reason, a user's total across topics is limited.
  */
-export class OutboxQuotas {
-  readonly #outbox: Outbox
+export class OutputQuotas {
+  readonly #outputBuffer: OutputBuffer
   readonly #memory: MemoryPool
   /** For each target, the monotonic time since which it has had pending records and acknowledged none. */
   readonly #waitingSinceMs = new Map<string, number>()
@@ -43,17 +43,17 @@ export class OutboxQuotas {
   readonly #largeTopics = new Map<Uuid, boolean>()
   #scannedAtMs = Number.NaN
 
-  constructor(outbox: Outbox, memory: MemoryPool) {
-    this.#outbox = outbox
+  constructor(outputBuffer: OutputBuffer, memory: MemoryPool) {
+    this.#outputBuffer = outputBuffer
     this.#memory = memory
   }
 
   /**
-   * True if the outbox is full enough that acknowledged records should be freed immediately, before the next
+   * True if the output buffer is full enough that acknowledged records should be freed immediately, before the next
    * periodic commit.
    */
   get isBusy(): boolean {
-    return this.#outbox.byteLength > this.#memory.limits.capacityBytes() * BUSY_SHARE
+    return this.#outputBuffer.byteLength > this.#memory.limits.capacityBytes() * BUSY_SHARE
   }
 
   onAcknowledged(target: PartitionId): void {
@@ -72,25 +72,25 @@ export class OutboxQuotas {
   }
 
   /**
-   * Returns true if a client request would add to a backlog in the outbox. Requests cannot be paused like
+   * Returns true if a client request would add to a backlog in the output buffer. Requests cannot be paused like
    * timers, so they must not cause congestion.
    */
   isBacklogged(target: PartitionId, user: string | undefined): boolean {
     const capacityBytes = this.#memory.limits.capacityBytes()
     return (
       this.#memory.of(user).usedBytes > capacityBytes * REQUEST_USER_SHARE &&
-      this.#outbox.bytesOf(target) > capacityBytes * REQUEST_TARGET_SHARE
+      this.#outputBuffer.bytesOf(target) > capacityBytes * REQUEST_TARGET_SHARE
     )
   }
 
-  /** Returns true if a target partition or its topic exceeds its share of the outbox and has stalled. */
+  /** Returns true if a target partition or its topic exceeds its share of the output buffer and has stalled. */
   isBlocked(target: PartitionId, nowMs: number): boolean {
     if (!this.isBusy) return false
     if (this.#isStalled(target, nowMs) && this.#isOverShare(target)) return true
     return this.#scanLargeTopics(nowMs).get(target.topicId) === true
   }
 
-  /** Returns true if any target partition or topic exceeds its share of the outbox and has not stalled. */
+  /** Returns true if any target partition or topic exceeds its share of the output buffer and has not stalled. */
   isCongested(nowMs: number): boolean {
     if (!this.isBusy) {
       this.#waitingSinceMs.clear()
@@ -99,23 +99,23 @@ export class OutboxQuotas {
     this.#scannedAtMs = Number.NaN
     let isCongested = [...this.#scanLargeTopics(nowMs).values()].includes(false)
     // Visits every target, so that targets that fail together are found stalled together.
-    for (const target of this.#outbox.pendingTargets())
+    for (const target of this.#outputBuffer.pendingTargets())
       if (!this.#isStalled(target, nowMs) && this.#isOverShare(target)) isCongested = true
     return isCongested
   }
 
   /**
-   * Returns the topics that exceed the outbox's capacity or have a partition above its share, whether stalled
+   * Returns the topics that exceed the output buffer's capacity or have a partition above its share, whether stalled
    * or not.
    */
   saturatedTopics(): ReadonlySet<Uuid> {
-    const targets = this.isBusy ? [...this.#outbox.pendingTargets()] : []
+    const targets = this.isBusy ? [...this.#outputBuffer.pendingTargets()] : []
     const topicIds = targets.filter((target) => this.#isOverShare(target)).map(({ topicId }) => topicId)
     return new Set([...topicIds, ...this.#topicsOverCapacity().keys()])
   }
 
   blockedCount(nowMs: number): number {
-    return [...this.#outbox.pendingTargets()].filter((target) => this.isBlocked(target, nowMs)).length
+    return [...this.#outputBuffer.pendingTargets()].filter((target) => this.isBlocked(target, nowMs)).length
   }
 
   /**
@@ -135,25 +135,25 @@ export class OutboxQuotas {
 
   #topicsOverCapacity(): ReadonlyMap<Uuid, readonly PartitionId[]> {
     const capacityBytes = this.#memory.limits.capacityBytes()
-    if (this.#outbox.byteLength <= capacityBytes) return new Map()
-    const topics = groupBy(this.#outbox.pendingTargets(), ({ topicId }) => topicId)
+    if (this.#outputBuffer.byteLength <= capacityBytes) return new Map()
+    const topics = groupBy(this.#outputBuffer.pendingTargets(), ({ topicId }) => topicId)
     for (const [topicId, targets] of topics)
       if (this.#bytesOf(targets) <= capacityBytes) topics.delete(topicId)
     return topics
   }
 
   #bytesOf(targets: readonly PartitionId[]): number {
-    return targets.reduce((bytes, target) => bytes + this.#outbox.bytesOf(target), 0)
+    return targets.reduce((bytes, target) => bytes + this.#outputBuffer.bytesOf(target), 0)
   }
 
   #isOverShare(target: PartitionId): boolean {
     const capacityBytes = this.#memory.limits.capacityBytes()
-    const freeBytes = capacityBytes - this.#outbox.byteLength
-    return this.#outbox.bytesOf(target) > Math.max(freeBytes, capacityBytes * TARGET_SHARE_MIN)
+    const freeBytes = capacityBytes - this.#outputBuffer.byteLength
+    return this.#outputBuffer.bytesOf(target) > Math.max(freeBytes, capacityBytes * TARGET_SHARE_MIN)
   }
 
   #isStalled(target: PartitionId, nowMs: number): boolean {
-    if (this.#outbox.bytesOf(target) === 0) return false
+    if (this.#outputBuffer.bytesOf(target) === 0) return false
     const key = partitionKey(target)
     const sinceMs = this.#waitingSinceMs.get(key)
     if (sinceMs === undefined) this.#waitingSinceMs.set(key, nowMs)

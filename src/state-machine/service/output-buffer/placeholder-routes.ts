@@ -12,8 +12,9 @@ const PLACEHOLDER_PARTITION_COUNT = 1_000
 
 /**
  * Chooses the partition for a record. If the topic is missing or access is denied, returns a placeholder under which
- * the record waits in the outbox: it comes back through `OutboxCapability.undeliverable`. The records for an internal
- * topic stay in order, because they use the placeholder until no earlier record waits under it.
+ * the record waits in the output buffer: it comes back through `OutputCapability.undeliverable`. The records
+ * for an internal topic stay in order, because they use the placeholder until no earlier record waits under
+ * it.
  */
 export function routeOrWait(
   topic: string,

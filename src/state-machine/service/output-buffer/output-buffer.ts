@@ -3,16 +3,16 @@ import { MemoryPool } from '../../../base/memory-pool.ts'
 import { SlabCopier } from '../../../base/slab-copier.ts'
 import type { Uuid } from '../../../base/uuid.ts'
 import { StateMap } from '../../state-map.ts'
-import type { EffectsEvent, InternalEvent, OutboxTargetEvent } from '../adapter/adapter-event.ts'
+import type { EffectsEvent, InternalEvent, OutputTargetEvent } from '../adapter/adapter-event.ts'
 import type { Effect, EffectRecord, PartitionId } from '../service-machine.ts'
 
 /**
- * The delivery state of one target partition. Its sequences are outbox sequences, which never wrap or reset.
+ * The delivery state of one target partition. Its sequences are output sequences, which never wrap or reset.
  */
 interface TargetState {
   readonly id: PartitionId
   epoch: number
-  /** The outbox sequence that maps to producer sequence 0 in the current epoch. */
+  /** The output sequence that maps to producer sequence 0 in the current epoch. */
   epochStart: number
   nextSequence: number
   /** The last sequence that is known to be delivered, or one less than the first sequence if none is. */
@@ -32,14 +32,14 @@ export interface PendingSequenceRange {
   readonly nextSequence: number
 }
 
-/** A record in the outbox whose delivery to its target partition is not confirmed yet. */
-export interface OutboxRecord {
+/** A record in the output buffer whose delivery to its target partition is not confirmed yet. */
+export interface OutputRecord {
   readonly target: PartitionId
   readonly sequence: number
   readonly record: EffectRecord
 }
 
-/** An outbox record with its timestamp, in ms since the Unix epoch. */
+/** An output record with its timestamp, in ms since the Unix epoch. */
 type OutgoingRecord = EffectRecord & { readonly timestamp: number }
 
 /**
@@ -67,14 +67,14 @@ export function partitionKey({ topicId, partition }: PartitionId): string {
 }
 
 /**
- * A transactional outbox: the records that a state machine has yet to write to other partitions, stored in
+ * The records that a state machine has yet to write to other partitions, stored in
  * the machine's own log.
  *
  * Each record is permanently assigned a partition and a sequence number when it is added. The target can
  * therefore detect a duplicate from any broker, however late. This gives exactly-once delivery without
  * transactions, leases or fencing.
  */
-export class Outbox {
+export class OutputBuffer {
   /** The producer ID for all outgoing records, or null if none is assigned yet. */
   producerId: number | null = null
   /** Set for a service that copies records. A record for which it returns true is not added. */
@@ -97,7 +97,7 @@ export class Outbox {
   }
 
   /**
-   * Returns the events that add the effects' records to the outbox, one per target partition. The memory is
+   * Returns the events that add the effects' records to the output buffer, one per target partition. The memory is
    * charged to the user of each target's first effect.
    */
   eventsFor(effects: readonly Effect[], timestamp: number): EffectsEvent[] {
@@ -159,7 +159,7 @@ export class Outbox {
     }
   }
 
-  /** Yields the events that rebuild the outbox's current state. */
+  /** Yields the events that rebuild the output buffer's current state. */
   *checkpoint(): Generator<InternalEvent, void, undefined> {
     if (this.producerId !== null) yield { kind: 'producer', producerId: this.producerId }
     for (const [, target] of this.#targets.checkpointEntries()) {
@@ -177,13 +177,13 @@ export class Outbox {
     }
   }
 
-  /** Returns whether a record that the outbox still stores satisfies `predicate`. */
+  /** Returns whether a record that the output buffer still stores satisfies `predicate`. */
   some(predicate: (record: EffectRecord) => boolean): boolean {
     for (const record of this.records()) if (predicate(record)) return true
     return false
   }
 
-  /** Yields the records that the outbox still stores. */
+  /** Yields the records that the output buffer still stores. */
   *records(): Iterable<EffectRecord> {
     for (const [, { pending }] of this.#targets.entries()) for (const { records } of pending) yield* records
   }
@@ -216,9 +216,9 @@ export class Outbox {
   pendingRecords(
     topicId: Uuid,
     countMax: number,
-    isHeld: (record: OutboxRecord) => boolean = () => false,
-  ): OutboxRecord[] {
-    const result: OutboxRecord[] = []
+    isHeld: (record: OutputRecord) => boolean = () => false,
+  ): OutputRecord[] {
+    const result: OutputRecord[] = []
     for (const [, { id, pending, deliveredSequence }] of this.#targets.entries()) {
       if (id.topicId !== topicId) continue
       partition: for (const { records, firstSequence } of pending)
@@ -265,7 +265,7 @@ export class Outbox {
   }
 
   /**
-   * Converts a Kafka producer sequence to an outbox sequence. Producer sequences wrap, so the candidate
+   * Converts a Kafka producer sequence to an output sequence. Producer sequences wrap, so the candidate
    * closest to `near` is returned.
    */
   sequenceOf(id: PartitionId, wireSequence: number, near: number): number {
@@ -345,7 +345,7 @@ function indexOf(pending: readonly EffectsEvent[], sequence: number): number {
   return partitionPoint(pending, ({ firstSequence, records }) => firstSequence + records.length <= sequence)
 }
 
-function toTargetEvent(state: TargetState): OutboxTargetEvent {
+function toTargetEvent(state: TargetState): OutputTargetEvent {
   const { id, epoch, epochStart, nextSequence, deliveredSequence } = state
   return { kind: 'target', target: id, epoch, epochStart, nextSequence, deliveredSequence }
 }
@@ -363,7 +363,7 @@ function wireSequenceOf(sequence: number, epochStart: number): number {
   return (sequence - epochStart) % WIRE_SEQUENCE_MODULUS
 }
 
-/** Returns an upper bound on the size of an outbox record, both in a batch and in memory. */
+/** Returns an upper bound on the size of an output record, both in a batch and in memory. */
 export function effectRecordBytes({ key, value, headers }: EffectRecord): number {
   let bytes = RECORD_OVERHEAD_BYTES + (key?.length ?? 0) + (value?.length ?? 0)
   if (headers !== undefined)

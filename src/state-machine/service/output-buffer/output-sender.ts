@@ -6,10 +6,10 @@ import { sleep } from '../../../base/timing.ts'
 import { encodeBatch } from '../../../protocol/records.ts'
 import type { AdapterCommand, OutgoingEffects } from '../adapter/adapter-command.ts'
 import { type PartitionId, partitionLogFields } from '../service-machine.ts'
-import type { Outbox, PendingSequenceRange } from './outbox.ts'
+import type { OutputBuffer, PendingSequenceRange } from './output-buffer.ts'
 
-/** The result of producing a batch of outbox records to a partition. */
-export type OutboxProduceResult =
+/** The result of producing a batch of output records to a partition. */
+export type OutputProduceResult =
   /** The batch is committed, by this attempt or an earlier one. */
   | { readonly kind: 'committed' }
   /**
@@ -23,7 +23,7 @@ export type OutboxProduceResult =
   | { readonly kind: 'unavailable' }
 
 /**
- * Produces outbox records to their target partitions. Results are linearizable: each comes from a confirmed
+ * Produces output records to their target partitions. Results are linearizable: each comes from a confirmed
  * leader and is never older than an earlier result.
  */
 export interface EffectTargets {
@@ -31,7 +31,7 @@ export interface EffectTargets {
    * Appends a batch as an idempotent producer, or reports the partition's last sequence if the batch is out
    * of order. A new producer must start at sequence 0.
    */
-  deliver(target: PartitionId, batch: Buffer): Promise<OutboxProduceResult>
+  deliver(target: PartitionId, batch: Buffer): Promise<OutputProduceResult>
   /**
    * Resolves to whether a target's topic was deleted, or to null if that is unknown. A leader with stale metadata
    * still commits batches to a deleted topic. Passes a metadata read barrier if `needsBarrier` is set or the
@@ -58,8 +58,8 @@ interface TargetProgress {
   needsEpochBump: boolean
 }
 
-interface OutboxSenderOptions {
-  readonly outbox: Outbox
+interface OutputSenderOptions {
+  readonly outputBuffer: OutputBuffer
   readonly targets: EffectTargets
   /** Updates the state machine. Resolves to true after the commit, or to false if it was rejected. */
   submit(command: AdapterCommand<never>): Promise<boolean>
@@ -74,31 +74,31 @@ const RETRY_MS_MAX = 5_000
 const CONFIRM_RETRY_MS = 250
 
 /**
- * Delivers the committed records of an outbox, with one batch in flight per target partition. It works like
+ * Delivers the committed records of an output buffer, with one batch in flight per target partition. It works like
  * Kafka's idempotent producer (KIP-98), with cumulative acknowledgements.
  *
  * The sender has no durable state. After a crash or failover, a new sender starts after the last recorded
  * delivery, and the target reports its actual last sequence.
  */
-export class OutboxSender {
-  readonly #outbox: Outbox
-  readonly #options: OutboxSenderOptions
-  /** The progress of each target. An entry lives as long as the outbox has the target. */
+export class OutputSender {
+  readonly #outputBuffer: OutputBuffer
+  readonly #options: OutputSenderOptions
+  /** The progress of each target. An entry lives as long as the output buffer has the target. */
   readonly #progressByRange = new WeakMap<PendingSequenceRange, TargetProgress>()
   #producerIdCommit: Promise<boolean> | null = null
   #isClosed = false
 
-  constructor(options: OutboxSenderOptions) {
-    this.#outbox = options.outbox
+  constructor(options: OutputSenderOptions) {
+    this.#outputBuffer = options.outputBuffer
     this.#options = options
   }
 
   /**
    * Starts sending a target's records up to and including `lastSequence`, which are now committed in the
-   * outbox.
+   * output buffer.
    */
   onCommitted({ target, lastSequence }: OutgoingEffects): void {
-    const range = this.#outbox.rangeOf(target)
+    const range = this.#outputBuffer.rangeOf(target)
     if (range === null) return
     const progress = getOrCreate(this.#progressByRange, range, () => ({
       target,
@@ -132,7 +132,7 @@ export class OutboxSender {
 
   /** Returns false if the sender was closed or the target's topic was deleted. */
   #isActive({ target, range }: TargetProgress): boolean {
-    return !this.#isClosed && this.#outbox.rangeOf(target) === range
+    return !this.#isClosed && this.#outputBuffer.rangeOf(target) === range
   }
 
   /**
@@ -148,7 +148,7 @@ export class OutboxSender {
   }
 
   async #commitProducerId(): Promise<boolean> {
-    const producerId = this.#outbox.producerId ?? (await this.#options.targets.newProducerId())
+    const producerId = this.#outputBuffer.producerId ?? (await this.#options.targets.newProducerId())
     return producerId !== null && !this.#isClosed && this.#options.submit({ kind: 'producer', producerId })
   }
 
@@ -164,11 +164,11 @@ export class OutboxSender {
     // If the topic was deleted, its records may have been returned to the state machine in the meantime.
     progress.ackedSequence = Math.max(progress.ackedSequence, progress.range.deliveredSequence)
     const { ackedSequence, committedSequence } = progress
-    const outgoing = this.#outbox.nextBatch(target, ackedSequence, committedSequence, batchBytesMax)
+    const outgoing = this.#outputBuffer.nextBatch(target, ackedSequence, committedSequence, batchBytesMax)
     if (outgoing === null) return false
     const batch = encodeBatch({
       records: outgoing.records,
-      producerId: this.#outbox.producerId!,
+      producerId: this.#outputBuffer.producerId!,
       producerEpoch: outgoing.epoch,
       baseSequence: outgoing.wireSequence,
     })
@@ -204,8 +204,9 @@ export class OutboxSender {
   }
 
   /**
-   * Reports an acknowledgement, with retries. The outbox retains the records until then, and a full outbox
-   * blocks new work. If the topic turns out to be deleted, the state machine takes the records back (ADR 36).
+   * Reports an acknowledgement, with retries. The output buffer retains the records until then, and a full
+   * output buffer blocks new work. If the topic turns out to be deleted, the state machine takes the records
+   * back (ADR 36).
    */
   async #reportAcknowledged(progress: TargetProgress): Promise<void> {
     const { target, ackedSequence } = progress
@@ -230,7 +231,9 @@ export class OutboxSender {
   #resume(progress: TargetProgress, wireSequence: number | null): boolean {
     const { target } = progress
     const targetSequence =
-      wireSequence === null ? null : this.#outbox.sequenceOf(target, wireSequence, progress.ackedSequence)
+      wireSequence === null
+        ? null
+        : this.#outputBuffer.sequenceOf(target, wireSequence, progress.ackedSequence)
     if (targetSequence !== null && targetSequence >= progress.ackedSequence)
       return this.#onAcknowledged(progress, targetSequence)
     const fields = partitionLogFields(target)

@@ -12,7 +12,10 @@ import {
   MACHINE_PRODUCER_ID_MIN,
   validateBatchHeader,
 } from '../../protocol/record-batch.ts'
-import type { EffectTargets, OutboxProduceResult } from '../../state-machine/service/outbox/outbox-sender.ts'
+import type {
+  EffectTargets,
+  OutputProduceResult,
+} from '../../state-machine/service/output-buffer/output-sender.ts'
 import type { PartitionId } from '../../state-machine/service/service-machine.ts'
 import type { PartitionLeaderRpc } from '../cluster/partition-leader-rpc.ts'
 import { isInternalTopic } from '../metadata/internal-topics.ts'
@@ -37,7 +40,7 @@ function isValidBatch(value: unknown): value is Buffer {
   return batchBytes(value, 0) === value.length && isBatchCrcValid(value, 0)
 }
 
-const UNAVAILABLE: OutboxProduceResult = { kind: 'unavailable' }
+const UNAVAILABLE: OutputProduceResult = { kind: 'unavailable' }
 const isResult = either(
   objectOf({ kind: oneOf('committed', 'topic-deleted', 'unavailable') }),
   objectOf({ kind: oneOf('out-of-order'), lastSequence: nullOr(integerInRange(-1)) }),
@@ -77,7 +80,7 @@ export class EffectWriter implements EffectTargets {
     return 'producerId' in allocated ? MACHINE_PRODUCER_ID_MIN + allocated.producerId : null
   }
 
-  async deliver(target: PartitionId, batch: Buffer): Promise<OutboxProduceResult> {
+  async deliver(target: PartitionId, batch: Buffer): Promise<OutputProduceResult> {
     const topic = this.#metadata.image.topicsById.get(target.topicId)?.name
     const { topicId, partition } = target
     const forwarded =
@@ -106,7 +109,7 @@ export class EffectWriter implements EffectTargets {
   async #deliverLocally(
     { topicId, partition: index }: PartitionId,
     batch: Buffer,
-  ): Promise<OutboxProduceResult> {
+  ): Promise<OutputProduceResult> {
     const partition = this.#registry.getById(topicId, index)
     if (partition === undefined) {
       const isDeleted = await this.#metadata.barrier.isAbsent((image) => image.topicsById.get(topicId))
@@ -161,7 +164,7 @@ function mayBeOnlyInArchive(partition: Partition, batch: Buffer, startedMs: numb
   )
 }
 
-async function waitForCommit({ replica }: Partition, endOffset: number): Promise<OutboxProduceResult> {
+async function waitForCommit({ replica }: Partition, endOffset: number): Promise<OutputProduceResult> {
   const errorCode = await replica.waitUntil('committed', endOffset, COMMIT_TIMEOUT_MS)
   return errorCode === 0 ? { kind: 'committed' } : UNAVAILABLE
 }

@@ -12,7 +12,7 @@ export interface DeadLetter {
 }
 
 /**
- * Returns the effect (outbox entry) that writes a dead letter, or why it cannot be written. If the topic is
+ * Returns the effect (output record) that writes a dead letter, or why it cannot be written. If the topic is
  * compacted, a record without a key gets one from `createKey`.
  */
 export function routeDeadLetter(

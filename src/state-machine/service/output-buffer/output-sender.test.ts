@@ -4,31 +4,31 @@ import { ManualEnvironment } from '../../../base/environment.ts'
 import type { Uuid } from '../../../base/uuid.ts'
 import { batchProducerEpoch } from '../../../protocol/record-batch.ts'
 import { decodeRecords } from '../../../protocol/records.ts'
-import { Outbox } from './outbox.ts'
-import { type EffectTargets, type OutboxProduceResult, OutboxSender } from './outbox-sender.ts'
+import { OutputBuffer } from './output-buffer.ts'
+import { type EffectTargets, type OutputProduceResult, OutputSender } from './output-sender.ts'
 
 const TARGET = { topicId: 'target-topic-id!' as Uuid, partition: 0 }
 const RETRIES_MS = 20_000
 
 /**
- * Creates a sender with records 'a' and 'b' in its outbox, and captures its batches and reports.
+ * Creates a sender with records 'a' and 'b' in its output buffer, and captures its batches and reports.
  * `acceptsReport` determines whether the state machine commits a report.
  */
 function createFixture(
   acceptsReport: (reported: string) => boolean,
-  results: OutboxProduceResult[] = [],
-  onReport: (reported: string, outbox: Outbox) => void = () => {},
+  results: OutputProduceResult[] = [],
+  onReport: (reported: string, outputBuffer: OutputBuffer) => void = () => {},
   isDeleted: EffectTargets['isDeleted'] = async () => false,
 ) {
-  const outbox = new Outbox()
+  const outputBuffer = new OutputBuffer()
   const records = ['a', 'b'].map((value) => ({ key: null, value: Buffer.from(value) }))
-  outbox.apply({ kind: 'effects', target: TARGET, firstSequence: 0, timestamp: 0, records })
+  outputBuffer.apply({ kind: 'effects', target: TARGET, firstSequence: 0, timestamp: 0, records })
   const environment = new ManualEnvironment()
   const sent: string[] = []
   const reported: string[] = []
   const { logger, lines } = recordingLogger('warn')
-  const sender = new OutboxSender({
-    outbox,
+  const sender = new OutputSender({
+    outputBuffer,
     environment,
     logger,
     batchBytesMax: 1_000,
@@ -43,7 +43,7 @@ function createFixture(
     },
     async submit({ kind }) {
       reported.push(kind)
-      onReport(kind, outbox)
+      onReport(kind, outputBuffer)
       return acceptsReport(kind)
     },
   })
@@ -63,8 +63,8 @@ test('sends nothing until the producer ID is committed', async () => {
   const { environment, sent } = createFixture(
     () => isCommitted,
     [],
-    (reported, outbox) => {
-      if (reported === 'producer') outbox.apply({ kind: 'producer', producerId: 7 })
+    (reported, outputBuffer) => {
+      if (reported === 'producer') outputBuffer.apply({ kind: 'producer', producerId: 7 })
     },
   )
   await advance(environment)
@@ -101,13 +101,13 @@ test.each([
 
 test('retries reporting a deleted topic until the state machine accepts it, then stops sending', async () => {
   let count = 0
-  const deletedResults: OutboxProduceResult[] = [{ kind: 'topic-deleted' }, { kind: 'topic-deleted' }]
+  const deletedResults: OutputProduceResult[] = [{ kind: 'topic-deleted' }, { kind: 'topic-deleted' }]
   const { environment, sent, reported } = createFixture(
     (report) => report !== 'topic-deleted' || ++count === 2,
     deletedResults,
-    (report, outbox) => {
+    (report, outputBuffer) => {
       if (report === 'topic-deleted' && count === 1)
-        outbox.apply({ kind: 'topic-deleted', topicId: TARGET.topicId })
+        outputBuffer.apply({ kind: 'topic-deleted', topicId: TARGET.topicId })
     },
   )
   await advance(environment)
@@ -121,9 +121,9 @@ test('commits a new epoch before using it for a target that lost its producer st
   const { environment, sent } = createFixture(
     (report) => report !== 'producer-state-lost' || isCommitted,
     [{ kind: 'out-of-order', lastSequence: null }],
-    (reported, outbox) => {
-      const restart = reported === 'producer-state-lost' ? outbox.epochBumpEvent(TARGET, -1) : null
-      if (restart !== null) outbox.apply(restart)
+    (reported, outputBuffer) => {
+      const restart = reported === 'producer-state-lost' ? outputBuffer.epochBumpEvent(TARGET, -1) : null
+      if (restart !== null) outputBuffer.apply(restart)
     },
   )
   await advance(environment)
