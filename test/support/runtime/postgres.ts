@@ -1,4 +1,4 @@
-import { chownSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'
+import { chownSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import pg from 'pg'
@@ -29,8 +29,11 @@ export class Postgres {
     this.#settings = settings
   }
 
-  /** `settings` are those of postgresql.conf. Commits are durable by default. */
-  static async start(settings: Readonly<Record<string, string>> = {}): Promise<Postgres> {
+  /** `settings` are those of postgresql.conf, and `files` go in the data directory. Commits are durable by default. */
+  static async start(
+    settings: Readonly<Record<string, string>> = {},
+    files: Readonly<Record<string, string>> = {},
+  ): Promise<Postgres> {
     const postgres = new Postgres((await freePorts(1))[0]!, settings)
     const directory = postgres.#directory
     try {
@@ -47,6 +50,10 @@ export class Postgres {
         directory,
         timeoutMs: START_MS_MAX,
       })
+      for (const [name, content] of Object.entries(files)) {
+        writeFileSync(join(directory, name), content, { mode: 0o600 })
+        if (isRoot) chownSync(join(directory, name), NOBODY, NOBODY)
+      }
       await postgres.restart()
       return postgres
     } catch (error) {

@@ -1,0 +1,82 @@
+import { once } from 'node:events'
+import { type AddressInfo, createServer, type Socket } from 'node:net'
+import { buffer } from 'node:stream/consumers'
+import { expect, it, onTestFinished } from 'vitest'
+import { EXIT_USAGE } from '../common/cli-error.ts'
+import { parseDatabaseUrl } from './database-url.ts'
+
+const BASE = 'postgres://app:secret@db/shop'
+const VARIABLES = { PGHOST: 'other', PGPORT: '6432', PGDATABASE: 'stock' }
+
+it.for([
+  [BASE, {}, 'db:5432/shop', false],
+  ['postgresql://app:p@ss#@localhost:1/my%20shop', VARIABLES, 'localhost:1/my shop', true],
+  ['postgres://', VARIABLES, 'other:6432/stock', false],
+  ['postgres://app:a,b@/shop', {}, 'localhost:5432/shop', true],
+  ['postgres://[::1]:7/shop', {}, '[::1]:7/shop', true],
+  ['postgres://%2Frun%2Fpostgresql/shop', {}, '/run/postgresql:5432/shop', true],
+  ['postgres://localhost/shop?host=db&port=7&dbname=a+b&user=a@b', {}, 'db:7/a+b', false],
+  [`${BASE}?gssencmode=disable&sslrootcert=system`, { PGSSLSNI: '1' }, 'db:5432/shop', false],
+] as const)('resolves %s with %o', ([url, variables, address, isLocal]) => {
+  expect(parseDatabaseUrl(url, variables)).toMatchObject({ address, isLocal })
+})
+
+it.for([
+  ['', {}, /^set --database/],
+  ['mysql://app:secret@db/shop', {}, /^set --database/],
+  ['postgres://app:secret%@db/shop', {}, /percent-encoded/],
+  ['postgres://app:1/secret@db/shop', {}, /percent-encoded/],
+  ['postgres://app:1?secret@db/shop?a=b', {}, /percent-encoded/],
+  ['postgres://app:secret', {}, /^set --database/],
+  ['postgres://app:secret@db:65536', {}, /^port in the database URL must be/],
+  ['postgres://app:secret@a:5432,b:5432/shop', {}, /^several.*DNS name.*proxy/],
+  ['postgres://app:secret@[::1],[::2]/shop', {}, /^several/],
+  ['postgres://app:secret@a,b/shop', {}, /^several/],
+  [`${BASE}?host=a,b&port=1,2`, {}, /^several/],
+  ['postgres:///shop', { PGHOST: 'a,b' }, /^several/],
+  [`${BASE}?sslmode=no-verify`, {}, /^sslmode in the database URL must be one of disable, allow/],
+  [`${BASE}?sslmode=`, {}, /^sslmode/],
+  [BASE, { PGSSLMODE: 'on' }, /^PGSSLMODE must be/],
+  [`${BASE}?sslmode=require&sslrootcert=system`, {}, /must be verify-full/],
+  [`${BASE}?channel_binding=on`, {}, /^channel_binding/],
+  [`${BASE}?gssencmode=require`, {}, /^gssencmode .* not supported/],
+  [`${BASE}?sslMode=verify-full`, {}, /^sslMode .* not supported/],
+  [`${BASE}?sslaccept=strict`, {}, /^sslaccept .* not supported/],
+  [`${BASE}?ssl=1`, {}, /^ssl .* not supported/],
+  [BASE, { PGREQUIREAUTH: 'scram-sha-256' }, /^PGREQUIREAUTH is not supported/],
+] as const)('rejects %s with %o', ([url, variables, message]) => {
+  const parse = () => parseDatabaseUrl(url, variables)
+  expect(parse).toThrow(message)
+  expect(parse).toThrow(
+    expect.objectContaining({ exitCode: EXIT_USAGE, message: expect.not.stringContaining('secret') }),
+  )
+})
+
+/** Fails to connect to a server that sends `response`. Returns what the client sent before closing each socket. */
+async function sentTo(response: string, query: string, error: RegExp, connectionTimeoutMillis = 0) {
+  const received: Promise<Buffer>[] = []
+  const server = createServer((socket: Socket) => {
+    socket.write(response)
+    received.push(buffer(socket))
+  }).listen(0, '127.0.0.1')
+  onTestFinished(() => void server.close())
+  await once(server, 'listening')
+  const url = `postgres://app:secret@127.0.0.1:${(server.address() as AddressInfo).port}/shop?${query}`
+  await expect(parseDatabaseUrl(url, {}).connect({ connectionTimeoutMillis })).rejects.toThrow(error)
+  return (await Promise.all(received)).map(String)
+}
+const PASSWORD_REQUEST = 'R\0\0\0\x08\0\0\0\x03'
+
+it('sends neither the password nor the parameters of other tools to a server without channel binding', async () => {
+  const query = 'sslmode=disable&channel_binding=require&schema=a&pgbouncer=true&statement_timeout=1'
+  const [sent] = await sentTo(PASSWORD_REQUEST, query, /^channel_binding is require/)
+  expect(sent!.slice(8)).toBe('user\0app\0database\0shop\0client_encoding\0UTF8\0\0')
+})
+
+it('closes the socket if it has no password', async () => {
+  expect(await sentTo(PASSWORD_REQUEST, 'sslmode=allow&password=', /PGPASSWORD/)).toHaveLength(1)
+})
+
+it('does not fall back to plaintext after a timeout', async () => {
+  expect((await sentTo('', 'sslmode=prefer', /timeout/, 50)).length).toBeLessThan(2)
+})
