@@ -25,9 +25,9 @@ const IDLE_MS = 20
 const PAYLOADS = `WITH payloads AS (
   SELECT index, json_build_object('index', index, 'text', repeat('x', 170)) AS payload
   FROM generate_series($1::integer, $2::integer - 1) index)`
-const JOB_ROWS = `INSERT INTO millrace_outbox (kind, target, body)
+const JOB_ROWS = `INSERT INTO millrace.outbox (kind, target, body)
   SELECT 'job', 'backlog', json_build_object('payload', payload) FROM payloads`
-const MIXED_ROWS = `INSERT INTO millrace_outbox (kind, target, body, ordering_key)
+const MIXED_ROWS = `INSERT INTO millrace.outbox (kind, target, body, ordering_key)
   SELECT (ARRAY['job', 'webhook', 'record', 'counter'])[kind],
     (ARRAY['mixed', 'webhook-events', 'invoices', 'billable'])[kind],
     (ARRAY[
@@ -85,7 +85,7 @@ async function measureRelay(): Promise<JobsOutcome> {
   const { queues, counters } = new Millrace({ url: location })
   for (const name of ['backlog', 'mixed']) await queues.set(name, {})
   // The relay deletes the newest row last, so this query scans no deleted rows until the end.
-  const relayed = () => poll(() => isEmpty(database, 'millrace_outbox ORDER BY id DESC'))
+  const relayed = () => poll(() => isEmpty(database, 'millrace.outbox ORDER BY id DESC'))
   const rates = {
     jobRows: await rowsPerSecond(JOB_ROWS, relayed),
     mixedRows: await rowsPerSecond(MIXED_ROWS, relayed),

@@ -56,11 +56,11 @@ async function openMillrace({ database, location, onJob }: QueueOptions): Promis
   await queues.set('mail', {})
   jobs.worker('mail', async ({ payload }) => onJob(payload), MILLRACE_WORKER)
   return {
-    enqueueSql: `INSERT INTO millrace_outbox (kind, target, body)
+    enqueueSql: `INSERT INTO millrace.outbox (kind, target, body)
       SELECT 'job', 'mail', json_build_object('payload', payload) FROM payloads`,
     async isDrained() {
       const { waiting, delayed, running, failed } = (await queues.get('mail')).counts
-      return waiting + delayed + running + failed === 0 && (await isEmpty(database, 'millrace_outbox'))
+      return waiting + delayed + running + failed === 0 && (await isEmpty(database, 'millrace.outbox'))
     },
   }
 }

@@ -474,6 +474,7 @@ export const EDGES: readonly Edge[] = [
     files: [
       'src/gateway/admin/groups/group-reader.ts',
       'src/gateway/http/idempoten*.ts',
+      'src/broker/relay/registry-client.ts',
       'src/broker/relay/row-validator.ts',
     ],
     modules: ['node:crypto'],

@@ -84,7 +84,7 @@ it.skipIf(lacksTools('promtool') || findPostgres().missing)(
     const healthy = await scrape(/^millrace_relay_active 1$.*_seconds 0$/ms)
     await insert([{ ...numberedRow('job', 0), body: [] }])
     await logged(relay, /is invalid/)
-    await sql("UPDATE millrace_outbox SET created_at = now() - interval '1000 s'")
+    await sql("UPDATE millrace.outbox SET created_at = now() - interval '1000 s'")
     const stuck = await scrape(/^millrace_relay_active 1$.*_seconds 1\d{3}/ms)
     await postgres.stop()
     const cutOff = await scrape(/^millrace_relay_active 0$.*_seconds \+Inf/ms, 2)

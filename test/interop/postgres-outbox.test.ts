@@ -72,7 +72,7 @@ test.for([
   frozen.process.kill('SIGSTOP')
   // Unread notifications fill the socket, and PostgreSQL then blocks in a write.
   await sql(
-    "SELECT pg_notify('millrace_outbox', lpad(n::text, 7000)) FROM generate_series(1, $1) n",
+    "SELECT pg_notify('millrace.outbox', lpad(n::text, 7000)) FROM generate_series(1, $1) n",
     notifications,
   )
   await insert(eachKind(0))
@@ -92,7 +92,7 @@ test('repeats no row after a kill between applying and deleting it, and eight da
   for (const row of eachKind(0)) {
     const outbox = await createOutbox(context, postgres, broker.http)
     await outbox.sql(`CREATE FUNCTION hang() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN PERFORM pg_sleep(999); END';
-        CREATE TRIGGER hang BEFORE DELETE ON millrace_outbox FOR EACH ROW EXECUTE FUNCTION hang()`)
+        CREATE TRIGGER hang BEFORE DELETE ON millrace.outbox FOR EACH ROW EXECUTE FUNCTION hang()`)
     await outbox.insert([row])
     const relay = outbox.startRelay()
     const deleting = "FROM pg_stat_activity WHERE datname = current_database() AND wait_event = 'PgSleep'"
@@ -129,7 +129,7 @@ test("runs the guide's setup, rows and repair", async (context) => {
   const relay = new Child('bash', ['-ec', script], { environment: { PATH, MILLRACE_HTTP: broker.http } })
   context.onTestFinished(async () => void (await relay.kill('SIGKILL')))
   await logged(relay, /relaying/)
-  await sql(documented('INSERT INTO millrace_outbox'))
+  await sql(documented('INSERT INTO millrace.outbox'))
   await insert([{ ...numberedRow('counter', 0), target: 'billable', body: {} }])
   await expectRows({ id: 5, ...invalid(/name/) })
   await sql(documented('retry_at = NULL'))
@@ -217,7 +217,7 @@ test('holds only the key of a rejected row until it is repaired, and reports it 
     { ...job(7), ...wrong },
     job(8, 'b'),
   ])
-  await sql("UPDATE millrace_outbox SET created_at = now() - interval '1000 s' WHERE id = 2")
+  await sql("UPDATE millrace.outbox SET created_at = now() - interval '1000 s' WHERE id = 2")
   const relay = startRelay()
   const stuck = [invalid(/colour/), HELD, HELD, HELD, HELD, invalid(/colour/)]
   await expectRows(...stuck)
@@ -240,8 +240,8 @@ test('holds only the key of a rejected row until it is repaired, and reports it 
   await broker.request('PUT', 'queues/missing', {})
   await expectRows(...stuck)
   expect(await broker.request('GET', 'queues/missing/jobs')).toMatchObject({ jobs: [{ payload: 9 }] })
-  await sql(`UPDATE millrace_outbox SET body = '{"payload": 2}', retry_at = NULL WHERE id = 2`)
-  await sql('DELETE FROM millrace_outbox WHERE id = 7')
+  await sql(`UPDATE millrace.outbox SET body = '{"payload": 2}', retry_at = NULL WHERE id = 2`)
+  await sql('DELETE FROM millrace.outbox WHERE id = 7')
   await expectRows()
   await broker.expectEffects({ jobs: [1, 8, 11, 10, 2, 3], records: [4, 5], counters: [6] })
   await eventually(async () => expect(await relayMetrics(relay)).toMatch(/_age_seconds 0$/m))
@@ -293,7 +293,7 @@ test('sets aside a row for which a firewall rejects the whole batch', async (con
 
 test('is not stopped by extreme values in the columns', async (context) => {
   const { broker, startRelay, sql, insert, expectRows } = await setUp(context)
-  await sql(String.raw`INSERT INTO millrace_outbox (id, nonce, attempts, created_at, kind, target, body)
+  await sql(String.raw`INSERT INTO millrace.outbox (id, nonce, attempts, created_at, kind, target, body)
       OVERRIDING SYSTEM VALUE VALUES
       (-9223372036854775808, -2147483648, 2147483647, '-infinity', 'job', '', 'null'),
       (0, 0, -2147483648, 'infinity', 'job', '${TARGET}', '{"\u0000\ud800": 1}')`)
@@ -309,7 +309,7 @@ test("hostile rows cannot take later IDs or hide their age, with the guide's gra
   const forger = await connect('forger')
   for (const [column, value] of Object.entries({ id: '9', created_at: 'infinity', retry_at: '-infinity' }))
     await expect(
-      forger.query(`INSERT INTO millrace_outbox (kind, target, body, ${column})
+      forger.query(`INSERT INTO millrace.outbox (kind, target, body, ${column})
         OVERRIDING SYSTEM VALUE VALUES ('job', 'mail', '{}', '${value}')`),
     ).rejects.toThrow('permission denied')
 })
@@ -326,7 +326,7 @@ test.for(['SQL_ASCII', 'WIN1252'])(
     await session.query(OUTBOX_SCHEMA)
     const insert = (values: string) =>
       session.query(
-        `INSERT INTO millrace_outbox (kind, target, body, ordering_key) VALUES ('job', ${values})`,
+        `INSERT INTO millrace.outbox (kind, target, body, ordering_key) VALUES ('job', ${values})`,
       )
     await insert(`'é', '"é"', 'é'`)
     for (const values of [`E'\\x81', '1', NULL`, `'a', E'"\\x81"', NULL`, `'a', '1', E'\\x81'`])
@@ -354,7 +354,7 @@ test('hostile oversized rows take no batch of their own, and hold their key', as
   await insert([job(1, 'a'), { ...oversized, ordering_key: 'a' }, job(2, 'a'), oversized, oversized, job(3)])
   startRelay()
   await expectRows(invalid(/exceeds/), HELD, invalid(/exceeds/), invalid(/exceeds/))
-  expect(await sql('SELECT DISTINCT xmin::text FROM millrace_outbox WHERE attempts > 0')).toHaveLength(1)
+  expect(await sql('SELECT DISTINCT xmin::text FROM millrace.outbox WHERE attempts > 0')).toHaveLength(1)
   await broker.expectEffects({ jobs: [1, 3] })
 })
 
@@ -363,13 +363,13 @@ test('hostile lines behind a rejected row are read once, and follow in order whe
   // The line's key sorts after more blocked keys than one step of the search covers.
   const heads = ['z', ...range(1_100).map(String)].map((key) => ({ ...job(0, key), body: [] }))
   await insert([...heads, ...range(2_500).map((number) => job(number, 'z')), job(-1)])
-  await sql('ANALYZE millrace_outbox')
+  await sql('ANALYZE millrace.outbox')
   const relay = startRelay()
   await broker.expectEffects({ jobs: [-1] })
   await relay.kill()
   expect(await rowsFetchedBy(context, { url, sql }, (table) => table.readRows(1_000))).toBeLessThan(100)
 
-  await sql('DELETE FROM millrace_outbox WHERE id = 1')
+  await sql('DELETE FROM millrace.outbox WHERE id = 1')
   await insert([job(2_500, 'z')])
   startRelay()
   await expectRows(...heads.slice(1).map(() => invalid(/body/)))
@@ -384,18 +384,18 @@ test.for([
   async ([count, bytes, batchRows], context) => {
     const { url, sql, insert } = await createOutbox(context, postgres, '')
     await insert([...range(count).map(() => largeJob(bytes)), { ...job(0), target: 'other' }])
-    await sql("UPDATE millrace_outbox SET retry_at = now() - interval '1 day' + id * interval '1 s'")
+    await sql("UPDATE millrace.outbox SET retry_at = now() - interval '1 day' + id * interval '1 s'")
     await (await openTable(context, url)).releaseRetries()
-    const released = await sql('SELECT target FROM millrace_outbox WHERE retry_at IS NULL ORDER BY id DESC')
+    const released = await sql('SELECT target FROM millrace.outbox WHERE retry_at IS NULL ORDER BY id DESC')
     expect([released.length, released[0].target]).toEqual([batchRows, 'other'])
   },
 )
 
 test('hostile retries are not all read, even if the statistics show none', async (context) => {
   const outbox = await createOutbox(context, postgres, '')
-  await outbox.sql('ALTER TABLE millrace_outbox SET (autovacuum_enabled = off)')
+  await outbox.sql('ALTER TABLE millrace.outbox SET (autovacuum_enabled = off)')
   await outbox.insert(range(1_000).map((number) => job(number)))
-  await outbox.sql(`ANALYZE millrace_outbox; INSERT INTO millrace_outbox (kind, target, body, retry_at)
+  await outbox.sql(`ANALYZE millrace.outbox; INSERT INTO millrace.outbox (kind, target, body, retry_at)
     SELECT 'job', 'full', '{}', now() FROM generate_series(1, 10000)`)
   expect(await rowsFetchedBy(context, outbox, (table) => table.releaseRetries())).toBeLessThan(5_000)
 })
@@ -416,7 +416,7 @@ test('applies nothing from a restored database until the outbox has a new ID', a
   await restored.insert([job(4)])
   await logged(restored.startRelay(), /was restored or copied.*SET id = DEFAULT/)
   await restored.expectRows(HELD, HELD, HELD, HELD, HELD)
-  await restored.sql(`DELETE FROM millrace_outbox WHERE id <= 4; ${documented('SET id')}`)
+  await restored.sql(`DELETE FROM millrace.outbox WHERE id <= 4; ${documented('SET id')}`)
   await restored.expectRows()
   await broker.expectEffects({ jobs: [0, 4], records: [1, 2], counters: [3] })
 })
@@ -477,7 +477,7 @@ async function rowsFetchedBy(
       "SELECT FROM pg_stat_activity WHERE datname = current_database() AND application_name ~ 'relay'"
     await eventually(async () => expect(await sql(sessions)).toEqual([]))
     const [{ count }] = await sql(`SELECT (idx_tup_fetch + seq_tup_read)::float AS count
-      FROM pg_stat_user_tables WHERE relname = 'millrace_outbox'`)
+      FROM pg_stat_user_tables WHERE relname = 'millrace.outbox'`)
     return count
   }
   const before = await total()

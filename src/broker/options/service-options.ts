@@ -61,7 +61,7 @@ export const serviceOptions = millraceOnly({
     { dynamic: true },
   ),
   'service.memory.bytes': long(
-    '671088640',
+    '687865856',
     'Memory for the state of all built-in services (rate limits, counters, schedules, jobs, delayed records, webhooks, locks and Redis keys) on one broker. It is divided between the service partitions of which a broker has a replica, so more brokers add capacity. Use the same value on every broker. When it is used up, new state is rejected; existing state still loads and can be deleted. The default fits a broker with 1 GiB of memory, or 1.5 GiB if the job queues and the Redis keyspace fill up too.',
     { min: 1_048_576, dynamic: true },
   ),

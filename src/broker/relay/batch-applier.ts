@@ -1,10 +1,7 @@
 import { groupBy } from '../../base/collections.ts'
 import type { Environment } from '../../base/environment.ts'
 import { sleep } from '../../base/timing.ts'
-import { defineProblems, failWith } from '../../endpoint/http-problem.ts'
 import type { HttpRequest } from '../../endpoint/http-route.ts'
-import { isRejected, type Rejected } from '../../state-machine/pending-requests.ts'
-import { rejectionMessages } from '../../state-machine/service/requests/rejection-messages.ts'
 import type {
   RelayBatch,
   RelayedRow,
@@ -12,6 +9,7 @@ import type {
   RowError,
   RowResults,
 } from '../../state-machine/service/requests/relayed-rows.ts'
+import { hashRowIds, type RegistryClient } from './registry-client.ts'
 import { type OutboxRow, type RoutedRow, type RowTargets, RowValidator } from './row-validator.ts'
 
 /** The limits of one round. They keep its work on the event loop to a few milliseconds. */
@@ -27,15 +25,6 @@ const AWAITS_RECORD: RowError = {
   isTemporary: true,
 }
 
-const UNAVAILABLE = rejectionMessages('outbox rows', 'a service that applies outbox rows is overloaded')
-
-export const relayProblem = defineProblems({
-  'outbox-batch-closed': { status: 409, title: 'The outbox batch is closed' },
-  'outbox-batch-superseded': { status: 409, title: 'The outbox has a later batch' },
-  'outbox-other-cluster': { status: 409, title: 'The outbox belongs to another cluster' },
-  'not-ready': { status: 503, title: 'Outbox rows cannot be applied now' },
-})
-
 /** The rows of one ordering key that are not applied yet, in order. A row without a key has a lane of its own. */
 type Lane = OutboxRow[]
 
@@ -45,6 +34,7 @@ type Lane = OutboxRow[]
  */
 export class BatchApplier {
   readonly #targets: RowTargets
+  readonly #registry: RegistryClient
   readonly #request: HttpRequest
   readonly #batch: RelayBatch
   readonly #environment: Environment
@@ -54,8 +44,15 @@ export class BatchApplier {
   readonly #applied = new Set<string>()
   readonly #errors = new Map<string, RowError>()
 
-  constructor(targets: RowTargets, request: HttpRequest, batch: RelayBatch, environment: Environment) {
+  constructor(
+    targets: RowTargets,
+    registry: RegistryClient,
+    request: HttpRequest,
+    batch: RelayBatch,
+    environment: Environment,
+  ) {
     this.#targets = targets
+    this.#registry = registry
     this.#request = request
     this.#batch = batch
     this.#environment = environment
@@ -63,8 +60,13 @@ export class BatchApplier {
     this.#deadlineMs = environment.monotonicMs() + BATCH_MS_MAX
   }
 
-  /** @throws ProblemError if a partition is unavailable. Any of the rows may then have been applied. */
-  async apply(rows: readonly OutboxRow[]): Promise<RowResults> {
+  /**
+   * @param newestMs The latest creation time among the rows.
+   * @throws ProblemError if a partition is unavailable. Any of the rows may then have been applied.
+   */
+  async apply(rows: readonly OutboxRow[], newestMs: number): Promise<RowResults> {
+    const hashes = hashRowIds(rows.map(({ id }) => id))
+    await this.#registry.submit({ kind: 'begin', ...this.#batch, hashes, newestMs })
     let lanes = [...groupBy(rows, (row) => row.ordering_key ?? row).values()]
     do {
       await this.#request.traffic!.nextSlice(0)
@@ -96,9 +98,10 @@ export class BatchApplier {
    * @throws ProblemError if a partition is unavailable, or has a later batch
    */
   async close(): Promise<readonly string[]> {
-    const ports = [this.#targets.records, ...this.#targets.kinds.map(({ port }) => port)]
-    await Promise.all(ports.flatMap((port) => port.allPartitions.map((at) => this.#submit(port, at, []))))
-    return [...this.#applied]
+    await this.#registry.submit({ kind: 'close', ...this.#batch })
+    const applied = await this.#registry.closeEverywhere(this.#batch)
+    await this.#registry.submit({ kind: 'settle', ...this.#batch, hashes: hashRowIds(applied) })
+    return applied
   }
 
   get #isLate(): boolean {
@@ -136,9 +139,7 @@ export class BatchApplier {
     const deadlineMs = this.#environment.monotonicMs() + RECORD_WAIT_MS
     let waiting = round.filter(({ row, port }) => row.orderingKey !== null && port !== records)
     for (let delayMs = RECORD_POLL_MS; waiting.length > 0; delayMs *= 2) {
-      const unwritten = new Set(
-        (await records.isUnused()) ? [] : available(await records.query(0, null, this.#request)),
-      )
+      const unwritten = new Set(await this.#registry.query({ kind: 'unwritten' }))
       waiting = waiting.filter(({ row }) => unwritten.has(row.orderingKey!))
       if (waiting.length === 0 || this.#environment.monotonicMs() >= deadlineMs) break
       await sleep(this.#environment, delayMs)
@@ -149,21 +150,8 @@ export class BatchApplier {
   }
 
   async #submit(port: RelayPort, partition: number, rows: readonly RelayedRow[]): Promise<void> {
-    const principal = this.#request.principal.name
-    const reply = available(await port.relay(partition, { kind: 'relay', ...this.#batch, principal, rows }))
-    if ('batchError' in reply) {
-      if (reply.batchError === 'full')
-        failWith(relayProblem('not-ready', `cannot store the receipts of outbox rows: ${reply.limit}`))
-      const { outbox, batch } = this.#batch
-      const reason =
-        reply.batchError === 'closed' ? 'is closed, or was sent twice' : 'is older than the latest'
-      failWith(relayProblem(`outbox-batch-${reply.batchError}`, `batch ${batch} of ${outbox} ${reason}`))
-    }
+    const reply = await this.#registry.relay(port, partition, { ...this.#batch, rows })
     for (const id of reply.applied) this.#applied.add(id)
     for (const { id, ...error } of reply.failed) this.#errors.set(id, error)
   }
-}
-
-function available<Reply>(reply: Reply | Rejected): Reply {
-  return isRejected(reply) ? failWith(relayProblem('not-ready', UNAVAILABLE[reply.rejected])) : reply
 }

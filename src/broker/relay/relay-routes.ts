@@ -3,12 +3,28 @@ import type { Environment } from '../../base/environment.ts'
 import { bindRoutes, defineRoute, type RequestOf, resourceAccess } from '../../endpoint/define-route.ts'
 import { failWith, ProblemError } from '../../endpoint/http-problem.ts'
 import { type HttpRequest, type HttpRoute, jsonResponse } from '../../endpoint/http-route.ts'
-import { arrayOf, boolean, exactObject, integer, object, string } from '../../endpoint/json-schemas.ts'
+import { arrayOf, exactObject, integer, object, string } from '../../endpoint/json-schemas.ts'
 import type { LazyRecordHandlers } from '../../gateway/http/lazy-record-handlers.ts'
 import { httpProblemError } from '../../gateway/http/problem.ts'
-import { BATCH_ROWS_MAX } from '../../model/formats/outbox-rows.ts'
+import { type OutboxSnapshot, outboxStatus } from '../../model/broker/outboxes.ts'
+import { BATCH_ROWS_MAX, LOOKUP_ROWS_MAX } from '../../model/formats/outbox-rows.ts'
 import { type BuiltInService, loadEndpoints } from '../../state-machine/service/define-service.ts'
+import { trimPage } from '../../state-machine/service/requests/acl-filtered-pagination.ts'
+import { defineListRoute } from '../../state-machine/service/requests/crud-routes.ts'
 import type { MetadataNode } from '../metadata/metadata-node.ts'
+import {
+  APPLIED,
+  BATCH_PARAMETERS,
+  CLUSTER_ID,
+  FAILED_ROW,
+  OUTBOX,
+  OUTBOX_PAGE,
+  OUTBOX_PARAMETERS,
+  REPORT,
+  ROW,
+  ROW_ID,
+} from './outbox-schemas.ts'
+import { hashRowIds, isRelayService, RegistryClient, relayProblem } from './registry-client.ts'
 import type { RowTargets } from './row-validator.ts'
 
 interface RelayDependencies {
@@ -20,49 +36,49 @@ interface RelayDependencies {
   rowCounts(): { applied: number; failed: number } | undefined
 }
 
-const PARAMETERS = {
-  outbox: string('The ID of the outbox table. ACLs treat it as a transactional ID.', {
-    pattern: '^outbox-[\\w-]{1,64}$',
-  }),
-  batch: integer('The number of the batch.', { minimum: 0, maximum: Number.MAX_SAFE_INTEGER }),
-}
-const CLUSTER_ID = string(
-  'The ID of the cluster to which the outbox belongs. Another cluster rejects the request.',
-  {
-    maxLength: 100,
-  },
-)
-const ROW_ID = string('An ID that no other row of the outbox has had.', { pattern: '^[\\w.-]{1,32}$' })
-const APPLIED = arrayOf(ROW_ID, 'The IDs of the applied rows.')
-const NAME = { maxLength: 255 }
-
-const ROW = exactObject('OutboxRow', {
-  description: 'A row of an outbox table.',
-  properties: {
-    id: ROW_ID,
-    kind: string('`job`, `counter`, `record` or `webhook`.', NAME),
-    target: string('The name of the queue, counter namespace or topic.', NAME),
-    body: string('The JSON text of the job, increment, record or event.'),
-    ordering_key: string('Rows with the same key are applied in order.', NAME),
-  },
-  required: ['id', 'kind', 'target', 'body'],
-})
-
-const FAILED_ROW = object('FailedOutboxRow', {
-  description: 'A row that was rejected.',
-  properties: {
-    id: ROW_ID,
-    error: string('The reason for the rejection.'),
-    is_temporary: boolean('Whether the same row can succeed in a later batch.'),
-  },
-})
-
 const EXAMPLE = { parameters: { outbox: 'outbox-5d1f', batch: 7 } }
+const BACKLOG = { waiting: 2, retrying: 0, invalid: 0, in_doubt: 0, oldest_row_age_ms: 15, rejections: [] }
+const REPORT_EXAMPLE = { database: 'db:5432/shop', backlog: BACKLOG }
+const STATUS = { id: 'outbox-5d1f', state: 'active', batch: 7, last_contact_age_ms: 900, ...REPORT_EXAMPLE }
+const OUTBOX_EXAMPLE = { parameters: { outbox: STATUS.id }, response: STATUS }
 const DOCS = {
+  listOutboxes: {
+    summary: 'List outboxes',
+    description:
+      'Returns the outboxes whose transactional ID you may describe, with the last report of their relays.',
+    example: { response: { outboxes: [STATUS], next: null } },
+  },
+  getOutbox: {
+    summary: 'Get an outbox',
+    description: 'Returns the state of an outbox, with the last report of its relay.',
+    example: OUTBOX_EXAMPLE,
+  },
+  deleteOutbox: {
+    summary: 'Delete an outbox',
+    description:
+      'Forgets an outbox that has no active relay, and which of its rows were applied. If its relay returns, it stops until you run `millrace outbox reset`.',
+    example: { ...OUTBOX_EXAMPLE, response: { ...STATUS, state: 'silent', last_contact_age_ms: 86_400_000 } },
+  },
+  reportOutbox: {
+    summary: 'Report the state of an outbox table',
+    description:
+      'Stores what a relay sees in its table, for operators. It has no effect on the delivery of rows.',
+    example: { ...OUTBOX_EXAMPLE, request: REPORT_EXAMPLE },
+  },
+  lookUpOutboxRows: {
+    summary: 'Look up applied outbox rows',
+    description:
+      'Returns the rows that the cluster remembers as applied. Close the latest batch first, or its rows are omitted.',
+    example: {
+      ...OUTBOX_EXAMPLE,
+      request: { ids: ['17', '18'] },
+      response: { applied: ['17'], remembered_from_batch: 5, forgotten_until_ms: 1_790_000_000_000 },
+    },
+  },
   applyOutboxBatch: {
     summary: 'Apply a batch of outbox rows',
     description:
-      'Applies rows and stores their IDs, until a batch with a higher number arrives. Each row needs `write` on its target. Do not repeat the request. Unless the response lists every row as applied, close the batch to get its final result.',
+      'Applies rows and stores their IDs, until a batch with a higher number arrives. Each row needs `write` on its target. A new outbox must close batch 0 first. A batch without rows is a heartbeat. Do not repeat the request. Unless the response lists every row as applied, close the batch to get its final result.',
     example: {
       ...EXAMPLE,
       request: { rows: [{ id: '17', kind: 'counter', target: 'billable', body: '{"name":"acme"}' }] },
@@ -77,9 +93,88 @@ const DOCS = {
   },
 }
 
-const ACCESS = resourceAccess('transactional-id', 'outbox', { parameters: PARAMETERS, rawJsonFields: [] })(
-  'write',
-)
+const ACCESS = resourceAccess('transactional-id', 'outbox', {
+  parameters: BATCH_PARAMETERS,
+  rawJsonFields: [],
+})('write')
+const outboxAccess = resourceAccess('transactional-id', 'outbox', { parameters: OUTBOX_PARAMETERS })
+
+const listOutboxes = defineListRoute('/v1/outboxes', {
+  plural: 'outboxes',
+  resourceType: 'transactional-id',
+  schema: OUTBOX_PAGE,
+  async read(dependencies: RelayDependencies, { prefix, after, limit }, request) {
+    const all = await registryOf(dependencies, request).query({ kind: 'list' })
+    return trimPage(
+      all.filter(({ id }) => id > after && id.startsWith(prefix)),
+      limit,
+      ({ id }) => id,
+    )
+  },
+  nameOf: ({ id }) => id,
+  toJson: outboxJson,
+})
+
+const getOutbox = defineRoute('GET', '/v1/outboxes/:outbox', {
+  ...outboxAccess('describe'),
+  responseSchemas: { 200: OUTBOX },
+  async handle(request, dependencies: RelayDependencies) {
+    const query = { kind: 'get', outbox: request.parameters.outbox } as const
+    return jsonResponse(200, outboxJson(await registryOf(dependencies, request).query(query)))
+  },
+})
+
+const deleteOutbox = defineRoute('DELETE', '/v1/outboxes/:outbox', {
+  ...outboxAccess('write'),
+  responseSchemas: { 200: OUTBOX },
+  async handle(request, dependencies: RelayDependencies) {
+    return jsonResponse(
+      200,
+      outboxJson(await registryOf(dependencies, request).delete(request.parameters.outbox)),
+    )
+  },
+})
+
+const reportOutbox = defineRoute('PUT', '/v1/outboxes/:outbox/report', {
+  ...outboxAccess('write'),
+  body: REPORT,
+  responseSchemas: { 200: OUTBOX },
+  async handle(request, dependencies: RelayDependencies) {
+    const command = { kind: 'report', outbox: request.parameters.outbox, report: request.body } as const
+    return jsonResponse(200, outboxJson(await registryOf(dependencies, request).submit(command)))
+  },
+})
+
+const lookUpOutboxRows = defineRoute('POST', '/v1/outboxes/:outbox/lookup', {
+  ...outboxAccess('write'),
+  isReadOnly: true,
+  body: exactObject('OutboxLookup', {
+    description: 'The rows to look up.',
+    properties: { ids: arrayOf(ROW_ID, 'The IDs of the rows.', { maxItems: LOOKUP_ROWS_MAX }) },
+  }),
+  responseSchemas: {
+    200: object('OutboxLookupResult', {
+      description: 'The applied rows, and how far the memory of the cluster reaches back.',
+      properties: {
+        applied: APPLIED,
+        remembered_from_batch: integer('The cluster remembers every row of this batch and later ones.'),
+        forgotten_until_ms: integer(
+          'The cluster remembers every applied row that was created after this time.',
+        ),
+      },
+    }),
+  },
+  async handle(request, dependencies: RelayDependencies) {
+    const { ids } = request.body
+    const query = { kind: 'lookup', outbox: request.parameters.outbox, hashes: hashRowIds(ids) } as const
+    const { found, rememberedFrom, forgottenUntilMs } = await registryOf(dependencies, request).query(query)
+    return jsonResponse(200, {
+      applied: found.map((index) => ids[index]!),
+      remembered_from_batch: rememberedFrom,
+      forgotten_until_ms: forgottenUntilMs,
+    })
+  },
+})
 
 const applyOutboxBatch = defineRoute('POST', '/v1/outboxes/:outbox/batches/:batch', {
   ...ACCESS,
@@ -88,6 +183,13 @@ const applyOutboxBatch = defineRoute('POST', '/v1/outboxes/:outbox/batches/:batc
     properties: {
       cluster_id: CLUSTER_ID,
       rows: arrayOf(ROW, 'The rows, in order.', { maxItems: BATCH_ROWS_MAX }),
+      newest_row_ms: integer(
+        "When the newest row was created, in ms since the Unix epoch. Default: the broker's time.",
+        {
+          minimum: 0,
+          maximum: Number.MAX_SAFE_INTEGER,
+        },
+      ),
     },
     required: ['rows'],
   }),
@@ -98,13 +200,17 @@ const applyOutboxBatch = defineRoute('POST', '/v1/outboxes/:outbox/batches/:batc
     }),
   },
   async handle(request, dependencies: RelayDependencies) {
-    const { rows, cluster_id: clusterId } = request.body
+    const {
+      rows,
+      cluster_id: clusterId,
+      newest_row_ms: newestMs = dependencies.environment.wallMs(),
+    } = request.body
     const [repeated] = findDuplicates(rows.map(({ id }) => id))
     if (repeated !== undefined)
       throw httpProblemError('bad-request', `the batch has two rows with the ID ${repeated}`)
     const batch = await openBatch(dependencies, request, clusterId)
     const counts = dependencies.rowCounts() ?? { applied: 0, failed: 0 }
-    const { applied, failed } = await batch.apply(rows).catch((error) => {
+    const { applied, failed } = await batch.apply(rows, newestMs).catch((error) => {
       counts.failed += rows.length
       throw error
     })
@@ -136,22 +242,43 @@ const closeOutboxBatch = defineRoute('POST', '/v1/outboxes/:outbox/batches/:batc
   },
 })
 
-/** Returns the HTTP routes through which `millrace outbox relay` applies rows exactly once (ADR 117). */
+/** Returns the HTTP routes of transactional outboxes (ADR 117 and ADR 123). */
 export function relayRoutes(dependencies: RelayDependencies): readonly HttpRoute[] {
   if (!dependencies.services.some(isRelayService)) return []
-  return bindRoutes('Outbox', DOCS, dependencies, { applyOutboxBatch, closeOutboxBatch })
+  return bindRoutes('Outbox', DOCS, dependencies, {
+    listOutboxes,
+    getOutbox,
+    deleteOutbox,
+    applyOutboxBatch,
+    closeOutboxBatch,
+    reportOutbox,
+    lookUpOutboxRows,
+  })
 }
 
-function isRelayService({ name }: BuiltInService): boolean {
-  return name === 'relay'
+function registryOf({ services }: RelayDependencies, request: HttpRequest): RegistryClient {
+  return new RegistryClient(services, request)
+}
+
+function outboxJson(outbox: OutboxSnapshot) {
+  const { state, database, contactAgeMs, backlog, problem } = outboxStatus(outbox)
+  return {
+    id: outbox.id,
+    state,
+    database,
+    batch: outbox.batch,
+    last_contact_age_ms: contactAgeMs && Math.round(contactAgeMs),
+    ...(backlog && { backlog: { ...backlog, rejections: [...backlog.rejections] } }),
+    ...(problem && { problem: { database: problem.database, error: problem.error! } }),
+  }
 }
 
 async function openBatch(
   dependencies: RelayDependencies,
-  request: RequestOf<typeof PARAMETERS>,
+  request: RequestOf<typeof BATCH_PARAMETERS>,
   expectedId?: string,
 ) {
-  const { BatchApplier, relayProblem } = await import('./batch-applier.ts')
+  const { BatchApplier } = await import('./batch-applier.ts')
   const { services, records, environment } = dependencies
   const metadata = dependencies.metadata() ?? failWith(relayProblem('not-ready', 'the broker is starting'))
   const { clusterId } = metadata.image
@@ -163,9 +290,10 @@ async function openBatch(
       ),
     )
   let isCurrent: Promise<boolean> | undefined
+  const registry = registryOf(dependencies, request)
   const targets: RowTargets = {
     kinds: await loadEndpoints(services, 'rowKinds'),
-    records: services.find(isRelayService)!.port as RowTargets['records'],
+    records: registry.port,
     async openTopic(name, caller: HttpRequest) {
       // A record for a deleted topic is discarded, even if the name has a new topic (ADR 36).
       isCurrent ??= metadata.barrier.pass()
@@ -184,5 +312,5 @@ async function openBatch(
     },
   }
   const { outbox, batch } = request.parameters
-  return new BatchApplier(targets, request, { outbox, batch }, environment)
+  return new BatchApplier(targets, registry, request, { outbox, batch }, environment)
 }

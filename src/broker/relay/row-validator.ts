@@ -17,6 +17,7 @@ import { formatValidationError } from '../../gateway/http/request-validation.ts'
 import { compileSchema } from '../../gateway/http/validator-compiler.ts'
 import { recordFromJson } from '../../kafka-client/json-record.ts'
 import type { OutgoingRecord } from '../../kafka-client/record.ts'
+import type { OutboxCommand, OutboxQuery, OutboxReply } from '../../model/broker/outboxes.ts'
 import { ORDERING_HEADER, type RelayedRecord, ROW_BODY_BYTES_MAX } from '../../model/formats/outbox-rows.ts'
 import type { Owner } from '../../model/security/owner.ts'
 import { textHeader } from '../../protocol/record-fields.ts'
@@ -37,6 +38,7 @@ export interface OutboxRow {
   readonly target: string
   readonly body: string
   readonly ordering_key?: string
+  readonly age_ms?: number
 }
 
 /** A valid row and the partition that applies it. Its ordering key is hashed. */
@@ -56,7 +58,7 @@ export interface RowTargets {
   /** The kinds of rows other than records and webhook events. */
   readonly kinds: readonly RowKind[]
   /** The port of the relay service. */
-  readonly records: ServicePort<never, readonly string[], null>
+  readonly records: ServicePort<OutboxCommand, OutboxReply, OutboxQuery>
   /**
    * Returns a topic's current ID and config. Creates a missing topic if an HTTP write by the same user would.
    * @throws ProblemError if the topic is missing or read-only
@@ -117,7 +119,8 @@ export class RowValidator {
     this.#outbox = outbox
   }
 
-  async route({ id, kind, target, body: text, ordering_key: key }: OutboxRow): Promise<RoutedRow | RowError> {
+  async route(row: OutboxRow): Promise<RoutedRow | RowError> {
+    const { id, kind, target, body: text, ordering_key: key, age_ms: ageMs = 0 } = row
     const orderingKey = key === undefined ? null : this.#hashOf(key)
     const body = Buffer.from(text)
     try {
@@ -125,7 +128,7 @@ export class RowValidator {
       const record = RECORD_KINDS.get(kind)?.(body)
       const { port, partition, change } = record
         ? await this.#routeRecord(target, record, orderingKey)
-        : this.#routeChange(kind, target, body)
+        : this.#routeChange(kind, target, body, ageMs)
       return { row: { id, orderingKey, change }, port, partition }
     } catch (error) {
       if (error instanceof SyntaxError)
@@ -143,7 +146,7 @@ export class RowValidator {
     )
   }
 
-  #routeChange(name: string, target: string, body: Buffer) {
+  #routeChange(name: string, target: string, body: Buffer, ageMs: number) {
     const { kinds } = this.#targets
     const kind = kinds.find((each) => each.name === name)
     if (kind === undefined) {
@@ -159,7 +162,7 @@ export class RowValidator {
     )
       failWith(permissionDeniedResponse(this.#request, { operation: 'write', type, name: target }))
     const parsed = validate(kind.bodySchema, parseJsonEnvelope(body, ['payload']), 'the body')
-    return { port: kind.port, ...kind.prepare(target, parsed as never) }
+    return { port: kind.port, ...kind.prepare(target, parsed as never, ageMs) }
   }
 
   /** A topic accepts every record of a service, so this applies the topic's rules in advance. */

@@ -57,8 +57,9 @@ BEGIN
       id text NOT NULL DEFAULT 'outbox-' || gen_random_uuid(),
       batch bigint NOT NULL DEFAULT 0,
       cluster_id text,
-      -- The active relay.
+      -- The active relay, and the last row that it has applied.
       relay text,
+      last_row_id bigint NOT NULL DEFAULT 0,
       -- Where the outbox was last used. A relay stops if these show that the database may be a copy.
       database_oid oid NOT NULL,
       server_start timestamptz,

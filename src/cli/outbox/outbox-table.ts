@@ -1,8 +1,27 @@
+import { hostname } from 'node:os'
 import pg from 'pg'
-import type { FailedOutboxRow, OutboxRow } from '../../../sdk/javascript/src/generated/paths.ts'
+import type {
+  FailedOutboxRow,
+  OutboxBacklog,
+  OutboxRow,
+} from '../../../sdk/javascript/src/generated/paths.ts'
+import type { Environment } from '../../base/environment.ts'
 import { messageOf } from '../../base/errors.ts'
-import { BATCH_ROWS_MAX, ROW_BODY_BYTES_MAX } from '../../model/formats/outbox-rows.ts'
+import { sleep } from '../../base/timing.ts'
+import { REPORT_TEXT_LENGTH_MAX } from '../../model/formats/outbox-rows.ts'
 import { CliError } from '../common/cli-error.ts'
+import type { Database } from './database-url.ts'
+import {
+  FINISH_BATCH,
+  POLL_ROWS,
+  READ_BACKLOG,
+  READ_PREPARED,
+  READ_ROWS,
+  READ_STATE,
+  RELEASE_LINES,
+  RELEASE_RETRIES,
+  SET_IN_DOUBT,
+} from './relay-queries.ts'
 
 /** The batch that a relay may have sent, and whose applied rows are still in the table. */
 export interface OutboxPosition {
@@ -10,265 +29,237 @@ export interface OutboxPosition {
   readonly batch: number
   /** Null until the first batch is closed. */
   readonly clusterId: string | null
+  /** The relay that has advanced to this batch. Null if it has shut down. */
+  readonly relay: string | null
+  readonly lastRowId: string
 }
 
-/** The rows in the table. `waiting` includes those behind a rejected row with the same ordering key. */
-export interface OutboxBacklog {
-  readonly waiting: number
-  readonly retrying: number
-  readonly invalid: number
-  readonly oldestAgeSeconds: number
+/** The row of `millrace.outbox_state`, compared with the server that has it now. */
+export interface OutboxState extends OutboxPosition {
+  /** The address at which a relay last used the database. */
+  readonly address: string | null
+  /** Whether the row was loaded from a dump. */
+  readonly isRestored: boolean
+  /** Whether the server has restarted or failed over since the last batch. */
+  readonly isNewServer: boolean
+  readonly mayBeCopy: boolean
 }
 
-/** A row that no other row holds back. `body` is null if it is too large. */
-export type ReadyRow = Omit<OutboxRow, 'body'> & { readonly body: string | null; readonly isRetry: boolean }
+/** The rows that no other row holds back, and the state in the same snapshot. */
+export interface ReadyRows {
+  readonly state: OutboxState
+  readonly rows: OutboxRow[]
+  /** When the newest of the rows was created, in ms since the Unix epoch. */
+  readonly newestMs: number
+  readonly hasRetries: boolean
+  /** Whether the read has set rows aside, so that the next one can find others. */
+  readonly hasMore: boolean
+}
 
-/** PostgreSQL ends the session of a frozen or unreachable relay after this time, which frees the lock. */
-export const SESSION_TIMEOUT_MS = 15_000
+type Value = string | number | null | readonly (string | boolean)[]
+
+/** A relay is replaced if the batch number stands still for this long. An idle relay advances it every 2 s. */
+export const LEASE_MS = 6_000
+const CONNECT_TIMEOUT_MS = 15_000
 const STATEMENT_TIMEOUT_MS = 30_000
-const RETRY_SECONDS_MAX = 30
 const ERROR_LENGTH_MAX = 1_000
-/** The first half of the advisory locks' keys: "mill" in ASCII, combined with the table's OID. */
-const LOCK_CLASS = `(${0x6d696c6c} # 'millrace_outbox'::regclass::integer)`
-/** A batch of retries has up to `RETRIES_PER_TARGET` rows for each of this many targets, before the oldest others. */
-const RETRY_TARGETS_MAX = 100
-const RETRIES_PER_TARGET = 50
+const PREPARED_POLL_MS = 100
 const UNDEFINED_TABLE = '42P01'
+const SETUP_HINT = "unless a restore is running, create it with 'millrace outbox schema | psql'"
 
-/*
- * A lost or filtered deletion would repeat a row, so commits are synchronous and row security is an error. The table's
- * statistics are always out of date, so the planner must not choose a scan by them. The idle timeout cannot end a
- * session that is blocked in sending notifications to a frozen relay, but the TCP timeout can.
- */
-const SESSION_SETTINGS = `
-  SELECT set_config('synchronous_commit', 'on', false) WHERE current_setting('synchronous_commit') = 'off';
-  SET row_security = off;
-  SET default_transaction_isolation = 'read committed';
-  SET enable_seqscan = off; SET enable_bitmapscan = off; SET enable_sort = off; SET jit = off;
-  SET statement_timeout = ${STATEMENT_TIMEOUT_MS};
-  SET tcp_user_timeout = ${SESSION_TIMEOUT_MS};
-  SET idle_session_timeout = ${SESSION_TIMEOUT_MS}`
-
-/** Any role can take any advisory lock, so a lock counts only if its holder could run a relay. */
-const OTHER_RELAYS = `
-  SELECT FROM pg_locks JOIN pg_stat_activity USING (pid)
-  WHERE locktype = 'advisory' AND classid = ${LOCK_CLASS}::oid AND objsubid = 2
-    AND datname = current_database() AND pid <> pg_backend_pid()
-    AND (usename = session_user OR has_table_privilege(usesysid, 'millrace_outbox_state', 'UPDATE'))`
+/** The table's statistics are always out of date, so the planner must not choose a scan by them. */
+const BEGIN = `BEGIN ISOLATION LEVEL READ COMMITTED; SET LOCAL statement_timeout = ${STATEMENT_TIMEOUT_MS};
+  SET LOCAL enable_seqscan = off; SET LOCAL enable_bitmapscan = off; SET LOCAL enable_sort = off; SET LOCAL jit = off;`
+/** If a crash lost the commit, the relay would find that it has missed a batch, and stop. */
+export const DURABLE = `SELECT set_config('synchronous_commit', 'on', true) WHERE current_setting('synchronous_commit') = 'off';`
 
 /**
- * Selects the rejected and held rows whose ordering key meets a condition. With `=` instead of `BETWEEN`, the planner
- * could scan the primary key.
+ * One connection to the outbox. It keeps nothing in its session, so it works through a transaction pool. Every method
+ * rejects with a CliError, after which you must close the connection.
  */
-const blockingRows = (condition: string) => `
-  SELECT id, ordering_key, is_held FROM millrace_outbox
-  WHERE (retry_at IS NOT NULL OR is_held) AND ordering_key ${condition} ORDER BY ordering_key, id`
-
-/**
- * The query has no cursor, so it also finds a row whose transaction commits late. `id + 0` selects the index that omits
- * rejected and held rows.
- */
-const READ_ROWS = `
-  SELECT id || '.' || nonce AS id, kind, target, ordering_key, attempts, is_blocked,
-    CASE WHEN sent_bytes > 0 THEN body::text END AS body
-  FROM (
-    SELECT *, sum(sent_bytes) OVER (ORDER BY id) - sent_bytes AS bytes_before
-    FROM (
-      SELECT ready.*, head.id < ready.id AS is_blocked,
-        CASE WHEN head.id < ready.id OR body_bytes > ${ROW_BODY_BYTES_MAX} THEN 0 ELSE body_bytes END AS sent_bytes
-      FROM (SELECT * FROM millrace_outbox WHERE retry_at IS NULL AND NOT is_held ORDER BY id + 0 LIMIT $1) ready
-      LEFT JOIN LATERAL (${blockingRows('BETWEEN ready.ordering_key AND ready.ordering_key')} LIMIT 1) head ON true
-    ) oldest
-  ) sized
-  WHERE bytes_before < ${ROW_BODY_BYTES_MAX} ORDER BY sized.id`
-
-/** Each applied row releases two held rows of its key. A line thus speeds up, and another rejection wastes little. */
-const FINISH_BATCH = `
-  WITH advanced AS (
-    UPDATE millrace_outbox_state SET batch = batch + 1, cluster_id = $3 WHERE id = $1 AND batch = $2 RETURNING batch
-  ), deleted AS (
-    DELETE FROM millrace_outbox
-    WHERE id = ANY($4::bigint[]) AND id || '.' || nonce = ANY($5::text[]) AND EXISTS (SELECT FROM advanced)
-    RETURNING ordering_key
-  ), released AS (
-    UPDATE millrace_outbox SET is_held = false WHERE id = ANY(ARRAY(
-      SELECT id FROM (SELECT ordering_key AS key, count(*) FROM deleted GROUP BY 1) line,
-        LATERAL (${blockingRows('BETWEEN line.key AND line.key')} LIMIT 2 * line.count) following
-      WHERE is_held))
-  ), marked AS (
-    UPDATE millrace_outbox stored
-    SET error = failed.error, attempts = least(attempts, 1e9::integer) + 1, retry_at = CASE WHEN is_temporary
-      THEN now() + least(2 ^ greatest(0, least(attempts, 10)), ${RETRY_SECONDS_MAX}) * interval '1 s' ELSE 'infinity' END
-    FROM unnest($6::bigint[], $7::text[], $8::boolean[]) AS failed (id, error, is_temporary)
-    WHERE stored.id = ANY($6::bigint[]) AND stored.id = failed.id AND EXISTS (SELECT FROM advanced)
-  ) SELECT FROM advanced`
-
-/** Releases the first row of each line whose rejected row is gone. Returns the key at which to continue, if any. */
-const RELEASE_LINES = `
-  WITH RECURSIVE heads AS (
-    SELECT *, 1 AS step FROM (${blockingRows('>= $1')} LIMIT 1) head
-    UNION ALL
-    SELECT head.*, step + 1 FROM heads, LATERAL (${blockingRows('> heads.ordering_key')} LIMIT 1) head
-    WHERE step < ${BATCH_ROWS_MAX}
-  ), released AS (
-    UPDATE millrace_outbox SET is_held = false WHERE id = ANY(ARRAY(SELECT id FROM heads WHERE is_held))
-  ) SELECT ordering_key FROM heads WHERE step = ${BATCH_ROWS_MAX}`
-
-/**
- * Targets take turns, so that the backlog of a full queue does not delay other retries. A retry that is further away
- * than the longest delay was set by a wrong clock.
- */
-const RELEASE_RETRIES = `
-  WITH RECURSIVE retries AS NOT MATERIALIZED (
-    SELECT id, target, retry_at, body_bytes FROM millrace_outbox
-  ), targets (name) AS (
-    (SELECT target FROM retries WHERE isfinite(retry_at) ORDER BY target LIMIT 1)
-    UNION ALL
-    SELECT target FROM targets,
-      LATERAL (SELECT target FROM retries WHERE isfinite(retry_at) AND target > name ORDER BY target LIMIT 1) later
-  ), due AS (
-    SELECT oldest.* FROM (SELECT name FROM targets LIMIT ${RETRY_TARGETS_MAX}) listed, LATERAL (
-      SELECT * FROM retries WHERE isfinite(retry_at) AND target BETWEEN name AND name
-      ORDER BY target, retry_at LIMIT ${RETRIES_PER_TARGET}) oldest
-    WHERE retry_at <= now()
-    UNION (SELECT * FROM retries WHERE retry_at <= now() ORDER BY retry_at LIMIT ${BATCH_ROWS_MAX})
-    UNION (SELECT * FROM retries WHERE retry_at > now() + interval '${RETRY_SECONDS_MAX} s' AND retry_at < 'infinity'
-      ORDER BY retry_at LIMIT ${BATCH_ROWS_MAX})
-  ), sized AS (
-    SELECT id, sum(body_bytes) OVER (ORDER BY turn, retry_at, id) - body_bytes AS bytes_before
-    FROM (SELECT *, row_number() OVER (PARTITION BY target ORDER BY retry_at) AS turn FROM due) ranked
-  ) UPDATE millrace_outbox SET retry_at = NULL WHERE id = ANY(ARRAY(
-    SELECT id FROM sized WHERE bytes_before < ${ROW_BODY_BYTES_MAX} ORDER BY bytes_before LIMIT ${BATCH_ROWS_MAX}))`
-
-const READ_BACKLOG = `
-  SELECT count(*) FILTER (WHERE retry_at IS NULL)::float AS waiting,
-    count(*) FILTER (WHERE retry_at < 'infinity')::float AS retrying,
-    count(*) FILTER (WHERE retry_at = 'infinity')::float AS invalid,
-    greatest(0, date_part('epoch', now()) - date_part('epoch', min(created_at))) AS "oldestAgeSeconds"
-  FROM millrace_outbox`
-
-/** One PostgreSQL session on the outbox. Every method rejects with a CliError, after which you must close it. */
 export class OutboxTable {
-  readonly #client: pg.Client
+  /** Identifies the database among its copies. A local address does so only together with this machine's name. */
+  readonly address: string
+  readonly #database: Database
+  #client: pg.Client | undefined
   /** Why the session ended between two queries. The driver's error for the next query omits that. */
   #connectionError: Error | undefined
   /** The ordering key at which `releaseLines` continues. */
   #nextKey = ''
 
-  constructor(url: string) {
-    this.#client = new pg.Client({
-      connectionString: url,
-      fallback_application_name: 'millrace outbox relay',
-      connectionTimeoutMillis: SESSION_TIMEOUT_MS,
-      query_timeout: STATEMENT_TIMEOUT_MS + 5_000,
-    })
-    this.#client.on('error', (error) => {
-      this.#connectionError ??= error
-    })
+  constructor(database: Database) {
+    this.#database = database
+    this.address = database.isLocal ? `${database.address} on ${hostname()}` : database.address
   }
 
-  async connect(): Promise<void> {
-    await this.#client.connect().catch(this.#fail)
-    await this.#query(SESSION_SETTINGS)
+  /** Runs `work` on a new connection, and closes that. */
+  static async use<Result>(
+    database: Database,
+    work: (table: OutboxTable) => Promise<Result>,
+  ): Promise<Result> {
+    const table = new OutboxTable(database)
+    return work(table).finally(() => table.close())
   }
 
-  /** Ends the session without waiting for PostgreSQL, which may be unreachable. */
+  /** Ends the session without waiting for PostgreSQL, which may be unreachable. The next query opens a new one. */
   close(): void {
-    this.#client.end().catch(() => {})
-    this.#client.connection.stream.destroy()
+    this.#client?.end().catch(() => {})
+    this.#client?.connection.stream.destroy()
+    this.#client = undefined
   }
 
-  /** Tries to become the active relay for the rest of the session. */
-  async tryLock(): Promise<boolean> {
-    const isAlone = async () => (await this.#query(OTHER_RELAYS)).rowCount === 0
-    if (!(await isAlone())) return false
-    // Another role could take a predictable key first.
-    await this.#query(`SELECT pg_advisory_lock(${LOCK_CLASS}, (random() * 2e9)::integer)`)
-    if (await isAlone()) return true
-    await this.#query('SELECT pg_advisory_unlock_all()')
-    return false
+  async state(): Promise<OutboxState> {
+    return this.#validState((await this.query(READ_STATE, this.address)).rows[0])
   }
 
-  /** Calls `onChange` when a transaction has inserted rows, and when the session ends. */
-  async listen(onChange: () => void): Promise<void> {
-    this.#client.on('notification', onChange).on('error', onChange)
-    await this.#query('LISTEN millrace_outbox')
+  /** Returns whether there are probably ready rows. */
+  async poll({ lastRowId }: OutboxPosition): Promise<boolean> {
+    return (await this.query(POLL_ROWS, lastRowId)).rowCount !== 0
   }
 
-  async position(): Promise<OutboxPosition> {
-    await this.#query('INSERT INTO millrace_outbox_state DEFAULT VALUES ON CONFLICT DO NOTHING')
-    const sql = 'SELECT id AS outbox, batch::float, cluster_id AS "clusterId" FROM millrace_outbox_state'
-    return (await this.#query(sql)).rows[0]
-  }
-
-  /** Reads the oldest rows. It marks those behind a rejected or held row as held, so that no later read visits them. */
-  async readRows(countMax: number): Promise<{ rows: ReadyRow[]; heldCount: number }> {
-    const rows: ReadyRow[] = []
-    const held: string[] = []
-    for (const row of (await this.#query(READ_ROWS, [countMax])).rows) {
-      const { id, kind, target, body } = row
-      if (row.is_blocked) held.push(primaryKeyOf(id))
-      else
-        rows.push({
-          id,
-          kind,
-          target,
-          body,
-          ordering_key: row.ordering_key ?? undefined,
-          isRetry: row.attempts > 0,
-        })
-    }
+  /**
+   * Reads the oldest rows. It marks those behind a rejected or held row as held, so that no later read visits them.
+   * It also sets aside rows that were loaded from a dump, unless they came with the state, which stops the relay.
+   */
+  async readRows(countMax: number): Promise<ReadyRows> {
+    const found = (await this.query(READ_ROWS, this.address, countMax)).rows
+    const state = this.#validState(found[0]?.id === null ? JSON.parse(found.shift().body) : undefined)
+    const restored = found.filter((row) => row.is_restored).map((row) => row.position)
+    const held = restored.length > 0 ? [] : found.filter((row) => row.is_blocked).map((row) => row.position)
+    const ready = restored.length > 0 ? [] : found.filter((row) => !row.is_blocked)
+    if (restored.length > 0 && !state.isRestored)
+      await this.query(
+        `UPDATE millrace.outbox SET ${SET_IN_DOUBT} WHERE id = ANY($1::bigint[]) AND is_restored`,
+        restored,
+      )
     if (held.length > 0)
-      await this.#query('UPDATE millrace_outbox SET is_held = true WHERE id = ANY($1::bigint[])', [held])
-    return { rows, heldCount: held.length }
+      await this.query('UPDATE millrace.outbox SET is_held = true WHERE id = ANY($1::bigint[])', held)
+    return {
+      state,
+      rows: ready.map(({ id, kind, target, body, ordering_key: key, age_ms: ageMs }) => ({
+        id,
+        kind,
+        target,
+        body,
+        ordering_key: key ?? undefined,
+        age_ms: kind === 'job' ? ageMs : undefined,
+      })),
+      newestMs: Math.max(0, ...ready.map((row) => row.created_ms)),
+      hasRetries: ready.some((row) => row.is_retry),
+      hasMore: ready.length < found.length,
+    }
   }
 
-  /** Atomically deletes a batch's applied rows, marks its failed rows, and claims the next batch number. */
+  /**
+   * Atomically deletes a batch's applied rows, marks its failed rows, and claims the next batch for `position.relay`.
+   * Resolves to null, and changes nothing, if the state has another ID or batch by now.
+   */
   async finishBatch(
-    { outbox, batch, clusterId }: OutboxPosition,
+    { outbox, batch, clusterId, relay }: OutboxPosition,
     applied: readonly string[],
     failed: readonly FailedOutboxRow[],
-  ): Promise<OutboxPosition> {
-    const { rowCount } = await this.#query(FINISH_BATCH, [
+  ): Promise<OutboxPosition | null> {
+    const failedIds = failed.map(({ id }) => id)
+    const { rows } = await this.query(
+      DURABLE + FINISH_BATCH,
       outbox,
       batch,
       clusterId,
       applied.map(primaryKeyOf),
       applied,
-      failed.map(({ id }) => primaryKeyOf(id)),
-      failed.map(({ error }) => printable(error)),
+      failedIds.map(primaryKeyOf),
+      failed.map(({ error }) => printable(error, ERROR_LENGTH_MAX)),
       failed.map((row) => row.is_temporary),
-    ])
-    if (rowCount !== 1) throw new CliError('another relay or an operator has changed millrace_outbox_state')
-    return { outbox, batch: batch + 1, clusterId }
+      relay,
+      this.address,
+      failedIds,
+    )
+    return rows.length === 0
+      ? null
+      : { outbox, batch: batch + 1, clusterId, relay, lastRowId: rows[0].last_row_id }
   }
 
   /** Checks the next ordering keys for held rows whose rejected row an operator has deleted, and resumes them. */
   async releaseLines(): Promise<void> {
-    this.#nextKey = (await this.#query(RELEASE_LINES, [this.#nextKey])).rows[0]?.ordering_key ?? ''
+    this.#nextKey = (await this.query(RELEASE_LINES, this.#nextKey)).rows[0]?.ordering_key ?? ''
   }
 
   /** Makes up to one batch of rows ready whose retry is due. Returns whether there were any. */
   async releaseRetries(): Promise<boolean> {
-    return (await this.#query(RELEASE_RETRIES)).rowCount !== 0
+    return (await this.query(RELEASE_RETRIES)).rowCount !== 0
   }
 
   async backlog(): Promise<OutboxBacklog> {
-    return (await this.#query(READ_BACKLOG)).rows[0]
+    // A role that may not see all rows must not report an empty table.
+    await this.state()
+    const backlog: OutboxBacklog = (await this.query(READ_BACKLOG)).rows[0]
+    const rejections = backlog.rejections.map(({ error, rows }) => ({ error: printable(error), rows }))
+    return { ...backlog, rejections }
   }
 
-  #query(sql: string, values?: unknown[]): Promise<pg.QueryResult> {
-    return this.#client.query(sql, values).catch(this.#fail)
+  /**
+   * Waits until the transactions that are prepared now have ended. Their rows are invisible here, although the server
+   * from which this one was copied may have committed them, and its relay applied them.
+   */
+  async awaitPrepared(environment: Environment): Promise<void> {
+    const read = async () => (await this.query(READ_PREPARED)).rows.map((row) => row.virtualtransaction)
+    let pending = await read()
+    for (let waitedMs = 0; pending.length > 0; waitedMs += PREPARED_POLL_MS) {
+      if (waitedMs >= LEASE_MS)
+        this.#fail({
+          message:
+            'a prepared transaction has outbox rows: commit it or roll it back (see pg_prepared_xacts)',
+        })
+      await sleep(environment, PREPARED_POLL_MS)
+      pending = (await read()).filter((id) => pending.includes(id))
+    }
   }
 
-  readonly #fail = (error: { code?: string }): never => {
-    const { host, port, database } = this.#client
-    const hint =
-      error.code === UNDEFINED_TABLE ? ": create the tables with 'millrace outbox schema | psql'" : ''
-    throw new CliError(
-      `PostgreSQL at ${host}:${port}/${database}: ${messageOf(this.#connectionError ?? error) || error.code}${hint}`,
-    )
+  /**
+   * Runs statements as one transaction, and returns the result of the last. It sends a single message, so a client that
+   * hangs cannot leave the transaction open. Such a message has no parameters, so `$1` and so on become literals.
+   */
+  async query(sql: string, ...values: readonly Value[]): Promise<pg.QueryResult> {
+    const text = sql.replace(/\$(\d+)/g, (_, number) => literal(values[number - 1]!))
+    this.#client ??= await this.#connect()
+    const results = await this.#client.query(`${BEGIN}${text}; COMMIT`).catch(this.#fail)
+    return (results as unknown as pg.QueryResult[]).at(-2)!
   }
+
+  async #connect(): Promise<pg.Client> {
+    this.#connectionError = undefined
+    const config = {
+      fallback_application_name: 'millrace outbox relay',
+      connectionTimeoutMillis: CONNECT_TIMEOUT_MS,
+      query_timeout: STATEMENT_TIMEOUT_MS + 5_000,
+    }
+    const client = await this.#database.connect(config).catch(this.#fail)
+    return client.on('error', (error) => {
+      if (client === this.#client) this.#connectionError ??= error
+    })
+  }
+
+  #validState(row: (OutboxState & { isReplica: boolean; seesAllRows: boolean }) | undefined): OutboxState {
+    if (row === undefined) this.#fail({ message: `millrace.outbox_state has no row: ${SETUP_HINT}` })
+    if (row.isReplica) this.#fail({ message: 'the server is a read-only replica: connect to the primary' })
+    if (!row.seesAllRows)
+      this.#fail({
+        message: 'row security may hide rows of millrace.outbox: give this role a policy with USING (true)',
+      })
+    return row
+  }
+
+  readonly #fail: (error: { message: string; code?: string }) => never = (error) => {
+    const hint = error.code === UNDEFINED_TABLE ? `: ${SETUP_HINT}` : ''
+    const cause = this.#connectionError ? messageOf(this.#connectionError) : error.message || error.code
+    throw new CliError(`PostgreSQL at ${this.#database.address}: ${cause}${hint}`)
+  }
+}
+
+/** The elements of an array must be printable ASCII, for which JSON and PostgreSQL use the same quoting. */
+function literal(value: Value): string {
+  if (value === null) return 'NULL'
+  return pg.escapeLiteral(Array.isArray(value) ? `{${JSON.stringify(value).slice(1, -1)}}` : String(value))
 }
 
 /** Returns the `id` column of a row from its ID in a batch. */
@@ -277,6 +268,6 @@ export function primaryKeyOf(rowId: string): string {
 }
 
 /** An error can quote its row. The result is safe for a log, and for a `text` column in any encoding. */
-export function printable(error: string): string {
-  return error.slice(0, ERROR_LENGTH_MAX).replace(/[^\x20-\x7e]/g, '?')
+export function printable(text: string, lengthMax = REPORT_TEXT_LENGTH_MAX): string {
+  return text.slice(0, lengthMax).replace(/[^\x20-\x7e]/g, '?')
 }

@@ -1,12 +1,14 @@
 import { once } from 'node:events'
 import { createServer, type Server } from 'node:http'
+import type { OutboxBacklog } from '../../../sdk/javascript/src/generated/paths.ts'
 import { messageOf } from '../../base/errors.ts'
 import { withTimeout } from '../../base/timing.ts'
 import { type Address, formatAddress } from '../../kafka-client/connection/address.ts'
 import { CliError } from '../common/cli-error.ts'
 import type { Io } from '../common/io/io.ts'
 import { formatSamples } from '../common/io/metrics-text.ts'
-import { type OutboxBacklog, OutboxTable } from './outbox-table.ts'
+import type { Database } from './database-url.ts'
+import { OutboxTable } from './outbox-table.ts'
 import type { Relay } from './relay.ts'
 
 /** The metrics of `outbox relay`, with their help texts. */
@@ -16,7 +18,7 @@ export const RELAY_METRICS = {
     'Age of the oldest row in the outbox table, or 0 if it is empty. +Inf if the table cannot be read.',
   millrace_relay_waiting_rows: 'Rows that are ready, or wait behind a rejected row with their ordering key.',
   millrace_relay_retrying_rows: 'Rows that were rejected temporarily.',
-  millrace_relay_invalid_rows: 'Rows that stay in the table until you correct or delete them.',
+  millrace_relay_invalid_rows: 'Rows that are invalid or in doubt, and stay in the table until you act.',
   millrace_relay_applied_rows_total: 'Applied rows that this relay has deleted.',
   millrace_relay_failures_total: 'Failures of PostgreSQL or the cluster that made this relay reconnect.',
 } as const
@@ -32,16 +34,11 @@ export async function serveRelayMetrics(
   io: Io,
   address: Address,
   relay: Relay,
-  url: string,
+  database: Database,
 ): Promise<Server> {
   let reading: Promise<OutboxBacklog | null> | null = null
   const read = async () => {
-    const table = new OutboxTable(url)
-    const backlog = await table
-      .connect()
-      .then(() => table.backlog())
-      .catch(() => null)
-    table.close()
+    const backlog = await OutboxTable.use(database, (table) => table.backlog()).catch(() => null)
     io.environment.setTimer(CACHE_MS, () => {
       reading = null
     })
@@ -64,10 +61,10 @@ export async function serveRelayMetrics(
 function formatMetrics(relay: Relay, backlog: OutboxBacklog | null): string {
   return formatSamples(RELAY_METRICS, {
     millrace_relay_active: Number(relay.isActive),
-    millrace_relay_oldest_row_age_seconds: backlog?.oldestAgeSeconds ?? Number.POSITIVE_INFINITY,
+    millrace_relay_oldest_row_age_seconds: (backlog?.oldest_row_age_ms ?? Number.POSITIVE_INFINITY) / 1_000,
     millrace_relay_waiting_rows: backlog?.waiting,
     millrace_relay_retrying_rows: backlog?.retrying,
-    millrace_relay_invalid_rows: backlog?.invalid,
+    millrace_relay_invalid_rows: backlog ? backlog.invalid + backlog.in_doubt : undefined,
     millrace_relay_applied_rows_total: relay.appliedCount,
     millrace_relay_failures_total: relay.failureCount,
   })

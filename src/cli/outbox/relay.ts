@@ -1,145 +1,224 @@
+import { hostname } from 'node:os'
 import { MillraceError } from '../../../sdk/javascript/src/errors.ts'
-import type { FailedOutboxRow, OutboxRow } from '../../../sdk/javascript/src/generated/paths.ts'
+import type { FailedOutboxRow } from '../../../sdk/javascript/src/generated/paths.ts'
 import { Transport } from '../../../sdk/javascript/src/transport/transport.ts'
 import { backoffMs } from '../../base/backoff.ts'
 import { messageOf } from '../../base/errors.ts'
 import { sleep } from '../../base/timing.ts'
-import { BATCH_ROWS_MAX, ROW_BODY_BYTES_MAX } from '../../model/formats/outbox-rows.ts'
+import { BATCH_ROWS_MAX } from '../../model/formats/outbox-rows.ts'
+import { CliError } from '../common/cli-error.ts'
 import type { HttpContext } from '../common/command-context.ts'
+import type { Database } from './database-url.ts'
 import {
+  LEASE_MS,
   type OutboxPosition,
+  type OutboxState,
   OutboxTable,
   primaryKeyOf,
   printable,
-  type ReadyRow,
-  SESSION_TIMEOUT_MS,
+  type ReadyRows,
 } from './outbox-table.ts'
+import { type RelayStatus, sendReports } from './relay-reports.ts'
 
-/** The interval at which a relay checks for rows without a notification, for due retries, and for the lock. */
-const POLL_MS = 1_000
-/** After this time without rows, an empty batch frees the broker's receipts. */
+/** The interval at which the active relay checks for new rows. It also limits the rate of its commits. */
+const POLL_MS = 20
+/** The interval at which it checks for due retries and for rows that a poll has missed. */
+const SCAN_MS = 1_000
+/** A scan after this time without a batch sends an empty one, which renews the lease and the last contact. */
+const HEARTBEAT_MS = 1_500
+const STANDBY_POLL_MS = 250
+const RECONNECT_MS_MAX = 2_000
+const REQUEST_TIMEOUT_MS = 7_500
+/** After this time without rows, closing a batch frees the broker's receipts. */
 const IDLE_MS = 10_000
+/** A failure is reported to the cluster when it has occurred this many times in a row. */
+const REPORTED_FAILURES_MIN = 3
 /** A lasting problem is logged again after this time. */
 const LOG_INTERVAL_MS = 60_000
 const TOO_LARGE = 413
 /** The statuses that one row can cause for its whole batch, for example in a web application firewall. */
 const CONTENT_STATUSES: ReadonlySet<number | undefined> = new Set([400, 403, 406, TOO_LARGE, 500])
 
-/** The fixes for the errors that protect against a repeated or misdirected row. */
-const ADVICE: Readonly<Record<string, string>> = {
-  'urn:millrace:problem:outbox-batch-superseded':
-    'If this persists, the database was restored or copied, and its rows may have been applied already. Check them, then run: UPDATE millrace_outbox_state SET id = DEFAULT',
+const RESUME_OR_RESET =
+  "After a restore or a failover, run 'millrace outbox resume'. In a copy, such as staging, run 'millrace outbox reset'"
+/** The causes and fixes of the responses that protect against a repeated or misdirected row. */
+const STOP_REASONS: Readonly<Record<string, string>> = {
+  'urn:millrace:problem:outbox-batch-superseded': `the cluster has batches that this database has missed, so its rows may have been applied. ${RESUME_OR_RESET}`,
+  'urn:millrace:problem:outbox-not-found':
+    "the cluster has deleted or evicted this outbox, so its rows may have been applied. To continue, run 'millrace outbox reset'",
   'urn:millrace:problem:outbox-other-cluster':
-    'Check --http. To move the outbox to this cluster, run: UPDATE millrace_outbox_state SET cluster_id = NULL',
+    "the outbox belongs to another cluster. Check the broker's address. If Millrace was restored or has switched to its standby, run 'millrace outbox resume'",
 }
 
+/** The relay applies no rows until an operator runs a command. */
+class Stopped extends CliError {}
+/** The state row is not as this relay left it. The next session finds out why. */
+class Displaced extends Error {}
+
 /**
- * Applies the rows of an outbox table exactly once (ADR 117). It never sends a batch twice. After any failure, it
- * starts a new session, which closes the current batch and so learns which of its rows were applied.
+ * Applies the rows of an outbox table exactly once (ADR 117 and ADR 123). It never sends a batch twice. After any
+ * failure, it starts a new session, which closes the current batch and so learns which of its rows were applied.
  */
-export class Relay {
-  /** Whether this relay holds the lock and has reached the cluster. */
+export class Relay implements RelayStatus {
   isActive = false
+  problem: string | null = null
+  outbox: string | null = null
   appliedCount = 0
   failureCount = 0
   readonly #context: HttpContext
-  readonly #databaseUrl: string
+  readonly #database: Database
+  readonly #table: OutboxTable
   readonly #transport: Transport
   readonly #stopped: AbortSignal
-  /** Aborted when there may be new rows. */
-  #wakeUp = new AbortController()
+  readonly #name: string
   #failuresInRow = 0
+  /** The position that this relay last saw another one at, and since when. */
+  #watched = { position: '', sinceMs: 0 }
   /** Shrinks while a broker or proxy rejects whole requests. */
   #rowsMax = BATCH_ROWS_MAX
   readonly #logged = new Map<string, { readonly atMs: number; readonly identity: string }>()
 
-  constructor(context: HttpContext, databaseUrl: string, stopped: AbortSignal) {
+  constructor(context: HttpContext, database: Database, stopped: AbortSignal) {
+    const { environment } = context.io
     this.#context = context
-    this.#databaseUrl = databaseUrl
+    this.#database = database
+    this.#table = new OutboxTable(database)
     this.#stopped = stopped
-    const timeoutMs = SESSION_TIMEOUT_MS / 2
-    const options = { ...context.http.sdkOptions, requestTimeoutMs: timeoutMs, retryTimeoutMs: timeoutMs }
-    this.#transport = new Transport(options, context.io.environment)
-    stopped.addEventListener('abort', () => this.#wakeUp.abort())
+    this.#name = printable(`${hostname()}/${process.pid}/${environment.randomBytes(4).toString('hex')}`)
+    const timeouts = { requestTimeoutMs: REQUEST_TIMEOUT_MS, retryTimeoutMs: REQUEST_TIMEOUT_MS }
+    this.#transport = new Transport({ ...context.http.sdkOptions, ...timeouts }, environment)
   }
 
   /** Runs until the relay is stopped. No failure of PostgreSQL or the cluster ends it. */
   async run(): Promise<void> {
     const { environment } = this.#context.io
+    const reports = sendReports(this, this.#database, this.#transport, environment, this.#stopped)
     while (!this.#stopped.aborted) {
-      const table = new OutboxTable(this.#databaseUrl)
-      try {
-        await this.#runSession(table)
-      } catch (error) {
-        this.failureCount++
-        const advice = error instanceof MillraceError && ADVICE[String(error.problem?.type)]
-        const message = messageOf(this.#context.http.explain(error))
-        this.#log('state', advice ? `${message}. ${advice}` : `${message}; retrying`)
-      }
+      await this.#runSession().catch((error) => this.#onFailure(error))
       this.isActive = false
-      table.close()
+      this.#table.close()
       await sleep(
         environment,
-        backoffMs(this.#failuresInRow++, 100, 2 * POLL_MS, environment.random()),
+        backoffMs(this.#failuresInRow++, 100, RECONNECT_MS_MAX, environment.random()),
         this.#stopped,
       )
     }
     this.#transport.close()
+    await reports
   }
 
-  async #runSession(table: OutboxTable): Promise<void> {
-    const { environment } = this.#context.io
-    await table.connect()
-    for (let attempt = 0; !(await table.tryLock()); attempt++) {
-      if (attempt === 0) this.#log('state', 'standing by: another relay is active')
-      await sleep(environment, POLL_MS, this.#stopped)
-      if (this.#stopped.aborted) return
-    }
-    await table.listen(() => this.#wakeUp.abort())
-    let position = await this.#closeBatch(table, await table.position(), [])
+  #onFailure(error: unknown): void {
+    if (error instanceof Displaced) return
+    this.failureCount++
+    const message = messageOf(this.#context.http.explain(error))
+    this.#log('state', error instanceof Stopped ? `stopped: ${message}` : `${message}; retrying`)
+    if (this.#failuresInRow + 1 >= REPORTED_FAILURES_MIN) this.problem = message
+  }
+
+  async #runSession(): Promise<void> {
+    const state = await this.#awaitTurn()
+    if (state === null) return
+    const position = await this.#takeOver(state)
     this.isActive = true
     this.#log('state', `relaying ${position.outbox} to cluster ${position.clusterId}`)
-    let retryAtMs = 0
-    let idleAtMs = environment.monotonicMs() + IDLE_MS
-    while (!this.#stopped.aborted) {
-      this.#wakeUp = new AbortController()
+    // This frees the broker's receipts, and lets another relay take over at once.
+    await this.#closeBatch({ ...(await this.#relayRows(position)), relay: null }, [])
+  }
+
+  /** Waits until no other relay advances the state. Resolves to null if this one is shut down first. */
+  async #awaitTurn(): Promise<OutboxState | null> {
+    const { environment } = this.#context.io
+    for (; !this.#stopped.aborted; await sleep(environment, STANDBY_POLL_MS, this.#stopped)) {
+      const state = await this.#table.state()
+      const { outbox, batch, relay, address } = state
+      this.outbox = outbox
+      if (state.mayBeCopy)
+        throw new Stopped(`this database may be a copy of ${address ?? 'another one'}. ${RESUME_OR_RESET}`)
+      const position = `${outbox} ${batch}`
       const nowMs = environment.monotonicMs()
-      const isRetryDue = nowMs >= retryAtMs
-      if (isRetryDue) await table.releaseLines()
-      const hasRetries = isRetryDue && (await table.releaseRetries())
-      const { rows, heldCount } = await table.readRows(this.#rowsMax)
-      const { sendable, oversized } = splitOversized(rows)
-      const { applied, failed } = await this.#send(position, sendable)
-      // Retries that keep failing get one batch per interval, so that they cannot starve newer rows.
-      const hasFailedRetries = failed.length > 0 && rows.some((row) => row.isRetry)
-      if (hasFailedRetries || (isRetryDue && !hasRetries)) retryAtMs = environment.monotonicMs() + POLL_MS
-      if (rows.length > 0) {
-        // A delayed copy of the request could still apply a row that has no receipt.
-        position = await (applied.length < rows.length
-          ? this.#closeBatch(table, position, [...oversized, ...failed])
-          : this.#finishBatch(table, position, applied, []))
-        idleAtMs = nowMs + IDLE_MS
-      } else if (nowMs >= idleAtMs) {
-        position = await this.#closeBatch(table, position, [])
-        idleAtMs = Number.POSITIVE_INFINITY
-      } else if (heldCount === 0) await sleep(environment, POLL_MS, this.#wakeUp.signal)
+      if (position !== this.#watched.position) this.#watched = { position, sinceMs: nowMs }
+      if (relay === null || relay === this.#name || nowMs - this.#watched.sinceMs >= LEASE_MS) return state
+      this.#log('state', `standing by: relay ${printable(relay)} was active last`)
+      this.problem = null
       this.#failuresInRow = 0
     }
+    return null
+  }
+
+  async #takeOver(state: OutboxState): Promise<OutboxPosition> {
+    try {
+      return await this.#closeBatch({ ...state, relay: this.#name }, [], state.isNewServer)
+    } catch (error) {
+      const reason = error instanceof MillraceError && STOP_REASONS[String(error.problem?.type)]
+      if (!reason) throw error
+      // Another relay of this database may have advanced since the state was read.
+      throw isSamePosition(await this.#table.state(), state) ? new Stopped(reason) : new Displaced()
+    }
+  }
+
+  /** Applies rows until the relay is shut down, and returns the last position. */
+  async #relayRows(start: OutboxPosition): Promise<OutboxPosition> {
+    const { environment } = this.#context.io
+    const table = this.#table
+    let position = start
+    let isBusy = false
+    let [scanAtMs, heartbeatAtMs, idleAtMs] = [0, 0, Number.POSITIVE_INFINITY]
+    while (!this.#stopped.aborted) {
+      const nowMs = environment.monotonicMs()
+      const isScanDue = nowMs >= scanAtMs
+      if (isScanDue) await table.releaseLines()
+      const hasReleased = isScanDue && (await table.releaseRetries())
+      if (isScanDue && !hasReleased) scanAtMs = nowMs + SCAN_MS
+      if (isBusy || isScanDue || (await table.poll(position))) {
+        const ready = await table.readRows(this.#rowsMax)
+        if (!isSamePosition(ready.state, position) || ready.state.mayBeCopy) throw new Displaced()
+        const hasRows = ready.rows.length > 0
+        isBusy = hasRows || ready.hasMore
+        if (!hasRows && nowMs >= idleAtMs) {
+          position = await this.#closeBatch(position, [])
+          idleAtMs = Number.POSITIVE_INFINITY
+        } else if (hasRows || nowMs >= heartbeatAtMs) {
+          const { next, hasFailures } = await this.#runBatch(position, ready)
+          position = next
+          // Retries that keep failing get one batch per interval, so that they cannot starve newer rows.
+          if (hasFailures && ready.hasRetries) scanAtMs = environment.monotonicMs() + SCAN_MS
+          if (hasRows) idleAtMs = nowMs + IDLE_MS
+          heartbeatAtMs = nowMs + HEARTBEAT_MS
+        }
+      }
+      this.#failuresInRow = 0
+      this.problem = null
+      const remainingMs = nowMs + POLL_MS - environment.monotonicMs()
+      if (remainingMs > 0) await sleep(environment, remainingMs, this.#stopped)
+    }
+    return position
+  }
+
+  async #runBatch(position: OutboxPosition, ready: ReadyRows) {
+    const { applied, failed } = await this.#send(position, ready)
+    // A delayed copy of the request could still apply a row that has no receipt.
+    const next = await (applied.length < ready.rows.length
+      ? this.#closeBatch(position, failed)
+      : this.#finishBatch(position, applied, []))
+    return { next, hasFailures: failed.length > 0 }
   }
 
   async #send(
     { outbox, batch, clusterId }: OutboxPosition,
-    rows: OutboxRow[],
+    { rows, newestMs }: ReadyRows,
   ): Promise<{ applied: readonly string[]; failed: readonly FailedOutboxRow[] }> {
-    if (rows.length === 0) return { applied: [], failed: [] }
     try {
-      const input = { path: { outbox, batch }, body: { cluster_id: clusterId!, rows } }
+      const input = {
+        path: { outbox, batch },
+        body: { cluster_id: clusterId!, rows, newest_row_ms: newestMs },
+      }
       const result = await this.#transport.call('post', '/v1/outboxes/{outbox}/batches/{batch}', input, {
         resend: 'never',
       })
       this.#rowsMax = Math.min(BATCH_ROWS_MAX, Math.ceil(this.#rowsMax * 1.25))
       return result
     } catch (error) {
+      if (rows.length === 0) throw error
       // A proxy may also close the connection on a large request.
       this.#rowsMax = Math.ceil(rows.length / 2)
       const status = error instanceof MillraceError ? error.status : undefined
@@ -154,32 +233,29 @@ export class Relay {
   }
 
   async #closeBatch(
-    table: OutboxTable,
     position: OutboxPosition,
     failed: readonly FailedOutboxRow[],
+    isNewServer = false,
   ): Promise<OutboxPosition> {
     const { outbox, batch, clusterId } = position
     const input = { path: { outbox, batch }, body: clusterId === null ? {} : { cluster_id: clusterId } }
     const closed = await this.#transport.call('post', '/v1/outboxes/{outbox}/batches/{batch}/close', input, {
       resend: 'as-is',
     })
+    if (isNewServer && closed.applied.length > 0)
+      await this.#table.awaitPrepared(this.#context.io.environment)
     const applied = new Set(closed.applied)
     const remaining = failed.filter(({ id }) => !applied.has(id))
-    return this.#finishBatch(
-      table,
-      { outbox, batch, clusterId: closed.cluster_id },
-      closed.applied,
-      remaining,
-    )
+    return this.#finishBatch({ ...position, clusterId: closed.cluster_id }, closed.applied, remaining)
   }
 
   async #finishBatch(
-    table: OutboxTable,
     position: OutboxPosition,
     applied: readonly string[],
     failed: readonly FailedOutboxRow[],
   ): Promise<OutboxPosition> {
-    const next = await table.finishBatch(position, applied, failed)
+    const next = await this.#table.finishBatch(position, applied, failed)
+    if (next === null) throw new Displaced()
     this.appliedCount += applied.length
     const [first] = failed
     if (first !== undefined) {
@@ -205,22 +281,6 @@ export class Relay {
   }
 }
 
-/** Rejects the rows whose body is too large, and omits the later rows with their ordering keys. */
-function splitOversized(rows: readonly ReadyRow[]) {
-  const sendable: OutboxRow[] = []
-  const oversized: FailedOutboxRow[] = []
-  const heldKeys = new Set<string | undefined>()
-  for (const { body, isRetry: _isRetry, ...row } of rows) {
-    if (heldKeys.has(row.ordering_key)) continue
-    if (body !== null) sendable.push({ ...row, body })
-    else {
-      oversized.push({
-        id: row.id,
-        error: `the body exceeds ${ROW_BODY_BYTES_MAX} bytes`,
-        is_temporary: false,
-      })
-      if (row.ordering_key !== undefined) heldKeys.add(row.ordering_key)
-    }
-  }
-  return { sendable, oversized }
+function isSamePosition(a: OutboxPosition, b: OutboxPosition): boolean {
+  return a.outbox === b.outbox && a.batch === b.batch && a.clusterId === b.clusterId && a.relay === b.relay
 }

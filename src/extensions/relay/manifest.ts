@@ -1,17 +1,25 @@
 import type { HostingManifest } from '../../state-machine/service/define-service.ts'
+import { OUTBOX_METRICS } from './outbox-metrics.ts'
 
-/** The service that writes the records and webhook events of applications' outbox tables to their topics. */
+/** The service that tracks applications' outbox tables, and writes their records and webhook events to topics. */
 export const relayManifest = {
   name: 'relay',
   partitionCount: 1,
-  memoryWeight: 2,
+  memoryWeight: 6,
   openApiTags: [
     {
       name: 'Outbox',
       description:
-        'Apply the rows of a transactional outbox exactly once. `millrace outbox relay` uses these operations.',
+        'List and delete transactional outboxes. `millrace outbox` uses the other operations to apply their rows exactly once.',
     },
   ],
-  memorySplit: { responses: 0, fences: 10, output: 90 },
+  metricsSection: {
+    title: 'Outboxes',
+    prefix: 'outbox',
+    intro: 'The broker that leads the relay service reports every outbox.',
+  },
+  // The cache pool holds the history of applied rows.
+  memorySplit: { responses: 0, fences: 4, output: 30, cache: 58 },
+  metrics: OUTBOX_METRICS,
   copiesRecords: true,
 } satisfies HostingManifest

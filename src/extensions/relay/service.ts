@@ -1,13 +1,13 @@
+import type { OutboxCommand, OutboxQuery, OutboxReply } from '../../model/broker/outboxes.ts'
 import type { RelayedRecord } from '../../model/formats/outbox-rows.ts'
 import { defineService } from '../../state-machine/service/define-service.ts'
 import { messagePackCodec } from '../../state-machine/service/message-pack-codec.ts'
 import type { RowError } from '../../state-machine/service/requests/relayed-rows.ts'
-import {
-  NO_CHANGE,
-  type ServiceContext,
-  type ServiceDecision,
-} from '../../state-machine/service/service-machine.ts'
+import type { ServiceContext, ServiceDecision } from '../../state-machine/service/service-machine.ts'
+import type { ScrapeTime } from '../../state-machine/service/status/service-metric.ts'
 import { relayManifest } from './manifest.ts'
+import { outboxSamples } from './outbox-metrics.ts'
+import { type OutboxEvent, OutboxRegistry } from './outbox-registry.ts'
 
 const ROUTE_ERRORS = {
   'no-topic': 'it does not exist',
@@ -20,27 +20,35 @@ const LOW_DISK_SPACE: RowError = {
 }
 
 /**
- * Commits a row's record together with its receipt, and then writes the record to its topic exactly once. The state
- * machine has no state of its own. Its only query returns the `ORDERING_HEADER` values of the unwritten records.
+ * Hosts the `OutboxRegistry`. It also commits a row's record together with its receipt, and then writes the record to
+ * its topic exactly once.
  */
-export const relayService = defineService<never, never, readonly string[], null>({
+export const relayService = defineService<OutboxCommand, OutboxEvent, OutboxReply, OutboxQuery>({
   ...relayManifest,
   codec: messagePackCodec(),
-  createMachine: (_timers, _tokenFloor, { disk }) => ({
-    rows: {
-      applyRow: (record: RelayedRecord, context: ServiceContext) =>
-        disk.fitsLocally(1) ? writeRecord(record, context) : LOW_DISK_SPACE,
-    },
-    commitsDeliveriesAtOnce: true,
-    query(_query: null, context: ServiceContext) {
-      const values = new Set<string>()
-      for (const { headers } of context.pendingRecords!()) values.add(String(headers!.at(-1)!.value))
-      return [...values]
-    },
-    decide: () => NO_CHANGE,
-    apply() {},
-    *checkpoint() {},
-  }),
+  createMachine(_timers, _tokenFloor, memory) {
+    const registry = new OutboxRegistry(memory)
+    return {
+      rows: {
+        applyRow: (record: RelayedRecord, context: ServiceContext) =>
+          memory.disk.fitsLocally(1) ? writeRecord(record, context) : LOW_DISK_SPACE,
+      },
+      status: {
+        samples: (metric: string, { wallMs }: ScrapeTime) => outboxSamples(metric, registry.list(wallMs)),
+      },
+      commitsDeliveriesAtOnce: true,
+      query(query: OutboxQuery, context: ServiceContext) {
+        if ('outbox' in query) return registry.read(query, context.wallMs)
+        if (query.kind === 'list') return registry.list(context.wallMs)
+        const values = new Set<string>()
+        for (const { headers } of context.pendingRecords!()) values.add(String(headers!.at(-1)!.value))
+        return [...values]
+      },
+      decide: registry.decide.bind(registry),
+      apply: registry.apply.bind(registry),
+      checkpoint: registry.checkpoint.bind(registry),
+    }
+  },
 })
 
 function writeRecord(

@@ -5,6 +5,13 @@ import type { Owner } from '../security/owner.ts'
 /** The most rows in one batch of an outbox table. */
 export const BATCH_ROWS_MAX = 1_000
 
+/** The most rows in one lookup of applied rows. */
+export const LOOKUP_ROWS_MAX = 2_000
+
+/** The longest text in a relay's report, and the most reasons for rejected rows that it has. */
+export const REPORT_TEXT_LENGTH_MAX = 400
+export const REJECTIONS_MAX = 3
+
 /** The largest body of a row. Even if every character is escaped, the row fits into a request of 1 MiB. */
 export const ROW_BODY_BYTES_MAX = 400 * 1024
 

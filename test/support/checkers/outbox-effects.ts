@@ -17,8 +17,8 @@ export interface Row {
 }
 
 /** Inserts the rows of a JSON array, in order. */
-export const INSERT_ROWS = `INSERT INTO millrace_outbox (kind, target, body, ordering_key)
-  SELECT kind, target, body, ordering_key FROM json_populate_recordset(NULL::millrace_outbox, $1)`
+export const INSERT_ROWS = `INSERT INTO millrace.outbox (kind, target, body, ordering_key)
+  SELECT kind, target, body, ordering_key FROM json_populate_recordset(NULL::millrace.outbox, $1)`
 
 /** Returns a row whose effect shows its number. The records and events of one key share a partition. */
 export function numberedRow(kind: RowKind, number: number, key: string | null = null): Row {

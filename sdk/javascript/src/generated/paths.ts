@@ -4495,6 +4495,62 @@ export type DeletedRedisKey = {
   "name": string
 }
 
+/** An error that rejected rows have in common. */
+export type OutboxRejectionReason = {
+  /** The reason for the rejection. */
+  "error": string
+  /** The number of rows with this error. */
+  "rows": number
+}
+
+/** The rows in an outbox table. Omitted if they are unknown. */
+export type OutboxBacklog = {
+  /** Rows that are ready, or wait behind a rejected row with their ordering key. */
+  "waiting": number
+  /** Rows that were rejected temporarily. */
+  "retrying": number
+  /** Rows that stay in the table until you correct or delete them. */
+  "invalid": number
+  /** Restored rows that may have been applied. They stay until you decide. */
+  "in_doubt": number
+  /** The age of the oldest row, or 0 if the table is empty. */
+  "oldest_row_age_ms": number
+  /** The most frequent errors of rejected rows. */
+  "rejections": (OutboxRejectionReason)[]
+}
+
+/** A relay that cannot work. Its database may be a copy of the active one. Omitted if there is none. */
+export type OutboxProblem = {
+  /** The address of the database, as `host:port/name`. */
+  "database": string
+  /** Why the relay applies no rows. */
+  "error": string
+}
+
+/** What the cluster knows about an outbox table. */
+export type OutboxStatus = {
+  /** The ID of the outbox table. ACLs treat it as a transactional ID. */
+  "id": string
+  /** `active` if a relay has started a batch in the last 15 s. Otherwise `stopped` if a relay reports a problem, or else `silent`. */
+  "state": "active" | "stopped" | "silent"
+  /** The address of the database, or null if no relay has reported it. */
+  "database": string | null
+  /** The latest batch. Null if the outbox was deleted, or comes from another cluster. */
+  "batch": number | null
+  /** The time since a relay last started a batch. Null if `batch` is null. */
+  "last_contact_age_ms": number | null
+  "backlog"?: OutboxBacklog
+  "problem"?: OutboxProblem
+}
+
+/** A page of outboxes. */
+export type OutboxPage = {
+  /** The outboxes, sorted by ID. */
+  "outboxes": (OutboxStatus)[]
+  /** Pass this value as `cursor` to get the next page. Null on the last page. */
+  "next": string | null
+}
+
 /** A row of an outbox table. */
 export type OutboxRow = {
   /** An ID that no other row of the outbox has had. */
@@ -4507,6 +4563,8 @@ export type OutboxRow = {
   "body": string
   /** Rows with the same key are applied in order. */
   "ordering_key"?: string
+  /** The time since the row was inserted, which is deducted from a job's delay. */
+  "age_ms"?: number
 }
 
 /** The rows of one batch. */
@@ -4515,6 +4573,8 @@ export type OutboxBatch = {
   "cluster_id"?: string
   /** The rows, in order. */
   "rows": (OutboxRow)[]
+  /** When the newest row was created, in ms since the Unix epoch. Default: the broker's time. */
+  "newest_row_ms"?: number
 }
 
 /** A row that was rejected. */
@@ -4547,6 +4607,31 @@ export type ClosedOutboxBatch = {
   "cluster_id": string
   /** The IDs of the applied rows. */
   "applied": (string)[]
+}
+
+/** A relay's view of its outbox table. The active relay omits `error`. */
+export type OutboxReport = {
+  /** The address of the database, as `host:port/name`. */
+  "database": string
+  /** Why the relay applies no rows. */
+  "error"?: string
+  "backlog"?: OutboxBacklog
+}
+
+/** The rows to look up. */
+export type OutboxLookup = {
+  /** The IDs of the rows. */
+  "ids": (string)[]
+}
+
+/** The applied rows, and how far the memory of the cluster reaches back. */
+export type OutboxLookupResult = {
+  /** The IDs of the applied rows. */
+  "applied": (string)[]
+  /** The cluster remembers every row of this batch and later ones. */
+  "remembered_from_batch": number
+  /** The cluster remembers every applied row that was created after this time. */
+  "forgotten_until_ms": number
 }
 
 /** The paths of the HTTP API, with the request and response types of each operation. */
@@ -8744,6 +8829,61 @@ export interface Paths {
       }
     }
   }
+  "/v1/outboxes": {
+    /** List outboxes */
+    get: {
+      parameters: { query?: {
+        /** Return only outboxes whose names start with this prefix. */
+        "prefix"?: string
+        /** The `next` value of the previous page. Omit it for the first page. */
+        "cursor"?: string
+        /** The maximum number of outboxes per page. */
+        "limit"?: number
+      }; header?: never; path?: never; cookie?: never }
+      requestBody?: never
+      responses: {
+        200: { headers: { [name: string]: unknown }; content: { "application/json": OutboxPage } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
+    put?: never
+    post?: never
+    delete?: never
+  }
+  "/v1/outboxes/{outbox}": {
+    /** Get an outbox */
+    get: {
+      parameters: { query?: never; header?: never; path: {
+        /** The ID of the outbox table. ACLs treat it as a transactional ID. */
+        "outbox": string
+      }; cookie?: never }
+      requestBody?: never
+      responses: {
+        200: { headers: { [name: string]: unknown }; content: { "application/json": OutboxStatus } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
+    put?: never
+    post?: never
+    /** Delete an outbox */
+    delete: {
+      parameters: { query?: never; header?: never; path: {
+        /** The ID of the outbox table. ACLs treat it as a transactional ID. */
+        "outbox": string
+      }; cookie?: never }
+      requestBody?: never
+      responses: {
+        200: { headers: { [name: string]: unknown }; content: { "application/json": OutboxStatus } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
+  }
   "/v1/outboxes/{outbox}/batches/{batch}": {
     get?: never
     put?: never
@@ -8779,6 +8919,44 @@ export interface Paths {
       requestBody: { content: { "application/json": OutboxCluster } }
       responses: {
         200: { headers: { [name: string]: unknown }; content: { "application/json": ClosedOutboxBatch } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
+    delete?: never
+  }
+  "/v1/outboxes/{outbox}/report": {
+    get?: never
+    /** Report the state of an outbox table */
+    put: {
+      parameters: { query?: never; header?: never; path: {
+        /** The ID of the outbox table. ACLs treat it as a transactional ID. */
+        "outbox": string
+      }; cookie?: never }
+      requestBody: { content: { "application/json": OutboxReport } }
+      responses: {
+        200: { headers: { [name: string]: unknown }; content: { "application/json": OutboxStatus } }
+        401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+        default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
+      }
+    }
+    post?: never
+    delete?: never
+  }
+  "/v1/outboxes/{outbox}/lookup": {
+    get?: never
+    put?: never
+    /** Look up applied outbox rows */
+    post: {
+      parameters: { query?: never; header?: never; path: {
+        /** The ID of the outbox table. ACLs treat it as a transactional ID. */
+        "outbox": string
+      }; cookie?: never }
+      requestBody: { content: { "application/json": OutboxLookup } }
+      responses: {
+        200: { headers: { [name: string]: unknown }; content: { "application/json": OutboxLookupResult } }
         401: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
         403: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }
         default: { headers: { [name: string]: unknown }; content: { "application/problem+json": Problem } }

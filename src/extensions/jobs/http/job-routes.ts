@@ -97,10 +97,11 @@ export function jobRows(port: RowKind['port']): RowKind {
     targetSchema: definitionName('queue'),
     bodySchema: NEW_JOB_SCHEMA,
     port,
-    prepare: (queue, body) => ({
-      partition: port.partitionOf(queue),
-      change: { queue, job: toNewJob(body, 'the job') },
-    }),
+    prepare(queue, body: Validated<typeof NEW_JOB_SCHEMA>, ageMs) {
+      // A delay counts from the insert.
+      const job = body.delay_ms ? { ...body, delay_ms: Math.max(0, body.delay_ms - ageMs) } : body
+      return { partition: port.partitionOf(queue), change: { queue, job: toNewJob(job, 'the job') } }
+    },
   }
 }
 

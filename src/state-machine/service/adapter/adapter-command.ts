@@ -1,11 +1,12 @@
 import type { Uuid } from '../../../base/uuid.ts'
 import type { IdempotencyKey } from '../../../endpoint/idempotency-key.ts'
+import type { OutboxRejection } from '../../../model/broker/outboxes.ts'
 import type { HostedDecision } from '../../hosted-machine.ts'
 import { EMPTY_DECISION, END_OF_ITERATION, type TimerChange } from '../../state-machine.ts'
 import type { SourceLimit, SourcePosition, SourceSlice } from '../input/inbox.ts'
 import type { FenceRejection, ResolvedFence } from '../requests/fencing-token-store.ts'
 import type { IdempotencyRejection } from '../requests/idempotency-store.ts'
-import type { BatchRejection, RelayCommand, RowResults } from '../requests/relayed-rows.ts'
+import type { RelayCommand, RowResults } from '../requests/relayed-rows.ts'
 import type { FoundRecord, PartitionId, ValueWrite } from '../service-machine.ts'
 import type { AdapterEvent, InternalEvent } from './adapter-event.ts'
 
@@ -126,7 +127,7 @@ export type AdapterReply =
   | IdempotencyRejection
   | FenceRejection
   | RowResults
-  | BatchRejection
+  | OutboxRejection
 
 export type AdapterQuery<Query> =
   | { readonly kind: 'query'; readonly query: Query; readonly principal?: string }

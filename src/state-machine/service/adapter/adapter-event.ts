@@ -85,8 +85,8 @@ export interface RowReceiptsEvent extends RelayBatch {
   readonly isClosed: boolean
   /** The IDs of applied rows, separated by spaces. */
   readonly rowIds: string
-  /** An outbox without receipts whose entry is removed to free memory. */
-  readonly evicted: string | null
+  /** If true, the event removes the outbox's entry instead. */
+  readonly isDeletion: boolean
 }
 
 /**
@@ -209,7 +209,7 @@ function encodeFields(event: InternalEvent): unknown[] {
     case 'values':
       return [VALUE_BLOCK_TYPE, event.keys, event.ends, event.bytes]
     case 'receipts':
-      return [40, event.user, event.outbox, event.batch, event.isClosed, event.rowIds, event.evicted]
+      return [40, event.user, event.outbox, event.batch, event.isClosed, event.rowIds, event.isDeletion]
     case 'checkpoint':
       return [20, event.startOffset]
     case 'limit':
@@ -267,8 +267,8 @@ function decodeFields(fields: unknown[]): InternalEvent | null {
       return { kind: 'values', keys, ends, bytes }
     }
     case 40: {
-      const [user, outbox, batch, isClosed, rowIds, evicted] = fields.slice(1) as EncodedReceipts
-      return { kind: 'receipts', user, outbox, batch, isClosed, rowIds, evicted }
+      const [user, outbox, batch, isClosed, rowIds, isDeletion] = fields.slice(1) as EncodedReceipts
+      return { kind: 'receipts', user, outbox, batch, isClosed, rowIds, isDeletion }
     }
     case 20:
       return { kind: 'checkpoint', startOffset: numberAt(1) }
@@ -277,7 +277,7 @@ function decodeFields(fields: unknown[]): InternalEvent | null {
   }
 }
 
-type EncodedReceipts = [string, string, number, boolean, string, string | null]
+type EncodedReceipts = [string, string, number, boolean, string, boolean]
 type EncodedTarget = [number, number, number, number]
 type EncodedRecord = [Buffer | null, Buffer | null, [string, Buffer | null][]?]
 

@@ -1,5 +1,6 @@
 /* The contract between the outbox relay's routes and the services that apply rows (ADR 117). */
 import type { JsonSchema } from '../../../endpoint/json-schemas.ts'
+import type { OutboxRejection } from '../../../model/broker/outboxes.ts'
 import type { ResourceType } from '../../../model/security/access-control.ts'
 import type { Rejected } from '../../pending-requests.ts'
 
@@ -27,15 +28,9 @@ export interface RelayCommand extends RelayBatch {
   readonly kind: 'relay'
   readonly principal: string
   readonly rows: readonly RelayedRow[]
+  /** Set, without rows, to remove the receipts of a deleted outbox up to this batch. */
+  readonly isDeletion?: true
 }
-
-/**
- * The reason why a `RelayCommand` changed nothing: the batch is closed or was sent twice, a later batch has arrived,
- * or the memory `limit` is reached.
- */
-export type BatchRejection =
-  | { readonly batchError: 'closed' | 'superseded' }
-  | { readonly batchError: 'full'; readonly limit: string }
 
 /** The result of a `RelayCommand`. After a close, `applied` has all rows of the batch that the partition has applied. */
 export interface RowResults {
@@ -48,7 +43,7 @@ export interface RowResults {
 export interface RelayPort {
   readonly allPartitions: readonly number[]
   partitionOf(key: string): number
-  relay(partition: number, command: RelayCommand): Promise<RowResults | BatchRejection | Rejected>
+  relay(partition: number, command: RelayCommand): Promise<RowResults | OutboxRejection | Rejected>
 }
 
 /** A kind of row that a service applies. The relay's user needs `write` on the row's target. */
@@ -62,7 +57,12 @@ export interface RowKind {
   readonly port: RelayPort
   /**
    * Converts a row that matches the schemas to the argument of `RowCapability.applyRow`.
+   * @param ageMs The time since the application inserted the row.
    * @throws ProblemError with status 400 or 413 if the row is invalid
    */
-  prepare(target: string, body: never): { readonly partition: number; readonly change: unknown }
+  prepare(
+    target: string,
+    body: never,
+    ageMs: number,
+  ): { readonly partition: number; readonly change: unknown }
 }

@@ -1,5 +1,6 @@
 import { sumBy } from '../../../base/collections.ts'
 import type { MemoryPool } from '../../../base/memory-pool.ts'
+import type { OutboxRejection } from '../../../model/broker/outboxes.ts'
 import { BATCH_ROWS_MAX } from '../../../model/formats/outbox-rows.ts'
 import { type DecisionContext, EMPTY_DECISION } from '../../state-machine.ts'
 import { StateMap } from '../../state-map.ts'
@@ -7,19 +8,17 @@ import { type AdapterDecision, internalDecision } from '../adapter/adapter-comma
 import type { InternalEvent, RowReceiptsEvent } from '../adapter/adapter-event.ts'
 import type { DecisionBuilder } from '../adapter/decision-builder.ts'
 import type { RowCapability, ServiceContext } from '../service-machine.ts'
-import type { BatchRejection, RelayBatch, RelayCommand, RelayedRow, RowResults } from './relayed-rows.ts'
+import type { RelayBatch, RelayCommand, RelayedRow, RowResults } from './relayed-rows.ts'
 
 /** The memory of an entry, without its strings. */
 const ENTRY_BYTES = 200
 /** Fencing tokens share the pool and can fill it, so receipts may exceed a user's share by this much. */
 const SLACK_BYTES = 128 * 1024
-/** Beyond this number, a user's new outbox replaces the one that has been idle the longest. */
-const OUTBOXES_PER_USER = 200
 
 /**
  * Stores the number of each outbox table's latest batch, and the IDs of its rows that this partition has applied
- * (ADR 117). A receipt is committed with its row's change. Only a later batch removes it, and a relay starts one only
- * after it has deleted the applied rows. Neither time nor a shortage of memory removes a receipt.
+ * (ADR 117). A receipt is committed with its row's change. A later batch removes it, and a relay starts one only
+ * after it has deleted the applied rows. Otherwise it stays until the outbox is deleted from the cluster.
  */
 export class RowReceipts {
   /** By outbox, in the order in which the latest batches started. */
@@ -56,29 +55,32 @@ export class RowReceipts {
       return outcome
     }
     const trailer = (_from: number, end: number) => ({
-      ...internalDecision([this.#eventFor(command, applied)]),
+      ...internalDecision([eventFor(command, applied)]),
       replies: end === rows.length ? [{ requestId, reply: { applied, failed } }] : [],
     })
     return decisions.decideEach(rows, context, applyRow, trailer, principal)
   }
 
-  #rejection(command: RelayCommand): BatchRejection | null {
+  #rejection(command: RelayCommand): OutboxRejection | null {
     const { outbox, batch, rows, principal } = command
+    if (command.isDeletion) return null
     const latest = this.#latest.get(outbox)
     if (latest !== undefined && latest.batch > batch) return { batchError: 'superseded' }
     // A close leads to the release of receipts, so it must succeed without memory.
     if (latest !== undefined && rows.length === 0) return null
-    // The entry that closed this batch may have been evicted. The relay's next close creates it again.
-    if (latest === undefined && rows.length > 0 && this.#entriesOf(principal).length >= OUTBOXES_PER_USER)
-      return { batchError: 'closed' }
     const receipts = new Set(this.#receiptsOf(command))
     const isRepeated = receipts.size + rows.length > BATCH_ROWS_MAX || rows.some(({ id }) => receipts.has(id))
     if (isRepeated || (latest?.batch === batch && latest.isClosed)) return { batchError: 'closed' }
     const account = this.#memory.of(principal)
     const bytes = ENTRY_BYTES + sumBy(rows, ({ id }) => id.length)
-    return bytes <= account.freeBytes + SLACK_BYTES
-      ? null
-      : { batchError: 'full', limit: account.rejection(bytes)! }
+    if (bytes <= account.freeBytes + SLACK_BYTES) return null
+    const others = [...this.#latest.entries()].filter(([id, { user }]) => user === principal && id !== outbox)
+    const oldest = others.find(([, { rowIds }]) => rowIds !== '') ?? others[0]
+    return {
+      batchError: 'full',
+      limit: account.rejection(bytes)!,
+      oldest: oldest ? { outbox: oldest[0], batch: oldest[1].batch } : null,
+    }
   }
 
   #receiptsOf({ outbox, batch }: RelayBatch): string[] {
@@ -86,37 +88,19 @@ export class RowReceipts {
     return latest?.batch === batch ? splitIds(latest.rowIds) : []
   }
 
-  #entriesOf(user: string): [string, RowReceiptsEvent][] {
-    return [...this.#latest.entries()].filter(([, entry]) => entry.user === user)
-  }
-
-  #eventFor(
-    { outbox, batch, rows, principal: user }: RelayCommand,
-    applied: readonly string[],
-  ): RowReceiptsEvent {
-    const own = this.#latest.has(outbox) ? [] : this.#entriesOf(user)
-    const idle = own.length < OUTBOXES_PER_USER ? undefined : own.find(([, { rowIds }]) => rowIds === '')
-    const isClosed = rows.length === 0
-    return {
-      kind: 'receipts',
-      user,
-      outbox,
-      batch,
-      isClosed,
-      rowIds: applied.join(' '),
-      evicted: idle?.[0] ?? null,
-    }
-  }
-
   apply(event: InternalEvent): void {
     if (event.kind !== 'receipts') return
-    const { outbox, batch, evicted } = event
-    if (evicted !== null) this.#remove(evicted)
+    const { outbox, batch } = event
+    if (event.isDeletion) {
+      // An outbox that was deleted before its first batch can return, and this event may be late.
+      if ((this.#latest.get(outbox)?.batch ?? 0) <= batch) this.#remove(outbox)
+      return
+    }
     // Within a batch the entry keeps its position. A running checkpoint would otherwise skip the earlier receipts.
     if (this.#latest.get(outbox)?.batch === batch) this.#charge(outbox, -1)
     else this.#remove(outbox)
     const rowIds = [...new Set([...this.#receiptsOf(event), ...splitIds(event.rowIds)])].join(' ')
-    this.#latest.set(outbox, { ...event, rowIds, evicted: null })
+    this.#latest.set(outbox, { ...event, rowIds })
     this.#charge(outbox, 1)
   }
 
@@ -133,6 +117,12 @@ export class RowReceipts {
   *checkpoint(): Generator<InternalEvent, void, undefined> {
     for (const [, event] of this.#latest.checkpointEntries()) yield event
   }
+}
+
+function eventFor(command: RelayCommand, applied: readonly string[]): RowReceiptsEvent {
+  const { outbox, batch, rows, principal: user, isDeletion = false } = command
+  const rowIds = applied.join(' ')
+  return { kind: 'receipts', user, outbox, batch, isClosed: rows.length === 0, rowIds, isDeletion }
 }
 
 function splitIds(rowIds: string): string[] {

@@ -50,7 +50,7 @@ export async function startOutboxLoad(plan: OutboxPlan): Promise<OutboxLoad> {
       const { rows } = await session.query<{ number: number }>('TABLE ledger')
       const committed = new Set(rows.map(({ number }) => number))
       const failure = await eventually(async () => {
-        const { rowCount } = await session.query('TABLE millrace_outbox')
+        const { rowCount } = await session.query('TABLE millrace.outbox')
         if (rowCount !== 0) return `${rowCount} rows are still in the table`
         // The last fault may have left a partition without a leader.
         const effects = await readEffects(http[0]!, bootstrap).catch(String)

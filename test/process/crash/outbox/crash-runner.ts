@@ -84,17 +84,17 @@ class OutboxRun {
       const writing = this.#writers.write(ROUND_ROWS)
       await poll(
         'the relay applies the rows of this round',
-        async () => (await this.#count('ledger')) - (await this.#count('millrace_outbox')) > threshold,
+        async () => (await this.#count('ledger')) - (await this.#count('millrace.outbox')) > threshold,
       )
       await sleep(this.#random() * KILL_DELAY_MS_MAX)
-      const waiting = await this.#count('millrace_outbox')
+      const waiting = await this.#count('millrace.outbox')
       await this.#killAndRestart(victim)
       kills[`${victim}Kills`]++
       if (waiting > 0) kills.killsWithRowsWaiting++
       await writing
       log?.(`round ${round} of ${rounds}: killed ${victim} with ${waiting} rows in the table`)
     }
-    await poll('the table is empty', async () => (await this.#count('millrace_outbox')) === 0)
+    await poll('the table is empty', async () => (await this.#count('millrace.outbox')) === 0)
     const counts = { ...kills, ...this.#writers.counts, committedRows: await this.#count('ledger') }
     return { counts, violations: [...(await this.#check()), ...this.#exits] }
   }
