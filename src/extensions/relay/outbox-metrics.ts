@@ -15,7 +15,7 @@ const gauge = (name: string, help: string, read: (status: Status) => readonly Se
     read,
   }) as const
 
-export const OUTBOX_METRICS = [
+const GAUGES = [
   gauge(
     'millrace_outbox_last_contact_age_seconds',
     'Time since a relay last started a batch of the outbox. An idle relay starts one every 2 s.',
@@ -44,11 +44,13 @@ export const OUTBOX_METRICS = [
     ({ backlog }) => backlog?.rejections.map(({ rows, error }) => [rows, error]) ?? [],
     'reason',
   ),
-] satisfies readonly ServiceMetric[]
+]
+
+export const OUTBOX_METRICS: readonly ServiceMetric[] = GAUGES
 
 /** Returns the series of one of `OUTBOX_METRICS`. */
 export function outboxSamples(metric: string, outboxes: readonly OutboxSnapshot[]): ServiceSample[] {
-  const { read, labels } = OUTBOX_METRICS.find(({ name }) => name === metric)!
+  const { read, labels } = GAUGES.find(({ name }) => name === metric)!
   return outboxes.flatMap((outbox) =>
     read(outboxStatus(outbox)).flatMap(([value, label]) =>
       typeof value === 'number'
