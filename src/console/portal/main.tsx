@@ -8,7 +8,7 @@ import { Loaded, Notice } from '../ui/status.tsx'
 import { Time } from '../ui/values.tsx'
 import { EndpointList } from './endpoint-list.tsx'
 import { EndpointPage } from './endpoint-page.tsx'
-import { TOKEN } from './link.ts'
+import { IS_EMBEDDED, TOKEN } from './link.ts'
 import { isLinkRejected, type Link, usePortal } from './portal-api.ts'
 import './portal.css'
 
@@ -58,8 +58,10 @@ function Portal() {
         ) : (
           <Page title={TOKEN === '' ? 'You need a link' : 'This link is no longer valid'}>
             <Notice>
-              Go back to the application that sends you webhooks, and reopen this page from its webhook
-              settings. Links expire after a short time, which does not affect your endpoints.
+              {IS_EMBEDDED
+                ? 'Reload this page, or open it again from the application’s menu.'
+                : 'Go back to the application that sends you webhooks, and reopen this page from its webhook settings.'}{' '}
+              Links expire after a short time, which does not affect your endpoints.
             </Notice>
           </Page>
         )}
