@@ -40,7 +40,7 @@ after 30 seconds, \`consume\` after one minute and \`produce\` after two.
 | --- | --- |
 | \`MILLRACE_BOOTSTRAP\` | Default for \`--bootstrap\`. |
 | \`MILLRACE_HTTP\` | Default for \`--http\`. |
-| \`MILLRACE_URL\` | The SDKs' variable. Default for \`--http\` if neither a command config nor another address is set. Commands that use the Kafka protocol or a backup repository ignore it. If a bootstrap address is set, commands use port 9644 on its hosts. |
+| \`MILLRACE_URL\` | The SDKs' variable. Default for \`--http\` after \`MILLRACE_HTTP\` and the command config's \`http.url\`, and before port 9644 on the bootstrap hosts. To protect your credentials, a command ignores it with a warning if it has a host that a given bootstrap list lacks, or has \`http://\` while the command config requires TLS. Commands that use the Kafka protocol or a backup repository always ignore it. |
 | \`MILLRACE_COMMAND_CONFIG\` | Default for \`--command-config\`. |
 | \`NO_COLOR\` | Disables colored output. |
 | \`UV_THREADPOOL_SIZE\` | Number of threads for the broker's file I/O. Default: 16. If you preload a module with \`--import\`, Node.js starts 4 threads first, so set it yourself. |
@@ -82,7 +82,7 @@ sasl.password=secret
 | \`sasl.mechanism\` | \`PLAIN\`, \`SCRAM-SHA-256\`, \`SCRAM-SHA-512\` or \`OAUTHBEARER\`. |
 | \`sasl.username\`, \`sasl.password\`, \`sasl.jaas.config\` | Credentials. For a delegation token, add \`tokenauth=true\` to the JAAS config. |
 | \`sasl.oauthbearer.token.endpoint.url\` | \`file:///PATH\` of an OAuth token, which is read at every login. |
-| \`bootstrap.servers\`, \`http.url\` | Broker addresses, used if no option or environment variable gives them. |
+| \`bootstrap.servers\`, \`http.url\` | Broker addresses, used if no option, \`MILLRACE_BOOTSTRAP\` or \`MILLRACE_HTTP\` gives them. |
 | \`http.api.key\` | API key to use for HTTP requests instead of the SASL credentials. |
 
 Commands that use the HTTP API send the same credentials. They use HTTPS if \`security.protocol\` is \`SSL\` or

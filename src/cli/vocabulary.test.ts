@@ -1,6 +1,6 @@
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import type { Command } from 'commander'
-import { afterAll, beforeAll, describe, expect, expectTypeOf, it } from 'vitest'
+import { afterAll, beforeAll, describe, expect, expectTypeOf, it, vi } from 'vitest'
 import type { Job } from '../../sdk/javascript/src/generated/paths.ts'
 import { MemoryBroker } from '../../test/support/brokers/memory-broker.ts'
 import { jsonOf, runCli } from '../../test/support/clients/run-cli.ts'
@@ -308,14 +308,25 @@ describe('set', () => {
 })
 
 it.each([
-  [{}, 'sdk.example:443'],
-  [{ MILLRACE_HTTP: 'cli.example:1' }, 'cli.example:1'],
-  [{ MILLRACE_BOOTSTRAP: 'cli.example:1' }, 'cli.example:9644'],
-  [{ MILLRACE_COMMAND_CONFIG: '/dev/null' }, '127.0.0.1:9644'],
-])('MILLRACE_URL with %j selects %s', (variables, address) => {
+  [{}, '', 'sdk.example:443', null],
+  [{ MILLRACE_HTTP: 'cli.example:1' }, '', 'cli.example:1', null],
+  [{}, 'http.api.key=secret', 'sdk.example:443', null],
+  [{}, 'bootstrap.servers=b:9092,SDK.example:9092', 'sdk.example:443', null],
+  [{ MILLRACE_URL: 'https://b:1' }, 'security.protocol=SSL', 'b:1', null],
+  [{}, 'security.protocol=SSL', '127.0.0.1:9644', 'requires TLS'],
+  [{}, 'http.url=cli.example:1', 'cli.example:1', 'sets http.url'],
+  [{ MILLRACE_URL: 'http://b:1' }, 'http.url=http://b:1', 'b:1', null],
+  [{}, 'bootstrap.servers=sdk.example:9092', 'sdk.example:9644', 'bootstrap'],
+  [{ MILLRACE_BOOTSTRAP: 'cli.example:1' }, '', 'cli.example:9644', 'bootstrap'],
+  [{ MILLRACE_URL: 'not a URL' }, 'bootstrap.servers=b:9092', 'b:9644', 'bootstrap'],
+])('MILLRACE_URL with %j and the command config "%s" selects %s', (variables, config, address, warning) => {
   const io = new FakeIo()
+  if (config !== '') io.variables['MILLRACE_COMMAND_CONFIG'] = `${directory}/precedence.properties`
+  writeFileSync(`${directory}/precedence.properties`, config)
   Object.assign(io.variables, { MILLRACE_URL: 'https://sdk.example/,http://b:1', ...variables })
+  const log = vi.spyOn(io, 'log')
   expect(new BrokerHttpClient(io, {}, true).address).toBe(address)
+  expect(log.mock.calls).toEqual(warning === null ? [] : [[expect.stringContaining(warning)]])
 })
 
 it('MILLRACE_URL applies to HTTP commands, but not to the HTTP half of a Kafka command', async () => {

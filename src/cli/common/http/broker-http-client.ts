@@ -17,7 +17,6 @@ import { toConnectionError } from '../../../kafka-client/connection/socket.ts'
 import { CliError, EXIT_UNREACHABLE, usageError } from '../cli-error.ts'
 import {
   BOOTSTRAP_ENV,
-  COMMAND_CONFIG_ENV,
   type CommandConfig,
   loadCommandConfig,
   securityHint,
@@ -55,7 +54,7 @@ const SOCKET_CLOSED_CODE = 'UND_ERR_SOCKET'
 
 /**
  * The CLI's client for the broker HTTP API. Uses the first responding address from `--http`, MILLRACE_HTTP,
- * the command config file, the bootstrap hosts, MILLRACE_URL or the default.
+ * `http.url` in the command config file, MILLRACE_URL, the bootstrap hosts or the default.
  *
  * `GET`, `PUT`, `POST` and `DELETE` time out after 30 s. They reject with a BrokerHttpError for an error
  * response, and with a CliError if no broker returns JSON.
@@ -87,11 +86,7 @@ export class BrokerHttpClient implements HttpClient {
       ...(token === undefined ? {} : { 'fence-token': String(token) }),
     }
     const config = loadCommandConfig(io)
-    const kafka = io.variables[BOOTSTRAP_ENV] ?? config.bootstrap
-    // MILLRACE_URL may belong to another cluster than the CLI's bootstrap address and credentials.
-    const isSdkUrlAllowed = usesSdkUrl && !kafka && !io.variables[COMMAND_CONFIG_ENV]
-    const fallback = (isSdkUrlAllowed && io.variables['MILLRACE_URL']) || defaultHttpAddresses(kafka)
-    const brokers = http ?? parseConfiguredBrokers(io.variables['MILLRACE_HTTP'] ?? config.http ?? fallback)
+    const brokers = http ?? parseConfiguredBrokers(configuredAddresses(io, config, usesSdkUrl))
     // `:PORT` without a host means localhost.
     this.#brokers = brokers.map((broker) => (broker.host === '' ? { ...broker, host: '127.0.0.1' } : broker))
     this.#config = config
@@ -316,6 +311,38 @@ function securityOptions({ security: { ssl, sasl }, apiKey }: CommandConfig): Mi
   if (apiKey !== undefined || sasl === undefined) return { tls, token: apiKey }
   if (sasl.mechanism !== 'oauthbearer') return { tls, username: sasl.username, password: sasl.password }
   return { tls, token: async () => (await sasl.oauthBearerProvider()).value }
+}
+
+/** Returns the brokers' HTTP addresses for a command without `--http`. Warns if it must ignore MILLRACE_URL. */
+function configuredAddresses(io: Io, config: CommandConfig, usesSdkUrl: boolean): string {
+  const { MILLRACE_HTTP: cliUrl, MILLRACE_URL: sdkUrl } = io.variables
+  if (cliUrl !== undefined) return cliUrl
+  const bootstrap = io.variables[BOOTSTRAP_ENV] ?? config.bootstrap
+  const addresses = config.http ?? defaultHttpAddresses(bootstrap)
+  if (!usesSdkUrl || !sdkUrl || sdkUrl === addresses) return addresses
+  const conflict = sdkUrlConflict(sdkUrl, config, bootstrap)
+  if (conflict === null) return sdkUrl
+  io.log(
+    `ignored MILLRACE_URL and used ${addresses}, because ${conflict}: to override, set MILLRACE_HTTP or --http`,
+  )
+  return addresses
+}
+
+/**
+ * Returns why the CLI must not use MILLRACE_URL, or null if it may. The variable can be set for an application that
+ * uses another cluster, which must not get the command or its credentials.
+ */
+function sdkUrlConflict(sdkUrl: string, config: CommandConfig, bootstrap: string | undefined): string | null {
+  if (config.http !== undefined) return 'the --command-config file sets http.url'
+  if (config.security.ssl !== undefined && /http:\/\//i.test(sdkUrl))
+    return 'the --command-config file requires TLS'
+  if (!bootstrap) return null
+  const hostsOf = (list: string) =>
+    list.split(',').map((entry) => URL.parse(`http://${entry.trim().replace(/^\w+:\/\//, '')}`)?.hostname)
+  const known = hostsOf(bootstrap)
+  return hostsOf(sdkUrl).every((host) => host !== undefined && known.includes(host))
+    ? null
+    : 'it has a host that is not a bootstrap server'
 }
 
 /**
