@@ -286,6 +286,11 @@ export interface RowCapability<Command, Event, Reply> {
 export interface ReceiptCapability<Command, Reply> {
   /** Returns whether a command gets a receipt. Its changes must be in the same commit as its reply. */
   covers(command: Command): boolean
+  /**
+   * Returns an ID of the command's resource that changes if the resource is deleted and created again. A receipt
+   * applies only while the ID is the same.
+   */
+  scopeOf?(command: Command): string | undefined
   /** Returns null for a rejection that changed nothing. The caller can then use the key again. */
   encode(reply: Reply): Buffer | null
   decode(receipt: Buffer): Reply

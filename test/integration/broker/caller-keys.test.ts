@@ -70,6 +70,43 @@ describe("a caller's key on three brokers", () => {
     expect((await call('POST queues/late/take')).jobs).toMatchObject([{ id }])
   })
 
+  it.each([
+    ['jobs', { payload: 1 }],
+    ['job-batches', { jobs: [{ payload: 1 }] }],
+  ])('of POST %s survives a change of its queue, but not a deletion', async (route, body) => {
+    const queue = `queues/deleted-${route}`
+    const enqueue = () => call(`POST ${queue}/${route}`, body, 'invoice-17')
+    await call(`PUT ${queue}`)
+    const first = await enqueue()
+    expect((await call(`PUT ${queue}`, { concurrency: 5 })).status).toBe(200)
+    expect(await enqueue()).toEqual(first)
+    await api.call('DELETE', `/v1/${queue}`)
+    expect((await enqueue()).status).toBe(404)
+    await call(`PUT ${queue}`)
+    const second = await enqueue()
+    expect(await enqueue()).toEqual(second)
+    expect((await call(`POST ${queue}/take`)).jobs).toMatchObject([{ id: (second.jobs?.[0] ?? second).id }])
+    expect((await call(`POST ${queue}/take`)).jobs).toEqual([])
+  })
+
+  it('ends with its topic', async () => {
+    for (const value of ['first', 'second']) {
+      await call('POST topics', { name: 'deleted', partition_count: 1 })
+      await expect
+        .poll(() => call('POST topics/deleted/records', { value }, 'invoice-17'))
+        .toMatchObject({ status: 200, records: [{ offset: 0 }] })
+      await api.call('DELETE', '/v1/topics/deleted')
+    }
+  })
+
+  it("does not count again what a counter's deletion has returned", async () => {
+    const add = () => call('POST counters/billed', { name: 'acme', by: 5 }, 'invoice-17')
+    await add()
+    expect(await call('DELETE counters/billed/acme')).toMatchObject({ value: '5' })
+    expect((await add()).status).toBe(200)
+    expect((await call('POST counters/billed', { name: 'acme', get: true })).value).toBe('1')
+  })
+
   it('applies to each counter, however the increments are batched', async () => {
     const add = (body: object) => call('POST counters/usage', body, 'invoice-17')
     const all = Array.from({ length: 1_000 }, (_, index) => ({ name: `c${index}`, get: true }))

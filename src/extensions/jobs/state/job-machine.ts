@@ -13,6 +13,7 @@ import {
   type InputDecision,
   NO_CHANGE,
   type OutputCapability,
+  type ReceiptCapability,
   type RowCapability,
   replyWith,
   type ServiceContext,
@@ -50,7 +51,11 @@ type Command = JobCommand | DispatchCommand
 export class JobMachine implements ServiceMachine<Command, QueueEvent, JobReply, JobQuery | QueueLookup> {
   readonly timers: TimerCapability<Command, QueueEvent, JobReply> = this
   readonly values: ValueCapability
-  readonly receipts = ENQUEUE_RECEIPTS
+  readonly receipts: ReceiptCapability<Command, JobReply> = {
+    ...ENQUEUE_RECEIPTS,
+    // A queue gets its hash key when it is created, so the callers' keys end with the queue's jobs.
+    scopeOf: (command) => this.#store.get(queueOf(command))?.stored.hashKey,
+  }
   readonly input: InputCapability<QueueEvent, Command> = this
   readonly output: OutputCapability<Command, QueueEvent, JobReply> = this
   readonly status: StatusCapability = this
@@ -95,7 +100,7 @@ export class JobMachine implements ServiceMachine<Command, QueueEvent, JobReply,
   }
 
   *#decide(command: Command, requestId: number, context: ServiceContext): Steps {
-    this.#maintenance.detectOutage((command.kind === 'continue-poll' ? command.poll : command).queue, context)
+    this.#maintenance.detectOutage(queueOf(command), context)
     switch (command.kind) {
       case 'poll':
         return yield* this.#dispatcher.poll(
@@ -202,4 +207,8 @@ export class JobMachine implements ServiceMachine<Command, QueueEvent, JobReply,
   samples(metric: string, time: ScrapeTime): Iterable<ServiceSample> {
     return this.#monitor.samples(metric, time)
   }
+}
+
+function queueOf(command: Command): string {
+  return (command.kind === 'continue-poll' ? command.poll : command).queue
 }

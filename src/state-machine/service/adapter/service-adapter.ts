@@ -222,7 +222,12 @@ export class ServiceAdapter<Command, Event, Reply, Query = never>
     // A retry gets its original reply, even if the lock has a new holder.
     if (
       fence === undefined ||
-      (idempotency && this.#idempotency.has({ ...idempotency, user }, context.wallMs))
+      (idempotency &&
+        this.#idempotency.has(
+          { ...idempotency, user },
+          context.wallMs,
+          this.machine.receipts?.scopeOf?.(request.command),
+        ))
     )
       return this.#decideCommand(request, requestId, context)
     const rejection = this.#fencingTokens.rejection(fence)
@@ -245,7 +250,8 @@ export class ServiceAdapter<Command, Event, Reply, Query = never>
         user: principal ?? ANONYMOUS.name,
       }
       const hasReceipt = this.machine.receipts?.covers(command)
-      const reply = this.#idempotency.begin(userKey, requestId, context.wallMs, hasReceipt)
+      const scope = this.machine.receipts?.scopeOf?.(command)
+      const reply = this.#idempotency.begin(userKey, requestId, context.wallMs, hasReceipt, scope)
       if (reply !== null) return { ...EMPTY_DECISION, replies: [{ requestId, reply }] }
     }
     const outcome = this.decisions.build(this.machine.decide(command, requestId, context), context)

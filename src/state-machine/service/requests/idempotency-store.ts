@@ -108,10 +108,12 @@ export class IdempotencyStore<Reply> {
   readonly storesReply = (requestId: number): boolean => this.#pendingByRequestId.has(requestId)
 
   /** Returns true if the key belongs to a pending command or an unexpired reply. */
-  has(userKey: UserIdempotencyKey, nowMs: number): boolean {
+  has(userKey: UserIdempotencyKey, nowMs: number, scope?: string): boolean {
     const key = idOf(userKey)
     if (this.#pendingByKey.has(key) || this.#findStored(key, nowMs) !== undefined) return true
-    return this.#receipts !== null && this.#receipts.find(userKey.user, receiptHashes(userKey)) !== null
+    return (
+      this.#receipts !== null && this.#receipts.find(userKey.user, receiptHashes(userKey, scope)) !== null
+    )
   }
 
   #findStored(key: string, nowMs: number): StoredReply | undefined {
@@ -123,12 +125,14 @@ export class IdempotencyStore<Reply> {
    * Checks a command's Idempotency-Key. Returns the stored reply or a rejection if the command must not run.
    * Otherwise registers the request as pending and returns null.
    * @param hasReceipt The result of `ReceiptCapability.covers` for the command.
+   * @param scope The result of `ReceiptCapability.scopeOf` for the command.
    */
   begin(
     userKey: UserIdempotencyKey,
     requestId: number,
     nowMs: number,
     hasReceipt = false,
+    scope?: string,
   ): Reply | IdempotencyRejection | null {
     const id = idOf(userKey)
     const pending = this.#pendingByKey.get(id)
@@ -143,7 +147,7 @@ export class IdempotencyStore<Reply> {
     this.removeExpired(nowMs)
     const slotKey = parseSlotKey(userKey)
     if (slotKey === null && this.#receipts !== null) {
-      const hashes = receiptHashes(userKey)
+      const hashes = receiptHashes(userKey, scope)
       const earlier = this.#receipts.find(userKey.user, hashes)
       if (earlier !== null) return earlier
       if (hasReceipt)
