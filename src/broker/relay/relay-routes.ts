@@ -242,7 +242,7 @@ const closeOutboxBatch = defineRoute('POST', '/v1/outboxes/:outbox/batches/:batc
   },
 })
 
-/** Returns the HTTP routes of transactional outboxes (ADR 117 and ADR 123). */
+/** Returns the HTTP routes of transactional outboxes (ADR 117 and ADR 124). */
 export function relayRoutes(dependencies: RelayDependencies): readonly HttpRoute[] {
   if (!dependencies.services.some(isRelayService)) return []
   return bindRoutes('Outbox', DOCS, dependencies, {

@@ -4,6 +4,7 @@ import { homedir } from 'node:os'
 import { join } from 'node:path'
 import { type ConnectionOptions, checkServerIdentity, type PeerCertificate } from 'node:tls'
 import pg from 'pg'
+import pgpass from 'pgpass'
 import { formatHostAndPort, isLoopback } from '../../broker/options/host-and-port.ts'
 import { usageError } from '../common/cli-error.ts'
 import type { Io } from '../common/io/io.ts'
@@ -82,10 +83,13 @@ export function parseDatabaseUrl(url: string, variables: Io['variables']): Datab
     throw invalid('channel_binding', 'must be one of disable, prefer, require')
   const isSocket = host.startsWith('/')
 
-  // Without a password, the driver would read ~/.pgpass and print a deprecation warning.
-  const password = () =>
+  // The driver's own lookup in ~/.pgpass is deprecated, and prints a warning.
+  const fromFile = () =>
+    new Promise<string | undefined>((resolve) => pgpass({ host: isSocket ? 'localhost' : host, port, database, user }, resolve))
+  const password = async () =>
     setting('password') ||
-    Promise.reject(new Error('the server requires a password: set it in the database URL or in PGPASSWORD'))
+    (await fromFile()) ||
+    Promise.reject(new Error('the server requires a password: set it in the database URL, PGPASSWORD or ~/.pgpass'))
   const startup = { application_name: setting('application_name'), options: setting('options') }
 
   async function connect(config: pg.ClientConfig): Promise<pg.Client> {

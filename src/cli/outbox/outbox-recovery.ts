@@ -60,7 +60,7 @@ const adopt = (assignments: string) => `${DURABLE}
 
 /**
  * Implements `outbox resume`: deletes the rows that the cluster has applied, sets aside those in doubt, and lets the
- * relay continue after the cluster's latest batch (ADR 123).
+ * relay continue after the cluster's latest batch (ADR 124).
  */
 export async function resumeOutbox(context: HttpContext, table: OutboxTable, options: RecoveryOptions) {
   const { http, io } = context

@@ -56,7 +56,7 @@ class Stopped extends CliError {}
 class Displaced extends Error {}
 
 /**
- * Applies the rows of an outbox table exactly once (ADR 117 and ADR 123). It never sends a batch twice. After any
+ * Applies the rows of an outbox table exactly once (ADR 117 and ADR 124). It never sends a batch twice. After any
  * failure, it starts a new session, which closes the current batch and so learns which of its rows were applied.
  */
 export class Relay implements RelayStatus {

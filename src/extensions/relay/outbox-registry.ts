@@ -28,7 +28,7 @@ type CommandOf<Kind> = Extract<OutboxCommand, { kind: Kind }>
 type Change = { readonly entry: OutboxEntry; readonly events?: readonly OutboxEvent[] } | OutboxRejection
 
 /**
- * Stores each outbox's latest batch number, its recently applied rows and the reports of its relays (ADR 123). A batch
+ * Stores each outbox's latest batch number, its recently applied rows and the reports of its relays (ADR 124). A batch
  * begins here before any of its rows is applied, and each number begins at most once. Every database that shares an
  * outbox's ID therefore learns the same result for a batch, or finds that it has missed one.
  */

@@ -278,11 +278,16 @@ const outboxRows: Sample = async (site) => {
   const rows = [
     { id: '1.7', kind: 'record', target: 'relayed', body: '{"key":"k","value":"v"}', ordering_key: 'acme' },
   ]
+  await site.http('PUT outboxes/outbox-dropped/report', { database: 'db:5432/dropped', error: 'stopped' })
+  await site.http('DELETE outboxes/outbox-dropped')
   await site.http(`${batches}/0/close`, {})
-  await site.http(`${batches}/1`, { rows })
+  // The gap makes the cluster forget the earlier batches.
+  await site.http(`${batches}/2`, { rows, newest_row_ms: 7 })
   await site.space.pass(1_000)
   return [
-    ['http', `${batches}/1`, { rows }, {}, 409],
+    ['http', `${batches}/2`, { rows }, {}, 409],
+    ['http', `${batches}/2/close`, {}],
+    ['http', 'POST outboxes/outbox-shop/lookup', { ids: ['1.7', '1.8'] }],
     ['http', `${batches}/0/close`, {}, {}, 409],
     ['records', 'relayed'],
   ]

@@ -15,6 +15,7 @@ import type { DelayedEvent } from '../../../src/extensions/delayed/state/delayed
 import type { QueueEvent } from '../../../src/extensions/jobs/state/queue-store.ts'
 import type { LockEvent } from '../../../src/extensions/locks/state/lock-holder-store.ts'
 import type { LimiterEvent } from '../../../src/extensions/rate-limiter/state/limiter-machine.ts'
+import type { OutboxEvent } from '../../../src/extensions/relay/outbox-registry.ts'
 import type { SchedulerEvent } from '../../../src/extensions/scheduler/state/commands.ts'
 import { SERVICES } from '../../../src/extensions/services.ts'
 import type { WebhookEvent } from '../../../src/extensions/webhooks/state/commands.ts'
@@ -71,6 +72,7 @@ const EVENT_KINDS = {
     `webhook changed failing reported cursor-updated cursor-dropped shared-offset source-removed
       deleted link link-removed`,
   ),
+  relay: all<OutboxEvent['kind']>()(`outbox batch forgotten deleted`),
 }
 
 function storedKinds(): Record<string, readonly (string | number)[]> {
@@ -83,7 +85,6 @@ function storedKinds(): Record<string, readonly (string | number)[]> {
     transaction: TRANSACTION_STATES,
     configs: CONFIG_RESOURCES,
     keyspace: ['changes', 'receipt'],
-    relay: [],
   }
 }
 

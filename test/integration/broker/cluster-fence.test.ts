@@ -161,10 +161,11 @@ describe('one broker with all services', () => {
     },
     'rate-limiter': { define: byHttp('PUT /v1/limits/$', { limit: 1, window: '1s' }) },
     relay: {
-      apply: byHttp('POST /v1/outboxes/outbox-$/batches/1', {
-        rows: [{ id: '1', kind: 'record', target: 'orders', body: '{"value":"v"}' }],
-      }),
-      close: byHttp('POST /v1/outboxes/outbox-$/batches/1/close'),
+      apply: () =>
+        byHttp(`POST /v1/outboxes/outbox-shop/batches/${++serial}`, {
+          rows: [{ id: '1', kind: 'record', target: 'orders', body: '{"value":"v"}' }],
+        })(),
+      close: byHttp('POST /v1/outboxes/outbox-$/batches/0/close'),
     },
     keyspace: { set: byRedis('SET $ 1') },
     delayed: { produce: byKafka(async () => (await produce(wire, 'later', delayedBatch())).errorCode) },
@@ -200,6 +201,7 @@ describe('one broker with all services', () => {
     await done(createTopics(wire, ['later'], { 'delayed.target': 'due' }))
     await done(new TransactionalClient(wire, 'new').findCoordinators('g'))
     await http('PUT /v1/queues/mail', {})
+    await http('POST /v1/outboxes/outbox-shop/batches/0/close', {})
     await http('PUT /v1/limits/api', { limit: 100, window: '1s' })
     await http('PUT /v1/schedules/tick', { pattern: '* * * * *', target: { topic: 'ticks' } })
     await http('PUT /v1/webhooks/failing', { url: 'https://shop.example/', topics: ['orders'] })

@@ -47,6 +47,7 @@ it('never writes user data to the disk in plain text', async () => {
   await call('POST', 'topics/t/records', { key: 'erased', value: MARKER })
   await call('POST', 'topics/later/records', { ...record, headers: { 'deliver-after': '30d' } })
   const row = { id: '1', kind: 'record', target: 't', body: JSON.stringify(record) }
+  await call('POST', `outboxes/outbox-${MARKER}/batches/0/close`, {})
   await call('POST', `outboxes/outbox-${MARKER}/batches/1`, { rows: [row] })
   await call('PUT', 'queues/q', {})
   await call('POST', 'queues/q/jobs', { payload: MARKER, deduplication_id: MARKER }, once)

@@ -50,6 +50,8 @@ it('restores the same receipts and charges from any checkpoint', () => {
   fixture.send('a', 2, ['3'])
   fixture.send('c', 1, ['3'])
   fixture.close('d', 7)
+  fixture.delete('c', 1)
+  fixture.delete('d', 6)
   fixture.send('a', 2, ['4'])
   expectCheckpointEquivalence<AdapterEvent<string>, ReceiptsFixture>(
     () => new ReceiptsFixture(),
@@ -73,6 +75,7 @@ it('keeps receipts when the memory is full, and frees them with the next batch',
   expect(fixture.send('e', 1, ids)).toEqual({
     batchError: 'full',
     limit: expect.stringContaining('service.memory.bytes'),
+    oldest: { outbox: 'a', batch: 1 },
   })
   expect(fixture.close('a', 1)).toEqual(applied(...ids))
   for (const outbox of outboxes) fixture.close(outbox, 2)
@@ -80,18 +83,14 @@ it('keeps receipts when the memory is full, and frees them with the next batch',
   expect(fixture.send('e', 1, ids)).toEqual(applied(...ids))
 })
 
-it("evicts only a user's own outboxes without receipts, and then still rejects their delayed rows", () => {
+it("removes a deleted outbox's receipts, but not those of a later batch", () => {
   const fixture = new ReceiptsFixture()
-  fixture.close('other', 5, 'bob')
-  fixture.send('busy', 1, ['1'])
-  fixture.close('idle', 1)
-  for (let index = 0; index < 300; index++) fixture.close(`new-${index}`, 0)
-  expect([...fixture.checkpoint()]).toHaveLength(201)
-  expect(fixture.close('other', 4, 'bob')).toEqual(SUPERSEDED)
-  expect(fixture.close('busy', 1)).toEqual(applied('1'))
-  expect(fixture.send('idle', 1, ['1'])).toEqual(CLOSED)
-  fixture.close('idle', 2)
-  expect(fixture.send('idle', 3, ['1'])).toEqual(applied('1'))
+  for (const outbox of ['a', 'b']) fixture.send(outbox, 2, ['1'])
+  fixture.delete('a', 2)
+  fixture.delete('b', 1)
+  expect([...fixture.checkpoint()]).toMatchObject([{ internal: { outbox: 'b', rowIds: '1' } }])
+  fixture.delete('b', 2)
+  expect(fixture.adapter.memory.fences.usedBytes).toBe(0)
 })
 
 it('closes a batch while the service has too many undelivered records for more rows', () => {

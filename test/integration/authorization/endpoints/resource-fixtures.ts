@@ -109,7 +109,15 @@ export const FIXTURES = {
       return {}
     },
   },
-  outbox: { views: [], restore: async () => ({ batch: ++batchCount }) },
+  outbox: {
+    views: [],
+    async restore(fixture, name) {
+      const path = `/v1/outboxes/outbox-${name}`
+      await fixture.adminText(`POST ${path}/batches/0/close`, {})
+      await fixture.admin(`PUT ${path}/report`, { database: PRIVATE })
+      return { batch: ++batchCount }
+    },
+  },
   schedule: {
     views: ['/v1/schedules/$', '/v1/runs?schedule=$'],
     async restore(fixture, name) {
