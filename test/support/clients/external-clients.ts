@@ -36,6 +36,12 @@ export function findPostgres(): ExternalClient {
   return describeClient('PostgreSQL', server ?? null, 'postgresql')
 }
 
+/** Finds Debian's PgBouncer, which is on the PATH of root only. */
+export function findPgBouncer(): ExternalClient {
+  const command = '/usr/sbin/pgbouncer'
+  return describeClient('PgBouncer', existsSync(command) ? command : null, 'pgbouncer')
+}
+
 /** Detects the JDK and Maven. */
 export function findJava(): ExternalClient {
   const isInstalled = runs('javac', ['-version']) && runs('mvn', ['-v'])
