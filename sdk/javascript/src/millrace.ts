@@ -2,7 +2,8 @@ import { Counters } from './services/counters.ts'
 import { Jobs, type QueueTypes, type UntypedQueues } from './services/jobs.ts'
 import { Limits } from './services/limits.ts'
 import { Locks } from './services/locks.ts'
-import { createOutbox, type Outbox, type OutboxConnection } from './services/outbox.ts'
+import { createOutbox, type Outbox } from './services/outbox.ts'
+import type { OutboxConnection } from './services/outbox-connection.ts'
 import { Queues } from './services/queues.ts'
 import { Records } from './services/records.ts'
 import { Schedules } from './services/schedules.ts'
@@ -62,8 +63,9 @@ export class Millrace<Types extends QueueTypes<Types> = UntypedQueues> {
   }
 
   /**
-   * Returns calls that insert rows into the table `millrace_outbox`, in your PostgreSQL transaction. They contact no
-   * broker and never commit. `millrace outbox relay` applies each committed row once.
+   * Returns calls that insert rows into the table `millrace.outbox`, in your PostgreSQL transaction. They contact no
+   * broker and never commit. `millrace outbox relay` applies each committed row once. A call rejects if the
+   * connection is not in a transaction.
    */
   outbox(connection: OutboxConnection, ...extra: []): Outbox<Types> {
     rejectExtraOptions(extra)

@@ -3,6 +3,7 @@
 import os
 from collections.abc import Iterator
 from contextlib import nullcontext
+from datetime import datetime, timezone
 from typing import Any
 from uuid import UUID
 
@@ -21,12 +22,14 @@ VALID: dict[str, dict[str, object]] = {
     "limits.check": {"name": "api"},
 }
 YEAR = 366 * 86_400
+PAST = datetime(2020, 1, 1, microsecond=1, tzinfo=timezone.utc)
 # A call, an argument, its accepted values and its rejected values.
 ARGUMENTS: list[tuple[str, str, list[object], list[object]]] = [
     ("jobs.enqueue", "queue", [], ["", "a b", 1]),
     ("jobs.enqueue", "payload", [None], [object(), "x" * 262_143]),
     ("jobs.enqueue", "priority", [9], [10, -1, 1.5, "1", True]),
     ("jobs.enqueue", "delay", [YEAR], [YEAR + 1, -1, "5s"]),
+    ("jobs.enqueue", "run_at", [PAST], [PAST.replace(year=9999), PAST.replace(tzinfo=None), 5]),
     ("jobs.enqueue", "timeout", [0.001, 30 * 86_400], [0, YEAR]),
     ("jobs.enqueue", "name", ["é" * 200], ["", "a\n", "a" * 201, 1]),
     ("jobs.enqueue", "group", [0, UUID(int=1), "😀" * 200], ["", 1.5, True, "a" * 201, "\ud800"]),

@@ -6,7 +6,7 @@ from unittest.mock import AsyncMock, Mock
 import pytest
 from fake_broker import FakeBroker
 
-from millrace import AsyncMillrace, Millrace
+from millrace import AsyncMillrace, InvalidRequestError, Millrace, PayloadTooLargeError
 
 
 def test_the_outbox_inserts_one_row_per_call() -> None:
@@ -17,7 +17,7 @@ def test_the_outbox_inserts_one_row_per_call() -> None:
     outbox.counters.increment("usage", 7, 2**60)
     outbox.records.publish("orders", [1], key=b"a")
     id = outbox.webhooks.send(7, "paid", None).id
-    rows: list[Any] = [list(call.args[1]) for call in connection.cursor().execute.mock_calls]
+    rows: list[Any] = [list(call.args[1]) for call in connection.cursor().execute.call_args_list]
     for row in rows:
         row[2] = json.loads(row[2])
         row[2].pop("traceparent", None)
@@ -31,18 +31,33 @@ def test_the_outbox_inserts_one_row_per_call() -> None:
         task.enqueue("ann")
 
 
+def test_the_outbox_repeats_a_statement_once_if_it_inserted_no_row() -> None:
+    cursor = Mock(["execute", "fetchone"], execute=Mock(return_value=None))
+    cursor.fetchone.side_effect = [None, (True,), None, None]
+    outbox = Millrace().outbox(cursor)
+    outbox.jobs.enqueue("mail", 1)
+    with pytest.raises(InvalidRequestError, match="not in a transaction"):
+        outbox.jobs.enqueue("mail", 1)
+    with pytest.raises(PayloadTooLargeError):
+        outbox.records.publish("orders", "€" * 137_000)
+    assert [call.args[0].split()[2] for call in cursor.execute.mock_calls] == ["millrace.outbox"] * 4
+
+
 async def test_the_outbox_rejects_what_would_bypass_the_transaction(client: AsyncMillrace) -> None:
     written = AsyncMock()
 
     class Connection:
-        async def execute(self, *arguments: object) -> None:
-            await written(*arguments)
+        async def execute(self, *arguments: object) -> object:
+            return await written(*arguments)
 
     class Pool(Connection):
         acquire = None
 
     await client.outbox(Connection()).jobs.enqueue("mail", 1)
     written.assert_awaited_once()
+    written.return_value.fetchone.return_value = None
+    with pytest.raises(InvalidRequestError, match="not in a transaction"):
+        await client.outbox(Connection()).jobs.enqueue("mail", 1)
     for wrong in (None, Pool(), Mock(["cursor"])):
         with pytest.raises(TypeError):
             client.outbox(wrong)

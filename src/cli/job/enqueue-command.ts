@@ -10,6 +10,7 @@ interface EnqueueOptions extends RetryOptions {
   readonly name?: string
   readonly text?: boolean
   readonly delay?: number
+  readonly runAt?: string
   readonly priority?: number
   readonly deduplicationId?: string
   readonly debounce?: boolean
@@ -28,6 +29,7 @@ function formatJob(payload: Buffer, options: EnqueueOptions): string | null {
   const settings = JSON.stringify({
     name,
     delay_ms: delay,
+    run_at: options.runAt,
     priority,
     deduplication_id: deduplicationId,
     debounce,
@@ -106,6 +108,7 @@ export function defineJobEnqueueCommand(command: CliCommand): void {
     .option('--name <name>', 'kind of job, by which a worker selects its handler')
     .option('--text', 'treat each payload as a string instead of JSON')
     .option('--delay <duration>', 'time before a worker can take the job', parseDurationMs)
+    .option('--run-at <time>', 'time when a worker can take the job, such as 2027-01-31T09:00:00Z')
     .option('--priority <number>', 'priority from 0 to 9; higher runs first (default: 0)', parseNonNegative)
     .option('--deduplication-id <id>', 'add no job if an unfinished or recent job has this ID')
     .option('--debounce', 'replace the job with this deduplication ID, or run after it if it is running')

@@ -127,6 +127,14 @@ class OutboxTest(TestCase):
         assert (result.return_value, len(broker.jobs), broker.increments) == ("Welcome, gus", 2, [])
 
 
+def test_only_the_backend_writes_a_row_outside_a_transaction():
+    with FakeBroker() as broker, patch.dict(report.get_backend().options, outbox="default"):
+        report.enqueue(3)
+        with pytest.raises(InvalidRequestError, match="not in a transaction"):
+            client.outbox(connection).counters.increment("users", "all")
+    assert (len(broker.jobs), broker.increments) == (1, [])
+
+
 @pytest.mark.parametrize(
     ("name", "entry", "fix"),
     [

@@ -336,6 +336,7 @@ final class Driver {
     job = request.has("retry") ? job.attempts(request.at("/retry/attempts").asInt()) : job;
     job = request.has("debounce") ? job.debounce() : job;
     job = duration("delay_ms").map(job::delay).orElse(job);
+    job = optional("run_at").map(Instant::parse).map(job::runAt).orElse(job);
     job = integer("priority").map(job::priority).orElse(job);
     job = duration("timeout_ms").map(job::timeout).orElse(job);
     job = optional("group").map(job::group).orElse(job);

@@ -21,7 +21,7 @@ type Request = Fields<'id' | 'client' | 'target' | 'work' | 'limit' | 'attempts'
   Fields<'rate_limit' | 'group_rate_limit', { limit: number; window: string }> &
   Fields<'op' | 'name' | 'namespace' | 'key' | 'lease' | 'by' | 'queue' | 'job' | 'owner', string> &
   Fields<
-    'pattern' | 'group' | 'log' | 'search' | 'url' | 'deduplication_id' | 'key_header' | 'throw',
+    'pattern' | 'group' | 'log' | 'search' | 'url' | 'deduplication_id' | 'key_header' | 'throw' | 'run_at',
     string
   > &
   Fields<'token' | 'username' | 'password' | `${string}_file`, string> &
@@ -201,6 +201,7 @@ const OPERATIONS: Record<string, (client: Millrace, request: Request) => unknown
       idempotencyKey: request.idempotency_key,
       debounce: request.debounce,
       delayMs: request.delay_ms,
+      runAt: request.run_at && new Date(request.run_at),
       priority: request.priority,
       deduplicationId: request.deduplication_id,
       timeoutMs: request.timeout_ms,

@@ -11,6 +11,7 @@ import sys
 import threading
 from collections.abc import AsyncIterator, Callable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
+from datetime import datetime
 from functools import partial
 from typing import Any
 
@@ -188,6 +189,8 @@ def sdk_arguments(op: str, fields: Json) -> Json:
         DURATIONS.get(name, name): value / 1000 if name in DURATIONS else value
         for name, value in fields.items()
     }
+    if "run_at" in arguments:
+        arguments["run_at"] = datetime.fromisoformat(arguments["run_at"].replace("Z", "+00:00"))
     if "job" in arguments:
         arguments["id"] = arguments.pop("job")
     match op:

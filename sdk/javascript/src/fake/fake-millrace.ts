@@ -3,7 +3,8 @@ import { Millrace } from '../millrace.ts'
 import { completionOf } from '../services/job-attempt.ts'
 import { combineHandlers, type JobHandler } from '../services/job-handlers.ts'
 import type { QueueTypes, UntypedQueues } from '../services/jobs.ts'
-import { type Outbox, rejectPool } from '../services/outbox.ts'
+import type { Outbox } from '../services/outbox.ts'
+import { rejectUnsupported } from '../services/outbox-connection.ts'
 import { createTestJob } from '../services/running-job.ts'
 import type { WorkerOptions } from '../services/worker.ts'
 import { NODE_RUNTIME } from '../transport/node-runtime.ts'
@@ -40,7 +41,7 @@ export class FakeMillrace<Types extends QueueTypes<Types> = UntypedQueues> exten
 
   /** Returns an outbox that records its calls at once, and does not use the connection. */
   override outbox(connection?: unknown, ...extra: []): Outbox<Types> {
-    rejectPool(connection)
+    rejectUnsupported(connection)
     return super.outbox(async (_, values) => this.#broker.applyRow(values), ...extra)
   }
 
@@ -68,7 +69,7 @@ export class FakeMillrace<Types extends QueueTypes<Types> = UntypedQueues> exten
         (one) => one.queue === job.queue && (one.names?.includes(job.name ?? '') ?? true),
       )
       const parents = (job.dependsOn ?? []).map((id) => jobs.find((other) => other.id === id))
-      const isDue = job.state === 'waiting' && (index < earlierCount || !job.delayMs)
+      const isDue = job.state === 'waiting' && (index < earlierCount || !isDelayed(job))
       const isBlocked = parents.some((parent) => parent?.state !== 'completed')
       if (!worker || !isDue || isBlocked || job.queue !== (queue ?? job.queue)) continue
       attempted.push(job)
@@ -82,6 +83,10 @@ export class FakeMillrace<Types extends QueueTypes<Types> = UntypedQueues> exten
   }
 }
 
+function isDelayed({ delayMs, runAt }: RecordedJob): boolean {
+  return runAt === undefined ? Boolean(delayMs) : Date.parse(runAt) > Date.now()
+}
+
 async function runAttempt(
   job: RecordedJob,
   handler: JobHandler,
@@ -89,7 +94,7 @@ async function runAttempt(
 ): Promise<void> {
   job.state = 'running'
   job.attempt++
-  const { payload, queue, state, result, delayMs, priority, retry, debounce, ...fields } = job
+  const { payload, queue, state, result, delayMs, runAt, priority, retry, debounce, ...fields } = job
   const running = createTestJob(JSON.parse(JSON.stringify(payload)), { ...fields, dependencyResults })
   try {
     job.result = JSON.parse(

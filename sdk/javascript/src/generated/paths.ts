@@ -3525,6 +3525,8 @@ export type NewJob = {
   "tracestate"?: string
   /** How long to wait before a worker can take the job, in milliseconds. */
   "delay_ms"?: number
+  /** When a worker can take the job, as an RFC 3339 timestamp at most 366 days ahead. A past time means now. A job cannot also have `delay_ms`. */
+  "run_at"?: string
   /** Workers receive jobs with a higher priority first. */
   "priority"?: number
   /** Each attempt fails after this many milliseconds. Default: the queue's `timeout_ms`. */

@@ -22,6 +22,8 @@ export interface JobOptions {
   readonly name?: string | undefined
   /** How long to wait before a worker can take the job. Default: 0. */
   readonly delayMs?: number | undefined
+  /** When a worker can take the job, instead of `delayMs`. A string is an RFC 3339 timestamp. */
+  readonly runAt?: Date | string | undefined
   /** From 0 to 9. Workers receive jobs with a higher priority first. Default: 0. */
   readonly priority?: number | undefined
   /** If a job with this ID is unfinished or was enqueued recently, you get that job instead of a new one. */
@@ -47,6 +49,7 @@ export type EnqueueOptions = JobOptions & IdempotencyOption
 export const JOB_OPTIONS = [
   'name',
   'delayMs',
+  'runAt',
   'priority',
   'deduplicationId',
   'debounce',
@@ -329,6 +332,7 @@ function encodeJob(payload: unknown, options: JobOptions | undefined): string {
   return withFields(json, {
     name: options.name,
     delay_ms: options.delayMs,
+    run_at: options.runAt,
     priority: options.priority,
     deduplication_id: keyText(options.deduplicationId),
     debounce: options.debounce,

@@ -1,10 +1,18 @@
 import { expect, it, vi } from 'vitest'
-import { InvalidRequestError, Millrace } from '../node-client.ts'
+import {
+  FakeMillrace,
+  fromDrizzle,
+  fromKnex,
+  fromKysely,
+  InvalidRequestError,
+  Millrace,
+  type OutboxConnection,
+} from '../node-client.ts'
 
 const client = new Millrace('http://127.0.0.1:1')
 
 it("inserts one row for each call through the caller's connection", async () => {
-  const connection = { query: vi.fn() }
+  const connection = { query: vi.fn(async (_text: string, _values: unknown) => ({ rows: [{}] })) }
   const { jobs, webhooks, records, counters } = client.outbox(connection)
   await jobs.enqueue('mail', { userId: 1 }, { group: 7, retry: { delayMs: 5 }, orderingKey: 7 })
   const { id } = await webhooks.send({ tenant: 7, type: 'paid', payload: 2n ** 60n })
@@ -39,5 +47,53 @@ it('rejects a pool, and rows that would abort the transaction or never apply', a
     await expect(jobs.enqueue('a', 1, { orderingKey })).rejects.toThrow('orderingKey')
   await expect(jobs.enqueue('a b', 1)).rejects.toThrow('queue must match')
   await expect(records.publish('a', 'x'.repeat(410_000))).rejects.toThrow('too large')
+  await expect(records.publish('a', '€'.repeat(137_000))).rejects.toThrow('too large')
   expect(query).not.toHaveBeenCalled()
+})
+
+type Run = (text: string, values: unknown[]) => Promise<object[]>
+const numbered = (strings: readonly string[]) =>
+  strings.reduce((text, part, index) => `${text}$${index}${part}`)
+const LIBRARIES: Record<string, (run: Run) => OutboxConnection> = {
+  pg: (run) => ({ query: async (text, values) => ({ rows: await run(text, values) }) }),
+  TypeORM: (query) => ({ query }),
+  'postgres.js': (unsafe) => Object.assign(() => Promise.reject(), { unsafe }),
+  Prisma: (run) => ({ $queryRawUnsafe: (text, ...values) => run(text, values), afterCommit: {} }),
+  Knex: (run) => fromKnex({ raw: (text, values) => run(numbered(text.split('?')), values) }),
+  Drizzle: (run) =>
+    fromDrizzle(
+      { execute: (statement) => run(...statement) },
+      (strings, ...values) => [numbered(strings), values] as const,
+    ),
+  Kysely: (run) =>
+    fromKysely({ run }, (strings, ...values) => ({ execute: (trx) => trx.run(numbered(strings), values) })),
+}
+
+it.each(Object.entries(LIBRARIES))(
+  'repeats a statement of %s once if it inserted no row',
+  async (_, adapt) => {
+    const run = vi.fn<Run>().mockResolvedValue([]).mockResolvedValueOnce([]).mockResolvedValueOnce([{}])
+    const { jobs } = client.outbox(adapt(run))
+    await jobs.enqueue('mail', 1)
+    await expect(jobs.enqueue('mail', 1)).rejects.toThrow('not in a transaction')
+    const statement = expect.stringContaining(
+      'millrace.outbox (kind, target, body, ordering_key) SELECT $1, $2, $3::text::json, $4 WHERE',
+    )
+    expect(run.mock.calls).toEqual(Array(4).fill([statement, ['job', 'mail', '{"payload":1}', null]]))
+  },
+)
+
+it.each([undefined, 1, [[], 0]])('does not take the result %j as proof of a row', async (result) => {
+  const { jobs } = client.outbox({ query: async () => result })
+  await expect(jobs.enqueue('mail', 1)).rejects.toThrow("must resolve to the statement's rows")
+})
+
+it.each([
+  [{ $with() {}, query: {} }, 'fromDrizzle'],
+  [Object.assign(() => {}, { queryBuilder() {} }), 'fromKnex'],
+  [{ selectFrom() {} }, 'fromKysely'],
+  [{ getQueryInterface() {}, query() {} }, 'Sequelize'],
+])('names the adapter for %o, also in the fake', (connection, adapter) => {
+  for (const each of [client, new FakeMillrace()])
+    expect(() => each.outbox(connection as never)).toThrow(adapter)
 })

@@ -11,14 +11,10 @@ import {
   type UntypedQueues,
   withFields,
 } from './jobs.ts'
+import { inserterOf, type OutboxConnection } from './outbox-connection.ts'
 import { encodeRecord, type RecordOptions } from './records.ts'
 import { traceSend } from './tracing.ts'
 import { EVENT_FIELDS, encodeEvent, type WebhookEvent } from './webhooks.ts'
-
-type Query = (text: string, values: (string | null)[]) => PromiseLike<unknown>
-
-/** The PostgreSQL connection of your open transaction, or a function that runs a statement in it. */
-export type OutboxConnection = Query | { readonly query: Query }
 
 interface Ordering {
   /** The relay applies rows with the same key, of up to 255 characters, in order. Default: no order. */
@@ -46,7 +42,7 @@ export interface Outbox<Types extends QueueTypes<Types> = UntypedQueues> {
 }
 
 const INSERT =
-  'INSERT INTO millrace_outbox (kind, target, body, ordering_key) VALUES ($1, $2, $3::text::json, $4)'
+  'INSERT INTO millrace.outbox (kind, target, body, ordering_key) SELECT $1, $2, $3::text::json, $4'
 const ROW_BYTES_MAX = 400 * 1024
 /** The direct call for each kind of row, and the name of its target. */
 const KINDS = {
@@ -56,21 +52,9 @@ const KINDS = {
   counter: ['post /v1/counters/{namespace}', 'namespace'],
 } as const
 
-/** Throws for a `Pool` of pg, which would insert the row outside the caller's transaction. */
-export function rejectPool(connection: unknown): void {
-  if ('idleCount' in Object(connection))
-    throw new InvalidRequestError(
-      'a pool would bypass your transaction: pass the client from pool.connect() on which you ran BEGIN',
-    )
-}
-
 /** Returns an outbox that validates each row first, because a failed INSERT would abort the transaction. */
 export function createOutbox(connection: OutboxConnection): Outbox {
-  rejectPool(connection)
-  if (typeof connection !== 'function' && typeof connection?.query !== 'function')
-    throw new InvalidRequestError(
-      'the outbox needs a connection with query(text, values), or such a function',
-    )
+  const insertRow = inserterOf(connection)
   async function insert(kind: keyof typeof KINDS, target: string, body: string, { orderingKey }: Ordering) {
     const key = keyText(orderingKey) ?? null
     if (key !== null && (typeof key !== 'string' || !/^[^\0]{0,255}$/u.test(key)))
@@ -82,7 +66,7 @@ export function createOutbox(connection: OutboxConnection): Outbox {
     // The relay would wait forever for a queue that cannot be created.
     if (kind === 'job') validateRequest('put /v1/queues/{queue}', { path })
     validateRequest(operation, { path, body: kind === 'webhook' ? undefined : JSON.parse(body) })
-    await (typeof connection === 'function' ? connection(INSERT, values) : connection.query(INSERT, values))
+    await insertRow(INSERT, values)
   }
   return {
     jobs: {

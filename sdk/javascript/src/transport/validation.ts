@@ -6,6 +6,7 @@ import { camelCase } from './options.ts'
 import type { Schema } from './schema.ts'
 
 const PAYLOAD_DEPTH_MAX = 128
+const DELAY_MS_MAX = 366 * 86_400_000
 
 /**
  * Validates a request as a broker would, for the outbox and the fake, which have none.
@@ -29,7 +30,7 @@ function reject(detail: string): never {
 }
 
 function validateJob(
-  { debounce, deduplication_id: id, depends_on: parents = [], group, payload }: NewJob,
+  { debounce, deduplication_id: id, depends_on: parents = [], group, payload, ...timing }: NewJob,
   index: number,
 ): void {
   if (isDeeperThan(PAYLOAD_DEPTH_MAX, payload))
@@ -39,6 +40,10 @@ function validateJob(
   if (parents.some((parent) => parent[0] === '#' && !(Number(parent.slice(1)) < index)))
     reject('an index in dependsOn must be that of an earlier job')
   if (/\p{Surrogate}/u.test(`${id} ${group}`)) reject('deduplicationId and group must be valid Unicode')
+  if (timing.run_at === undefined) return
+  if (timing.delay_ms) reject('a job cannot have both runAt and delayMs')
+  if (!(Date.parse(timing.run_at) <= Date.now() + DELAY_MS_MAX))
+    reject(`runAt must be a valid time, at most 366 days from now; got ${timing.run_at}`)
 }
 
 function isDeeperThan(depth: number, value: unknown): boolean {

@@ -47,6 +47,7 @@ class AsyncMillrace(TaskDeclarations):
         """Returns calls that insert outbox rows in your PostgreSQL transaction. They never commit.
 
         `connection` is a connection of asyncpg, or an async one of psycopg 3 or SQLAlchemy.
+        A call raises `InvalidRequestError` if it is not in a transaction.
         """
         return AsyncOutbox(connection)
 
@@ -89,6 +90,7 @@ class Millrace(TaskDeclarations):
         """Returns calls that insert outbox rows in your PostgreSQL transaction. They never commit.
 
         `connection` is a connection or cursor of psycopg or Django, or a SQLAlchemy session or connection.
+        A call raises `InvalidRequestError` if it is not in a transaction.
         """
         return Outbox(connection)
 

@@ -25,6 +25,7 @@ class RecordedJob:
     payload: Any
     name: str | None = None
     delay_ms: int = 0
+    run_at: str | None = None
     priority: int = 0
     deduplication_id: str | None = None
     debounce: bool = False

@@ -5,6 +5,7 @@ import os
 import re
 import ssl
 from collections.abc import Callable, Mapping, Sequence
+from datetime import datetime
 from typing import Any, TypedDict, get_args
 
 import httpx
@@ -54,6 +55,7 @@ class JobOptions(TypedDict, total=False):
     """The options of `jobs.enqueue` that a task can set."""
 
     delay: Duration
+    run_at: datetime | None
     priority: int
     deduplication_id: Key | None
     timeout: Duration | None

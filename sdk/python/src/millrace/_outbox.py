@@ -1,11 +1,13 @@
 """Writes rows of the transactional outbox through the caller's connection. Depends on no driver."""
 
+import asyncio
 import inspect
 import sys
 from collections.abc import Callable, Coroutine
 from contextlib import closing
 from dataclasses import dataclass
 from typing import Any, Generic, TypeVar
+from weakref import WeakValueDictionary
 
 from typing_extensions import Unpack
 
@@ -24,15 +26,28 @@ from ._writes import (
     record_body,
     text,
 )
+from .errors import InvalidRequestError
 from .models import EventId, NewJob
 from .settings import Key
 
 _ROW_BYTES_MAX = 400 * 1024
 _ORDERING_KEY = r"[^\x00\ud800-\udfff]{1,255}", "1 to 255 characters"
-_INSERT = (
-    "INSERT INTO millrace_outbox (kind, target, body, ordering_key) VALUES ({}, {}, ({})::text::json, {})"
+_INSERT = "INSERT INTO millrace.outbox (kind, target, body, ordering_key) SELECT {}, {}, ({})::text::json, {}"
+# Writes only if an earlier statement gave the transaction an ID. Otherwise it assigns the ID, so a second run
+# succeeds if, and only if, both share a transaction. That needs no knowledge of the driver's state.
+_CHECKED_INSERT = (
+    f"{_INSERT} WHERE CASE WHEN pg_current_xact_id_if_assigned() IS NULL THEN pg_current_xact_id() IS NULL"
+    " ELSE true END RETURNING true AS inserted"
+)
+_NO_TRANSACTION = (
+    "the outbox row was not written, because the connection is not in a transaction: "
+    "open one first, such as with Django's atomic() or the connection's transaction()"
 )
 
+_locks: WeakValueDictionary[int, asyncio.Lock] = WeakValueDictionary()
+"""By the `id` of a connection. Without a lock, a row could overtake one that needs a second run."""
+
+_Row = tuple[str | None, ...]
 T = TypeVar("T")
 
 
@@ -42,6 +57,7 @@ class _Writer(Generic[T]):
 
     _connection: Any
     _is_async: bool
+    _allows_autocommit: bool
 
     def _write(self, kind: str, target: str, body: JsonObject, key: Key | None, result: object = None) -> T:
         if kind in ("job", "webhook"):
@@ -49,18 +65,27 @@ class _Writer(Generic[T]):
                 pass
         key = None if key is None else text("ordering key", as_text(key), _ORDERING_KEY)
         row = kind, target, encode(body, "outbox row", _ROW_BYTES_MAX).decode(), key
+        connection = self._connection
 
         def write() -> object:
             if fake := Transport.fake:
-                fake._insert(None if self._is_async else self._connection, kind, target, body)
-            else:
-                _execute(self._connection, row)
+                is_django = getattr(connection, "in_atomic_block", None) is False
+                if is_django and not self._allows_autocommit and connection.get_autocommit():
+                    raise InvalidRequestError(_NO_TRANSACTION)
+                fake._insert(None if self._is_async else connection, kind, target, body)
+            elif self._allows_autocommit:
+                with closing(connection.cursor()) as cursor:
+                    cursor.execute(_INSERT.format(*["%s"] * 4), row)
+            elif not (_try_insert(connection, row) or _try_insert(connection, row)):
+                raise InvalidRequestError(_NO_TRANSACTION)
             return result
 
         async def write_async() -> object:
             if Transport.fake:
                 return write()
-            await _execute(self._connection, row)
+            async with _locks.setdefault(id(connection), asyncio.Lock()):
+                if not (await _try_insert_async(connection, row) or await _try_insert_async(connection, row)):
+                    raise InvalidRequestError(_NO_TRANSACTION)
             return result
 
         run: Callable[[], Any] = write_async if self._is_async else write
@@ -78,7 +103,7 @@ class _Jobs(_Writer[T]):
         ordering_key: Key | None = None,
         **options: Unpack[JobOptions],
     ) -> T:
-        """Like `client.jobs.enqueue`. The `delay` starts when the relay applies the row."""
+        """Like `client.jobs.enqueue`. The `delay` counts from the insert."""
         check_names(options, JobOptions)
         body = job_body(NewJob(payload, name=name, **options))
         return self._write("job", text("queue", queue, NAME), body, ordering_key)
@@ -128,14 +153,14 @@ Sent = TypeVar("Sent")
 
 
 class _Outbox(Generic[T, Sent]):
-    def __init__(self, connection: object) -> None:
+    def __init__(self, connection: object, *, _allows_autocommit: bool = False) -> None:
         is_async = isinstance(self, AsyncOutbox)
         if not (Transport.fake and connection is None):
             _check_connection(connection, is_async)
-        self.jobs = _Jobs[T](connection, is_async)
-        self.counters = _Counters[T](connection, is_async)
-        self.records = _Records[T](connection, is_async)
-        self.webhooks = _Webhooks[Sent](connection, is_async)
+        self.jobs = _Jobs[T](connection, is_async, _allows_autocommit)
+        self.counters = _Counters[T](connection, is_async, _allows_autocommit)
+        self.records = _Records[T](connection, is_async, _allows_autocommit)
+        self.webhooks = _Webhooks[Sent](connection, is_async, _allows_autocommit)
 
 
 class Outbox(_Outbox[None, EventId]):
@@ -162,15 +187,24 @@ def _is_from(package: str, value: object) -> bool:
     return any(each.__module__.partition(".")[0] == package for each in type(value).__mro__)
 
 
-def _execute(connection: Any, row: tuple[str | None, ...]) -> Any:
-    """Returns an awaitable if the connection is asynchronous."""
+def _try_insert(connection: Any, row: _Row) -> bool:
+    if not hasattr(connection, "execute"):
+        with closing(connection.cursor()) as cursor:
+            return _try_insert(cursor, row)
+    # A cursor of psycopg2 returns None, and holds the result itself.
+    return (_execute(connection, row) or connection).fetchone() is not None
+
+
+async def _try_insert_async(connection: Any, row: _Row) -> bool:
     if _is_from("asyncpg", connection):
-        return connection.execute(_INSERT.format("$1", "$2", "$3", "$4"), *row)
+        return await connection.fetchrow(_CHECKED_INSERT.format("$1", "$2", "$3", "$4"), *row) is not None
+    found = (await _execute(connection, row) or connection).fetchone()
+    return (await found if inspect.isawaitable(found) else found) is not None
+
+
+def _execute(connection: Any, row: _Row) -> Any:
+    """Returns an awaitable if the connection is asynchronous."""
     if _is_from("sqlalchemy", connection) and not hasattr(connection, "cursor"):
-        statement = sys.modules["sqlalchemy"].text(_INSERT.format(":a", ":b", ":c", ":d"))
+        statement = sys.modules["sqlalchemy"].text(_CHECKED_INSERT.format(":a", ":b", ":c", ":d"))
         return connection.execute(statement, dict(zip("abcd", row, strict=True)))
-    statement = _INSERT.format(*["%s"] * 4)
-    if hasattr(connection, "execute"):
-        return connection.execute(statement, row)
-    with closing(connection.cursor()) as cursor:
-        return cursor.execute(statement, row)
+    return connection.execute(_CHECKED_INSERT.format(*["%s"] * 4), row)

@@ -351,6 +351,7 @@ class AsyncJobs(FenceableService):
         *,
         name: str | None = None,
         delay: Duration = 0,
+        run_at: datetime | None = None,
         priority: int = 0,
         deduplication_id: Key | None = None,
         timeout: Duration | None = None,
@@ -360,8 +361,9 @@ class AsyncJobs(FenceableService):
         depends_on: Sequence[str | EnqueuedJob] | None = None,
         idempotency_key: Key | None = None,
     ) -> EnqueuedJob:
-        """Stores a job that is due after `delay` seconds. A higher `priority` (0 to 9) runs first.
+        """Stores a job that is due after `delay` seconds, or at `run_at`, which needs a time zone.
 
+        A higher `priority` (0 to 9) runs first.
         If an unfinished or recent job has the same `deduplication_id`, that job is returned instead.
         With `debounce`, the new job replaces that job if it waits, and runs after it if it is running.
         A worker selects its handler by `name`. The fields of `retry` replace those of the queue's policy.
@@ -372,7 +374,7 @@ class AsyncJobs(FenceableService):
         """
         body = job_body(
             NewJob(
-                payload, delay, priority, deduplication_id, timeout, group, depends_on, name, retry, debounce
+                payload, delay, priority, deduplication_id, timeout, group, depends_on, name, retry, debounce, run_at
             )
         )
         policy = keyed(idempotency_key, "job", text("queue", queue, NAME))

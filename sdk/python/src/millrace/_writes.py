@@ -8,6 +8,7 @@ import hashlib
 import re
 import secrets
 from collections.abc import Mapping
+from datetime import datetime, timedelta, timezone
 from decimal import Decimal
 from typing import Any
 
@@ -102,6 +103,7 @@ def job_body(job: NewJob, index: int = 0) -> JsonObject:
         deduplication_id=as_text(job.deduplication_id),
         timeout_ms=None if job.timeout is None else milliseconds(job.timeout),
         name=job.name,
+        run_at=None if job.run_at is None else _run_at(job.run_at),
         retry=settings_body(job.retry),
         debounce=bool(job.debounce) or None,
         group=as_text(job.group),
@@ -117,10 +119,21 @@ def job_body(job: NewJob, index: int = 0) -> JsonObject:
             text(name, value, _JOB_NAME if name == "name" else _SHORT)
         elif name == "jitter":
             require(type(value) in (int, float) and 0 <= value <= 1, name, value, "a number from 0 to 1")
+    if body["delay_ms"] and job.run_at:
+        raise InvalidRequestError("a job cannot have both run_at and delay")
     if job.debounce and (ids or job.deduplication_id is None):
         raise InvalidRequestError("a job with debounce needs a deduplication_id and cannot have depends_on")
     # The other SDKs omit defaults, and an idempotency key needs the same request from each.
     return {name: value for name, value in body.items() if name == "payload" or value != 0}
+
+
+def _run_at(time: datetime) -> str:
+    """Returns the text that JavaScript has for the same time."""
+    is_aware = isinstance(time, datetime) and time.utcoffset() is not None
+    require(is_aware, "run_at", time, "a datetime with a time zone")
+    latest = datetime.now(timezone.utc) + timedelta(milliseconds=_DELAY_MS[1])
+    require(time <= latest, "run_at", time, "a time at most 366 days from now")
+    return time.astimezone(timezone.utc).isoformat(timespec="milliseconds").replace("+00:00", "Z")
 
 
 def increment_body(name: Key, by: int) -> JsonObject:

@@ -2,7 +2,6 @@
 
 import builtins
 import re
-import time
 import traceback
 import uuid
 from collections.abc import Mapping, Sequence
@@ -23,10 +22,11 @@ from ._django import on_commit
 from ._job import current_job
 from ._lease import default_owner
 from ._options import JobOptions, check_names
+from ._outbox import Outbox
 from ._tasks import Task
 from .django import get_client
 from .errors import InvalidRequestError, NotFoundError, SnoozeError
-from .models import Job, JobAttempt, NewJob
+from .models import Job, JobAttempt
 from .settings import Duration, Key, Retry
 
 __all__ = ["MillraceBackend"]
@@ -86,18 +86,16 @@ class MillraceBackend(_BaseBackend):  # type: ignore[misc]
         result = _result(task, key, "READY", args, kwargs)
         adapter = self._adapter(task)
         job = adapter.options(deduplication_id=key).new_job(result.args, result.kwargs)
-
-        def delayed() -> NewJob:
-            return replace(
-                job, delay=max(0, task.run_after.timestamp() - time.time()) if task.run_after else 0
-            )
+        if task.run_after:
+            job = replace(job, run_at=task.run_after.astimezone())
 
         if outbox := self.options.get("outbox"):
-            get_client().outbox(connections[outbox]).jobs.enqueue(adapter.queue, **vars(delayed()))
+            # Django's API also enqueues outside a transaction.
+            Outbox(connections[outbox], _allows_autocommit=True).jobs.enqueue(adapter.queue, **vars(job))
 
         def finish() -> None:
             if not outbox:
-                block_on(adapter._enqueue(delayed()))
+                block_on(adapter._enqueue(job))
             _update(result, enqueued_at=timezone.now())
             _signals.task_enqueued.send_robust(type(self), task_result=result)
 

@@ -168,6 +168,7 @@ class NewJob:
     name: str | None = None
     retry: Retry | None = None
     debounce: bool = False
+    run_at: datetime | None = None
 
 
 @dataclass(frozen=True)

@@ -29,6 +29,7 @@ const PAYLOAD: Field = {
 const OPTIONS: readonly Field[] = [
   { path: 'name', label: 'Name', flag: 'name', placeholder: 'Selects the handler' },
   { path: 'delay_ms', label: 'Delay', flag: 'delay', codec: DURATION, placeholder: '0s' },
+  { path: 'run_at', label: 'Run at', flag: 'run-at', placeholder: '2027-01-31T09:00:00Z' },
   { path: 'priority', label: 'Priority (0 to 9)', flag: 'priority', codec: NUMBER, placeholder: '0' },
   { path: 'deduplication_id', label: 'Deduplication ID', flag: 'deduplication-id' },
   { path: 'group', label: 'Group', flag: 'group' },
@@ -46,7 +47,9 @@ export function EnqueueJob({ queue }: { readonly queue: string }) {
       isWide
       permission={['write', 'queue', queue]}
       initial={{ payload: '{}', ...textsOf(OPTIONS, {}) }}
-      fields={(form) => <Fields rows={[[PAYLOAD], OPTIONS.slice(0, 3), OPTIONS.slice(3)]} form={form} />}
+      fields={(form) => (
+        <Fields rows={[[PAYLOAD], OPTIONS.slice(0, 3), OPTIONS.slice(3, 5), OPTIONS.slice(5)]} form={form} />
+      )}
       command={(texts) =>
         cliCommand('job enqueue', [queue, texts['payload']!], { ...flagsOf(OPTIONS, texts, build(texts)) })
       }

@@ -1,5 +1,6 @@
 import { sumBy } from '../../../base/collections.ts'
 import type { RawJson } from '../../../base/json-syntax.ts'
+import { parseRfc3339, TIMESTAMP_REQUIREMENT } from '../../../base/rfc3339.ts'
 import { bindRoutes, defineRoute, resourceAccess } from '../../../endpoint/define-route.ts'
 import { failWith, recheckAccess } from '../../../endpoint/http-problem.ts'
 import { type HttpRoute, jsonResponse } from '../../../endpoint/http-route.ts'
@@ -132,6 +133,7 @@ function toNewJob(job: Validated<typeof NEW_JOB_SCHEMA>, label: string): NewJob 
     retry: job.retry,
     debounces: job.debounce,
     delayMs,
+    runAtMs: runAtMsOf(job, label),
     priority,
     deduplicationId,
     timeoutMs,
@@ -140,6 +142,13 @@ function toNewJob(job: Validated<typeof NEW_JOB_SCHEMA>, label: string): NewJob 
     traceparent,
     tracestate,
   }
+}
+
+function runAtMsOf(job: Validated<typeof NEW_JOB_SCHEMA>, label: string): number | undefined {
+  if (job.run_at === undefined) return undefined
+  if (job.delay_ms) failWith(jobProblem('bad-request', `${label} has both run_at and delay_ms: use one`))
+  const detail = `the run_at of ${label} must ${TIMESTAMP_REQUIREMENT}`
+  return parseRfc3339(job.run_at) ?? failWith(jobProblem('bad-request', detail))
 }
 
 /** Ends the request if an ID has no UTF-8 form. Forwarding to the leader would make different IDs equal. */

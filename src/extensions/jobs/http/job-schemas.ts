@@ -1,3 +1,4 @@
+import { TIMESTAMP_PATTERN, TIMESTAMP_REQUIREMENT } from '../../../base/rfc3339.ts'
 import {
   arrayOf,
   boolean,
@@ -84,6 +85,13 @@ export const NEW_JOB_SCHEMA = exactObject('NewJob', {
       maximum: YEAR_MS,
       default: 0,
     }),
+    run_at: withRequirement(
+      string(
+        'When a worker can take the job, as an RFC 3339 timestamp at most 366 days ahead. A past time means now. A job cannot also have `delay_ms`.',
+        { pattern: TIMESTAMP_PATTERN.source },
+      ),
+      TIMESTAMP_REQUIREMENT,
+    ),
     priority: integer('Workers receive jobs with a higher priority first.', {
       minimum: 0,
       maximum: 9,

@@ -34,6 +34,8 @@ export interface NewJob extends JobHeader {
   /** JSON text. */
   readonly payload: string
   readonly delayMs?: number | undefined
+  /** When the job is due, in epoch ms. It replaces `delayMs`. */
+  readonly runAtMs?: number | undefined
   /** From 0 (the default) to 9. Workers receive higher priorities first. */
   readonly priority?: number | undefined
   /** Set by the scheduler. See `newRunKey`. */
@@ -291,6 +293,7 @@ export type JobRejection =
   | 'job-state-conflict'
   | 'invalid-target'
   | 'invalid-dependency'
+  | 'bad-request'
   | 'too-many-queues'
   | 'too-many-jobs'
   | 'too-many-groups'

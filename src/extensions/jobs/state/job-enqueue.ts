@@ -1,5 +1,6 @@
 import { sumBy } from '../../../base/collections.ts'
 import { replyWith, type ServiceContext } from '../../../state-machine/service/service-machine.ts'
+import { YEAR_MS } from '../queue-settings.ts'
 import { hashOfRunKey } from '../run-messages.ts'
 import { holdsDeduplicationId } from './deduplication.ts'
 import { DEPENDENCY_BYTES } from './dependencies/dependency-index.ts'
@@ -36,6 +37,11 @@ export function enqueueJobs(
   requestId: number,
   context: ServiceContext,
 ): JobDecision {
+  const tooLate = newJobs.find(({ runAtMs = 0 }) => runAtMs > context.wallMs + YEAR_MS)
+  if (tooLate) {
+    const detail = `run_at is ${Math.ceil((tooLate.runAtMs! - context.wallMs) / 86_400_000)} days ahead, but the maximum is 366: use a schedule`
+    return replyWith(requestId, jobRejection('bad-request', detail))
+  }
   const texts = planTexts(queue, newJobs)
   if ('kind' in texts) return replyWith(requestId, texts)
   const changes = new JobChanges(queue, context)
@@ -175,7 +181,8 @@ function createJob(
   { number, hash, text, texts }: Pick<Job, 'number' | 'hash'> & { text: string; texts: PlannedTexts },
   { wallMs, random }: ServiceContext,
 ): Job {
-  const { delayMs = 0, priority = 0, timeoutMs = 0, group, dependsOn, runKey } = newJob
+  const { runAtMs, priority = 0, timeoutMs = 0, group, dependsOn, runKey } = newJob
+  const delayMs = runAtMs === undefined ? (newJob.delayMs ?? 0) : Math.max(0, runAtMs - wallMs)
   return {
     number,
     tag: Math.floor(random() * TAG_COUNT),
@@ -194,7 +201,8 @@ function createJob(
     payloadBytes: Buffer.byteLength(text),
     group: hasher.group(group),
     timeoutMs,
-    delayMs,
+    // An absolute time stays as it is if the clock steps back.
+    delayMs: runAtMs !== undefined && delayMs > 0 ? YEAR_MS : delayMs,
     stallCount: 0,
     sequence: 0,
     reportedToken: 0,

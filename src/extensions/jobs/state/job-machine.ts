@@ -144,7 +144,10 @@ export class JobMachine implements ServiceMachine<Command, QueueEvent, JobReply,
       : replyWith(-1, queueNotFound(name))
     const { reply } = decision.replies![0]!
     if (reply.kind === 'job-rejected')
-      return { error: reply.detail, isTemporary: reply.reason !== 'invalid-dependency' }
+      return {
+        error: reply.detail,
+        isTemporary: !['invalid-dependency', 'bad-request'].includes(reply.reason),
+      }
     const offer = {
       key: `offer ${name}`,
       delayMs: END_OF_ITERATION,

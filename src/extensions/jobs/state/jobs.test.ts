@@ -478,6 +478,17 @@ describe('a job', () => {
     },
   )
 
+  it('starts at its absolute time, even if the clock was ahead when it was enqueued', () => {
+    fixture.wallMs = NOON + 60 * MINUTE
+    enqueue({ runAtMs: NOON + 90 * MINUTE })
+    fixture.wallMs = NOON
+    fixture.restart()
+    fixture.pass(90 * MINUTE - 1)
+    expect(take()).toEqual([])
+    fixture.pass(1)
+    expect(take()).toHaveLength(1)
+  })
+
   it('counts as waiting from when the clock was corrected', () => {
     enqueue({})
     fixture.wallMs -= 60 * MINUTE

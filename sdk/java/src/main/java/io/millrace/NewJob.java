@@ -1,6 +1,7 @@
 package io.millrace;
 
 import java.time.Duration;
+import java.time.Instant;
 import java.util.Collections;
 import java.util.List;
 import java.util.Map;
@@ -24,6 +25,11 @@ public final class NewJob extends Fields<NewJob> {
   /** Sets how long the job waits before a worker can take it. Default: zero. */
   public NewJob delay(Duration delay) {
     return with("delay_ms", delay);
+  }
+
+  /** Sets when a worker can take the job, instead of a delay. A past time means now. */
+  public NewJob runAt(Instant time) {
+    return with("run_at", time);
   }
 
   /** Sets the priority, from 0 to 9. Workers take higher priorities first. Default: 0. */
