@@ -153,6 +153,13 @@ it('changes jobs only if they are selected in one way, and deletes by filter onl
   expect((await cli('job list swept')).notes).toEqual(['no jobs'])
 })
 
+it('enqueues a job for a time', async () => {
+  await cli('queue set timed')
+  const time = new Date(Date.now() + 3_600_000).toISOString()
+  await cli(`job enqueue timed 1 --run-at ${time}`)
+  expect(jsonOf(await cli('job list timed --json'))).toMatchObject([{ due_at: time }])
+})
+
 it('retries cancelled jobs only if their state is selected', async () => {
   await cli('queue set revived')
   await cli('job enqueue revived 1 --delay 30d --deduplication-id a')

@@ -147,6 +147,14 @@ describe.each([1, 3])('jobs on %i broker(s)', (brokerCount) => {
     expect(await call('POST /repeat/reports', body)).toEqual(reported)
   })
 
+  it("takes a run_at in PostgreSQL's format, and adds no job of a batch with one too far ahead", async () => {
+    const day = new Date(Date.now() + 2 * 86_400_000).toISOString().slice(0, 10)
+    await createQueue('timed', { payload: 1, run_at: `${day}T12:00:00.123456+02:00` })
+    const jobs = [{ payload: 2 }, { payload: 3, run_at: '9999-01-01T00:00:00Z' }]
+    expect(await call('POST /timed/job-batches', { jobs })).toMatchObject(problem(400, 'bad-request'))
+    expect((await call('GET /timed/jobs')).jobs).toMatchObject([{ due_at: `${day}T10:00:00.123Z` }])
+  })
+
   it('lists, cancels and retries jobs', async () => {
     await createQueue(
       'manage',

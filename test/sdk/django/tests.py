@@ -12,7 +12,7 @@ from django.db import connection, transaction
 from django.test import TestCase
 from django.utils import timezone
 
-from millrace import JobFailedError
+from millrace import InvalidRequestError, JobFailedError
 from millrace.__main__ import main
 from millrace.testing import FakeBroker
 

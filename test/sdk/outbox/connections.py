@@ -108,7 +108,9 @@ def test_asyncpg(commits_one_row):
 
 
 @pytest.mark.parametrize("driver", ["psycopg", "psycopg2"])
-@pytest.mark.parametrize("begin", [sqlalchemy.Connection, Session, lambda it: scoped_session(sessionmaker(it))])
+@pytest.mark.parametrize(
+    "begin", [sqlalchemy.Connection, Session, lambda it: scoped_session(sessionmaker(it))]
+)
 def test_sqlalchemy(driver, begin, commits_one_row):
     engine = sqlalchemy.create_engine(URL.replace("postgres", f"postgresql+{driver}", 1))
     session = begin(engine)

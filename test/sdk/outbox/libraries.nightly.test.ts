@@ -1,4 +1,4 @@
-import { cpSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
+import { cpSync, mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 import { OUTBOX_SCHEMA } from '../../../src/cli/outbox/outbox-schema.ts'
@@ -53,7 +53,23 @@ const prismaFiles = (model: string) => ({
       id Int @id
     }`,
   'prisma.config.ts': `import { PrismaPg } from '@prisma/adapter-pg'
-    const adapter = async () => new PrismaPg({ connectionString: process.env.DATABASE_URL })
+    import pg from 'pg'
+    // The adapter cannot read the types "char", name and name[] of PostgreSQL's catalog.
+    const { query } = pg.Pool.prototype
+    pg.Pool.prototype.query = async function (...args) {
+      const result = await query.apply(this, args)
+      for (const field of result.fields ?? [])
+        field.dataTypeID = { 18: 25, 19: 25, 1003: 1009 }[field.dataTypeID] ?? field.dataTypeID
+      return result
+    }
+    const adapter = async () => new PrismaPg({ connectionString: process.env.DATABASE_URL, allowExitOnIdle: true })
+    // Unlike the native engine, it also splits a script at every semicolon, even within quotes.
+    Object.getPrototypeOf(await (await adapter()).connect()).executeScript = async function (script) {
+      await this.underlyingDriver().query(script)
+    }
+    // A timer of the engine would delay each exit by a minute.
+    const { setTimeout } = globalThis
+    globalThis.setTimeout = (callback, ms, ...rest) => setTimeout(callback, ms, ...rest)[ms >= 10_000 ? 'unref' : 'ref']()
     export default { experimental: { adapter: true }, engine: 'js', adapter }`,
 })
 
@@ -187,14 +203,9 @@ const timeoutMs = 240_000
 let postgres: Postgres
 let databaseCount = 0
 
-/** Creates a database and a project folder, in which `tool` runs a program. */
-async function setUp(files: Readonly<Record<string, string>>, schema = OUTBOX_SCHEMA) {
-  const [name, directory] = [`shop${++databaseCount}`, testDirectory()]
-  const owner = await postgres.connect()
-  await owner.query(`CREATE DATABASE ${name}`).finally(() => owner.end())
-  const session = await postgres.connect(name)
-  onTestFinished(() => session.end())
-  await session.query(schema)
+/** Creates a folder with `files`, in which `tool` runs a program. */
+function createProject(files: Readonly<Record<string, string>>, database?: string) {
+  const directory = testDirectory()
   const write = (added: typeof files) => {
     for (const [path, text] of Object.entries(added)) {
       mkdirSync(dirname(join(directory, path)), { recursive: true })
@@ -204,7 +215,7 @@ async function setUp(files: Readonly<Record<string, string>>, schema = OUTBOX_SC
   write({ 'package.json': '{ "type": "module" }', ...files })
   symlinkSync(join(CACHE, 'node_modules'), join(directory, 'node_modules'))
   const environment = {
-    DATABASE_URL: postgres.url(name),
+    DATABASE_URL: postgres.url(database),
     PYTHONPATH: directory,
     CHECKPOINT_DISABLE: '1',
     PRISMA_SCHEMA_ENGINE_BINARY: '/bin/false',
@@ -212,13 +223,22 @@ async function setUp(files: Readonly<Record<string, string>>, schema = OUTBOX_SC
   }
   const tool = async (program: string, ...args: string[]) =>
     (await run(program, args, { directory, environment, timeoutMs })).stdout
+  const npx = (line: string) => tool(`node_modules/.bin/${line.split(' ')[0]}`, ...line.split(' ').slice(1))
+  return { directory, write, tool, npx }
+}
+
+/** Creates a project with a database of its own. */
+async function setUp(files: Readonly<Record<string, string>>, schema = OUTBOX_SCHEMA) {
+  const name = `shop${++databaseCount}`
+  const owner = await postgres.connect()
+  await owner.query(`CREATE DATABASE ${name}`).finally(() => owner.end())
+  const session = await postgres.connect(name)
+  onTestFinished(() => session.end())
+  await session.query(schema)
   const column = async (text: string) => (await session.query({ text, rowMode: 'array' })).rows.flat()
   return {
+    ...createProject(files, name),
     name,
-    directory,
-    write,
-    tool,
-    npx: (line: string) => tool(`node_modules/.bin/${line.split(' ')[0]}`, ...line.split(' ').slice(1)),
     column,
     payloads: () => column("SELECT body->'payload' FROM millrace.outbox ORDER BY id"),
     tables: () => column("SELECT tablename FROM pg_tables WHERE schemaname = 'public' ORDER BY 1"),
@@ -252,12 +272,12 @@ describe.skipIf(findPostgres().missing)('the outbox with JavaScript libraries', 
     writeFileSync(join(CACHE, 'package.json'), JSON.stringify({ dependencies: NPM_PACKAGES }))
     const install = ['install', '--no-audit', '--ignore-scripts', '--legacy-peer-deps']
     await run('npm', install, { directory: CACHE, timeoutMs })
-    symlinkSync(join(packageRoot, 'sdk/javascript'), join(CACHE, 'node_modules/millrace-client'))
-  })
-
-  it("accepts each library's transaction type", async () => {
-    const { directory, npx, tool } = await setUp({ ...prismaFiles('Invoice'), 'app.ts': APPLICATION })
+    const sdk = join(CACHE, 'node_modules/millrace-client')
+    rmSync(sdk, { force: true })
+    symlinkSync(join(packageRoot, 'sdk/javascript'), sdk)
+    const { directory, npx, tool } = createProject({ ...prismaFiles('Invoice'), 'app.ts': APPLICATION })
     await npx('prisma generate')
+    // This checks that the SDK accepts each library's transaction type.
     const options = '--strict --skipLibCheck --module nodenext --target es2023 --types node'.split(' ')
     await tool(join(packageRoot, 'node_modules/.bin/tsc'), ...options, 'app.ts')
     application = join(directory, 'app.js')
@@ -305,6 +325,28 @@ describe.skipIf(findPostgres().missing)('the outbox with JavaScript libraries', 
       await project.npx('prisma db push --skip-generate --accept-data-loss')
       expect(await project.tables()).toEqual(['Order'])
     })
+  })
+
+  // The WebAssembly engine has no shadow database, which `migrate diff` and a second `migrate dev` need.
+  it("survives Prisma's migrate dev and migrate reset", async () => {
+    const project = await setUp(prismaFiles('Invoice'))
+    await expectOutboxToSurvive(project, async () => {
+      await project.npx('prisma migrate dev --name invoices --skip-generate')
+      await project.npx('prisma migrate reset --force --skip-generate')
+      expect(await project.tables()).toEqual(['Invoice', '_prisma_migrations'])
+    })
+  })
+
+  it("is created by Prisma's migrate deploy, and survives a reset that repeats the migration", async () => {
+    const project = await setUp(
+      { ...prismaFiles('Invoice'), 'migrations/0_outbox/migration.sql': OUTBOX_SCHEMA },
+      '',
+    )
+    await project.npx('prisma migrate deploy')
+    await expectOutboxToSurvive(
+      project,
+      async () => void (await project.npx('prisma migrate reset --force --skip-generate')),
+    )
   })
 })
 

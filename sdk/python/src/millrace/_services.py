@@ -374,7 +374,17 @@ class AsyncJobs(FenceableService):
         """
         body = job_body(
             NewJob(
-                payload, delay, priority, deduplication_id, timeout, group, depends_on, name, retry, debounce, run_at
+                payload,
+                delay,
+                priority,
+                deduplication_id,
+                timeout,
+                group,
+                depends_on,
+                name,
+                retry,
+                debounce,
+                run_at,
             )
         )
         policy = keyed(idempotency_key, "job", text("queue", queue, NAME))
