@@ -160,7 +160,7 @@ async def test_call_matches_its_operation(
             text = "10m" if parameter.name in ("duration", "expires_in") else "failed"
             arguments[parameter.name] = samples.get(parameter.annotation, text)
     if "run_at" in arguments:  # It needs a time zone, and excludes a delay.
-        arguments |= {"run_at": arguments["run_at"].astimezone(), "delay": 0}
+        arguments |= {"run_at": datetime(2026, 1, 1).astimezone(), "delay": 0}
 
     async def call() -> object:
         result = method(**arguments)

@@ -55,7 +55,7 @@ export class FakeMillrace<Types extends QueueTypes<Types> = UntypedQueues> exten
 
   /**
    * Runs one attempt of each waiting job that has a handler from `jobs.worker`, and returns those jobs. Jobs that a
-   * handler enqueues run too, unless they have a delay. Rejects with a handler's error; call it again to retry.
+   * handler enqueues run too, unless they have a delay or `runAt`. Rejects with a handler's error; call it again to retry.
    */
   async runJobs(queue?: keyof Types & string, ...extra: []): Promise<RecordedJob[]> {
     rejectExtraOptions([queue, ...extra])
@@ -69,7 +69,7 @@ export class FakeMillrace<Types extends QueueTypes<Types> = UntypedQueues> exten
         (one) => one.queue === job.queue && (one.names?.includes(job.name ?? '') ?? true),
       )
       const parents = (job.dependsOn ?? []).map((id) => jobs.find((other) => other.id === id))
-      const isDue = job.state === 'waiting' && (index < earlierCount || !isDelayed(job))
+      const isDue = job.state === 'waiting' && (index < earlierCount || !(job.delayMs || job.runAt))
       const isBlocked = parents.some((parent) => parent?.state !== 'completed')
       if (!worker || !isDue || isBlocked || job.queue !== (queue ?? job.queue)) continue
       attempted.push(job)
@@ -81,10 +81,6 @@ export class FakeMillrace<Types extends QueueTypes<Types> = UntypedQueues> exten
     }
     return attempted
   }
-}
-
-function isDelayed({ delayMs, runAt }: RecordedJob): boolean {
-  return runAt === undefined ? Boolean(delayMs) : Date.parse(runAt) > Date.now()
 }
 
 async function runAttempt(

@@ -26,7 +26,7 @@ const IF_IN_TRANSACTION =
 const PLACEHOLDER = /\$\d/g
 const SEQUELIZE_ADVICE =
   "{ query: (text, bind) => sequelize.query(text, { bind, transaction, type: 'SELECT' }) } for Sequelize"
-/** What to pass instead of an object that has one of these properties. */
+/** The argument to pass instead of an object that has one of these properties. */
 const ADVICE = {
   idleCount: 'the client from pool.connect() on which you ran BEGIN, because a pool would bypass it',
   $with: 'fromDrizzle(tx, sql) for Drizzle',

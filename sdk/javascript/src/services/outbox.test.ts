@@ -61,10 +61,10 @@ const LIBRARIES: Record<string, (run: Run) => OutboxConnection> = {
   Prisma: (run) => ({ $queryRawUnsafe: (text, ...values) => run(text, values), afterCommit: {} }),
   Knex: (run) => fromKnex({ raw: (text, values) => run(numbered(text.split('?')), values) }),
   Drizzle: (run) =>
-    fromDrizzle(
-      { execute: (statement) => run(...statement) },
-      (strings, ...values) => [numbered(strings), values] as const,
-    ),
+    fromDrizzle<Parameters<Run>>({ execute: (statement) => run(...statement) }, (strings, ...values) => [
+      numbered(strings),
+      values,
+    ]),
   Kysely: (run) =>
     fromKysely({ run }, (strings, ...values) => ({ execute: (trx) => trx.run(numbered(strings), values) })),
 }
