@@ -12,7 +12,7 @@ from django.db import connection, transaction
 from django.test import TestCase
 from django.utils import timezone
 
-from millrace import JobFailedError
+from millrace import InvalidRequestError, JobFailedError
 from millrace.__main__ import main
 from millrace.testing import FakeBroker
 
@@ -125,6 +125,14 @@ class OutboxTest(TestCase):
             broker.run_jobs()
             result.refresh()
         assert (result.return_value, len(broker.jobs), broker.increments) == ("Welcome, gus", 2, [])
+
+
+def test_only_the_backend_writes_a_row_outside_a_transaction():
+    with FakeBroker() as broker, patch.dict(report.get_backend().options, outbox="default"):
+        report.enqueue(3)
+        with pytest.raises(InvalidRequestError, match="not in a transaction"):
+            client.outbox(connection).counters.increment("users", "all")
+    assert (len(broker.jobs), broker.increments) == (1, [])
 
 
 @pytest.mark.parametrize(

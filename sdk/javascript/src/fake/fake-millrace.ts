@@ -3,7 +3,8 @@ import { Millrace } from '../millrace.ts'
 import { completionOf } from '../services/job-attempt.ts'
 import { combineHandlers, type JobHandler } from '../services/job-handlers.ts'
 import type { QueueTypes, UntypedQueues } from '../services/jobs.ts'
-import { type Outbox, rejectPool } from '../services/outbox.ts'
+import type { Outbox } from '../services/outbox.ts'
+import { rejectUnsupported } from '../services/outbox-connection.ts'
 import { createTestJob } from '../services/running-job.ts'
 import type { WorkerOptions } from '../services/worker.ts'
 import { NODE_RUNTIME } from '../transport/node-runtime.ts'
@@ -40,7 +41,7 @@ export class FakeMillrace<Types extends QueueTypes<Types> = UntypedQueues> exten
 
   /** Returns an outbox that records its calls at once, and does not use the connection. */
   override outbox(connection?: unknown, ...extra: []): Outbox<Types> {
-    rejectPool(connection)
+    rejectUnsupported(connection)
     return super.outbox(async (_, values) => this.#broker.applyRow(values), ...extra)
   }
 
@@ -54,7 +55,7 @@ export class FakeMillrace<Types extends QueueTypes<Types> = UntypedQueues> exten
 
   /**
    * Runs one attempt of each waiting job that has a handler from `jobs.worker`, and returns those jobs. Jobs that a
-   * handler enqueues run too, unless they have a delay. Rejects with a handler's error; call it again to retry.
+   * handler enqueues run too, unless they have a delay or `runAt`. Rejects with a handler's error; call it again to retry.
    */
   async runJobs(queue?: keyof Types & string, ...extra: []): Promise<RecordedJob[]> {
     rejectExtraOptions([queue, ...extra])
@@ -68,7 +69,7 @@ export class FakeMillrace<Types extends QueueTypes<Types> = UntypedQueues> exten
         (one) => one.queue === job.queue && (one.names?.includes(job.name ?? '') ?? true),
       )
       const parents = (job.dependsOn ?? []).map((id) => jobs.find((other) => other.id === id))
-      const isDue = job.state === 'waiting' && (index < earlierCount || !job.delayMs)
+      const isDue = job.state === 'waiting' && (index < earlierCount || !(job.delayMs || job.runAt))
       const isBlocked = parents.some((parent) => parent?.state !== 'completed')
       if (!worker || !isDue || isBlocked || job.queue !== (queue ?? job.queue)) continue
       attempted.push(job)
@@ -89,7 +90,7 @@ async function runAttempt(
 ): Promise<void> {
   job.state = 'running'
   job.attempt++
-  const { payload, queue, state, result, delayMs, priority, retry, debounce, ...fields } = job
+  const { payload, queue, state, result, delayMs, runAt, priority, retry, debounce, ...fields } = job
   const running = createTestJob(JSON.parse(JSON.stringify(payload)), { ...fields, dependencyResults })
   try {
     job.result = JSON.parse(
