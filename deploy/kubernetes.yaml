@@ -228,4 +228,4 @@ spec:
         resources:
           requests:
             storage: 100Gi
-# Checksum: 9ade73d65452b6ebf44ca683050a0fec10491c9ece9501d904e98c0a66f19b9f
+# Checksum: b784f1bbbfd81bb8a76a05786ab1849882e3cd4e8ec235c924dc40157a61f4a2

@@ -34,6 +34,8 @@ const PAGES = {
   'locks/import': 'importer',
   keyspace: 'lock:import',
   'keyspace/key?name=lock:import': 'holder-1',
+  outboxes: 'outbox-shop',
+  'outboxes/outbox-shop': 'Rejected rows',
   cluster: 'Broker 3',
   'cluster/brokers/2': '127.0.0.1',
   links: 'No links',
@@ -73,6 +75,7 @@ const SETUP: readonly (readonly [method: string, path: string, body?: object])[]
   ['PUT', 'counter-namespaces/shop', { windows: true }],
   ['POST', 'counters/shop', { name: 'visits', by: '4242' }],
   ['PUT', 'locks/import', { owner: 'importer', ttl_ms: 600_000 }],
+  ['POST', 'outboxes/outbox-shop/batches/0/close', {}],
 ]
 
 const open = useBrowser()

@@ -5,6 +5,7 @@ import { sleep } from '../../src/base/timing.ts'
 import { StateMachinePartition } from '../../src/broker/partition/state-machine-partition.ts'
 import { runCli as runProgram } from '../../src/cli/program.ts'
 import { jobService } from '../../src/extensions/jobs/service.ts'
+import { relayService } from '../../src/extensions/relay/service.ts'
 import { scheduler } from '../../src/extensions/scheduler/service.ts'
 import { webhooks } from '../../src/extensions/webhooks/service.ts'
 import type { BuiltInService } from '../../src/state-machine/service/define-service.ts'
@@ -15,6 +16,7 @@ import { FakeIo } from '../support/fakes/fake-cli-io.ts'
 import { OUTAGE } from '../support/fakes/faulty-store.ts'
 import { ArchiveFixture, TIERED } from '../support/fixtures/archive-fixture.ts'
 import { eventually, LinkedCluster } from '../support/fixtures/linked-cluster.ts'
+import { fakeRelay } from '../support/fixtures/outbox-reports.ts'
 import { testDirectory } from '../support/runtime/test-directory.ts'
 import { deferred, until } from '../support/runtime/wait.ts'
 import { extend, type Snapshot, snapshotOf } from './alert-rules.ts'
@@ -366,6 +368,33 @@ export const FAILURES: readonly Failure[] = [
       return extend([before, 20], [NO_TARGET, 30], [await scrapeAfter(10_000), MINUTES])
     },
   },
+  {
+    name: 'the relay of an outbox is killed',
+    alerts: ['OutboxNoContact'],
+    async record() {
+      const { http, scrapeAfter } = await startBroker([relayService])
+      await fakeRelay(http).contact()
+      return lasting(await scrapeAfter(SETTLE_MS), await scrapeAfter(70_000))
+    },
+  },
+  ...[
+    { name: 'a relay runs on a copy of an active outbox', alerts: ['OutboxRelayStopped'], isKnown: true },
+    {
+      name: 'the cluster does not know an outbox',
+      alerts: ['OutboxRelayStopped', 'OutboxNoContact'],
+      isKnown: false,
+    },
+  ].map(({ isKnown, ...failure }) => ({
+    ...failure,
+    async record() {
+      const { http, scrapeAfter } = await startBroker([relayService])
+      const relay = fakeRelay(http)
+      if (isKnown) await relay.contact()
+      const before = await scrapeAfter(SETTLE_MS)
+      await relay.fail('injected', 'staging:5432/shop')
+      return lasting(before, await scrapeAfter(SETTLE_MS))
+    },
+  })),
   {
     name: 'the backup scheduler has never reached the broker',
     alerts: ['BackupMissing'],

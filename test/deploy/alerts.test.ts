@@ -7,13 +7,7 @@ import { NetworkedCluster } from '../support/brokers/networked-cluster.ts'
 import { numberedRow } from '../support/checkers/outbox-effects.ts'
 import { seriesOf } from '../support/checkers/promql.ts'
 import { findPostgres } from '../support/clients/external-clients.ts'
-import {
-  createOutbox,
-  eventually,
-  logged,
-  OutboxBroker,
-  relayMetrics,
-} from '../support/fixtures/outbox-fixture.ts'
+import { createOutbox, eventually, logged, OutboxBroker } from '../support/fixtures/outbox-fixture.ts'
 import { run } from '../support/runtime/child-process.ts'
 import { Postgres } from '../support/runtime/postgres.ts'
 import { FAILURES } from './alert-failures.ts'
@@ -42,8 +36,6 @@ const OUTAGES = [
 const RECORDED = [
   'Down',
   'OutboxRowOld',
-  'OutboxStopped',
-  'OutboxRelayDown',
   ...OUTAGES.flatMap(([, alerts]) => alerts),
   ...FAILURES.flatMap(({ alerts }) => alerts),
 ]
@@ -71,38 +63,37 @@ it.skipIf(lacksTools('promtool') || findPostgres().missing)(
   async (context) => {
     const postgres = await Postgres.start({ fsync: 'off' })
     context.onTestFinished(() => postgres.stop())
-    const { http } = await OutboxBroker.create(context)
-    const { startRelay, insert, sql } = await createOutbox(context, postgres, http)
+    const broker = await OutboxBroker.create(context)
+    const { startRelay, insert, sql } = await createOutbox(context, postgres, broker.http)
     const relay = startRelay()
-    const job = 'millrace-outbox-shop'
     const scrape = (pattern: RegExp, instance = 1) =>
       eventually(async () => {
-        const text = await relayMetrics(relay)
+        const { text } = await broker.running.broker.metrics!.scrape()
         expect(text).toMatch(pattern)
-        return snapshotOf(text, instance, job)
+        return snapshotOf(text, instance)
       })
-    const healthy = await scrape(/^millrace_relay_active 1$.*_seconds 0$/ms)
+    const healthy = await scrape(/^millrace_outbox_oldest_row_age_seconds\S+ 0$/m)
     await insert([{ ...numberedRow('job', 0), body: [] }])
     await logged(relay, /is invalid/)
     await sql("UPDATE millrace.outbox SET created_at = now() - interval '1000 s'")
-    const stuck = await scrape(/^millrace_relay_active 1$.*_seconds 1\d{3}/ms)
+    const stuck = await scrape(/^millrace_outbox_oldest_row_age_seconds\S+ 1\d{3}/m)
+    await sql('DELETE FROM millrace.outbox')
+    const newLeader = await scrape(/^millrace_outbox_oldest_row_age_seconds\S+ 0$/m, 2)
     await postgres.stop()
-    const cutOff = await scrape(/^millrace_relay_active 0$.*_seconds \+Inf/ms, 2)
-    const down = new Map([[`up{job="${job}",instance="2",}`, 0]])
+    await scrape(/^millrace_outbox_relay_stopped\S+ 1$/m)
+    broker.clock.skewMs += 120_000
+    const cutOff = await scrape(/^millrace_outbox_relay_stopped\S+ 1$/m)
+    await relay.kill('SIGKILL')
+    broker.clock.skewMs += 120_000
+    const dead = await scrape(/^millrace_outbox_relay_stopped\S+ 0$/m)
 
     const rules = RULES.filter((rule) => nameOf(rule).startsWith('Outbox'))
-    const lasting = (...targets: Snapshot[]) =>
-      extend([healthy, 5], [new Map(targets.flatMap((each) => [...each])), MINUTES])
-    await expectFiring(
-      [],
-      [lasting(healthy, cutOff), extend([healthy, 5], [down, 2], [healthy, MINUTES])],
-      rules,
-    )
-    await expectFiring(['OutboxRowOld'], [lasting(stuck), lasting(stuck, cutOff)], rules)
-    await expectFiring(['OutboxRowOld', 'OutboxStopped'], [lasting(cutOff)], rules)
-    await expectFiring(['OutboxStopped'], [lasting()], rules)
-    await expectFiring(['OutboxRelayDown'], [lasting(healthy, down)], rules)
-    await expectFiring(['OutboxRelayDown', 'OutboxStopped'], [lasting(down), extend([down, MINUTES])], rules)
+    const lasting = (snapshot: Snapshot) => extend([healthy, 5], [snapshot, MINUTES])
+    const brief = (snapshot: Snapshot) => extend([healthy, 5], [snapshot, 2], [newLeader, MINUTES])
+    await expectFiring([], [lasting(healthy), brief(cutOff), brief(dead), brief(stuck)], rules)
+    await expectFiring(['OutboxRowOld'], [lasting(stuck)], rules)
+    await expectFiring(['OutboxNoContact', 'OutboxRelayStopped'], [lasting(cutOff)], rules)
+    await expectFiring(['OutboxNoContact'], [lasting(dead)], rules)
   },
 )
 

@@ -605,6 +605,34 @@ groups:
         annotations:
           summary: "No broker reports job metrics, so the other job alerts cannot fire"
           description: "Run `millrace cluster health`, and check that Prometheus scrapes every broker. If you deleted the last queue, this alert ends after 6 hours."
+  # One broker reports all outboxes. last_over_time bridges its failover, and min prefers the new leader's value.
+  - name: millrace-outbox
+    rules:
+      - alert: MillraceOutboxNoContact
+        # An outbox that the cluster knows only from a stopped relay has no last contact.
+        expr: |
+          min by (job, outbox) (last_over_time(millrace_outbox_last_contact_age_seconds[2m])) > 60
+            or (min by (job, outbox) (last_over_time(millrace_outbox_relay_stopped[2m])) > 0
+              unless on (job, outbox) last_over_time(millrace_outbox_last_contact_age_seconds[2m]))
+        for: 3m
+        labels: { severity: critical }
+        annotations:
+          summary: "No relay is applying the rows of {{ $labels.outbox }}"
+          description: "The rows wait in PostgreSQL. Run `millrace outbox describe {{ $labels.outbox }}`. Start `millrace outbox relay`, or fix the problem that it reports. If the database is gone for good, run `millrace outbox delete {{ $labels.outbox }}`."
+      - alert: MillraceOutboxRelayStopped
+        expr: min by (job, outbox) (last_over_time(millrace_outbox_relay_stopped[2m])) > 0
+        for: 3m
+        labels: { severity: warning }
+        annotations:
+          summary: "A relay of {{ $labels.outbox }} reports that it cannot apply rows"
+          description: "`millrace outbox describe {{ $labels.outbox }}` shows its database and the cause. Unless MillraceOutboxNoContact also fires, another relay is active, and this one may run on a copy of the database."
+      - alert: MillraceOutboxRowOld
+        expr: min by (job, outbox) (last_over_time(millrace_outbox_oldest_row_age_seconds[2m])) > 300
+        for: 3m
+        labels: { severity: warning }
+        annotations:
+          summary: "The oldest row of {{ $labels.outbox }} is {{ $value | humanizeDuration }} old"
+          description: "`millrace outbox describe {{ $labels.outbox }}` shows why rows were rejected, and what to do. If none were, the relay is behind or has stopped, so read its log."
   # These metrics come from the --metrics file of millrace backup schedule. Its timestamp is 0 if it knows no backup.
   # The rules drop the instance label, because a scheduler that has lost the repository's lock keeps its old file.
   - name: millrace-backup
@@ -661,31 +689,3 @@ groups:
         annotations:
           summary: "{{ $value }} partitions are out of date in the standby on {{ $labels.instance }}"
           description: "The backups skip partitions that are offline on the primary. Run `millrace cluster health` there."
-  # These metrics come from millrace outbox relay. The relays of each outbox table need a scrape job of their own, whose
-  # name starts with millrace-outbox.
-  - name: millrace-outbox
-    rules:
-      - alert: MillraceOutboxRowOld
-        # A relay that cannot read the table reports +Inf.
-        expr: min by (job) (millrace_relay_oldest_row_age_seconds) > 300
-        for: 2m
-        labels: { severity: warning }
-        annotations:
-          summary: "The oldest row in the outbox table of {{ $labels.job }} is {{ $value | humanizeDuration }} old"
-          description: "Look for rows with an error: see docs/guides/outbox.md#handle-rejected-rows. If there are none, the relay is behind or failing, so read its log. +Inf means that no relay can read the table."
-      - alert: MillraceOutboxStopped
-        expr: |
-          count by (job) (up{job=~"millrace-outbox.*"} or last_over_time(millrace_relay_active[6h]))
-            unless on (job) (millrace_relay_active == 1)
-        for: 3m
-        labels: { severity: critical }
-        annotations:
-          summary: "No relay of {{ $labels.job }} is applying outbox rows"
-          description: "The rows wait in PostgreSQL. Start `millrace outbox relay`, or read its log for the cause. After a restore, see docs/guides/outbox-relay.md#restore-a-backup. If Prometheus no longer has the relays as targets, this alert ends after 6 hours."
-      - alert: MillraceOutboxRelayDown
-        expr: up{job=~"millrace-outbox.*"} == 0
-        for: 10m
-        labels: { severity: warning }
-        annotations:
-          summary: "Outbox relay {{ $labels.instance }} is down"
-          description: "Prometheus cannot scrape the relay, so it may be unavailable for a failover. Restart it with --metrics-listener."

@@ -3,6 +3,7 @@ import { isSameSet, sumBy } from '../../base/collections.ts'
 import { anyValue, printablePeerMessage } from '../../base/peer-schemas.ts'
 import type { HealthProblem, HealthReport } from '../../model/broker/health-report.ts'
 import { onePerHost } from '../../model/broker/host.ts'
+import { outboxJson } from '../../model/broker/outbox-health.ts'
 import { nodeOfReplica, type ReplicaId } from '../../raft/model/replica-id.ts'
 import { hostOfBroker } from '../metadata/broker-image.ts'
 import { invalidEntryNames } from '../metadata/cluster-entry-types.ts'
@@ -77,7 +78,7 @@ export class BrokerHealth {
   }
 
   /** Runs all health checks. Takes up to a second if a replica is behind. */
-  async report(): Promise<HealthReport> {
+  async report(isOutboxVisible: (id: string) => boolean): Promise<HealthReport> {
     const { registry, metadata, environment, claims, clock } = this.#dependencies
     const hanging = await this.#hanging.find()
     const lagging = await laggingReplicas(registry, environment)
@@ -117,7 +118,14 @@ export class BrokerHealth {
       ...problemIfAny('address-conflict', conflict && describeAddressConflict(conflict)),
       ...(isController ? [...(await this.#placementProblems()), ...this.#quorumProblems()] : []),
     ]
-    return { isController, problems }
+    return { isController, problems, outboxes: await this.#outboxes(isOutboxVisible) }
+  }
+
+  async #outboxes(isVisible: (id: string) => boolean): Promise<HealthReport['outboxes']> {
+    const all = await this.#dependencies.services.localOutboxes()
+    if (!all) return all
+    const visible = all.filter(({ id }) => isVisible(id)).map(outboxJson)
+    return { visible, hiddenCount: all.length - visible.length }
   }
 
   async #archiveProblems(): Promise<HealthProblem[]> {

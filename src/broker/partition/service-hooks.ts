@@ -1,5 +1,6 @@
 import type { LockTokenRange } from '../../model/broker/fencing-token.ts'
 import type { HealthProblem } from '../../model/broker/health-report.ts'
+import type { OutboxSnapshot } from '../../model/broker/outboxes.ts'
 import type { Partition } from './partition.ts'
 
 /** The calls that the broker's core makes into the built-in services, such as locks and webhooks. */
@@ -17,4 +18,9 @@ export interface ServiceHooks {
   compactionLimit(partition: Partition): Promise<number> | null
   /** Returns the services' problems for `millrace cluster health`. */
   healthProblems(): readonly HealthProblem[]
+  /**
+   * Resolves to all outboxes if this broker leads the relay service and can read them promptly, or else to null.
+   * Resolves to undefined if the cluster has never had an outbox.
+   */
+  localOutboxes(): Promise<readonly OutboxSnapshot[] | null | undefined>
 }

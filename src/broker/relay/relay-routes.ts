@@ -5,8 +5,9 @@ import { failWith, ProblemError } from '../../endpoint/http-problem.ts'
 import { type HttpRequest, type HttpRoute, jsonResponse } from '../../endpoint/http-route.ts'
 import { arrayOf, exactObject, integer, object, string } from '../../endpoint/json-schemas.ts'
 import type { LazyRecordHandlers } from '../../gateway/http/lazy-record-handlers.ts'
+import { OUTBOX, OUTBOX_PAGE, REPORT } from '../../gateway/http/outbox-status-schemas.ts'
 import { httpProblemError } from '../../gateway/http/problem.ts'
-import { type OutboxSnapshot, outboxStatus } from '../../model/broker/outboxes.ts'
+import { outboxJson } from '../../model/broker/outbox-health.ts'
 import { BATCH_ROWS_MAX, LOOKUP_ROWS_MAX } from '../../model/formats/outbox-rows.ts'
 import { type BuiltInService, loadEndpoints } from '../../state-machine/service/define-service.ts'
 import { trimPage } from '../../state-machine/service/requests/acl-filtered-pagination.ts'
@@ -17,10 +18,7 @@ import {
   BATCH_PARAMETERS,
   CLUSTER_ID,
   FAILED_ROW,
-  OUTBOX,
-  OUTBOX_PAGE,
   OUTBOX_PARAMETERS,
-  REPORT,
   ROW,
   ROW_ID,
 } from './outbox-schemas.ts'
@@ -39,7 +37,14 @@ interface RelayDependencies {
 const EXAMPLE = { parameters: { outbox: 'outbox-5d1f', batch: 7 } }
 const BACKLOG = { waiting: 2, retrying: 0, invalid: 0, in_doubt: 0, oldest_row_age_ms: 15, rejections: [] }
 const REPORT_EXAMPLE = { database: 'db:5432/shop', backlog: BACKLOG }
-const STATUS = { id: 'outbox-5d1f', state: 'active', batch: 7, last_contact_age_ms: 900, ...REPORT_EXAMPLE }
+const STATUS = {
+  id: 'outbox-5d1f',
+  state: 'active',
+  batch: 7,
+  last_contact_age_ms: 900,
+  ...REPORT_EXAMPLE,
+  warnings: [],
+}
 const OUTBOX_EXAMPLE = { parameters: { outbox: STATUS.id }, response: STATUS }
 const DOCS = {
   listOutboxes: {
@@ -258,19 +263,6 @@ export function relayRoutes(dependencies: RelayDependencies): readonly HttpRoute
 
 function registryOf({ services }: RelayDependencies, request: HttpRequest): RegistryClient {
   return new RegistryClient(services, request)
-}
-
-function outboxJson(outbox: OutboxSnapshot) {
-  const { state, database, contactAgeMs, backlog, problem } = outboxStatus(outbox)
-  return {
-    id: outbox.id,
-    state,
-    database,
-    batch: outbox.batch,
-    last_contact_age_ms: contactAgeMs && Math.round(contactAgeMs),
-    ...(backlog && { backlog: { ...backlog, rejections: [...backlog.rejections] } }),
-    ...(problem && { problem: { database: problem.database, error: problem.error! } }),
-  }
 }
 
 async function openBatch(

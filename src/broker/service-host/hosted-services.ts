@@ -3,11 +3,13 @@ import type { DescriptorBudget } from '../../base/descriptor-budget.ts'
 import type { HttpSender } from '../../base/http-sender.ts'
 import { errorFields } from '../../base/logger.ts'
 import { boundedString } from '../../base/peer-schemas.ts'
+import { withTimeout } from '../../base/timing.ts'
 import { SERVICES } from '../../extensions/services.ts'
 import { partitionOfKey } from '../../kafka-client/produce/partitioner.ts'
 import type { LockTokenRange } from '../../model/broker/fencing-token.ts'
 import type { HealthProblem } from '../../model/broker/health-report.ts'
 import type { Isolation } from '../../model/broker/isolation.ts'
+import type { OutboxQuery, OutboxSnapshot } from '../../model/broker/outboxes.ts'
 import type { Keyring } from '../../model/security/keyring.ts'
 import { BATCH_HEADER_BYTES } from '../../protocol/record-batch.ts'
 import { encodeBatch } from '../../protocol/records.ts'
@@ -19,6 +21,7 @@ import {
 import type {
   BuiltInService,
   RunningService,
+  ServicePort,
   ServiceSources,
 } from '../../state-machine/service/define-service.ts'
 import { lazyService, prepareErasure } from '../../state-machine/service/define-service.ts'
@@ -79,6 +82,10 @@ export const BUILT_IN_SERVICES = SERVICES.map(({ manifest, load }) => lazyServic
 
 /** The memory for the index of a history topic, as a fraction of `service.memory.bytes` and in addition to it. */
 const KEY_INDEX_SHARE = 0.05
+/** How long a health check waits for the list of outboxes. */
+const OUTBOX_LIST_MS_MAX = 500
+
+type OutboxPort = ServicePort<never, readonly OutboxSnapshot[], OutboxQuery>
 
 /** Recognizes the erased records that services still have in memory. */
 interface ErasedInputs {
@@ -328,6 +335,15 @@ export class HostedServices implements ServiceHooks {
 
   healthProblems(): readonly HealthProblem[] {
     return [...this.#loadFailures.values(), ...this.#truncationMonitor.problems()]
+  }
+
+  async localOutboxes(): Promise<readonly OutboxSnapshot[] | null | undefined> {
+    const { metadata, environment } = this.#dependencies
+    if (!metadata.image.topics.has(serviceTopic('relay'))) return undefined
+    const port = this.#services.find(({ name }) => name === 'relay')?.port as OutboxPort | undefined
+    if (!port?.isLeaderFor(0)) return null
+    const reply = await withTimeout(environment, OUTBOX_LIST_MS_MAX, port.query(0, { kind: 'list' }), null)
+    return Array.isArray(reply) ? reply : null
   }
 
   firstNeededOffset(partition: Partition): Promise<number> | null {

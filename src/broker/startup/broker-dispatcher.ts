@@ -60,7 +60,7 @@ export function createBrokerDispatcher(
     components.quorum.isIsolatedFrom(image.brokers.keys()),
   )
   const admin = createAdminHandlers(
-    createAdminPorts(settings, components, () => dispatcher.served.advertised),
+    createAdminPorts(settings, components, authorizer, () => dispatcher.served.advertised),
   )
   const groups = groupHandlers({
     environment,
@@ -195,10 +195,12 @@ function createCoordinatorLocator(
 function createAdminPorts(
   settings: ResolvedSettings,
   components: BrokerComponents,
+  authorizer: FetchOptions['authorizer'],
   advertisedApis: () => readonly AdvertisedApi[],
 ): AdminPorts {
   const { metadata, registry, localTopics, elections, quorum, quotas } = components
   const { options, environment } = settings
+  const visibility = authorizer?.unaudited ?? authorizer ?? ALLOW_ALL_AUTHORIZER
   return {
     metadata,
     options,
@@ -207,7 +209,8 @@ function createAdminPorts(
     elections,
     logDirectory: createLogDirectory(settings, registry),
     describeQuorum: () => quorum.describe(),
-    checkHealth: () => components.health.report(),
+    checkHealth: (caller) =>
+      components.health.report((id) => visibility.allows(caller, 'describe', 'transactional-id', id)),
     advertisedApis,
     logLevels: () => new Map([['root', 'INFO']]),
     validateCertificates: (configs, changedNames) =>

@@ -16,6 +16,7 @@ import type { Io } from '../common/io/io.ts'
 import { toSnakeCase } from '../common/io/json-output.ts'
 import { parseCount } from '../common/option-parsers.ts'
 import { parseDurationOption } from '../common/time-arguments.ts'
+import { OUTBOX_COLUMNS } from '../outbox/status-commands.ts'
 
 const POLL_INTERVAL_MS = 250
 
@@ -87,6 +88,7 @@ async function printHealth(
     const styledStatus = io.stdoutColour ? `\x1b[${colour}m${status}\x1b[39m` : status
     await io.out(`${styledStatus}: brokers ${brokers}, topics ${topics}, partitions ${partitions}\n`)
     for (const line of formatFindings(health, brokersMin)) await io.out(`${line}\n`)
+    if (health.outboxes?.length) await io.out(`\n${output.formatTable(health.outboxes, OUTBOX_COLUMNS)}`)
   }
   return healthy ? EXIT_OK : EXIT_FAILED
 }
@@ -95,10 +97,11 @@ function formatFindings(health: ClusterHealth, brokersMin: number): string[] {
   const liveCount = liveBrokerCount(health)
   return [
     ...(liveCount < brokersMin ? [`expected at least ${brokersMin} live brokers, found ${liveCount}`] : []),
-    ...healthFindings(health).flatMap(({ message, nextStep }, index, all) =>
+    ...healthFindings(health).flatMap(({ severity, blocking, message, nextStep }, index, all) => {
+      const line = severity === 'warning' && !blocking ? `warning: ${message}` : message
       // Consecutive findings with the same advice show it once.
-      nextStep === all[index + 1]?.nextStep ? [message] : [message, `  ${nextStep}`],
-    ),
+      return nextStep === all[index + 1]?.nextStep ? [line] : [line, `  ${nextStep}`]
+    }),
   ]
 }
 
@@ -122,6 +125,7 @@ export function addClusterHealthCommand(cluster: CliCommand): void {
         'reaches the others and can write to its disk, and every partition has a leader and all its ' +
         'replicas, caught up and free of known corruption. Hanging transactions and wrong clocks are failures. ' +
         'Reassignments that keep the replica count, maintenance and pending feature levels are only listed.',
+      'A line that starts with "warning:", such as one about an outbox, does not change the exit code.',
       'In scripts, use --wait before you restart the next broker. Use --brokers during startup, ' +
         'because the cluster only knows about brokers that have already joined.',
     )

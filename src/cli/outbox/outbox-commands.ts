@@ -6,6 +6,7 @@ import { withHttpOption } from '../common/http/http-options.ts'
 import { parseHttpAddress } from '../common/option-parsers.ts'
 import type { RecoveryOptions } from './outbox-recovery.ts'
 import { OUTBOX_SCHEMA } from './outbox-schema.ts'
+import { addOutboxStatusCommands } from './status-commands.ts'
 
 interface DatabaseOptions {
   readonly database?: string
@@ -92,4 +93,5 @@ export function addOutboxCommands(program: CliCommand): void {
       'Use it in a copy such as staging, after the outbox was deleted from the cluster, or to move to another cluster. Every row in the table is then in doubt. If such rows stay, the command exits with 1.',
     )
     .examples('millrace outbox reset --in-doubt delete')
+  addOutboxStatusCommands(group)
 }

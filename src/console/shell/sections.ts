@@ -10,6 +10,7 @@ import { KEYSPACE_SECTION } from '../pages/keyspace/section.tsx'
 import { LIMITS_SECTION } from '../pages/limits/section.tsx'
 import { LINKS_SECTION } from '../pages/links/section.tsx'
 import { LOCKS_SECTION } from '../pages/locks/section.tsx'
+import { OUTBOXES_SECTION } from '../pages/outboxes/section.tsx'
 import { OVERVIEW_SECTION } from '../pages/overview/section.tsx'
 import { QUEUES_SECTION } from '../pages/queues/section.tsx'
 import { SCHEDULES_SECTION } from '../pages/schedules/section.tsx'
@@ -30,6 +31,7 @@ export const NAVIGATION = [
       COUNTERS_SECTION,
       LOCKS_SECTION,
       KEYSPACE_SECTION,
+      OUTBOXES_SECTION,
     ],
   },
   { heading: 'Administration', sections: [CLUSTER_SECTION, LINKS_SECTION, ERASURES_SECTION, ACCESS_SECTION] },

@@ -3,6 +3,7 @@ import { countBy, groupBy } from '../../base/collections.ts'
 import { withTimeout } from '../../base/timing.ts'
 import type { BrokerState } from '../../model/broker/broker-state.ts'
 import { HEALTH_CONFIG, type HealthProblem, type HealthReport } from '../../model/broker/health-report.ts'
+import type { OutboxJson } from '../../model/broker/outbox-health.ts'
 import { ERROR_CODES } from '../../protocol/error-codes.ts'
 import { ClientError, ignoreClientError } from '../client-error.ts'
 import type { Cluster } from '../cluster.ts'
@@ -20,6 +21,12 @@ interface UnwritableDisk {
   readonly brokerId: number
   readonly path: string
   readonly state: 'full' | 'failed'
+}
+
+/** Something that needs an operator, but does not make the cluster unhealthy or stop a rolling restart. */
+interface HealthWarning extends HealthProblem {
+  /** The advice for an operator, in full sentences. */
+  readonly nextStep: string
 }
 
 /** The result of a cluster health check: the problems found, and operations in progress. */
@@ -52,6 +59,9 @@ export interface ClusterHealth {
   readonly underReplicated: readonly TopicPartition[]
   /** The problems that brokers report about their own state, and brokers whose report could not be read. */
   readonly problems: readonly (HealthProblem & { readonly brokerId: number })[]
+  readonly warnings: readonly HealthWarning[]
+  /** The outboxes that this client may describe, or null if they are unknown. */
+  readonly outboxes: readonly OutboxJson[] | null
   /** Partitions that are being reassigned. Informational only. */
   readonly reassigning: readonly TopicPartition[]
   /** Brokers that are in maintenance, draining or leaving. Informational only. */
@@ -128,10 +138,38 @@ export async function checkClusterHealth(
     problems: responding.flatMap((brokerId, index) =>
       (reports[index]?.problems ?? []).map((problem) => ({ brokerId, ...problem })),
     ),
+    ...checkOutboxes(reports),
     reassigning: reassignments.map(toTopicPartition),
     unfinalizedFeatures: features.filter((feature) => feature.brokers.some(({ max }) => max > feature.level)),
     brokerStates: [...brokerStates].map(([brokerId, state]) => ({ brokerId, state })),
   }
+}
+
+/** Takes the outboxes from the report of the broker that leads the relay service. */
+function checkOutboxes(
+  reports: readonly (Partial<HealthReport> | null)[],
+): Pick<ClusterHealth, 'outboxes' | 'warnings'> {
+  const found = reports.find((report) => report?.outboxes)?.outboxes
+  const unknown = (message: string, nextStep: string) => ({ kind: 'outboxes-unknown', message, nextStep })
+  if (found) {
+    const { visible, hiddenCount } = found
+    const warnings = visible.flatMap((outbox) =>
+      outbox.warnings.map(({ next_step: nextStep, ...rest }) => ({ ...rest, nextStep })),
+    )
+    if (hiddenCount === 0) return { outboxes: visible, warnings }
+    const hidden = unknown(
+      `outboxes that you may not describe: ${hiddenCount}`,
+      'To check them, you need describe on the transactional IDs with the prefix outbox-.',
+    )
+    return { outboxes: visible.length > 0 ? visible : null, warnings: [...warnings, hidden] }
+  }
+  if (reports.some((report) => report?.outboxes === null)) {
+    const nextStep = 'Check that the topic __millrace_relay has a leader, and try again.'
+    return { outboxes: null, warnings: [unknown('the state of the outboxes is unknown', nextStep)] }
+  }
+  // A report that could not be read is a problem of its own.
+  const isUnused = reports.some((report) => report === null || report.isController !== undefined)
+  return { outboxes: isUnused ? [] : null, warnings: [] }
 }
 
 /**

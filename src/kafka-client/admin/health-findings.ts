@@ -11,6 +11,8 @@ export interface HealthFinding {
   /** A stable name for scripts, such as `broker-down`. */
   readonly kind: string
   readonly severity: (typeof SEVERITIES)[number]
+  /** Whether the finding makes the cluster unhealthy. */
+  readonly blocking: boolean
   /** Starts in lower case, and has no final period. */
   readonly message: string
   /** The advice for an operator, in full sentences. */
@@ -108,6 +110,9 @@ export function healthFindings(health: ClusterHealth): HealthFinding[] {
     ),
     ...ofPartitions('under-replicated', 'under-replicated partitions', health.underReplicated),
     ...problems.map(({ kind, brokerId: id, message }) => finding(kind, `broker ${id}: ${message}`, id)),
+    ...health.warnings.map(
+      (each) => ({ ...each, severity: 'warning', blocking: false, brokerId: null }) as const,
+    ),
     ...health.brokerStates.map(({ brokerId: id, state }) =>
       finding(state, `broker ${id} ${STATE_MESSAGES[state]}`, id),
     ),
@@ -123,7 +128,7 @@ export function healthFindings(health: ClusterHealth): HealthFinding[] {
 
 function finding(kind: string, message: string, brokerId: number | null = null): HealthFinding {
   const [severity, nextStep] = ADVICE[kind] ?? ['warning', CHECK_LOG]
-  return { kind, severity, message, nextStep, brokerId }
+  return { kind, severity, blocking: severity !== 'info', message, nextStep, brokerId }
 }
 
 function ofPartitions(kind: string, label: string, partitions: readonly TopicPartition[]): HealthFinding[] {
@@ -139,5 +144,5 @@ function brokerDown({ fenced, duplicateAddresses }: ClusterHealth, id: number): 
     successor === undefined
       ? `Restart it, or repair the network to its peer port. If it has a new disk, run 'millrace broker replace ${id}'. If it is permanently lost, run 'millrace partition move --from ${id}', ${unregister}.`
       : `Broker ${successor} now uses its address. Run 'millrace partition move --from ${id} --to ${successor}', ${unregister}.`
-  return { kind: 'broker-down', severity: 'error', message: `broker ${id} is down`, nextStep, brokerId: id }
+  return { ...finding('broker-down', `broker ${id} is down`, id), severity: 'error', nextStep }
 }

@@ -3,6 +3,8 @@
  * value of a read-only broker config that is returned only when it is requested by name.
  */
 
+import type { OutboxJson } from './outbox-health.ts'
+
 export const HEALTH_CONFIG = 'millrace.health'
 
 /** Something that makes the cluster unhealthy. */
@@ -20,4 +22,12 @@ export interface HealthReport {
    */
   readonly isController: boolean
   readonly problems: readonly HealthProblem[]
+  /**
+   * The outboxes that the client may describe, and the number of others. Absent if the cluster has never had an outbox.
+   * Null unless this broker leads the relay service and could read them.
+   */
+  readonly outboxes?:
+    | { readonly visible: readonly OutboxJson[]; readonly hiddenCount: number }
+    | null
+    | undefined
 }

@@ -3,9 +3,9 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { parse } from 'yaml'
 import type { MetricFamily } from '../../../src/broker/metrics/metric-family.ts'
 import { BACKUP_METRICS, STANDBY_METRICS } from '../../../src/cli/backup/metrics-file.ts'
-import { RELAY_METRICS } from '../../../src/cli/outbox/relay-metrics.ts'
 import { jobService } from '../../../src/extensions/jobs/service.ts'
 import { JOB_STATES } from '../../../src/extensions/jobs/state/job-commands.ts'
+import { relayService } from '../../../src/extensions/relay/service.ts'
 import { scheduler } from '../../../src/extensions/scheduler/service.ts'
 import { webhooks } from '../../../src/extensions/webhooks/service.ts'
 import { ATTEMPT_STATES } from '../../../src/extensions/webhooks/worker/attempt-record.ts'
@@ -63,9 +63,9 @@ let families: readonly MetricFamily[]
 beforeAll(async () => {
   broker = await MemoryBroker.start(
     { 'http.listener': '127.0.0.1:0' },
-    { services: [scheduler.clone(), jobService.clone(), webhooks.clone()] },
+    { services: [scheduler.clone(), jobService.clone(), webhooks.clone(), relayService.clone()] },
   )
-  const ofCommands = Object.entries({ ...BACKUP_METRICS, ...STANDBY_METRICS, ...RELAY_METRICS }).map(
+  const ofCommands = Object.entries({ ...BACKUP_METRICS, ...STANDBY_METRICS }).map(
     ([name, help]): MetricFamily => ({ name, help, type: 'gauge', labels: [], read: () => [] }),
   )
   families = [...broker.broker.metrics!.families, ...ofCommands]

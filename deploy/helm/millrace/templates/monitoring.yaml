@@ -62,8 +62,8 @@ data:
     {{- $expr = regexReplaceAll "(millrace_\\w+)([^\\w{]|$)" $expr (printf "${1}{%s}${2}" $matcher) }}
     {{- if not (has .alert $disabled) }}{{ $rules = append $rules (set . "expr" $expr) }}{{ end }}
   {{- end }}
-  {{- /* The chart runs no standby and no outbox relay. */}}
-  {{- if and $rules (ne .name "millrace-standby") (ne .name "millrace-outbox") }}{{ $groups = append $groups (set . "rules" $rules) }}{{ end }}
+  {{- /* The chart runs no standby. */}}
+  {{- if and $rules (ne .name "millrace-standby") }}{{ $groups = append $groups (set . "rules" $rules) }}{{ end }}
 {{- end }}
 {{- with $unknown }}
   {{- fail (printf "monitoring.prometheusRule.disabledAlerts has unknown alerts: %s. See prometheus-alerts.yml for the names" (join ", " .)) }}

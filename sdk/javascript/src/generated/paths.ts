@@ -1120,14 +1120,76 @@ export type DelayTopicPage = {
 export type HealthFinding = {
   /** A stable name for scripts, such as `broker-down` or `under-replicated`. */
   "kind": string
-  /** An `info` finding does not make the cluster unhealthy. */
+  /** An `info` finding needs no repair. */
   "severity": "error" | "warning" | "info"
+  /** Whether the finding makes the cluster unhealthy. If not, a rolling restart can continue. */
+  "blocking": boolean
   /** What the check found. */
   "message": string
   /** What an operator should do. */
   "next_step": string
   /** The ID of the affected broker, or null if there is no single one. */
   "broker": number | null
+}
+
+/** An error that rejected rows have in common. */
+export type OutboxRejectionReason = {
+  /** The reason for the rejection. */
+  "error": string
+  /** The number of rows with this error. */
+  "rows": number
+}
+
+/** The rows in an outbox table. Omitted if they are unknown. */
+export type OutboxBacklog = {
+  /** Rows that are ready, or wait behind a rejected row with their ordering key. */
+  "waiting": number
+  /** Rows that were rejected temporarily. */
+  "retrying": number
+  /** Rows that stay in the table until you correct or delete them. */
+  "invalid": number
+  /** Restored rows that may have been applied. They stay until you decide. */
+  "in_doubt": number
+  /** The age of the oldest row, or 0 if the table is empty. */
+  "oldest_row_age_ms": number
+  /** The most frequent errors of rejected rows. */
+  "rejections": (OutboxRejectionReason)[]
+}
+
+/** A relay that cannot work. Its database may be a copy of the active one. Omitted if there is none. */
+export type OutboxProblem = {
+  /** The address of the database, as `host:port/name`. */
+  "database": string
+  /** Why the relay applies no rows. */
+  "error": string
+}
+
+/** Something that needs an operator. It does not make the cluster unhealthy. */
+export type OutboxWarning = {
+  /** A stable name for scripts, such as `outbox-no-contact`. */
+  "kind": string
+  /** What is wrong. */
+  "message": string
+  /** What an operator should do. */
+  "next_step": string
+}
+
+/** What the cluster knows about an outbox table. */
+export type OutboxStatus = {
+  /** The ID of the outbox table. ACLs treat it as a transactional ID. */
+  "id": string
+  /** `active` if a relay has started a batch in the last 15 s. Otherwise `stopped` if a relay reports a problem, or else `silent`. */
+  "state": "active" | "stopped" | "silent"
+  /** The address of the database, or null if no relay has reported it. */
+  "database": string | null
+  /** The latest batch. Null if the outbox was deleted, or comes from another cluster. */
+  "batch": number | null
+  /** The time since a relay last started a batch. Null if `batch` is null. */
+  "last_contact_age_ms": number | null
+  "backlog"?: OutboxBacklog
+  "problem"?: OutboxProblem
+  /** The warnings that `millrace cluster health` shows, the most urgent first. */
+  "warnings": (OutboxWarning)[]
 }
 
 /** The result of a cluster health check. */
@@ -1144,6 +1206,8 @@ export type ClusterHealth = {
   "partitions": number
   /** The problems and the operations in progress, the most severe first. */
   "findings": (HealthFinding)[]
+  /** The outboxes that you may describe. Omitted if they are unknown. */
+  "outboxes"?: (OutboxStatus)[]
 }
 
 export type BrokerDisk = {
@@ -4495,54 +4559,6 @@ export type RedisKey = {
 export type DeletedRedisKey = {
   /** The key as UTF-8 text, in which `\xHH` stands for one byte. */
   "name": string
-}
-
-/** An error that rejected rows have in common. */
-export type OutboxRejectionReason = {
-  /** The reason for the rejection. */
-  "error": string
-  /** The number of rows with this error. */
-  "rows": number
-}
-
-/** The rows in an outbox table. Omitted if they are unknown. */
-export type OutboxBacklog = {
-  /** Rows that are ready, or wait behind a rejected row with their ordering key. */
-  "waiting": number
-  /** Rows that were rejected temporarily. */
-  "retrying": number
-  /** Rows that stay in the table until you correct or delete them. */
-  "invalid": number
-  /** Restored rows that may have been applied. They stay until you decide. */
-  "in_doubt": number
-  /** The age of the oldest row, or 0 if the table is empty. */
-  "oldest_row_age_ms": number
-  /** The most frequent errors of rejected rows. */
-  "rejections": (OutboxRejectionReason)[]
-}
-
-/** A relay that cannot work. Its database may be a copy of the active one. Omitted if there is none. */
-export type OutboxProblem = {
-  /** The address of the database, as `host:port/name`. */
-  "database": string
-  /** Why the relay applies no rows. */
-  "error": string
-}
-
-/** What the cluster knows about an outbox table. */
-export type OutboxStatus = {
-  /** The ID of the outbox table. ACLs treat it as a transactional ID. */
-  "id": string
-  /** `active` if a relay has started a batch in the last 15 s. Otherwise `stopped` if a relay reports a problem, or else `silent`. */
-  "state": "active" | "stopped" | "silent"
-  /** The address of the database, or null if no relay has reported it. */
-  "database": string | null
-  /** The latest batch. Null if the outbox was deleted, or comes from another cluster. */
-  "batch": number | null
-  /** The time since a relay last started a batch. Null if `batch` is null. */
-  "last_contact_age_ms": number | null
-  "backlog"?: OutboxBacklog
-  "problem"?: OutboxProblem
 }
 
 /** A page of outboxes. */

@@ -50,7 +50,7 @@ const RESPONSE_TOO_LARGE: ResourceDescription = apiError(
  * repeats the result.
  */
 export function describeConfigsHandler(ports: AdminPorts): Handler<'DescribeConfigs'> {
-  return async (request) => {
+  return async (request, context) => {
     const timeSlice = new TimeSlice(ports.environment)
     const topicEntries = new TopicConfigEntries(ports.options, ports.metadata.image.dynamicConfigs)
     let remainingEntries = CONFIG_ENTRIES_MAX
@@ -72,7 +72,10 @@ export function describeConfigsHandler(ports: AdminPorts): Handler<'DescribeConf
     for (const requested of await dedupeResources(request.resources, timeSlice)) {
       const result = resultOf(requested)
       if (result.errorCode === ERROR_CODES.NONE && isHealthRequested(requested))
-        result.configs.push({ ...healthEntry(await ports.checkHealth()), documentation: null })
+        result.configs.push({
+          ...healthEntry(await ports.checkHealth(context.connection)),
+          documentation: null,
+        })
       results.push(result)
       if (timeSlice.isExpired) await timeSlice.next()
     }

@@ -72,7 +72,7 @@ export interface AdminPorts {
   readonly logDirectory: LogDirectory
   /** Resolves to the state of the metadata quorum, or null if its leader is unknown or does not respond. */
   readonly describeQuorum: () => Promise<QuorumState | null>
-  readonly checkHealth: () => Promise<HealthReport>
+  readonly checkHealth: (caller: Caller) => Promise<HealthReport>
   /** Returns all Kafka APIs that this broker serves, including the admin APIs. */
   readonly advertisedApis: () => readonly AdvertisedApi[]
   /** Returns the level of each logger by logger name, using Kafka's level names. */

@@ -9,32 +9,38 @@ import { BrokerLink, BrokerStatus, DiskUsage, useBrokers } from '../cluster/brok
 const FINDINGS_MAX = 3
 
 /** The cluster's health in words: its most serious problems, each with the next step. */
-export function Health({ health: { findings, brokers, live_brokers } }: { readonly health: ClusterHealth }) {
-  const problems = ['error', 'warning'].flatMap((level) =>
-    findings.filter(({ severity }) => severity === level),
-  )
-  if (problems.length === 0)
-    return (
-      <Notice
-        tone="good"
-        title={`The ${brokers === 1 ? 'broker' : 'cluster'} is healthy`}
-        actions={<ClusterLink broker={null} />}
-      >
-        {brokers === 1
-          ? 'All partitions are available.'
-          : `${live_brokers} of ${brokers} brokers are up, and all partitions are available.`}
-      </Notice>
-    )
+export function Health({ health }: { readonly health: ClusterHealth }) {
+  const { findings, brokers, live_brokers } = health
+  const problems = findings.filter(({ severity }) => severity !== 'info')
   // Warnings next to an error are usually its consequences.
   const shown = problems.filter(({ severity }) => severity === problems[0]!.severity).slice(0, FINDINGS_MAX)
   return (
     <>
-      {shown.map(({ severity, message, next_step, broker }) => (
+      {!problems.some(({ blocking }) => blocking) && (
+        <Notice
+          tone="good"
+          title={`The ${brokers === 1 ? 'broker' : 'cluster'} is healthy`}
+          actions={<ClusterLink broker={null} />}
+        >
+          {brokers === 1
+            ? 'All partitions are available.'
+            : `${live_brokers} of ${brokers} brokers are up, and all partitions are available.`}
+        </Notice>
+      )}
+      {shown.map(({ kind, severity, message, next_step, broker }) => (
         <Notice
           key={message}
           tone={severity === 'error' ? 'bad' : 'warning'}
           title={message}
-          actions={<ClusterLink broker={broker} />}
+          actions={
+            kind.startsWith('outbox') ? (
+              <a class="button" href={href(['outboxes'])}>
+                View outboxes
+              </a>
+            ) : (
+              <ClusterLink broker={broker} />
+            )
+          }
         >
           {next_step}
         </Notice>

@@ -1,9 +1,11 @@
+import type { ComponentChildren } from 'preact'
 import type { ClusterRates } from '../../../../sdk/javascript/src/client.ts'
 import { formatCompact, formatCount, formatNumber } from '../../lib/format.ts'
 import { href } from '../../lib/router.ts'
+import { useGet } from '../../lib/use-query.ts'
 import { Chart } from '../../ui/chart.tsx'
 import { Card } from '../../ui/layout.tsx'
-import type { Tone } from '../../ui/status.tsx'
+import { Badge, type Tone } from '../../ui/status.tsx'
 import type { RateHistory } from './traffic-charts.tsx'
 
 type Figures = ClusterRates['services']
@@ -11,10 +13,10 @@ type Service = keyof Figures
 
 interface ServiceCard<Field extends PropertyKey> {
   readonly title: string
-  /** The path of the service's section, if it has one. */
-  readonly path?: string
+  /** The path of the service's section. */
+  readonly path: string
   readonly series: readonly (readonly [field: Field, label: string, tone: Tone])[]
-  summary(figures: Readonly<Record<Field, number>>): string
+  summary(figures: Readonly<Record<Field, number>>): ComponentChildren
 }
 
 const CARDS: { readonly [Name in Service]: ServiceCard<keyof Figures[Name]> } = {
@@ -86,13 +88,37 @@ const CARDS: { readonly [Name in Service]: ServiceCard<keyof Figures[Name]> } = 
     summary: ({ key_count }) => formatCount(key_count, 'key'),
   },
   outbox: {
-    title: 'Outbox',
+    title: 'Outboxes',
+    path: 'outboxes',
     series: [
       ['applied', 'Applied', 'good'],
       ['failed', 'Failed', 'bad'],
     ],
-    summary: () => 'Rows from relays. The backlog is in your database.',
+    summary: () => <OutboxSummary />,
   },
+}
+
+/** The state of the relays, because the chart is flat both for a dead relay and for an idle one. */
+function OutboxSummary() {
+  const { data, error } = useGet('/v1/outboxes', { query: { limit: 1_000 } })
+  if (data === undefined || error) return <>The state of the relays is unknown</>
+  const { outboxes } = data
+  if (outboxes.length === 0) return <>No outboxes that you may access</>
+  const inactive = outboxes.filter(({ state }) => state !== 'active').length
+  const warned = outboxes.filter(({ warnings }) => warnings.length > 0).length
+  if (inactive > 0)
+    return (
+      <Badge tone="bad">
+        {inactive} of {outboxes.length} without an active relay
+      </Badge>
+    )
+  if (warned > 0)
+    return (
+      <Badge tone="warning">
+        {warned} of {outboxes.length} with warnings
+      </Badge>
+    )
+  return <>{formatCount(outboxes.length, 'active relay')}</>
 }
 
 export const SERVICES = Object.keys(CARDS) as Service[]
@@ -121,11 +147,9 @@ export function ServiceChart({
             : summary(figures as Record<string, number>)
       }
       actions={
-        path && (
-          <a class="small" href={href([path])} aria-label={`View ${title}`}>
-            View
-          </a>
-        )
+        <a class="small" href={href([path])} aria-label={`View ${title}`}>
+          View
+        </a>
       }
     >
       <Chart

@@ -21,6 +21,7 @@ import {
   healthFindings,
   SEVERITIES,
 } from '../../../kafka-client/admin/health-findings.ts'
+import { OUTBOX } from '../../http/outbox-status-schemas.ts'
 import type { AdminContext } from '../admin-route.ts'
 import { describeMembers, PROBE_MS, recentPlacements } from './cluster-view.ts'
 import { onCluster } from './schemas.ts'
@@ -28,7 +29,10 @@ import { onCluster } from './schemas.ts'
 const FINDING = object('HealthFinding', {
   properties: {
     kind: string('A stable name for scripts, such as `broker-down` or `under-replicated`.'),
-    severity: enumOf(SEVERITIES, 'An `info` finding does not make the cluster unhealthy.'),
+    severity: enumOf(SEVERITIES, 'An `info` finding needs no repair.'),
+    blocking: boolean(
+      'Whether the finding makes the cluster unhealthy. If not, a rolling restart can continue.',
+    ),
     message: string('What the check found.'),
     next_step: string('What an operator should do.'),
     broker: nullableInteger('The ID of the affected broker, or null if there is no single one.'),
@@ -56,11 +60,13 @@ const getClusterHealth = defineRoute('GET', '/v1/cluster/health', {
         {
           kind: 'broker-down',
           severity: 'error',
+          blocking: true,
           message: 'Broker 3 is down',
           next_step: 'Restart it, or repair the network to its peer port.',
           broker: 3,
         },
       ],
+      outboxes: [],
     },
   },
   ...onCluster('describe'),
@@ -74,7 +80,9 @@ const getClusterHealth = defineRoute('GET', '/v1/cluster/health', {
         topics: nonNegativeInteger('The number of topics that you may describe, including internal topics.'),
         partitions: nonNegativeInteger('The number of partitions of those topics.'),
         findings: arrayOf(FINDING, 'The problems and the operations in progress, the most severe first.'),
+        outboxes: arrayOf(OUTBOX, 'The outboxes that you may describe. Omitted if they are unknown.'),
       },
+      required: ['healthy', 'brokers', 'live_brokers', 'topics', 'partitions', 'findings'],
     }),
   },
   async handle(request, context: AdminContext) {
@@ -83,7 +91,7 @@ const getClusterHealth = defineRoute('GET', '/v1/cluster/health', {
     const health = checks.get(placements) ?? (await checkClusterHealth(cluster, placements, PROBE_MS))
     // If the caller disconnected, the check was cut short and found every broker unreachable.
     if (!request.aborted.aborted) checks.set(placements, health)
-    const { brokers, topics, partitions } = health
+    const { brokers, topics, partitions, outboxes } = health
     return jsonResponse(200, {
       healthy: isHealthy(health, 1),
       brokers,
@@ -91,13 +99,15 @@ const getClusterHealth = defineRoute('GET', '/v1/cluster/health', {
       topics,
       partitions,
       findings: healthFindings(health).map(findingBody),
+      ...(outboxes && { outboxes: [...outboxes] }),
     })
   },
 })
 
 export const HEALTH_ROUTES = { getClusterHealth }
 
-function findingBody({ kind, severity, message, nextStep, brokerId }: HealthFinding): JsonOf<typeof FINDING> {
-  const capitalized = message.charAt(0).toUpperCase() + message.slice(1)
-  return { kind, severity, message: capitalized, next_step: nextStep, broker: brokerId }
+function findingBody({ message, nextStep, brokerId, ...rest }: HealthFinding): JsonOf<typeof FINDING> {
+  // An ID such as outbox-5d1f keeps its case.
+  const capitalized = message.replace(/^(?!outbox-)./, (letter) => letter.toUpperCase())
+  return { ...rest, message: capitalized, next_step: nextStep, broker: brokerId }
 }
