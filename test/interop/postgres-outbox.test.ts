@@ -1,41 +1,35 @@
 import { once } from 'node:events'
-import { readFileSync } from 'node:fs'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
-import { dirname, join } from 'node:path'
+import { dirname } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { afterAll, beforeAll, expect, it, type TestContext } from 'vitest'
 import { serviceTopic } from '../../src/broker/metadata/internal-topics.ts'
+import { parseDatabaseUrl } from '../../src/cli/outbox/database-url.ts'
 import { OUTBOX_SCHEMA } from '../../src/cli/outbox/outbox-schema.ts'
 import { OutboxTable } from '../../src/cli/outbox/outbox-table.ts'
+import { ROW_ID } from '../../src/cli/outbox/relay-queries.ts'
 import { resolveOffsets } from '../../src/kafka-client/consume/offset-lookup.ts'
 import { ROW_BODY_BYTES_MAX } from '../../src/model/formats/outbox-rows.ts'
 import { numberedRow, ROW_KINDS, type Row, TARGET } from '../support/checkers/outbox-effects.ts'
 import { openCluster } from '../support/clients/connect-kafka-client.ts'
-import { findPostgres } from '../support/clients/external-clients.ts'
-import { MemoryBackups } from '../support/fixtures/memory-backups.ts'
+import { findPgBouncer, findPostgres } from '../support/clients/external-clients.ts'
+import { spawnRelay } from '../support/clients/relay-process.ts'
 import {
   createOutbox,
+  documented,
   eventually,
   logged,
   OutboxBroker,
   relayMetrics,
 } from '../support/fixtures/outbox-fixture.ts'
-import { Child, run } from '../support/runtime/child-process.ts'
+import { Child } from '../support/runtime/child-process.ts'
 import { builtFile, packageRoot } from '../support/runtime/package-root.ts'
-import { Postgres, postgresProgram } from '../support/runtime/postgres.ts'
+import { PgBouncer, Postgres, postgresProgram } from '../support/runtime/postgres.ts'
 
-const GUIDE = ['outbox', 'outbox-relay']
-  .map((name) => readFileSync(join(packageRoot, `docs/guides/${name}.md`), 'utf8'))
-  .join('')
 const DAY_MS = 86_400_000
 const HELD = { error: null, retry_at: null }
 
-/** Returns the guide's first code block that contains `text`. */
-const documented = (text: string) =>
-  Array.from(GUIDE.matchAll(/^```\w+\n(.*?)^```/gms), ([, code]) => code!).find((code) =>
-    code.includes(text),
-  )!
 const invalid = (error: RegExp) => ({
   error: expect.stringMatching(error),
   retry_at: Number.POSITIVE_INFINITY,
@@ -53,7 +47,8 @@ const test = it.skipIf(findPostgres().missing).concurrent
 
 let postgres: Postgres
 beforeAll(async () => {
-  if (!findPostgres().missing) postgres = await Postgres.start({ fsync: 'off' })
+  if (!findPostgres().missing)
+    postgres = await Postgres.start({ fsync: 'off', max_prepared_transactions: '5' })
 })
 afterAll(() => postgres?.stop())
 
@@ -62,19 +57,11 @@ async function setUp(context: TestContext, settings = {}, schema?: string) {
   return { broker, ...(await createOutbox(context, postgres, broker.http, schema)) }
 }
 
-test.for([
-  ['an idle', 0],
-  ['a busy', 2_000],
-] as const)('takes over from a frozen relay on %s database', async ([, notifications], context) => {
-  const { broker, startRelay, sql, insert, expectRows } = await setUp(context)
+test('takes over from a frozen relay', async (context) => {
+  const { broker, startRelay, insert, expectRows } = await setUp(context)
   const frozen = startRelay()
   await logged(frozen, /relaying/)
   frozen.process.kill('SIGSTOP')
-  // Unread notifications fill the socket, and PostgreSQL then blocks in a write.
-  await sql(
-    "SELECT pg_notify('millrace.outbox', lpad(n::text, 7000)) FROM generate_series(1, $1) n",
-    notifications,
-  )
   await insert(eachKind(0))
   const second = startRelay()
   await expectRows()
@@ -124,7 +111,7 @@ test("runs the guide's setup, rows and repair", async (context) => {
   const { broker, url, sql, insert, expectRows } = await setUp(context, {}, '')
   const script = documented('outbox schema')
     .replace(/postgres:\S+/, url)
-    .replace(/(millrace outbox relay .*:)\d+/, (_, command) => `exec ${command}0`)
+    .replace('millrace outbox relay', 'exec $&')
   const PATH = [packageRoot, dirname(postgresProgram('psql')), process.env['PATH']].join(':')
   const relay = new Child('bash', ['-ec', script], { environment: { PATH, MILLRACE_HTTP: broker.http } })
   context.onTestFinished(async () => void (await relay.kill('SIGKILL')))
@@ -148,7 +135,7 @@ test("needs only the guide's grants, and waits for them and for the broker", asy
   await sql('CREATE USER app; CREATE USER relay')
   await broker.running.stop()
   const relay = startRelay('relay')
-  await logged(relay, /permission denied for table/)
+  await logged(relay, /permission denied for schema/)
   expect(await relayMetrics(relay)).toMatch(
     /^millrace_relay_active 0$.*_age_seconds \+Inf$.*_failures_total [1-9]/ms,
   )
@@ -167,7 +154,7 @@ test('logs why PostgreSQL ended its session, and reconnects', async (context) =>
   await logged(relay, /relaying/)
   await eventually(async () => {
     await sql(`SELECT pg_terminate_backend(pid) FROM pg_stat_activity
-        WHERE datname = current_database() AND state = 'idle' AND query LIKE '%bytes_before%'`)
+        WHERE datname = current_database() AND state = 'idle' AND query LIKE '%id + 0%'`)
     expect(relay.stderr).toMatch(/administrator command|not queryable/)
   })
   expect(relay.stderr).not.toContain('not queryable')
@@ -225,6 +212,15 @@ test('holds only the key of a rejected row until it is repaired, and reports it 
   await expectRows(...stuck, retrying(/missing/), HELD)
   await broker.expectEffects({ jobs: [1, 8, 11] })
   await logged(relay, /row \d is invalid and stays in the table/)
+  const rejections = [2, 1].map((rows) => ({
+    rows,
+    error: expect.stringMatching(rows === 2 ? /colour/ : /missing/),
+  }))
+  await eventually(async () =>
+    expect(await broker.request('GET', 'outboxes')).toMatchObject({
+      outboxes: [{ state: 'active', backlog: { waiting: 5, retrying: 1, invalid: 2, rejections } }],
+    }),
+  )
   await eventually(async () =>
     expect((await relayMetrics(relay)).match(/(?<=^millrace_relay_).*/gm)).toEqual([
       'active 1',
@@ -259,16 +255,15 @@ test('retries the rows of a full queue', async (context) => {
   expect(await broker.request('GET', `queues/${TARGET}`)).toMatchObject({ counts: { waiting: 12 } })
 })
 
-test('rejects an oversized row, and splits a batch that gets status 413', async (context) => {
+test('rejects an oversized row at its insert, and splits a batch that gets status 413', async (context) => {
   const { broker, startRelay, insert, expectRows } = await setUp(context, {
     'http.request.max.bytes': '4096',
   })
   const jobs = range(100).map((number) => job(number, 'a'))
-  await insert(
-    jobs.toSpliced(50, 0, largeJob(ROW_BODY_BYTES_MAX + 1), largeJob(5_000), largeJob(ROW_BODY_BYTES_MAX)),
-  )
+  await expect(insert([largeJob(ROW_BODY_BYTES_MAX + 1)])).rejects.toThrow('body_is_at_most_400_kib')
+  await insert(jobs.toSpliced(50, 0, largeJob(5_000), largeJob(ROW_BODY_BYTES_MAX)))
   startRelay()
-  await expectRows(invalid(/exceeds 409600 bytes/), invalid(/4096\b/), invalid(/4096\b/))
+  await expectRows(invalid(/4096\b/), invalid(/4096\b/))
   await broker.expectEffects({ jobs: range(100) })
 })
 
@@ -293,10 +288,10 @@ test('sets aside a row for which a firewall rejects the whole batch', async (con
 
 test('is not stopped by extreme values in the columns', async (context) => {
   const { broker, startRelay, sql, insert, expectRows } = await setUp(context)
-  await sql(String.raw`INSERT INTO millrace.outbox (id, nonce, attempts, created_at, kind, target, body)
+  await sql(String.raw`INSERT INTO millrace.outbox (id, attempts, created_at, kind, target, body)
       OVERRIDING SYSTEM VALUE VALUES
-      (-9223372036854775808, -2147483648, 2147483647, '-infinity', 'job', '', 'null'),
-      (0, 0, -2147483648, 'infinity', 'job', '${TARGET}', '{"\u0000\ud800": 1}')`)
+      (-9223372036854775808, 2147483647, '-infinity', 'job', '', 'null'),
+      (0, -2147483648, 'infinity', 'job', '${TARGET}', '{"\u0000\ud800": 1}')`)
   await insert([numberedRow('counter', 1, ''), job(2, '\u{1f600}'.repeat(255))])
   startRelay()
   await expectRows(invalid(/./), invalid(/./))
@@ -305,13 +300,22 @@ test('is not stopped by extreme values in the columns', async (context) => {
 
 test("hostile rows cannot take later IDs or hide their age, with the guide's grants", async (context) => {
   const { sql, connect } = await createOutbox(context, postgres, '')
-  await sql(`CREATE USER forger; ${documented('GRANT').split('\n')[0]!.replace('TO app', 'TO forger')}`)
+  await sql(
+    `CREATE USER forger; ${documented('GRANT')
+      .replace(/.* TO relay;/g, '')
+      .replace(/TO app.*;/g, 'TO forger;')}`,
+  )
   const forger = await connect('forger')
-  for (const [column, value] of Object.entries({ id: '9', created_at: 'infinity', retry_at: '-infinity' }))
+  for (const [column, value] of Object.entries({
+    id: '9',
+    created_at: 'infinity',
+    retry_at: '-infinity',
+    transaction_start: 'epoch',
+  }))
     await expect(
       forger.query(`INSERT INTO millrace.outbox (kind, target, body, ${column})
         OVERRIDING SYSTEM VALUE VALUES ('job', 'mail', '{}', '${value}')`),
-    ).rejects.toThrow('permission denied')
+    ).rejects.toThrow('permission denied for table')
 })
 
 test.for(['SQL_ASCII', 'WIN1252'])(
@@ -334,28 +338,103 @@ test.for(['SQL_ASCII', 'WIN1252'])(
   },
 )
 
-test("hostile roles cannot take the active relay's lock", async (context) => {
-  const { url, sql, connect } = await createOutbox(context, postgres, '')
-  await sql('CREATE USER squatter')
-  const squatter = await connect('squatter')
-  const first = await openTable(context, url)
-  expect(await first.tryLock()).toBe(true)
-  const { rows } = await squatter.query(`SELECT classid::integer, objid::integer FROM pg_locks
-    WHERE locktype = 'advisory' AND database = (SELECT oid FROM pg_database WHERE datname = current_database())`)
-  first.close()
-  await squatter.query('SELECT pg_advisory_lock($1, $2)', Object.values(rows[0]))
-  const [second, third] = [await openTable(context, url), await openTable(context, url)]
-  expect([await second.tryLock(), await third.tryLock()]).toEqual([true, false])
+test('changes no session of a transaction pool', { skip: findPgBouncer().missing }, async (context) => {
+  const { broker, database, sql, insert, expectRows } = await setUp(context)
+  await sql(`ALTER DATABASE ${database} SET default_transaction_isolation = serializable`)
+  const pooler = await PgBouncer.start(postgres, { default_pool_size: '1' })
+  context.onTestFinished(() => pooler.stop())
+  const application = await parseDatabaseUrl(pooler.url(database), {}).connect({})
+  const session = async () =>
+    (
+      await application.query(`SELECT pg_backend_pid(), (SELECT json_object_agg(name, setting) FROM pg_settings) AS settings,
+        (SELECT count(*) FROM pg_locks WHERE pid = pg_backend_pid() AND locktype = 'advisory') AS locks,
+        ARRAY(SELECT pg_listening_channels()) AS channels, ARRAY(SELECT name FROM pg_prepared_statements) AS prepared`)
+    ).rows
+  const before = await session()
+  const relay = spawnRelay(pooler.url(database), broker.http)
+  context.onTestFinished(async () => void (await relay.kill('SIGKILL')))
+  await insert([...eachKind(0), { ...job(4), body: [] }])
+  await expectRows(invalid(/body/))
+  expect(await session()).toEqual(before)
+  await broker.expectEffects({ jobs: [0], records: [1, 2], counters: [3] })
 })
 
-test('hostile oversized rows take no batch of their own, and hold their key', async (context) => {
+test('lets a transaction with a row be prepared, which a NOTIFY would prevent', async (context) => {
   const { broker, startRelay, sql, insert, expectRows } = await setUp(context)
-  const oversized = largeJob(ROW_BODY_BYTES_MAX + 1)
-  await insert([job(1, 'a'), { ...oversized, ordering_key: 'a' }, job(2, 'a'), oversized, oversized, job(3)])
+  await sql('BEGIN; SAVEPOINT nested')
+  await insert([job(0)])
+  await sql("PREPARE TRANSACTION 'first'")
   startRelay()
-  await expectRows(invalid(/exceeds/), HELD, invalid(/exceeds/), invalid(/exceeds/))
-  expect(await sql('SELECT DISTINCT xmin::text FROM millrace.outbox WHERE attempts > 0')).toHaveLength(1)
-  await broker.expectEffects({ jobs: [1, 3] })
+  await insert([job(1)])
+  await expectRows()
+  await sql("COMMIT PREPARED 'first'")
+  await broker.expectEffects({ jobs: [1, 0] })
+})
+
+test('has one definition for all search paths, which inherits no grants and blocks no insert', async (context) => {
+  const { sql, connect, insert } = await createOutbox(context, postgres, '', '')
+  await sql('CREATE USER anonymous; CREATE SCHEMA tenant; SET search_path = tenant')
+  for (const objects of ['SCHEMAS', 'TABLES', 'SEQUENCES'])
+    await sql(`ALTER DEFAULT PRIVILEGES GRANT ALL ON ${objects} TO anonymous, PUBLIC`)
+  await sql(OUTBOX_SCHEMA)
+  const grants = `SELECT FROM pg_class JOIN pg_namespace ON relnamespace = pg_namespace.oid, aclexplode(relacl || nspacl)
+    WHERE nspname = 'millrace' AND grantee <> relowner`
+  expect(await sql(grants)).toEqual([])
+  await sql('GRANT SELECT ON millrace.outbox TO anonymous')
+  const state = await sql('TABLE millrace.outbox_state')
+  const writer = await connect()
+  await writer.query('BEGIN; SET lock_timeout = 1000')
+  await insert([job(0)], writer)
+  await sql(`BEGIN; SET lock_timeout = 1000; SET search_path = public; ${OUTBOX_SCHEMA}`)
+  await insert([job(1)], writer)
+  expect([await sql('TABLE millrace.outbox_state'), await sql(grants)]).toEqual([state, [{}]])
+  expect(await sql("SELECT schemaname FROM pg_tables WHERE tablename = 'outbox'")).toEqual([
+    { schemaname: 'millrace' },
+  ])
+})
+
+test('works under row security only with a policy that allows all rows', async (context) => {
+  const { broker, startRelay, sql, insert, expectRows } = await setUp(context)
+  await sql(`CREATE USER guarded; ${documented('GRANT')
+    .replace(/.* TO app;/, '')
+    .replace(/TO .*relay/g, 'TO guarded')}
+    ALTER TABLE millrace.outbox ENABLE ROW LEVEL SECURITY;
+    CREATE POLICY everything ON millrace.outbox TO guarded USING (true);
+    CREATE POLICY no_jobs ON millrace.outbox AS RESTRICTIVE FOR DELETE USING (kind <> 'job')`)
+  await insert([job(0)])
+  await logged(startRelay('guarded'), /row security may hide rows/)
+  await sql('DROP POLICY no_jobs ON millrace.outbox')
+  await expectRows()
+  await broker.expectEffects({ jobs: [0] })
+})
+
+test("counts a job's delay from the insert", async (context) => {
+  const { broker, startRelay, sql, insert, expectRows } = await setUp(context)
+  await insert([1, 3].map((days) => ({ ...job(0), body: { payload: days, delay_ms: days * DAY_MS } })))
+  await sql("UPDATE millrace.outbox SET created_at = created_at - interval '48 h'")
+  startRelay()
+  await expectRows()
+  const { jobs } = (await broker.request('GET', `queues/${TARGET}/jobs`)) as { jobs: { due_at: string }[] }
+  expect(jobs).toMatchObject([{ state: 'delayed' }, { state: 'waiting' }])
+  expect((Date.parse(jobs[0]!.due_at) - Date.now()) / DAY_MS).toBeCloseTo(1, 2)
+})
+
+test('polls without reading the deleted rows that an old transaction preserves', async (context) => {
+  const outbox = await createOutbox(context, postgres, '')
+  await (await outbox.connect()).query('BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1')
+  await outbox.sql(
+    `INSERT INTO millrace.outbox (kind, target, body) SELECT 'job', 'q', '{}' FROM generate_series(1, 20000)`,
+  )
+  const table = openTable(context, outbox.url)
+  const ids = (await outbox.sql(`SELECT ${ROW_ID} AS id FROM millrace.outbox`)).map(({ id }) => id)
+  const position = (await table.finishBatch(await table.state(), ids, []))!
+  table.close()
+  const poll = async (table: OutboxTable) => expect(await table.poll(position)).toBe(false)
+  expect(
+    await rowsFetchedBy(context, outbox, poll, 'sum(idx_tup_read) FROM pg_stat_user_indexes'),
+  ).toBeLessThan(2_000)
+  await outbox.insert([job(0)])
+  expect(await table.poll(position)).toBe(true)
 })
 
 test('hostile lines behind a rejected row are read once, and follow in order when it is deleted', async (context) => {
@@ -385,7 +464,7 @@ test.for([
     const { url, sql, insert } = await createOutbox(context, postgres, '')
     await insert([...range(count).map(() => largeJob(bytes)), { ...job(0), target: 'other' }])
     await sql("UPDATE millrace.outbox SET retry_at = now() - interval '1 day' + id * interval '1 s'")
-    await (await openTable(context, url)).releaseRetries()
+    await openTable(context, url).releaseRetries()
     const released = await sql('SELECT target FROM millrace.outbox WHERE retry_at IS NULL ORDER BY id DESC')
     expect([released.length, released[0].target]).toEqual([batchRows, 'other'])
   },
@@ -398,47 +477,6 @@ test('hostile retries are not all read, even if the statistics show none', async
   await outbox.sql(`ANALYZE millrace.outbox; INSERT INTO millrace.outbox (kind, target, body, retry_at)
     SELECT 'job', 'full', '{}', now() FROM generate_series(1, 10000)`)
   expect(await rowsFetchedBy(context, outbox, (table) => table.releaseRetries())).toBeLessThan(5_000)
-})
-
-test('applies nothing from a restored database until the outbox has a new ID', async (context) => {
-  const { broker, url, startRelay, insert, expectRows } = await setUp(context)
-  const first = startRelay()
-  await logged(first, /relaying/)
-  await first.kill()
-  await insert(eachKind(0))
-  const { stdout: dump } = await run(postgresProgram('pg_dump'), [url])
-  const second = startRelay()
-  await expectRows()
-  await second.kill()
-
-  const restored = await createOutbox(context, postgres, broker.http, '')
-  await run(postgresProgram('psql'), ['-X', '--set=ON_ERROR_STOP=1', restored.url], { input: dump })
-  await restored.insert([job(4)])
-  await logged(restored.startRelay(), /was restored or copied.*SET id = DEFAULT/)
-  await restored.expectRows(HELD, HELD, HELD, HELD, HELD)
-  await restored.sql(`DELETE FROM millrace.outbox WHERE id <= 4; ${documented('SET id')}`)
-  await restored.expectRows()
-  await broker.expectEffects({ jobs: [0, 4], records: [1, 2], counters: [3] })
-})
-
-test('applies nothing to a restored cluster until the move is confirmed', async (context) => {
-  const { broker, startRelay, sql, insert, expectRows } = await setUp(context)
-  const relay = startRelay()
-  await insert(eachKind(0))
-  await expectRows()
-  const backups = new MemoryBackups()
-  await backups.takeFrom(broker.running)
-  await insert(eachKind(4))
-  await expectRows()
-  await broker.running.stop()
-  await broker.start({}, await backups.restore())
-
-  await insert(eachKind(8))
-  await logged(relay, /belongs to cluster.*SET cluster_id = NULL/)
-  await broker.expectEffects({ jobs: [0], records: [1, 2], counters: [3] })
-  await sql(documented('SET cluster_id'))
-  await expectRows()
-  await broker.expectEffects({ jobs: [0, 8], records: [1, 2, 9, 10], counters: [3, 11] })
 })
 
 it('only outbox relay loads the PostgreSQL driver', async () => {
@@ -458,10 +496,9 @@ it('only outbox relay loads the PostgreSQL driver', async () => {
   expect(await loadsDriver('outbox relay --database postgres:///?host=/missing', /; retrying/)).toBe(true)
 })
 
-async function openTable({ onTestFinished }: TestContext, url: string): Promise<OutboxTable> {
-  const table = new OutboxTable(url)
+function openTable({ onTestFinished }: TestContext, url: string): OutboxTable {
+  const table = new OutboxTable(parseDatabaseUrl(url, {}))
   onTestFinished(() => table.close())
-  await table.connect()
   return table
 }
 
@@ -470,18 +507,18 @@ async function rowsFetchedBy(
   context: TestContext,
   { url, sql }: Pick<Awaited<ReturnType<typeof createOutbox>>, 'url' | 'sql'>,
   operation: (table: OutboxTable) => Promise<unknown>,
+  statistic = 'idx_tup_fetch + seq_tup_read FROM pg_stat_user_tables',
 ): Promise<number> {
   async function total(): Promise<number> {
     // A session reports its statistics before it leaves pg_stat_activity.
     const sessions =
       "SELECT FROM pg_stat_activity WHERE datname = current_database() AND application_name ~ 'relay'"
     await eventually(async () => expect(await sql(sessions)).toEqual([]))
-    const [{ count }] = await sql(`SELECT (idx_tup_fetch + seq_tup_read)::float AS count
-      FROM pg_stat_user_tables WHERE relname = 'millrace.outbox'`)
+    const [{ count }] = await sql(`SELECT (SELECT ${statistic} WHERE relname = 'outbox')::float AS count`)
     return count
   }
   const before = await total()
-  const table = await openTable(context, url)
+  const table = openTable(context, url)
   await operation(table)
   table.close()
   return (await total()) - before
@@ -507,7 +544,8 @@ async function trimServiceLogs(broker: OutboxBroker): Promise<void> {
     ['relay', 'record', range(4).map(() => ({ value: text }))],
     ['counters', 'counter', range(1_000).map((index) => ({ name: String(index).padEnd(200, '€') }))],
   ] as const
-  let batch = 0
+  await broker.request('POST', 'outboxes/outbox-filler/batches/0/close', {})
+  let batch = 1
   for (const [service, kind, bodies] of fillers) {
     const endOffset = await offsetOf(broker, serviceTopic(service), 'latest')
     const rows = bodies.map((body, id) => ({

@@ -85,11 +85,15 @@ export function parseDatabaseUrl(url: string, variables: Io['variables']): Datab
 
   // The driver's own lookup in ~/.pgpass is deprecated, and prints a warning.
   const fromFile = () =>
-    new Promise<string | undefined>((resolve) => pgpass({ host: isSocket ? 'localhost' : host, port, database, user }, resolve))
+    new Promise<string | undefined>((resolve) =>
+      pgpass({ host: isSocket ? 'localhost' : host, port, database, user }, resolve),
+    )
   const password = async () =>
     setting('password') ||
     (await fromFile()) ||
-    Promise.reject(new Error('the server requires a password: set it in the database URL, PGPASSWORD or ~/.pgpass'))
+    Promise.reject(
+      new Error('the server requires a password: set it in the database URL, PGPASSWORD or ~/.pgpass'),
+    )
   const startup = { application_name: setting('application_name'), options: setting('options') }
 
   async function connect(config: pg.ClientConfig): Promise<pg.Client> {

@@ -70,6 +70,9 @@ const SETUP_HINT = "unless a restore is running, create it with 'millrace outbox
 /** The table's statistics are always out of date, so the planner must not choose a scan by them. */
 const BEGIN = `BEGIN ISOLATION LEVEL READ COMMITTED; SET LOCAL statement_timeout = ${STATEMENT_TIMEOUT_MS};
   SET LOCAL enable_seqscan = off; SET LOCAL enable_bitmapscan = off; SET LOCAL enable_sort = off; SET LOCAL jit = off;`
+/** Names the session only if it is not pooled, because PgBouncer passes a name on. A pool reports a made-up process ID. */
+const NAME_SESSION = `SELECT set_config('application_name', 'millrace outbox relay', false)
+  WHERE pg_backend_pid() = $1 AND current_setting('application_name') = ''`
 /** If a crash lost the commit, the relay would find that it has missed a batch, and stop. */
 export const DURABLE = `SELECT set_config('synchronous_commit', 'on', true) WHERE current_setting('synchronous_commit') = 'off';`
 
@@ -221,22 +224,22 @@ export class OutboxTable {
    */
   async query(sql: string, ...values: readonly Value[]): Promise<pg.QueryResult> {
     const text = sql.replace(/\$(\d+)/g, (_, number) => literal(values[number - 1]!))
-    this.#client ??= await this.#connect()
-    const results = await this.#client.query(`${BEGIN}${text}; COMMIT`).catch(this.#fail)
+    if (this.#client === undefined) await this.#connect()
+    const results = await this.#client!.query(`${BEGIN}${text}; COMMIT`).catch(this.#fail)
     return (results as unknown as pg.QueryResult[]).at(-2)!
   }
 
-  async #connect(): Promise<pg.Client> {
+  async #connect(): Promise<void> {
     this.#connectionError = undefined
     const config = {
-      fallback_application_name: 'millrace outbox relay',
       connectionTimeoutMillis: CONNECT_TIMEOUT_MS,
       query_timeout: STATEMENT_TIMEOUT_MS + 5_000,
     }
     const client = await this.#database.connect(config).catch(this.#fail)
-    return client.on('error', (error) => {
+    this.#client = client.on('error', (error) => {
       if (client === this.#client) this.#connectionError ??= error
     })
+    await this.query(NAME_SESSION, (client as { processID?: number }).processID ?? 0)
   }
 
   #validState(row: (OutboxState & { isReplica: boolean; seesAllRows: boolean }) | undefined): OutboxState {

@@ -90,6 +90,7 @@ it('does not write a record to the deleted predecessor of its topic if metadata 
   await fixture.createTopic({})
   table.push(row('record', 't', { value: 'new' }))
   expect(await cluster.done(request()(running[0]!))).toContain('created again')
+  await close()
   expect(await cluster.done(request()(stale))).toContain('cannot look up topic t')
   follower.resume()
   await close()

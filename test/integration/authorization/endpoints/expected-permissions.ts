@@ -447,7 +447,11 @@ export const EXPECTATIONS: readonly Expectation[] = [
       { body: { rows: [{ id: '1', kind: 'counter', target: 'relayed', body: '{"name":"c"}' }] } },
     ],
     ['POST /v1/outboxes/outbox-$/batches/%batch/close', 'write transactional-id outbox-$', { body: {} }],
-    ['GET /v1/outboxes', '', { lists: { text: '"outbox-$"', permission: 'describe transactional-id outbox-$' } }],
+    [
+      'GET /v1/outboxes',
+      '',
+      { lists: { text: '"outbox-$"', permission: 'describe transactional-id outbox-$' } },
+    ],
     ['GET /v1/outboxes/outbox-$', 'describe transactional-id outbox-$'],
     ['DELETE /v1/outboxes/outbox-$', 'write transactional-id outbox-$', { error: '409' }],
     ['PUT /v1/outboxes/outbox-$/report', 'write transactional-id outbox-$', { body: { database: 'db' } }],
