@@ -282,12 +282,12 @@ const outboxRows: Sample = async (site) => {
   await site.http('DELETE outboxes/outbox-dropped')
   await site.http(`${batches}/0/close`, {})
   // The gap makes the cluster forget the earlier batches.
-  await site.http(`${batches}/2`, { rows, newest_row_ms: 7 })
+  await site.http(`${batches}/2`, { rows: [{ ...rows[0], id: '1.6' }], newest_row_ms: 7 })
+  await site.http(`${batches}/3`, { rows })
   await site.space.pass(1_000)
   return [
-    ['http', `${batches}/2`, { rows }, {}, 409],
-    ['http', `${batches}/2/close`, {}],
-    ['http', 'POST outboxes/outbox-shop/lookup', { ids: ['1.7', '1.8'] }],
+    ['http', `${batches}/3`, { rows }, {}, 409],
+    ['http', 'POST outboxes/outbox-shop/lookup', { ids: ['1.5', '1.6'] }],
     ['http', `${batches}/0/close`, {}, {}, 409],
     ['records', 'relayed'],
   ]
