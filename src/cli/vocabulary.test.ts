@@ -81,6 +81,7 @@ describe('JSON output', () => {
       'job/enqueue-command.ts': 2,
       'job/inspect-commands.ts': 1,
       'log/log-dump.ts': 2,
+      'outbox/outbox-table.ts': 1,
       'partition/reassignment-file.ts': 1,
       'schedule/set-import-commands.ts': 1,
       'start/broker-logger.ts': 2,
