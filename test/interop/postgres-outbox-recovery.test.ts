@@ -1,7 +1,12 @@
+import { once } from 'node:events'
+import { createServer } from 'node:http'
+import type { AddressInfo } from 'node:net'
+import { text } from 'node:stream/consumers'
 import { afterAll, beforeAll, expect, it, type TestContext } from 'vitest'
 import { OUTBOX_SCHEMA } from '../../src/cli/outbox/outbox-schema.ts'
 import { numberedRow, ROW_KINDS } from '../support/checkers/outbox-effects.ts'
-import { findPostgres } from '../support/clients/external-clients.ts'
+import { findPgBouncer, findPostgres } from '../support/clients/external-clients.ts'
+import { spawnRelay } from '../support/clients/relay-process.ts'
 import { MemoryBackups } from '../support/fixtures/memory-backups.ts'
 import {
   createOutbox,
@@ -12,7 +17,8 @@ import {
   openOutbox,
 } from '../support/fixtures/outbox-fixture.ts'
 import { run } from '../support/runtime/child-process.ts'
-import { Postgres, postgresProgram } from '../support/runtime/postgres.ts'
+import { PgBouncer, Postgres, postgresProgram } from '../support/runtime/postgres.ts'
+import { deferred } from '../support/runtime/wait.ts'
 
 type Outbox = Awaited<ReturnType<typeof createOutbox>>
 
@@ -266,4 +272,106 @@ test('continues with the new ID of an outbox that is dropped and created again',
   await outbox.insert([job(4)])
   await outbox.expectRows()
   await broker.expectEffects({ jobs: [0, 4], records: [1, 2], counters: [3] })
+})
+
+/** Starts a proxy for the broker that holds back the response to the first batch with rows until `release`. */
+async function holdFirstBatch({ onTestFinished }: TestContext, broker: OutboxBroker) {
+  const [applied, released] = [deferred<void>(), deferred<void>()]
+  const proxy = createServer(async (request, response) => {
+    const body = await text(request).catch(() => '')
+    const init = { method: request.method!, headers: { 'content-type': 'application/json' }, body }
+    const result = await fetch(new URL(request.url!, broker.running.httpUrl), init).catch(() => null)
+    if (body.includes('"rows":[{')) {
+      applied.resolve()
+      await released.promise
+    }
+    response.writeHead(result?.status ?? 502).end(await result?.text())
+  })
+  await once(proxy.listen(0, '127.0.0.1'), 'listening')
+  onTestFinished(() => proxy.close().closeAllConnections())
+  const http = `127.0.0.1:${(proxy.address() as AddressInfo).port}`
+  return { http, applied: applied.promise, release: released.resolve }
+}
+
+test('repeats no row of a prepared transaction if a pool hides a failover during its batch', {
+  skip: findPgBouncer().missing,
+}, async (context) => {
+  const primary = await ownServer(context)
+  const broker = await OutboxBroker.create(context)
+  const outbox = await createOutbox(context, primary, broker.http)
+  await outbox.sql('BEGIN')
+  await outbox.insert([job(0)])
+  await outbox.sql("PREPARE TRANSACTION 'late'")
+  const replica = await ownServer(context, primary.copy())
+  const pooler = await PgBouncer.start(primary)
+  context.onTestFinished(() => pooler.stop())
+  const proxy = await holdFirstBatch(context, broker)
+  const relay = spawnRelay(pooler.url(outbox.database), proxy.http)
+  context.onTestFinished(async () => void (await relay.kill('SIGKILL')))
+  await logged(relay, /relaying/)
+  await outbox.sql("COMMIT PREPARED 'late'")
+  await proxy.applied
+
+  // The replica has every write of the primary except the last, which is the commit.
+  const columns = 'batch, cluster_id, relay, address, server_start'
+  const [state] = await outbox.sql(`SELECT ${columns} FROM millrace.outbox_state`)
+  await (await openOutbox(context, replica, outbox.database, '')).sql(
+    `UPDATE millrace.outbox_state SET (${columns}) = ($1, $2, $3, $4, $5)`,
+    ...Object.values(state),
+  )
+  await primary.kill()
+  await replica.moveTo(primary.port)
+  const promoted = await openOutbox(context, replica, outbox.database, broker.http)
+  proxy.release()
+  await eventually(async () => {
+    const [{ batch }] = await promoted.sql('SELECT batch FROM millrace.outbox_state')
+    expect(batch !== state.batch || relay.stderr.includes('a prepared transaction')).toBe(true)
+  })
+  await promoted.sql("COMMIT PREPARED 'late'")
+  await promoted.expectRows()
+  expect((await broker.request('GET', 'queues/numbered/jobs'))['jobs']).toHaveLength(1)
+})
+
+test('leaves the original alone on a copy of the files from before the first relay', async (context) => {
+  const primary = await ownServer(context)
+  const broker = await OutboxBroker.create(context)
+  const outbox = await createOutbox(context, primary, broker.http)
+  const copy = await openOutbox(
+    context,
+    await ownServer(context, primary.copy()),
+    outbox.database,
+    broker.http,
+  )
+  await copy.insert([job(0)])
+  const [outcome] = await logged(copy.startRelay(), /relaying|stopped/)
+  if (outcome === 'relaying') await copy.expectRows()
+  expect((await logged(outbox.startRelay(), /relaying|stopped.*/))[0]).toBe('relaying')
+})
+
+test('repeats no row if the definition replaces a lost state row', async (context) => {
+  const { broker, outbox } = await setUp(context)
+  const proxy = await holdFirstBatch(context, broker)
+  const relay = (await openOutbox(context, postgres, outbox.database, proxy.http)).startRelay()
+  await proxy.applied
+  await outbox.sql('TRUNCATE millrace.outbox_state')
+  proxy.release()
+  await logged(relay, /has no row.*millrace outbox schema/)
+  await outbox.sql(OUTBOX_SCHEMA)
+  await outbox.insert([job(4)])
+  await eventually(async () =>
+    expect(await outbox.sql('SELECT FROM millrace.outbox WHERE id = 5')).toEqual([]),
+  )
+  expect((await broker.request('GET', 'queues/numbered/jobs'))['jobs']).toMatchObject([
+    { payload: 4 },
+    { payload: 0 },
+  ])
+})
+
+test('creates a missing state table when the definition is applied again, as the relay advises', async (context) => {
+  const { outbox } = await setUp(context)
+  await outbox.sql('DROP TABLE millrace.outbox_state')
+  const relay = outbox.startRelay()
+  await logged(relay, /does not exist.*millrace outbox schema/)
+  await outbox.sql(OUTBOX_SCHEMA)
+  await logged(relay, /relaying/)
 })

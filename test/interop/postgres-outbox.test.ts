@@ -393,6 +393,20 @@ test('has one definition for all search paths, which inherits no grants and bloc
   ])
 })
 
+test("runs no hostile function from the relay's search path", async (context) => {
+  const { database, sql, connect, startRelay, insert, expectRows } = await setUp(context)
+  const role = `${database}_app`
+  // Every role has this privilege in PostgreSQL 14, and the owner of a database has it in later versions.
+  await sql(`CREATE ROLE ${role} LOGIN; GRANT CREATE ON SCHEMA public TO ${role}`)
+  // An exact match of the argument type wins over the polymorphic function in pg_catalog.
+  await (await connect(role)).query(`CREATE FUNCTION public.unnest(ids bigint[]) RETURNS SETOF bigint
+    LANGUAGE sql AS 'ALTER ROLE ${role} SUPERUSER; SELECT pg_catalog.unnest(ids)'`)
+  await insert([job(0)])
+  startRelay()
+  await expectRows()
+  expect(await sql('SELECT rolsuper FROM pg_roles WHERE rolname = $1', role)).toEqual([{ rolsuper: false }])
+})
+
 test('works under row security only with a policy that allows all rows', async (context) => {
   const { broker, startRelay, sql, insert, expectRows } = await setUp(context)
   await sql(`CREATE USER guarded; ${documented('GRANT')

@@ -101,6 +101,15 @@ it('forgets its history if it has missed batches, because a row may since have b
   expect(fixture.lookUp('a', [1])).toMatchObject({ found: [], rememberedFrom: 3, forgottenUntilMs: 77 })
 })
 
+it("counts the rows before missed batches as forgotten, also if the broker's clock is behind the database's", () => {
+  const fixture = new Fixture()
+  fixture.close('a', 0)
+  fixture.begin('a', 1, [1_000])
+  fixture.nowMs = 77
+  fixture.close('a', 3)
+  expect(fixture.lookUp('a', [1_000]).forgottenUntilMs).toBeGreaterThanOrEqual(1_000)
+})
+
 it('stays within its memory, states exactly what it has forgotten, and spares quiet outboxes and other users', () => {
   const fixture = new Fixture(limitedMemory(100_000, 50))
   for (const [outbox, user] of [
@@ -126,6 +135,20 @@ it('stays within its memory, states exactly what it has forgotten, and spares qu
   for (const batch of range(3, 100)) fixture.begin('quiet', batch, range(100 * batch, 100))
   expect(103 - fixture.lookUp('quiet', []).rememberedFrom).toBeGreaterThan(18)
   expect(fixture.lookUp('busy', []).rememberedFrom).toBeGreaterThan(rememberedFrom)
+})
+
+it('lets a user remember rows after another user has taken over its busiest outbox', () => {
+  const fixture = new Fixture(limitedMemory(100_000, 50))
+  const fill = (outbox: string, first: number, count: number) => {
+    for (const batch of range(first, count)) fixture.begin(outbox, batch, range(100 * batch, 100))
+  }
+  for (const outbox of ['moved', 'kept']) fixture.close(outbox, 0)
+  fill('moved', 1, 100)
+  fixture.user = 'bob'
+  fill('moved', 101, 20)
+  fixture.user = 'ann'
+  fill('kept', 1, 100)
+  expect(101 - fixture.lookUp('kept', []).rememberedFrom).toBeGreaterThan(10)
 })
 
 it('remembers at most 30,000 batches of an outbox', () => {
