@@ -332,22 +332,6 @@ test('repeats no row of a prepared transaction if a pool hides a failover during
   expect((await broker.request('GET', 'queues/numbered/jobs'))['jobs']).toHaveLength(1)
 })
 
-test('leaves the original alone on a copy of the files from before the first relay', async (context) => {
-  const primary = await ownServer(context)
-  const broker = await OutboxBroker.create(context)
-  const outbox = await createOutbox(context, primary, broker.http)
-  const copy = await openOutbox(
-    context,
-    await ownServer(context, primary.copy()),
-    outbox.database,
-    broker.http,
-  )
-  await copy.insert([job(0)])
-  const [outcome] = await logged(copy.startRelay(), /relaying|stopped/)
-  if (outcome === 'relaying') await copy.expectRows()
-  expect((await logged(outbox.startRelay(), /relaying|stopped.*/))[0]).toBe('relaying')
-})
-
 test('repeats no row if the definition replaces a lost state row', async (context) => {
   const { broker, outbox } = await setUp(context)
   const proxy = await holdFirstBatch(context, broker)

@@ -98,11 +98,17 @@ export class RegistryClient {
       const reply = available((await send()) as Reply & object)
       if (!('batchError' in reply)) return reply
       const rejection = reply as OutboxRejection
-      const oldest = rejection.batchError === 'full' && attempt < EVICTIONS_MAX ? rejection.oldest : null
-      if (oldest === null) fail(rejection, subject)
-      if (!(await getOrCreate(this.#evictions, oldest.outbox, () => this.#evict(oldest))))
+      // A report only informs operators, so it must not stop another outbox.
+      const mayEvict = attempt < EVICTIONS_MAX && !('report' in subject)
+      if (!(mayEvict && rejection.batchError === 'full' && (await this.#evictOne(rejection.candidates))))
         fail(rejection, subject)
     }
+  }
+
+  async #evictOne(candidates: readonly EvictionCandidate[]): Promise<boolean> {
+    for (const candidate of candidates)
+      if (await getOrCreate(this.#evictions, candidate.outbox, () => this.#evict(candidate))) return true
+    return false
   }
 
   async #evict({ outbox, batch }: EvictionCandidate): Promise<boolean> {
@@ -138,7 +144,10 @@ function fail(rejection: OutboxRejection, { outbox, batch }: { outbox?: string; 
     failWith(relayProblem('not-ready', `cannot store the state of ${outbox}: ${rejection.limit}`))
   const problems = {
     unknown: ['outbox-not-found', `${outbox} does not exist in this cluster`],
-    active: ['outbox-active', `${outbox} has an active relay: stop the relay, and try again after 15 s`],
+    active: [
+      'outbox-active',
+      `${outbox} has an active relay: stop the relay first. It counts as active for 15 s after its last contact`,
+    ],
     closed: ['outbox-batch-closed', `batch ${batch} of ${outbox} is closed, or was sent twice`],
     superseded: ['outbox-batch-superseded', `batch ${batch} of ${outbox} is older than the latest`],
   } as const

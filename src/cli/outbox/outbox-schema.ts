@@ -7,7 +7,11 @@ import { ROW_BODY_BYTES_MAX } from '../../model/formats/outbox-rows.ts'
 export const OUTBOX_SCHEMA = `DO $outbox$
 DECLARE
   statement text;
+  created regclass[];
+  caller_path text = pg_catalog.current_setting('search_path');
 BEGIN
+  -- Keeps the functions of other roles out of the definition.
+  PERFORM pg_catalog.set_config('search_path', 'pg_catalog, pg_temp', true);
   IF to_regclass('millrace.outbox') IS NULL THEN
     IF to_regnamespace('millrace') IS NULL THEN
       CREATE SCHEMA millrace;
@@ -50,9 +54,12 @@ BEGIN
     CREATE INDEX outbox_retries ON millrace.outbox (retry_at) WHERE retry_at IS NOT NULL;
     CREATE INDEX outbox_held ON millrace.outbox (ordering_key, id) WHERE retry_at IS NOT NULL OR is_held;
     CREATE INDEX outbox_targets ON millrace.outbox (target, retry_at) WHERE isfinite(retry_at);
+    created = created || 'millrace.outbox'::regclass || 'millrace.outbox_id_seq'::regclass;
+  END IF;
 
+  IF to_regclass('millrace.outbox_state') IS NULL THEN
     -- One row, which only the millrace outbox commands may change.
-    CREATE TABLE IF NOT EXISTS millrace.outbox_state (
+    CREATE TABLE millrace.outbox_state (
       singleton boolean PRIMARY KEY DEFAULT true CHECK (singleton),
       id text NOT NULL DEFAULT 'outbox-' || gen_random_uuid(),
       batch bigint NOT NULL DEFAULT 0,
@@ -67,18 +74,20 @@ BEGIN
       transaction_start timestamptz NOT NULL DEFAULT now(),
       is_restored boolean GENERATED ALWAYS AS (millrace.is_restored(transaction_start)) STORED
     );
-
-    -- Removes what ALTER DEFAULT PRIVILEGES has granted. A role that can insert a row acts as the relay's user.
-    FOR statement IN
-      SELECT DISTINCT 'REVOKE ALL ON millrace.' || relname || ' FROM '
-        || coalesce(nullif(grantee, 0)::regrole::text, 'PUBLIC')
-      FROM pg_class, aclexplode(relacl)
-      WHERE relnamespace = 'millrace'::regnamespace AND relname IN ('outbox', 'outbox_id_seq', 'outbox_state')
-        AND grantee <> relowner
-    LOOP EXECUTE statement; END LOOP;
+    created = created || 'millrace.outbox_state'::regclass;
   END IF;
+
+  -- Removes what ALTER DEFAULT PRIVILEGES has granted. A role that can insert a row acts as the relay's user.
+  FOR statement IN
+    SELECT DISTINCT 'REVOKE ALL ON millrace.' || relname || ' FROM '
+      || coalesce(nullif(grantee, 0)::regrole::text, 'PUBLIC')
+    FROM pg_class, aclexplode(relacl) WHERE oid = ANY (created) AND grantee <> relowner
+  LOOP EXECUTE statement; END LOOP;
 
   IF NOT EXISTS (SELECT FROM millrace.outbox_state) THEN
+    -- Existing rows may have been applied under an earlier ID, so they count as restored.
+    UPDATE millrace.outbox SET transaction_start = '-infinity';
     INSERT INTO millrace.outbox_state (database_oid) SELECT oid FROM pg_database WHERE datname = current_database();
   END IF;
+  PERFORM set_config('search_path', caller_path, true);
 END $outbox$;`

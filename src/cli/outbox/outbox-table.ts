@@ -32,6 +32,8 @@ export interface OutboxPosition {
   /** The relay that has advanced to this batch. Null if it has shut down. */
   readonly relay: string | null
   readonly lastRowId: string
+  /** Identifies the server process. A pool can replace it between two statements. */
+  readonly server: string
 }
 
 /** The row of `millrace.outbox_state`, compared with the server that has it now. */
@@ -67,8 +69,12 @@ const PREPARED_POLL_MS = 100
 const UNDEFINED_TABLE = '42P01'
 const SETUP_HINT = "unless a restore is running, create it with 'millrace outbox schema | psql'"
 
-/** The table's statistics are always out of date, so the planner must not choose a scan by them. */
+/**
+ * Another role's function in the search path could replace a built-in one, and run as the relay. The table's statistics
+ * are always out of date, so the planner must not choose a scan by them.
+ */
 const BEGIN = `BEGIN ISOLATION LEVEL READ COMMITTED; SET LOCAL statement_timeout = ${STATEMENT_TIMEOUT_MS};
+  SET LOCAL search_path = pg_catalog, pg_temp;
   SET LOCAL enable_seqscan = off; SET LOCAL enable_bitmapscan = off; SET LOCAL enable_sort = off; SET LOCAL jit = off;`
 /** Names the session only if it is not pooled, because PgBouncer passes a name on. A pool reports a made-up process ID. */
 const NAME_SESSION = `SELECT set_config('application_name', 'millrace outbox relay', false)
@@ -155,13 +161,14 @@ export class OutboxTable {
 
   /**
    * Atomically deletes a batch's applied rows, marks its failed rows, and claims the next batch for `position.relay`.
-   * Resolves to null, and changes nothing, if the state has another ID or batch by now.
+   * Resolves to null, and changes nothing, if the ID, the batch or the server has changed.
    */
   async finishBatch(
-    { outbox, batch, clusterId, relay }: OutboxPosition,
+    position: OutboxPosition,
     applied: readonly string[],
     failed: readonly FailedOutboxRow[],
   ): Promise<OutboxPosition | null> {
+    const { outbox, batch, clusterId, relay, server } = position
     const failedIds = failed.map(({ id }) => id)
     const { rows } = await this.query(
       DURABLE + FINISH_BATCH,
@@ -176,10 +183,11 @@ export class OutboxTable {
       relay,
       this.address,
       failedIds,
+      server,
     )
     return rows.length === 0
       ? null
-      : { outbox, batch: batch + 1, clusterId, relay, lastRowId: rows[0].last_row_id }
+      : { outbox, batch: batch + 1, clusterId, relay, server, lastRowId: rows[0].last_row_id }
   }
 
   /** Checks the next ordering keys for held rows whose rejected row an operator has deleted, and resumes them. */

@@ -17,6 +17,7 @@ const LATE_IDS_MAX = 1_000
 export const ROW_ID = "id || '.' || right(nonce::text, 11)"
 /** When a row was created, in whole milliseconds since the Unix epoch. */
 export const CREATED_MS = "ceil(least(greatest(date_part('epoch', created_at) * 1000, 0), 8e15))"
+const SERVER = 'extract(epoch FROM pg_postmaster_start_time())::text'
 export const DATABASE_OID = '(SELECT oid FROM pg_catalog.pg_database WHERE datname = current_database())'
 
 const IN_DOUBT_ERROR =
@@ -40,7 +41,7 @@ const SEES_ALL_ROWS = `(NOT row_security_active('millrace.outbox'::regclass) OR 
  */
 export const READ_STATE = `
   SELECT id AS outbox, batch::float, cluster_id AS "clusterId", relay, last_row_id::text AS "lastRowId", address,
-    is_restored AS "isRestored", server_start IS DISTINCT FROM pg_postmaster_start_time() AS "isNewServer",
+    ${SERVER} AS server, is_restored AS "isRestored", server_start IS DISTINCT FROM pg_postmaster_start_time() AS "isNewServer",
     is_restored OR database_oid <> ${DATABASE_OID}
       OR (address <> $1 AND server_start <> pg_postmaster_start_time()) IS TRUE AS "mayBeCopy",
     pg_is_in_recovery() AS "isReplica", ${SEES_ALL_ROWS} AS "seesAllRows"
@@ -91,7 +92,7 @@ export const FINISH_BATCH = `
     UPDATE millrace.outbox_state
     SET batch = batch + 1, cluster_id = $3, relay = $9, address = $10, server_start = pg_postmaster_start_time(),
       last_row_id = coalesce((SELECT max(id) FROM unnest($4::bigint[]) id), last_row_id)
-    WHERE id = $1 AND batch = $2 AND ${SEES_ALL_ROWS} RETURNING last_row_id::text
+    WHERE id = $1 AND batch = $2 AND ${SERVER} = $12 AND ${SEES_ALL_ROWS} RETURNING last_row_id::text
   ), deleted AS (
     DELETE FROM millrace.outbox
     WHERE id = ANY($4::bigint[]) AND ${ROW_ID} = ANY($5::text[]) AND EXISTS (SELECT FROM advanced)

@@ -282,5 +282,7 @@ export class Relay implements RelayStatus {
 }
 
 function isSamePosition(a: OutboxPosition, b: OutboxPosition): boolean {
-  return a.outbox === b.outbox && a.batch === b.batch && a.clusterId === b.clusterId && a.relay === b.relay
+  return (['outbox', 'batch', 'clusterId', 'relay', 'server'] as const).every(
+    (field) => a[field] === b[field],
+  )
 }

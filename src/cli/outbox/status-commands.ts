@@ -1,4 +1,6 @@
 import type { OutboxStatus } from '../../../sdk/javascript/src/generated/paths.ts'
+import { sleep } from '../../base/timing.ts'
+import { CONTACT_TIMEOUT_MS } from '../../model/broker/outboxes.ts'
 import type { HttpContext } from '../common/command-context.ts'
 import type { CliCommand } from '../common/command-runner.ts'
 import { fetchPages, type ListOptions } from '../common/http/fetch-pages.ts'
@@ -56,8 +58,15 @@ async function outboxDescribe({ output, http }: HttpContext, outbox: string): Pr
   await output.data(data, lines.join('\n'))
 }
 
-async function outboxDelete({ output, http }: HttpContext, outbox: string): Promise<void> {
-  const { data } = await http.DELETE('/v1/outboxes/{outbox}', { params: { path: { outbox } } })
+async function outboxDelete({ io, output, http }: HttpContext, outbox: string): Promise<void> {
+  const request = { params: { path: { outbox } } }
+  const { state, last_contact_age_ms: ageMs } = (await http.GET('/v1/outboxes/{outbox}', request)).data
+  // A relay that has just shut down still counts as active.
+  if (state === 'active') {
+    output.info('waiting to see if the relay is still running')
+    await sleep(io.environment, CONTACT_TIMEOUT_MS - ageMs! + 1)
+  }
+  const { data } = await http.DELETE('/v1/outboxes/{outbox}', request)
   await output.status(data, `deleted ${outbox}`)
 }
 

@@ -171,7 +171,7 @@ it("names the user's own outbox with the oldest contact when its memory is full"
     fixture.close(outbox, 0)
   }
   fixture.begin('a', 1)
-  expect(fixture.close('d', 0)).toMatchObject({ batchError: 'full', oldest: { outbox: 'b', batch: 0 } })
+  expect(fixture.close('d', 0)).toMatchObject({ batchError: 'full', candidates: [{ outbox: 'b', batch: 0 }] })
   fixture.user = 'cal'
   expect(fixture.close('d', 0)).toMatchObject({ batch: 0 })
 })

@@ -82,8 +82,11 @@ export class OutboxRegistry {
     if (batch < entry.batch) return { batchError: 'superseded' }
     if (kind === 'settle') return batch === entry.batch ? this.#settle(command, entry) : UNKNOWN
     if (batch === entry.batch) return kind === 'close' ? { entry } : { batchError: 'closed' }
-    // A gap means that this log was rolled back, so the history is incomplete.
-    const started = batch > entry.batch + 1 ? forget(entry, batch, nowMs) : { entry, events: [] }
+    // A gap means that this log was rolled back, so the history is incomplete. The missed rows can only be dated by the clock.
+    const started =
+      batch > entry.batch + 1
+        ? forget(entry, batch, Math.max(nowMs, this.#histories.get(entry.id)?.newestMs ?? 0))
+        : { entry, events: [] }
     const next = { ...started, entry: { ...started.entry, batch, isSettled: true } }
     return kind === 'close'
       ? next
@@ -93,8 +96,7 @@ export class OutboxRegistry {
   #begin(command: CommandOf<'begin'>, events: readonly OutboxEvent[], entry: OutboxEntry): Change {
     const { outbox, batch, hashes, newestMs } = command
     if (hashes.length === 0) return { entry, events }
-    const { user } = entry
-    const added: OutboxEvent = { kind: 'batch', outbox, batch, user, newestMs, hashes }
+    const added: OutboxEvent = { kind: 'batch', outbox, batch, newestMs, hashes }
     const unsettled = { ...entry, isSettled: false }
     const owner = this.#historyToShorten(unsettled, hashes.length)
     const part = owner && this.#histories.get(owner.id)?.oldestPart(owner.batch)
@@ -120,7 +122,7 @@ export class OutboxRegistry {
   #settle({ outbox, batch, hashes }: CommandOf<'settle'>, entry: OutboxEntry): Change {
     const newestMs = this.#histories.get(outbox)?.newestMsOf(batch)
     if (entry.isSettled || newestMs === undefined) return { entry }
-    const events = [{ kind: 'batch', outbox, batch, user: entry.user, newestMs, hashes } as const]
+    const events = [{ kind: 'batch', outbox, batch, newestMs, hashes } as const]
     return { entry: { ...entry, isSettled: true }, events }
   }
 
@@ -133,7 +135,7 @@ export class OutboxRegistry {
     return {
       batchError: 'full',
       limit: account.rejection(ENTRY_BYTES)!,
-      oldest: { outbox: oldest.id, batch: oldest.batch ?? 0 },
+      candidates: [{ outbox: oldest.id, batch: oldest.batch ?? 0 }],
     }
   }
 
@@ -162,9 +164,13 @@ export class OutboxRegistry {
       this.#charge(event.entry.id, -1)
       this.#entries.set(event.entry.id, event.entry)
       this.#charge(event.entry.id, 1)
+      this.#histories.get(event.entry.id)?.chargeTo(event.entry.user)
     } else if (event.kind === 'batch') {
       if (!this.#histories.has(event.outbox))
-        this.#histories.set(event.outbox, new RowHistory(this.#memory.cache))
+        this.#histories.set(
+          event.outbox,
+          new RowHistory(this.#memory.cache, this.#entries.get(event.outbox)?.user),
+        )
       this.#histories.get(event.outbox)!.set(event)
     } else if (event.kind === 'forgotten') this.#histories.get(event.outbox)?.forgetBefore(event.endBatch)
     else {

@@ -14,7 +14,6 @@ const FORGOTTEN_SHARE = 1 / 8
 /** The rows of one batch. `newestMs` is the latest creation time among them, by the database's clock. */
 export interface RememberedBatch {
   readonly batch: number
-  readonly user: string
   readonly newestMs: number
   readonly hashes: Buffer
 }
@@ -27,9 +26,25 @@ export class RowHistory {
   bytes = 0
   readonly #batches = new StateMap<number, StoredBatch>()
   readonly #memory: MemoryPool
+  /** Unknown if a replay reaches a batch before its outbox. */
+  #user: string | undefined
 
-  constructor(memory: MemoryPool) {
+  constructor(memory: MemoryPool, user: string | undefined) {
     this.#memory = memory
+    this.#user = user
+  }
+
+  /** Moves the charge for all batches to the outbox's current user, who alone can make it forget them. */
+  chargeTo(user: string): void {
+    if (user === this.#user) return
+    this.#memory.of(this.#user).add(-this.bytes)
+    this.#memory.of(user).add(this.bytes)
+    this.#user = user
+  }
+
+  /** The latest creation time among all rows. */
+  get newestMs(): number {
+    return Math.max(0, ...Array.from(this.#batches.entries(), ([, { newestMs }]) => newestMs))
   }
 
   get isFull(): boolean {
@@ -41,9 +56,9 @@ export class RowHistory {
     return this.#batches.get(batch)?.newestMs
   }
 
-  set({ batch, user, newestMs, hashes }: RememberedBatch): void {
+  set({ batch, newestMs, hashes }: RememberedBatch): void {
     this.#charge(batch, -1)
-    this.#batches.set(batch, { batch, user, newestMs, hashes: hashes.toString('latin1') })
+    this.#batches.set(batch, { batch, newestMs, hashes: hashes.toString('latin1') })
     this.#charge(batch, 1)
   }
 
@@ -96,7 +111,7 @@ export class RowHistory {
     if (stored === undefined) return
     const bytes = sign * (BATCH_BYTES + stored.hashes.length)
     this.bytes += bytes
-    this.#memory.of(stored.user).add(bytes)
+    this.#memory.of(this.#user).add(bytes)
   }
 }
 

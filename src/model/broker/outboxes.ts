@@ -4,7 +4,7 @@
 export const ROW_HASH_BYTES = 8
 
 /** An outbox that has started no batch for this long has no active relay. An idle relay starts one every 2 s. */
-const CONTACT_TIMEOUT_MS = 15_000
+export const CONTACT_TIMEOUT_MS = 15_000
 /** A relay that cannot work repeats its report well within this time. */
 const PROBLEM_TIMEOUT_MS = 30_000
 
@@ -66,10 +66,10 @@ export interface EvictionCandidate {
   readonly batch: number
 }
 
-/** The reason why a command changed nothing. `closed` also covers a batch that was sent twice. */
+/** The reason why a command changed nothing. `closed` also covers a batch that was sent twice. `candidates` starts with the oldest. */
 export type OutboxRejection =
   | { readonly batchError: 'closed' | 'superseded' | 'unknown' | 'active' }
-  | { readonly batchError: 'full'; readonly limit: string; readonly oldest: EvictionCandidate | null }
+  | { readonly batchError: 'full'; readonly limit: string; readonly candidates: readonly EvictionCandidate[] }
 
 /** `unwritten` returns the `ORDERING_HEADER` values of the records that have not reached their topics. */
 export type OutboxQuery =

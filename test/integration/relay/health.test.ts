@@ -84,7 +84,7 @@ it('distinguishes a stopped copy, a stopped relay and a silent one', async () =>
 })
 
 it('lists, describes and deletes outboxes, and shows unknown values as unknown', async () => {
-  const { cluster, call, relay, outbox, cli, warnings } = await start()
+  const { fixture, cluster, call, relay, outbox, cli, warnings } = await start()
   expect(await outbox('list')).toMatchObject({
     exitCode: 0,
     out: '',
@@ -109,12 +109,15 @@ it('lists, describes and deletes outboxes, and shows unknown values as unknown',
   expect((await outbox('describe outbox-b')).lines).toContain('  rows: unknown')
 
   await relay.contact()
-  expect(await outbox('delete outbox-a')).toMatchObject({
-    exitCode: 1,
-    notes: [expect.stringMatching(/stop the relay/)],
-  })
-  await cluster.pass(16_000)
-  for (const id of ['outbox-a', 'outbox-b']) expect((await outbox(`delete ${id}`)).exitCode).toBe(0)
+  await expect(call('DELETE', 'outboxes/outbox-a')).rejects.toThrow('stop the relay')
+  // The command waits, on the cluster's clock, until a relay that has just stopped counts as gone.
+  const { port, httpUrl } = fixture.running[0]!.broker
+  for (const id of ['outbox-a', 'outbox-b']) {
+    const deleting = runCli(port, `outbox delete ${id} --http ${httpUrl}`, {
+      environment: cluster.environment,
+    })
+    expect((await cluster.done(deleting)).exitCode).toBe(0)
+  }
   expect((await outbox('describe outbox-a')).exitCode).toBe(3)
   expect(await warnings()).toEqual([])
 })

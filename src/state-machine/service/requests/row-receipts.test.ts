@@ -75,7 +75,7 @@ it('keeps receipts when the memory is full, and frees them with the next batch',
   expect(fixture.send('e', 1, ids)).toEqual({
     batchError: 'full',
     limit: expect.stringContaining('service.memory.bytes'),
-    oldest: { outbox: 'a', batch: 1 },
+    candidates: outboxes.map((outbox) => ({ outbox, batch: 1 })),
   })
   expect(fixture.close('a', 1)).toEqual(applied(...ids))
   for (const outbox of outboxes) fixture.close(outbox, 2)

@@ -75,12 +75,11 @@ export class RowReceipts {
     const bytes = ENTRY_BYTES + sumBy(rows, ({ id }) => id.length)
     if (bytes <= account.freeBytes + SLACK_BYTES) return null
     const others = [...this.#latest.entries()].filter(([id, { user }]) => user === principal && id !== outbox)
-    const oldest = others.find(([, { rowIds }]) => rowIds !== '') ?? others[0]
-    return {
-      batchError: 'full',
-      limit: account.rejection(bytes)!,
-      oldest: oldest ? { outbox: oldest[0], batch: oldest[1].batch } : null,
-    }
+    // An outbox without receipts frees little, so it comes last.
+    const candidates = others
+      .sort(([, a], [, b]) => Number(a.rowIds === '') - Number(b.rowIds === ''))
+      .map(([id, { batch }]) => ({ outbox: id, batch }))
+    return { batchError: 'full', limit: account.rejection(bytes)!, candidates }
   }
 
   #receiptsOf({ outbox, batch }: RelayBatch): string[] {
