@@ -19,7 +19,7 @@ import { GROUP_MUTANTS, type GroupMutant } from '../../simulation/cluster/group-
 import { JOB_MUTANTS, type JobMutant } from '../../simulation/cluster/job-mutants.ts'
 import { encryptionSettings } from '../../support/brokers/encryption-settings.ts'
 import { fetchConfluentPython } from '../../support/clients/client-generator.ts'
-import { findJava, findPostgres } from '../../support/clients/external-clients.ts'
+import { findJava, findPgBouncer, findPostgres } from '../../support/clients/external-clients.ts'
 import { freePorts } from '../../support/runtime/free-ports.ts'
 import { SERVICE_NAMES } from '../chaos/service-workloads.ts'
 import { runRestoreDrill } from './backup-restore/restore-runner.ts'
@@ -36,7 +36,8 @@ import { runLimitRounds } from './limits/crash-runner.ts'
 import { LINK_SWITCH_MUTANTS } from './links/mutants.ts'
 import { runLinkSwitches } from './links/switch-runner.ts'
 import { runOutboxRounds } from './outbox/crash-runner.ts'
-import { OUTBOX_MUTANTS } from './outbox/mutants.ts'
+import { OUTBOX_FAULTS } from './outbox/faults.ts'
+import { OUTBOX_MUTANTS, type OutboxMutant } from './outbox/mutants.ts'
 import {
   detectUpgradeBug,
   type RollingPlan,
@@ -62,7 +63,7 @@ const WORKLOADS: Readonly<Record<string, readonly [run: Workload, help: string]>
   counters: [counters, 'kill the broker while clients increment counters over HTTP and through a topic'],
   scheduling: [scheduling, 'kill leaders among three brokers that run delayed records and schedules'],
   jobs: [jobs, 'kill brokers, and kill and pause worker processes, under job queues; has mutants'],
-  outbox: [outbox, 'kill two relays, three brokers and PostgreSQL under an outbox table; has mutants'],
+  outbox: [outbox, 'kill relays and brokers; kill, fail over, restore and clone PostgreSQL; has mutants'],
   drain: [drain, 'drain four brokers in turn'],
   webhooks: [webhooks, 'kill leaders among three brokers that deliver webhooks'],
   'backup-restore': [backupRestore, 'back up three brokers under load, and restore each backup'],
@@ -85,6 +86,7 @@ const OPTIONS = {
   partitions: integer('drain: the number of partitions', 100),
   changes: integer('leader-changes: the number of leader changes', 2_000),
   services: listOf(SERVICE_NAMES)('releases: the services under load (default: all)'),
+  faults: listOf(OUTBOX_FAULTS)('outbox: the faults to draw from (default: all)'),
   from: text('releases: the entry script of the release to upgrade from (default: this build)'),
   secure: flag(
     'records, exactly-once on a cluster: use mutual TLS between brokers, and authenticate clients',
@@ -130,7 +132,7 @@ export const harness = defineHarness({
         standby: STANDBY_MUTANTS,
       }[options.workload] ?? [],
     async detect(mutant: Mutant) {
-      const plan = await createPlan(options)
+      const plan = await createPlan({ ...options, faults: (mutant as Partial<OutboxMutant>).faults })
       const finding =
         'symptom' in mutant
           ? await detectSymptom(plan, mutant as GroupMutant | JobMutant)
@@ -324,11 +326,12 @@ async function jobs(plan: Plan, entry?: string): Promise<readonly Violation[]> {
 }
 
 async function outbox(plan: Plan, entry?: string): Promise<readonly Violation[]> {
-  if (findPostgres().missing) {
-    console.log(`skipped: ${findPostgres().title}`)
+  const missing = [findPostgres(), findPgBouncer()].find((program) => program.missing)
+  if (missing !== undefined) {
+    console.log(`skipped: ${missing.title}`)
     return []
   }
-  const { counts, violations } = await runOutboxRounds(plan, entry)
+  const { counts, violations } = await runOutboxRounds(plan, plan.options.faults ?? OUTBOX_FAULTS, entry)
   console.log(counts)
   console.log(violations.length === 0 ? 'every committed row was applied once, in order' : 'violations found')
   return violations

@@ -5,7 +5,6 @@ import { readEffects, TARGET } from '../../../support/checkers/outbox-effects.ts
 import { createTopic } from '../../../support/clients/create-topic.ts'
 import { spawnRelay } from '../../../support/clients/relay-process.ts'
 import { Postgres } from '../../../support/runtime/postgres.ts'
-import { sleep } from '../../../support/runtime/wait.ts'
 import { httpRequest } from '../../crash/http-request.ts'
 import { checkEffects } from '../../crash/outbox/checker.ts'
 import { LEDGER_SCHEMA, Writers } from '../../crash/outbox/writers.ts'
@@ -39,14 +38,12 @@ export async function startOutboxLoad(plan: OutboxPlan): Promise<OutboxLoad> {
   await createTopic(bootstrap, TARGET, http.length)
   await createQueue(http[0]!)
   const relay = spawnRelay(postgres.url(), http.map((url) => new URL(url).host).join())
-  const writers = new Writers(postgres, plan.random)
-  const writing = (async () => {
-    for (; !writers.isStopped; await sleep(plan.pauseMs)) await writers.write(1, 1)
-  })()
+  const writers = new Writers(() => postgres.url(), plan.random)
+  writers.pauseMs = plan.pauseMs
+  writers.start(1)
   return {
     async finish() {
-      writers.isStopped = true
-      await writing
+      await writers.stop()
       const { rows } = await session.query<{ number: number }>('TABLE ledger')
       const committed = new Set(rows.map(({ number }) => number))
       const failure = await eventually(async () => {
