@@ -7,6 +7,6 @@ harnessTests(
   'crash --workload standby --runs 6 --seed 1',
   'crash --workload links --runs 3 --seed 1',
   'crash --workload jobs --runs 2 --seed 1',
-  'crash --workload outbox --runs 12 --seed 1',
+  'crash --workload outbox --runs 13 --seed 1',
   'crash --workload webhooks --runs 1 --seed 1',
 )

@@ -121,11 +121,12 @@ export class CrashingBroker {
     this.#server = await this.#host.start()
   }
 
-  /** Restarts the server gracefully. */
-  async restart(): Promise<void> {
+  /** Restarts the server gracefully, and runs `whileStopped` in between. */
+  async restart(whileStopped?: () => Promise<void>): Promise<void> {
     this.stopTimesMs.push(monotonicEpochMs())
     await this.#server!.stop()
     this.#collectErrors()
+    await whileStopped?.()
     this.#server = await this.#host.start()
   }
 

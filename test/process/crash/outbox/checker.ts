@@ -2,21 +2,22 @@ import type { Effects, Row } from '../../../support/checkers/outbox-effects.ts'
 import { type Violation, Violations } from '../violations.ts'
 
 /**
- * Checks that the committed rows were applied once each, and in order per key in the queue and the topic. `undone` has
- * the rows whose commit a failover or a restore has lost. Each may have been applied once, and no other row at all.
+ * Checks that the committed rows were applied once each, and in order per key in the queue and the topic. `optional` has
+ * the rows whose commit or effect a failover or a restore has undone.
+ * Each may have been applied once, and no other row at all.
  */
 export function checkEffects(
   rows: readonly Row[],
   committed: ReadonlySet<number>,
   effects: Effects,
-  undone: ReadonlySet<number> = new Set(),
+  optional: ReadonlySet<number> = new Set(),
 ): Violation[] {
   const violations = new Violations<'duplicated' | 'uncommitted' | 'reordered' | 'lost'>()
   const describe = (number: number) => `${rows[number]?.kind} ${number}`
   const applied = new Set<number>()
   for (const number of [...effects.jobs, ...effects.records, ...effects.counters]) {
     if (applied.has(number)) violations.report('duplicated', describe(number))
-    if (!committed.has(number) && !undone.has(number)) violations.report('uncommitted', describe(number))
+    if (!committed.has(number) && !optional.has(number)) violations.report('uncommitted', describe(number))
     applied.add(number)
   }
   for (const number of committed) if (!applied.has(number)) violations.report('lost', describe(number))

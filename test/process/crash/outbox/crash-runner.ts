@@ -1,7 +1,6 @@
 import { readEffects, TARGET } from '../../../support/checkers/outbox-effects.ts'
 import { createTopic } from '../../../support/clients/create-topic.ts'
 import { seededRandom } from '../../../support/data/seeded-random.ts'
-import { run } from '../../../support/runtime/child-process.ts'
 import { builtFile } from '../../../support/runtime/package-root.ts'
 import { Postgres } from '../../../support/runtime/postgres.ts'
 import { clusterServer } from '../brokers-under-test.ts'
@@ -9,8 +8,8 @@ import { CrashingBroker, type MillraceCrashPlan } from '../crashing-broker.ts'
 import { httpRequest } from '../http-request.ts'
 import type { Violation } from '../violations.ts'
 import { checkEffects } from './checker.ts'
-import { Deployment, poll, STEP_MS_MAX } from './deployment.ts'
-import { INJECTORS, isRollback, type OutboxFault, QUIET_PAUSE_MS } from './faults.ts'
+import { Deployment, poll } from './deployment.ts'
+import { INJECTORS, isHarmless, isRollback, type OutboxFault, QUIET_PAUSE_MS } from './faults.ts'
 
 /** Records reach their topic after their rows are deleted, so only a lasting gap is a loss. */
 const LOSS_MS = 30_000
@@ -105,7 +104,7 @@ class OutboxRun {
     const hasStopped = () => relays.logCount('stopped') > stopCount
     await poll(`the relay continues or stops after ${fault}`, async () => hasStopped() || hasProgressed())
     if (hasStopped()) {
-      if (!isRollback(fault)) this.#violations.push({ rule: 'needless-stop', detail: fault })
+      if (isHarmless(fault)) this.#violations.push({ rule: 'needless-stop', detail: fault })
       outcome.push(`resume deleted ${await this.#resume()} rows`)
       await deployment.awaitProgress(0)
     }
@@ -124,11 +123,7 @@ class OutboxRun {
 
   /** Runs `outbox resume` once, and returns the number of rows that it deleted. A row in doubt fails the run. */
   async #resume(): Promise<number> {
-    const { url, relayOptions } = this.#deployment
-    const { stderr } = await run(process.execPath, [relayOptions.entry, 'outbox', 'resume'], {
-      environment: { DATABASE_URL: url, MILLRACE_HTTP: relayOptions.http },
-      timeoutMs: STEP_MS_MAX,
-    })
+    const stderr = await this.#deployment.millrace('outbox', 'resume')
     const deletedCount = Number(/deleted ([\d,]+) row/.exec(stderr)?.[1]?.replaceAll(',', '') ?? 0)
     this.#counts.resumes++
     if (deletedCount > 0) this.#counts.resumesThatDeletedRows++
@@ -137,18 +132,21 @@ class OutboxRun {
   }
 
   async #check() {
-    const { brokers, writers } = this.#deployment
+    const { brokers, writers, removedAfterBackup } = this.#deployment
     const ledger = await this.#deployment.query<{ number: number }>('TABLE ledger')
     const committed = new Set(ledger.map(({ number }) => number))
     const undone = new Set(
       [...writers.acknowledged, ...this.#interrupted].filter((number) => !committed.has(number)),
     )
+    const required = new Set([...committed].filter((number) => !removedAfterBackup.has(number)))
+    const optional = new Set([...undone, ...removedAfterBackup])
     const endMs = performance.now() + LOSS_MS
     return await poll('the effects are readable', async () => {
       const effects = await readEffects(brokers.http[0]!, brokers.bootstrap)
-      const violations = checkEffects(writers.rows, committed, effects, undone)
+      const violations = checkEffects(writers.rows, required, effects, optional)
       const rowCounts = {
         committedRows: committed.size,
+        rowsRemovedAfterMillraceBackup: removedAfterBackup.size,
         undoneRows: undone.size,
         undoneRowsApplied: Object.values(effects)
           .flat()

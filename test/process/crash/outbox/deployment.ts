@@ -23,6 +23,8 @@ export class Deployment {
   readonly relayOptions: RelayOptions
   readonly relays: Relays
   readonly writers: Writers
+  /** The rows that the relay removed between a backup of Millrace and its restore. Their effects may be lost. */
+  readonly removedAfterBackup = new Set<number>()
   #session: pg.Client | undefined
 
   constructor(
@@ -80,6 +82,24 @@ export class Deployment {
       'SELECT (SELECT count(*) FROM ledger)::integer AS committed, count(*)::integer AS waiting FROM millrace.outbox',
     )
     return counts!
+  }
+
+  /** Returns the numbers of the committed rows that are no longer in the outbox. */
+  async removedRows(): Promise<Set<number>> {
+    const rows = await this.query<{ number: number }>(`TABLE ledger EXCEPT
+      SELECT coalesce(body->>'payload', body->>'value', body->>'name')::integer FROM millrace.outbox`)
+    return new Set(rows.map(({ number }) => number))
+  }
+
+  /** Runs a `millrace` command against the cluster and the database. Resolves to its stderr. */
+  async millrace(...args: readonly string[]): Promise<string> {
+    const { entry, http } = this.relayOptions
+    const environment = {
+      DATABASE_URL: this.url,
+      MILLRACE_HTTP: http,
+      MILLRACE_BOOTSTRAP: this.brokers.bootstrap,
+    }
+    return (await run(process.execPath, [entry, ...args], { environment, timeoutMs: STEP_MS_MAX })).stderr
   }
 
   /** Returns a check for whether the relays have removed `extraCount` more rows than are committed now. */

@@ -1,4 +1,6 @@
+import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
+import { dataDirectoryIn } from '../../../support/brokers/broker-cluster.ts'
 import { INSERT_ROWS } from '../../../support/checkers/outbox-effects.ts'
 import { run } from '../../../support/runtime/child-process.ts'
 import { PgBouncer, type Postgres, postgresProgram } from '../../../support/runtime/postgres.ts'
@@ -41,9 +43,13 @@ const ROLLBACK_FAULTS = {
   'restore-base-backup': restoreBaseBackup,
 } satisfies Record<string, Inject>
 
-export const INJECTORS = { ...HARMLESS_FAULTS, ...ROLLBACK_FAULTS }
+export const INJECTORS = { ...HARMLESS_FAULTS, ...ROLLBACK_FAULTS, 'restore-millrace': restoreMillrace }
 export type OutboxFault = keyof typeof INJECTORS
 export const OUTBOX_FAULTS = Object.keys(INJECTORS) as OutboxFault[]
+
+export function isHarmless(fault: OutboxFault): boolean {
+  return fault in HARMLESS_FAULTS
+}
 
 export function isRollback(fault: OutboxFault): boolean {
   return fault in ROLLBACK_FAULTS
@@ -187,6 +193,27 @@ function restoreDump(method: 'recreate' | 'clean' | 'data-only'): Inject {
     if (!isAtomic) writers.start()
     return isAtomic ? 'in one transaction' : 'statement by statement'
   }
+}
+
+/** Replaces the cluster with its backup, at the same addresses. The relays and the writers run throughout. */
+async function restoreMillrace(deployment: Deployment, random: () => number): Promise<string> {
+  const { brokers, directory, writers, removedAfterBackup } = deployment
+  const repository = join(directory, 'backup')
+  const removedBefore = await deployment.removedRows()
+  await deployment.millrace('backup', 'create', repository)
+  await inBurst(deployment, random, async () => {
+    writers.pauseMs = QUIET_PAUSE_MS
+    await brokers.restart(async () => {
+      for (let id = 1; id <= brokers.http.length; id++)
+        await rm(dataDirectoryIn(directory, id), { recursive: true })
+      await deployment.millrace('backup', 'restore', repository, '--data', dataDirectoryIn(directory, 1))
+      for (const number of await deployment.removedRows())
+        if (!removedBefore.has(number)) removedAfterBackup.add(number)
+    })
+  })
+  await deployment.millrace('cluster', 'health', '--brokers', String(brokers.http.length), '--wait', '2m')
+  await rm(repository, { recursive: true })
+  return 'at the same addresses'
 }
 
 interface Clone {
