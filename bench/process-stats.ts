@@ -6,9 +6,25 @@ const TICKS_PER_SECOND = 100
 
 /** CPU time that a process and its threads have used, user and system, in seconds. */
 export function cpuSeconds(pid: number): number {
-  const stat = readFileSync(`/proc/${pid}/stat`, 'utf8')
-  const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ')
+  const fields = statFields(pid)
   return (Number(fields[11]) + Number(fields[12])) / TICKS_PER_SECOND
+}
+
+/** Like `cpuSeconds`, but includes the process's children, also those that have ended. */
+export function cpuSecondsWithChildren(pid: number): number {
+  let ticks = 0
+  for (const other of readdirSync('/proc').map(Number)) {
+    const fields = tryOrNull(() => statFields(other)) ?? []
+    if (other === pid || Number(fields[1]) === pid)
+      for (const field of fields.slice(11, 15)) ticks += Number(field)
+  }
+  return ticks / TICKS_PER_SECOND
+}
+
+/** Returns the fields of /proc/PID/stat that follow the program's name. */
+function statFields(pid: number): string[] {
+  const stat = readFileSync(`/proc/${pid}/stat`, 'utf8')
+  return stat.slice(stat.lastIndexOf(')') + 2).split(' ')
 }
 
 /** Returns the resident set size of a process, including pages shared with the page cache. */

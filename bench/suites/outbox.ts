@@ -1,6 +1,5 @@
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
-import pg from 'pg'
 import { OUTBOX_SCHEMA } from '../../src/cli/outbox/outbox-schema.ts'
 import { uniqueName } from '../../test/support/data/unique-names.ts'
 import { runJson, startChild } from '../../test/support/runtime/child-process.ts'
@@ -15,6 +14,13 @@ import { installPackages } from '../systems/npm-packages.ts'
 import { findPostgresBinDirectory, startPostgres } from '../systems/postgres.ts'
 import { RunningPeer, settleDisk } from '../systems/running-broker.ts'
 import { Samples } from './measurement-collector.ts'
+import {
+  type BenchDatabase,
+  databaseCostSections,
+  measureCommits,
+  measureIdleCpu,
+  withSession,
+} from './outbox-database-cost.ts'
 import type { Plan, Suite, SuiteOutput } from './suite.ts'
 
 /** Measures the outbox relay, and compares its jobs with pg-boss and graphile-worker on the same PostgreSQL. */
@@ -42,39 +48,47 @@ async function runOutbox(plan: Plan): Promise<SuiteOutput> {
   const administer = (sql: string) => query(`${serverUrl}/postgres`, sql)
   const setting = async (name: string): Promise<string> => (await administer(`SHOW ${name}`)).rows[0][name]
   const load = { ...sizes, databaseUrl: `${serverUrl}/shop` }
+  const database = { url: load.databaseUrl, programs, pid: postgres.pid }
+  const inNewDatabase = async (measure: () => Promise<JobsOutcome>) => {
+    await administer('CREATE DATABASE shop')
+    const figures = Object.entries(await measure())
+    await administer('DROP DATABASE shop WITH (FORCE)')
+    return figures
+  }
   try {
     for (const name of ['fsync', 'synchronous_commit'])
       assert.equal(await setting(name), 'on', `${name} is not on`)
     for (let run = 0; run < plan.runs; run++) {
       for (const system of systems) {
-        await administer('CREATE DATABASE shop')
-        const figures = Object.entries(
-          await (system === 'Millrace' ? measureMillrace(plan, load) : measureLibrary(system, load)),
+        const figures = await inNewDatabase(() =>
+          system === 'Millrace' ? measureMillrace(plan, load, database) : measureLibrary(system, load),
         )
-        await administer('DROP DATABASE shop WITH (FORCE)')
         for (const [name, value] of figures) samples.add(system, name, value)
         plan.log(
           `  outbox: ${system}: ${figures.map(([name, value]) => `${name} ${value.toFixed(1)}`).join(', ')}`,
         )
       }
       systems.push(systems.shift()!)
+      for (const [table, rate] of await inNewDatabase(() => measureCommits(plan, database))) {
+        samples.add(table, 'commits', rate)
+        plan.log(`  outbox: ${rate.toFixed(0)} commits/s to the ${table} table`)
+      }
     }
-    return { sections: sectionsOf(samples, sizes, await setting('server_version')) }
+    const sections = sectionsOf(samples, sizes, await setting('server_version'))
+    return { sections: [...sections, ...databaseCostSections(samples, plan.scale)] }
   } finally {
     await postgres.stop()
   }
 }
 
-async function query(url: string, sql: string): Promise<pg.QueryResult> {
-  const client = new pg.Client(url)
-  await client.connect()
-  return await client.query(sql).finally(() => client.end())
+function query(url: string, sql: string) {
+  return withSession(url, (session) => session.query(sql))
 }
 
-async function measureMillrace({ ours, directory }: Plan, load: Load): Promise<JobsOutcome> {
+async function measureMillrace(plan: Plan, load: Load, database: BenchDatabase): Promise<JobsOutcome> {
   await query(load.databaseUrl, OUTBOX_SCHEMA)
   const http = `127.0.0.1:${(await freePorts(1))[0]}`
-  const broker = await RunningPeer.start(ours, directory, { 'http.listener': http })
+  const broker = await RunningPeer.start(plan.ours, plan.directory, { 'http.listener': http })
   try {
     for (const topic of ['webhook-events', 'invoices']) await broker.createTopic(topic, 1)
     const args = [
@@ -89,6 +103,7 @@ async function measureMillrace({ ours, directory }: Plan, load: Load): Promise<J
     const ready = { pattern: /relaying/, from: 'stderr', withinMs: TIMEOUT_MS } as const
     const { child: relay } = await startChild(process.execPath, args, ready)
     return await runLoad({ ...load, system: 'Millrace', location: `http://${http}` })
+      .then(async (outcome) => ({ ...outcome, ...(await measureIdleCpu(plan, database)) }))
       .catch((error: Error) => Promise.reject(new Error(`${error.message}\nrelay: ${relay.stderr}`)))
       .finally(() => relay.kill('SIGKILL'))
   } finally {

@@ -21,7 +21,7 @@ export async function findPostgresBinDirectory(): Promise<string | null> {
 export async function startPostgres(
   programs: string,
   dataDirectory: string,
-): Promise<Pick<Peer, 'port' | 'stop'>> {
+): Promise<Pick<Peer, 'port' | 'pid' | 'stop'>> {
   await mkdir(dataDirectory, { recursive: true })
   const isRoot = process.getuid?.() === 0
   if (isRoot) {
@@ -42,5 +42,5 @@ export async function startPostgres(
     directory: dataDirectory,
   })
   // SIGQUIT shuts down immediately and, unlike SIGKILL, leaves no child processes.
-  return { port, stop: () => child.kill('SIGQUIT') }
+  return { port, pid: child.process.pid!, stop: () => child.kill('SIGQUIT') }
 }
