@@ -73,8 +73,9 @@ test('waits while a dump is restored under it, and continues after resume', asyn
   await load(outbox, backup.slice(0, pause))
   await logged(relay, /outbox_state has no row/)
   await load(outbox, backup.slice(pause))
-  await logged(relay, /stopped: .*outbox resume/)
+  await logged(relay, /stopped: this database was restored.*outbox resume/)
   await outbox.insert([job(4)])
+  expect((await outbox.command('millrace outbox reset --in-doubt delete')).stderr).toContain('not a copy')
   const [dryRun, resume] = documented('resume --dry-run').trim().split('\n')
   const applied = ['1 applied', '2 applied', '3 applied', '4 applied']
   expect(listed(await outbox.command(dryRun!))).toEqual(applied)

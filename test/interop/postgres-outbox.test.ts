@@ -21,6 +21,7 @@ import {
   eventually,
   logged,
   OutboxBroker,
+  openOutbox,
   relayMetrics,
 } from '../support/fixtures/outbox-fixture.ts'
 import { Child } from '../support/runtime/child-process.ts'
@@ -70,6 +71,15 @@ test('takes over from a frozen relay', async (context) => {
   await insert([job(4)])
   await expectRows()
   await broker.expectEffects({ jobs: [0, 4], records: [1, 2], counters: [3] })
+})
+
+test('reports a wrong broker address while it stands by', async (context) => {
+  const { database, startRelay } = await setUp(context)
+  await logged(startRelay(), /relaying/)
+  const other = await OutboxBroker.create(context)
+  const standby = (await openOutbox(context, postgres, database, other.http)).startRelay()
+  await logged(standby, /does not exist in this cluster|belongs to another cluster/)
+  expect(standby.stderr).not.toContain('standing by')
 })
 
 test('repeats no row after a kill between applying and deleting it, and eight days', async (context) => {
@@ -420,6 +430,32 @@ test('works under row security only with a policy that allows all rows', async (
   await sql('DROP POLICY no_jobs ON millrace.outbox')
   await expectRows()
   await broker.expectEffects({ jobs: [0] })
+})
+
+test('is not stopped by a locked row or by an audit trigger', async (context) => {
+  const { broker, startRelay, sql, connect, insert, expectRows } = await setUp(context)
+  await sql(`CREATE FUNCTION audit() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RETURN NEW; END';
+    CREATE TRIGGER audit BEFORE UPDATE ON millrace.outbox FOR EACH ROW EXECUTE FUNCTION audit();
+    CREATE TRIGGER audit BEFORE UPDATE ON millrace.outbox_state FOR EACH ROW EXECUTE FUNCTION audit()`)
+  await sql(
+    `INSERT INTO millrace.outbox (kind, target, body, retry_at) VALUES ('job', '${TARGET}', '{"payload": 3}', now())`,
+  )
+  const operator = await connect()
+  await operator.query('BEGIN; SELECT FROM millrace.outbox FOR UPDATE')
+  await insert([{ ...job(0, 'a'), target: 'missing' }, job(2, 'a'), job(1)])
+  startRelay()
+  await expectRows({}, retrying(/missing/), HELD)
+  await broker.request('PUT', 'queues/missing', {})
+  await expectRows({})
+  await operator.query('COMMIT')
+  await expectRows()
+  await broker.expectEffects({ jobs: [1, 2, 3] })
+})
+
+test('gives way to a restore that locks the tables in another order', async (context) => {
+  const { url, sql } = await createOutbox(context, postgres, '')
+  await sql('BEGIN; LOCK millrace.outbox')
+  await expect(openTable(context, url).readRows(1)).rejects.toThrow('lock timeout')
 })
 
 test("counts a job's delay from the insert", async (context) => {

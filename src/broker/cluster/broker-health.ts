@@ -3,7 +3,7 @@ import { isSameSet, sumBy } from '../../base/collections.ts'
 import { anyValue, printablePeerMessage } from '../../base/peer-schemas.ts'
 import type { HealthProblem, HealthReport } from '../../model/broker/health-report.ts'
 import { onePerHost } from '../../model/broker/host.ts'
-import { outboxJson } from '../../model/broker/outbox-health.ts'
+import { type OutboxJson, outboxJson } from '../../model/broker/outbox-health.ts'
 import { nodeOfReplica, type ReplicaId } from '../../raft/model/replica-id.ts'
 import { hostOfBroker } from '../metadata/broker-image.ts'
 import { invalidEntryNames } from '../metadata/cluster-entry-types.ts'
@@ -21,6 +21,10 @@ import type { ClusterMember } from './cluster-member.ts'
 import { HangingTransactions, type TransactionTracker } from './hanging-transactions.ts'
 import { type AddressClaimReceiver, describeAddressConflict } from './membership/peer-address-conflicts.ts'
 import { countUnreadyReplicas, isCorrupt, laggingReplicas, missingReplicas } from './replica-health.ts'
+
+/** A report is one string of the Kafka protocol, which has at most 32,767 bytes. */
+const REPORT_BYTES_MAX = 32_000
+const jsonBytes = (value: unknown) => Buffer.byteLength(JSON.stringify(value))
 
 /** The maximum number of items listed in one health message. */
 const LISTED_MAX = 5
@@ -118,14 +122,30 @@ export class BrokerHealth {
       ...problemIfAny('address-conflict', conflict && describeAddressConflict(conflict)),
       ...(isController ? [...(await this.#placementProblems()), ...this.#quorumProblems()] : []),
     ]
-    return { isController, problems, outboxes: await this.#outboxes(isOutboxVisible) }
+    return {
+      isController,
+      problems,
+      outboxes: await this.#outboxes(isOutboxVisible, REPORT_BYTES_MAX - jsonBytes(problems)),
+    }
   }
 
-  async #outboxes(isVisible: (id: string) => boolean): Promise<HealthReport['outboxes']> {
+  /** Returns as many outboxes as fit into `freeBytes`, starting with those that have warnings. */
+  async #outboxes(isVisible: (id: string) => boolean, freeBytes: number): Promise<HealthReport['outboxes']> {
     const all = await this.#dependencies.services.localOutboxes()
     if (!all) return all
-    const visible = all.filter(({ id }) => isVisible(id)).map(outboxJson)
-    return { visible, hiddenCount: all.length - visible.length }
+    const allowed = all.filter(({ id }) => isVisible(id)).map(outboxJson)
+    const warned = allowed.filter(({ warnings }) => warnings.length > 0)
+    const fitting = new Set<OutboxJson>()
+    for (const outbox of new Set([...warned, ...allowed])) {
+      freeBytes -= jsonBytes(outbox) + 1
+      if (freeBytes < 0) break
+      fitting.add(outbox)
+    }
+    return {
+      visible: allowed.filter((outbox) => fitting.has(outbox)),
+      hiddenCount: all.length - allowed.length,
+      omittedWarnedCount: Math.max(0, warned.length - fitting.size),
+    }
   }
 
   async #archiveProblems(): Promise<HealthProblem[]> {

@@ -171,6 +171,7 @@ const lookUpOutboxRows = defineRoute('POST', '/v1/outboxes/:outbox/lookup', {
   },
   async handle(request, dependencies: RelayDependencies) {
     const { ids } = request.body
+    await request.traffic!.nextSlice(0)
     const query = { kind: 'lookup', outbox: request.parameters.outbox, hashes: hashRowIds(ids) } as const
     const { found, rememberedFrom, forgottenUntilMs } = await registryOf(dependencies, request).query(query)
     return jsonResponse(200, {

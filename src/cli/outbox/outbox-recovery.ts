@@ -65,24 +65,36 @@ const adopt = (assignments: string) => `${DURABLE}
 export async function resumeOutbox(context: HttpContext, table: OutboxTable, options: RecoveryOptions) {
   const { http, io } = context
   const path = { outbox: (await table.state()).outbox }
-  const known = (await http.GET('/v1/outboxes/{outbox}', { params: { path } }).catch(nullIfNotFound))?.data
-  const isKnown = known !== undefined && known.batch !== null
+  const known = await describeOutbox(http, path.outbox)
   // If a relay is running, a state that is read later has at least the cluster's batch.
   const state = await table.state()
-  if (!isKnown && (state.batch > 0 || state.mayBeCopy))
+  if (known === null && (state.batch > 0 || state.mayBeCopy))
     throw new CliError(
       `the cluster at ${http.address} does not know ${state.outbox}: check that address, or start again under a new ID with 'millrace outbox reset'`,
     )
-  const next = isKnown ? await positionAfterStop(context, known, state) : null
+  const next = known && (await positionAfterStop(context, known, state))
   if (next !== null) await table.awaitPrepared(io.environment)
   const counts = await settleRows(context, table, options, async (rows) => {
     const request = { params: { path }, body: { ids: rows.map((row) => row.row_id) } }
-    const lookup = isKnown ? (await http.POST('/v1/outboxes/{outbox}/lookup', request)).data : undefined
+    const lookup = known ? (await http.POST('/v1/outboxes/{outbox}/lookup', request)).data : undefined
     return classifier(state, next !== null, lookup)
   })
   if (next !== null && !options.dryRun)
     await changeState(table, state, adopt('batch = $4, cluster_id = $5'), next.batch, next.clusterId)
-  await finish(context, options, counts, `${state.outbox} ${next ? 'can continue' : 'was not stopped'}`)
+  await finish(
+    context,
+    options,
+    counts,
+    next ? `resumed ${state.outbox}` : `the relay of ${state.outbox} needed no resume`,
+  )
+}
+
+/** Resolves to null unless the cluster has a batch of the outbox. */
+async function describeOutbox(http: HttpContext['http'], outbox: string): Promise<OutboxStatus | null> {
+  const response = await http
+    .GET('/v1/outboxes/{outbox}', { params: { path: { outbox } } })
+    .catch(nullIfNotFound)
+  return response === null || response.data.batch === null ? null : response.data
 }
 
 /**
@@ -128,21 +140,34 @@ function classifier(state: OutboxState, isStopped: boolean, lookup?: OutboxLooku
 
 /** Implements `outbox reset`: gives the outbox a new ID. The cluster has no history for it, so every row is in doubt. */
 export async function resetOutbox(context: HttpContext, table: OutboxTable, options: RecoveryOptions) {
-  const { environment } = context.io
+  const {
+    io: { environment },
+    http,
+  } = context
   const state = await table.state()
   if (state.relay !== null && !state.mayBeCopy) {
     await sleep(environment, LEASE_MS)
     if ((await table.state()).batch !== state.batch)
       throw new CliError(
-        `relay ${printable(state.relay)} is applying the rows of this database, so it needs no reset`,
+        `relay ${printable(state.relay)} is applying the rows of this database, so it needs no reset. For rows in doubt, use 'millrace outbox resume'`,
       )
   }
+  // At its old address, the database is probably the original, whose rows `resume` can classify.
+  if (state.address === table.address && (await describeOutbox(http, state.outbox)) !== null)
+    throw new CliError(
+      `this database has the address at which the cluster knows ${state.outbox}, so it is not a copy: run 'millrace outbox resume'. To reset it anyway, delete the outbox from the cluster first`,
+    )
   await table.awaitPrepared(environment)
   const counts = await settleRows(context, table, options, async () => () => 'in_doubt')
   const id = options.dryRun
     ? null
     : await changeState(table, state, adopt('id = DEFAULT, batch = 0, cluster_id = NULL'))
-  await finish(context, options, counts, `the outbox has the new ID ${id}`)
+  await finish(
+    context,
+    options,
+    counts,
+    `${state.outbox} is now ${id} in this database; update any ACL that names the old ID`,
+  )
 }
 
 async function changeState(
@@ -210,12 +235,14 @@ async function finish(
 ) {
   const [applied, doubtful] = [formatCount(counts.applied, 'row'), formatCount(counts.in_doubt, 'row')]
   if (dryRun)
-    return io.log(`dry run: found ${applied} that the cluster has applied, and ${doubtful} in doubt`)
+    return io.log(
+      `dry run: would delete ${applied} that the cluster has applied, and find ${doubtful} in doubt`,
+    )
   const decision = inDoubt ? [`${inDoubt === 'apply' ? 'released' : 'deleted'} ${doubtful} in doubt`] : []
   const deletion = counts.applied > 0 ? [`deleted ${applied} that the cluster has applied`] : []
   io.log([result, ...deletion, ...decision].join('; '))
   if (counts.in_doubt > 0 && !inDoubt)
     throw new CliError(
-      `kept ${doubtful} in doubt, which may have been applied: delete any that must not be repeated, and run 'millrace outbox resume --in-doubt apply', or '--in-doubt delete' to drop them all`,
+      `kept ${doubtful} in doubt, which may have been applied: delete any that must not be repeated, and run 'millrace outbox resume --in-doubt apply'. To delete them all, run 'millrace outbox resume --in-doubt delete'`,
     )
 }

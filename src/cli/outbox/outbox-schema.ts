@@ -24,7 +24,7 @@ BEGIN
     -- A restore copies ordinary columns, but computes generated ones again. This function thus detects restored rows.
     -- It is declared immutable only because a generated column requires that.
     CREATE OR REPLACE FUNCTION millrace.is_restored(transaction_start timestamptz) RETURNS boolean
-      LANGUAGE plpgsql IMMUTABLE AS 'BEGIN RETURN transaction_start <> pg_catalog.now(); END';
+      LANGUAGE sql IMMUTABLE RETURN transaction_start <> now();
     GRANT EXECUTE ON FUNCTION millrace.is_restored TO PUBLIC;
 
     CREATE TABLE millrace.outbox (

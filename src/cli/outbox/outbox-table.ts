@@ -13,6 +13,7 @@ import { CliError } from '../common/cli-error.ts'
 import type { Database } from './database-url.ts'
 import {
   FINISH_BATCH,
+  HOLD_ROWS,
   POLL_ROWS,
   READ_BACKLOG,
   READ_PREPARED,
@@ -64,17 +65,20 @@ type Value = string | number | null | readonly (string | boolean)[]
 export const LEASE_MS = 6_000
 const CONNECT_TIMEOUT_MS = 15_000
 const STATEMENT_TIMEOUT_MS = 30_000
+/** Below the default `deadlock_timeout`, so that the relay gives way before PostgreSQL aborts a restore or migration. */
+const LOCK_TIMEOUT_MS = 500
 const ERROR_LENGTH_MAX = 1_000
 const PREPARED_POLL_MS = 100
 const UNDEFINED_TABLE = '42P01'
-const SETUP_HINT = "unless a restore is running, create it with 'millrace outbox schema | psql'"
+const SETUP_HINT =
+  'unless a restore is running, create it with: millrace outbox schema | psql "$DATABASE_URL"'
 
 /**
  * Another role's function in the search path could replace a built-in one, and run as the relay. The table's statistics
  * are always out of date, so the planner must not choose a scan by them.
  */
 const BEGIN = `BEGIN ISOLATION LEVEL READ COMMITTED; SET LOCAL statement_timeout = ${STATEMENT_TIMEOUT_MS};
-  SET LOCAL search_path = pg_catalog, pg_temp;
+  SET LOCAL lock_timeout = ${LOCK_TIMEOUT_MS}; SET LOCAL search_path = pg_catalog, pg_temp;
   SET LOCAL enable_seqscan = off; SET LOCAL enable_bitmapscan = off; SET LOCAL enable_sort = off; SET LOCAL jit = off;`
 /** Names the session only if it is not pooled, because PgBouncer passes a name on. A pool reports a made-up process ID. */
 const NAME_SESSION = `SELECT set_config('application_name', 'millrace outbox relay', false)
@@ -98,7 +102,7 @@ export class OutboxTable {
 
   constructor(database: Database) {
     this.#database = database
-    this.address = database.isLocal ? `${database.address} on ${hostname()}` : database.address
+    this.address = database.isLocal ? `${database.address} (relay host ${hostname()})` : database.address
   }
 
   /** Runs `work` on a new connection, and closes that. */
@@ -141,8 +145,7 @@ export class OutboxTable {
         `UPDATE millrace.outbox SET ${SET_IN_DOUBT} WHERE id = ANY($1::bigint[]) AND is_restored`,
         restored,
       )
-    if (held.length > 0)
-      await this.query('UPDATE millrace.outbox SET is_held = true WHERE id = ANY($1::bigint[])', held)
+    if (held.length > 0) await this.query(HOLD_ROWS, held)
     return {
       state,
       rows: ready.map(({ id, kind, target, body, ordering_key: key, age_ms: ageMs }) => ({
@@ -260,8 +263,9 @@ export class OutboxTable {
     return row
   }
 
-  readonly #fail: (error: { message: string; code?: string }) => never = (error) => {
-    const hint = error.code === UNDEFINED_TABLE ? `: ${SETUP_HINT}` : ''
+  readonly #fail: (error: { message: string; code?: string; detail?: string }) => never = (error) => {
+    const hint =
+      error.code === UNDEFINED_TABLE ? `: ${SETUP_HINT}` : error.detail ? ` (${printable(error.detail)})` : ''
     const cause = this.#connectionError ? messageOf(this.#connectionError) : error.message || error.code
     throw new CliError(`PostgreSQL at ${this.#database.address}: ${cause}${hint}`)
   }

@@ -26,6 +26,16 @@ export const IS_IN_DOUBT = `(retry_at = 'infinity' AND error = ${IN_DOUBT_ERROR}
 /** The assignments that keep a row in the table until an operator decides. They also clear `is_restored`. */
 export const SET_IN_DOUBT = `error = ${IN_DOUBT_ERROR}, retry_at = 'infinity', is_held = false, transaction_start = DEFAULT`
 
+/** With a BEFORE UPDATE trigger, such as an audit trigger, every update computes `is_restored` again. This keeps its value. */
+const KEEP_ORIGIN = 'transaction_start = CASE WHEN is_restored THEN transaction_start ELSE now() END'
+
+/** Updates the rows whose IDs are in an array, except those that another transaction has locked. A later scan repeats it. */
+const updateUnlocked = (assignment: string, ids: string) => `
+  UPDATE millrace.outbox SET ${assignment}, ${KEEP_ORIGIN}
+  WHERE id = ANY(ARRAY(SELECT id FROM millrace.outbox WHERE id = ANY(${ids}) FOR UPDATE SKIP LOCKED))`
+
+export const HOLD_ROWS = updateUnlocked('is_held = true', '$1::bigint[]')
+
 /** Row security is harmless only if it filters nothing. A hidden row would look idle, and a filtered deletion repeat it. */
 const SEES_ALL_ROWS = `(NOT row_security_active('millrace.outbox'::regclass) OR (
   SELECT count(DISTINCT command) FILTER (WHERE polpermissive AND allows_all) = 3 AND bool_and(polpermissive OR allows_all)
@@ -91,20 +101,22 @@ export const FINISH_BATCH = `
   WITH advanced AS (
     UPDATE millrace.outbox_state
     SET batch = batch + 1, cluster_id = $3, relay = $9, address = $10, server_start = pg_postmaster_start_time(),
-      last_row_id = coalesce((SELECT max(id) FROM unnest($4::bigint[]) id), last_row_id)
+      last_row_id = coalesce((SELECT max(id) FROM unnest($4::bigint[]) id), last_row_id), ${KEEP_ORIGIN}
     WHERE id = $1 AND batch = $2 AND ${SERVER} = $12 AND ${SEES_ALL_ROWS} RETURNING last_row_id::text
   ), deleted AS (
     DELETE FROM millrace.outbox
     WHERE id = ANY($4::bigint[]) AND ${ROW_ID} = ANY($5::text[]) AND EXISTS (SELECT FROM advanced)
     RETURNING ordering_key
+  ), following AS (
+    SELECT id FROM (SELECT ordering_key AS key, count(*) FROM deleted GROUP BY 1) line,
+      LATERAL (${blockingRows('BETWEEN line.key AND line.key')} LIMIT 2 * line.count) blocking
+    WHERE is_held
   ), released AS (
-    UPDATE millrace.outbox SET is_held = false WHERE id = ANY(ARRAY(
-      SELECT id FROM (SELECT ordering_key AS key, count(*) FROM deleted GROUP BY 1) line,
-        LATERAL (${blockingRows('BETWEEN line.key AND line.key')} LIMIT 2 * line.count) following
-      WHERE is_held))
+    ${updateUnlocked('is_held = false', 'ARRAY(SELECT id FROM following)')}
   ), marked AS (
     UPDATE millrace.outbox
-    SET error = failed.error, attempts = least(attempts, 1e9::integer) + 1, retry_at = CASE WHEN is_temporary
+    SET ${KEEP_ORIGIN},
+      error = failed.error, attempts = least(attempts, 1e9::integer) + 1, retry_at = CASE WHEN is_temporary
       THEN now() + least(2 ^ greatest(0, least(attempts, 10)), ${RETRY_SECONDS_MAX}) * interval '1 s' ELSE 'infinity' END
     FROM unnest($6::bigint[], $11::text[], $7::text[], $8::boolean[]) AS failed (key, row_id, error, is_temporary)
     WHERE id = ANY($6::bigint[]) AND id = key AND ${ROW_ID} = row_id AND EXISTS (SELECT FROM advanced)
@@ -118,7 +130,7 @@ export const RELEASE_LINES = `
     SELECT head.*, step + 1 FROM heads, LATERAL (${blockingRows('> heads.ordering_key')} LIMIT 1) head
     WHERE step < ${BATCH_ROWS_MAX}
   ), released AS (
-    UPDATE millrace.outbox SET is_held = false WHERE id = ANY(ARRAY(SELECT id FROM heads WHERE is_held))
+    ${updateUnlocked('is_held = false', 'ARRAY(SELECT id FROM heads WHERE is_held)')}
   ) SELECT ordering_key FROM heads WHERE step = ${BATCH_ROWS_MAX}`
 
 /**
@@ -144,8 +156,9 @@ export const RELEASE_RETRIES = `
   ), sized AS (
     SELECT id, sum(body_bytes) OVER (ORDER BY turn, retry_at, id) - body_bytes AS bytes_before
     FROM (SELECT *, row_number() OVER (PARTITION BY target ORDER BY retry_at) AS turn FROM due) ranked
-  ) UPDATE millrace.outbox SET retry_at = NULL WHERE id = ANY(ARRAY(
-    SELECT id FROM sized WHERE bytes_before < ${ROW_BODY_BYTES_MAX} ORDER BY bytes_before LIMIT ${BATCH_ROWS_MAX}))`
+  ), chosen AS (
+    SELECT id FROM sized WHERE bytes_before < ${ROW_BODY_BYTES_MAX} ORDER BY bytes_before LIMIT ${BATCH_ROWS_MAX}
+  ) ${updateUnlocked('retry_at = NULL', 'ARRAY(SELECT id FROM chosen)')}`
 
 export const READ_BACKLOG = `
   SELECT count(*) FILTER (WHERE retry_at IS NULL)::float AS waiting,

@@ -40,7 +40,7 @@ const TOO_LARGE = 413
 const CONTENT_STATUSES: ReadonlySet<number | undefined> = new Set([400, 403, 406, TOO_LARGE, 500])
 
 const RESUME_OR_RESET =
-  "After a restore or a failover, run 'millrace outbox resume'. In a copy, such as staging, run 'millrace outbox reset'"
+  "After a restore or a failover, run 'millrace outbox resume'. In a copy, such as staging, run 'millrace outbox reset --in-doubt delete'"
 /** The causes and fixes of the responses that protect against a repeated or misdirected row. */
 const STOP_REASONS: Readonly<Record<string, string>> = {
   'urn:millrace:problem:outbox-batch-superseded': `the cluster has batches that this database has missed, so its rows may have been applied. ${RESUME_OR_RESET}`,
@@ -128,17 +128,30 @@ export class Relay implements RelayStatus {
   /** Waits until no other relay advances the state. Resolves to null if this one is shut down first. */
   async #awaitTurn(): Promise<OutboxState | null> {
     const { environment } = this.#context.io
-    for (; !this.#stopped.aborted; await sleep(environment, STANDBY_POLL_MS, this.#stopped)) {
+    for (
+      let checkAtMs = 0;
+      !this.#stopped.aborted;
+      await sleep(environment, STANDBY_POLL_MS, this.#stopped)
+    ) {
       const state = await this.#table.state()
       const { outbox, batch, relay, address } = state
       this.outbox = outbox
+      if (state.mayBeCopy && address === this.#table.address)
+        throw new Stopped(
+          "this database was restored, so its rows may have been applied. Run 'millrace outbox resume'",
+        )
       if (state.mayBeCopy)
         throw new Stopped(`this database may be a copy of ${address ?? 'another one'}. ${RESUME_OR_RESET}`)
       const position = `${outbox} ${batch}`
       const nowMs = environment.monotonicMs()
       if (position !== this.#watched.position) this.#watched = { position, sinceMs: nowMs }
       if (relay === null || relay === this.#name || nowMs - this.#watched.sinceMs >= LEASE_MS) return state
-      this.#log('state', `standing by: relay ${printable(relay)} was active last`)
+      if (nowMs >= checkAtMs) {
+        // A wrong broker address or credential must show before this relay is needed.
+        await this.#transport.call('get', '/v1/outboxes/{outbox}', { path: { outbox } })
+        checkAtMs = nowMs + LOG_INTERVAL_MS
+      }
+      this.#log('state', `standing by: relay ${printable(relay)} has the lease`)
       this.problem = null
       this.#failuresInRow = 0
     }
@@ -260,7 +273,7 @@ export class Relay implements RelayStatus {
     const [first] = failed
     if (first !== undefined) {
       const outcome = first.is_temporary ? 'will be retried' : 'is invalid and stays in the table'
-      const others = failed.length > 1 ? ` (${failed.length - 1} more rows were rejected)` : ''
+      const others = failed.length > 1 ? ` (${failed.length} rows were rejected in this batch)` : ''
       this.#log(
         outcome,
         `row ${primaryKeyOf(first.id)} ${outcome}: ${printable(first.error)}${others}`,

@@ -35,7 +35,10 @@ async function outboxList({ io, output, http }: HttpContext, { prefix, count }: 
   const { items, hasMore } = await fetchPages('outboxes', count, (page) =>
     http.GET('/v1/outboxes', { params: { query: { prefix, ...page } } }),
   )
-  await output.list(items, { empty: 'no outboxes that you may describe', columns: OUTBOX_COLUMNS })
+  await output.list(items, {
+    empty: 'no outboxes; an outbox appears when its relay first connects',
+    columns: OUTBOX_COLUMNS,
+  })
   if (hasMore) io.log(`showing the first ${count} outboxes; use --count to show more`)
 }
 

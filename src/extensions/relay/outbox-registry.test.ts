@@ -199,6 +199,15 @@ it("shows a copy's problem beside the original's report, and no empty table with
   for (fixture.nowMs of [-60_000, 120_000]) expect([status().state, ages()]).toEqual(['silent', []])
 })
 
+it('shows an outbox as stopped soon after its own database reports a problem', () => {
+  const fixture = new Fixture()
+  fixture.close('a', 0)
+  for (const report of [{ database: 'db' }, { database: 'db', error: 'restored' }])
+    fixture.run({ kind: 'report', outbox: 'a', report })
+  const stateAt = (nowMs: number) => outboxStatus(fixture.registry.list(nowMs)[0]!).state
+  expect([stateAt(4_000), stateAt(6_000)]).toEqual(['active', 'stopped'])
+})
+
 it('restores the same state from any checkpoint', () => {
   const fixture = new Fixture()
   for (const outbox of ['a', 'b', 'c']) fixture.close(outbox, 0)

@@ -74,7 +74,7 @@ export const OUTBOX = object('OutboxStatus', {
     id: OUTBOX_ID,
     state: enumOf(
       ['active', 'stopped', 'silent'],
-      '`active` if a relay has started a batch in the last 15 s. Otherwise `stopped` if a relay reports a problem, or else `silent`.',
+      '`active` if a relay has started a batch in the last 15 s, or 5 s if the same database reports a problem. Otherwise `stopped` if a relay reports a problem, or else `silent`.',
     ),
     database: nullableString('The address of the database, or null if no relay has reported it.'),
     batch: nullableInteger(

@@ -152,10 +152,14 @@ function checkOutboxes(
   const found = reports.find((report) => report?.outboxes)?.outboxes
   const unknown = (message: string, nextStep: string) => ({ kind: 'outboxes-unknown', message, nextStep })
   if (found) {
-    const { visible, hiddenCount } = found
+    const { visible, hiddenCount, omittedWarnedCount: omitted } = found
     const warnings = visible.flatMap((outbox) =>
       outbox.warnings.map(({ next_step: nextStep, ...rest }) => ({ ...rest, nextStep })),
     )
+    if (omitted > 0)
+      warnings.push(
+        unknown(`further outboxes with warnings: ${omitted}`, "To see all, run 'millrace outbox list'."),
+      )
     if (hiddenCount === 0) return { outboxes: visible, warnings }
     const hidden = unknown(
       `outboxes that you may not describe: ${hiddenCount}`,

@@ -24,10 +24,15 @@ export interface HealthReport {
   readonly problems: readonly HealthProblem[]
   /**
    * The outboxes that the client may describe, and the number of others. Absent if the cluster has never had an outbox.
-   * Null unless this broker leads the relay service and could read them.
+   * Null unless this broker leads the relay service and could read them. If not all fit into the report,
+   * `omittedWarnedCount` is the number of omitted outboxes that have warnings.
    */
   readonly outboxes?:
-    | { readonly visible: readonly OutboxJson[]; readonly hiddenCount: number }
+    | {
+        readonly visible: readonly OutboxJson[]
+        readonly hiddenCount: number
+        readonly omittedWarnedCount: number
+      }
     | null
     | undefined
 }

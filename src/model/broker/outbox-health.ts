@@ -33,24 +33,24 @@ function outboxWarnings(id: string, { state, backlog, problem }: ReturnType<type
     warn(
       'no-contact',
       'has no relay in contact',
-      `Start 'millrace outbox relay', or check its log. If the database is gone for good, run 'millrace outbox delete ${id}'.`,
+      `Start 'millrace outbox relay', or check its log. If the database is gone for good, stop its relays and run 'millrace outbox delete ${id}'.`,
     )
   if (problem !== null && state === 'stopped')
     warn(
       'relay-stopped',
       `is stopped, because its relay on ${problem.database} reports: ${problem.error}`,
-      'Fix the cause, and the relay continues. The rows wait in PostgreSQL until then.',
+      'Run the command in this message, or fix the cause. The relay then continues without a restart.',
     )
   else if (problem !== null)
     warn(
       'relay-problem',
       `is active, but a relay on ${problem.database} reports: ${problem.error}`,
-      "If that database is a copy, such as staging, stop its relay or run 'millrace outbox reset' on the copy. Otherwise fix the cause.",
+      'If that database is a copy, such as staging, stop its relay. Otherwise run the command in this message, or fix the cause.',
     )
   if (backlog === null) return warnings
   const { in_doubt: inDoubt, invalid, retrying, oldest_row_age_ms: ageMs } = backlog
   const errors = backlog.rejections.map(({ error }) => `"${error}"`).join(', ')
-  const reason = errors && ` Errors in this outbox: ${errors}.`
+  const reason = errors && ` Errors of all rejected rows: ${errors}.`
   if (inDoubt > 0)
     warn(
       'rows-in-doubt',
@@ -61,7 +61,7 @@ function outboxWarnings(id: string, { state, backlog, problem }: ReturnType<type
     warn(
       'rows-invalid',
       `has ${rows(invalid)} rejected as invalid`,
-      `Correct or delete them in the table millrace.outbox.${reason}`,
+      `Correct or delete them. To find them, run: SELECT id, error FROM millrace.outbox WHERE retry_at = 'infinity'.${reason}`,
     )
   if (retrying > 0 && ageMs > RETRY_GRACE_MS)
     warn(

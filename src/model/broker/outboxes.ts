@@ -5,6 +5,8 @@ export const ROW_HASH_BYTES = 8
 
 /** An outbox that has started no batch for this long has no active relay. An idle relay starts one every 2 s. */
 export const CONTACT_TIMEOUT_MS = 15_000
+/** This shorter time applies if a relay of the active database reports a problem. */
+const OWN_PROBLEM_TIMEOUT_MS = 5_000
 /** A relay that cannot work repeats its report well within this time. */
 const PROBLEM_TIMEOUT_MS = 30_000
 
@@ -105,7 +107,9 @@ export function outboxStatus({ batch, contactMs, report, problem, nowMs }: Outbo
   // A time from a clock that was ahead must not count as recent for ever.
   const isRecent = (atMs: number, timeoutMs: number) => Math.abs(nowMs - atMs) < timeoutMs
   const currentProblem = problem !== null && isRecent(problem.atMs, PROBLEM_TIMEOUT_MS) ? problem : null
-  const isActive = batch !== null && isRecent(contactMs, CONTACT_TIMEOUT_MS)
+  const hasOwnProblem = currentProblem !== null && currentProblem.database === report?.database
+  const isActive =
+    batch !== null && isRecent(contactMs, hasOwnProblem ? OWN_PROBLEM_TIMEOUT_MS : CONTACT_TIMEOUT_MS)
   const state = isActive ? 'active' : currentProblem === null ? 'silent' : 'stopped'
   const shown = state === 'stopped' ? currentProblem : report
   // An old report shows rows that are probably still there, but not that the table is empty.

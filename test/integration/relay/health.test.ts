@@ -74,7 +74,7 @@ it('distinguishes a stopped copy, a stopped relay and a silent one', async () =>
   await relay.fail('the database was restored', 'staging:5432/shop')
   expect(await warnings()).toEqual(['outbox-relay-problem'])
   expect((await cli('cluster health')).out).toMatch(
-    /^warning: .*staging:5432\/shop.*restored\n {2}.*outbox reset/m,
+    /^warning: .*staging:5432\/shop.*restored\n {2}.*stop its relay/m,
   )
   await cluster.pass(16_000)
   await relay.fail('connection refused')
@@ -120,6 +120,22 @@ it('lists, describes and deletes outboxes, and shows unknown values as unknown',
   }
   expect((await outbox('describe outbox-a')).exitCode).toBe(3)
   expect(await warnings()).toEqual([])
+})
+
+it('stays healthy with more outboxes and errors than fit into a report', async () => {
+  const { cluster, call, cli } = await start()
+  const rejections = ['a', 'b', 'c'].map((name) => ({ error: name.padEnd(400, '"'), rows: 1 }))
+  for (let index = 0; index < 12; index++) {
+    const relay = fakeRelay(call, `outbox-${index}`)
+    await relay.contact()
+    await relay.report({ ...INVALID, retrying: 1, rejections })
+  }
+  await cluster.pass(16_000)
+  const result = await cli('cluster health')
+  expect([result.exitCode, result.out]).toEqual([
+    0,
+    expect.stringMatching(/further outboxes with warnings: \d/),
+  ])
 })
 
 it('warnings do not block a rolling restart or a drain', async () => {

@@ -1178,7 +1178,7 @@ export type OutboxWarning = {
 export type OutboxStatus = {
   /** The ID of the outbox table. ACLs treat it as a transactional ID. */
   "id": string
-  /** `active` if a relay has started a batch in the last 15 s. Otherwise `stopped` if a relay reports a problem, or else `silent`. */
+  /** `active` if a relay has started a batch in the last 15 s, or 5 s if the same database reports a problem. Otherwise `stopped` if a relay reports a problem, or else `silent`. */
   "state": "active" | "stopped" | "silent"
   /** The address of the database, or null if no relay has reported it. */
   "database": string | null

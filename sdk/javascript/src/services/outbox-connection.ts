@@ -44,6 +44,7 @@ export function fromDrizzle<Statement>(
   tx: { execute(statement: NoInfer<Statement>): PromiseLike<unknown> },
   sql: SqlTag<Statement>,
 ): OutboxConnection {
+  requireTag(sql, 'fromDrizzle', 'drizzle-orm')
   return checked(tx, (text, values) => tx.execute(sql(templateOf(text), ...values)))
 }
 
@@ -57,7 +58,13 @@ export function fromKysely<Transaction extends object>(
   trx: Transaction,
   sql: SqlTag<{ execute(trx: NoInfer<Transaction>): PromiseLike<unknown> }>,
 ): OutboxConnection {
+  requireTag(sql, 'fromKysely', 'kysely')
   return checked(trx, (text, values) => sql(templateOf(text), ...values).execute(trx))
+}
+
+function requireTag(sql: unknown, adapter: string, source: string): void {
+  if (typeof sql !== 'function')
+    throw new InvalidRequestError(`${adapter} needs sql from ${source} as its second argument`)
 }
 
 function templateOf(text: string): TemplateStringsArray {
