@@ -66,11 +66,12 @@ export class BatchApplier {
    */
   async apply(rows: readonly OutboxRow[], newestMs: number): Promise<RowResults> {
     const hashes = hashRowIds(rows.map(({ id }) => id))
-    await this.#registry.submit({ kind: 'begin', ...this.#batch, hashes, newestMs })
+    const begun = this.#registry.submit({ kind: 'begin', ...this.#batch, hashes, newestMs })
     let lanes = [...groupBy(rows, (row) => row.ordering_key ?? row).values()]
     do {
-      await this.#request.traffic!.nextSlice(0)
-      const round = await this.#afterEarlierRecords(await this.#planRound(lanes))
+      // The first round is validated while the registry commits.
+      const [planned] = await Promise.all([this.#planRound(lanes), begun])
+      const round = await this.#afterEarlierRecords(planned)
       const commands = [...groupBy(round, ({ port }) => port)].flatMap(([port, ofPort]) =>
         Array.from(
           groupBy(ofPort, ({ partition }) => partition),
@@ -109,6 +110,7 @@ export class BatchApplier {
   }
 
   async #planRound(lanes: readonly Lane[]): Promise<RoutedRow[]> {
+    await this.#request.traffic!.nextSlice(0)
     const round: RoutedRow[] = []
     let count = 0
     let bytes = 0

@@ -34,6 +34,9 @@ interface RelayDependencies {
   rowCounts(): { applied: number; failed: number } | undefined
 }
 
+/** The cost of looking up a row, as the amount of request data that takes about as long. */
+const LOOKUP_BYTES_PER_ROW = 256
+
 const EXAMPLE = { parameters: { outbox: 'outbox-5d1f', batch: 7 } }
 const BACKLOG = { waiting: 2, retrying: 0, invalid: 0, in_doubt: 0, oldest_row_age_ms: 15, rejections: [] }
 const REPORT_EXAMPLE = { database: 'db:5432/shop', backlog: BACKLOG }
@@ -171,7 +174,7 @@ const lookUpOutboxRows = defineRoute('POST', '/v1/outboxes/:outbox/lookup', {
   },
   async handle(request, dependencies: RelayDependencies) {
     const { ids } = request.body
-    await request.traffic!.nextSlice(0)
+    await request.traffic!.nextSlice(ids.length * LOOKUP_BYTES_PER_ROW)
     const query = { kind: 'lookup', outbox: request.parameters.outbox, hashes: hashRowIds(ids) } as const
     const { found, rememberedFrom, forgottenUntilMs } = await registryOf(dependencies, request).query(query)
     return jsonResponse(200, {

@@ -35,7 +35,7 @@ type Finding = 'applied' | 'in_doubt' | 'new'
 type Counts = Record<Finding, number>
 
 const READ_PAGE = `
-  SELECT ${ROW_ID} AS row_id, kind, target, ${CREATED_MS} AS created_ms, is_restored, ${IS_IN_DOUBT} IS TRUE AS is_in_doubt
+  SELECT ${ROW_ID} AS row_id, kind, target, ${CREATED_MS}::float AS created_ms, is_restored, ${IS_IN_DOUBT} IS TRUE AS is_in_doubt
   FROM millrace.outbox WHERE id > $1::bigint OR $1::bigint IS NULL ORDER BY id LIMIT ${LOOKUP_ROWS_MAX}`
 
 const rowsIn = (keys: string, ids: string) =>

@@ -135,11 +135,17 @@ export class OutboxTable {
    * It also sets aside rows that were loaded from a dump, unless they came with the state, which stops the relay.
    */
   async readRows(countMax: number): Promise<ReadyRows> {
-    const found = (await this.query(READ_ROWS, this.address, countMax)).rows
-    const state = this.#validState(found[0]?.id === null ? JSON.parse(found.shift().body) : undefined)
-    const restored = found.filter((row) => row.is_restored).map((row) => row.position)
-    const held = restored.length > 0 ? [] : found.filter((row) => row.is_blocked).map((row) => row.position)
-    const ready = restored.length > 0 ? [] : found.filter((row) => !row.is_blocked)
+    const { rows } = await this.query(READ_ROWS, this.address, countMax)
+    const head = rows.find((row) => row.mark === 'state')
+    const state = this.#validState(head && JSON.parse(head.body))
+    const found = rows
+      .filter((row) => row !== head)
+      .sort((a, b) => Number.parseInt(a.id, 10) - Number.parseInt(b.id, 10))
+    const keysOf = (mark: string) =>
+      found.filter((row) => row.mark === mark).map((row) => primaryKeyOf(row.id))
+    const [restored, held] = [keysOf('restored'), keysOf('blocked')]
+    // A restored row holds back its ordering key only once it is set aside.
+    const ready = restored.length > 0 ? [] : found.filter((row) => row.mark !== 'blocked')
     if (restored.length > 0 && !state.isRestored)
       await this.query(
         `UPDATE millrace.outbox SET ${SET_IN_DOUBT} WHERE id = ANY($1::bigint[]) AND is_restored`,
@@ -148,16 +154,16 @@ export class OutboxTable {
     if (held.length > 0) await this.query(HOLD_ROWS, held)
     return {
       state,
-      rows: ready.map(({ id, kind, target, body, ordering_key: key, age_ms: ageMs }) => ({
+      rows: ready.map(({ id, kind, target, body, ordering_key: key, time_ms: createdMs }) => ({
         id,
         kind,
         target,
         body,
         ordering_key: key ?? undefined,
-        age_ms: kind === 'job' ? ageMs : undefined,
+        age_ms: kind === 'job' ? Math.max(0, head.time_ms - createdMs) : undefined,
       })),
-      newestMs: Math.max(0, ...ready.map((row) => row.created_ms)),
-      hasRetries: ready.some((row) => row.is_retry),
+      newestMs: Math.max(0, ...ready.map((row) => Number(row.time_ms))),
+      hasRetries: ready.some((row) => row.mark === 'retry'),
       hasMore: ready.length < found.length,
     }
   }

@@ -16,7 +16,7 @@ const LATE_IDS_MAX = 1_000
 /** The ID of a row in the cluster. A failover or a restore can give the `id` column to another row. */
 export const ROW_ID = "id || '.' || right(nonce::text, 11)"
 /** When a row was created, in whole milliseconds since the Unix epoch. */
-export const CREATED_MS = "ceil(least(greatest(date_part('epoch', created_at) * 1000, 0), 8e15))"
+export const CREATED_MS = "ceil(least(greatest(date_part('epoch', created_at) * 1000, 0), 8e15))::bigint"
 const SERVER = 'extract(epoch FROM pg_postmaster_start_time())::text'
 export const DATABASE_OID = '(SELECT oid FROM pg_catalog.pg_database WHERE datname = current_database())'
 
@@ -74,18 +74,18 @@ const blockingRows = (condition: string) => `
   WHERE (retry_at IS NOT NULL OR is_held) AND ordering_key ${condition} ORDER BY ordering_key, id`
 
 /**
- * Reads the state and up to `$2` rows in one snapshot. The query has no cursor, so it also finds a row whose transaction
- * commits late. `id + 0` selects the index that omits rejected and held rows.
+ * Reads the state and up to `$2` rows in one snapshot. `time_ms` is the current time for the state, and the creation
+ * time for a row. The query has no cursor, so it also finds a row whose transaction
+ * commits late. `id + 0` selects the index that omits rejected and held rows. The result has no
+ * guaranteed order, because a final sort would keep PostgreSQL from streaming it.
  */
 export const READ_ROWS = `
-  SELECT NULL AS id, NULL::bigint AS position, to_json(state)::text AS body, NULL AS kind, NULL AS target,
-    NULL AS ordering_key, NULL::boolean AS is_retry, NULL::boolean AS is_blocked, NULL::boolean AS is_restored,
-    NULL::float AS created_ms, NULL::float AS age_ms
+  SELECT NULL AS id, NULL AS kind, NULL AS target, NULL AS ordering_key,
+    to_json(state)::text AS body, 'state' AS mark, floor(date_part('epoch', now()) * 1000)::bigint AS time_ms
   FROM (${READ_STATE}) state
   UNION ALL
-  SELECT ${ROW_ID}, id, CASE WHEN is_blocked IS NOT TRUE THEN body::text END, kind, target,
-    ordering_key, attempts > 0, is_blocked, is_restored,
-    ${CREATED_MS}, greatest(0, floor(date_part('epoch', now()) * 1000) - ${CREATED_MS})
+  SELECT ${ROW_ID}, kind, target, ordering_key, CASE WHEN is_blocked IS NOT TRUE THEN body::text END,
+    CASE WHEN is_restored THEN 'restored' WHEN is_blocked THEN 'blocked' WHEN attempts > 0 THEN 'retry' END, ${CREATED_MS}
   FROM (
     SELECT *, sum(sent_bytes) OVER (ORDER BY id) - sent_bytes AS bytes_before
     FROM (
@@ -94,7 +94,7 @@ export const READ_ROWS = `
       LEFT JOIN LATERAL (${blockingRows('BETWEEN ready.ordering_key AND ready.ordering_key')} LIMIT 1) head ON true
     ) oldest
   ) sized
-  WHERE bytes_before < ${ROW_BODY_BYTES_MAX} ORDER BY position NULLS FIRST`
+  WHERE bytes_before < ${ROW_BODY_BYTES_MAX}`
 
 /** Each applied row releases two held rows of its key. A line thus speeds up, and another rejection wastes little. */
 export const FINISH_BATCH = `

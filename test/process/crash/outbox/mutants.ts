@@ -23,7 +23,13 @@ export const OUTBOX_MUTANTS: readonly OutboxMutant[] = [
     name: 'a batch has its rows in reverse order',
     faults: ['kill-postgres'],
     symptom: /^reordered/,
-    edits: [edit(QUERIES, 'ORDER BY position NULLS FIRST', 'ORDER BY position DESC NULLS FIRST')],
+    edits: [
+      edit(
+        'src/cli/outbox/outbox-table.js',
+        'Number.parseInt(a.id, 10) - Number.parseInt(b.id, 10)',
+        'Number.parseInt(b.id, 10) - Number.parseInt(a.id, 10)',
+      ),
+    ],
   },
   {
     name: 'resume deletes nothing',
