@@ -160,7 +160,7 @@ export class OutboxTable {
         target,
         body,
         ordering_key: key ?? undefined,
-        age_ms: kind === 'job' ? Math.max(0, head.time_ms - createdMs) : undefined,
+        ...(kind === 'job' && { age_ms: Math.max(0, head.time_ms - createdMs) }),
       })),
       newestMs: Math.max(0, ...ready.map((row) => Number(row.time_ms))),
       hasRetries: ready.some((row) => row.mark === 'retry'),
