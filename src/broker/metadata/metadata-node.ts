@@ -52,6 +52,8 @@ export const METADATA_BATCH_BYTES_MAX = 1024 * 1024
  */
 const APPLY_WAIT_MS_MAX = 10_000
 const REGISTER_RETRY_MS = 500
+/** A single broker's commit can time out in a stall. Without an earlier registration, its start would then fail. */
+const FIRST_REGISTER_ATTEMPTS = 5
 const LOAD_WAIT_MS_MAX = 10_000
 const LOADING_RETRY_MS = 20
 
@@ -354,8 +356,9 @@ export class MetadataNode {
     addresses: BrokerAddresses,
     onWait?: (reason: Rejection) => void,
   ): Promise<Rejection | null> {
-    const { environment, controllerClient } = this.#context
-    for (let isFirst = true; ; isFirst = false) {
+    const { environment, controllerClient, options } = this.#context
+    for (let attempt = 1; ; attempt++) {
+      const startMs = environment.monotonicMs()
       const outcome = await this.submit(this.#registrationCommand(addresses))
       if (!('rejected' in outcome)) {
         if (outcome.errorCode === ERROR_CODES.NONE) return null
@@ -365,8 +368,11 @@ export class MetadataNode {
       }
       const isSingleBroker = this.#leadership !== null && this.#image.brokers.size < 2
       const isFinal = controllerClient === null || (isSingleBroker && outcome.rejected === 'unavailable')
-      if (isFinal || this.#isClosed) return outcome.rejected
-      if (isFirst) onWait?.(outcome.rejected)
+      const hasWaited = environment.monotonicMs() - startMs > REGISTER_RETRY_MS
+      const mayRetry =
+        hasWaited && attempt < FIRST_REGISTER_ATTEMPTS && !this.#image.brokers.has(options.nodeId)
+      if ((isFinal && !mayRetry) || this.#isClosed) return outcome.rejected
+      if (attempt === 1 && !isFinal) onWait?.(outcome.rejected)
       await sleep(environment, REGISTER_RETRY_MS)
     }
   }

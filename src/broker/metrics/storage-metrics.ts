@@ -64,6 +64,23 @@ function* failureSeries(metricsByKind: MeteredFileSystem['metricsByKind']): Iter
       for (const [error, count] of errors) yield [file, operation, error, count]
 }
 
+function walCounters({ wal }: DataDirectory): MetricFamily[] {
+  return [
+    counterBy(
+      ['reason'],
+      'millrace_disk_wal_declined_total',
+      'Number of writes that bypassed the write-ahead log and needed an fsync of their segment, by reason: large, unsynced (after another such write), idle (few writes), unavailable, disk-full, descriptors (raise ulimit -n) or hung (an fsync does not return).',
+      () => wal.declinedCounts,
+    ),
+    counterBy(
+      ['reason'],
+      'millrace_disk_wal_delayed_total',
+      'Number of times that writes waited for the write-ahead log, by reason: round-full or checkpoint (the disk is behind), or spacing (a wait of up to 4 ms that saves IOPS).',
+      () => wal.delayedCounts,
+    ),
+  ]
+}
+
 const DISK_SPACE_LEVELS: readonly DataDirectory['health']['spaceLevel'][] = ['normal', 'low', 'critical']
 
 /**
@@ -99,6 +116,7 @@ export function directoryMetrics(
         'Size of the write-ahead log. It is 0 while the broker has few small writes.',
         () => directory.wal.byteLength,
       ),
+      ...walCounters(directory),
       gauge(
         'millrace_disk_full',
         '1 while the broker rejects writes because it is out of disk space, otherwise 0.',

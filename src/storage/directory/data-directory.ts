@@ -27,6 +27,7 @@ import {
   isStorageError,
   StorageError,
 } from '../files/storage-error.ts'
+import { SyncQueue } from '../files/sync-queue.ts'
 import { Journal } from '../journal/journal.ts'
 import type { JournalGroup } from '../journal/journal-record.ts'
 import { Log } from '../log/log.ts'
@@ -59,6 +60,9 @@ const CHECKPOINT_INTERVAL_MS = 60000
 /** Under load, a periodic checkpoint takes up to this many steps, so that its syncs do not delay producers. */
 const CHECKPOINT_STEPS_MAX = 500
 const CHECKPOINT_PAUSE_MS = 20
+/** The partitions of a large topic are removed this far apart. Each takes several disk requests. */
+const REMOVAL_SPACING_MS = 20
+const REMOVALS_TOGETHER_MAX = 64
 const INDEX_BYTES_MAX = 67108864
 /** The limit on open files other than segments, such as indexes and snapshots, across all logs. */
 const AUXILIARY_FILES_MAX = 32
@@ -221,6 +225,7 @@ export class DataDirectory {
           fileSlots,
           options.walLimits,
         ),
+        syncQueue: new SyncQueue(environment),
         tailCache: options.tailCache,
         segmentCache: new SegmentIndexCache(INDEX_BYTES_MAX),
         openFiles: new OpenFileCache(options.fileSystem, environment, fileSlots),
@@ -399,7 +404,9 @@ export class DataDirectory {
     // A full disk must not prevent the deletion.
     if (log.cleanedEnd !== null) await this.persistCleanedEnds().catch(rethrowAssertion)
     if (this.#operations.isClosing) return
-    const removal = environment.setTimer(health.deleteDelayMs(log.config.fileDeleteDelayMs), () => {
+    const spacingMs = Math.max(0, this.#removalTimers.size - REMOVALS_TOGETHER_MAX) * REMOVAL_SPACING_MS
+    const delayMs = health.deleteDelayMs(log.config.fileDeleteDelayMs + spacingMs)
+    const removal = environment.setTimer(delayMs, () => {
       this.#removalTimers.delete(removal)
       // After ENOSPC or EMFILE, the next startup removes the directory.
       if (health.failure === null)

@@ -3,6 +3,7 @@ import type { Environment, Timer } from '../../base/environment.ts'
 import { SerialQueue } from '../../base/serial-queue.ts'
 import { PeriodicTask } from '../../base/timing.ts'
 import type { DirectoryHealth } from '../files/directory-health.ts'
+import { hasInternalTopicPrefix } from '../files/file-names.ts'
 import { type FileSystem, writeFully } from '../files/file-system.ts'
 import { EXHAUSTION_RETRY_MS } from '../files/retry-on-exhaustion.ts'
 import {
@@ -13,8 +14,15 @@ import {
   type ResourceExhaustion,
   StorageError,
 } from '../files/storage-error.ts'
+import type { SyncQueue } from '../files/sync-queue.ts'
 import type { JournalGroup } from '../journal/journal-record.ts'
-import { CACHED_SYNC_MS, type WalAppend, type WalClient, type WriteAheadLog } from '../wal/write-ahead-log.ts'
+import {
+  CACHED_SYNC_MS,
+  type WalAdmission,
+  type WalAppend,
+  type WalClient,
+  type WriteAheadLog,
+} from '../wal/write-ahead-log.ts'
 import { FlushWaiters } from './flush-waiters.ts'
 import type { Segment } from './segment.ts'
 import type { SegmentFile } from './segment-file.ts'
@@ -34,6 +42,7 @@ interface AppenderOptions {
   readonly environment: Environment
   readonly health: DirectoryHealth
   readonly wal: WriteAheadLog
+  readonly syncQueue: SyncQueue
   readonly group: JournalGroup
   /** The log's directory, which is fsynced after a segment file is created. */
   readonly directory: string
@@ -85,6 +94,7 @@ export class Appender implements WalClient {
   syncedBytes = 0
   /** The bytes appended but not yet written. Read-only outside this class. */
   queuedBytes = 0
+  readonly isInternal: boolean
   readonly #options: AppenderOptions
   #queue: QueuedBatchWrite[] = []
   #head = 0
@@ -107,6 +117,10 @@ export class Appender implements WalClient {
   /** The latest segment write that the WAL has accepted, or null if the segment was fsynced after it. */
   #loggedWrite: Promise<void> | null = null
   #loggedBytes = 0
+  /** Whether the next small write waits for `onReady`. */
+  #isDelayed = false
+  /** Whether the last write was small, and bypassed the WAL only because earlier ones had. */
+  #wasUnsynced = false
   /** Runs one fsync at a time, because the kernel reports a write error to only one of them. */
   readonly #fileSyncs = new SerialQueue()
   #isWriting = false
@@ -122,6 +136,7 @@ export class Appender implements WalClient {
 
   constructor(options: AppenderOptions) {
     this.#options = options
+    this.isInternal = hasInternalTopicPrefix(options.group.topic)
     this.#segment = options.segment
     this.#file = options.segment.file
     this.#writtenPosition = options.segment.byteLength
@@ -315,7 +330,7 @@ export class Appender implements WalClient {
     this.#cancelTimers()
     for (const wake of this.#operationWaiters.splice(0)) wake()
     await this.pause()
-    await this.syncLogged()
+    if (this.#loggedWrite !== null) await this.#inTurn(() => this.syncLogged())
     if (this.#flushWaiters.count > 0) this.#flushWaiters.rejectAll(this.#closedError())
   }
 
@@ -369,8 +384,11 @@ export class Appender implements WalClient {
   }
 
   #canWrite(): boolean {
-    const isWaiting = this.#isSyncing || this.#isWaitingForWal
-    return !isWaiting || this.queuedBytes >= OVERLAP_BYTES_MIN || this.#options.isCachedMode()
+    if (this.queuedBytes >= OVERLAP_BYTES_MIN) return true
+    if (this.#isDelayed) return false
+    if (!this.#options.isCachedMode()) return !this.#isSyncing && !this.#isWaitingForWal
+    // A cached log that writes during every fsync would never return to the WAL, and slower fsyncs make that more likely.
+    return !(this.#isSyncing && this.#wasUnsynced && this.#options.wal.isActive)
   }
 
   get #isWaitingForWal(): boolean {
@@ -420,9 +438,13 @@ export class Appender implements WalClient {
     const generation = this.#generation
     if (next !== this.#segment) {
       while (this.#isSyncing) await this.#waitForOperation()
-      await this.#sync()
-      if (generation !== this.#generation || this.#isStopped) return
-      await this.#options.onRoll(this.#segment, next)
+      const isSealed = await this.#inTurn(async () => {
+        await this.#sync()
+        if (generation !== this.#generation || this.#isStopped) return false
+        await this.#options.onRoll(this.#segment, next)
+        return true
+      })
+      if (!isSealed) return
       this.#setCurrentFile(null)
     }
     await next.file.use(async () => {})
@@ -434,6 +456,11 @@ export class Appender implements WalClient {
     this.#writtenPosition = 0
     while (this.#head < this.#queue.length && this.#queue[this.#head]!.buffer === null) this.#head++
     this.#shrinkQueue()
+  }
+
+  /** Runs syncs that many logs can need at the same moment. Internal logs are few, and must not wait for the others. */
+  #inTurn<T>(task: () => Promise<T>): Promise<T> {
+    return this.isInternal ? task() : this.#options.syncQueue.run(task)
   }
 
   async #writeGroup(segment: Segment): Promise<void> {
@@ -452,7 +479,11 @@ export class Appender implements WalClient {
       endOffset = entry.endOffset
     }
     const generation = this.#generation
-    const isLogged = this.#appendToWal(buffers, bytes, endOffset)
+    const admission = bytes === 0 ? 'declined' : this.#requestAdmission()
+    this.#isDelayed ||= admission === 'delayed'
+    if (admission === 'delayed') return
+    const isLogged = admission === 'accepted'
+    if (isLogged) this.#appendToWal(buffers, bytes, endOffset)
     const isSynced = !isLogged && this.#shouldSyncOnWrite(bytes)
     const write = segment.file.use((file) => writeFully(file, buffers, this.#writtenPosition, isSynced))
     if (isLogged) this.#trackLogged(write, bytes)
@@ -476,13 +507,19 @@ export class Appender implements WalClient {
     this.#resolveFlushes()
   }
 
-  /** Returns whether the write-ahead log has accepted the next write. A replay must find all earlier bytes. */
-  #appendToWal(buffers: readonly Buffer[], bytes: number, endOffset: number): boolean {
+  /** Returns whether the next write uses the write-ahead log. A replay must find all earlier bytes. */
+  #requestAdmission(): WalAdmission {
+    const { wal, fileSystem } = this.#options
+    const isLarge = this.queuedBytes >= OVERLAP_BYTES_MIN
+    // The first write also stores the encryption header. If that were torn, a replay could not restore it.
+    const hasHeader = this.#writtenPosition > 0 || fileSystem.cipher === undefined
+    this.#wasUnsynced = !isLarge && !(hasHeader && this.#isCovered)
+    return wal.admit(this, isLarge ? 'large' : this.#wasUnsynced ? 'unsynced' : null)
+  }
+
+  #appendToWal(buffers: readonly Buffer[], bytes: number, endOffset: number): void {
     const { wal, group } = this.#options
     const { baseOffset } = this.#segment
-    // The first write also stores the encryption header. If that were torn, a replay could not restore it.
-    if (this.#writtenPosition === 0 && this.#options.fileSystem.cipher !== undefined) return false
-    if (bytes === 0 || bytes >= OVERLAP_BYTES_MIN || !this.#isCovered || !wal.admit(this)) return false
     const append = {
       client: this,
       generation: this.#walGeneration,
@@ -496,7 +533,11 @@ export class Appender implements WalClient {
     }
     wal.append(append, buffers, bytes, !this.#options.isCachedMode() || this.#flushWaiters.count > 0)
     this.#walAcceptedEnd = endOffset
-    return true
+  }
+
+  onReady(): void {
+    this.#isDelayed = false
+    this.#maybeStartIo()
   }
 
   #trackLogged(write: Promise<void>, bytes: number): void {
@@ -505,7 +546,7 @@ export class Appender implements WalClient {
     this.#loggedBytes += bytes
     // Partitions with equal traffic must not all sync at once.
     const bytesMax = LOGGED_SYNC_BYTES * (1 + (this.#options.group.ref % 8) / 8)
-    if (bytesBefore < bytesMax && this.#loggedBytes >= bytesMax) void this.syncLogged()
+    if (bytesBefore < bytesMax && this.#loggedBytes >= bytesMax) void this.#inTurn(() => this.syncLogged())
   }
 
   onLogged({ generation, endOffset }: WalAppend, isDurable: boolean): void {
@@ -590,7 +631,7 @@ export class Appender implements WalClient {
 
   async #runSync(): Promise<void> {
     try {
-      do await this.#sync()
+      do await (this.#needsDirectorySync ? this.#inTurn(() => this.#sync()) : this.#sync())
       while (!this.#isStopped && !this.#isWriting && this.#head === this.#queue.length && this.#shouldSync())
     } catch (error) {
       if (isResourceExhaustion(error)) this.#blockWrites(error.kind)

@@ -17,6 +17,10 @@ import { TransactionIndex } from './transaction-index.ts'
 
 const SEGMENT_BYTES_MIN = 1024 * 1024
 const INTERNAL_SEGMENT_DISK_SHARE = 1 / 32
+/** A roll takes about seven syncs. Logs that reach `segment.ms` together roll this far apart, to leave most IOPS free. */
+const ROLL_SPACING_MS = 50
+const ROLLS_TOGETHER_MAX = 32
+const ROLL_PLACES = 16_384
 
 /**
  * The tail cache entries of an internal log, enough for its followers. Each small batch keeps a pooled buffer
@@ -100,6 +104,7 @@ export class LogBatches {
       environment: context.environment,
       health: context.health,
       wal: context.wal,
+      syncQueue: context.syncQueue,
       group,
       directory: path,
       segment: active,
@@ -222,11 +227,17 @@ export class LogBatches {
     return byteLength > bytesMax && hasInternalTopicPrefix(this.group.topic)
   }
 
+  /** How much earlier than `segment.ms` this log rolls. Logs that were created together have consecutive IDs. */
+  get #rollLeadMs(): number {
+    const place = Math.max(0, (this.group.ref % ROLL_PLACES) - ROLLS_TOGETHER_MAX)
+    return (place * ROLL_SPACING_MS) % (this.config.segmentMs / 10)
+  }
+
   /** Appends a batch, rolling first if needed, and returns the segment that received it. */
   #add(batch: Buffer): Segment {
     let segment = this.segments.active
     const nowMs = this.context.environment.wallMs()
-    if (segment.shouldRoll(batch, this.config, nowMs) || this.#isLargeForDisk(segment))
+    if (segment.shouldRoll(batch, this.config, nowMs, this.#rollLeadMs) || this.#isLargeForDisk(segment))
       segment = this.roll(this.#endOffset)
     const position = segment.add(batch, 0, this.config.indexIntervalBytes)
     segment.recentBytes += batch.length

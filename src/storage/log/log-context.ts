@@ -4,6 +4,7 @@ import type { MonitoredLog } from '../files/disk-stall-monitor.ts'
 import type { OpenFile } from '../files/file-system.ts'
 import type { OpenFileCache } from '../files/open-file-cache.ts'
 import type { StorageError } from '../files/storage-error.ts'
+import type { SyncQueue } from '../files/sync-queue.ts'
 import type { Journal } from '../journal/journal.ts'
 import type { JournalGroup } from '../journal/journal-record.ts'
 import type { WriteAheadLog } from '../wal/write-ahead-log.ts'
@@ -68,6 +69,8 @@ export type AppendRejection = 'full' | 'no-descriptors' | 'stalled' | 'failed' |
 export interface LogContext extends DiskContext {
   readonly journal: Journal
   readonly wal: WriteAheadLog
+  /** Runs the syncs of segment rolls, new segments and background writeback. */
+  readonly syncQueue: SyncQueue
   readonly tailCache: TailCache
   readonly segmentCache: SegmentIndexCache
   readonly openFiles: OpenFileCache

@@ -155,13 +155,14 @@ export class Segment {
   /**
    * Returns whether `batch` needs a new segment because of size, age, a full index or relative offset
    * overflow.
+   * @param leadMs The minimum jitter to subtract from `segment.ms`.
    */
-  shouldRoll(batch: Buffer, config: LogConfig, nowMs: number): boolean {
+  shouldRoll(batch: Buffer, config: LogConfig, nowMs: number, leadMs: number): boolean {
     const bytes = batchBytes(batch, 0)
     if (batchLastOffset(batch, 0) - this.baseOffset > RELATIVE_OFFSET_MAX) return true
     if (this.byteLength === 0) return false
     if (this.byteLength + bytes > config.segmentBytesMax || this.file.isAppendable?.() === false) return true
-    const ageMsMax = config.segmentMs - this.jitterMs
+    const ageMsMax = config.segmentMs - Math.max(this.jitterMs, leadMs)
     if (this.#ageMs(batchMaxTimestamp(batch, 0)) > ageMsMax) return true
     // Measured from a timestamp in the future, the age of every later batch is negative.
     if (config.isUploaded && this.firstTimestamp > nowMs && nowMs - this.createdMs > ageMsMax) return true

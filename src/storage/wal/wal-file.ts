@@ -15,6 +15,10 @@ export class WalFile {
   position = 0
   /** The size of the file. Read-only outside this class. */
   byteLength = 0
+  /** The monotonic time of the oldest round whose bytes may be in the file, valid or not. Read-only outside this class. */
+  oldestMs: number
+  /** The monotonic time of the first round with the current salt. */
+  #firstRoundMs = 0
   readonly #context: DiskContext
   readonly #directory: string
   #salt: Buffer
@@ -26,11 +30,13 @@ export class WalFile {
     this.#context = context
     this.#directory = directory
     this.#salt = context.environment.randomBytes(SALT_BYTES)
+    this.oldestMs = context.environment.monotonicMs()
   }
 
   /** Durably appends a round. The first round creates the file. After an error, the file must get no more rounds. */
   async write(round: RoundEncoder, number: number): Promise<void> {
-    const { fileSystem, health } = this.#context
+    const { fileSystem, environment, health } = this.#context
+    if (this.position === 0) this.#firstRoundMs = environment.monotonicMs()
     if (this.#file === null) {
       this.#file = await fileSystem.open(this.#pathOf(this.#salt), 'create')
       await syncDirectoryStrict(fileSystem, this.#directory)
@@ -49,7 +55,7 @@ export class WalFile {
     )
   }
 
-  /** Atomically and durably invalidates all rounds, and keeps the disk space for new ones. */
+  /** Atomically and durably invalidates all rounds, and keeps their disk space for new ones. */
   async recycle(): Promise<void> {
     const { fileSystem, environment } = this.#context
     await this.#unmark()
@@ -61,8 +67,12 @@ export class WalFile {
       this.byteLength = 0
     }
     this.#salt = salt
-    this.position = 0
     await syncDirectoryStrict(fileSystem, this.#directory)
+    // Older rounds follow the last one. They would stay until a use of the file is as long as theirs.
+    if (this.byteLength > this.position) await this.#file!.truncate(this.position)
+    this.byteLength = Math.min(this.byteLength, this.position)
+    this.oldestMs = this.#firstRoundMs
+    this.position = 0
   }
 
   /** Resolves to whether the file has rounds that a replay would not find, because another process has deleted it. */

@@ -1,12 +1,12 @@
 import { assert, rethrowAssertion } from '../../base/assert.ts'
+import { addTo } from '../../base/collections.ts'
 import type { Timer } from '../../base/environment.ts'
 import { coalesce, SerialQueue } from '../../base/serial-queue.ts'
-import { TimeSlice } from '../../base/time-slice.ts'
 import { PeriodicTask, Wakeup } from '../../base/timing.ts'
 import type { DiskContext } from '../files/disk-space-monitor.ts'
-import { forEachConcurrently } from '../files/for-each-concurrently.ts'
 import type { FileDescriptorSlots } from '../files/open-file-cache.ts'
 import { retryOnExhaustion } from '../files/retry-on-exhaustion.ts'
+import { SyncQueue } from '../files/sync-queue.ts'
 import type { Journal } from '../journal/journal.ts'
 import { WalFile } from './wal-file.ts'
 import { RoundEncoder, type WalEntry } from './wal-format.ts'
@@ -16,15 +16,28 @@ const MIB = 1048576
 export const CACHED_SYNC_MS = 100
 /** Bounds the memory for the round that is being collected. */
 const ROUND_BYTES_MAX = 4 * MIB
-/** Bounds the time and memory of a replay. */
+/** Bounds the time of a replay. */
 const FILE_BYTES_MAX = 128 * MIB
 /** Two files, and a new one while a purge removes them. */
 const FILES_MAX = 3
 const FILE_DISK_SHARE_MAX = 1 / 200
 /** A checkpoint syncs each log once. The file grows with the logs, so that the syncs per byte do not. */
-const LOGS_PER_FILE_UNIT = 256
+const LOGS_PER_FILE_UNIT = 128
 /** The time between the syncs of a checkpoint that is on schedule. It leaves most of the disk's IOPS to the rounds. */
-const CHECKPOINT_PAUSE_MS = 5
+const CHECKPOINT_PAUSE_MS = 10
+/** A checkpoint speeds up to finish within this time, or before the current file is full. */
+const CHECKPOINT_MS_MAX = 12_000
+/** The age of the oldest record at which a purge starts. With the checkpoint before it, it ends within 60 s. */
+const PURGE_AGE_MS = 30_000
+/** Internal logs may exceed the limits of a round and a file by this factor, so that producers cannot delay them. */
+const INTERNAL_SHARE = 1.25
+/**
+ * Rounds take all the IOPS that they can get, and a volume at its limit pauses all requests. A round that takes
+ * `SLOW_ROUND_MS` suggests that, so the rounds of the next `SPACING_PERIOD_MS` start `ROUND_SPACING_MS` apart.
+ */
+const SLOW_ROUND_MS = 20
+const SPACING_PERIOD_MS = 30_000
+const ROUND_SPACING_MS = 4
 const RATE_WINDOW_MS = 1000
 const CHECK_INTERVAL_MS = 10_000
 
@@ -32,7 +45,7 @@ const CHECK_INTERVAL_MS = 10_000
 export interface WalLimits {
   /** The small writes per second from which the WAL is used. Below that rate, a sync per write costs nothing. */
   readonly writeRateMin: number
-  /** The size of a file at which a checkpoint starts, for up to 256 logs. */
+  /** The size of a file at which a checkpoint starts, for up to 128 logs. */
   readonly fileBytes: number
 }
 
@@ -42,8 +55,43 @@ interface WalContext extends DiskContext {
   readonly journal: Journal
 }
 
+/**
+ * Why a log must sync a write itself.
+ * - `large`: the write is cheaper without a copy.
+ * - `unsynced`: a replay could not restore earlier bytes of the segment.
+ * - `idle`: the broker has few small writes.
+ * - `unavailable`: a round has failed, or the broker is starting or stopping.
+ * - `disk-full`, `descriptors`: disk space or file descriptors are scarce.
+ * - `hung`: the file is full, and its checkpoint waits for a sync that does not return.
+ */
+const DECLINE_REASONS = [
+  'large',
+  'unsynced',
+  'idle',
+  'unavailable',
+  'disk-full',
+  'descriptors',
+  'hung',
+] as const
+/**
+ * Why a write must wait.
+ * - `round-full`: the next round is full.
+ * - `checkpoint`: the file is full before the checkpoint of the other one has finished.
+ * - `spacing`: the round waits for `ROUND_SPACING_MS`.
+ */
+const DELAY_REASONS = ['round-full', 'checkpoint', 'spacing'] as const
+
+type DeclineReason = (typeof DECLINE_REASONS)[number]
+
+/** What a log must do with its next write: pass it to `append`, wait for `onReady`, or sync it itself. */
+export type WalAdmission = 'accepted' | 'delayed' | 'declined'
+
 /** A log that uses the write-ahead log. */
 export interface WalClient {
+  /** Whether the log belongs to the cluster metadata, a coordinator or a service. */
+  readonly isInternal: boolean
+  /** Lets a delayed log call `admit` again. */
+  onReady(): void
   /** Reports the result of an accepted append, in order. After a failure, the log must sync its segment itself. */
   onLogged(append: WalAppend, isDurable: boolean): void
   /** Makes the segment writes of all accepted appends durable, or fails the data directory. Never rejects. */
@@ -61,16 +109,22 @@ export interface WalAppend extends WalEntry {
  * Makes the small writes of all logs in a data directory durable with one synced write per round (ADR 5). A log still
  * writes its segment, but leaves the fsync to a checkpoint. After a crash, `replayWal` restores the segments.
  *
- * The WAL may decline any append, and the log then syncs its segment. It therefore never blocks a log, and needs
- * no reserved disk space.
+ * A WAL that is only behind delays writes. If the logs synced their segments instead, they would use up the IOPS that the
+ * WAL needs to catch up. A WAL that cannot make progress declines writes, so it needs no reserved disk space.
  */
 export class WriteAheadLog {
+  /** The number of declined writes, by reason. */
+  readonly declinedCounts = new Map(DECLINE_REASONS.map((reason) => [reason, 0]))
+  /** The number of times that a log had to wait for a round or a checkpoint, by reason. */
+  readonly delayedCounts = new Map(DELAY_REASONS.map((reason) => [reason, 0]))
   readonly #context: WalContext
   readonly #directory: string
   readonly #fileSlots: FileDescriptorSlots
   readonly #limits: WalLimits
   /** The latest append of each log that a replay could find. */
   readonly #latest = new Map<WalClient, WalAppend>()
+  /** The logs that wait for `onReady`, in the order of their arrival. */
+  #delayed: WalClient[] = []
   #appendsSinceSummary = 0
   #previousAppends: readonly WalAppend[] = []
   /** The next round. */
@@ -80,6 +134,9 @@ export class WriteAheadLog {
   #roundNumber = 0
   #isRoundQueued = false
   #cachedTimer: Timer | null = null
+  #roundStartMs = 0
+  #spacedUntilMs = 0
+  readonly #spacingPause = new Wakeup()
   /** Runs the rounds, and the file switches between them. */
   readonly #writes = new SerialQueue()
   /** The current file, and one that is in a checkpoint or is spare. */
@@ -90,6 +147,8 @@ export class WriteAheadLog {
   #isCheckpointDue = false
   #isPurgeDue = false
   readonly #checkpointPause = new Wakeup()
+  readonly #checkpointQueue: SyncQueue
+  #ageTimer: Timer | null = null
   #isActive = false
   /** The file in which a round has failed. Until it is removed, later rounds would make that look like damage. */
   #failedFile: WalFile | null = null
@@ -107,6 +166,7 @@ export class WriteAheadLog {
     this.#directory = directory
     this.#fileSlots = fileSlots
     this.#limits = limits
+    this.#checkpointQueue = new SyncQueue(context.environment, () => this.#wakeDelayed())
     this.#checkTask = new PeriodicTask(context.environment, CHECK_INTERVAL_MS, () => {
       this.#stopIfIdle()
       return this.#replaceIfLost()
@@ -116,6 +176,11 @@ export class WriteAheadLog {
   /** Whether the WAL has no records, in a file or on their way to one. */
   get isEmpty(): boolean {
     return this.#files.size === 0 && this.#latest.size === 0
+  }
+
+  /** Whether the broker has enough small writes to use the WAL. */
+  get isActive(): boolean {
+    return this.#isActive
   }
 
   /** The size of all WAL files. */
@@ -128,17 +193,44 @@ export class WriteAheadLog {
     return this.#latest.has(client)
   }
 
-  /** Returns whether a log may pass its next small write to `append`. Call it once per write. */
-  admit(client: WalClient): boolean {
-    const { health } = this.#context
+  /**
+   * Decides how a log makes its next write durable, and counts the reason.
+   * @param obstacle The log's own reason against the WAL, if it has one.
+   */
+  admit(client: WalClient, obstacle: DeclineReason | null): WalAdmission {
+    const share = client.isInternal ? INTERNAL_SHARE : 1
+    const isFileFull = this.#fillRatio >= 2 * share
+    const reason = obstacle ?? this.#declineReason(client, isFileFull)
+    if (reason !== null) {
+      addTo(this.declinedCounts, reason, 1)
+      return 'declined'
+    }
+    if (!isFileFull && this.#encoder.byteLength < ROUND_BYTES_MAX * share) return 'accepted'
+    addTo(this.delayedCounts, isFileFull ? 'checkpoint' : 'round-full', 1)
+    this.#delayed.push(client)
+    // The file's limit shrinks with the number of logs, so the last round may not have reached it.
+    this.#checkpointIfFull()
+    return 'delayed'
+  }
+
+  #declineReason(client: WalClient, isFileFull: boolean): DeclineReason | null {
+    const { health, journal } = this.#context
     this.#countWrite()
-    if (!this.#isActive || this.#failedFile !== null || this.#closing.signal.aborted) return false
+    if (!this.#isActive) return 'idle'
+    if (this.#failedFile !== null || this.#closing.signal.aborted) return 'unavailable'
     // A replay would take the WAL for a leftover. The next claim ends this state.
-    if (this.#context.journal.endsWithCleanShutdown) return false
-    if (health.spaceLevel === 'critical' || health.isFull) return false
-    if (this.#encoder.byteLength >= ROUND_BYTES_MAX || this.#fillRatio >= 2) return false
+    if (journal.endsWithCleanShutdown) return 'unavailable'
+    if (health.spaceLevel === 'critical' || health.isFull) return 'disk-full'
+    if (isFileFull && this.#checkpointQueue.isHung) return 'hung'
     // A segment stays open until its checkpoint, because the kernel may forget a write error of a closed file.
-    return this.#latest.has(client) || this.#latest.size + 1 <= this.#fileSlots.cachedFilesMax / 2
+    const hasSlot = this.#latest.has(client) || this.#latest.size + 1 <= this.#fileSlots.cachedFilesMax / 2
+    return hasSlot ? null : 'descriptors'
+  }
+
+  #wakeDelayed(): void {
+    const clients = this.#delayed
+    if (clients.length > 0) this.#delayed = []
+    for (const client of clients) client.onReady()
   }
 
   /**
@@ -150,7 +242,8 @@ export class WriteAheadLog {
     this.#encoder.add(append, batches, byteLength)
     this.#appends.push(append)
     this.#latest.set(append.client, append)
-    if (shouldFlush || this.#encoder.byteLength >= ROUND_BYTES_MAX / 4) this.flush()
+    if (this.#isRoundUrgent || append.client.isInternal) this.#spacingPause.wake()
+    if (shouldFlush || this.#isRoundUrgent) this.flush()
     else this.#cachedTimer ??= this.#context.environment.setTimer(CACHED_SYNC_MS, () => this.flush())
   }
 
@@ -159,10 +252,32 @@ export class WriteAheadLog {
     if (this.#isRoundQueued || this.#appends.length === 0) return
     this.#isRoundQueued = true
     void this.#writes.run(async () => {
-      await new Promise<void>((resolve) => this.#context.environment.defer(resolve))
+      const { environment } = this.#context
+      const spacingMs = this.#spacingMs()
+      if (spacingMs >= 1) {
+        addTo(this.delayedCounts, 'spacing', 1)
+        await this.#spacingPause.waitAtMost(environment, spacingMs)
+      }
+      await new Promise<void>((resolve) => environment.defer(resolve))
       this.#isRoundQueued = false
       await this.#writeRound()
     })
+  }
+
+  get #isRoundUrgent(): boolean {
+    return this.#encoder.byteLength >= ROUND_BYTES_MAX / 4
+  }
+
+  /**
+   * Returns how long the next round should collect more writes. That helps only if they come from many clients. A client
+   * that sends one request at a time, as those of the services do, would just get slower.
+   */
+  #spacingMs(): number {
+    if (this.#latest.size <= LOGS_PER_FILE_UNIT || this.#previousAppends.length < 2) return 0
+    const nowMs = this.#context.environment.monotonicMs()
+    if (nowMs >= this.#spacedUntilMs || this.#isRoundUrgent) return 0
+    if (this.#appends.some(({ client }) => client.isInternal)) return 0
+    return this.#roundStartMs + ROUND_SPACING_MS - nowMs
   }
 
   /**
@@ -181,6 +296,7 @@ export class WriteAheadLog {
     this.#checkTask.close()
     this.#checkpointPause.wake()
     await this.purge()
+    this.#ageTimer?.cancel()
     for (const file of this.#files) await file.close()
   }
 
@@ -223,21 +339,25 @@ export class WriteAheadLog {
   }
 
   async #writeRound(): Promise<void> {
-    const { health } = this.#context
+    const { health, environment } = this.#context
     const appends = this.#appends
     const encoder = this.#encoder
     if (appends.length === 0) return
     this.#appends = []
     this.#encoder = this.#otherEncoder
     this.#otherEncoder = encoder
+    this.#wakeDelayed()
     this.#cachedTimer?.cancel()
     this.#cachedTimer = null
     if (this.#failedFile === null && health.failure === null) {
       this.#repeatPlaces(encoder, appends.length)
       this.#previousAppends = appends
       const file = this.#current ?? this.#startFile()
+      this.#roundStartMs = environment.monotonicMs()
       try {
         await file.write(encoder, ++this.#roundNumber)
+        const nowMs = environment.monotonicMs()
+        if (nowMs - this.#roundStartMs >= SLOW_ROUND_MS) this.#spacedUntilMs = nowMs + SPACING_PERIOD_MS
       } catch (error) {
         health.failUnlessExhausted(error, this.#directory)
         this.#failedFile = file
@@ -247,11 +367,15 @@ export class WriteAheadLog {
     encoder.clear()
     if (health.failure !== null) return
     for (const append of appends) append.client.onLogged(append, this.#failedFile === null)
+    this.#checkpointIfFull()
+  }
+
+  #checkpointIfFull(): void {
     if (this.#fillRatio >= 1 && !this.#isCheckpointDue) {
       this.#isCheckpointDue = true
       void this.#checkpoint()
     }
-    if (this.#isCheckpointUrgent) this.#checkpointPause.wake()
+    if (this.#checkpointProgress >= 1) this.#checkpointPause.wake()
   }
 
   /**
@@ -275,11 +399,25 @@ export class WriteAheadLog {
     this.#current = this.#spares.pop() ?? new WalFile(this.#context, this.#directory)
     this.#files.add(this.#current)
     assert(this.#files.size <= FILES_MAX, 'the write-ahead log must reuse or remove each of its files')
+    this.#ageTimer ??= this.#context.environment.setTimer(PURGE_AGE_MS, () => this.#purgeIfOld())
     return this.#current
   }
 
-  get #isCheckpointUrgent(): boolean {
-    return this.#fillRatio >= 1 || this.#failedFile !== null || this.#closing.signal.aborted
+  /** A log may have deleted any of its records, so none may stay here for long. A busy WAL overwrites them in time. */
+  #purgeIfOld(): void {
+    const { environment } = this.#context
+    const oldestMs = Math.min(...Array.from(this.#files, (file) => file.oldestMs))
+    const leftMs = oldestMs + PURGE_AGE_MS - environment.monotonicMs()
+    this.#ageTimer = null
+    if (this.#files.size === 0) return
+    if (leftMs <= 0) void this.purge()
+    const waitMs = leftMs > 0 ? Math.min(leftMs, PURGE_AGE_MS) : PURGE_AGE_MS
+    this.#ageTimer = environment.setTimer(waitMs, () => this.#purgeIfOld())
+  }
+
+  /** The share of its syncs that a checkpoint must have started by now, unless time requires more. */
+  get #checkpointProgress(): number {
+    return this.#failedFile !== null || this.#closing.signal.aborted ? 1 : this.#fillRatio
   }
 
   /** Switches to another file, syncs the segments that the old one covers, and then recycles or removes it. */
@@ -292,7 +430,9 @@ export class WriteAheadLog {
       for (const file of files) {
         if (health.failure !== null) return
         const retire = () => (isPurge ? file.remove() : file.recycle())
-        await retryOnExhaustion(environment, retire, () => signal.aborted, signal)
+        await this.#checkpointQueue.run(() =>
+          retryOnExhaustion(environment, retire, () => signal.aborted, signal),
+        )
         if (isPurge) this.#files.delete(file)
         else this.#spares.push(file)
       }
@@ -322,19 +462,21 @@ export class WriteAheadLog {
     if (isPurge) this.#spares = []
     this.#current = null
     this.#isCheckpointDue = false
+    this.#wakeDelayed()
     return { files, finished, isPurge }
   }
 
-  /** Finishes before the current file is full. A burst of syncs would delay the rounds. */
-  async #syncSegments(clients: WalClient[]): Promise<void> {
+  /** Spreads the syncs over the time that it has, because a burst of them would delay the rounds. */
+  async #syncSegments(clients: readonly WalClient[]): Promise<void> {
     const { environment } = this.#context
-    const timeSlice = new TimeSlice(environment)
-    for (const count = clients.length; clients.length > 0; ) {
-      const leftMax = this.#isCheckpointUrgent ? 0 : Math.floor(count * (1 - this.#fillRatio))
-      const step = clients.splice(Math.min(leftMax, clients.length - 1))
-      await forEachConcurrently(step, timeSlice, (client) => client.syncLogged())
-      if (clients.length > 0 && !this.#isCheckpointUrgent)
+    const startMs = environment.monotonicMs()
+    const syncs: Promise<void>[] = []
+    for (const client of clients) {
+      const timeShare = (environment.monotonicMs() - startMs) / CHECKPOINT_MS_MAX
+      if (syncs.length > clients.length * Math.max(this.#checkpointProgress, timeShare))
         await this.#checkpointPause.waitAtMost(environment, CHECKPOINT_PAUSE_MS)
+      syncs.push(this.#checkpointQueue.run(() => client.syncLogged()))
     }
+    await Promise.all(syncs)
   }
 }

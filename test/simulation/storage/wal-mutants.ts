@@ -14,7 +14,7 @@ function mutant(invariant: number, name: string, ...change: Parameters<typeof ed
 /** Violations of the invariants in src/storage/wal/README.md. */
 export const WAL_MUTANTS: readonly Mutant[] = [
   mutant(1, 'a write is durable before its round', APPENDER, 'this.#walDurableEnd >= endOffset', 'isLogged'),
-  mutant(1, 'a small write overtakes a large one', APPENDER, '!this.#isCovered || !wal', '!wal'),
+  mutant(1, 'a small write overtakes a large one', APPENDER, 'hasHeader && this.#isCovered', 'hasHeader'),
   mutant(1, 'a failed round counts', WAL, '(append, this.#failedFile === null)', '(append, true)'),
   mutant(
     1,
@@ -68,7 +68,7 @@ export const WAL_MUTANTS: readonly Mutant[] = [
     'writeInt64(counter, 0, number);',
     '',
   ),
-  mutant(6, 'the WAL grows while a checkpoint hangs', WAL, 'this.#fillRatio >= 2', 'false'),
+  mutant(6, 'the WAL grows while a checkpoint hangs', WAL, 'this.#fillRatio >= 2 * share', 'false'),
   mutant(
     6,
     'a full disk fails the directory',
