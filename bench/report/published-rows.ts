@@ -210,6 +210,21 @@ const EVERYDAY: readonly Comparison[] = [
     measures: everyday('Millrace syncing, Kafka not', '3,000 IOPS'),
   },
   {
+    heading: 'Catching up after a stall',
+    reference: 'Kafka',
+    method:
+      'The same load runs for 15 s with 3,000 IOPS, and each broker is paused for the first 2 s. The median stays low ' +
+      'only if the broker catches up.',
+    measures: [
+      lower(
+        '1,000 partitions, p50',
+        'everyday',
+        'Catching up after a stall',
+        '1000 partitions, 3,000 IOPS, p50 after a stall',
+      ),
+    ],
+  },
+  {
     heading: 'With 3,000 IOPS, both with fsync',
     reference: 'Kafka',
     method:

@@ -24,6 +24,8 @@ const WARM_UP_SECONDS_MAX = 60
 const IOPS = 3000
 const DISKS = ['no limit', '3,000 IOPS'] as const
 const UNITS = { p50: 'ms', p99: 'ms', 'broker CPU': 'µs/record', 'disk writes': '/s' }
+/** The stalled records are too few to decide the median. A broker that does not catch up does. */
+const STALL = { what: '1000 partitions, 3,000 IOPS, p50 after a stall', ms: 2000, loadSeconds: 15 }
 const SYNCING = 'Kafka with fsync'
 
 /** Measures small batches for many partitions, on this disk and with the IOPS limit of a cloud volume. Needs root. */
@@ -47,6 +49,7 @@ type Load = (
   partitions: number,
   rate?: number,
   beside?: (seconds: number) => Promise<void>,
+  seconds?: number,
 ) => Promise<Record<keyof typeof UNITS, number>>
 
 async function withLoad(
@@ -56,7 +59,7 @@ async function withLoad(
   const problem = await prepareKafka()
   if (problem !== null) throw new Error(`the Java client is unavailable: ${problem}`)
   const disk = new BlockDevice(plan.directory)
-  const seconds = Math.ceil(SECONDS * plan.scale)
+  const defaultSeconds = Math.ceil(SECONDS * plan.scale)
   const args = [
     ...javaArgs('off'),
     '-XX:TieredStopAtLevel=1',
@@ -66,7 +69,14 @@ async function withLoad(
   const lines = createInterface(client.stdout)[Symbol.asyncIterator]()
   const nextLine = async (): Promise<string> =>
     (await lines.next()).value ?? Promise.reject(new Error('the load generator has failed'))
-  const load: Load = async (peer, topic, partitions, rate = RECORDS_PER_SECOND, beside) => {
+  const load: Load = async (
+    peer,
+    topic,
+    partitions,
+    rate = RECORDS_PER_SECOND,
+    beside,
+    seconds = defaultSeconds,
+  ) => {
     client.stdin.write(`${peer.bootstrap} ${topic} ${partitions} ${rate} ${seconds}\n`)
     await nextLine()
     const before = { cpu: peer.cpuSeconds(), writes: disk.writeCount, ms: performance.now() }
@@ -105,6 +115,13 @@ async function compareWithKafka(plan: Plan, load: Load, disk: BlockDevice): Prom
             for (const [metric, value] of Object.entries({ ...result, jitPercent }))
               samples.add(name, `${count} partitions, ${kind}, ${metric}`, value)
           }
+      for (let run = 0; count === 1000 && run < plan.runs; run++)
+        for (const { peer, name, topic } of sides.filter(({ name }) => name !== SYNCING)) {
+          plan.log(`everyday: a stall, run ${run + 1} of ${plan.runs}, ${name}`)
+          const measure = () =>
+            load(peer, topic + count, count, undefined, () => stall(peer), STALL.loadSeconds)
+          samples.add(name, STALL.what, (await disk.withIopsLimit(peer.pid, IOPS, measure)).p50)
+        }
       for (const { peer, topic } of sides) await peer.deleteTopic(topic + count)
     }
   })
@@ -129,10 +146,21 @@ async function compareWithKafka(plan: Plan, load: Load, disk: BlockDevice): Prom
       `Four Java producers send ${RECORDS_PER_SECOND} records/s of 1 KiB. Latency ends at the consumer.`,
     ],
   })
-  return [
-    section('Millrace syncing, Kafka not', plan.theirs?.name ?? 'Kafka'),
-    section('Both syncing', SYNCING),
-  ]
+  const kafka = plan.theirs?.name ?? 'Kafka'
+  const { what } = STALL
+  const stallSection: Section = {
+    title: 'Catching up after a stall',
+    reference: kafka,
+    rows: [{ what, unit: 'ms', ours: samples.of(plan.ours.name, what), theirs: samples.of(kafka, what) }],
+    notes: [`The broker is paused for the first ${STALL.ms / 1000} of ${STALL.loadSeconds} s.`],
+  }
+  return [section('Millrace syncing, Kafka not', kafka), section('Both syncing', SYNCING), stallSection]
+}
+
+async function stall({ pid }: RunningPeer): Promise<void> {
+  process.kill(pid, 'SIGSTOP')
+  await sleep(STALL.ms)
+  process.kill(pid, 'SIGCONT')
 }
 
 async function measureServices(plan: Plan, load: Load, disk: BlockDevice): Promise<Section[]> {

@@ -160,49 +160,6 @@ test('continues on a current replica at the same address, but not on a copy of t
   await broker.expectEffects({ jobs: [0], records: [1, 2], counters: [3] })
 })
 
-test.for(['dump', 'template'])(
-  'stops on a copy from a %s, and leaves the original alone',
-  async (method, context) => {
-    const { broker, outbox } = await setUp(context)
-    let copy: Outbox
-    if (method === 'dump') {
-      copy = await createOutbox(context, postgres, broker.http, '')
-      await load(copy, await dump(outbox))
-    } else {
-      await eventually(() =>
-        outbox.sql(`CREATE DATABASE ${outbox.database}_copy TEMPLATE ${outbox.database}`),
-      )
-      copy = await openOutbox(context, postgres, `${outbox.database}_copy`, broker.http)
-    }
-    await logged(copy.startRelay(), /stopped: this database may be a copy/)
-    const relay = outbox.startRelay()
-    await outbox.expectRows()
-    await eventually(async () =>
-      expect(await broker.request('GET', 'outboxes')).toMatchObject({
-        outboxes: [{ state: 'active', problem: { database: expect.stringContaining(copy.database) } }],
-      }),
-    )
-    // Each command is first run in the wrong database.
-    const reset = /`(millrace outbox reset --in-doubt delete)`/.exec(documented())![1]!
-    const [resumed, refused] = await Promise.all([
-      copy.command('millrace outbox resume'),
-      outbox.command(reset),
-    ])
-    expect([resumed.code, resumed.stderr]).toEqual([
-      1,
-      expect.stringContaining('a relay is still applying rows'),
-    ])
-    expect([refused.code, refused.stderr]).toEqual([1, expect.stringContaining('needs no reset')])
-    expect(await copy.command(reset)).toMatchObject({ code: 0 })
-    await copy.insert([job(4)])
-    await copy.expectRows()
-    await outbox.insert([job(5)])
-    await outbox.expectRows()
-    await broker.expectEffects({ jobs: [0, 4, 5], records: [1, 2], counters: [3] })
-    expect(relay.stderr).not.toContain('stopped')
-  },
-)
-
 test('lists the rows in doubt that are older than the history, and no newer one', async (context) => {
   const { broker, outbox } = await setUp(context, postgres, {
     'service.memory.weights': 'jobs:100,counters:100,relay:1',
@@ -360,3 +317,55 @@ test('creates a missing state table when the definition is applied again, as the
   await outbox.sql(OUTBOX_SCHEMA)
   await logged(relay, /relaying/)
 })
+
+// These depend on a relay that renews its lease in time, so they do not share the process with the other tests.
+it.skipIf(findPostgres().missing).for(['dump', 'template'])(
+  'stops on a copy from a %s, and leaves the original alone',
+  async (method, context) => {
+    const { broker, outbox } = await setUp(context)
+    let copy: Outbox
+    if (method === 'dump') {
+      copy = await createOutbox(context, postgres, broker.http, '')
+      await load(copy, await dump(outbox))
+    } else {
+      await eventually(() =>
+        outbox.sql(`CREATE DATABASE ${outbox.database}_copy TEMPLATE ${outbox.database}`),
+      )
+      copy = await openOutbox(context, postgres, `${outbox.database}_copy`, broker.http)
+    }
+    await logged(copy.startRelay(), /stopped: this database may be a copy/)
+    const relay = outbox.startRelay()
+    await outbox.expectRows()
+    await eventually(async () =>
+      expect(await broker.request('GET', 'outboxes')).toMatchObject({
+        outboxes: [{ state: 'active', problem: { database: expect.stringContaining(copy.database) } }],
+      }),
+    )
+    // Each command is first run in the wrong database.
+    const reset = /`(millrace outbox reset --in-doubt delete)`/.exec(documented())![1]!
+    const resetOriginal = async () => {
+      const { code, stderr } = await outbox.command(reset)
+      expect(code).toBe(1)
+      return stderr
+    }
+    const [resumed, firstRefusal] = await Promise.all([
+      copy.command('millrace outbox resume'),
+      resetOriginal(),
+    ])
+    expect([resumed.code, resumed.stderr]).toEqual([
+      1,
+      expect.stringContaining('a relay is still applying rows'),
+    ])
+    // While the relay is starved of CPU time, the command fails for another reason.
+    let refusal = firstRefusal
+    while (refusal.includes('is not a copy')) refusal = await resetOriginal()
+    expect(refusal).toContain('needs no reset')
+    expect(await copy.command(reset)).toMatchObject({ code: 0 })
+    await copy.insert([job(4)])
+    await copy.expectRows()
+    await outbox.insert([job(5)])
+    await outbox.expectRows()
+    await broker.expectEffects({ jobs: [0, 4, 5], records: [1, 2], counters: [3] })
+    expect(relay.stderr).not.toContain('stopped')
+  },
+)

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { MemoryMachineLog } from '../../../test/support/fakes/memory-state-machine-log.ts'
 import { create, startMetadataNode, topic } from '../../../test/support/fixtures/metadata-fixture.ts'
-import { nextTurn } from '../../../test/support/runtime/wait.ts'
+import { advanceUntilSettled, nextTurn } from '../../../test/support/runtime/wait.ts'
 import { ManualEnvironment } from '../../base/environment.ts'
 import { ERROR_CODES } from '../../protocol/error-codes.ts'
 import { batchRecordCount } from '../../protocol/record-batch.ts'
@@ -85,4 +85,17 @@ describe('metadata state machine after a failed append', () => {
     expect(environment.pendingTimers).toBe(0)
     expect(await node.createTopics([topic('a')], false)).toEqual({ rejected: 'unavailable' })
   })
+})
+
+it('registers a single broker whose first commit times out in a stall', async () => {
+  const log = new MemoryMachineLog()
+  const environment = new ManualEnvironment()
+  log.isAutoCommitting = false
+  const starting = startMetadataNode(log, {}, 1, environment)
+  await nextTurn()
+  environment.advance(6_000)
+  await nextTurn()
+  log.isAutoCommitting = true
+  log.commitTo()
+  expect((await advanceUntilSettled(environment, starting)).image.brokers.size).toBe(1)
 })

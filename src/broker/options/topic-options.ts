@@ -230,7 +230,7 @@ export const topicOptions = {
   ),
   'segment.ms': long(
     '604800000',
-    'Age at which the active segment is rolled even when it is not full, in milliseconds.',
+    'Age at which the active segment is rolled even when it is not full, in milliseconds. A broker with many partitions rolls up to a tenth earlier, to spread the work.',
     { min: 1, brokerSynonyms: { 'log.roll.ms': 1, 'log.roll.hours': HOUR_MS }, field: 'segmentMs' },
   ),
   'unclean.leader.election.enable': boolean(

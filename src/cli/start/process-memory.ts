@@ -7,8 +7,9 @@ import { PeriodicTask } from '../../base/timing.ts'
 
 /** A smaller process has too little free memory to justify loading the binding. */
 const TRIMMED_RSS_BYTES_MIN = 128 * 1024 * 1024
-const SMALL_HEAP_BYTES_MAX = 128 * 1024 * 1024
-const SMALL_HEAP_GROWTH_PERCENT = 200
+/** The used size includes garbage, so a heap of 80 MB must still count as small when it has tripled. */
+const SMALL_HEAP_BYTES_MAX = 256 * 1024 * 1024
+const GROWTH_PERCENT_MAX = 200
 
 let mallocTrim: (() => Promise<unknown>) | null | undefined
 
@@ -26,12 +27,13 @@ export function manageProcessMemory(environment: Environment): void {
 }
 
 /**
- * Lets a small heap triple between full collections. V8 would start one after every 8 MB, including buffers. At 5 MB/s, their
+ * Lets a small heap triple between full collections, by at most 256 MiB. V8 would start one after every 8 MB, including buffers. At 5 MB/s, their
  * marking then delays 3 % of the requests, and triples the p99 latency. A percentage of 0 restores V8's own rule.
  */
 function setHeapGrowth(): void {
-  const isSmall = getHeapStatistics().used_heap_size < SMALL_HEAP_BYTES_MAX
-  setFlagsFromString(`--heap-growing-percent=${isSmall ? SMALL_HEAP_GROWTH_PERCENT : 0}`)
+  const share = getHeapStatistics().used_heap_size / SMALL_HEAP_BYTES_MAX
+  const percent = share < 1 ? Math.min(GROWTH_PERCENT_MAX, Math.round(100 / share)) : 0
+  setFlagsFromString(`--heap-growing-percent=${percent}`)
 }
 
 /** Drops unused pooled buffers, and returns the free pages of the C allocator to the operating system. */

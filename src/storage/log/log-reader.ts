@@ -1,4 +1,3 @@
-import type { BytePart, ByteSource } from '../../base/byte-source.ts'
 import { partitionPoint } from '../../base/collections.ts'
 import { EVENT_LOOP_LIMITS, loadCodecIfNeeded } from '../../protocol/compression.ts'
 import {
@@ -166,27 +165,12 @@ export class LogReader {
     }
     const last = tailCache.at(end - 1)
     const byteLength = last.position + last.byteLength - first.position
-    const parts =
-      end - from <= MEMORY_READ_BATCHES_MAX && byteLength <= MEMORY_READ_BYTES_MAX
-        ? this.#cachedBuffers(from, end)
-        : null
-    if (parts === null && (first.segment.file.shared === null || !first.segment.file.allowsRegions))
-      return null
-    const source: ByteSource =
-      parts === null
-        ? { byteLength, parts: [first.segment.file.region(first.position, byteLength)] }
-        : { byteLength, parts }
-    return { source, endOffset: last.endOffset }
-  }
-
-  #cachedBuffers(from: number, end: number): BytePart[] | null {
-    const parts: BytePart[] = []
-    for (let index = from; index < end; index++) {
-      const { bytes } = this.#tailCache.at(index)
-      if (bytes === null) return null
-      parts.push(bytes)
-    }
-    return parts
+    const isSmall = end - from <= MEMORY_READ_BATCHES_MAX && byteLength <= MEMORY_READ_BYTES_MAX
+    const bytes = isSmall ? tailCache.copy(from, end, byteLength) : null
+    if (bytes !== null) return bufferReadResult(bytes, last.endOffset)
+    const { shared, allowsRegions } = first.segment.file
+    if (shared === null || !allowsRegions) return null
+    return regionReadResult(shared, first.position, first.position + byteLength, last.endOffset)
   }
 
   /** Serves a read without I/O if its start and end positions are known in memory. Otherwise returns null. */

@@ -1,7 +1,7 @@
 import { assert } from '../../base/assert.ts'
 import type { OpenFile } from '../files/file-system.ts'
 import type { FileHolder, OpenFileCache } from '../files/open-file-cache.ts'
-import { RefCountedFile, SegmentRegion } from '../files/ref-counted-file.ts'
+import { RefCountedFile } from '../files/ref-counted-file.ts'
 import { StorageError } from '../files/storage-error.ts'
 
 /**
@@ -206,12 +206,6 @@ export class SegmentFile implements FileHolder {
     this.#shared.release()
     this.#shared = null
     this.#updateBusyCount()
-  }
-
-  /** Returns a byte range of the open file. The file stays open until the region is released. */
-  region(position: number, byteLength: number): SegmentRegion {
-    assert(this.#shared !== null, 'a segment file must be open to read a region of it')
-    return new SegmentRegion(this.#shared, position, byteLength)
   }
 
   /** Truncates the file to `byteLength`, which also removes any preallocated space. */

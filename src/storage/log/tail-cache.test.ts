@@ -69,7 +69,7 @@ describe('TailCache', () => {
       between(busy)
     }
     expect(quiet.count).toBeGreaterThan(100)
-    const buffers = Array.from({ length: quiet.count }, (_, index) => quiet.at(index).bytes!)
+    const buffers = Array.from({ length: quiet.count }, (_, index) => quiet.at(index).slab!.bytes)
     expect(retainedBytes(buffers)).toBeLessThan(1.15e6)
   })
 
@@ -98,11 +98,11 @@ describe('TailCache', () => {
     const run = new TailCache(1e6).createLogCache()
     const frame = Buffer.alloc(1_000_000, 1)
     run.add(frame.subarray(0, 100), 0, 1, SEGMENT, 0)
-    expect(run.at(0).bytes!.buffer.byteLength).toBeLessThan(100_000)
+    expect(run.at(0).slab!.bytes.buffer.byteLength).toBeLessThan(100_000)
     run.add(frame.subarray(0, 100_000), 1, 2, SEGMENT, 100)
-    expect(run.at(1)).toMatchObject({ bytes: null, byteLength: 100_000 })
+    expect(run.at(1)).toMatchObject({ slab: null, byteLength: 100_000 })
     run.add(frame, 2, 3, SEGMENT, 100_100)
-    expect(run.at(2)).toMatchObject({ bytes: null, byteLength: 1_000_000 })
+    expect(run.at(2)).toMatchObject({ slab: null, byteLength: 1_000_000 })
   })
 
   it('keeps cached bytes intact when the request buffer is reused', () => {
@@ -110,6 +110,21 @@ describe('TailCache', () => {
     const frame = Buffer.alloc(4000, 1)
     run.add(frame.subarray(0, 3500), 0, 1, SEGMENT, 0)
     frame.fill(0xee)
-    expect(run.at(0).bytes!.equals(Buffer.alloc(3500, 1))).toBe(true)
+    expect(run.copy(0, 1, 3500)!.equals(Buffer.alloc(3500, 1))).toBe(true)
+  })
+
+  it('reuses its memory, but never that of a cached batch or of a result', () => {
+    const cache = new TailCache(300_000)
+    const logs = [cache.createLogCache(), cache.createLogCache(3)]
+    const slabs = new Set<unknown>()
+    const results: [Buffer, number][] = []
+    for (let offset = 0; offset < 4000; offset++) {
+      const log = logs[offset % 7 < 5 ? 0 : 1]!
+      log.add(Buffer.alloc(1000, offset), offset, offset + 1, SEGMENT, 0)
+      slabs.add(log.at(log.count - 1).slab)
+      results.push([log.copy(0, 1, 1000)!, log.at(0).baseOffset])
+    }
+    expect(results.filter(([bytes, offset]) => !bytes.equals(Buffer.alloc(1000, offset)))).toEqual([])
+    expect(slabs.size).toBeLessThan(8)
   })
 })

@@ -1,5 +1,4 @@
 import { assert } from '../../base/assert.ts'
-import { SlabCopier } from '../../base/slab-copier.ts'
 import type { Segment } from './segment.ts'
 
 /**
@@ -13,10 +12,21 @@ const ENTRY_OVERHEAD_BYTES = 128
 /** Dropped entries are removed from the eviction queue when they outnumber the live entries by this many. */
 const DROPPED_ENTRIES_MIN = 1024
 
+/**
+ * Memory for the copies of consecutive entries. It is reused, because V8 starts a full garbage collection for every 64 MB
+ * of long-lived buffers. At 10 MB/s, that delayed 5 % of the requests.
+ */
+interface Slab {
+  readonly bytes: Buffer
+  usedBytes: number
+  entryCount: number
+}
+
 /** A cache entry for a recently appended batch. */
 interface CachedBatch {
-  /** An immutable copy of the batch, or null if only its location is cached. */
-  bytes: Buffer | null
+  /** Holds a copy of the batch at `slabPosition`. Null if only its location is cached. */
+  slab: Slab | null
+  readonly slabPosition: number
   readonly byteLength: number
   /** The bytes that this entry counts against the cache capacity, or 0 once it is dropped. */
   chargedBytes: number
@@ -38,7 +48,8 @@ interface CachedBatch {
  */
 export class TailCache {
   readonly #capacityBytes: number
-  readonly #copier = new SlabCopier(SLAB_BYTES)
+  #slab: Slab | null = null
+  #spareSlab: Slab | null = null
   #usedBytes = 0
   #admittedBytes = 0
   #evictionQueue: CachedBatch[] = []
@@ -70,11 +81,24 @@ export class TailCache {
   }
 
   /**
-   * Returns a copy of a batch, or null if it is too large to cache. The original is in a request buffer that is
-   * reused after the response. For use by `LogTailCache` only.
+   * Copies a batch to the end of the returned slab, or returns null if it is too large. The original is in a request
+   * buffer that is reused after the response. For use by `LogTailCache` only.
    */
-  copyIfSmall(bytes: Buffer): Buffer | null {
-    return bytes.length <= COPIED_BYTES_MAX ? this.#copier.copy(bytes) : null
+  copyIfSmall(bytes: Buffer): Slab | null {
+    if (bytes.length > COPIED_BYTES_MAX) return null
+    if (this.#slab === null || this.#slab.usedBytes + bytes.length > SLAB_BYTES) {
+      this.#slab = this.#spareSlab ?? {
+        bytes: Buffer.allocUnsafeSlow(SLAB_BYTES),
+        usedBytes: 0,
+        entryCount: 0,
+      }
+      this.#spareSlab = null
+    }
+    const slab = this.#slab
+    slab.bytes.set(bytes, slab.usedBytes)
+    slab.usedBytes += bytes.length
+    slab.entryCount++
+    return slab
   }
 
   /**
@@ -94,7 +118,12 @@ export class TailCache {
   release(batch: CachedBatch): void {
     this.#usedBytes -= batch.chargedBytes
     batch.chargedBytes = 0
-    batch.bytes = null
+    const { slab } = batch
+    batch.slab = null
+    if (slab !== null && --slab.entryCount === 0) {
+      slab.usedBytes = 0
+      if (slab !== this.#slab) this.#spareSlab = slab
+    }
     this.#chargedCount--
     // Dropped entries retain the segments of deleted partitions, and a cache that is not full never evicts
     // them.
@@ -131,11 +160,12 @@ export class LogTailCache {
 
   /** Caches the batch that was just appended to the log. */
   add(bytes: Buffer, baseOffset: number, endOffset: number, segment: Segment, position: number): void {
-    const cachedBytes = this.#cache.copyIfSmall(bytes)
-    const chargedBytes = ENTRY_OVERHEAD_BYTES + (cachedBytes?.length ?? 0)
+    const slab = this.#cache.copyIfSmall(bytes)
     const byteLength = bytes.length
+    const chargedBytes = ENTRY_OVERHEAD_BYTES + (slab === null ? 0 : byteLength)
     const batch = {
-      bytes: cachedBytes,
+      slab,
+      slabPosition: slab === null ? 0 : slab.usedBytes - byteLength,
       byteLength,
       chargedBytes,
       admittedBefore: this.#cache.admittedBytes,
@@ -185,6 +215,17 @@ export class LogTailCache {
       else high = middle
     }
     return low
+  }
+
+  /** Returns a copy of the batches in `[from, end)`, which have `byteLength` bytes, or null if one is not in memory. */
+  copy(from: number, end: number, byteLength: number): Buffer | null {
+    for (let index = from; index < end; index++) if (this.at(index).slab === null) return null
+    const bytes = Buffer.allocUnsafe(byteLength)
+    for (let index = from, at = 0; index < end; index++) {
+      const batch = this.at(index)
+      at += batch.slab!.bytes.copy(bytes, at, batch.slabPosition, batch.slabPosition + batch.byteLength)
+    }
+    return bytes
   }
 
   /** Drops the batches that end after `endOffset`, because the log was truncated. */

@@ -198,6 +198,7 @@ export class WriteAheadLog {
    * @param obstacle The log's own reason against the WAL, if it has one.
    */
   admit(client: WalClient, obstacle: DeclineReason | null): WalAdmission {
+    if (obstacle !== 'large') this.#countWrite()
     const share = client.isInternal ? INTERNAL_SHARE : 1
     const isFileFull = this.#fillRatio >= 2 * share
     const reason = obstacle ?? this.#declineReason(client, isFileFull)
@@ -215,7 +216,6 @@ export class WriteAheadLog {
 
   #declineReason(client: WalClient, isFileFull: boolean): DeclineReason | null {
     const { health, journal } = this.#context
-    this.#countWrite()
     if (!this.#isActive) return 'idle'
     if (this.#failedFile !== null || this.#closing.signal.aborted) return 'unavailable'
     // A replay would take the WAL for a leftover. The next claim ends this state.

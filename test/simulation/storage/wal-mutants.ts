@@ -60,6 +60,8 @@ export const WAL_MUTANTS: readonly Mutant[] = [
   mutant(4, 'a round does not repeat the previous one', WAL, 'of this.#previousAppends', 'of []'),
   mutant(4, 'one round accounts for several lost ones', REPLAY, 'previous === number - 2', 'true'),
   mutant(5, 'a purge keeps the spare file', WAL, 'isPurge || file ===', 'file ==='),
+  mutant(5, 'an old file is not purged', WAL, 'if (leftMs <= 0)', 'if (false)'),
+  mutant(5, 'a reused file keeps its end', FILE, 'if (this.byteLength > this.position)', 'if (false)'),
   mutant(5, 'rounds are not encrypted', FILE, 'fileSystem.cipher', 'undefined'),
   mutant(
     5,
@@ -69,6 +71,8 @@ export const WAL_MUTANTS: readonly Mutant[] = [
     '',
   ),
   mutant(6, 'the WAL grows while a checkpoint hangs', WAL, 'this.#fillRatio >= 2 * share', 'false'),
+  mutant(6, 'a hung segment blocks other logs', WAL, 'isFileFull && this.#checkpointQueue.isHung', 'false'),
+  mutant(6, 'a backlog makes the logs sync', WAL, "return 'delayed'", "return 'declined'"),
   mutant(
     6,
     'a full disk fails the directory',

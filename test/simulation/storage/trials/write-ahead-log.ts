@@ -192,13 +192,49 @@ const SCENARIOS: Record<string, () => Promise<void>> = {
     assert(streams.size >= 12, `12 rounds have ${streams.size} key streams`)
   },
   async 'a segment that cannot be synced neither grows the WAL nor blocks other logs'() {
-    const { disk, logs, appendToAll, walBytes } = await start(2)
+    const { disk, environment, directory, logs, appendToAll, walBytes } = await start(2)
     await appendToAll()
     disk.delay = ({ kind, path }) =>
       kind === 'sync' && path.includes('/t-0/') ? new Promise(() => {}) : Promise.resolve()
-    for (let round = 0; round < 200; round++) await appendFlushed(logs[1]!)
+    const writing = (async () => {
+      for (let round = 0; round < 200; round++) await appendFlushed(logs[1]!)
+    })()
+    while (directory.wal.delayedCounts.get('checkpoint') === 0 && logs[1]!.durableEndOffset < 202)
+      await settled()
+    environment.advance(1000)
+    await settled()
+    assert(directory.wal.declinedCounts.get('hung')! > 0)
+    await writing
     assert((await walBytes()).length <= 7 * FILE_BYTES)
     assert.deepEqual(await recoveredEnds(disk.crash()), [2, 202])
+  },
+  async 'a backlog waits for its rounds, and syncs no segment'() {
+    const walLimits = { writeRateMin: 0, fileBytes: 2 ** 24 }
+    const { disk, directory, appendToAll, syncs } = await start(80, { walLimits })
+    await appendToAll(1, 60_000)
+    assert.deepEqual(
+      syncs.map((path) => path.includes('/wal.')),
+      [true, true],
+    )
+    assert(directory.wal.delayedCounts.get('round-full')! > 0)
+    assert.deepEqual(await recoveredEnds(disk.crash()), Array(80).fill(2))
+  },
+  async 'no record stays for 60 s, whatever the load'() {
+    for (const roundsPerSecond of [1, 2, 5]) {
+      const { environment, logs, appendToAll, walBytes } = await start(1)
+      await appendToAll(15)
+      // This round is the last of its file, and so long that later ones do not overwrite its end.
+      const batch = append(logs[0]!, { valueBytes: 60_000 })
+      await logs[0]!.flushAll()
+      const end = batch.subarray(-200)
+      assert((await walBytes()).includes(end))
+      for (let second = 0; second < 59; second++) {
+        await appendToAll(roundsPerSecond)
+        environment.advance(1000)
+      }
+      await settled()
+      assert(!(await walBytes()).includes(end), `${roundsPerSecond} rounds a second`)
+    }
   },
   async 'logs sync themselves if the WAL has no disk space'() {
     const { disk, logs, appendToAll } = await start(2)
