@@ -1,4 +1,4 @@
-import type { Timers } from '../../base/environment.ts'
+import type { Environment } from '../../base/environment.ts'
 
 /** Two queues leave half of the thread pool to the write-ahead log, the journal and reads. */
 const RUNNING_MAX = 4
@@ -10,15 +10,15 @@ const HUNG_MS = 1000
  * disk request would then wait behind all of them. A task must not wait for another task of its queue.
  */
 export class SyncQueue {
-  readonly #timers: Timers
+  readonly #environment: Environment
   readonly #onHung: () => void
   readonly #waiters = new Set<() => void>()
   #runningCount = 0
   #hungCount = 0
 
   /** @param onHung called when a task has run for `HUNG_MS` */
-  constructor(timers: Timers, onHung: () => void = () => {}) {
-    this.#timers = timers
+  constructor(environment: Environment, onHung: () => void = () => {}) {
+    this.#environment = environment
     this.#onHung = onHung
   }
 
@@ -32,7 +32,7 @@ export class SyncQueue {
     if (this.#runningCount < RUNNING_MAX) this.#runningCount++
     else await new Promise<void>((resolve) => this.#waiters.add(resolve))
     let isHung = false
-    const timer = this.#timers.setTimer(HUNG_MS, () => {
+    const timer = this.#environment.setTimer(HUNG_MS, () => {
       isHung = true
       this.#hungCount++
       this.#passTurn()

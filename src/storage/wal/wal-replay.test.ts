@@ -551,7 +551,7 @@ it('does not use up the key streams of a segment that has lost synced bytes', as
   const keyStreams = new KeyStreamMonitor()
   const { disk, directory, log } = await start(keyStreams)
   for (let count = 0; count < STREAMS_MAX; count++) {
-    vi.spyOn(directory.wal, 'admit').mockReturnValueOnce(false)
+    vi.spyOn(directory.wal, 'admit').mockReturnValueOnce('declined')
     await appendFlushed(log)
     await appendFlushed(log)
   }

@@ -83,7 +83,7 @@ const DELAY_REASONS = ['round-full', 'checkpoint', 'spacing'] as const
 
 type DeclineReason = (typeof DECLINE_REASONS)[number]
 
-/** What a log must do with its next write: pass it to `append`, wait for `onReady`, or sync it itself. */
+/** The next step for a write: the log passes it to `append`, waits for `onReady`, or syncs it itself. */
 export type WalAdmission = 'accepted' | 'delayed' | 'declined'
 
 /** A log that uses the write-ahead log. */
