@@ -102,7 +102,11 @@ export class Batcher<Result, Item extends { readonly json: string } = { readonly
     })
   }
 
-  async #send(queue: Queue<Item, Result>, batch: readonly Pending<Item, Result>[]): Promise<void> {
+  /** Settles the items of a batch. Returns the error if a job queue had no capacity even for a single item. */
+  async #send(
+    queue: Queue<Item, Result>,
+    batch: readonly Pending<Item, Result>[],
+  ): Promise<MillraceError | null> {
     try {
       const items = batch.map(({ item }) => item)
       const results = await this.#options.send(queue.key, `[${items.map(({ json }) => json).join()}]`, items)
@@ -111,15 +115,21 @@ export class Batcher<Result, Item extends { readonly json: string } = { readonly
           'the response does not match the request: check that the URL is that of a broker',
         )
       for (let index = 0; index < batch.length; index++) batch[index]!.resolve(results[index]!)
+      return null
     } catch (error) {
       if (batch.length > 1 && mayConcernOneItem(error)) {
         // The broker applied nothing. Bisect the batch, so that only the responsible items fail.
-        await this.#send(queue, batch.slice(0, batch.length >> 1))
-        return this.#send(queue, batch.slice(batch.length >> 1))
+        const rest = batch.slice(batch.length >> 1)
+        const fullError = await this.#send(queue, batch.slice(0, batch.length >> 1))
+        if (fullError === null) return this.#send(queue, rest)
+        // Otherwise a full queue would cost two requests per item, when the broker is already behind.
+        for (const { reject } of rest) reject(fullError)
+        return fullError
       }
       // In an outage, unsent items fail too. Otherwise each batch would wait for one more timeout.
       const unsent = error instanceof UnavailableError ? queue.unsent.splice(0) : []
       for (const { reject } of [...batch, ...unsent]) reject(error)
+      return error instanceof QuotaExceededError && error.type === 'too-many-jobs' ? error : null
     }
   }
 }
