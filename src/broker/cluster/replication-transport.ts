@@ -1,4 +1,4 @@
-import { getOrCreate } from '../../base/collections.ts'
+import { getOrCreate, sumBy } from '../../base/collections.ts'
 import type { Environment } from '../../base/environment.ts'
 import { PeriodicTask, sleep } from '../../base/timing.ts'
 import type { Uuid } from '../../base/uuid.ts'
@@ -24,6 +24,7 @@ import { retainedReplicas } from '../metadata/partition-image.ts'
 import { isWriteFenced, writeFenceOf } from '../metadata/write-fence.ts'
 import type { Consensus, ReplicaNetwork } from '../partition/consensus.ts'
 import { ReplicationThrottle } from '../partition/replication-throttle.ts'
+import { SendWindow } from '../partition/send-window.ts'
 import { APPLICATION_FRAME_KIND_MIN, type Frame } from '../peers/frame.ts'
 import type { PeerNetwork } from '../peers/peer-network.ts'
 import { decodeRaftMessage, encodeRaftMessage } from '../peers/raft-codec.ts'
@@ -61,6 +62,7 @@ export class ReplicationTransport implements ReplicaNetwork, PausableCommits {
    * that it could not send to.
    */
   readonly #blocked = new Map<number, Map<Consensus, AppendAck | AppendReject | ReplicaId>>()
+  readonly #sendWindows = new Map<number, SendWindow>()
   /** The leaders that are waiting to commit while commits are paused, or null if commits are not paused. */
   #pausedLeaders: Set<Consensus> | null = null
   #peers: PeerNetwork | null = null
@@ -123,13 +125,35 @@ export class ReplicationTransport implements ReplicaNetwork, PausableCommits {
     const node = nodeOfReplica(message.to)
     const { fields, bytes } = encodeRaftMessage({ topicId, partition }, message)
     const isBulk = DATA_CHANNEL_TYPES.has(message.type)
-    const channel = isBulk ? 'data' : 'control'
-    const isSent = this.#peers?.send(node, channel, MESSAGE_FRAME, fields, bytes, onReleased) ?? false
+    const isSent = isBulk
+      ? this.#sendBulk(message.to, fields, bytes, onReleased)
+      : this.#peers?.send(node, 'control', MESSAGE_FRAME, fields, bytes, onReleased)
     if (isSent) return
     onReleased?.()
     const isResponse = message.type === 'append-ack' || message.type === 'append-reject'
     if (!(isBulk || isResponse) || !this.#peers?.isConnected(node)) return
     getOrCreate(this.#blocked, node, () => new Map()).set(replica, isResponse ? message : message.to)
+  }
+
+  /** Sends a frame on the data connection, and counts it in the send window until the socket has accepted it. */
+  #sendBulk(
+    to: ReplicaId,
+    fields: readonly unknown[],
+    bytes: readonly Buffer[],
+    onReleased: (() => void) | null,
+  ): boolean {
+    const window = this.sendWindowOf(to)
+    const byteLength = sumBy(bytes, ({ length }) => length)
+    const isSent = this.#peers?.send(nodeOfReplica(to), 'data', MESSAGE_FRAME, fields, bytes, () => {
+      onReleased?.()
+      window.release(byteLength)
+    })
+    if (isSent) window.reserve(byteLength)
+    return isSent === true
+  }
+
+  sendWindowOf(replica: ReplicaId): SendWindow {
+    return getOrCreate(this.#sendWindows, nodeOfReplica(replica), () => new SendWindow())
   }
 
   confirmLeadership(replica: Consensus): Promise<boolean> | null {
@@ -200,6 +224,8 @@ export class ReplicationTransport implements ReplicaNetwork, PausableCommits {
 
   onPeerDisconnected(node: number): void {
     this.#blocked.delete(node)
+    // The waiting leaders probe their followers again when the broker reconnects.
+    this.#sendWindows.delete(node)
     this.#heartbeats.onDisconnected(node)
   }
 

@@ -15,6 +15,7 @@ import { DamageGuard, type DamageGuardOptions } from './damaged-log-truncation.t
 import { FollowerReplicator, type ReplicatorOptions } from './follower-replicator.ts'
 import { LogStartAgreement } from './log-start-agreement.ts'
 import type { ReplicationThrottle } from './replication-throttle.ts'
+import type { SendWindow } from './send-window.ts'
 import { PurgeGuard, type PurgeGuardOptions, withPurgeState } from './tombstone-purge-guard.ts'
 
 /**
@@ -60,6 +61,8 @@ export interface ReplicaNetwork {
    * is called once it may.
    */
   canCommit(replica: Consensus): boolean
+  /** Returns the send window of another replica's broker, or null if sending is unlimited. */
+  sendWindowOf(replica: ReplicaId): SendWindow | null
   /** The throttle for replication to lagging followers, or null if replication is unthrottled. */
   readonly throttle: ReplicationThrottle | null
 }
@@ -75,6 +78,7 @@ export const STANDALONE_NETWORK: ReplicaNetwork = {
   isReachable: () => true,
   isPermanentlyLost: () => false,
   canCommit: () => true,
+  sendWindowOf: () => null,
   throttle: null,
 }
 

@@ -11,6 +11,7 @@ import type { RaftGroup } from '../../raft/raft-group.ts'
 import { StorageError } from '../../storage/files/storage-error.ts'
 import type { Log, LogReadResult } from '../../storage/log/log.ts'
 import { FollowerCatchUp, type ReplicationThrottle } from './replication-throttle.ts'
+import type { SendWindow } from './send-window.ts'
 
 /** The maximum size of the batches in one append message, unless a single batch is larger. */
 const MESSAGE_BYTES_MAX = 1024 * 1024
@@ -36,6 +37,7 @@ export interface ReplicatorOptions {
   readonly network: {
     readonly throttle: ReplicationThrottle | null
     isReachable(replica: ReplicaId): boolean
+    sendWindowOf(replica: ReplicaId): SendWindow | null
   }
   /** Called when reading the log for a follower fails. The read is retried. */
   onReadError(error: unknown): void
@@ -49,6 +51,9 @@ export interface ReplicatorOptions {
  */
 class SharedRead {
   readonly followers: ReplicaId[] = []
+  /** The send windows of the followers. Each counts `estimatedBytes` until the read has ended. */
+  readonly #windows: SendWindow[] = []
+  readonly #estimatedBytes: number
   readonly next: LogPosition
   /** The leader's term when the read started. */
   readonly term: number
@@ -58,10 +63,22 @@ class SharedRead {
   #memory: Buffer | null = null
   #referenceCount = 1
 
-  constructor(next: LogPosition, term: number, purgeCount: number) {
+  constructor(next: LogPosition, term: number, purgeCount: number, estimatedBytes: number) {
+    this.#estimatedBytes = estimatedBytes
     this.purgeCount = purgeCount
     this.next = next
     this.term = term
+  }
+
+  addFollower(follower: ReplicaId, window: SendWindow | null): void {
+    this.followers.push(follower)
+    if (window === null) return
+    window.reserve(this.#estimatedBytes)
+    this.#windows.push(window)
+  }
+
+  releaseWindows(): void {
+    for (const window of this.#windows) window.release(this.#estimatedBytes)
   }
 
   readonly allocate = (byteLength: number): Buffer => {
@@ -110,7 +127,7 @@ export class FollowerReplicator {
     this.#call = call
   }
 
-  /** Sends each follower its next entries, as far as flow control and the throttle allow. */
+  /** Sends each follower its next entries, as far as flow control, the throttle and its send window allow. */
   send(group: RaftGroup): void {
     if (group.term !== this.#term) {
       // The log may have been truncated since the last term, so reads in progress are stale.
@@ -127,12 +144,15 @@ export class FollowerReplicator {
       if (this.#reading.has(follower)) continue
       const next = group.nextFor(follower)
       if (next === null || !this.#canSendNow(group, follower, next)) continue
+      const window = this.#options.network.sendWindowOf(follower)
+      const estimatedBytes = this.#estimateMessageBytes(next)
+      if (window?.admits(estimatedBytes, this.#resume) === false) continue
       if (read !== null && comparePositions(read.next, next) === 0) {
         this.#reading.add(follower)
-        read.followers.push(follower)
+        read.addFollower(follower, window)
         continue
       }
-      const newRead = new SharedRead(next, group.term, this.#log.batches.purgeCount)
+      const newRead = new SharedRead(next, group.term, this.#log.batches.purgeCount, estimatedBytes)
       const entries = this.#entriesAfter(next, newRead.allocate)
       if (!(entries instanceof Promise)) {
         this.#sendEntries(group, follower, next, entries)
@@ -140,11 +160,13 @@ export class FollowerReplicator {
       }
       read = newRead
       this.#reading.add(follower)
-      read.followers.push(follower)
-      entries.then(
-        (found) => this.#sendRead(newRead, found),
-        (error: unknown) => this.#retry(newRead, error),
-      )
+      read.addFollower(follower, window)
+      void entries
+        .then(
+          (found) => this.#sendRead(newRead, found),
+          (error: unknown) => this.#retry(newRead, error),
+        )
+        .then(() => newRead.releaseWindows())
     }
   }
 
@@ -158,7 +180,7 @@ export class FollowerReplicator {
     const isBehind = next.offset < group.commit.offset
     if (!isBehind && this.#catchUps.size === 0) return true
     const catchUp = this.#catchUps.get(follower)
-    const { startOffset, endOffset, sizeBytes, topicId, partition } = this.#log
+    const { sizeBytes, topicId, partition } = this.#log
     if (!isBehind) {
       catchUp?.updateLogSize(sizeBytes)
       if (catchUp !== undefined) throttle.release(catchUp)
@@ -176,19 +198,24 @@ export class FollowerReplicator {
     if (catchUp?.sentOffset === next.offset) throttle.requeue(catchUp)
     const activeCatchUp =
       catchUp ??
-      new FollowerCatchUp({ topicId, partition, follower }, sizeBytes, () =>
-        this.#resume(follower, activeCatchUp),
-      )
+      new FollowerCatchUp({ topicId, partition, follower }, sizeBytes, () => {
+        if (this.#catchUps.get(follower) === activeCatchUp) this.#resume()
+      })
     if (catchUp === undefined) this.#catchUps.set(follower, activeCatchUp)
     activeCatchUp.updateLogSize(sizeBytes)
-    const lagBytes = (sizeBytes * (endOffset - next.offset)) / Math.max(1, endOffset - startOffset)
-    return throttle.tryAcquire(activeCatchUp, Math.min(lagBytes, MESSAGE_BYTES_MAX))
+    return throttle.tryAcquire(activeCatchUp, this.#estimateMessageBytes(next))
   }
 
-  #resume(follower: ReplicaId, catchUp: FollowerCatchUp): void {
+  /** Estimates the size of the message that starts at `next`, from the log's average bytes per offset. */
+  #estimateMessageBytes(next: LogPosition): number {
+    const { startOffset, endOffset, sizeBytes } = this.#log
+    const lagBytes = (sizeBytes * (endOffset - next.offset)) / Math.max(1, endOffset - startOffset)
+    return Math.min(Math.ceil(lagBytes), MESSAGE_BYTES_MAX)
+  }
+
+  readonly #resume = (): void => {
     const rejection = this.#log.appendRejection()
-    if (rejection === 'closed' || rejection === 'failed') return
-    if (this.#catchUps.get(follower) === catchUp) this.#call(() => {})
+    if (rejection !== 'closed' && rejection !== 'failed') this.#call(() => {})
   }
 
   #endCatchUp(follower: ReplicaId): void {
