@@ -27,6 +27,15 @@ const ANY_TOPOLOGY = readdirSync(new URL('test/interop', import.meta.url))
   )
 const TOPOLOGIES = process.argv.includes('--project') ? ['three-brokers', 'two-processes'] : []
 
+/** The scripted recovery tests. They write too little to start the write-ahead log, so they run again with it. */
+const RECOVERY = [
+  'recovery/{recovery,corruption-across-restarts,lost-files.slow}',
+  'log/{idle-logs,index-rebuild,log-replica.slow,log-retention-and-lookup,log-start,preallocation,transaction-index}',
+  'compaction/{compaction-faults.slow,compaction-resource-exhaustion,read-for-repair}',
+  'erasure/erase-records',
+  'directory/data-directory',
+].map((name) => `src/storage/${name}.test.ts`)
+
 // Precompiling all sources takes a few seconds, which is only worthwhile for a whole tier.
 const isPrecompiled = process.argv.includes('--project') && !process.argv.includes('--coverage')
 const isBrowserSkipped = CHROMIUM_PATH === undefined && process.env['MILLRACE_REQUIRE_CLIENTS'] !== '1'
@@ -83,6 +92,12 @@ export default defineConfig({
       project('slow', {
         include: [`${ALL}/*.test.ts`],
         exclude: [...FAST, ISOLATED, NIGHTLY, BROWSER, PROCESSES],
+        ...SHARED_PROCESS,
+      }),
+      project('slow-wal', {
+        include: RECOVERY,
+        env: { MILLRACE_TEST_WAL: '1' },
+        setupFiles: ['test/support/runtime/expect-wal-use.ts'],
         ...SHARED_PROCESS,
       }),
       // Playwright enables async hooks, which would slow down every later test in a shared process.

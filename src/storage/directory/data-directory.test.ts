@@ -12,6 +12,7 @@ import {
   readBytes,
   startTerm,
   TOPIC_ID,
+  USES_WAL,
 } from '../../../test/support/fixtures/storage.ts'
 import { testDirectory } from '../../../test/support/runtime/test-directory.ts'
 import { settled } from '../../../test/support/runtime/wait.ts'
@@ -243,7 +244,8 @@ describe('DataDirectory partitions', () => {
 })
 
 describe('Kafka checkpoint files', () => {
-  it('are written at every checkpoint and on close', async () => {
+  // While the write-ahead log has records, a checkpoint is spread over time.
+  it.skipIf(USES_WAL)('are written at every checkpoint and on close', async () => {
     const environment = new ManualEnvironment()
     const { fileSystem, directory, log } = await openTestLog({ environment, checkpointMs: 1000 })
     await appendFlushed(log, 10)

@@ -5,6 +5,7 @@ import {
   openAsLeader,
   openDirectory,
   SeenOffsets,
+  USES_WAL,
 } from '../../../test/support/fixtures/storage.ts'
 import type { DataDirectory } from '../directory/data-directory.ts'
 import { MemoryFileSystem } from '../files/memory-file-system.ts'
@@ -151,25 +152,28 @@ describe('a log with few records', () => {
     expect(seen.map((operation) => operation.split(' ')[0])).toEqual(['list', 'stat', 'open', 'read', 'read'])
   })
 
-  it('is fsynced after a kill only if it has records beyond its durability claim', async () => {
-    const fileSystem = new MemoryFileSystem()
-    const directory = await openDirectory(fileSystem, HOOKS)
-    const log = await openAsLeader(directory)
-    await appendFlushed(log)
-    directory.journal.writeClaims()
-    await directory.journal.durable(directory.journal.lastLsn)
-    const claimedDisk = fileSystem.kill()
-    const seen = recordOperations(claimedDisk)
-    const second = await reopen(claimedDisk)
-    expect(mutationsIn(seen)).toEqual([])
-    append(second.get('t', 0)!)
-    await second.get('t', 0)!.flushAll()
-    const unclaimedDisk = claimedDisk.kill()
-    const laterOperations = recordOperations(unclaimedDisk)
-    await reopen(unclaimedDisk)
-    expect(mutationsIn(laterOperations)).toContain('sync 00000000000000000000.log')
-    expect(mutationsIn(laterOperations)).toContain('sync-directory')
-  })
+  it.skipIf(USES_WAL)(
+    'is fsynced after a kill only if it has records beyond its durability claim',
+    async () => {
+      const fileSystem = new MemoryFileSystem()
+      const directory = await openDirectory(fileSystem, HOOKS)
+      const log = await openAsLeader(directory)
+      await appendFlushed(log)
+      directory.journal.writeClaims()
+      await directory.journal.durable(directory.journal.lastLsn)
+      const claimedDisk = fileSystem.kill()
+      const seen = recordOperations(claimedDisk)
+      const second = await reopen(claimedDisk)
+      expect(mutationsIn(seen)).toEqual([])
+      append(second.get('t', 0)!)
+      await second.get('t', 0)!.flushAll()
+      const unclaimedDisk = claimedDisk.kill()
+      const laterOperations = recordOperations(unclaimedDisk)
+      await reopen(unclaimedDisk)
+      expect(mutationsIn(laterOperations)).toContain('sync 00000000000000000000.log')
+      expect(mutationsIn(laterOperations)).toContain('sync-directory')
+    },
+  )
 
   it('creates index files with the first entry and keeps them after truncation', async () => {
     const fileSystem = await closedLogWith(3)

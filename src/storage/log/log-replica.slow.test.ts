@@ -9,6 +9,7 @@ import {
   readAll,
   readBytes,
   startTerm,
+  USES_WAL,
 } from '../../../test/support/fixtures/storage.ts'
 import { settled } from '../../../test/support/runtime/wait.ts'
 import { ManualEnvironment } from '../../base/environment.ts'
@@ -145,33 +146,36 @@ describe('terms and truncation', () => {
     expect(baseOffsets(await readAll(restarted))).toEqual([0, 1, 2])
   })
 
-  it('ignores a stale background fsync after a truncation and a switch to fsync mode', async () => {
-    const environment = new ManualEnvironment()
-    const { log, fileSystem } = await openTestLog({ environment, config: { durability: 'cached' } })
-    await appendFlushed(log)
-    append(log)
-    await settled()
-    await log.replica.truncateTo({ term: 1, minor: 0, offset: 1 })
-    log.config = { ...log.config, durability: 'fsync' }
-    log.hasWriteWaiters = () => false
-    const ends: number[] = []
-    log.onProgress = () => ends.push(log.durableEndOffset)
-    const blocked: (() => void)[] = []
-    fileSystem.delay = ({ path }) =>
-      path.endsWith('raft.lsn') ? Promise.resolve() : new Promise((resolve) => blocked.push(resolve))
-    append(log)
-    await settled()
-    environment.advance(100)
-    await settled()
-    // The fsync for the truncated records completes last.
-    const late = blocked.splice(1)
-    for (; blocked.length > 0; await settled()) blocked.shift()!()
-    fileSystem.delay = () => Promise.resolve()
-    for (const end of late) end()
-    await settled()
-    expect(late).toHaveLength(1)
-    expect(ends).toEqual([2])
-  })
+  it.skipIf(USES_WAL)(
+    'ignores a stale background fsync after a truncation and a switch to fsync mode',
+    async () => {
+      const environment = new ManualEnvironment()
+      const { log, fileSystem } = await openTestLog({ environment, config: { durability: 'cached' } })
+      await appendFlushed(log)
+      append(log)
+      await settled()
+      await log.replica.truncateTo({ term: 1, minor: 0, offset: 1 })
+      log.config = { ...log.config, durability: 'fsync' }
+      log.hasWriteWaiters = () => false
+      const ends: number[] = []
+      log.onProgress = () => ends.push(log.durableEndOffset)
+      const blocked: (() => void)[] = []
+      fileSystem.delay = ({ path }) =>
+        path.endsWith('raft.lsn') ? Promise.resolve() : new Promise((resolve) => blocked.push(resolve))
+      append(log)
+      await settled()
+      environment.advance(100)
+      await settled()
+      // The fsync for the truncated records completes last.
+      const late = blocked.splice(1)
+      for (; blocked.length > 0; await settled()) blocked.shift()!()
+      fileSystem.delay = () => Promise.resolve()
+      for (const end of late) end()
+      await settled()
+      expect(late).toHaveLength(1)
+      expect(ends).toEqual([2])
+    },
+  )
 
   for (const durability of ['fsync', 'cached'] as const) {
     it(`G5: keeps producer state when truncating to a segment that has no file yet (${durability})`, async () => {
@@ -272,6 +276,8 @@ describe('terms and truncation', () => {
     await appendFlushed(log)
     await directory.journal.durable(startTerm(log, 2))
     await appendFlushed(log)
+    // A replay of the write-ahead log would repair the segment.
+    await directory.wal.purge()
     const next = fileSystem.kill()
     next.poke('/data/t-0/00000000000000000000.log', 2 * length, Buffer.from([0xff]))
     const { replica } = (await openDirectory(next)).get('t', 0)!
@@ -286,6 +292,7 @@ describe('terms and truncation', () => {
     const sizes = Array.from({ length: 20 }, () => append(log).length)
     await log.flushAll()
     await persistClaims(directory)
+    await directory.wal.purge()
     const next = fileSystem.kill()
     const at = sizes.slice(0, 10).reduce((sum, size) => sum + size, 0)
     const path = '/data/t-0/00000000000000000000.log'

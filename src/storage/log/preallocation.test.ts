@@ -77,7 +77,8 @@ describe('segment preallocation', () => {
   it('closes without a free file descriptor and trims the file at the next startup', async () => {
     const { fileSystem, directory, log } = await openTestLog({ config: CONFIG })
     await appendFlushed(log)
-    // A file that is idle between two checkpoints is closed.
+    // A file that is idle between two checkpoints is closed, unless the write-ahead log covers it.
+    await directory.wal.purge()
     for (let count = 0; count < 2; count++) await directory.checkpoint()
     fileSystem.onOperation = ({ kind }) => (kind === 'open' ? 'no-descriptors' : null)
     await directory.close()

@@ -5,6 +5,7 @@ import {
   openTestLog,
   SeenOffsets,
   startTerm,
+  USES_WAL,
 } from '../../../test/support/fixtures/storage.ts'
 import type { DataDirectory } from '../directory/data-directory.ts'
 import type { MemoryFileSystem } from '../files/memory-file-system.ts'
@@ -72,13 +73,18 @@ describe('a corrupt log', () => {
         for (let start = 1; start <= 3; start++) {
           const directory = await openDirectory(disk, { hooksOf: () => new SeenOffsets() })
           const log = directory.get('t', 0)!
-          expect([start, directory.recoveryReports[0]!.outcome, log.appendRejection()]).toEqual([
-            start,
-            'damaged',
-            'damaged',
-          ])
-          expect(log.group.claim!.offset).toBeGreaterThanOrEqual(COUNT)
-          expect(() => startTerm(log, log.replica.hardState.term + 1)).toThrow('corrupt log')
+          // The write-ahead log has a copy of the corrupt batches, but cannot restore a whole segment.
+          if (USES_WAL && name !== 'a missing segment')
+            expect([log.damage, log.endOffset]).toEqual([null, COUNT])
+          else {
+            expect([start, directory.recoveryReports[0]!.outcome, log.appendRejection()]).toEqual([
+              start,
+              'damaged',
+              'damaged',
+            ])
+            expect(log.group.claim!.offset).toBeGreaterThanOrEqual(COUNT)
+            expect(() => startTerm(log, log.replica.hardState.term + 1)).toThrow('corrupt log')
+          }
           disk = await stop(directory, disk, stopMode)
         }
       })

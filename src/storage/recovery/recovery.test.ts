@@ -12,6 +12,7 @@ import {
   SeenOffsets,
   startTerm,
   TOPIC_ID,
+  USES_WAL,
 } from '../../../test/support/fixtures/storage.ts'
 import { ManualEnvironment } from '../../base/environment.ts'
 import { formatPartitionMetadata } from '../directory/checkpoint-files.ts'
@@ -44,6 +45,11 @@ async function reopen(
 
 function offsetsTo(end: number): number[] {
   return Array.from({ length: end }, (_, index) => index)
+}
+
+/** A replay of the write-ahead log overwrites the corruption of records that it has. */
+async function expectRepairedByWal(log: Log, endOffset: number): Promise<void> {
+  expect([log.damage, baseOffsets(await readAll(log))]).toEqual([null, offsetsTo(endOffset)])
 }
 
 describe('startup after a clean shutdown', () => {
@@ -193,6 +199,7 @@ describe('startup after a kill', () => {
     // Corrupt the base offset of a batch in the middle. The CRC does not cover this field.
     next.poke(LOG_PATH, batchBytes * 12 + 7, Buffer.from([99]))
     const { outcome, directory: restarted } = await reopen(next)
+    if (USES_WAL) return expectRepairedByWal(restarted.get('t', 0)!, 20)
     expect(outcome).toBe('damaged')
     expect(restarted.recoveryReports[0]!.error!.position).toBe(batchBytes * 12)
   })
@@ -356,6 +363,7 @@ describe('corruption detection', () => {
     await file.truncate((bytes.length / 20) * 15)
     await file.close()
     const { log, outcome, directory } = await reopen(fileSystem)
+    if (USES_WAL) return expectRepairedByWal(log, 20)
     expect([outcome, log.endOffset, log.appendRejection()]).toEqual(['damaged', 15, 'damaged'])
     expect(directory.recoveryReports[0]!.error).toMatchObject({ kind: 'corrupt', path: LOG_PATH })
     expect(baseOffsets(await readAll(log))).toEqual(offsetsTo(15))
@@ -367,6 +375,7 @@ describe('corruption detection', () => {
     const batchBytes = next.peek(LOG_PATH).length / 20
     next.poke(LOG_PATH, batchBytes * 12 + 70, Buffer.from([0xff]))
     const { log, outcome, directory } = await reopen(next)
+    if (USES_WAL) return expectRepairedByWal(log, 20)
     expect([outcome, log.endOffset]).toEqual(['damaged', 12])
     expect(directory.recoveryReports[0]!.error!.position).toBe(batchBytes * 12)
     expect(next.peek(LOG_PATH).length).toBe(batchBytes * 20)
@@ -378,6 +387,7 @@ describe('corruption detection', () => {
     const next = fileSystem.kill()
     next.poke(LOG_PATH, 8192, Buffer.alloc(4096))
     const { log: restarted, outcome } = await reopen(next)
+    if (USES_WAL) return expectRepairedByWal(restarted, 21)
     expect(outcome).toBe('truncated')
     expect(restarted.endOffset).toBeGreaterThan(3)
     expect(baseOffsets(await readAll(restarted))).toEqual(offsetsTo(restarted.endOffset))
@@ -393,6 +403,7 @@ describe('corruption detection', () => {
     await first.directory.close()
     const next = fileSystem.kill()
     const second = await reopen(next)
+    if (USES_WAL) return expectRepairedByWal(second.log, 20)
     expect(second.outcome).toBe('damaged')
     const end = second.log.replica.position()
     await second.log.replica.truncateTo(end, [
