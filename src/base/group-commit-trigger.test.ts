@@ -35,7 +35,7 @@ function start(queued: number) {
   }
   trigger.schedule()
   run(1)
-  return { groups, run, finishAfter }
+  return { groups, deferred, run, finishAfter }
 }
 
 describe('GroupCommitTrigger', () => {
@@ -46,6 +46,13 @@ describe('GroupCommitTrigger', () => {
     await finishAfter(0)
     run(4)
     expect(groups).toEqual([1, 2])
+  })
+
+  it('needs no further event loop iteration for a single operation', async () => {
+    const { groups, deferred, finishAfter } = start(1)
+    expect([groups, deferred]).toEqual([[1], []])
+    await finishAfter(0)
+    expect(deferred).toEqual([])
   })
 
   it('starts the next group of a backlog immediately', async () => {

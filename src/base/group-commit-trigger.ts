@@ -78,9 +78,11 @@ export class GroupCommitTrigger {
     const startedMs = this.#environment.monotonicMs()
     // A group of reads can complete without yielding, and a series of such groups would block the event loop.
     let hasYielded = false
-    this.#environment.defer(() => {
-      hasYielded = true
-    })
+    // A single operation leaves no backlog, so it does not pay for an iteration to find out.
+    if (queuedCount > 1)
+      this.#environment.defer(() => {
+        hasYielded = true
+      })
     const count = await this.#queue.commit()
     this.#isInFlight = false
     this.#expectedCount = Math.min(this.#queue.countMax, count + this.#queue.count())
@@ -94,6 +96,6 @@ export class GroupCommitTrigger {
         if (this.#queue.count() > 0) this.#expectedCount = 0
         this.schedule()
       })
-    this.schedule()
+    if (this.#queue.count() > 0) this.schedule()
   }
 }

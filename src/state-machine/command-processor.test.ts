@@ -314,6 +314,25 @@ describe('CommandProcessor', () => {
     expect(await Promise.all(replies)).toEqual([{ sum: 1 }, { sum: 3 }, { sum: 6 }, { sum: 6 }])
   })
 
+  test('appends before the end of the iteration only while commands do not overlap', async () => {
+    const log = new MemoryMachineLog({ isAutoCommitting: false })
+    const { processor, environment } = await startProcessor({ log })
+    const deferred: (() => void)[] = []
+    environment.defer = (callback) => void deferred.push(callback)
+    /** Submits commands from separate I/O callbacks of one iteration. Returns how many were appended early. */
+    const iterate = async (count: number): Promise<number> => {
+      const { endOffset } = log
+      for (let index = 0; index < count; index++) await peek(processor.submit({ kind: 'add', by: 1 }))
+      const earlyCount = log.endOffset - endOffset
+      for (const callback of deferred.splice(0)) callback()
+      log.commitTo()
+      return earlyCount
+    }
+    for (let index = 0; index < 16; index++) expect(await iterate(1)).toBe(0)
+    expect([await iterate(1), await iterate(3), await iterate(3), await iterate(1)]).toEqual([1, 1, 0, 0])
+    expect(log.batches.slice(16).map((batch) => batchRecordCount(batch, 0))).toEqual([1, 1, 2, 3, 1])
+  })
+
   test('does not split a decision that fits in one batch', async () => {
     const { processor, environment, log } = await startProcessor({ batchBytesMax: 400 })
     environment.inOneIteration(() => {

@@ -37,10 +37,13 @@ interface EventWriterOptions<Event> extends LogSettings<Event> {
 }
 
 const CHECKPOINT_STEP_MS = 20
+/** After this many decisions that overlapped with no other, waiting for more is unlikely to save an fsync. */
+const SOLITARY_DECISIONS_MIN = 16
 
 /**
  * Writes a state machine's events and checkpoints to its log. All events of one event loop iteration are
- * appended together, so concurrent clients share one batch and one fsync (group commit).
+ * appended together, so concurrent clients share one batch and one fsync (group commit). While decisions
+ * arrive one at a time, each is appended in a microtask. Its disk write then starts an iteration earlier.
  */
 export class EventWriter<Event> {
   readonly #options: EventWriterOptions<Event>
@@ -53,6 +56,8 @@ export class EventWriter<Event> {
   readonly #checkpoints: RollingCheckpoint<Event> | null
   #checkpointTimer: Timer | null = null
   #endOffset = 0
+  /** The number of consecutive decisions that found all earlier events committed. */
+  #solitaryCount = 0
   #isClosed = false
 
   constructor(options: EventWriterOptions<Event>) {
@@ -98,8 +103,10 @@ export class EventWriter<Event> {
     } else {
       const isFirst = this.#batcher.isEmpty
       this.#batcher.endDecision()
+      this.#solitaryCount = this.#options.log.highWatermark >= this.#endOffset ? this.#solitaryCount + 1 : 0
       this.#endOffset += events.length
       if (isFirst) this.#options.environment.defer(() => this.flush())
+      if (this.#solitaryCount > SOLITARY_DECISIONS_MIN) void Promise.resolve().then(() => this.flush())
     }
     this.#options.subscription?.add(events, this.#endOffset)
     this.#options.subscription?.onCommitted(this.#options.log.highWatermark)
