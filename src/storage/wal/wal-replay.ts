@@ -43,6 +43,11 @@ import { listNeededWalFiles, removeWalMarker } from './wal-marker.ts'
 /** A power failure leaves one run of a segment to restore. More are damage, and must not use up its key streams. */
 const NEW_KEY_STREAMS_MAX = 8
 
+const ANY_LOSS = 'the last acknowledged records of any partition, which only the write-ahead log may have had'
+
+/** Throws `error`, unless the caller accepts the loss. */
+type GiveUp = (error: StorageError, description: string) => void
+
 interface StoredFile {
   readonly path: string
   readonly rounds: readonly StoredRound[]
@@ -72,6 +77,16 @@ interface ReplayOptions {
   readTopicId(name: string): Promise<Uuid | null>
 }
 
+/** Records that a replay has given up, and that it would have refused to give up without `acceptsLoss`. */
+export interface WalLoss {
+  /** The WAL file, or the data directory. */
+  readonly path: string
+  /** The position of the damage in the file, if it is known. */
+  readonly position?: number
+  /** What is given up, for the operator. */
+  readonly description: string
+}
+
 /** Returns the paths of the WAL files in a data directory. A clean shutdown leaves only held files. */
 export async function listWalFiles(fileSystem: FileSystem, directory: string): Promise<string[]> {
   return (await fileSystem.list(directory)).filter(isWalName).map((name) => `${directory}/${name}`)
@@ -84,6 +99,7 @@ export async function listWalFiles(fileSystem: FileSystem, directory: string): P
  * If rounds are damaged, the journal records how far each log may have acknowledged. Log recovery then verifies the segment,
  * and treats what is missing like any other lost records. If the only replica of a segment is absent or unreadable, its
  * entries move to a held file, for a later replay.
+ * @returns The losses that `acceptsLoss` has allowed. Empty if that option had no effect.
  * @throws StorageError `corrupt` if it is unknown which logs a damaged round or a missing or truncated file covered, if a
  * read error may hide the only copy of a record, or if both the journal and a segment are missing
  */
@@ -91,25 +107,45 @@ export async function replayWal(
   context: DiskContext & { readonly journal: Journal },
   directory: string,
   options: ReplayOptions,
-): Promise<void> {
+): Promise<WalLoss[]> {
   const { fileSystem, journal, logger } = context
+  const losses: WalLoss[] = []
+  const giveUp: GiveUp = (error, description) => {
+    if (!options.acceptsLoss) throw error
+    losses.push({
+      path: error.path,
+      ...(error.position === null ? {} : { position: error.position }),
+      description,
+    })
+  }
   const paths = await listWalFiles(fileSystem, directory)
   const needed = await listNeededWalFiles(fileSystem, directory)
   const missing = needed.filter((path) => !paths.includes(path))
-  if (paths.length + missing.length === 0) return
+  if (paths.length + missing.length === 0) return losses
   // The rebuild of a lost journal trusts the files that it finds.
-  if (missing.length > 0 && !options.acceptsLoss && !journal.endsWithCleanShutdown && journal.lastLsn > 0)
-    throw unknownLossError(missing[0]!, 'missing', 'put the file back')
+  if (!journal.endsWithCleanShutdown && journal.lastLsn > 0)
+    for (const path of missing) giveUp(unknownLossError(path, 'missing', 'put the file back'), ANY_LOSS)
   const sharedPaths = paths.filter((path) => !isHeldPath(path))
   // A version without a WAL, or a repeated copy of the directory, has left these files. The segments may have changed since.
   const files = journal.endsWithCleanShutdown ? [] : await readFiles(fileSystem, sharedPaths, needed)
   const damage = findDamage(files)
-  if (damage?.isAttributed === false && !options.acceptsLoss) {
+  if (damage?.isAttributed === false) {
     const { path, position } = damage
     if (files.some((file) => file.path === path && file.isTruncated))
-      throw unknownLossError(path, 'truncated', 'put a complete copy of the file back', { position })
-    const remedy = 'after a temporary disk error, start the broker again'
-    throw unknownLossError(path, 'corrupt or unreadable', remedy, { position })
+      giveUp(
+        unknownLossError(path, 'truncated', 'put a complete copy of the file back', { position }),
+        ANY_LOSS,
+      )
+    else
+      giveUp(
+        unknownLossError(
+          path,
+          'corrupt or unreadable',
+          'after a temporary disk error, start the broker again',
+          { position },
+        ),
+        ANY_LOSS,
+      )
   }
   const held = await readHeldEntries(fileSystem, paths.filter(isHeldPath), journal)
   const entries = files
@@ -118,10 +154,10 @@ export async function replayWal(
     .concat(...held.values())
   const segments =
     journal.lastLsn === 0
-      ? await groupWithoutJournal(entries, context, directory, options)
+      ? await groupWithoutJournal(entries, context, directory, options, giveUp)
       : groupBySegment(entries, journal, directory)
   if (damage !== null) {
-    if (!options.acceptsLoss) throwIfOnlyCopyIsUnreadable(files, segments)
+    if (damage.isAttributed) checkOnlyCopyIsReadable(files, segments, giveUp)
     const { path, position } = damage
     logger.error('the write-ahead log is corrupt; verifying the partitions that it covers', {
       path,
@@ -143,6 +179,7 @@ export async function replayWal(
   for (const path of paths) if (!toHold.has(path) && !unread.includes(path)) await fileSystem.unlink(path)
   await fileSystem.syncDirectory(directory)
   logger.info('write-ahead log replayed', { path: directory, segments: segments.size })
+  return losses
 }
 
 /** Resolves to the entries that must be held, by the path of their held file. */
@@ -187,9 +224,10 @@ async function replaySegments(
 }
 
 /** A read error can be temporary, and a replay deletes the WAL. A log with other replicas does not depend on it. */
-function throwIfOnlyCopyIsUnreadable(
+function checkOnlyCopyIsReadable(
   files: readonly StoredFile[],
   segments: ReadonlyMap<string, SegmentEntries>,
+  giveUp: GiveUp,
 ): void {
   const file = files.find(({ hasReadError }) => hasReadError)
   if (file === undefined) return
@@ -199,7 +237,11 @@ function throwIfOnlyCopyIsUnreadable(
       'the write-ahead log is unreadable, and may have the only copy of acknowledged records: ' +
       'after a temporary disk error, start the broker again. Otherwise, give up the unreadable part for all partitions ' +
       `with 'millrace log repair ${parentDirectory(path)} --accept-loss --yes', and repair any other that the broker then reports`
-    throw new StorageError('corrupt', file.path, message)
+    giveUp(
+      new StorageError('corrupt', file.path, message),
+      'the records in the unreadable part of the write-ahead log',
+    )
+    return
   }
 }
 
@@ -350,7 +392,8 @@ async function groupWithoutJournal(
   entries: readonly StoredEntry[],
   { fileSystem }: DiskContext,
   directory: string,
-  { readTopicId, acceptsLoss }: ReplayOptions,
+  { readTopicId }: ReplayOptions,
+  giveUp: GiveUp,
 ): Promise<Map<string, SegmentEntries>> {
   const byPlace = new Map<string, StoredEntry[]>()
   for (const entry of entries)
@@ -373,7 +416,11 @@ async function groupWithoutJournal(
     segments.set(`${directory}/${name}/${last}`, { group: null, entries: current })
   }
   // Only the journal distinguishes lost files from deleted ones, whose records must not be kept.
-  if (absent.size > 0 && !acceptsLoss) throw absentSegmentsError(directory, [...absent.values()])
+  if (absent.size > 0)
+    giveUp(
+      absentSegmentsError(directory, [...absent.values()]),
+      'the records in the write-ahead log whose partition directory or segment is missing',
+    )
   return segments
 }
 
