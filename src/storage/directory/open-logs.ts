@@ -11,6 +11,7 @@ import type { LogConfig } from '../log/log-config.ts'
 import type { LogContext, LogHooks } from '../log/log-context.ts'
 import { LogLoader, type RecoveryReport } from '../recovery/log-loader.ts'
 import { heldPath, isHeldPath, removeHeldEntries } from '../wal/held-entries.ts'
+import { skipTermsAfterLoss } from '../wal/wal-marker.ts'
 import { loadCleanerCheckpoint } from './kafka-checkpoint-writer.ts'
 import { createOwnerCheck, KafkaFileReader } from './kafka-file-reader.ts'
 import { handleMissingPartitions } from './partition-directories.ts'
@@ -69,6 +70,7 @@ export async function openLogs(
   )
   // Imports and repairs append to the journal. Those records must be durable before any request is served.
   await journal.durable(journal.lastLsn)
+  await skipTermsAfterLoss(fileSystem, journal, options.path)
   if (!journal.wasCleanShutdown) await releaseWalEntries(context, options.path, entries, logs.values())
   return { logs, recoveryReports: reports }
 }

@@ -137,6 +137,7 @@ class LossyRepair {
    * @throws StorageError on I/O errors.
    */
   async accept(): Promise<void> {
+    if (this.lostRanges.length > 0 || this.isMissing) await this.#skipTerms()
     if (this.lostRanges.length > 0) await removeHeldEntries(this.#fileSystem, this.directory, this.group.ref)
     if (this.isMissing) {
       await createPartitionDirectory(
@@ -179,6 +180,14 @@ class LossyRepair {
       await writeFully(file, markers, position)
       await file.sync()
     })
+  }
+
+  /** The lost records, and any after the last claim, may have issued fencing tokens or IDs. */
+  async #skipTerms(): Promise<void> {
+    const journal = await openOfflineJournal(this.#fileSystem, this.directory)
+    journal.skipTerms(this.group.ref)
+    await journal.durable(journal.lastLsn)
+    await journal.abandon()
   }
 
   #rewritesIn({ baseOffset }: SegmentPlan): BatchRewrite[] {

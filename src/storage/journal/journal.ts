@@ -2,6 +2,7 @@ import { assert } from '../../base/assert.ts'
 import type { Environment, Timer } from '../../base/environment.ts'
 import { TimeSlice } from '../../base/time-slice.ts'
 import type { LogPosition } from '../../raft/model/log-position.ts'
+import { TERMS_SKIPPED } from '../../raft/model/unsafe-recovery-term-gap.ts'
 import type { DirectoryHealth } from '../files/directory-health.ts'
 import { JOURNAL_NAME, JOURNAL_SNAPSHOT_NAME } from '../files/file-names.ts'
 import {
@@ -193,6 +194,13 @@ export class Journal {
   /** Makes the group's entries in the write-ahead log obsolete. Returns the log sequence number. */
   raiseWalEpoch({ ref, purgedEnd, walEpoch }: JournalGroup): number {
     return this.append({ type: 'purged', ref, endOffset: purgedEnd, walEpoch: walEpoch + 1 })
+  }
+
+  /** Raises the term of a log that may have lost records, so that its fencing tokens and IDs jump (ADR 33). */
+  skipTerms(ref: number): void {
+    const { term, marks } = this.#groups.get(ref)!
+    const skipped = Math.max(term, marks.last().term) + TERMS_SKIPPED
+    this.append({ type: 'hard-state', ref, term: skipped, votedFor: null })
   }
 
   #applyAndEnqueue(record: JournalRecord): number {

@@ -395,7 +395,8 @@ export class LogLoader {
         this.#recordEpoch(batchLeaderEpoch(buffer, position), batchBaseOffset(buffer, position))
         if (batchIsControl(buffer, position)) this.#summaries.recordTransactionMarker(segment.baseOffset)
       },
-      shouldRewrite: true,
+      // An import scans all segments. A failed fsync stops a broker before it creates the next one.
+      shouldRewrite: group !== null || endOffset === undefined,
       pendingTruncationOffset: group?.pendingTruncationOffset ?? null,
     }
     return segment.file.use((file) => scanSegment(file, start, fileBytes, rules))

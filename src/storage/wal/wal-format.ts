@@ -46,21 +46,24 @@ export interface WalEntry {
 
 /** An entry that was read from a WAL file. An entry that repeats the place of an earlier one has no bytes. */
 export interface StoredEntry extends WalEntry {
-  readonly bytes: Buffer
+  /** The position of the batches in the round. */
+  readonly start: number
+  readonly byteLength: number
   /** Whether the round was encrypted. The segment was then encrypted too. */
   readonly isEncrypted: boolean
 }
 
-/** A round that passed its checksum. */
-export interface StoredRound {
+/** The header of a round. It is unverified until `isChecksumValid` has accepted the round. */
+export interface RoundHeader {
   /** Counts the rounds of one process, across files. */
   readonly number: number
-  readonly position: number
-  /** The position of the next round. */
-  readonly end: number
+  /** The size of the round, without the zeros after it. */
+  readonly byteLength: number
+  /** The durable size of the file before the round. */
+  readonly fileBytes: number
   /** Whether the round repeats the place of the latest entry of every log in the WAL. */
   readonly hasSummary: boolean
-  readonly entries: readonly StoredEntry[]
+  readonly crc: number
 }
 
 /** Collects the entries of a round in a buffer that is reused for later rounds. */
@@ -93,7 +96,7 @@ export class RoundEncoder {
     }
   }
 
-  /** See `StoredRound.hasSummary`. */
+  /** See `RoundHeader.hasSummary`. */
   addSummary(latestEntries: Iterable<WalEntry>): void {
     for (const entry of latestEntries) this.add(entry, [], 0)
     this.#flags |= HAS_SUMMARY
@@ -129,81 +132,72 @@ export class RoundEncoder {
   }
 }
 
-/**
- * Returns the valid rounds in the contents of the WAL file at `path`, including those after damage. Decrypts in place.
- * @throws StorageError `unsupported-format` if a round's key is missing
- */
-export function decodeRounds(
-  path: string,
-  bytes: Buffer,
-  cipher: BlockCipher | undefined,
-  salt: Buffer = saltOf(path),
-): StoredRound[] {
-  const rounds: StoredRound[] = []
-  for (let position = 0; position + ROUND_HEADER_BYTES <= bytes.length; position += PAGE_BYTES) {
-    if (bytes[position] !== salt[0] || salt.compare(bytes, position, position + SALT_BYTES) !== 0) continue
-    const round = bytes.subarray(position, position + (readInt32(bytes, position + 20) >>> 0))
-    if (round.length < ROUND_HEADER_BYTES) continue
-    if (crc32c(round, CRC_END, round.length) !== readInt32(round, SALT_BYTES) >>> 0) continue
-    const number = readInt64(round, 24)
-    const flags = round[39]!
-    const body = round.subarray(ROUND_HEADER_BYTES)
-    const isEncrypted = (flags & ENCRYPTED) !== 0
-    if (isEncrypted) {
-      if (cipher === undefined)
-        throw new StorageError(
-          'unsupported-format',
-          path,
-          'the write-ahead log is encrypted: specify its key',
-        )
-      cipher.apply(readInt32(round, 32) >>> 0, salt, number, body)
-    }
-    rounds.push({
-      number,
-      position,
-      end: position + alignToPage(round.length),
-      hasSummary: (flags & HAS_SUMMARY) !== 0,
-      entries: decodeEntries(body, isEncrypted),
-    })
-    position += alignToPage(round.length) - PAGE_BYTES
+/** Decodes the first `ROUND_HEADER_BYTES` of a page. Returns null if no round of the file starts there. */
+export function decodeRoundHeader(bytes: Buffer, salt: Buffer): RoundHeader | null {
+  if (bytes.length < ROUND_HEADER_BYTES || salt.compare(bytes, 0, SALT_BYTES) !== 0) return null
+  return {
+    number: readInt64(bytes, 24),
+    byteLength: readInt32(bytes, 20) >>> 0,
+    fileBytes: bytes.readUIntBE(36, 3) * PAGE_BYTES,
+    hasSummary: (bytes[39]! & HAS_SUMMARY) !== 0,
+    crc: readInt32(bytes, SALT_BYTES) >>> 0,
   }
-  return rounds
 }
 
-/** Returns whether a file has shrunk so far that rounds may be missing after `last`, its last valid one. */
-export function isTruncatedAfter(last: StoredRound, bytes: Buffer, salt: Buffer): boolean {
-  const hasShrunkSince = (position: number) => bytes.length < bytes.readUIntBE(position + 36, 3) * PAGE_BYTES
-  const next = bytes.subarray(last.end)
-  if (next.length < ROUND_HEADER_BYTES) return hasShrunkSince(last.position)
-  return (
-    salt.equals(next.subarray(0, SALT_BYTES)) && next.length < readInt32(next, 20) && hasShrunkSince(last.end)
-  )
+/**
+ * Checks a round piece by piece, because a corrupt length can span the whole file.
+ * @param read Resolves to some of the bytes `[start, end)` of the round, from `start` on. Empty at the end of the file.
+ */
+export async function isChecksumValid(
+  header: RoundHeader,
+  read: (start: number, end: number) => Promise<Buffer>,
+): Promise<boolean> {
+  let crc = 0
+  for (let at = CRC_END; at < header.byteLength; ) {
+    const piece = await read(at, header.byteLength)
+    if (piece.length === 0) return false
+    crc = crc32c(piece, 0, piece.length, crc)
+    at += piece.length
+  }
+  return header.byteLength >= ROUND_HEADER_BYTES && crc === header.crc
+}
+
+/**
+ * Decrypts the entries of a valid round in place, if they are encrypted.
+ * @throws StorageError `unsupported-format` if the round's key is missing
+ */
+export function decryptRound(
+  path: string,
+  round: Buffer,
+  salt: Buffer,
+  cipher: BlockCipher | undefined,
+): void {
+  if ((round[39]! & ENCRYPTED) === 0) return
+  if (cipher === undefined)
+    throw new StorageError('unsupported-format', path, 'the write-ahead log is encrypted: specify its key')
+  cipher.apply(readInt32(round, 32) >>> 0, salt, readInt64(round, 24), round.subarray(ROUND_HEADER_BYTES))
+}
+
+/** Decodes the entry at position `at` of a decrypted round. The next one follows its batches. */
+export function decodeEntry(round: Buffer, at: number): StoredEntry {
+  return {
+    ref: readInt32(round, at) >>> 0,
+    epoch: readInt32(round, at + 4) >>> 0,
+    baseOffset: readInt64(round, at + 8),
+    endOffset: readInt64(round, at + 16),
+    position: readInt32(round, at + 24) >>> 0,
+    byteLength: readInt32(round, at + 28) >>> 0,
+    partition: readInt32(round, at + 32),
+    topicId: round.toString('latin1', at + 36, at + ENTRY_HEADER_BYTES) as Uuid,
+    start: at + ENTRY_HEADER_BYTES,
+    isEncrypted: (round[39]! & ENCRYPTED) !== 0,
+  }
 }
 
 export function saltOf(path: string): Buffer {
   return Buffer.from(path.slice(-2 * SALT_BYTES), 'hex')
 }
 
-function decodeEntries(body: Buffer, isEncrypted: boolean): StoredEntry[] {
-  const entries: StoredEntry[] = []
-  for (let at = 0; at < body.length; ) {
-    const end = at + ENTRY_HEADER_BYTES + (readInt32(body, at + 28) >>> 0)
-    entries.push({
-      ref: readInt32(body, at) >>> 0,
-      epoch: readInt32(body, at + 4) >>> 0,
-      baseOffset: readInt64(body, at + 8),
-      endOffset: readInt64(body, at + 16),
-      position: readInt32(body, at + 24) >>> 0,
-      partition: readInt32(body, at + 32),
-      topicId: body.toString('latin1', at + 36, at + ENTRY_HEADER_BYTES) as Uuid,
-      bytes: body.subarray(at + ENTRY_HEADER_BYTES, end),
-      isEncrypted,
-    })
-    at = end
-  }
-  return entries
-}
-
-function alignToPage(byteLength: number): number {
+export function alignToPage(byteLength: number): number {
   return Math.ceil(byteLength / PAGE_BYTES) * PAGE_BYTES
 }

@@ -1,5 +1,6 @@
 import { baseName, isWalName, parentDirectory } from '../files/file-names.ts'
 import { type FileSystem, syncDirectoryStrict, unlinkIfExists, withFile } from '../files/file-system.ts'
+import type { Journal } from '../journal/journal.ts'
 
 /*
  * An empty file `.needs-wal.<salt>` shows that a replay needs `wal.<salt>`. It is created after its first round is durable,
@@ -7,6 +8,7 @@ import { type FileSystem, syncDirectoryStrict, unlinkIfExists, withFile } from '
  */
 
 const MARKER_PREFIX = '.needs-'
+const LOSS_MARKER_NAME = '.lost-records'
 
 function markerPath(walPath: string): string {
   return `${parentDirectory(walPath)}/${MARKER_PREFIX}${baseName(walPath)}`
@@ -30,4 +32,27 @@ export async function createWalMarker(fileSystem: FileSystem, walPath: string): 
 export async function removeWalMarker(fileSystem: FileSystem, walPath: string): Promise<void> {
   await unlinkIfExists(fileSystem, markerPath(walPath))
   await syncDirectoryStrict(fileSystem, parentDirectory(walPath))
+}
+
+/**
+ * Durably records that any log of a data directory may have lost its last records, and with them the last fencing tokens
+ * and IDs that it issued. Call it before the records are given up. It is a file, because the journal may be lost too.
+ */
+export async function createLossMarker(fileSystem: FileSystem, directory: string): Promise<void> {
+  await withFile(fileSystem, `${directory}/${LOSS_MARKER_NAME}`, 'append-or-create', async () => {})
+  await syncDirectoryStrict(fileSystem, directory)
+}
+
+/** Skips Raft terms in all logs after `createLossMarker`, so that no ID repeats (ADR 33). The journal must list all logs. */
+export async function skipTermsAfterLoss(
+  fileSystem: FileSystem,
+  journal: Journal,
+  directory: string,
+): Promise<void> {
+  const path = `${directory}/${LOSS_MARKER_NAME}`
+  if ((await fileSystem.stat(path)) === null) return
+  for (const { ref } of journal.groups.values()) journal.skipTerms(ref)
+  await journal.durable(journal.lastLsn)
+  await fileSystem.unlink(path)
+  await fileSystem.syncDirectory(directory)
 }

@@ -27,9 +27,10 @@ import { MemoryFileSystem } from '../files/memory-file-system.ts'
 import { StorageError } from '../files/storage-error.ts'
 import { replayWalOffline } from '../inspection/inspection-target.ts'
 import { planLossyRepairs } from '../inspection/lossy-repair.ts'
-import { decodeRounds, PAGE_BYTES, saltOf } from './wal-format.ts'
+import { alignToPage, PAGE_BYTES, saltOf } from './wal-format.ts'
 import { createWalMarker, listNeededWalFiles, removeWalMarker } from './wal-marker.ts'
 import { listWalFiles } from './wal-replay.ts'
+import { scanWalFile } from './wal-scan.ts'
 
 const SEGMENT = '/data/t-0/00000000000000000000.log'
 const JOURNAL = '/data/raft.journal'
@@ -136,7 +137,8 @@ describe('a truncated WAL file', () => {
     const disk = first.crash()
     const path = (await listNeededWalFiles(disk, '/data'))[0]!
     const bytes = Buffer.from(disk.peek(path))
-    return { disk, path, bytes, last: decodeRounds(path, bytes, undefined).at(-1)! }
+    const { end, last } = (await scanWalFile(disk, path, true)).spans.at(-1)!
+    return { disk, path, bytes, last: { position: end - alignToPage(last.byteLength), end } }
   }
 
   it.each([

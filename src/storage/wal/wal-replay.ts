@@ -1,70 +1,34 @@
 import { getOrCreate } from '../../base/collections.ts'
 import { TimeSlice } from '../../base/time-slice.ts'
 import { type Uuid, uuidToString } from '../../base/uuid.ts'
-import { batchBaseOffset } from '../../protocol/record-batch.ts'
 import { hasOtherVoters } from '../../raft/model/term-marks.ts'
 import { throwIfEncryptedSegment } from '../encryption/unencrypted-directory.ts'
 import type { DiskContext } from '../files/disk-space-monitor.ts'
 import {
   formatFileOffset,
   isWalName,
-  PARTITION_METADATA_NAME,
   parentDirectory,
   parseFileOffset,
   parsePartitionName,
   partitionName,
 } from '../files/file-names.ts'
-import { type FileSystem, type OpenFile, withFile, writeFully } from '../files/file-system.ts'
+import type { FileSystem } from '../files/file-system.ts'
 import { forEachConcurrently } from '../files/for-each-concurrently.ts'
 import { retryOnExhaustion } from '../files/retry-on-exhaustion.ts'
-import {
-  asFatalError,
-  isCorruptOrUnreadable,
-  isResourceExhaustion,
-  nullIfDamaged,
-  nullIfMissing,
-  StorageError,
-} from '../files/storage-error.ts'
+import { isResourceExhaustion, StorageError } from '../files/storage-error.ts'
 import type { Journal } from '../journal/journal.ts'
 import type { JournalGroup } from '../journal/journal-record.ts'
-import { heldPath, isHeldPath, writeHeldEntries } from './held-entries.ts'
-import {
-  decodeRounds,
-  isTruncatedAfter,
-  PAGE_BYTES,
-  ROUND_HEADER_BYTES,
-  SALT_BYTES,
-  type StoredEntry,
-  type StoredRound,
-  saltOf,
-} from './wal-format.ts'
-import { listNeededWalFiles, removeWalMarker } from './wal-marker.ts'
+import { HeldFileWriter, heldPath, isHeldPath, rewriteHeldFile } from './held-entries.ts'
+import { type Run, RunBuffer } from './run-buffer.ts'
+import { type RestoreContext, SegmentRestorer } from './segment-restorer.ts'
+import type { WalEntry } from './wal-format.ts'
+import { createLossMarker, listNeededWalFiles, removeWalMarker } from './wal-marker.ts'
+import { findDamage, forEachEntry, type ScannedFile, scanWalFile, type WalDamage } from './wal-scan.ts'
 
-/** A power failure leaves one run of a segment to restore. More are damage, and must not use up its key streams. */
-const NEW_KEY_STREAMS_MAX = 8
-
-const ANY_LOSS = 'the last acknowledged records of any partition, which only the write-ahead log may have had'
-
-/** Throws `error`, unless the caller accepts the loss. */
-type GiveUp = (error: StorageError, description: string) => void
-
-interface StoredFile {
-  readonly path: string
-  readonly rounds: readonly StoredRound[]
-  /** The position of a read error that may hide rounds after the last valid one. */
-  readonly unreadableTail: number | undefined
-  /** Whether a read error may hide any round. */
-  readonly hasReadError: boolean
-  /** Whether rounds after the last valid one may be missing, in a way that no torn write explains. */
-  readonly isTruncated: boolean
-}
-
-/** The valid entries for one segment, in the order in which they were written. */
-interface SegmentEntries {
-  /** Null if the journal is lost. */
-  readonly group: JournalGroup | null
-  readonly entries: StoredEntry[]
-}
+/*
+ * A replay reads the files three times, so that it keeps only state per segment: to find the valid rounds and any damage,
+ * to find the segments, and to write them. It changes nothing before the third pass.
+ */
 
 interface ReplayOptions {
   /** Whether to continue without rounds that may return, or whose partitions are unknown. */
@@ -92,189 +56,313 @@ export async function listWalFiles(fileSystem: FileSystem, directory: string): P
   return (await fileSystem.list(directory)).filter(isWalName).map((name) => `${directory}/${name}`)
 }
 
+const ANY_LOSS = 'the last acknowledged records of any partition, which only the write-ahead log may have had'
+
 /**
  * Writes the batches in the write-ahead log to their segments, syncs those, and deletes the WAL. Call it before any log is
  * opened, with the directory's lock. It can be interrupted and repeated.
  *
- * If rounds are damaged, the journal records how far each log may have acknowledged. Log recovery then verifies the segment,
- * and treats what is missing like any other lost records. If the only replica of a segment is absent or unreadable, its
- * entries move to a held file, for a later replay.
+ * If rounds are damaged, it verifies the parts of the segments that they may have covered. If records are missing there,
+ * the journal records how far the log may have acknowledged, and log recovery treats them like any other lost records. If
+ * the only replica of a segment is absent or unreadable, its entries move to a held file, for a later replay. After a loss
+ * that no journal record describes, the next start skips Raft terms.
  * @returns The losses that `acceptsLoss` has allowed. Empty if that option had no effect.
  * @throws StorageError `corrupt` if it is unknown which logs a damaged round or a missing or truncated file covered, if a
  * read error may hide the only copy of a record, or if both the journal and a segment are missing
  */
-export async function replayWal(
-  context: DiskContext & { readonly journal: Journal },
+export function replayWal(
+  context: ReplayContext,
   directory: string,
   options: ReplayOptions,
 ): Promise<WalLoss[]> {
-  const { fileSystem, journal, logger } = context
-  const losses: WalLoss[] = []
-  const giveUp: GiveUp = (error, description) => {
-    if (!options.acceptsLoss) throw error
-    losses.push({
-      path: error.path,
-      ...(error.position === null ? {} : { position: error.position }),
-      description,
-    })
-  }
-  const paths = await listWalFiles(fileSystem, directory)
-  const needed = await listNeededWalFiles(fileSystem, directory)
-  const missing = needed.filter((path) => !paths.includes(path))
-  if (paths.length + missing.length === 0) return losses
-  // The rebuild of a lost journal trusts the files that it finds.
-  if (!journal.endsWithCleanShutdown && journal.lastLsn > 0)
-    for (const path of missing) giveUp(unknownLossError(path, 'missing', 'put the file back'), ANY_LOSS)
-  const sharedPaths = paths.filter((path) => !isHeldPath(path))
-  // A version without a WAL, or a repeated copy of the directory, has left these files. The segments may have changed since.
-  const files = journal.endsWithCleanShutdown ? [] : await readFiles(fileSystem, sharedPaths, needed)
-  const damage = findDamage(files)
-  if (damage?.isAttributed === false) {
-    const { path, position } = damage
-    if (files.some((file) => file.path === path && file.isTruncated))
-      giveUp(
-        unknownLossError(path, 'truncated', 'put a complete copy of the file back', { position }),
-        ANY_LOSS,
-      )
-    else
-      giveUp(
-        unknownLossError(
-          path,
-          'corrupt or unreadable',
-          'after a temporary disk error, start the broker again',
-          { position },
-        ),
-        ANY_LOSS,
-      )
-  }
-  const held = await readHeldEntries(fileSystem, paths.filter(isHeldPath), journal)
-  const entries = files
-    .flatMap(({ rounds }) => rounds)
-    .flatMap((round) => round.entries)
-    .concat(...held.values())
-  const segments =
-    journal.lastLsn === 0
-      ? await groupWithoutJournal(entries, context, directory, options, giveUp)
-      : groupBySegment(entries, journal, directory)
-  if (damage !== null) {
-    if (damage.isAttributed) checkOnlyCopyIsReadable(files, segments, giveUp)
-    const { path, position } = damage
-    logger.error('the write-ahead log is corrupt; verifying the partitions that it covers', {
-      path,
-      position,
-    })
-  }
-  const toHold = await replaySegments(context, directory, segments, damage !== null, options)
-  for (const [path, lists] of toHold)
-    await retryWrite(context, path, options, () =>
-      writeHeldEntries(context, path, held.has(path) ? null : lists.flat()),
-    )
-  if (toHold.size > 0) await fileSystem.syncDirectory(directory)
-  await journal.durable(journal.lastLsn)
-  // A held file that was unreadable may be readable at the next start.
-  const unread = [...journal.groups.values()]
-    .flatMap(({ ref, damagedFrom }) => (damagedFrom === null ? [] : heldPath(directory, ref)))
-    .filter((path) => !held.has(path))
-  for (const path of [...sharedPaths, ...missing]) await removeWalMarker(fileSystem, path)
-  for (const path of paths) if (!toHold.has(path) && !unread.includes(path)) await fileSystem.unlink(path)
-  await fileSystem.syncDirectory(directory)
-  logger.info('write-ahead log replayed', { path: directory, segments: segments.size })
-  return losses
+  return context.fileSystem.withBlockingIo(() => new Replay(context, directory, options).run())
 }
 
-/** Resolves to the entries that must be held, by the path of their held file. */
-async function replaySegments(
-  context: DiskContext & { readonly journal: Journal },
-  directory: string,
-  segments: ReadonlyMap<string, SegmentEntries>,
-  isWalDamaged: boolean,
-  options: ReplayOptions,
-): Promise<Map<string, StoredEntry[][]>> {
-  const { fileSystem, environment, journal } = context
-  const timeSlice = new TimeSlice(environment)
-  await fileSystem.withBlockingIo(() =>
-    forEachConcurrently([...segments], timeSlice, async ([path, { group }]) => {
-      if (group !== null) await options.checkOwner(group)
-      await throwIfEncryptedSegment(fileSystem, path)
-    }),
-  )
-  const toHold = new Map<string, StoredEntry[][]>()
-  await forEachConcurrently([...segments], timeSlice, async ([path, segment]) => {
-    if (isWalDamaged) requireVerification(journal, segment)
-    const replay = async () => {
-      const isDone = await replaySegment(context, path, segment).catch((error: unknown) => {
-        if (isCorruptOrUnreadable(error)) return false
-        nullIfMissing(error)
-        return mayBeDeleted(fileSystem, path, segment)
+type ReplayContext = DiskContext & { readonly journal: Journal }
+
+class Replay {
+  readonly #context: ReplayContext & RestoreContext
+  readonly #directory: string
+  readonly #options: ReplayOptions
+  readonly #hasJournal: boolean
+  readonly #timeSlice: TimeSlice
+  readonly #losses: WalLoss[] = []
+  /** The WAL files, oldest first, and then the valid held files. */
+  readonly #files: ScannedFile[] = []
+  /** The segments to restore, by topic ID, partition and base offset. */
+  readonly #segments = new Map<string, SegmentRestorer>()
+  /** The result of the last lookup in `#segments` for each group ID. */
+  readonly #recentSegments = new Map<number, SegmentRestorer | undefined>()
+  readonly #validHeldPaths = new Set<string>()
+  #hasLoggedWait = false
+
+  constructor(context: ReplayContext, directory: string, options: ReplayOptions) {
+    this.#context = { ...context, retryWrite: (path, write) => this.#retryWrite(path, write) }
+    this.#directory = directory
+    this.#options = options
+    this.#hasJournal = context.journal.lastLsn > 0
+    this.#timeSlice = new TimeSlice(context.environment)
+  }
+
+  async run(): Promise<WalLoss[]> {
+    const { fileSystem, journal, logger } = this.#context
+    const directory = this.#directory
+    const paths = await listWalFiles(fileSystem, directory)
+    const needed = await listNeededWalFiles(fileSystem, directory)
+    const missing = needed.filter((path) => !paths.includes(path))
+    if (paths.length + missing.length === 0) return []
+    const sharedPaths = paths.filter((path) => !isHeldPath(path))
+    // A version without a WAL, or a repeated copy of the directory, has left these files. The segments may have changed since.
+    const damage = journal.endsWithCleanShutdown ? null : await this.#scan(sharedPaths, needed, missing)
+    const unreadableFile = this.#files.find((file) => file.hasReadError)
+    for (const path of paths.filter(isHeldPath)) await this.#scanHeld(path)
+    const segments = await this.#findSegments(damage)
+    if (damage?.isAttributed && unreadableFile) this.#checkOtherCopies(unreadableFile.path, segments)
+    if (damage !== null)
+      logger.error('the write-ahead log is corrupt; verifying the partitions that it covers', {
+        path: damage.path,
+        position: damage.position,
       })
-      if (isDone) return
-      // The operator may put the file back, or repair its mount.
-      requireVerification(journal, segment)
-      const { group } = segment
-      if (
-        group !== null &&
-        group.damagedFrom !== null &&
-        !hasOtherVoters(group.marks.last(), group.replicaId)
-      )
-        getOrCreate(toHold, heldPath(directory, group.ref), () => []).push(segment.entries)
-    }
-    await retryWrite(context, path, options, replay)
-  })
-  return toHold
-}
+    await forEachConcurrently(segments, this.#timeSlice, async ({ path, group }) => {
+      if (group !== null) await this.#options.checkOwner(group)
+      await throwIfEncryptedSegment(fileSystem, path)
+    })
+    await this.#forEachRun(segments, (segment, runs) => segment.write(runs))
+    await forEachConcurrently(segments, this.#timeSlice, (segment) => segment.finish(damage))
+    const incomplete = segments.filter((segment) => !segment.isComplete)
+    const held = await this.#hold(incomplete)
+    // The rebuild of a lost journal trusts the files that it finds.
+    const isLossUnrecorded = !this.#hasJournal && (damage !== null || missing.length + incomplete.length > 0)
+    if (this.#losses.length > 0 || isLossUnrecorded)
+      await this.#retryWrite(directory, () => createLossMarker(fileSystem, directory))
+    await journal.durable(journal.lastLsn)
+    // A held file that was unreadable may be readable at the next start.
+    for (const { ref, damagedFrom } of journal.groups.values())
+      if (damagedFrom !== null && !this.#validHeldPaths.has(heldPath(directory, ref)))
+        held.add(heldPath(directory, ref))
+    for (const path of [...sharedPaths, ...missing]) await removeWalMarker(fileSystem, path)
+    for (const path of paths) if (!held.has(path)) await fileSystem.unlink(path)
+    await fileSystem.syncDirectory(directory)
+    logger.info('write-ahead log replayed', { path: directory, segments: segments.length })
+    return this.#losses
+  }
 
-/** A read error can be temporary, and a replay deletes the WAL. A log with other replicas does not depend on it. */
-function checkOnlyCopyIsReadable(
-  files: readonly StoredFile[],
-  segments: ReadonlyMap<string, SegmentEntries>,
-  giveUp: GiveUp,
-): void {
-  const file = files.find(({ hasReadError }) => hasReadError)
-  if (file === undefined) return
-  for (const [path, { group }] of segments) {
-    if (group === null || hasOtherVoters(group.marks.last(), group.replicaId)) continue
+  /** Throws `error`, unless the caller accepts the loss. */
+  #giveUp(error: StorageError, description: string): void {
+    if (!this.#options.acceptsLoss) throw error
+    const { path, position } = error
+    this.#losses.push({ path, ...(position !== null && { position }), description })
+  }
+
+  async #scan(paths: string[], needed: string[], missing: string[]): Promise<WalDamage | null> {
+    const files = this.#files
+    for (const path of this.#hasJournal ? missing : [])
+      this.#giveUp(unknownLossError(path, 'missing', 'put the file back'), ANY_LOSS)
+    for (const path of paths)
+      files.push(await scanWalFile(this.#context.fileSystem, path, needed.includes(path)))
+    files.sort((a, b) => (a.spans[0]?.firstNumber ?? 0) - (b.spans[0]?.firstNumber ?? 0))
+    const damage = findDamage(files)
+    if (damage?.isAttributed !== false) return damage
+    const { path, position } = damage
+    const [state, remedy] = files.some((file) => file.path === path && file.isTruncated)
+      ? ['truncated', 'put a complete copy of the file back']
+      : ['corrupt or unreadable', 'after a temporary disk error, start the broker again']
+    this.#giveUp(unknownLossError(path, state, remedy, { position }), ANY_LOSS)
+    return damage
+  }
+
+  /** Adds a held file if it is complete. A log that is no longer damaged may have changed since. */
+  async #scanHeld(path: string): Promise<void> {
+    const { fileSystem, journal } = this.#context
+    const file = await scanWalFile(fileSystem, path, false)
+    const group = journal.groups.get(Number(path.slice(path.lastIndexOf('.') + 1)))
+    const [span] = file.spans
+    if (span?.position !== 0 || !span.hasSummary || group?.damagedFrom === null) return
+    this.#files.push(file)
+    this.#validHeldPaths.add(path)
+  }
+
+  async #findSegments(damage: WalDamage | null): Promise<SegmentRestorer[]> {
+    await forEachEntry(this.#context.fileSystem, this.#files, (entry, round, span) => {
+      const group = this.#groupOf(entry)
+      if (group === undefined) return null
+      let segment = this.#segmentOf(entry)
+      if (segment === undefined) {
+        segment = new SegmentRestorer(this.#context, group, entry)
+        if (group !== null) segment.path = this.#pathOf(partitionName(group.topic, group.partition), entry)
+        this.#segments.set(keyOf(entry), segment)
+      }
+      const mayFollowLoss = !span.isHeld && span.firstNumber >= (damage?.firstNumberAfter ?? Infinity)
+      segment.add(entry, round, span.isHeld, mayFollowLoss)
+      return null
+    })
+    if (!this.#hasJournal) await this.#findPathsWithoutJournal()
+    return [...this.#segments.values()].filter(({ path }) => path !== '')
+  }
+
+  /** Returns undefined for an entry of a deleted log or an earlier epoch, and null if the journal is lost. */
+  #groupOf(entry: WalEntry): JournalGroup | null | undefined {
+    if (!this.#hasJournal) return null
+    const group = this.#context.journal.groups.get(entry.ref)
+    // A rebuilt journal, or that of another broker, uses the same IDs for other logs.
+    const isSameLog = entry.topicId === group?.topicId && entry.partition === group.partition
+    return isSameLog && entry.epoch >= group.walEpoch ? group : undefined
+  }
+
+  #segmentOf(entry: WalEntry): SegmentRestorer | undefined {
+    const recent = this.#recentSegments.get(entry.ref)
+    const { baseOffset, partition, topicId } = entry
+    if (
+      recent?.last.baseOffset === baseOffset &&
+      recent.last.partition === partition &&
+      recent.last.topicId === topicId
+    )
+      return recent
+    const segment = this.#segments.get(keyOf(entry))
+    this.#recentSegments.set(entry.ref, segment)
+    return segment
+  }
+
+  #pathOf(name: string, { baseOffset }: WalEntry): string {
+    return `${this.#directory}/${name}/${formatFileOffset(baseOffset)}.log`
+  }
+
+  /**
+   * Finds the last segment of each partition directory. Only a single broker starts without its journal. It never truncates
+   * an intact log, so its entries become obsolete by a roll or a deletion, which the files show.
+   */
+  async #findPathsWithoutJournal(): Promise<void> {
+    const { fileSystem } = this.#context
+    const directory = this.#directory
+    const absent = new Map(
+      [...this.#segments.values()].map(({ last }) => [`${last.topicId} ${last.partition}`, last]),
+    )
+    for (const name of await fileSystem.list(directory)) {
+      const parsed = parsePartitionName(name)
+      const topicId = parsed && (await this.#options.readTopicId(name))
+      if (!topicId) continue
+      const last =
+        (await fileSystem.list(`${directory}/${name}`)).findLast((file) => file.endsWith('.log')) ?? ''
+      const { partition } = parsed
+      const baseOffset = parseFileOffset(last, '.log') ?? -1
+      const key = `${topicId} ${partition}`
+      if (baseOffset >= (absent.get(key)?.baseOffset ?? 0)) absent.delete(key)
+      const segment = this.#segments.get(keyOf({ topicId, partition, baseOffset }))
+      if (segment !== undefined) segment.path = this.#pathOf(name, segment.last)
+    }
+    // Only the journal distinguishes lost files from deleted ones, whose records must not be kept.
+    if (absent.size === 0) return
+    const places = [...absent.values()].map(describePlace).join(', ')
+    const description = `the records in the write-ahead log whose partition directory or segment is missing (${places})`
+    const message =
+      'cannot rebuild the journal, because the write-ahead log has records whose partition directory or segment is missing ' +
+      `(${places}): put the files back. If they were deleted or are lost, discard these records with ` +
+      `'millrace log repair ${directory} --accept-loss --yes'`
+    this.#giveUp(new StorageError('corrupt', directory, message), description)
+  }
+
+  /** A read error can be temporary, and a replay deletes the WAL. A log with other replicas does not depend on it. */
+  #checkOtherCopies(walPath: string, segments: readonly SegmentRestorer[]): void {
+    const segment = segments.find(({ group }) => isOnlyReplica(group))
+    if (segment === undefined) return
     const message =
       'the write-ahead log is unreadable, and may have the only copy of acknowledged records: ' +
       'after a temporary disk error, start the broker again. Otherwise, give up the unreadable part for all partitions ' +
-      `with 'millrace log repair ${parentDirectory(path)} --accept-loss --yes', and repair any other that the broker then reports`
-    giveUp(
-      new StorageError('corrupt', file.path, message),
-      'the records in the unreadable part of the write-ahead log',
+      `with 'millrace log repair ${parentDirectory(segment.path)} --accept-loss --yes', and repair any other that the broker then reports`
+    this.#giveUp(
+      new StorageError('corrupt', walPath, message),
+      'the records of any partition in the unreadable part of the write-ahead log',
     )
-    return
+  }
+
+  /** Passes the batches of `segments` to `write`, in the order of the WAL for each segment. */
+  async #forEachRun(
+    segments: readonly SegmentRestorer[],
+    write: (segment: SegmentRestorer, runs: Iterable<Run>) => Promise<void>,
+  ): Promise<void> {
+    if (segments.length === 0) return
+    const wanted = new Set(segments)
+    const buffer = new RunBuffer<SegmentRestorer>(
+      segments.reduce((sum, { byteLength }) => sum + byteLength, 0),
+    )
+    const flush = () => buffer.flush(this.#timeSlice, write)
+    await forEachEntry(this.#context.fileSystem, this.#files, (entry, round) => {
+      const group = entry.byteLength === 0 ? undefined : this.#groupOf(entry)
+      const segment = group === undefined ? undefined : this.#segmentOf(entry)
+      if (segment === undefined || !wanted.has(segment)) return null
+      // Without a journal, only the last group ID and epoch of a segment count.
+      if (group === null && (entry.ref !== segment.last.ref || entry.epoch !== segment.last.epoch))
+        return null
+      return buffer.add(segment, entry, round) ? null : flush().then(() => buffer.add(segment, entry, round))
+    })
+    await flush()
+  }
+
+  /** Keeps the entries of only replicas, because the operator may put a file back. Resolves to the paths of their files. */
+  async #hold(incomplete: readonly SegmentRestorer[]): Promise<Set<string>> {
+    const { fileSystem } = this.#context
+    const segments = incomplete.filter(({ group }) => isOnlyReplica(group) && group!.damagedFrom !== null)
+    const byPath = new Map<string, SegmentRestorer[]>()
+    const pathOf = ({ last }: SegmentRestorer) => heldPath(this.#directory, last.ref)
+    for (const segment of segments) getOrCreate(byPath, pathOf(segment), () => []).push(segment)
+    const paths = new Set(byPath.keys())
+    const added = [...paths].filter((path) => !this.#validHeldPaths.has(path))
+    const writers = new Map(added.map((path) => [path, new HeldFileWriter(this.#context, path)]))
+    await this.#forEachRun(
+      added.flatMap((path) => byPath.get(path)!),
+      async (segment, runs) => {
+        const writer = writers.get(pathOf(segment))!
+        for (const { position, bytes } of runs)
+          await this.#retryWrite(
+            writer.path,
+            writer.prepareEntry({ ...segment.last, position }, bytes, segment.isEncrypted),
+          )
+      },
+    )
+    await forEachConcurrently([...byPath], this.#timeSlice, ([path, list]) => {
+      const write = writers.get(path)?.prepareEnd(list.map(({ last }) => last))
+      return this.#retryWrite(path, write ?? (() => rewriteHeldFile(fileSystem, path)))
+    })
+    if (paths.size > 0) await fileSystem.syncDirectory(this.#directory)
+    return paths
+  }
+
+  async #retryWrite(path: string, write: () => Promise<void>): Promise<void> {
+    const { environment, health, logger } = this.#context
+    const { waitsForSpace } = this.#options
+    const attempt = () =>
+      write().catch((error: unknown) => {
+        if (!isResourceExhaustion(error)) throw error
+        // This lets the disk space monitor release its reserve.
+        health.reportExhaustion(path, error.kind)
+        if (waitsForSpace && error.kind === 'no-space' && !this.#hasLoggedWait) {
+          this.#hasLoggedWait = true
+          logger.error('disk is full; startup waits for disk space to replay the write-ahead log', {
+            path,
+            action: 'add or free disk space, but keep the wal.* files: they hold acknowledged records',
+          })
+        }
+        throw error
+      })
+    await retryOnExhaustion(environment, attempt, () => !waitsForSpace)
+    health.clearExhaustion(path)
   }
 }
 
-/**
- * Resolves to whether the broker may have deleted a missing segment with all its records. On a full disk, that needs no
- * fence, and the WAL can have a failed write at the log start offset.
- */
-async function mayBeDeleted(
-  fileSystem: FileSystem,
-  path: string,
-  { group, entries }: SegmentEntries,
-): Promise<boolean> {
-  const start = group?.startOffset ?? 0
-  const isLive = ({ bytes, baseOffset }: StoredEntry) =>
-    bytes.length > 0 && (baseOffset >= start || batchBaseOffset(bytes, 0) > start)
-  if (entries.some(isLive)) return false
-  return (await fileSystem.stat(`${parentDirectory(path)}/${PARTITION_METADATA_NAME}`)) !== null
+function keyOf({
+  topicId,
+  partition,
+  baseOffset,
+}: Pick<WalEntry, 'topicId' | 'partition' | 'baseOffset'>): string {
+  return `${topicId} ${partition} ${baseOffset}`
 }
 
-async function retryWrite(
-  { environment, health }: DiskContext,
-  path: string,
-  { waitsForSpace }: ReplayOptions,
-  write: () => Promise<void>,
-): Promise<void> {
-  const attempt = () =>
-    write().catch((error: unknown) => {
-      // This lets the disk space monitor release its reserve.
-      if (isResourceExhaustion(error)) health.reportExhaustion(path, error.kind)
-      throw error
-    })
-  await retryOnExhaustion(environment, attempt, () => !waitsForSpace)
-  health.clearExhaustion(path)
+function isOnlyReplica(group: JournalGroup | null): boolean {
+  return group !== null && !hasOtherVoters(group.marks.last(), group.replicaId)
+}
+
+function describePlace({ topicId, partition, endOffset }: WalEntry): string {
+  return `partition ${partition} of topic ID ${uuidToString(topicId)} before offset ${endOffset}`
 }
 
 function unknownLossError(
@@ -288,222 +376,4 @@ function unknownLossError(
     "Otherwise, in a cluster, replace this broker's disk, and keep the old one until the cluster is healthy. " +
     `On a single broker, run 'millrace log repair ${parentDirectory(path)} --accept-loss --yes'`
   return new StorageError('corrupt', path, message, details)
-}
-
-/** Returns the WAL files, oldest first. */
-async function readFiles(
-  fileSystem: FileSystem,
-  paths: readonly string[],
-  needed: readonly string[],
-): Promise<StoredFile[]> {
-  const files: StoredFile[] = []
-  for (const path of paths) {
-    const { bytes, unreadable } = await withFile(fileSystem, path, 'read', readReadablePages)
-    const rounds = decodeRounds(path, bytes, fileSystem.cipher)
-    const end = rounds.at(-1)?.end ?? 0
-    const hasPartialRound = saltOf(path).equals(bytes.subarray(end, end + SALT_BYTES))
-    const unreadableTail = unreadable.find((at) => at === end || (at > end && hasPartialRound))
-    const hasReadError = unreadableTail !== undefined || unreadable.some((at) => at < end)
-    // A marker shows that the first round was durable, with the space after it.
-    const hasLostFirstWrite =
-      needed.includes(path) &&
-      (rounds.length === 0 ? !hasReadError : bytes.length < rounds[0]!.end + ROUND_HEADER_BYTES)
-    const isTruncated =
-      hasLostFirstWrite || (rounds.length > 0 && isTruncatedAfter(rounds.at(-1)!, bytes, saltOf(path)))
-    files.push({ path, rounds, unreadableTail, hasReadError, isTruncated })
-  }
-  return files.sort((a, b) => (a.rounds[0]?.number ?? 0) - (b.rounds[0]?.number ?? 0))
-}
-
-/** Returns the entries of the valid held files, by path. A log that is no longer damaged may have changed since. */
-async function readHeldEntries(fileSystem: FileSystem, paths: readonly string[], journal: Journal) {
-  const held = new Map<string, readonly StoredEntry[]>()
-  for (const path of paths) {
-    const { bytes } = await withFile(fileSystem, path, 'read', readReadablePages)
-    const [round] = decodeRounds(path, bytes, fileSystem.cipher, Buffer.from(bytes.subarray(0, SALT_BYTES)))
-    if (round?.position === 0 && journal.groups.get(round.entries[0]!.ref)?.damagedFrom !== null)
-      held.set(path, round.entries)
-  }
-  return held
-}
-
-/** Reads a whole file. A page with a bad sector reads as zeros, and `unreadable` has its position. */
-async function readReadablePages(file: OpenFile): Promise<{ bytes: Buffer; unreadable: number[] }> {
-  const bytes = Buffer.alloc(await file.byteLength())
-  const unreadable: number[] = []
-  if ((await file.read(bytes, 0).catch(nullIfDamaged)) !== null) return { bytes, unreadable }
-  for (let at = 0; at < bytes.length; at += PAGE_BYTES)
-    if ((await file.read(bytes.subarray(at, at + PAGE_BYTES), at).catch(nullIfDamaged)) === null)
-      unreadable.push(at)
-  return { bytes, unreadable }
-}
-
-/**
- * Finds the last valid round that follows a lost one. A round starts only after the previous one is durable, so that loss
- * is not a torn write. The next round shows the logs of one lost round, and a summary those of all.
- */
-function findDamage(files: readonly StoredFile[]) {
-  // A read error or a truncation is not a torn write either, and no later round shows what it hides.
-  for (const { path, rounds, unreadableTail, isTruncated } of files)
-    if ((unreadableTail !== undefined || isTruncated) && (rounds.length === 0 || path === files.at(-1)!.path))
-      return { path, position: unreadableTail ?? rounds.at(-1)?.end ?? 0, isAttributed: false }
-  let damage: { path: string; position: number } | null = null
-  let isAttributed = true
-  let previous: number | null = null
-  for (const { path, rounds } of files)
-    for (const { number, position, hasSummary } of rounds) {
-      if (previous === null ? position > 0 : number !== previous + 1) {
-        damage = { path, position }
-        isAttributed &&= previous === number - 2
-      }
-      isAttributed ||= hasSummary
-      previous = number
-    }
-  return damage && { ...damage, isAttributed }
-}
-
-/** Returns the entries by segment path, without those of deleted logs and earlier epochs. */
-function groupBySegment(
-  entries: readonly StoredEntry[],
-  journal: Journal,
-  directory: string,
-): Map<string, SegmentEntries> {
-  const segments = new Map<string, SegmentEntries>()
-  const latest = new Map<number, StoredEntry[]>()
-  for (const entry of entries) {
-    const group = journal.groups.get(entry.ref)
-    if (group === undefined || entry.epoch < group.walEpoch) continue
-    // A rebuilt journal, or that of another broker, uses the same IDs for other logs.
-    if (entry.topicId !== group.topicId || entry.partition !== group.partition) continue
-    if (latest.get(entry.ref)?.[0]?.baseOffset !== entry.baseOffset) {
-      const path = `${directory}/${partitionName(group.topic, group.partition)}/${formatFileOffset(entry.baseOffset)}.log`
-      latest.set(entry.ref, getOrCreate(segments, path, () => ({ group, entries: [] })).entries)
-    }
-    latest.get(entry.ref)!.push(entry)
-  }
-  return segments
-}
-
-/**
- * Returns the entries for the last segment of each partition directory. Only a single broker starts without its journal. It
- * never truncates an intact log, so its entries become obsolete by a roll or a deletion, which the files show.
- */
-async function groupWithoutJournal(
-  entries: readonly StoredEntry[],
-  { fileSystem }: DiskContext,
-  directory: string,
-  { readTopicId }: ReplayOptions,
-  giveUp: GiveUp,
-): Promise<Map<string, SegmentEntries>> {
-  const byPlace = new Map<string, StoredEntry[]>()
-  for (const entry of entries)
-    getOrCreate(byPlace, `${entry.topicId} ${entry.partition} ${entry.baseOffset}`, () => []).push(entry)
-  const segments = new Map<string, SegmentEntries>()
-  const absent = new Map(entries.map((entry) => [`${entry.topicId} ${entry.partition}`, entry]))
-  for (const name of await fileSystem.list(directory)) {
-    const parsed = parsePartitionName(name)
-    const topicId = parsed && (await readTopicId(name))
-    if (!topicId) continue
-    const last =
-      (await fileSystem.list(`${directory}/${name}`)).findLast((file) => file.endsWith('.log')) ?? ''
-    const key = `${topicId} ${parsed.partition}`
-    const baseOffset = parseFileOffset(last, '.log') ?? -1
-    if (baseOffset >= (absent.get(key)?.baseOffset ?? 0)) absent.delete(key)
-    const found = byPlace.get(`${key} ${baseOffset}`)
-    if (found === undefined) continue
-    const { ref, epoch } = found.at(-1)!
-    const current = found.filter((entry) => entry.ref === ref && entry.epoch === epoch)
-    segments.set(`${directory}/${name}/${last}`, { group: null, entries: current })
-  }
-  // Only the journal distinguishes lost files from deleted ones, whose records must not be kept.
-  if (absent.size > 0)
-    giveUp(
-      absentSegmentsError(directory, [...absent.values()]),
-      'the records in the write-ahead log whose partition directory or segment is missing',
-    )
-  return segments
-}
-
-function absentSegmentsError(directory: string, entries: readonly StoredEntry[]): StorageError {
-  const places = entries.map(
-    ({ topicId, partition, endOffset }) =>
-      `partition ${partition} of topic ID ${uuidToString(topicId)} before offset ${endOffset}`,
-  )
-  const message =
-    'cannot rebuild the journal, because the write-ahead log has records whose partition directory or segment is missing ' +
-    `(${places.join(', ')}): put the files back. If they were deleted or are lost, discard these records with ` +
-    `'millrace log repair ${directory} --accept-loss --yes'`
-  return new StorageError('corrupt', directory, message)
-}
-
-/** Makes log recovery check the CRCs in the segment, and expect all records that the WAL mentions. */
-function requireVerification(journal: Journal, { group, entries }: SegmentEntries): void {
-  if (group === null || group.isResetting) return
-  const { baseOffset, endOffset } = entries.at(-1)!
-  const end = Math.min(endOffset, group.pendingTruncationOffset ?? endOffset)
-  if (end <= group.startOffset) return
-  const from = Math.min(baseOffset, group.damagedFrom ?? baseOffset)
-  const { term, minor } = group.marks.at(group.marks.indexAt(end - 1))
-  journal.append({ type: 'damage', ref: group.ref, from, claim: { term, minor, offset: end } })
-}
-
-/** Resolves to false if the file cannot take the entries. */
-function replaySegment(
-  { fileSystem, journal }: { readonly fileSystem: FileSystem; readonly journal: Journal },
-  path: string,
-  segment: SegmentEntries,
-): Promise<boolean> {
-  return withFile(fileSystem, path, 'update', async (file) => {
-    // A file that has lost its encryption header passes for a plain one.
-    if (segment.entries.some(({ isEncrypted }) => isEncrypted) && !(await file.isEncrypted?.())) return false
-    let keyStreamCount = 0
-    for (const { position, parts } of contiguousRuns(segment.entries)) {
-      if (keyStreamCount === NEW_KEY_STREAMS_MAX) {
-        requireVerification(journal, segment)
-        break
-      }
-      if (position > (await file.byteLength())) {
-        // The file has lost synced bytes. The write leaves a hole, which must not pass for a torn write.
-        requireVerification(journal, segment)
-        await journal.durable(journal.lastLsn)
-      }
-      if (await restoreBytes(file, parts, position)) keyStreamCount++
-    }
-    await file.sync().catch((error: unknown) => Promise.reject(asFatalError(error, path)))
-    return true
-  })
-}
-
-/** Joins adjacent entries. A large write, which bypasses the WAL, lies between two runs. */
-function contiguousRuns(entries: readonly StoredEntry[]): { position: number; parts: Buffer[] }[] {
-  const runs: { position: number; parts: Buffer[] }[] = []
-  let end = -1
-  for (const { position, bytes } of entries) {
-    if (bytes.length === 0) continue
-    if (position !== end) runs.push({ position, parts: [] })
-    runs.at(-1)!.parts.push(bytes)
-    end = position + bytes.length
-  }
-  return runs
-}
-
-/**
- * Writes `parts` even if the file has them: after a failed fsync, they can be in the page cache only. An encrypted file
- * has a limited number of key streams, so bytes that it has keep theirs. Resolves to whether it needed a new one.
- */
-async function restoreBytes(file: OpenFile, parts: readonly Buffer[], position: number): Promise<boolean> {
-  let intactCount = 0
-  let intactBytes = 0
-  if (file.writeBack !== undefined) {
-    const buffer = Buffer.allocUnsafe(parts.reduce((sum, part) => sum + part.length, 0))
-    const stored = buffer.subarray(0, (await file.read(buffer, position).catch(nullIfDamaged)) ?? 0)
-    for (const part of parts) {
-      if (!part.equals(stored.subarray(intactBytes, intactBytes + part.length))) break
-      intactCount++
-      intactBytes += part.length
-    }
-    if (intactBytes > 0) await file.writeBack(stored.subarray(0, intactBytes), position)
-  }
-  await writeFully(file, parts.slice(intactCount), position + intactBytes)
-  return file.writeBack !== undefined && intactCount < parts.length
 }

@@ -24,7 +24,7 @@ export const DISK_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'recovered batches are synced without being rewritten',
-    edits: [edit(OPENER, 'shouldRewrite: true', 'shouldRewrite: false')],
+    edits: [edit(OPENER, 'shouldRewrite: group !== null || endOffset === undefined', 'shouldRewrite: false')],
   },
   {
     name: 'recovery accepts batches of any term',

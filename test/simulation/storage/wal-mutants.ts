@@ -5,6 +5,8 @@ const BATCHES = 'src/storage/log/log-batches.js'
 const FILE = 'src/storage/wal/wal-file.js'
 const FORMAT = 'src/storage/wal/wal-format.js'
 const REPLAY = 'src/storage/wal/wal-replay.js'
+const RESTORER = 'src/storage/wal/segment-restorer.js'
+const SCAN = 'src/storage/wal/wal-scan.js'
 const WAL = 'src/storage/wal/write-ahead-log.js'
 
 function mutant(invariant: number, name: string, ...change: Parameters<typeof edit>): Mutant {
@@ -38,7 +40,7 @@ export const WAL_MUTANTS: readonly Mutant[] = [
     'await unlinkIfExists(fileSystem, markerPath(walPath));',
     '',
   ),
-  mutant(2, 'a replay does not sync the segments', REPLAY, 'file.sync()', 'Promise.resolve()'),
+  mutant(2, 'a replay does not sync the segments', RESTORER, 'file.sync()', 'Promise.resolve()'),
   mutant(
     3,
     'a truncation does not fence',
@@ -55,10 +57,10 @@ export const WAL_MUTANTS: readonly Mutant[] = [
     'const salt = environment.randomBytes(SALT_BYTES)',
     'const salt = this.#salt',
   ),
-  mutant(4, 'a torn round is replayed', FORMAT, 'if (crc32c(round', 'if (false && crc32c(round'),
+  mutant(4, 'a torn round is replayed', FORMAT, 'crc === header.crc', 'true'),
   mutant(4, 'damage passes for a torn write', REPLAY, '= findDamage(files)', '= null'),
   mutant(4, 'a round does not repeat the previous one', WAL, 'of this.#previousAppends', 'of []'),
-  mutant(4, 'one round accounts for several lost ones', REPLAY, 'previous === number - 2', 'true'),
+  mutant(4, 'one round accounts for several lost ones', SCAN, 'previous === number - 2', 'true'),
   mutant(5, 'a purge keeps the spare file', WAL, 'isPurge || file ===', 'file ==='),
   mutant(5, 'rounds are not encrypted', FILE, 'fileSystem.cipher', 'undefined'),
   mutant(
