@@ -3,8 +3,9 @@ import type { TimeSlice } from '../../base/time-slice.ts'
 import { forEachConcurrently } from '../files/for-each-concurrently.ts'
 import type { StoredEntry } from './wal-format.ts'
 
-/** A replay writes each segment about once per this many bytes of the WAL. */
-const BUFFER_BYTES_MAX = 16 * 1048576
+/** A replay opens and writes each segment once per full buffer. Between these sizes, that is about four times. */
+const BUFFER_BYTES_MIN = 1048576
+const BUFFER_BYTES_MAX = 32 * 1048576
 const RUN_BYTES_MAX = 262144
 /** Precedes the batches of an entry: the index of the segment's next entry or 0, the position, and the length. */
 const LINK_BYTES = 12
@@ -25,7 +26,9 @@ export class RunBuffer<Segment> {
 
   /** @param byteLength The size of all batches that will be added. */
   constructor(byteLength: number) {
-    this.#buffer = Buffer.allocUnsafeSlow(Math.min(2 * byteLength, BUFFER_BYTES_MAX))
+    this.#buffer = Buffer.allocUnsafeSlow(
+      Math.min(BUFFER_BYTES_MIN + Math.ceil(byteLength / 4), BUFFER_BYTES_MAX),
+    )
   }
 
   /** Copies the batches of an entry in `round`. Returns false if the caller must flush first. */
@@ -57,8 +60,7 @@ export class RunBuffer<Segment> {
     write: (segment: Segment, runs: Iterable<Run>) => Promise<void>,
   ): Promise<void> {
     await forEachConcurrently([...this.#lists], timeSlice, async ([segment, { first }]) => {
-      const joined =
-        this.#spareRunBuffers.pop() ?? Buffer.allocUnsafe(Math.min(this.#buffer.length, RUN_BYTES_MAX))
+      const joined = this.#spareRunBuffers.pop() ?? Buffer.allocUnsafe(RUN_BYTES_MAX)
       await write(segment, this.#runs(first, joined))
       this.#spareRunBuffers.push(joined)
     })
