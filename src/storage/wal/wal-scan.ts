@@ -100,6 +100,16 @@ class FileWindow {
     return decodeRoundHeader(await this.read(position, position + ROUND_HEADER_BYTES), salt)
   }
 
+  /** Resolves to the round at `position` if it is valid and ends by `endMax`. Otherwise, the next call reads it again. */
+  async readRound(position: number, endMax: number, salt: Buffer): Promise<Buffer | null> {
+    const header = await this.readHeader(position, salt)
+    const round = await this.read(position, Math.min(endMax, position + (header?.byteLength ?? 0)))
+    if (header !== null && (await isChecksumValid(header, async (start) => round.subarray(start))))
+      return round
+    this.#end = 0
+    return null
+  }
+
   free(): void {
     if (this.#buffer.length > READ_BYTES) freeBuffer(this.#buffer)
   }
@@ -217,9 +227,11 @@ export async function forEachEntry(
     await withWindow(fileSystem, path, async (window) => {
       for (const span of spans)
         for (let position = span.position; position < span.end; ) {
-          const header = await window.readHeader(position, salt)
-          const round = await window.read(position, Math.min(span.end, position + (header?.byteLength ?? 0)))
-          if (header === null || !(await isChecksumValid(header, async (start) => round.subarray(start)))) {
+          // A read error can be temporary.
+          const round =
+            (await window.readRound(position, span.end, salt)) ??
+            (await window.readRound(position, span.end, salt))
+          if (round === null) {
             const message = 'the write-ahead log became unreadable during its replay: start the broker again'
             throw new StorageError('unreadable', path, message, { position })
           }
