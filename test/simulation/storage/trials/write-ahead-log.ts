@@ -131,6 +131,16 @@ const SCENARIOS: Record<string, () => Promise<void>> = {
     assert.equal((await openDirectory(disk.crash(), { logger })).get('t', 1)!.endOffset, 151)
     assert.deepEqual(messages, [])
   },
+  async 'replayed records survive another power failure'() {
+    const { disk, directory, appendToAll } = await start(1)
+    await appendToAll()
+    // Log recovery does not sync the records that the journal claims.
+    directory.journal.writeClaims()
+    await settled()
+    const next = disk.crash()
+    await openDirectory(next)
+    assert.deepEqual(await recoveredEnds(next.crash()), [2])
+  },
   async 'a torn last round is cut off'() {
     assert.deepEqual(await recoveredEnds((await damageRound([0, 1, 2], 2)).crash()), [2, 2, 1])
   },
