@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { ManualEnvironment } from '../../../../src/base/environment.ts'
 import { silentLogger } from '../../../../src/base/logger.ts'
 import type { DataDirectoryOptions } from '../../../../src/storage/directory/data-directory.ts'
+import { eraseSegment } from '../../../../src/storage/erasure/erase-records.ts'
 import { MemoryFileSystem } from '../../../../src/storage/files/memory-file-system.ts'
 import { UNLIMITED_FILE_SLOTS } from '../../../../src/storage/files/open-file-cache.ts'
 import { replayWalOffline } from '../../../../src/storage/inspection/inspection-target.ts'
@@ -140,6 +141,20 @@ const SCENARIOS: Record<string, () => Promise<void>> = {
     const next = disk.crash()
     await openDirectory(next)
     assert.deepEqual(await recoveredEnds(next.crash()), [2])
+  },
+  async 'a replay does not undo the erasure of a sealed segment'() {
+    const { disk, logs } = await start(1)
+    const log = logs[0]!
+    const batch = append(log)
+    await log.flushAll()
+    await log.rollSegment()
+    await log.flushAll()
+    log.highWatermark = log.endOffset
+    const erased = { endOffset: 2, cost: 1, isErased: ({ offset }: { offset: number }) => offset === 1 }
+    await eraseSegment(log, 1, erased, { bytesPerSecondMax: Infinity, isStopped: () => false })
+    const next = disk.crash()
+    await openDirectory(next)
+    assert(!next.peek(`${log.path}/${'0'.repeat(20)}.log`).includes(batch), 'the erased record is back')
   },
   async 'a torn last round is cut off'() {
     assert.deepEqual(await recoveredEnds((await damageRound([0, 1, 2], 2)).crash()), [2, 2, 1])
