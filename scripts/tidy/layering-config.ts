@@ -130,6 +130,11 @@ export const LAYERS: readonly Layer[] = [
       'src/storage/files/',
       'src/storage/journal/',
       'src/storage/encryption/unencrypted-directory.ts',
+      // A replay verifies segment files. These modules read them without a log.
+      'src/storage/encryption/segment-header.ts',
+      'src/storage/log/batch-header-scan.ts',
+      'src/storage/log/sparse-index.ts',
+      'src/storage/recovery/segment-scan.ts',
     ],
   },
   { folder: 'src/storage/log/', mayImport: LOG_AND_BELOW },

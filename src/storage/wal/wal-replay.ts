@@ -47,7 +47,7 @@ export interface WalLoss {
   readonly path: string
   /** The position of the damage in the file, if it is known. */
   readonly position?: number
-  /** What is given up, for the operator. */
+  /** The records that are given up, in words for the operator. */
   readonly description: string
 }
 
