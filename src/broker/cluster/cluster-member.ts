@@ -330,8 +330,11 @@ export class ClusterMember {
     return this.#rangeReader?.sourcesOf(partition, isCommitted) ?? []
   }
 
+  /** A starting broker is connected before it is unfenced. Until then, clients cannot be directed to it. */
   readonly #canLead = (node: number): boolean =>
-    this.peers.isConnected(node) && !this.#stoppingBrokers.has(node)
+    this.peers.isConnected(node) &&
+    !this.#stoppingBrokers.has(node) &&
+    this.#metadata!.image.brokers.get(node)?.isFenced === false
 
   /** Transfers the leadership of a partition to the broker `successor`, if that broker can take it. */
   async transferLeadership(partition: Partition, successor: number): Promise<void> {

@@ -3,16 +3,12 @@ import { nodeOfReplica, type ReplicaId } from '../../raft/model/replica-id.ts'
 import type { Mark } from '../../raft/model/term-marks.ts'
 import type { MetadataChange, TopicImage } from '../metadata/metadata-image.ts'
 import type { Partition } from '../partition/partition.ts'
+import { LEADERLESS_MS_MAX } from '../partition/replica.ts'
 import type { ClusterContext } from './cluster-context.ts'
 import { PartitionReporter } from './partition-reporter.ts'
 import { VoterReconciler } from './voter-reconciler.ts'
 
 const CHECK_INTERVAL_MS = 500
-/**
- * How long after losing leadership a broker reports the partition as leaderless, if no other leader has
- * appeared. Longer than an election takes.
- */
-const LEADERLESS_REPORT_DELAY_MS = 3000
 
 interface ReportedState {
   readonly leaderEpoch: number
@@ -101,7 +97,7 @@ export class PartitionReconciler {
    */
   #reportLeaderless(): void {
     const nowMs = this.#context.environment.monotonicMs()
-    const delayMs = this.#context.options.outlastingElection(LEADERLESS_REPORT_DELAY_MS)
+    const delayMs = this.#context.options.outlastingElection(LEADERLESS_MS_MAX)
     for (const [partition, { sinceMs, leaderEpoch }] of this.#resigned) {
       if (nowMs - sinceMs < delayMs) continue
       this.#resigned.delete(partition)

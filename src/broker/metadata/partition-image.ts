@@ -59,8 +59,7 @@ export type PartitionReport = Pick<
 
 /**
  * Builds the image of a new partition. A sole replica is the leader at once. With several replicas, the
- * leader is unknown until one reports. Guessing would not help: a client backs off and retries whether it
- * finds no leader or the wrong one.
+ * leader is unknown until one reports. Until then, clients see a provisional leader (see `partitionLeaderOf`).
  */
 export function createPartitionImage(index: number, replicaIds: readonly ReplicaId[]): PartitionImage {
   const replicas = replicaIds.map(nodeOfReplica)

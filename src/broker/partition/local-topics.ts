@@ -10,12 +10,14 @@ import { isInCurrentDirectory } from '../metadata/broker-image.ts'
 import type { MetadataChange, TopicImage } from '../metadata/metadata-image.ts'
 import type { MetadataNode } from '../metadata/metadata-node.ts'
 import { type PartitionImage, retainedReplicas } from '../metadata/partition-image.ts'
+import type { BrokerOptions } from '../options/broker-options.ts'
 import type {
   PartitionRegistry,
   PartitionTaskContext,
   ReplicaToOpen,
   TopicToOpen,
 } from './partition-registry.ts'
+import { type KnownLeader, LEADERLESS_MS_MAX } from './replica.ts'
 
 const RETRY_MS = 1000
 
@@ -36,9 +38,15 @@ export class LocalTopics {
   #retryTimer: Timer | null = null
   /** The topics that are waiting for disk space or file descriptors. */
   readonly #awaitingResources = new Set<string>()
+  /** By topic ID, the monotonic time at which this broker learned of the topic's newest partitions. */
+  readonly #grownMs = new Map<Uuid, number>()
+  readonly #leaderlessMsMax: number
   #isClosed = false
 
-  constructor(options: PartitionTaskContext & { readonly metadata: MetadataNode }) {
+  constructor(
+    options: PartitionTaskContext & { readonly metadata: MetadataNode; readonly options: BrokerOptions },
+  ) {
+    this.#leaderlessMsMax = options.options.outlastingElection(LEADERLESS_MS_MAX)
     this.#registry = options.registry
     this.#metadata = options.metadata
     this.#environment = options.environment
@@ -113,12 +121,17 @@ export class LocalTopics {
     return this.#opening.get(topicId) ?? Promise.resolve(this.#metadata.image.topicsById.has(topicId))
   }
 
-  /** Returns the leader epoch of a partition, or null if this broker is not its leader. */
-  leaderEpochOf(topicId: Uuid, index: number): number | null {
-    const partition = this.#registry.getById(topicId, index)
-    if (partition === undefined) return null
-    const { isDamagedSoleReplica, consensus } = partition.replica
-    return isDamagedSoleReplica || consensus.isRaftLeader ? consensus.term : null
+  /** Returns a partition's leader according to the local replica, or null if there is none. See `Replica.recentLeader`. */
+  recentLeaderOf(topicId: Uuid, index: number): KnownLeader | null {
+    return this.#registry.getById(topicId, index)?.replica.recentLeader(this.#leaderlessMsMax) ?? null
+  }
+
+  /**
+   * Returns the time since a topic was created or got more partitions. Infinite if that was before this broker started,
+   * or if opening the topic has failed.
+   */
+  ageMsOf(topicId: Uuid): number {
+    return this.#environment.monotonicMs() - (this.#grownMs.get(topicId) ?? Number.NEGATIVE_INFINITY)
   }
 
   /** Returns whether the local log of a partition has corrupt or missing records. */
@@ -131,6 +144,7 @@ export class LocalTopics {
     switch (change.kind) {
       case 'topic-created':
       case 'partitions-added':
+        this.#grownMs.set(change.topic.id, this.#environment.monotonicMs())
         this.#open(change.topic)
         return
       case 'replicas-changed':
@@ -144,6 +158,7 @@ export class LocalTopics {
             this.#open(topic)
         return
       case 'topic-deleted':
+        this.#grownMs.delete(change.topic.id)
         this.#registry.markDeleted(change.topic.id)
         void this.#enqueue(change.topic.name, () => this.#registry.delete(change.topic.id))
         return
@@ -188,7 +203,8 @@ export class LocalTopics {
     })
     const settled = opened.then((isOpen) => isOpen && this.#metadata.image.topicsById.has(topic.id))
     this.#opening.set(topic.id, settled)
-    void settled.then(() => {
+    void settled.then((isOpen) => {
+      if (!isOpen) this.#grownMs.delete(topic.id)
       if (this.#opening.get(topic.id) === settled) this.#opening.delete(topic.id)
     })
   }

@@ -2,7 +2,7 @@ import { assert } from '../../base/assert.ts'
 import { ERROR_CODES } from '../../protocol/error-codes.ts'
 import { batchLastOffset, batchProducerId } from '../../protocol/record-batch.ts'
 import { comparePositions } from '../../raft/model/log-position.ts'
-import type { ReplicaId } from '../../raft/model/replica-id.ts'
+import { nodeOfReplica, type ReplicaId } from '../../raft/model/replica-id.ts'
 import { hasOtherVoters } from '../../raft/model/term-marks.ts'
 import { isQuorum, majoritySize } from '../../raft/quorum.ts'
 import type { Log } from '../../storage/log/log.ts'
@@ -27,6 +27,21 @@ export type Isolation = 'uncommitted' | 'committed'
 
 /** The leader epoch that a client sends if it does not know the epoch. */
 export const NO_EPOCH = -1
+
+/**
+ * The leader epoch of a new Kafka partition. Clients send it if they leave the field unset, or if they read the
+ * metadata before the first election. No leader has this Raft term, so it is treated as unknown (ADR 126).
+ */
+const INITIAL_EPOCH = 0
+
+/** How long a partition can have no leader before that is an outage. Longer than an election takes. */
+export const LEADERLESS_MS_MAX = 3000
+
+/** The broker that leads a partition, and its epoch. */
+export interface KnownLeader {
+  readonly leaderId: number
+  readonly leaderEpoch: number
+}
 
 /** The options that a replica passes on to its `Consensus`. */
 type RaftOptions = Pick<
@@ -76,6 +91,8 @@ export class Replica {
   #isDeleted = false
   #wasRaftLeader = false
   #wasReadyLeader = false
+  #lastLeader: KnownLeader | null = null
+  #leaderlessSinceMs: number | null = null
   /**
    * The bytes below the high watermark that an open transaction still hides from delayed read_committed
    * fetches.
@@ -224,9 +241,43 @@ export class Replica {
     if (this.#isDeleted) return ERROR_CODES.UNKNOWN_TOPIC_OR_PARTITION
     // A partition without its directory is offline. It must not look empty.
     if (this.#log.damage?.kind === 'missing') return ERROR_CODES.KAFKA_STORAGE_ERROR
-    if (epoch !== NO_EPOCH && epoch < this.leaderEpoch) return ERROR_CODES.FENCED_LEADER_EPOCH
+    if (epoch !== NO_EPOCH && epoch !== INITIAL_EPOCH && epoch < this.leaderEpoch)
+      return ERROR_CODES.FENCED_LEADER_EPOCH
     if (epoch > this.leaderEpoch) return ERROR_CODES.UNKNOWN_LEADER_EPOCH
     return canServe ? 0 : ERROR_CODES.NOT_LEADER_OR_FOLLOWER
+  }
+
+  /**
+   * Returns the leader that this replica is or follows. For `leaderlessMsMax` after that leader's term has ended, it is
+   * still returned. Otherwise returns null.
+   */
+  recentLeader(leaderlessMsMax: number): KnownLeader | null {
+    if (this.isDamagedSoleReplica)
+      return { leaderId: nodeOfReplica(this.consensus.self), leaderEpoch: this.leaderEpoch }
+    this.#trackLeader()
+    const sinceMs = this.#leaderlessSinceMs
+    const isOutage = sinceMs !== null && this.#options.environment.monotonicMs() - sinceMs >= leaderlessMsMax
+    return isOutage ? null : this.#lastLeader
+  }
+
+  #trackLeader(): void {
+    const { leader, term } = this.consensus
+    if (leader === null) this.#leaderlessSinceMs ??= this.#options.environment.monotonicMs()
+    else {
+      this.#leaderlessSinceMs = null
+      if (term !== this.#lastLeader?.leaderEpoch)
+        this.#lastLeader = { leaderId: nodeOfReplica(leader), leaderEpoch: term }
+    }
+  }
+
+  /**
+   * Returns the largest epoch up to a client's `epoch`, and its end offset (KIP-320, E15). Epoch 0 ends at the log end,
+   * so that no consumer rewinds because of it. Only a log that was imported from Kafka has records of that epoch.
+   */
+  endOfEpoch(epoch: number): { epoch: number; endOffset: number } {
+    const found = this.#log.endOffsetForEpoch(epoch)
+    const isUnknown = epoch === INITIAL_EPOCH && found.endOffset <= this.#log.marks.first().startOffset
+    return isUnknown ? { epoch, endOffset: this.#log.endOffset } : found
   }
 
   /**
@@ -445,6 +496,7 @@ export class Replica {
    */
   #onRaftChanged(): void {
     const { commit, isRaftLeader } = this.consensus
+    this.#trackLeader()
     this.#logStart.update()
     // A follower can learn that records are committed before it has written them.
     const committedEnd = Math.min(commit.offset, this.#log.writtenEndOffset)

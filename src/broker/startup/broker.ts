@@ -314,7 +314,7 @@ async function openComponents(
   add(opened, { claims: startAddressClaimReceiver(settings, opened) })
   const { registry, directory, member, metadata } = opened
   registry.image = metadata.image
-  add(opened, { localTopics: new LocalTopics({ registry, metadata, environment, logger }) })
+  add(opened, { localTopics: new LocalTopics({ ...settings, registry, metadata }) })
   await opened.localTopics.start(await reconcileLogs(settings, directory, metadata))
   add(opened, { calls: member && new PartitionLeaderRpc(member.peers, registry) })
   add(opened, { archive: new LazyArchive({ ...initial, ...opened, options: settings.options }) })

@@ -9,6 +9,7 @@ import type { QuorumState } from '../../metadata/quorum-state.ts'
 import type { ResolveHost } from '../../net/host-connection-limits.ts'
 import type { ClientQuotas } from '../../net/quotas/client-quotas.ts'
 import type { BrokerOptions } from '../../options/broker-options.ts'
+import type { KnownLeader } from '../../partition/replica.ts'
 
 /** The state of this broker's partitions, as needed by the admin handlers. */
 interface PartitionStates {
@@ -17,8 +18,13 @@ interface PartitionStates {
    * Resolves to false if the disk failed or the topic was deleted. Never rejects.
    */
   whenOpen(topicId: Uuid): Promise<boolean>
-  /** Returns the partition's leader epoch, or null if this broker is not currently the leader. */
-  leaderEpochOf(topicId: Uuid, index: number): number | null
+  /**
+   * Returns the leader that the local replica is or follows, or the previous one during an election. Returns null without
+   * a local replica, or if the election takes too long.
+   */
+  recentLeaderOf(topicId: Uuid, index: number): KnownLeader | null
+  /** Returns the time since a topic was created or got more partitions. Infinite if unknown, or if it failed to open. */
+  ageMsOf(topicId: Uuid): number
   /**
    * Returns whether the partition's local log is damaged. Such a log is readable up to the damage and accepts
    * no writes.

@@ -6,6 +6,7 @@ import { uuidFromString, ZERO_UUID } from '../../../base/uuid.ts'
 import type { IncomingResponseOf, OutgoingRequestOf } from '../../../protocol/api.ts'
 import { ERROR_CODES } from '../../../protocol/error-codes.ts'
 import { FIRST_LEADERS_WAIT_MS, NEW_TOPIC_MS } from './new-topics.ts'
+import { FIRST_ELECTION_MS_MAX } from './reachable-brokers.ts'
 import { AUTO_CREATED_TOPICS_MAX, AUTO_CREATION_WAIT_MS } from './topic-auto-creator.ts'
 
 type MetadataRequest = OutgoingRequestOf<'Metadata'>
@@ -230,17 +231,18 @@ describe('auto-creation', () => {
     expect((await pending).topics).toMatchObject([{ errorCode: 0, partitions: [{ leaderId: 1 }] }])
   })
 
-  it('returns LEADER_NOT_AVAILABLE if the partitions are not ready in time', async () => {
+  it('names a provisional leader if the election is late, and none if it fails', async () => {
     const fixture = await AdminFixture.start()
     fixture.partitions.hold()
     const pending = fixture.call('Metadata', 12, metadataRequest(['a']))
     await promisesSettled()
     fixture.environment.advance(FIRST_LEADERS_WAIT_MS)
-    const partitions = [{ errorCode: ERROR_CODES.LEADER_NOT_AVAILABLE, leaderId: -1 }]
-    expect((await pending).topics).toMatchObject([
-      { errorCode: ERROR_CODES.LEADER_NOT_AVAILABLE, partitions: [] },
-    ])
+    const provisional = [{ errorCode: 0, partitions: [{ errorCode: 0, leaderId: 1, leaderEpoch: 0 }] }]
+    expect((await pending).topics).toMatchObject(provisional)
     fixture.environment.advance(NEW_TOPIC_MS)
+    expect((await fixture.call('Metadata', 12, metadataRequest(['a']))).topics).toMatchObject(provisional)
+    fixture.environment.advance(FIRST_ELECTION_MS_MAX)
+    const partitions = [{ errorCode: ERROR_CODES.LEADER_NOT_AVAILABLE, leaderId: -1 }]
     const outage = await fixture.call('Metadata', 12, metadataRequest(['a']))
     expect(outage.topics).toMatchObject([{ errorCode: 0, partitions }])
     fixture.partitions.release()

@@ -18,7 +18,7 @@ import {
   TOPIC_OPERATIONS,
 } from './authorized-operations.ts'
 import type { AdminPorts } from './handler-dependencies.ts'
-import { FIRST_LEADERS_WAIT_MS, NewTopics } from './new-topics.ts'
+import { FIRST_LEADERS_WAIT_MS, isElecting, whenElected, whenServed } from './new-topics.ts'
 import {
   partitionLeaderOf,
   reachableBrokers,
@@ -39,9 +39,8 @@ const LISTENER_NOT_FOUND_SINCE = 6
  *
  * - A missing topic is created if both the client and the broker allow it (C2). This counts against the
  *   controller mutation quota (KIP-599).
- * - A request that names a new topic waits for its first leaders. If they are late, a client that allows automatic
- *   creation gets LEADER_NOT_AVAILABLE for the whole topic, because some retry only the error of a topic.
- *   The topic then lists no partitions, or librdkafka would fail its queued records with "Unknown partition".
+ * - A request that names a topic with new partitions waits for their first leaders. If they are late, it gets
+ *   provisional ones (see `partitionLeaderOf`).
  * - This broker reports itself as the controller, with its address on the client's listener (C3, C4).
  * - A partition is reported as leaderless if its leader has no address on that listener (C9).
  * - A topic that is requested repeatedly appears once in the response (E18).
@@ -53,13 +52,12 @@ const LISTENER_NOT_FOUND_SINCE = 6
  */
 export function metadataHandler(ports: AdminPorts): Handler<'Metadata'> {
   const autoCreator = new TopicAutoCreator(ports)
-  const newTopics = new NewTopics(ports)
   return (request, context) => {
     const errorResponse = validateRequest(request, context)
     if (errorResponse !== null) return errorResponse
     const names = requestedNames(request)
     const missing = request.allowAutoTopicCreation ? names.filter((name) => autoCreator.canCreate(name)) : []
-    if (missing.length === 0 && !names.some((name) => newTopics.isPending(name)))
+    if (missing.length === 0 && !names.some((name) => isElecting(ports, name)))
       return buildResponse(ports, request, context)
     const deadlineMs = ports.environment.monotonicMs() + FIRST_LEADERS_WAIT_MS
     const { connection, apiVersion } = context
@@ -69,18 +67,9 @@ export function metadataHandler(ports: AdminPorts): Handler<'Metadata'> {
     )
     const throttleTimeMs = credit?.applyThrottle() ?? 0
     return autoCreator.create(missing).then(async () => {
-      await newTopics.whenReady(names, deadlineMs)
-      await newTopics.whenServed(missing, deadlineMs)
-      const late = new Set(
-        request.allowAutoTopicCreation ? names.filter((name) => newTopics.isPending(name)) : [],
-      )
-      const response = await buildResponse(ports, request, { connection, apiVersion })
-      const topics = response.topics.map((topic) =>
-        late.has(topic.name!)
-          ? { ...topic, errorCode: ERROR_CODES.LEADER_NOT_AVAILABLE, partitions: [] }
-          : topic,
-      )
-      return { ...response, topics, throttleTimeMs }
+      await whenElected(ports, names, deadlineMs)
+      await whenServed(ports, missing, deadlineMs)
+      return { ...(await buildResponse(ports, request, { connection, apiVersion })), throttleTimeMs }
     })
   }
 }

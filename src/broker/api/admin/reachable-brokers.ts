@@ -6,7 +6,9 @@ import { hasLostVoter, isInCurrentDirectory } from '../../metadata/broker-image.
 import { isInternalTopic } from '../../metadata/internal-topics.ts'
 import type { TopicImage } from '../../metadata/metadata-image.ts'
 import { type PartitionImage, reassignmentOf } from '../../metadata/partition-image.ts'
+import { isReported } from '../../metadata/planning/replica-changes.ts'
 import type { ConnectionInfo } from '../../net/handler.ts'
+import type { KnownLeader } from '../../partition/replica.ts'
 import type { AdminPorts } from './handler-dependencies.ts'
 
 /**
@@ -77,28 +79,51 @@ export function replicaStatesOf(
   return { replicaNodes, isrNodes, offlineReplicas }
 }
 
+/** How long a new partition can wait for its first election before that is an outage. Its logs are created first. */
+export const FIRST_ELECTION_MS_MAX = 30_000
+
+/** The leader of a partition as clients see it. If `hasLeader` is false, the ID is -1. */
+interface NamedLeader extends KnownLeader {
+  readonly hasLeader: boolean
+  /** Whether the partition is new, and the broker is only expected to win the first election. */
+  readonly isProvisional?: boolean
+}
+
 /**
- * Returns the leader ID and leader epoch of a partition. If no leader is known, `hasLeader` is false and the
- * ID is -1. This broker's own leadership is read from local state, which can be ahead of the cluster
- * metadata.
+ * Returns the leader that every API names for a partition. A partition has no leader only during an outage, and never
+ * because of an election alone (ADR 126). The result is the first of these that is a live broker:
+ *
+ * 1. The leader that the local replica knows, if that is newer than the metadata.
+ * 2. The leader in the metadata, which stays there until its successor reports.
+ * 3. For a new partition with a live majority, the first of its replicas.
+ *
+ * If that broker is not the leader, it rejects requests with the retriable NOT_LEADER_OR_FOLLOWER.
  */
 export function partitionLeaderOf(
   { metadata, partitions }: Pick<AdminPorts, 'metadata' | 'partitions'>,
   topic: TopicImage,
-  { index, replicas, isr, voters, leader, leaderEpoch }: PartitionImage,
-): { readonly leaderId: number; readonly leaderEpoch: number; readonly hasLeader: boolean } {
+  partition: PartitionImage,
+): NamedLeader {
   const { nodeId, brokers } = metadata.image
-  const isLocal = leader === nodeId || replicas.includes(nodeId)
-  const epoch = isLocal ? partitions.leaderEpochOf(topic.id, index) : null
-  if (epoch !== null && (leader === nodeId || epoch > leaderEpoch))
-    return { leaderId: nodeId, leaderEpoch: epoch, hasLeader: true }
-  const remoteLeader = leader === nodeId ? undefined : brokers.get(leader)
-  // A starting broker has not registered its endpoints yet. A broker with a replaced disk has lost the
-  // replica that led.
-  const isReachable =
-    remoteLeader !== undefined && !remoteLeader.isFenced && remoteLeader.endpoints.length > 0
-  const hasLeader = isReachable && isr.length > 0 && !hasLostVoter(remoteLeader, voters)
-  return { leaderId: hasLeader ? leader : -1, leaderEpoch, hasLeader }
+  const { index, replicas, isr, voters, leader, leaderEpoch } = partition
+  const isLive = (id: number): boolean => {
+    if (id === nodeId) return true
+    const broker = brokers.get(id)
+    // A starting broker has not registered its endpoints yet. A broker with a replaced disk has lost its replica.
+    return broker?.isFenced === false && broker.endpoints.length > 0 && !hasLostVoter(broker, voters)
+  }
+  const local = partitions.recentLeaderOf(topic.id, index)
+  if (local !== null && (leader === nodeId || local.leaderEpoch > leaderEpoch) && isLive(local.leaderId))
+    return { leaderId: local.leaderId, leaderEpoch: local.leaderEpoch, hasLeader: true }
+  // This broker detects its own outage without the controller, unless a reassignment has removed its replica.
+  const isLocalOutage = leader === nodeId && local === null && replicaBrokerIdsOf(partition).includes(nodeId)
+  if (!isLocalOutage && isr.length > 0 && isLive(leader))
+    return { leaderId: leader, leaderEpoch, hasLeader: true }
+  const isNew = !isReported(partition) && partitions.ageMsOf(topic.id) < FIRST_ELECTION_MS_MAX
+  const live = isNew ? replicas.filter(isLive) : []
+  return live.length * 2 > replicas.length
+    ? { leaderId: live[0]!, leaderEpoch, hasLeader: true, isProvisional: true }
+    : { leaderId: -1, leaderEpoch, hasLeader: false }
 }
 
 /** Returns the Metadata or DescribeTopicPartitions entry for a topic name that does not exist. */

@@ -426,7 +426,7 @@ class PendingFetch {
     // A follower that has not reached this offset yet is lagging, not diverging.
     if (!partition.replica.isLeaderForClients && target.fetchOffset > partition.replica.highWatermark)
       return false
-    const { epoch, endOffset } = partition.log.endOffsetForEpoch(target.lastFetchedEpoch)
+    const { epoch, endOffset } = partition.replica.endOfEpoch(target.lastFetchedEpoch)
     if (epoch === target.lastFetchedEpoch && endOffset >= target.fetchOffset) return false
     if (epoch < 0) {
       response.errorCode = ERROR_CODES.OFFSET_OUT_OF_RANGE

@@ -31,7 +31,7 @@ export function offsetForLeaderEpochHandler(registry: PartitionRegistry): Handle
               : partition.replica.checkLeader(requested.currentLeaderEpoch)
         if (partition === undefined || errorCode !== 0)
           return { errorCode, partition: requested.partition, leaderEpoch: -1, endOffset: -1 }
-        const { epoch, endOffset } = endOfEpoch(partition.log, requested.leaderEpoch)
+        const { epoch, endOffset } = endOfEpoch(partition, requested.leaderEpoch)
         return { errorCode: 0, partition: requested.partition, leaderEpoch: epoch, endOffset }
       }),
     }))
@@ -43,9 +43,9 @@ export function offsetForLeaderEpochHandler(registry: PartitionRegistry): Handle
  * A consumer that comes from the source of a mirror sends an epoch of that cluster, which means nothing here.
  * Mirrored records are never replaced, so no epoch ends before them.
  */
-function endOfEpoch(log: Partition['log'], requested: number): { epoch: number; endOffset: number } {
+function endOfEpoch({ log, replica }: Partition, requested: number): { epoch: number; endOffset: number } {
   const { term, mirroredEnd } = log.marks.last()
-  const found = log.endOffsetForEpoch(requested)
+  const found = replica.endOfEpoch(requested)
   if (mirroredEnd === undefined || requested < 0) return found
   const endOffset = Math.max(found.endOffset, Math.min(mirroredEnd, log.endOffset))
   return { epoch: found.epoch < 0 ? term : found.epoch, endOffset }
