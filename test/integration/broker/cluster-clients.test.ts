@@ -1,4 +1,4 @@
-import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
+import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { type Uuid, ZERO_UUID } from '../../../src/base/uuid.ts'
 import { ERROR_CODES } from '../../../src/protocol/error-codes.ts'
 import {
@@ -7,6 +7,7 @@ import {
 } from '../../../src/protocol/generated/produce-fetch.ts'
 import { MemoryBroker } from '../../support/brokers/memory-broker.ts'
 import { batchOf, fetchOne, offsetAt } from '../../support/clients/kafka-request-helpers.ts'
+import { PlannedChanges } from '../../support/clients/planned-changes.ts'
 import type { WireClient } from '../../support/clients/wire-client.ts'
 import { uniqueName } from '../../support/data/unique-names.ts'
 
@@ -58,6 +59,14 @@ async function createTopicOn(...brokerIds: number[]) {
   const { leaderId, leaderEpoch } = await partitionOf(clientOf(brokerIds[0]!), name)
   expect(leaderId).toBe(brokerIds[0])
   return { name, id, epoch: leaderEpoch }
+}
+
+/** Like `createTopicOn(2, 1)`, but with an earlier leader, so that the previous epoch is not 0, which is never fenced. */
+async function createReelectedTopic() {
+  const topic = await createTopicOn(1, 2)
+  const changes = new PlannedChanges(clientOf(2), topic.name, (condition) => vi.waitUntil(condition, 60_000))
+  await changes.elect([2, 1])
+  return { ...topic, epoch: (await partitionOf(clientOf(2), topic.name)).leaderEpoch }
 }
 
 async function elect(client: WireClient, topic: string): Promise<number> {
@@ -145,7 +154,7 @@ describe('clients of a three-broker cluster', () => {
   })
 
   it('C17: get the current leader with errors caused by stale metadata', async () => {
-    const topic = await createTopicOn(2, 1)
+    const topic = await createReelectedTopic()
     const leader = { leaderId: 2, leaderEpoch: topic.epoch }
     const rejected = { errorCode: NOT_LEADER_OR_FOLLOWER }
     for (const node of [1, 3]) {
@@ -176,7 +185,7 @@ describe('clients of a three-broker cluster', () => {
   })
 
   it('fetch committed records from the replica in their rack', async () => {
-    const topic = await createTopicOn(2, 1)
+    const topic = await createReelectedTopic()
     expect((await produceTo(clientOf(2), 12, topic, 10)).errorCode).toBe(0)
     const preferredFor = async (rack: string, fetchOffset = 0, version = 17) => {
       const { preferredReadReplica, bytes, errorCode } = await fetchFrom(
@@ -232,7 +241,7 @@ describe('clients of a three-broker cluster', () => {
   })
 
   it('must query offsets on the leader, and epoch errors take precedence over NOT_LEADER_OR_FOLLOWER', async () => {
-    const { name, epoch } = await createTopicOn(2, 1)
+    const { name, epoch } = await createReelectedTopic()
     for (const timestamp of [-1, -2, 0])
       expect((await offsetAt(clientOf(1), name, timestamp)).errorCode).toBe(NOT_LEADER_OR_FOLLOWER)
     const endOf = async (node: number, currentLeaderEpoch: number) => {

@@ -4,12 +4,11 @@ import { homedir } from 'node:os'
 import { join } from 'node:path'
 import { type RunOptions, run } from '../runtime/child-process.ts'
 import { packageRoot } from '../runtime/package-root.ts'
+import { CONFLUENT_KAFKA_VERSION, GO_CLIENTS } from './client-versions.ts'
 import { findPythonWith } from './external-clients.ts'
 
-const CONFLUENT_KAFKA_VERSION = '2.16.2'
 const ARTIFACT = 'org.openapitools:openapi-generator-cli'
 const cache = join(process.env['XDG_CACHE_HOME'] ?? join(homedir(), '.cache'), 'millrace-interop')
-const FRANZ_GO_VERSION = 'v1.22.4'
 const FETCH_MS = 60_000
 const JAVA_MS = 120_000
 /** Turns off the optimizing JIT compiler, which takes half the run time of a short Java program. */
@@ -116,8 +115,9 @@ export async function fetchJavaClient(
   return join(directory, '*')
 }
 
-/** Downloads franz-go into a cached Go module. Resolves to the options for running `go` in that module. */
-export async function fetchGoClient(): Promise<RunOptions> {
+/** Downloads a client into a cached Go module. Resolves to the options for running `go` in that module. */
+export async function fetchGoClient(name: keyof typeof GO_CLIENTS = 'franz-go'): Promise<RunOptions> {
+  const client = GO_CLIENTS[name]
   // Module files are read-only by default, which would prevent cleanup after a failed download.
   const optionsFor = (directory: string): RunOptions => ({
     directory,
@@ -128,10 +128,10 @@ export async function fetchGoClient(): Promise<RunOptions> {
       CGO_ENABLED: '0',
     },
   })
-  const module = await cachedDirectory(`franz-go-${FRANZ_GO_VERSION}`, async (path) => {
+  const module = await cachedDirectory(`${name}-v${client.version}`, async (path) => {
     const options = { ...optionsFor(path), timeoutMs: FETCH_MS }
     await run('go', ['mod', 'init', 'hello'], options)
-    await run('go', ['get', `github.com/twmb/franz-go/pkg/kgo@${FRANZ_GO_VERSION}`], options)
+    await run('go', ['get', `${client.path}@v${client.version}`], options)
   })
   return optionsFor(module)
 }
