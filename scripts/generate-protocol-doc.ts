@@ -1,5 +1,6 @@
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { KAFKA_VERSION } from '../bench/systems/kafka.ts'
 import { assert } from '../src/base/assert.ts'
 import { systemEnvironment } from '../src/base/environment.ts'
 import { silentLogger } from '../src/base/logger.ts'
@@ -7,6 +8,7 @@ import { BrokerOptions } from '../src/broker/options/broker-options.ts'
 import { Broker } from '../src/broker/startup/broker.ts'
 import { type AdvertisedApi, API_NAMES, API_TABLE, type ApiName, isPrivateApi } from '../src/protocol/api.ts'
 import { MemoryFileSystem } from '../src/storage/files/memory-file-system.ts'
+import { CONFLUENT_KAFKA_VERSION, GO_CLIENTS } from '../test/support/clients/client-versions.ts'
 
 /**
  * Generates docs/reference/protocol.md from the APIs that an in-memory broker advertises and the notes below.
@@ -31,6 +33,7 @@ const NOTES: { readonly [Name in ApiName]?: string } = {
     'The response that exceeds a quota contains records, and the next one is empty; Kafka empties the first. Only leaders serve consumers that have no rack, unless the replica ID is -2. A follower returns OFFSET_NOT_AVAILABLE for offsets that it has not replicated yet; Kafka returns OFFSET_OUT_OF_RANGE.',
   ListOffsets:
     'Waits until earlier appends are durable. Kafka does not wait. The largest timestamp (-3) ignores the records below the log start offset; Kafka can return one of them.',
+  OffsetForLeaderEpoch: 'Epoch 0 ends at the log end offset. See [leaders and epochs](#leaders-and-epochs).',
   DeleteRecords: 'Waits until earlier appends are durable. Kafka does not wait.',
   CreateTopics: "A majority of each partition's replicas must be on live brokers. Kafka requires only one.",
   AlterConfigs:
@@ -43,7 +46,7 @@ const NOTES: { readonly [Name in ApiName]?: string } = {
   DescribeLogDirs:
     'Reports one data directory. Usable bytes is 0 while writes are rejected because disk space is low. If the request sets the tagged field 10000, a tiered partition has its archived bytes in that field, or -2 if the broker does not know them.',
   Metadata:
-    'A broker that is isolated from its cluster disconnects a client that has polled it for 5 s, so that the client tries another broker. The same applies to FindCoordinator.',
+    'See [leaders and epochs](#leaders-and-epochs). A broker that is isolated from its cluster disconnects a client that has polled it for 5 s, so that the client tries another broker. The same applies to FindCoordinator.',
   ElectLeaders:
     'An unclean election never elects a replica that is missing committed records. It returns ELIGIBLE_LEADERS_NOT_AVAILABLE.',
   DescribeQuorum: "Describes Millrace's metadata log. Voters are listed with their client addresses.",
@@ -75,6 +78,72 @@ const NOTES: { readonly [Name in ApiName]?: string } = {
   ShareFetch: GROUPS,
   StreamsGroupHeartbeat: GROUPS,
 }
+
+const LEADERS = `## Leaders and epochs
+
+The replicas of a partition elect their leader with Raft, and the leader epoch is the Raft term.
+
+- Metadata, DescribeTopicPartitions and FindCoordinator name a leader throughout a planned change: a preferred
+  election, a controlled shutdown, a drain, a reassignment, or the creation of partitions. Until the new leader
+  is known, they name the previous one, or the preferred replica of a new partition. That broker returns the
+  retriable NOT_LEADER_OR_FOLLOWER.
+- Leader -1 means an outage: the leader's broker is down and has no successor, the replicas have had no leader
+  for 3 s, or a new partition has had none for 30 s.
+- A Metadata request that names a topic with new partitions waits up to 3 s for their election.
+- Leaders have epochs from 1. Epoch 0, which kafka-go commits with every offset, counts as unknown: it is never
+  fenced, and a consumer resumes at the committed offset. Kafka does the same until a partition's leader first
+  changes, and then rewinds the consumer. Records that were imported from Kafka with epoch 0 keep that epoch.
+`
+
+/** Returns the version that a file of the tests pins, which is the first group of `pattern`. */
+function pinnedVersion(path: string, pattern: RegExp): string {
+  const version = pattern.exec(readFileSync(path, 'utf8'))?.[1]
+  assert(version !== undefined, `${path} pins no version`)
+  return version
+}
+
+const javaVersion = (library: string): string =>
+  pinnedVersion(`test/interop/clients/${library}.pom.xml`, /<version>(.+?)<\/version>/)
+
+/** The tested clients: name, version, what the tests cover, and when they run. */
+const CLIENTS = [
+  ['Java client', javaVersion('kafka-clients'), 'Produce, groups, authentication, ACLs', 'CI'],
+  [
+    'kafkajs',
+    pinnedVersion('package-lock.json', /"node_modules\/kafkajs": {\s+"version": "(.+?)"/),
+    'Produce, groups, transactions, administration',
+    'CI',
+  ],
+  [
+    'confluent-kafka (Python)',
+    CONFLUENT_KAFKA_VERSION,
+    'Authentication, ACLs, drains, rolling restarts',
+    'CI',
+  ],
+  [
+    'confluent-kafka (Python)',
+    '1.7.0, librdkafka 2.0.2',
+    'Produce, groups, transactions, administration',
+    'CI',
+  ],
+  ['kafka-python', '2.0.2', 'Produce, groups, administration, authentication', 'CI'],
+  ['kcat', '1.7.1, librdkafka 2.0.2', 'Produce, groups, offset queries', 'CI'],
+  ['Kafka Streams', javaVersion('kafka-streams'), 'Migration of running applications', 'Nightly'],
+  ['franz-go', GO_CLIENTS['franz-go'].version, 'Groups, transactions, tiered storage', 'Nightly'],
+  [
+    'kafka-go',
+    GO_CLIENTS['kafka-go'].version,
+    'Produce and groups during elections, added partitions, reassignments and rolling restarts',
+    'Nightly',
+  ],
+  ["Kafka's producer and consumer performance tools", KAFKA_VERSION, 'Quotas', 'Benchmarks'],
+  [
+    "Kafka's admin client and command-line tools",
+    '4.3.1',
+    "[Kafka's own tests](#results-of-kafkas-integration-tests)",
+    'By hand',
+  ],
+]
 
 const GROUP_DIFFERENCES = `## Group protocols
 
@@ -154,11 +223,11 @@ producers, consumers, all group protocols, transactions, ACLs, the admin client 
 
 | Result | Tests |
 | --- | --- |
-| Passed | 589 |
+| Passed | 588 |
 | Failed only on the text of a message | 25 |
 | Failed only on an order that the protocol leaves open | 2 |
 | Failed because the runner cannot provide a config object or meter of Kafka's JVM, or an unreachable address | 4 |
-| Failed on an intended difference, listed below | 47 |
+| Failed on an intended difference, listed below | 48 |
 | Skipped, because the test calls Kafka's internal classes | 38 |
 
 The totals combine several runs on development builds, outside CI. A test with several configurations ran in
@@ -176,7 +245,7 @@ topic and meters. Three of the passed tests also had failed runs on an overloade
 | Replicas cannot move between directories. | A broker has one data directory. | 2 |
 | \`internal.segment.bytes\` and \`group.consumer.regex.refresh.interval.ms\` are unknown. | They are internal configs of Kafka. Patterns pick up new permissions within about a minute. | 2 |
 | A fetch response ends with a whole batch. Kafka fills it with a partial one. | Clients discard a partial batch. | 1 |
-| Leader epochs start at 1. A request with epoch 0 gets FENCED_LEADER_EPOCH; send -1 for an unknown epoch. | The leader epoch is the Raft term. | 1 |
+| Producer IDs do not start at 0, which \`testDescribeTransactions\` and \`testListTransactions\` expect. | An ID must not be [issued again after a restore](../operations/ids-after-restore.md). | 2 |
 | A share group has a start offset before its first delivery. | A failover must not choose a later one and skip records. | 1 |
 | The matches of a pattern are filtered by each member's own ACLs. | One member must not change the topics that another can see. | 1 |
 | A streams member gets its tasks again on a new connection. | After a lost response, the tasks would stay unprocessed. | 1 |
@@ -235,9 +304,15 @@ function generate(apis: readonly AdvertisedApi[]): string {
     'that is not advertised closes the connection, as it does in Kafka. The keys from 1000 are private to',
     '[links](../internals/adr/0110-links-have-private-apis-and-own-their-roles.md), and only links see them.',
     '',
+    '## Tested clients and tools',
+    '',
+    'kcat, kafka-python and the older confluent-kafka are the packages of Debian 12.',
+    '',
+    ...table(['Client or tool', 'Version', 'Tested', 'Runs'], CLIENTS),
     '## Advertised APIs',
     '',
     ...table(['Key', 'API', 'Versions', 'Notes'], servedRows),
+    LEADERS,
     GROUP_DIFFERENCES,
     '## APIs that are not advertised',
     '',

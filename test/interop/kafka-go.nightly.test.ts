@@ -77,8 +77,7 @@ it.skipIf(findGo().missing)(
     }
 
     expect(await stopWatching()).toEqual([])
-    const exited = traffic.kill('SIGTERM')
+    traffic.process.kill('SIGTERM')
     expect(await traffic.nextLine(WAIT_MS)).toBe('complete')
-    console.log((await exited).stderr)
   },
 )

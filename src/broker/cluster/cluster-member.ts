@@ -8,7 +8,7 @@ import { onePerHost } from '../../model/broker/host.ts'
 import type { ReplicaId } from '../../raft/model/replica-id.ts'
 import type { DirectoryHealth } from '../../storage/files/directory-health.ts'
 import type { FileSystem } from '../../storage/files/file-system.ts'
-import { type BrokerImage, hostOfBroker, type PeerAddress } from '../metadata/broker-image.ts'
+import { type BrokerImage, hostOfBroker, type PeerAddress, servesClients } from '../metadata/broker-image.ts'
 import { HANDSHAKE_FEATURES, validateHandshakeFeatures } from '../metadata/features.ts'
 import { METADATA_TOPIC } from '../metadata/internal-topics.ts'
 import type { MetadataChange } from '../metadata/metadata-image.ts'
@@ -330,11 +330,12 @@ export class ClusterMember {
     return this.#rangeReader?.sourcesOf(partition, isCommitted) ?? []
   }
 
-  /** A starting broker is connected before it is unfenced. Until then, clients cannot be directed to it. */
+  readonly #isRunning = (node: number): boolean =>
+    this.peers.isConnected(node) && !this.#stoppingBrokers.has(node)
+
+  /** A starting broker replicates before it serves clients. As a leader, it could not be named to them. */
   readonly #canLead = (node: number): boolean =>
-    this.peers.isConnected(node) &&
-    !this.#stoppingBrokers.has(node) &&
-    this.#metadata!.image.brokers.get(node)?.isFenced === false
+    this.#isRunning(node) && servesClients(this.#metadata!.image.brokers.get(node))
 
   /** Transfers the leadership of a partition to the broker `successor`, if that broker can take it. */
   async transferLeadership(partition: Partition, successor: number): Promise<void> {
@@ -385,7 +386,7 @@ export class ClusterMember {
   startLeaderElections(): PreferredLeaderElections {
     const context = this.#clusterContext()
     const { environment, metadata, options, peers, registry } = context
-    const transfers = new LeadershipTransfers(peers, registry, environment)
+    const transfers = new LeadershipTransfers(peers, registry, environment, this.#canLead)
     if (options.get('auto.leader.rebalance.enable')) {
       const partitions = () => registry.partitions()
       const intervalMs = options.get('leader.imbalance.check.interval.seconds') * 1000
@@ -470,7 +471,7 @@ export class ClusterMember {
     const log = registry.privatePartition(METADATA_TOPIC)
     const metadata = this.#metadata
     if (log?.replica.isReadyLeader !== true || metadata === null) return
-    await handOverLeaderships([log], environment, PARTITION_HANDOVER_TIMEOUT_MS, this.#canLead)
+    await handOverLeaderships([log], environment, PARTITION_HANDOVER_TIMEOUT_MS, this.#isRunning)
     // This command is a no-op. Its response shows that the next controller is active.
     const { brokerEpoch } = metadata
     const controllerReady = metadata.submit({ kind: 'unfence-broker', brokerId: options.nodeId, brokerEpoch })

@@ -100,6 +100,11 @@ export class PartitionReconciler {
     const delayMs = this.#context.options.outlastingElection(LEADERLESS_MS_MAX)
     for (const [partition, { sinceMs, leaderEpoch }] of this.#resigned) {
       if (nowMs - sinceMs < delayMs) continue
+      const { image } = this.#context.metadata
+      const isNamed =
+        image.topicsById.get(partition.topicId)?.partitions[partition.index]?.leader === image.nodeId
+      // There is a successor, and only its report is late.
+      if (isNamed && partition.replica.consensus.leader !== null) continue
       this.#resigned.delete(partition)
       this.#reporter.add(partition, leaderEpoch)
     }

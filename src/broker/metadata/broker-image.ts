@@ -82,3 +82,8 @@ export function unfencedBrokers(brokers: ReadonlyMap<number, BrokerImage>): Brok
 export function hostOfBroker(id: number, brokers: ReadonlyMap<number, BrokerImage>): Host {
   return hostOf(brokers.get(id) ?? { id })
 }
+
+/** Returns whether clients can be directed to a broker. A starting broker registers its endpoints last. */
+export function servesClients(broker: BrokerImage | undefined): broker is BrokerImage {
+  return broker?.isFenced === false && broker.endpoints.length > 0
+}

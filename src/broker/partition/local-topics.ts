@@ -10,6 +10,7 @@ import { isInCurrentDirectory } from '../metadata/broker-image.ts'
 import type { MetadataChange, TopicImage } from '../metadata/metadata-image.ts'
 import type { MetadataNode } from '../metadata/metadata-node.ts'
 import { type PartitionImage, retainedReplicas } from '../metadata/partition-image.ts'
+import { isReported } from '../metadata/planning/replica-changes.ts'
 import type { BrokerOptions } from '../options/broker-options.ts'
 import type {
   PartitionRegistry,
@@ -149,13 +150,17 @@ export class LocalTopics {
         return
       case 'replicas-changed':
       case 'partitions-reported':
-        // An open that is already in progress uses the assignment from when it started.
-        for (const { topic, partitions } of change.topics)
+        for (const { topic, partitions } of change.topics) {
+          // A mirror partition that was reset is new again.
+          if (partitions.some((index) => !isReported(topic.partitions[index]!)))
+            this.#grownMs.set(topic.id, this.#environment.monotonicMs())
+          // An open that is already in progress uses the assignment from when it started.
           if (
             this.#opening.has(topic.id) ||
             !partitions.every((index) => this.#isPartitionOpen(topic, index))
           )
             this.#open(topic)
+        }
         return
       case 'topic-deleted':
         this.#grownMs.delete(change.topic.id)

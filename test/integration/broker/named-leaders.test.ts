@@ -1,5 +1,6 @@
-import { afterEach, beforeEach, expect, test } from 'vitest'
+import { afterEach, beforeEach, expect, onTestFinished, test, vi } from 'vitest'
 import { ZERO_UUID } from '../../../src/base/uuid.ts'
+import { ClusterMember } from '../../../src/broker/cluster/cluster-member.ts'
 import { LEADERLESS_MS_MAX } from '../../../src/broker/partition/replica.ts'
 import { ERROR_CODES } from '../../../src/protocol/error-codes.ts'
 import { defaultMetadataRequest } from '../../../src/protocol/generated/metadata.ts'
@@ -7,7 +8,7 @@ import { NetworkedCluster, SESSION_MS } from '../../support/brokers/networked-cl
 import { NamedLeaders } from '../../support/checkers/named-leaders.ts'
 import { createTopics } from '../../support/clients/kafka-request-helpers.ts'
 import { PlannedChanges } from '../../support/clients/planned-changes.ts'
-import { nextIdleTurn } from '../../support/runtime/wait.ts'
+import { deferred, nextIdleTurn } from '../../support/runtime/wait.ts'
 
 const SETTINGS = { 'auto.leader.rebalance.enable': 'false', 'num.partitions': '2' }
 /** Shorter than the delay of a leader's report, so that the brokers are checked between an election and its report. */
@@ -15,7 +16,7 @@ const STEP_MS = 15
 
 let cluster: NetworkedCluster
 let leaders: NamedLeaders
-/** The client port of each broker that has started last. */
+/** The client port of each broker. */
 const ports = new Map<number, number>()
 
 beforeEach(async () => {
@@ -96,6 +97,27 @@ test('C6: partitions keep a leader during a drain and a rolling restart', async 
       until(async () => (await changesVia(1).partitions()).every(({ isrNodes }) => isrNodes.length === 3)),
     )
   }
+})
+
+test('C6: no leadership moves to a broker that replicates, but does not serve clients yet', async () => {
+  await watch(changesVia(1).elect([1, 2, 3]))
+  await watch(changesVia(1).reassign([3, 1, 2]))
+  await cluster.running.get(3)!.broker.holdPorts()
+  await watch(cluster.running.get(3)!.broker.stop())
+  const gate = deferred<void>()
+  const { registerAddresses } = ClusterMember.prototype
+  const spy = vi.spyOn(ClusterMember.prototype, 'registerAddresses')
+  onTestFinished(() => spy.mockRestore())
+  spy.mockImplementation(async function (this: ClusterMember, addresses) {
+    await gate.promise
+    await registerAddresses.call(this, addresses)
+  })
+  const started = cluster.start(3, 3, { ...SETTINGS, 'peer.join': 'h1:9192' })
+  await watch(until(async () => spy.mock.calls.length > 0).then(() => elapse(1000)))
+  const request = { timeoutMs: 1000, electionType: 0, topicPartitions: [{ topic: 't', partitions: [0, 1] }] }
+  await watch(cluster.clientOf(2).call('ElectLeaders', 2, request))
+  gate.resolve()
+  await watch(started.then(() => changesVia(1).elect([3, 1, 2])))
 })
 
 test('a broker that has lost its majority reports no leader, even without a controller', async () => {

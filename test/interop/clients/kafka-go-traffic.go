@@ -54,15 +54,12 @@ func main() {
 	}
 	go read(brokers, topic, &seen)
 	writers.Wait()
-	count := 0
 	written.Range(func(value, _ any) bool {
 		for _, found := seen.Load(value); !found; _, found = seen.Load(value) {
 			time.Sleep(10 * time.Millisecond)
 		}
-		count++
 		return true
 	})
-	log.Println(count, "records")
 	fmt.Println("complete")
 }
 

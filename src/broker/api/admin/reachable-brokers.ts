@@ -2,7 +2,7 @@ import { ZERO_UUID } from '../../../base/uuid.ts'
 import { validateTopicName } from '../../../model/formats/topic-name.ts'
 import { ERROR_CODES } from '../../../protocol/error-codes.ts'
 import type { ReachableBroker } from '../../fetch/leader-endpoints.ts'
-import { hasLostVoter, isInCurrentDirectory } from '../../metadata/broker-image.ts'
+import { hasLostVoter, isInCurrentDirectory, servesClients } from '../../metadata/broker-image.ts'
 import { isInternalTopic } from '../../metadata/internal-topics.ts'
 import type { TopicImage } from '../../metadata/metadata-image.ts'
 import { type PartitionImage, reassignmentOf } from '../../metadata/partition-image.ts'
@@ -109,8 +109,8 @@ export function partitionLeaderOf(
   const isLive = (id: number): boolean => {
     if (id === nodeId) return true
     const broker = brokers.get(id)
-    // A starting broker has not registered its endpoints yet. A broker with a replaced disk has lost its replica.
-    return broker?.isFenced === false && broker.endpoints.length > 0 && !hasLostVoter(broker, voters)
+    // A broker with a replaced disk has lost its replica.
+    return servesClients(broker) && !hasLostVoter(broker, voters)
   }
   const local = partitions.recentLeaderOf(topic.id, index)
   if (local !== null && (leader === nodeId || local.leaderEpoch > leaderEpoch) && isLive(local.leaderId))

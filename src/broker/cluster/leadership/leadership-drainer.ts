@@ -15,7 +15,7 @@ const HANDOVER_TIMEOUT_MS = 1000
 /**
  * Moves partition leadership away while this broker is draining or in maintenance. The broker can still be
  * elected if no other replica can, and then leads until another replica is available.
- * @param canLead Returns whether a broker is connected and not shutting down.
+ * @param canLead Returns whether a broker is connected, and neither starting nor shutting down.
  */
 export function startLeadershipDrainer(
   { registry, metadata, environment, logger }: ClusterContext,

@@ -22,10 +22,10 @@ async function createFixture(...disconnected: number[]) {
     serve: <Body>(name: string, shape: PeerSchema<Body>, handler: PeerRequestHandler<Body>) =>
       void handlers.set(name, { schema: shape, handler: handler } as PeerRoute),
     request: async () => [],
-    isConnected: (node: number) => !disconnected.includes(node),
   }
+  const canLead = (node: number) => !disconnected.includes(node)
   const getById = () => first.partition!
-  const transfers = new LeadershipTransfers(peers, { nodeId: 1, getById }, environment)
+  const transfers = new LeadershipTransfers(peers, { nodeId: 1, getById }, environment, canLead)
   const pass = (successor: string) =>
     transfers.transferLocal([{ topicId: TOPIC_ID, index: 0, successor }], 5000)
   return { group, leader: first, successor: second, environment, transfers, pass, handlers }

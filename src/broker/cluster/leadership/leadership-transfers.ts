@@ -42,12 +42,12 @@ const isRequest = objectOf({
  * - `transferred`: the leader has sent `timeout-now` to the successor.
  * - `already-leader`: the successor is the current leader.
  * - `retry`: the transfer is not possible now, but may be later.
- * - `ineligible`: the successor is disconnected or is missing committed records.
+ * - `ineligible`: the successor is disconnected, starting or stopping, or is missing committed records.
  */
 type TransferOutcome = Infer<typeof isOutcome>
 const isOutcome = oneOf('transferred', 'already-leader', 'retry', 'ineligible')
 
-type Peers = Pick<PeerNetwork, 'serve' | 'request' | 'isConnected'>
+type Peers = Pick<PeerNetwork, 'serve' | 'request'>
 type Partitions = Pick<PartitionRegistry, 'nodeId' | 'getById'>
 
 /**
@@ -58,8 +58,16 @@ export class LeadershipTransfers {
   readonly #peers: Peers
   readonly #registry: Partitions
   readonly #environment: Environment
+  readonly #canLead: (node: number) => boolean
 
-  constructor(peers: Peers, registry: Partitions, environment: Environment) {
+  /** @param canLead Returns whether a broker is connected, and neither starting nor shutting down. */
+  constructor(
+    peers: Peers,
+    registry: Partitions,
+    environment: Environment,
+    canLead: (node: number) => boolean,
+  ) {
+    this.#canLead = canLead
     this.#peers = peers
     this.#registry = registry
     this.#environment = environment
@@ -126,14 +134,14 @@ export class LeadershipTransfers {
   }
 
   /**
-   * Whether the successor is in sync, is connected and has all committed records, so that it can catch up
+   * Whether the successor is in sync, can lead and has all committed records, so that it can catch up
    * quickly.
    */
   #isEligible({ replica }: Partition, successor: ReplicaId): boolean {
     const match = replica.consensus.matchOf(successor)
     return (
       replica.inSync.includes(successor) &&
-      this.#peers.isConnected(nodeOfReplica(successor)) &&
+      this.#canLead(nodeOfReplica(successor)) &&
       match !== null &&
       match.offset >= replica.highWatermark
     )
