@@ -1,6 +1,5 @@
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { KAFKA_VERSION } from '../bench/systems/kafka.ts'
 import { assert } from '../src/base/assert.ts'
 import { systemEnvironment } from '../src/base/environment.ts'
 import { silentLogger } from '../src/base/logger.ts'
@@ -136,7 +135,12 @@ const CLIENTS = [
     'Produce and groups during elections, added partitions, reassignments and rolling restarts',
     'Nightly',
   ],
-  ["Kafka's producer and consumer performance tools", KAFKA_VERSION, 'Quotas', 'Benchmarks'],
+  [
+    "Kafka's producer and consumer performance tools",
+    pinnedVersion('bench/systems/kafka.ts', /KAFKA_VERSION = '(.+?)'/),
+    'Quotas',
+    'Benchmarks',
+  ],
   [
     "Kafka's admin client and command-line tools",
     '4.3.1',
