@@ -1,5 +1,6 @@
 import { messageOf } from '../../base/errors.ts'
 import { localAddressFor } from '../../base/local-address.ts'
+import type { Logger } from '../../base/logger.ts'
 import type { Network } from '../../base/network.ts'
 import { nodeNetwork } from '../../base/node-network.ts'
 import type { Uuid } from '../../base/uuid.ts'
@@ -34,10 +35,7 @@ import type { BrokerComponents, ResolvedSettings } from './broker-components.ts'
  */
 export async function establishBrokerIdentity(settings: ResolvedSettings): Promise<BrokerIdentity> {
   const { options, fileSystem } = settings
-  await rejectIfMarked(fileSystem, options.dataDirectory)
-  const isMember = await hasMetadataLog(fileSystem, options.dataDirectory)
-  const { members } = await AddressBook.open(fileSystem, options.dataDirectory, settings.logger)
-  await failIfJournalLost(settings, isMember, members)
+  const { isMember, members } = await checkMembershipFiles(fileSystem, options.dataDirectory, settings.logger)
   if (isMember) await verifyClusterId(settings, members.length === 0)
   // A broker with the default peer listener does not wait for address claims. If one arrives later,
   // `AddressClaimReceiver` stops the broker.
@@ -48,6 +46,18 @@ export async function establishBrokerIdentity(settings: ResolvedSettings): Promi
     ...identity,
     directoryId: await recoverDirectoryId(fileSystem, options.dataDirectory, identity.nodeId),
   }
+}
+
+/**
+ * Reads whether a data directory belongs to a cluster, and its other brokers.
+ * @throws StorageError or AddressConflictError if a broker must not start with this directory
+ */
+export async function checkMembershipFiles(fileSystem: FileSystem, dataDirectory: string, logger: Logger) {
+  await rejectIfMarked(fileSystem, dataDirectory)
+  const isMember = await hasMetadataLog(fileSystem, dataDirectory)
+  const { members } = await AddressBook.open(fileSystem, dataDirectory, logger)
+  await failIfJournalLost(fileSystem, dataDirectory, isMember, members)
+  return { isMember, members }
 }
 
 /**
@@ -131,11 +141,11 @@ async function hasMetadataLog(fileSystem: FileSystem, dataDirectory: string): Pr
  * @throws StorageError `corrupt` if the journal is missing
  */
 async function failIfJournalLost(
-  { options, fileSystem }: ResolvedSettings,
+  fileSystem: FileSystem,
+  dataDirectory: string,
   isMember: boolean,
   members: readonly PeerBroker[],
 ): Promise<void> {
-  const { dataDirectory } = options
   if (members.length === 0 && !isMember) return
   const names = await fileSystem.list(dataDirectory)
   // An empty file counts as missing, except on a broker that stopped while it was joining.

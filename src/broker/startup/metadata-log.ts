@@ -180,7 +180,7 @@ async function readStoredMetadata(log: Log) {
  * marked as damaged, so that it is replicated again. @throws StorageError `corrupt` if the log is damaged and
  * has no other replica
  */
-async function verifyMetadataLog(directory: DataDirectory): Promise<void> {
+export async function verifyMetadataLog(directory: DataDirectory): Promise<void> {
   const log = directory.get(METADATA_TOPIC, 0)
   if (log === undefined) return
   try {

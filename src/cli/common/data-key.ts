@@ -5,6 +5,7 @@ import {
   throwIfKeyRequired,
 } from '../../storage/encryption/unencrypted-directory.ts'
 import { type FileSystem, wrapFileSystem } from '../../storage/files/file-system.ts'
+import { overlayFileSystem } from '../../storage/inspection/overlay-file-system.ts'
 import { CliError, usageError } from './cli-error.ts'
 import type { CliCommand } from './command-runner.ts'
 import type { Io } from './io/io.ts'
@@ -19,6 +20,8 @@ export interface DataKeyOptions {
 export interface InspectionFileSystem extends FileSystem {
   /** Returns the file system of one data directory, which has its `cipher`. Default: this file system. */
   forDirectory?(directory: string): Promise<FileSystem>
+  /** Returns the same file system over an `overlayFileSystem` of the disk, below the encryption. Default: an overlay above it. */
+  overlay?(isWritable?: (path: string) => boolean): InspectionFileSystem
 }
 
 const OPTION_NAMES = '--data-key-file or --data-key-command'
@@ -73,8 +76,16 @@ export async function fileSystemForInspection(
   inner: FileSystem,
   options: DataKeyOptions,
 ): Promise<InspectionFileSystem> {
-  const keys = await readDataKeys(inner, options)
-  const randomBytes = (count: number) => environment.randomBytes(count)
+  return decryptByDirectory(inner, await readDataKeys(inner, options), (count) =>
+    environment.randomBytes(count),
+  )
+}
+
+function decryptByDirectory(
+  inner: FileSystem,
+  keys: readonly Buffer[] | null,
+  randomBytes: (count: number) => Buffer,
+): InspectionFileSystem {
   const openDirectory = async (directory: string): Promise<FileSystem> => {
     if (keys === null) return throwIfKeyRequired(inner, directory, OPTION_NAMES).then(() => inner)
     const { KeyRing } = await import('../../storage/encryption/key-ring.ts')
@@ -97,5 +108,9 @@ export async function fileSystemForInspection(
     rename: async (from, to) => (await fileSystemOf(from)).rename(from, to),
     unlink: async (path) => (await fileSystemOf(path)).unlink(path),
   })
-  return { ...wrapped, forDirectory }
+  return {
+    ...wrapped,
+    forDirectory,
+    overlay: (isWritable) => decryptByDirectory(overlayFileSystem(inner, isWritable), keys, randomBytes),
+  }
 }

@@ -4,11 +4,14 @@ import { join } from 'node:path'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { FakeIo } from '../../../test/support/fakes/fake-cli-io.ts'
 import { loadPackagesExcept } from '../../../test/support/fakes/missing-packages.ts'
+import { readFiles } from '../../../test/support/fixtures/read-files.ts'
+import { appendFlushed, openAsLeader, openDirectory } from '../../../test/support/fixtures/storage.ts'
 import { testDirectory } from '../../../test/support/runtime/test-directory.ts'
 import { ManualEnvironment, systemEnvironment } from '../../base/environment.ts'
 import { misparsesEscapedKeys } from '../../base/json-text.ts'
 import { MemoryFileSystem } from '../../storage/files/memory-file-system.ts'
 import { nodeFileSystem } from '../../storage/files/node-file-system.ts'
+import { listWalFiles } from '../../storage/wal/wal-replay.ts'
 import { runCli } from '../program.ts'
 import { checkDiskLimits } from './disk-limits.ts'
 import {
@@ -89,6 +92,29 @@ describe('doctor', () => {
       status: 'fail',
       message: expect.stringContaining(`millrace log check ${data}`),
     })
+  })
+
+  it.each([
+    ['nothing', 'ok', 'the next start will recover them'],
+    ['wal.', 'fail', 'the broker cannot start: '],
+    ['t-0', 'fail', '1 damaged partition'],
+  ])('predicts the start of a crashed broker that has lost %s', async (lost, status, message) => {
+    const first = new MemoryFileSystem()
+    const walLimits = { writeRateMin: 0, fileBytes: 65_536 }
+    const log = await openAsLeader(await openDirectory(first, { walLimits }))
+    for (let count = 0; count < 3; count++) await appendFlushed(log)
+    const disk = first.crash()
+    expect(await listWalFiles(disk, '/data')).toHaveLength(1)
+    const data = testDirectory()
+    for (const [path, hash] of await readFiles(disk, '/data')) {
+      if (path.startsWith(`/data/${lost}`)) continue
+      if (hash === '') mkdirSync(path.replace('/data', data))
+      else writeFileSync(path.replace('/data', data), disk.peek(path))
+    }
+    const before = await readFiles(nodeFileSystem, data)
+    const { results } = await doctor(data)
+    expect(results).toContainEqual({ check: 'journal', status, message: expect.stringContaining(message) })
+    expect(await readFiles(nodeFileSystem, data)).toEqual(before)
   })
 
   it('prints one line per check', async () => {

@@ -29,6 +29,7 @@ import {
   warn,
 } from './host-checks.ts'
 import { checkSecurity } from './security-checks.ts'
+import { checkStart } from './start-check.ts'
 
 /** The options of `doctor`. All but `diskLimits` have the same meaning as for `start`. */
 type DoctorOptions = Omit<BrokerConfigFlags, 'advertise'> & { readonly diskLimits?: boolean }
@@ -68,7 +69,10 @@ async function doctor(
   const encryption = await checkEncryption(brokerOptions, fileSystem, io.environment)
   // The remaining checks write temporary files, which they must delete after Ctrl-C too.
   const interrupted = interruptSignal()
-  results.push(...(await checkDataDirectory(dataDirectory, fileSystem, io.environment)), ...encryption)
+  // The encryption check has reported a wrong key.
+  const hasKey = encryption.every(({ status }) => status !== 'fail')
+  const start = async () => (hasKey ? checkStart(brokerOptions, fileSystem, io.environment) : [])
+  results.push(...(await checkDataDirectory(dataDirectory, fileSystem, io.environment, start)), ...encryption)
   if (
     options.diskLimits &&
     !results.some(({ check, status }) => check === 'data directory' && status === 'fail')
@@ -115,7 +119,7 @@ export function addDoctorCommand(program: CliCommand): void {
     .details(
       "Pass doctor the options that you would pass to 'millrace start'. The checks cover the Node.js version, native " +
         'addons, the open file limit, memory, ports, security settings, the data directory and its encryption key, disk ' +
-        'space, fsync latency and the clock. Each check reports ok, warn or FAIL. The exit code is 1 ' +
+        'space, fsync latency and the clock. The journal check runs the recovery of a start in memory. Each check reports ok, warn or FAIL. The exit code is 1 ' +
         'if any check fails.',
     )
     .examples('millrace doctor --data /var/lib/millrace --listen 0.0.0.0:9092')

@@ -1,5 +1,5 @@
 import { existsSync, readFileSync, statSync } from 'node:fs'
-import { access, constants, mkdtemp, open, readdir, rm, stat, statfs } from 'node:fs/promises'
+import { access, constants, mkdtemp, open, rm, stat, statfs } from 'node:fs/promises'
 import { createRequire } from 'node:module'
 import { createServer } from 'node:net'
 import { totalmem } from 'node:os'
@@ -11,11 +11,9 @@ import { openFilesMax } from '../../broker/net/open-file-limit.ts'
 import { type Address, formatAddress } from '../../kafka-client/connection/address.ts'
 import { loadBlockDecoder } from '../../protocol/compression-lz4-block.ts'
 import { isCrc32cNative } from '../../protocol/crc32c.ts'
-import { checkDirectoryFormat } from '../../storage/directory/directory-format.ts'
-import type { FileSystem } from '../../storage/files/file-system.ts'
+import type { FileLock, FileSystem } from '../../storage/files/file-system.ts'
 import { bindFlock } from '../../storage/files/flock.ts'
-import { StorageError } from '../../storage/files/storage-error.ts'
-import { loadJournal } from '../../storage/journal/journal-loader.ts'
+import { nullIfMissing, StorageError } from '../../storage/files/storage-error.ts'
 import { formatBytes } from '../common/io/format-quantities.ts'
 
 /**
@@ -33,7 +31,7 @@ export interface Diagnosis {
 
 export const ok = (check: string, message: string): Diagnosis => ({ check, status: 'ok', message })
 export const warn = (check: string, message: string): Diagnosis => ({ check, status: 'warn', message })
-const fail = (check: string, message: string): Diagnosis => ({ check, status: 'fail', message })
+export const fail = (check: string, message: string): Diagnosis => ({ check, status: 'fail', message })
 
 const NODE_MIN = [20, 19] as const
 const OPEN_FILES_MIN = 1_024
@@ -223,13 +221,14 @@ const RISKY_FILE_SYSTEMS: Readonly<
 }
 
 /**
- * Checks a data directory's permissions, free disk space, fsync latency, lock, Raft journal and file
- * timestamps.
+ * Checks a data directory's permissions, free disk space, fsync latency, lock and file timestamps. Calls
+ * `checkStart` if the directory exists and is not in use.
  */
 export async function checkDataDirectory(
   path: string,
   fileSystem: FileSystem,
   environment: Environment,
+  checkStart: () => Promise<Diagnosis[]>,
 ): Promise<Diagnosis[]> {
   const results: Diagnosis[] = []
   const exists = existsSync(path)
@@ -252,7 +251,7 @@ export async function checkDataDirectory(
   results.push(...(await checkDiskSpace(directory)))
   const probe = await probeDisk(directory, environment)
   results.push(probe.diagnosis, checkClock(environment.wallMs(), probe.fileMs))
-  if (exists) results.push(...(await checkLockAndJournal(path, fileSystem)))
+  if (exists) results.push(...(await checkLockAndStart(path, fileSystem, checkStart)))
   return results
 }
 
@@ -345,43 +344,21 @@ export function diagnoseFsyncLatency(durationsMs: readonly number[]): Diagnosis 
   return ok(check, message)
 }
 
-/** Checks that no other process has locked the data directory and that its Raft journal loads. */
-async function checkLockAndJournal(path: string, fileSystem: FileSystem): Promise<Diagnosis[]> {
-  const results: Diagnosis[] = []
-  const names = await readdir(path)
-  if (names.includes('.lock')) {
-    try {
-      const holder = readText(join(path, '.lock')) ?? ''
-      const lock = await fileSystem.lock(join(path, '.lock'), holder)
-      lock.release()
-      results.push(ok('lock', 'not held by any process'))
-    } catch (error) {
-      if (!(error instanceof StorageError)) throw error
-      results.push(
-        fail('lock', `${error.message}: stop that process, or choose another data directory with --data`),
-      )
-      return results
-    }
-  }
+/** Checks that no other process has locked the data directory, and then runs `checkStart` under a shared lock. */
+async function checkLockAndStart(
+  path: string,
+  fileSystem: FileSystem,
+  checkStart: () => Promise<Diagnosis[]>,
+): Promise<Diagnosis[]> {
+  let lock: FileLock | null
   try {
-    await checkDirectoryFormat(fileSystem, path)
-    const journal = await loadJournal(fileSystem, path)
-    const shutdownState = journal.wasCleanShutdown
-      ? 'shut down cleanly'
-      : 'not shut down cleanly: the next start will run log recovery'
-    results.push(ok('journal', `${journal.groups.size} partitions, ${shutdownState}`))
+    lock = await fileSystem.lock(join(path, '.lock'), null).catch(nullIfMissing)
   } catch (error) {
     if (!(error instanceof StorageError)) throw error
-    results.push(
-      fail(
-        'journal',
-        error.kind === 'unsupported-format'
-          ? error.message
-          : `${error.message}: run 'millrace log check ${path}'`,
-      ),
-    )
+    return [fail('lock', `${error.message}: stop that process, or choose another data directory with --data`)]
   }
-  return results
+  const results = await checkStart().finally(() => lock?.release())
+  return lock === null ? results : [ok('lock', 'not held by any process'), ...results]
 }
 
 function readText(path: string): string | null {

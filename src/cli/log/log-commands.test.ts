@@ -1,6 +1,7 @@
 import { randomBytes } from 'node:crypto'
 import { describe, expect, it } from 'vitest'
 import { FakeIo } from '../../../test/support/fakes/fake-cli-io.ts'
+import { readFiles } from '../../../test/support/fixtures/read-files.ts'
 import {
   append,
   appendFlushed,
@@ -16,16 +17,20 @@ import { metadataEventCodec } from '../../broker/metadata/metadata-codec.ts'
 import type { MetadataEvent } from '../../broker/metadata/metadata-event.ts'
 import { batchBytes } from '../../protocol/record-batch.ts'
 import { encodeBatch } from '../../protocol/records.ts'
+import { TERMS_SKIPPED } from '../../raft/model/unsafe-recovery-term-gap.ts'
 import { encodeFormatFile } from '../../storage/directory/directory-format.ts'
 import { writeFileAndSync } from '../../storage/files/file-system.ts'
 import { MemoryFileSystem } from '../../storage/files/memory-file-system.ts'
+import { overlayFileSystem } from '../../storage/inspection/overlay-file-system.ts'
 import { DEFAULT_LOG_CONFIG } from '../../storage/log/log-config.ts'
 import { listWalFiles } from '../../storage/wal/wal-replay.ts'
 import { fileSystemForInspection, fileSystemForRestore } from '../common/data-key.ts'
 import { logCheck, logRepair } from './log-commands.ts'
 import { logDump } from './log-dump.ts'
+import { predictStart } from './predict-start.ts'
 
 const LOG = '/data/t-0/00000000000000000000.log'
+const PEERS = JSON.stringify([{ id: 2, host: 'broker-2', port: 9093 }])
 
 interface CommandResult {
   exitCode: number
@@ -82,7 +87,8 @@ describe('log check', () => {
     for (let batch = 0; batch < 60; batch++) await appendFlushed(log)
     const disk = fileSystem.crash()
     disk.onOperation = ({ kind, path }) => (kind === 'write' && path === LOG ? 'no-space' : null)
-    await expect(check(disk)).rejects.toThrow('keep the wal.* files')
+    expect((await check(disk)).out).toContain('60 records')
+    await expect(repair(disk, true)).rejects.toThrow('keep the wal.* files')
     expect((await check(disk.kill())).out).toContain('60 records')
   })
 
@@ -99,14 +105,14 @@ describe('log check', () => {
         if (kind === 'open' && path === wal) readCount = 0
         return kind === 'read' && path === wal && readCount++ < 3 ? 'io' : null
       }
-      const target = state === 'missing' ? '/data' : '/data/t-0'
+      const target = '/data'
       await expect(check(fileSystem)).rejects.toThrow(`log repair ${target} --accept-loss --yes`)
       const io = new FakeIo()
       expect(await logRepair({ io, json: false, fileSystem }, target, { acceptLoss: true, yes: true })).toBe(
         0,
       )
       expect(io.outText + io.notes).toContain(
-        state === 'missing' ? 'gave up the missing' : 'discarded: records',
+        state === 'missing' ? 'gave up: the last acknowledged records' : 'discarded: records',
       )
       expect((await openDirectory(fileSystem.crash())).get('t', 0)!.damage).toBeNull()
     },
@@ -305,6 +311,72 @@ describe('log repair', () => {
   })
 })
 
+describe('after a power failure', () => {
+  async function crashWithWal() {
+    const { fileSystem: first, directory, log } = await openTestLog()
+    const request = { topic: 't', topicId: log.group.topicId, partition: 1, replicaId: '1', voters: ['1'] }
+    const other = await directory.createPartition(request)
+    for (let batch = 0; batch < 40; batch++) for (const each of [log, other]) await appendFlushed(each)
+    const fileSystem = first.crash()
+    return { fileSystem, wal: (await listWalFiles(fileSystem, '/data'))[0]! }
+  }
+  const accept = (fileSystem: MemoryFileSystem, path: string, yes: boolean) =>
+    capture((io) => logRepair({ io, json: false, fileSystem }, path, { acceptLoss: true, yes }))
+
+  it('a check, a dump and a dry run work on a read-only disk', async () => {
+    const { fileSystem } = await crashWithWal()
+    const reads = ['open', 'read', 'list', 'stat']
+    fileSystem.onOperation = ({ kind }) => (reads.includes(kind) ? null : 'io')
+    expect(await check(fileSystem)).toMatchObject({ exitCode: 0, out: expect.stringContaining('80 records') })
+    expect((await accept(fileSystem, '/data', false)).exitCode).toBe(0)
+    expect(
+      (await capture((io) => logDump({ io, json: true, fileSystem }, ['/data/t-1'], {}))).lines,
+    ).toHaveLength(40)
+  })
+
+  it.each(['missing', 'truncated'])(
+    'only the repair of the whole directory gives up a %s WAL',
+    async (state) => {
+      const { fileSystem, wal } = await crashWithWal()
+      if (state === 'missing') await fileSystem.unlink(wal)
+      else await writeFileAndSync(fileSystem, wal, fileSystem.peek(wal).subarray(0, 8192))
+      expect((await predictStart(overlayFileSystem(fileSystem), '/data')).refusal?.message).toContain(state)
+      await expect(accept(fileSystem, '/data/t-1', true)).rejects.toThrow('log repair /data --accept-loss')
+      const before = await readFiles(fileSystem, '/data')
+      const planned = await accept(fileSystem, '/data', false)
+      expect(await readFiles(fileSystem, '/data')).toEqual(before)
+      expect(planned).toMatchObject({
+        exitCode: 1,
+        lines: [expect.stringMatching(`^would give up: .*${wal}`)],
+      })
+      const done = await accept(fileSystem, '/data', true)
+      expect(done.lines[0]).toBe(planned.lines[0]!.replace('would give', 'gave'))
+      expect([...planned.notes, ...done.notes].join()).not.toMatch(/no effect|nothing to repair/)
+    },
+  )
+
+  it('a lossy repair of one partition leaves the others in the WAL', async () => {
+    const { fileSystem, wal } = await crashWithWal()
+    await fileSystem.removeDirectory('/data/t-1')
+    const before = [fileSystem.peek(wal), fileSystem.peek(LOG)]
+    expect((await accept(fileSystem, '/data/t-1', true)).lines[0]).toBe('discarded: records 0 to 39 of t [1]')
+    expect([fileSystem.peek(wal), fileSystem.peek(LOG)]).toEqual(before)
+    const { logs } = await openDirectory(fileSystem.crash())
+    expect([...logs.values()]).toMatchObject(Array(2).fill({ damage: null, endOffset: 40 }))
+    expect(baseOffsets(await readAll(logs.get('t-1')!))).toEqual([0])
+  })
+
+  it('a cluster member without its journal fails the check, and keeps its WAL', async () => {
+    const { fileSystem, wal } = await crashWithWal()
+    await fileSystem.unlink('/data/raft.journal')
+    await writeFileAndSync(fileSystem, '/data/peer-addresses.json', Buffer.from(PEERS))
+    expect((await check(fileSystem)).out).toContain('the broker cannot start: the journal file is missing')
+    expect((await repair(fileSystem, true)).exitCode).toBe(1)
+    await expect(accept(fileSystem, '/data', true)).rejects.toThrow('the journal file is missing')
+    expect(await listWalFiles(fileSystem, '/data')).toEqual([wal])
+  })
+})
+
 describe('log dump', () => {
   const dump = (
     fileSystem: MemoryFileSystem,
@@ -457,6 +529,19 @@ describe('log repair --accept-loss', () => {
       expect((await accept(fileSystem, false)).notes).toContainEqual(
         expect.stringContaining('no records are missing'),
       )
+    },
+  )
+
+  it.each(['corrupt batch', 'missing directory'])(
+    'skips terms, so that no ID repeats: %s',
+    async (damage) => {
+      // After a kill, the journal does not show that the missing directory had records.
+      const fileSystem = await createDataDirectory(damage === 'corrupt batch' ? 'closed' : 'killed')
+      if (damage === 'corrupt batch') fileSystem.poke(LOG, 70, Buffer.from([0xff]))
+      else await fileSystem.removeDirectory('/data/t-0')
+      await accept(fileSystem, true)
+      const { replica } = (await openDirectory(fileSystem.crash())).get('t', 0)!
+      expect(replica.hardState.term).toBeGreaterThan(TERMS_SKIPPED)
     },
   )
 

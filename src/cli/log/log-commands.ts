@@ -3,8 +3,9 @@ import { loadCompression } from '../../protocol/compression.ts'
 import { nodeOfReplica } from '../../raft/model/replica-id.ts'
 import { checkDirectoryFormat } from '../../storage/directory/directory-format.ts'
 import { readMetaProperties } from '../../storage/directory/directory-identity.ts'
+import { baseName, partitionName } from '../../storage/files/file-names.ts'
 import type { FileLock, FileSystem } from '../../storage/files/file-system.ts'
-import { isStorageError, StorageError } from '../../storage/files/storage-error.ts'
+import { isStorageError, nullIfMissing, StorageError } from '../../storage/files/storage-error.ts'
 import { CORRUPT_JOURNAL_ADVICE, isJournalPath } from '../../storage/inspection/corrupt-journal-advice.ts'
 import type { Finding, FindingKind, RepairAction } from '../../storage/inspection/finding.ts'
 import {
@@ -14,12 +15,12 @@ import {
   losesQuorumWithout,
   otherVotersOf,
 } from '../../storage/inspection/force-single-voter.ts'
-import { replayWalOffline, resolveInspectionTarget } from '../../storage/inspection/inspection-target.ts'
-import { checkLog, type LogCheckReport } from '../../storage/inspection/log-check.ts'
+import { type InspectionTarget, resolveInspectionTarget } from '../../storage/inspection/inspection-target.ts'
+import { checkLog, type LogCheckReport, messageWithoutLocation } from '../../storage/inspection/log-check.ts'
 import { applyRepair, collectRepairs, savedDataPath } from '../../storage/inspection/log-repair.ts'
 import { planLossyRepairs } from '../../storage/inspection/lossy-repair.ts'
 import { recordUnsafeRecovery } from '../../storage/inspection/unsafe-recovery-history.ts'
-import { listNeededWalFiles } from '../../storage/wal/wal-marker.ts'
+import type { WalLoss } from '../../storage/wal/wal-replay.ts'
 import { listWalFiles } from '../../storage/wal/wal-replay.ts'
 import { CliError, EXIT_FAILED, EXIT_NOT_FOUND, EXIT_OK, usageError } from '../common/cli-error.ts'
 import type { CommandContext } from '../common/command-context.ts'
@@ -31,8 +32,11 @@ import { formatJson, toSnakeCase } from '../common/io/json-output.ts'
 import { ProgressBar } from '../common/io/progress-bar.ts'
 import { parseCount, parseOffset } from '../common/option-parsers.ts'
 import { isProcessDirectory, listBrokerDirectories } from '../start/supervisor/process-directories.ts'
+import { keepFileOwner } from './keep-file-owner.ts'
 import { type DumpOptions, type LogContext, logDump } from './log-dump.ts'
+import type { StartPrediction } from './predict-start.ts'
 import { readLeaderEpochs } from './read-leader-epochs.ts'
+import { overlayOf, type RecoveredFiles, recoverFiles, withKeysOf } from './recovered-files.ts'
 import { reportTransaction } from './transaction-report.ts'
 
 /** The options of `log check`. */
@@ -42,7 +46,7 @@ interface CheckCommandOptions {
 }
 
 /**
- * Implements `log check`: verifies every log file under `path`. Returns exit code 1 if a file is damaged,
+ * Implements `log check`: verifies every log file under `path` as a start would leave it, and changes nothing. Returns exit code 1 if a file is damaged,
  * torn or stale.
  */
 export async function logCheck(
@@ -51,9 +55,19 @@ export async function logCheck(
   options: CheckCommandOptions,
 ): Promise<number> {
   const { io, json, fileSystem } = context
-  return withDirectoryLock(fileSystem, path, 'if-exists', async (directory) => {
-    await replayAfterCrash(context, directory, false)
-    const report = await checkWithProgress(context, path, options.quick !== true)
+  return withDirectoryLock(fileSystem, path, false, async (target) => {
+    const start = await predict(context, target)
+    const report = await inspect(
+      io,
+      path,
+      await recoverFiles(fileSystem, target),
+      start,
+      options.quick !== true,
+    )
+    if (target.directory !== null && (await listWalFiles(fileSystem, target.directory)).length > 0)
+      io.log(
+        'the broker did not shut down cleanly: replayed its write-ahead log in memory, and changed no file',
+      )
     await printReport(io, json, report)
     return exitCodeForReport(report)
   })
@@ -78,87 +92,108 @@ interface RepairOptions {
 
 /**
  * Implements `log repair`: fixes the findings of `log check` that can be fixed without data loss. Lossy
- * repairs need their own options. Without `yes`, it only replays the write-ahead log.
+ * repairs need their own options. Without `yes`, it changes nothing.
  */
 export async function logRepair(context: LogContext, path: string, options: RepairOptions): Promise<number> {
-  const { io, json, fileSystem } = context
-  return withDirectoryLock(fileSystem, path, 'always', async (directory) => {
-    await replayAfterCrash(context, directory, options.acceptLoss === true && options.yes === true)
-    if (options.acceptLoss === true) {
-      const count = await acceptLosses(context, path, options.yes === true)
-      if (count > 0 && options.yes !== true) return EXIT_FAILED
+  const { io, json, fileSystem: disk } = context
+  const shouldApply = options.yes === true
+  const acceptsLoss = options.acceptLoss === true
+  return withDirectoryLock(disk, path, shouldApply, async (target) => {
+    let start = await predict(context, target)
+    // Without its journal, a repair cannot distinguish acknowledged records from obsolete ones.
+    if (start?.refusal?.kind === 'corrupt' && isJournalPath(start.refusal.path)) {
+      if (acceptsLoss || options.removeOtherReplicas === true) throw start.refusal
+      await printReport(io, json, await inspect(io, path, await recoverFiles(disk, target), start, false))
+      return EXIT_FAILED
     }
-    if (options.removeOtherReplicas === true) {
-      const count = await removeOtherReplicas(context, path, options)
-      if (count > 0 && options.yes !== true) return EXIT_FAILED
-    }
-    const before = await checkWithProgress(context, path, false)
-    const repairs = collectRepairs(before.findings)
+    const files = await recoverFiles(disk, target, { shouldApply, acceptsLoss }).catch(explainFullDisk)
+    const recovered = { ...context, fileSystem: files.fileSystem }
+    let count = acceptsLoss ? await acceptLosses(recovered, path, files.losses, shouldApply) : 0
+    if (options.removeOtherReplicas === true && (shouldApply || count === 0))
+      count += await removeOtherReplicas(recovered, path, options)
+    if (count > 0 && !shouldApply) return EXIT_FAILED
+    if (count > 0) start = await predict(context, target)
+    const before = await inspect(io, path, files, start, false)
     if (!json) await printReport(io, json, before)
-    for (const repair of repairs) {
-      if (options.yes === true) await applyRepair(fileSystem, repair)
-      const { action, path: file } = repair
-      const done = options.yes === true
-      if (json) await io.out(`${formatJson({ action, file, saved_to: savedDataPath(repair), done })}\n`)
-      else await io.out(`${done ? 'done:' : 'would'} ${formatRepair(repair)}\n`)
-    }
+    const repairCount = await applyRepairs(context, before, files, shouldApply)
     const damaged = before.findings.filter(({ kind }) => kind === 'damaged').length
-    if (damaged > 0 && !hasDamagedJournal(before)) {
+    if (damaged > 0) {
       io.log(
         `cannot repair ${damaged} damaged ${damaged === 1 ? 'location' : 'locations'} without losing data: restore the files from a backup, or discard the damaged records with --accept-loss`,
       )
-      if (await hasRemoteReplicas(fileSystem, path)) io.log(RESTORE_FROM_REPLICA_HINT)
+      if (await hasRemoteReplicas(disk, path)) io.log(RESTORE_FROM_REPLICA_HINT)
     }
-    if (repairs.length === 0) {
-      if (damaged === 0) io.log('nothing to repair in the log files')
+    if (repairCount === 0) {
+      if (damaged === 0 && count === 0) io.log('nothing to repair in the log files')
       return damaged > 0 ? EXIT_FAILED : EXIT_OK
     }
-    if (options.yes !== true) {
+    if (!shouldApply) {
       io.log('dry run: pass --yes to apply these repairs to the log files')
       return EXIT_FAILED
     }
-    return exitCodeForReport(await checkWithProgress(context, path, false))
+    start = await predict(context, target)
+    return exitCodeForReport(await inspect(io, path, await recoverFiles(disk, target), start, false))
   })
 }
 
-/** Without the write-ahead log, a check would report acknowledged records as missing, and a repair would discard them. */
-async function replayAfterCrash(
-  { io, fileSystem }: LogContext,
-  directory: string | null,
-  acceptsLoss: boolean,
-): Promise<void> {
-  if (directory === null) return
-  const paths = await listWalFiles(fileSystem, directory)
-  const missing = (await listNeededWalFiles(fileSystem, directory)).filter((path) => !paths.includes(path))
-  if (paths.length + missing.length === 0) return
-  const withKeys = (await fileSystem.forDirectory?.(directory)) ?? fileSystem
-  const isReplayed = await replayWalOffline(withKeys, directory, acceptsLoss).catch((error: unknown) => {
-    if (!isStorageError(error, 'no-space')) throw error
-    throw new CliError(
-      `cannot replay the write-ahead log in ${directory}: the disk is full; free some space, but keep the wal.* files, which hold acknowledged records`,
-    )
-  })
-  io.log(
-    isReplayed
-      ? 'the broker did not shut down cleanly: replayed its write-ahead log'
-      : 'cannot replay the write-ahead log without an intact journal: after a power failure, the last records may be missing',
+/** Prints the lossless repairs, and applies those that the recovery has not. Returns their number. */
+async function applyRepairs(
+  { io, json }: LogContext,
+  report: LogCheckReport,
+  files: RecoveredFiles,
+  done: boolean,
+): Promise<number> {
+  const recovered = new Set(collectRepairs(files.findings))
+  const repairs = [
+    ...recovered,
+    ...collectRepairs(report.findings.filter((each) => !files.findings.includes(each))),
+  ]
+  for (const repair of repairs) {
+    if (done && !recovered.has(repair)) await applyRepair(files.fileSystem, repair)
+    const { action, path: file } = repair
+    if (json) await io.out(`${formatJson({ action, file, saved_to: savedDataPath(repair), done })}\n`)
+    else await io.out(`${done ? 'done:' : 'would'} ${formatRepair(repair)}\n`)
+  }
+  return repairs.length
+}
+
+function explainFullDisk(error: unknown): never {
+  if (!isStorageError(error, 'no-space')) throw error
+  throw new CliError(
+    `cannot write ${(error as StorageError).path}: the disk is full; free some space, but keep the wal.* files, which hold acknowledged records`,
   )
-  if (isReplayed && acceptsLoss)
-    for (const path of missing)
-      io.log(
-        `gave up the missing file ${path}: the last second of records may be lost, even if no loss is listed`,
-      )
+}
+
+/** Resolves to what a start would do, or to null for files outside a data directory. */
+async function predict(
+  { fileSystem }: LogContext,
+  { directory }: InspectionTarget,
+): Promise<StartPrediction | null> {
+  if (directory === null) return null
+  const { predictStart } = await import('./predict-start.ts')
+  return predictStart(await withKeysOf(overlayOf(fileSystem), directory), directory)
 }
 
 const RESTORE_FROM_REPLICA_HINT =
   "other brokers have replicas of this data: if one is intact, move the damaged partition's directory out of the data directory instead of using --accept-loss, and this broker will replicate it again on startup"
 
 /**
- * Prints the offsets of damaged or missing records, and discards them if `shouldApply` is true. Returns the
- * number of lost offsets plus missing partition directories.
+ * Prints what the recovery has given up of the write-ahead log, and the offsets of damaged or missing records, which it
+ * discards if `shouldApply` is true. Returns 0 if nothing is lost.
  */
-async function acceptLosses(context: LogContext, path: string, shouldApply: boolean): Promise<number> {
+async function acceptLosses(
+  context: LogContext,
+  path: string,
+  walLosses: readonly WalLoss[],
+  shouldApply: boolean,
+): Promise<number> {
   const { io, json, fileSystem } = context
+  for (const { path: file, position = null, description } of walLosses) {
+    const fields = { action: 'accept-wal-loss', file, position, description, done: shouldApply }
+    const location = position === null ? file : `${file} at byte ${position}`
+    const text = `${shouldApply ? 'gave up' : 'would give up'}: ${description} (${location})`
+    await io.out(`${json ? formatJson(fields) : text}\n`)
+  }
   let count = 0
   let hasOtherReplicas = false
   let missingCount = 0
@@ -184,13 +219,14 @@ async function acceptLosses(context: LogContext, path: string, shouldApply: bool
     for (const part of loss.resolvedTransactions)
       await reportTransaction(context, loss, part, part.outcome, shouldApply)
   }
-  if (count + missingCount === 0) io.log('no records are missing, so --accept-loss has no effect')
+  const total = count + missingCount + walLosses.length
+  if (total === 0) io.log('no records are missing, so --accept-loss has no effect')
   else if (!shouldApply)
     io.log(
-      `dry run: ${formatCount(count, 'offset')} would be left permanently empty by --accept-loss. Look for the damaged or missing records in a backup or on another broker first, then pass --yes to discard them`,
+      `dry run: ${formatCount(count, 'offset')} would be left permanently empty by --accept-loss${walLosses.length > 0 ? ', and the write-ahead log may have had later records, whose offsets would be reused' : ''}. Look for the damaged or missing records in a backup or on another broker first, then pass --yes to discard them`,
     )
   if (hasOtherReplicas && !shouldApply) io.log(RESTORE_FROM_REPLICA_HINT)
-  return count + missingCount
+  return total
 }
 
 /**
@@ -340,22 +376,42 @@ function otherReplicaBrokers(group: Parameters<typeof otherVotersOf>[0]): number
   return [...new Set(otherVotersOf(group).map(nodeOfReplica))].sort((a, b) => a - b)
 }
 
-async function checkWithProgress(
-  { io, fileSystem }: LogContext,
+/** Scans the recovered files, and adds the findings of the recovery and the start. */
+async function inspect(
+  io: Io,
   path: string,
-  readsRecords: boolean,
+  { fileSystem, findings: torn, wasCleanShutdown }: RecoveredFiles,
+  start: StartPrediction | null,
+  shouldDecodeRecords: boolean,
 ): Promise<LogCheckReport> {
   await loadCompression()
   const progress = new ProgressBar(io, 'checking')
-  try {
-    return await checkLog(fileSystem, path, {
-      shouldDecodeRecords: readsRecords,
-      onProgress: (done, total) =>
-        progress.update(done, total, `${formatBytes(done)} of ${formatBytes(total)}`),
-    })
-  } finally {
-    progress.clear()
+  const report = await checkLog(fileSystem, path, {
+    shouldDecodeRecords,
+    wasCleanShutdown,
+    onProgress: (done, total) =>
+      progress.update(done, total, `${formatBytes(done)} of ${formatBytes(total)}`),
+  }).finally(() => progress.clear())
+  const findings = [...torn, ...report.findings]
+  const add = (kind: FindingKind, verdict: string, error: StorageError): void => {
+    const message = `${verdict}: ${messageWithoutLocation(error)}`
+    findings.push({ kind, path: error.path, position: error.position, message, repairs: [] })
   }
+  // A standby is intact, although no broker may start on it.
+  if (start?.refusal)
+    add(start.refusal.kind === 'exists' ? 'note' : 'damaged', 'the broker cannot start', start.refusal)
+  const damaged = findings.filter(({ kind }) => kind === 'damaged')
+  const listed = new Set(damaged.flatMap((finding) => finding.path.split('/').slice(-2)))
+  const { partitions } = await resolveInspectionTarget(fileSystem, path)
+  const checked = new Set(
+    partitions.flatMap((each) => (each.onlySegment === null ? baseName(each.path) : [])),
+  )
+  for (const { topic, partition, error } of start?.reports ?? []) {
+    const name = partitionName(topic, partition)
+    if (error !== null && checked.has(name) && !listed.has(name))
+      add('damaged', 'a start marks the log as damaged', error)
+  }
+  return { ...report, findings }
 }
 
 function hasDamagedJournal({ findings }: LogCheckReport): boolean {
@@ -416,23 +472,24 @@ function formatRepair(repair: RepairAction): string {
 }
 
 /**
- * Runs `action` while holding the lock of the data directory that contains `path`. In `if-exists` mode, locks
- * only if the lock file already exists.
+ * Runs `action` while holding the lock of the data directory that contains `path`. Unless `isExclusive` is set, writes nothing,
+ * and locks only if the lock file exists.
  */
 async function withDirectoryLock(
   fileSystem: FileSystem,
   path: string,
-  mode: 'always' | 'if-exists',
-  action: (directory: string | null) => Promise<number>,
+  isExclusive: boolean,
+  action: (target: InspectionTarget) => Promise<number>,
 ): Promise<number> {
   let lock: FileLock | null = null
   try {
-    const { directory } = await resolveInspectionTarget(fileSystem, path)
-    if (directory !== null) await checkDirectoryFormat(fileSystem, directory)
-    const lockPath = directory === null ? null : `${directory}/.lock`
-    if (lockPath !== null && (mode === 'always' || (await fileSystem.stat(lockPath)) !== null))
-      lock = await fileSystem.lock(lockPath, `process ${process.pid}\n`)
-    return await action(directory)
+    const target = await resolveInspectionTarget(fileSystem, path)
+    if (target.directory !== null) {
+      await checkDirectoryFormat(fileSystem, target.directory)
+      const holder = isExclusive ? `process ${process.pid}\n` : null
+      lock = await fileSystem.lock(`${target.directory}/.lock`, holder).catch(nullIfMissing)
+    }
+    return await action(target)
   } catch (error) {
     throw translateStorageError(error)
   } finally {
@@ -503,7 +560,7 @@ export async function withLocalFiles(
   options: DataKeyOptions,
 ): Promise<LogContext> {
   const { nodeFileSystem } = await import('../../storage/files/node-file-system.ts')
-  return { io, json, fileSystem: await fileSystemForInspection(io, nodeFileSystem, options) }
+  return { io, json, fileSystem: await fileSystemForInspection(io, keepFileOwner(nodeFileSystem), options) }
 }
 
 /** Registers the `log` command and its subcommands. */
@@ -525,7 +582,7 @@ export function addLogCommands(program: CliCommand): void {
     })
     .details(
       'This command only reads, so you can use it while the broker runs, and on Kafka data ' +
-        'directories. A batch with a wrong CRC is marked INVALID, and the exit code is 1.',
+        'directories. It shows a directory of a stopped broker as a start would leave it, and a file as it is. A batch with a wrong CRC is marked INVALID, and the exit code is 1.',
     )
     .examples(
       'millrace log dump millrace-data/orders-0 --records --from-offset 1000 --batches 10',
@@ -540,7 +597,7 @@ export function addLogCommands(program: CliCommand): void {
       forEachProcess(await withLocalFiles(context, options), path, logCheck, options),
     )
     .details(
-      'Stop the broker first. If it has crashed, the command replays its write-ahead log. It changes nothing else.',
+      "Stop the broker first, or check a snapshot. The command runs the broker's crash recovery in memory, and changes no file.",
       "The exit code is 1 if the check reports any finding other than 'note':",
       CHECK_FINDINGS_HELP,
     )
@@ -563,7 +620,8 @@ function addLogRepairCommand(log: CliCommand): void {
     )
     .details(
       'Stop the broker first. Truncated bytes are saved in a .torn file next to the segment. The ' +
-        'exit code is 1 while any problem remains.',
+        "exit code is 1 while any problem remains. With a partition's path, no other partition changes, and the " +
+        'write-ahead log is kept.',
       'Use --accept-loss only as a last resort: the discarded offsets stay empty forever. If ' +
         "another broker has an intact replica, move the partition's directory away instead, and the " +
         'broker replicates it again.',

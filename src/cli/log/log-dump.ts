@@ -3,6 +3,7 @@ import { loadAllGroupTypes } from '../../broker/coordinator/groups/group-type-re
 import { loadCompression } from '../../protocol/compression.ts'
 import { batchIsControl, batchNextOffset } from '../../protocol/record-batch.ts'
 import { DecompressionError, decodeRecords, MalformedRecordsError } from '../../protocol/records.ts'
+import { checkDirectoryFormat } from '../../storage/directory/directory-format.ts'
 import {
   baseName,
   parentDirectory,
@@ -10,6 +11,7 @@ import {
   parsePartitionName,
 } from '../../storage/files/file-names.ts'
 import { type FileSystem, readFileIfExists } from '../../storage/files/file-system.ts'
+import { nullIfMissing, StorageError } from '../../storage/files/storage-error.ts'
 import { type DumpedBatch, dumpBatches } from '../../storage/inspection/batch-dump.ts'
 import { resolveInspectionTarget } from '../../storage/inspection/inspection-target.ts'
 import { decodeJournalFrame } from '../../storage/journal/journal-record.ts'
@@ -31,6 +33,7 @@ import {
   readBatchFields,
 } from './dump-format.ts'
 import { decodeInternalRecord, topicHasSecrets } from './internal-topic-records.ts'
+import { recoverFiles } from './recovered-files.ts'
 
 /** The options of `log dump`. */
 export interface DumpOptions {
@@ -65,20 +68,41 @@ export async function logDump(
   options: DumpOptions,
 ): Promise<number> {
   await loadCompression()
-  const context: DumpContext = { io, json, fileSystem, options, exitCode: EXIT_OK }
-  const files: string[] = []
-  for (const path of paths) files.push(...(await expandPath(fileSystem, path)))
+  const files: [string, DumpContext][] = []
+  for (const path of paths) {
+    const view = await recoverIfStopped(fileSystem, path)
+    const context = { io, json, fileSystem: view, options, exitCode: EXIT_OK }
+    for (const file of await expandPath(view, path)) files.push([file, context])
+  }
   if (files.length === 0) throw new CliError(`no log files found in ${paths.join(', ')}`)
-  for (const directory of new Set(files.map((file) => parentDirectory(parentDirectory(file)))))
+  const unrecovered = files.filter(([, context]) => context.fileSystem === fileSystem)
+  for (const directory of new Set(unrecovered.map(([file]) => parentDirectory(parentDirectory(file)))))
     if ((await listWalFiles(fileSystem, directory).catch(() => [])).length > 0)
       io.log(
-        `${directory} has a write-ahead log: after a power failure, run 'millrace log check' first, which restores the last records`,
+        `${directory} has a write-ahead log, which was not replayed: after a power failure, the last records may be missing from this dump`,
       )
-  for (const [index, file] of files.entries()) {
+  for (const [index, [file, context]] of files.entries()) {
     if (!json) await io.out(`${index > 0 ? '\n' : ''}${file}\n`)
     await dumpFile(context, file)
   }
-  return context.exitCode
+  return files.some(([, { exitCode }]) => exitCode !== EXIT_OK) ? EXIT_FAILED : EXIT_OK
+}
+
+/** Returns a directory as a start would leave it. Returns `disk` for a file, or if a broker is running or cannot start. */
+async function recoverIfStopped(disk: InspectionFileSystem, path: string): Promise<FileSystem> {
+  if ((await disk.stat(path))?.isDirectory !== true) return disk
+  const target = await resolveInspectionTarget(disk, path)
+  if (target.directory === null) return disk
+  try {
+    await checkDirectoryFormat(disk, target.directory)
+    // A dump that waits for its reader must not keep the broker from starting.
+    const lock = await disk.lock(`${target.directory}/.lock`, null).catch(nullIfMissing)
+    lock?.release()
+    return (await recoverFiles(disk, target)).fileSystem
+  } catch (error) {
+    if (error instanceof StorageError) return disk
+    throw error
+  }
 }
 
 /** Returns `path` itself if it is a file, or the segment files under it, in order, if it is a directory. */

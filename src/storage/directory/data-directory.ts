@@ -1,6 +1,5 @@
 import { assert, rethrowAssertion } from '../../base/assert.ts'
 import type { Timer } from '../../base/environment.ts'
-import type { Logger } from '../../base/logger.ts'
 import { coalesce } from '../../base/serial-queue.ts'
 import { TimeSlice } from '../../base/time-slice.ts'
 import { PeriodicTask, Wakeup } from '../../base/timing.ts'
@@ -19,7 +18,6 @@ import {
 } from '../files/file-names.ts'
 import { type FileLock, syncDirectoryStrict } from '../files/file-system.ts'
 import { forEachConcurrently } from '../files/for-each-concurrently.ts'
-import { type FileDescriptorSlots, OpenFileCache, UNLIMITED_FILE_SLOTS } from '../files/open-file-cache.ts'
 import { boundedFileSystem } from '../files/open-file-limited-file-system.ts'
 import {
   asStorageError,
@@ -33,13 +31,10 @@ import { Log } from '../log/log.ts'
 import type { LogConfig } from '../log/log-config.ts'
 import type { LogContext } from '../log/log-context.ts'
 import { Segment } from '../log/segment.ts'
-import { SegmentIndexCache } from '../log/segment-index-cache.ts'
 import { SegmentSummaryStore } from '../log/segment-summary-store.ts'
-import type { TailCache } from '../log/tail-cache.ts'
 import type { RecoveryReport } from '../recovery/log-loader.ts'
 import { removeHeldEntries } from '../wal/held-entries.ts'
-import { replayWal } from '../wal/wal-replay.ts'
-import { type WalLimits, WriteAheadLog } from '../wal/write-ahead-log.ts'
+import type { WriteAheadLog } from '../wal/write-ahead-log.ts'
 import { checkDirectoryFormat, ensureFormatFile } from './directory-format.ts'
 import {
   checkJournalOwner,
@@ -48,8 +43,13 @@ import {
   loadOrCreateIdentity,
 } from './directory-identity.ts'
 import { KafkaCheckpointWriter } from './kafka-checkpoint-writer.ts'
-import { createOwnerCheck, KafkaFileReader } from './kafka-file-reader.ts'
-import { type OpenLogsOptions, openLogs, reopenLog } from './open-logs.ts'
+import {
+  createLogContext,
+  type LogContextOptions,
+  type OpenLogsOptions,
+  recoverLogs,
+  reopenLog,
+} from './open-logs.ts'
 import { createPartitionDirectory } from './partition-directories.ts'
 import { PartitionOperationTracker } from './partition-operation-tracker.ts'
 import { throwIfRestoreUnfinished } from './restore-marker.ts'
@@ -59,22 +59,16 @@ const CHECKPOINT_INTERVAL_MS = 60000
 /** Under load, a periodic checkpoint takes up to this many steps, so that its syncs do not delay producers. */
 const CHECKPOINT_STEPS_MAX = 500
 const CHECKPOINT_PAUSE_MS = 20
-const INDEX_BYTES_MAX = 67108864
 /** The limit on open files other than segments, such as indexes and snapshots, across all logs. */
 const AUXILIARY_FILES_MAX = 32
 
-export interface DataDirectoryOptions extends IdentityOptions, OpenLogsOptions {
-  readonly logger: Logger
+export interface DataDirectoryOptions extends IdentityOptions, OpenLogsOptions, LogContextOptions {
   /** Set while restoring a backup. Without it, opening a partly restored directory fails. */
   readonly isRestore?: boolean
   /** Written to the lock file, so that another process can report who holds the lock. */
   readonly processId?: number
-  readonly tailCache: TailCache
   readonly checkpointMs?: number
   readonly diskSpaceLimits?: DiskSpaceLimits
-  /** The file descriptor budget for segment files. Default: unlimited. */
-  readonly fileSlots?: FileDescriptorSlots
-  readonly walLimits?: WalLimits | undefined
 }
 
 interface CreatePartitionOptions {
@@ -184,7 +178,7 @@ export class DataDirectory {
    * Raft journal is corrupt.
    */
   static async open(options: DataDirectoryOptions): Promise<DataDirectory> {
-    const { environment, logger, path, fileSlots = UNLIMITED_FILE_SLOTS } = options
+    const { environment, logger, path } = options
     const fileSystem = boundedFileSystem(options.fileSystem, AUXILIARY_FILES_MAX)
     await checkDirectoryFormat(fileSystem, path)
     await fileSystem.makeDirectory(path)
@@ -209,29 +203,10 @@ export class DataDirectory {
       }
       const journal = await Journal.open({ fileSystem, environment, health, directory: path })
       await checkJournalOwner(journal, meta)
-      const context: LogContext = {
-        fileSystem,
-        environment,
-        logger,
-        health,
-        journal,
-        wal: new WriteAheadLog(
-          { fileSystem, environment, logger, health, journal },
-          path,
-          fileSlots,
-          options.walLimits,
-        ),
-        tailCache: options.tailCache,
-        segmentCache: new SegmentIndexCache(INDEX_BYTES_MAX),
-        openFiles: new OpenFileCache(options.fileSystem, environment, fileSlots),
-        busyLogs: new Set(),
-      }
+      const context = createLogContext(options, fileSystem, journal, health)
       // Recovery writes to the journal, so it may need the reserved space.
       spaceMonitor = new DiskSpaceMonitor(context, path, options.diskSpaceLimits)
-      const checkOwner = createOwnerCheck(fileSystem, path, journal)
-      const readTopicId = (name: string) => new KafkaFileReader(fileSystem, path).readTopicId(name)
-      await replayWal(context, path, { acceptsLoss: false, waitsForSpace: true, checkOwner, readTopicId })
-      const opened = await fileSystem.withBlockingIo(() => openLogs(options, context))
+      const opened = await recoverLogs(options, context)
       if (health.failure !== null) throw health.failure
       return new DataDirectory(options, meta, context, lock, spaceMonitor, opened, ignoresCase)
     } catch (error) {

@@ -1,31 +1,83 @@
 import { TimeSlice } from '../../base/time-slice.ts'
 import type { Uuid } from '../../base/uuid.ts'
 import type { EpochStart, Mark } from '../../raft/model/term-marks.ts'
+import type { DirectoryHealth } from '../files/directory-health.ts'
+import type { DiskContext } from '../files/disk-space-monitor.ts'
 import { parsePartitionName, partitionName } from '../files/file-names.ts'
+import type { FileSystem } from '../files/file-system.ts'
 import { forEachConcurrently } from '../files/for-each-concurrently.ts'
+import { type FileDescriptorSlots, OpenFileCache, UNLIMITED_FILE_SLOTS } from '../files/open-file-cache.ts'
 import { ignoreResourceExhaustion } from '../files/storage-error.ts'
+import type { Journal } from '../journal/journal.ts'
 import { groupsByPartitionName } from '../journal/journal-loader.ts'
 import type { JournalGroup } from '../journal/journal-record.ts'
 import type { Log } from '../log/log.ts'
 import type { LogConfig } from '../log/log-config.ts'
 import type { LogContext, LogHooks } from '../log/log-context.ts'
-import { LogLoader, type RecoveryReport } from '../recovery/log-loader.ts'
+import { SegmentIndexCache } from '../log/segment-index-cache.ts'
+import type { TailCache } from '../log/tail-cache.ts'
+import { LogLoader, type OfflineRecovery, type RecoveryReport } from '../recovery/log-loader.ts'
 import { heldPath, isHeldPath, removeHeldEntries } from '../wal/held-entries.ts'
+import { replayWal } from '../wal/wal-replay.ts'
+import { type WalLimits, WriteAheadLog } from '../wal/write-ahead-log.ts'
 import { loadCleanerCheckpoint } from './kafka-checkpoint-writer.ts'
 import { createOwnerCheck, KafkaFileReader } from './kafka-file-reader.ts'
 import { handleMissingPartitions } from './partition-directories.ts'
 
 const DELETED_DIRECTORY = /-delete$/
+const INDEX_BYTES_MAX = 67108864
 
 /** The location of a data directory, and the settings and callbacks of its logs. */
 export interface OpenLogsOptions {
   readonly path: string
   configOf(topic: string, partition: number): LogConfig
   hooksOf(topic: string, partition: number, topicId: Uuid): LogHooks
+  readonly offline?: OfflineRecovery
+}
+
+/** The resources that the logs of a data directory share. */
+export interface LogContextOptions extends Omit<DiskContext, 'health'> {
+  readonly path: string
+  readonly tailCache: TailCache
+  /** The file descriptor budget for segment files. Default: unlimited. */
+  readonly fileSlots?: FileDescriptorSlots
+  readonly walLimits?: WalLimits | undefined
+}
+
+/** @param fileSystem The file system for all files but segments, which use that of `options`. */
+export function createLogContext(
+  options: LogContextOptions,
+  fileSystem: FileSystem,
+  journal: Journal,
+  health: DirectoryHealth,
+): LogContext {
+  const { environment, logger, path, tailCache, fileSlots = UNLIMITED_FILE_SLOTS } = options
+  const base = { fileSystem, environment, logger, health, journal }
+  return {
+    ...base,
+    wal: new WriteAheadLog(base, path, fileSlots, options.walLimits),
+    tailCache,
+    segmentCache: new SegmentIndexCache(INDEX_BYTES_MAX),
+    openFiles: new OpenFileCache(options.fileSystem, environment, fileSlots),
+    busyLogs: new Set(),
+  }
+}
+
+/** Replays the write-ahead log and opens the logs. This is the crash recovery of both startup and the offline tools. */
+export async function recoverLogs(options: OpenLogsOptions, context: LogContext) {
+  const { fileSystem, journal } = context
+  const { path, offline } = options
+  const losses = await replayWal(context, path, {
+    acceptsLoss: offline?.acceptsLoss === true,
+    waitsForSpace: offline === undefined,
+    checkOwner: createOwnerCheck(fileSystem, path, journal),
+    readTopicId: (name) => new KafkaFileReader(fileSystem, path).readTopicId(name),
+  })
+  return { losses, ...(await fileSystem.withBlockingIo(() => openLogs(options, context))) }
 }
 
 /** Opens and recovers every log that the journal lists or the data directory contains. */
-export async function openLogs(
+async function openLogs(
   options: OpenLogsOptions,
   context: LogContext,
 ): Promise<{ logs: Map<string, Log>; recoveryReports: RecoveryReport[] }> {
@@ -35,11 +87,13 @@ export async function openLogs(
   const reports: RecoveryReport[] = []
   const groups = groupsByPartitionName(journal)
   const entries = await fileSystem.list(options.path)
-  const names = entries.filter((name) => parsePartitionName(name) !== null)
+  const tool = options.offline
+  const isIncluded = (name: string) => tool === undefined || (groups.has(name) && tool.includes(name))
+  const names = entries.filter((name) => parsePartitionName(name) !== null && isIncluded(name))
   const present = new Set(names)
   const deleted = entries.filter((name) => DELETED_DIRECTORY.test(name))
-  const missing = new Map([...groups].filter(([name]) => !present.has(name)))
-  const { recreated, offline } = await handleMissingPartitions(context, options.path, missing, deleted)
+  const missing = new Map([...groups].filter(([name]) => !present.has(name) && isIncluded(name)))
+  const { recreated, offline } = await handleMissingPartitions(context, options.path, missing, deleted, !tool)
   await journal.durable(journal.lastLsn)
   for (const name of deleted) await fileSystem.removeDirectory(`${options.path}/${name}`)
   const cleanedEndOf = await loadCleanerCheckpoint(fileSystem, options.path)
@@ -131,6 +185,7 @@ async function openPartition(
     group: journalGroup,
     startOffset: isImport ? await kafkaFiles.readStartOffset(topic, partition) : null,
     wasCleanShutdown: journal.wasCleanShutdown,
+    offline: options.offline,
     ...state,
     registerImported: (scannedEpochs, startOffset, endOffset) => {
       const ref = journal.nextRef()

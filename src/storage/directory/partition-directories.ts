@@ -33,6 +33,7 @@ export async function handleMissingPartitions(
   path: string,
   missing: ReadonlyMap<string, JournalGroup>,
   deleted: readonly string[],
+  mayRecreate: boolean,
 ): Promise<{ recreated: string[]; offline: Set<string> }> {
   const recreated: string[] = []
   const offline = new Set<string>()
@@ -44,7 +45,7 @@ export async function handleMissingPartitions(
       journal.append({ type: 'delete', ref })
       continue
     }
-    if (!hasOtherVoters(group.marks.last(), group.replicaId)) {
+    if (!mayRecreate || !hasOtherVoters(group.marks.last(), group.replicaId)) {
       offline.add(name)
       continue
     }

@@ -33,10 +33,11 @@ export interface FileSystem {
   /** Returns the total size of the file system that contains `path`. */
   totalBytes(path: string): Promise<number>
   /**
-   * Takes an exclusive advisory lock on a file, creating it if needed, and writes `content` to it.
+   * Takes an exclusive advisory lock on a file, creating it if needed, and writes `content` to it. If `content`
+   * is null, takes a shared lock on an existing file instead, which needs no permission to write.
    * @throws StorageError `locked` if the lock is already held.
    */
-  lock(path: string, content: string): Promise<FileLock>
+  lock(path: string, content: string | null): Promise<FileLock>
   /**
    * Runs `work` and lets fast file operations block the event loop meanwhile. Use it only while no requests
    * are served, as during startup and shutdown.

@@ -1,15 +1,16 @@
 import { createRequire } from 'node:module'
 
 /**
- * Takes an exclusive flock(2) on an open file without blocking. Returns false if the lock was not granted.
+ * Takes an exclusive or shared flock(2) on an open file without blocking. Returns false if the lock was not granted.
  * The kernel releases the lock when the descriptor is closed or the process exits.
  */
-export type TryLock = (fd: number) => boolean
+export type TryLock = (fd: number, isShared?: boolean) => boolean
 
 /** Loads an npm package by name, as `require` does. */
 type PackageLoader = (name: string) => unknown
 
 // These values are the same on Linux, macOS and the BSDs.
+const LOCK_SH = 1
 const LOCK_EX = 2
 const LOCK_NB = 4
 
@@ -32,10 +33,10 @@ export function bindFlock(load: PackageLoader = createRequire(import.meta.url)):
 }
 
 function bindFsExt(load: PackageLoader): TryLock {
-  const { flockSync } = load('fs-ext') as { flockSync(fd: number, flags: 'exnb'): void }
-  return (fd) => {
+  const { flockSync } = load('fs-ext') as { flockSync(fd: number, flags: 'exnb' | 'shnb'): void }
+  return (fd, isShared) => {
     try {
-      flockSync(fd, 'exnb')
+      flockSync(fd, isShared ? 'shnb' : 'exnb')
       return true
     } catch {
       return false
@@ -46,5 +47,5 @@ function bindFsExt(load: PackageLoader): TryLock {
 function bindKoffi(load: PackageLoader): TryLock {
   const koffi = load('koffi') as typeof import('koffi')
   const flock = koffi.load(null).func('int flock(int fd, int operation)')
-  return (fd) => flock(fd, LOCK_EX | LOCK_NB) === 0
+  return (fd, isShared) => flock(fd, (isShared ? LOCK_SH : LOCK_EX) | LOCK_NB) === 0
 }

@@ -376,17 +376,18 @@ export class MemoryFileSystem implements SharedFileSystem {
     return work()
   }
 
-  async lock(path: string, content: string): Promise<FileLock> {
-    const file = await this.open(path, 'append-or-create')
+  async lock(path: string, content: string | null): Promise<FileLock> {
+    const file = await this.open(path, content === null ? 'read' : 'append-or-create')
     const inode = this.#inode(path)
     if (inode.lockedBy?.isAlive) {
       const holder = inode.content.toString('utf8', 0, inode.byteLength).trim()
       throw new StorageError('locked', path, `in use by ${holder}`)
     }
     inode.lockedBy = this
-    const bytes = Buffer.from(content)
-    await file.write([bytes], 0).catch(ignoreResourceExhaustion)
-    await file.truncate(bytes.length)
+    if (content !== null) {
+      await file.write([Buffer.from(content)], 0).catch(ignoreResourceExhaustion)
+      await file.truncate(Buffer.byteLength(content))
+    }
     return {
       release: () => {
         inode.lockedBy = null

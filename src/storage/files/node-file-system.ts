@@ -310,16 +310,16 @@ async function statEntries(directory: string, names: readonly string[]): Promise
 /** How much of a lock file an error message may quote. */
 const HOLDER_BYTES_MAX = 512
 
-async function lockFile(path: string, flags: number, content: string): Promise<FileLock> {
+async function lockFile(path: string, flags: number, content: string | null): Promise<FileLock> {
   tryLock ??= bindFlock()
   const fd = await run<number>(path, (done) => fs.open(path, flags, 0o644, done))
-  if (!tryLock(fd)) {
+  if (!tryLock(fd, content === null)) {
     const bytes = Buffer.alloc(HOLDER_BYTES_MAX)
     const holder = bytes.toString('utf8', 0, fs.readSync(fd, bytes, 0, bytes.length, 0)).trim()
     fs.closeSync(fd)
     throw new StorageError('locked', path, `in use by ${holder === '' ? 'another process' : holder}`)
   }
-  writeLockHolder(fd, content)
+  if (content !== null) writeLockHolder(fd, content)
   return { release: () => fs.closeSync(fd) }
 }
 
@@ -384,7 +384,7 @@ export const nodeFileSystem: FileSystem = {
     return stats.blocks * stats.bsize
   },
 
-  lock: (path, content) => lockFile(path, FLAGS['append-or-create'], content),
+  lock: (path, content) => lockFile(path, FLAGS[content === null ? 'read' : 'append-or-create'], content),
 
   withBlockingIo: (work) => blockingPolicy.allowBlocking(work),
 }

@@ -5,7 +5,8 @@ import type { FileSystem } from '../files/file-system.ts'
 import { StorageError } from '../files/storage-error.ts'
 import { groupsByPartitionName, loadJournal } from '../journal/journal-loader.ts'
 import type { JournalGroup } from '../journal/journal-record.ts'
-import { openOfflineJournal, resolveInspectionTarget } from './inspection-target.ts'
+import { resolveInspectionTarget } from './inspection-target.ts'
+import { openOfflineJournal } from './offline-recovery.ts'
 
 /** The local replica of a partition whose other replicas are permanently lost. */
 interface SurvivingReplica {

@@ -1,9 +1,3 @@
-import { systemEnvironment } from '../../base/environment.ts'
-import { silentLogger } from '../../base/logger.ts'
-import { uuidFromString } from '../../base/uuid.ts'
-import { checkJournalOwner, readMetaProperties } from '../directory/directory-identity.ts'
-import { createOwnerCheck, KafkaFileReader } from '../directory/kafka-file-reader.ts'
-import { DirectoryHealth } from '../files/directory-health.ts'
 import {
   baseName,
   JOURNAL_NAME,
@@ -14,10 +8,8 @@ import {
   partitionName,
 } from '../files/file-names.ts'
 import type { FileSystem } from '../files/file-system.ts'
-import { nullIfDamaged, StorageError } from '../files/storage-error.ts'
-import { Journal } from '../journal/journal.ts'
+import { StorageError } from '../files/storage-error.ts'
 import { groupsByPartitionName, loadJournal } from '../journal/journal-loader.ts'
-import { replayWal } from '../wal/wal-replay.ts'
 
 /**
  * A partition directory to inspect. If `onlySegment` is set, only the segment with that base offset is
@@ -133,48 +125,4 @@ export async function listSegments(
     segments.push({ baseOffset, path, byteLength: (await fileSystem.stat(path))!.byteLength })
   }
   return segments
-}
-
-/** Opens the journal of a stopped broker for a repair. */
-export function openOfflineJournal(fileSystem: FileSystem, directory: string): Promise<Journal> {
-  return Journal.open({
-    fileSystem,
-    environment: systemEnvironment,
-    health: new DirectoryHealth(),
-    directory,
-  })
-}
-
-/**
- * Completes the segments of a broker that crashed, as its next start would. Resolves to false, without changes, if the
- * journal is missing or corrupt. With `acceptsLoss`, the empty journal of a rejected rebuild is sufficient.
- * The caller must hold the directory's lock.
- * @throws StorageError as `replayWal` and `checkJournalOwner` do
- */
-export async function replayWalOffline(
-  fileSystem: FileSystem,
-  directory: string,
-  acceptsLoss: boolean,
-): Promise<boolean> {
-  const loaded = await loadJournal(fileSystem, directory).catch(nullIfDamaged)
-  if (loaded === null) return false
-  const mayRebuild = acceptsLoss && (await fileSystem.stat(`${directory}/${JOURNAL_NAME}`)) !== null
-  if (loaded.lastLsn === 0 && !mayRebuild) return false
-  const meta = await readMetaProperties(fileSystem, directory).catch(nullIfDamaged)
-  const directoryId = uuidFromString(meta?.directoryId ?? '')
-  const journal = await openOfflineJournal(fileSystem, directory)
-  if (directoryId !== null) await checkJournalOwner(journal, { directoryId })
-  const checkOwner = createOwnerCheck(fileSystem, directory, journal)
-  const readTopicId = (name: string) => new KafkaFileReader(fileSystem, directory).readTopicId(name)
-  const context = {
-    fileSystem,
-    journal,
-    environment: systemEnvironment,
-    logger: silentLogger,
-    health: new DirectoryHealth(),
-  }
-  await replayWal(context, directory, { acceptsLoss, waitsForSpace: false, checkOwner, readTopicId }).finally(
-    () => journal.abandon(),
-  )
-  return true
 }

@@ -1,10 +1,5 @@
 import { parseMetaProperties, parseOffsetCheckpoint } from '../directory/checkpoint-files.ts'
-import {
-  ADDRESS_BOOK_NAME,
-  isDeletedPartitionName,
-  JOURNAL_NAME,
-  partitionName,
-} from '../files/file-names.ts'
+import { partitionName } from '../files/file-names.ts'
 import type { FileSystem } from '../files/file-system.ts'
 import { StorageError } from '../files/storage-error.ts'
 import { groupsByPartitionName, type LoadedJournal, loadJournal } from '../journal/journal-loader.ts'
@@ -25,6 +20,8 @@ export interface LogCheckReport extends Readonly<LogCheckCounts> {
 interface LogCheckOptions {
   /** Whether to also decompress and decode every record. */
   readonly shouldDecodeRecords: boolean
+  /** Whether the broker had shut down cleanly, before a recovery appended to the journal. Default: as the journal ends. */
+  readonly wasCleanShutdown?: boolean
   onProgress?(doneBytes: number, totalBytes: number): void
 }
 
@@ -39,7 +36,7 @@ const CHECKPOINTS = [
 
 /**
  * Verifies a data directory, partition directory or `.log` file without modifying it, and reports any
- * corruption as findings. No other process may be writing to the directory.
+ * corruption as findings. No other process may be writing to the directory. After a crash, `recoverOffline` must have run.
  * @throws StorageError on I/O errors, or if `path` is any other kind of path.
  */
 export async function checkLog(
@@ -68,7 +65,7 @@ export async function checkLog(
       findings,
       counts,
       group,
-      wasCleanShutdown: journal?.wasCleanShutdown === true,
+      wasCleanShutdown: options.wasCleanShutdown ?? journal?.wasCleanShutdown === true,
       shouldDecodeRecords: options.shouldDecodeRecords,
       onBytes(byteCount) {
         doneBytes += byteCount
@@ -91,32 +88,16 @@ async function readJournal(
   findings: FindingCollector,
 ): Promise<LoadedJournal | null> {
   if (directory === null) return null
-  const names = await fileSystem.list(directory)
-  if (!names.includes(JOURNAL_NAME)) {
-    if (names.includes(ADDRESS_BOOK_NAME))
-      findings.add(
-        'damaged',
-        `${directory}/${JOURNAL_NAME}`,
-        'the journal (Raft state file) of this cluster member is missing',
-      )
-    else if (isDataDirectory)
+  try {
+    const journal = await loadJournal(fileSystem, directory)
+    if (journal.lastLsn > 0) return journal
+    if (isDataDirectory)
       findings.add(
         'note',
         directory,
-        'no journal (Raft state file) found: the broker will import these logs at its next start, as it does for a Kafka data directory',
+        'no journal (Raft state file) found: a single broker imports these logs at its next start, as it does for a Kafka data directory',
       )
     return null
-  }
-  try {
-    const journal = await loadJournal(fileSystem, directory)
-    if (journal.hasTornTail && isDataDirectory)
-      findings.add(
-        'torn',
-        `${directory}/${JOURNAL_NAME}`,
-        'incomplete write; the broker will truncate it at its next start',
-        { position: journal.endPosition },
-      )
-    return journal
   } catch (error) {
     if (!(error instanceof StorageError) || error.kind !== 'corrupt') throw error
     findings.add('damaged', error.path, messageWithoutLocation(error), { position: error.position })
@@ -125,7 +106,7 @@ async function readJournal(
 }
 
 /** Strips the path and position from an error message, because a finding has separate fields for them. */
-function messageWithoutLocation(error: StorageError): string {
+export function messageWithoutLocation(error: StorageError): string {
   const prefix = error.position === null ? `${error.path}: ` : `${error.path} at byte ${error.position}: `
   return error.message.startsWith(prefix) ? error.message.slice(prefix.length) : error.message
 }
@@ -142,12 +123,8 @@ async function checkDirectoryFiles(
   await checkTextFile(context, 'meta.properties', 'damaged', parseMetaProperties)
   for (const name of CHECKPOINTS) await checkTextFile(context, name, 'stale', parseOffsetCheckpoint)
   const present = new Set(target.partitions.map(({ topic, partition }) => partitionName(topic, partition)))
-  const deleted = (await fileSystem.list(directory)).filter((name) => name.endsWith('-delete'))
   for (const [name, group] of groups)
-    if (
-      !present.has(name) &&
-      !deleted.some((deletedName) => isDeletedPartitionName(deletedName, group.topic, group.partition))
-    )
+    if (!present.has(name))
       findings.add(
         (group.claim?.offset ?? 0) > group.startOffset || otherVotersOf(group).length === 0
           ? 'damaged'

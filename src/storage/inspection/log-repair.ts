@@ -41,11 +41,8 @@ export async function applyRepair(fileSystem: FileSystem, repair: RepairAction):
   const directory = parentDirectory(repair.path)
   switch (repair.action) {
     case 'truncate':
+      await saveRemovedBytes(fileSystem, repair)
       await withFile(fileSystem, repair.path, 'update', async (file) => {
-        await writeFileAndSync(fileSystem, savedDataPath(repair)!, async (copy) => {
-          await copyRange(file, { start: repair.position, end: await file.byteLength() }, copy, 0, false)
-        })
-        await fileSystem.syncDirectory(directory)
         await file.truncate(repair.position)
         await file.sync()
       })
@@ -61,6 +58,19 @@ export async function applyRepair(fileSystem: FileSystem, repair: RepairAction):
       break
   }
   await fileSystem.syncDirectory(directory)
+}
+
+/** Durably copies the bytes that a repair removes from the log to its `savedDataPath`. */
+export async function saveRemovedBytes(fileSystem: FileSystem, repair: RepairAction): Promise<void> {
+  const path = savedDataPath(repair)
+  if (path === null) return
+  const start = 'position' in repair ? repair.position : 0
+  await withFile(fileSystem, repair.path, 'read', (file) =>
+    writeFileAndSync(fileSystem, path, async (copy) => {
+      await copyRange(file, { start, end: await file.byteLength() }, copy, 0, false)
+    }),
+  )
+  await fileSystem.syncDirectory(parentDirectory(path))
 }
 
 /** The byte range `[start, end)` of a file. */

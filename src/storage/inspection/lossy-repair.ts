@@ -6,13 +6,9 @@ import {
   batchNextOffset,
   stampBatch,
 } from '../../protocol/record-batch.ts'
+import { TERMS_SKIPPED } from '../../raft/model/unsafe-recovery-term-gap.ts'
 import { createPartitionDirectory } from '../directory/partition-directories.ts'
-import {
-  formatFileOffset,
-  isDeletedPartitionName,
-  partitionName,
-  REPAIR_TEMP_SUFFIX,
-} from '../files/file-names.ts'
+import { formatFileOffset, partitionName, REPAIR_TEMP_SUFFIX } from '../files/file-names.ts'
 import {
   type FileSystem,
   type OpenFile,
@@ -31,13 +27,9 @@ import { toNonTransactionalBatch } from '../log/non-transactional-batch.ts'
 import { findValidBatches, isZeroFilledFrom, scanSegment } from '../recovery/segment-scan.ts'
 import { removeHeldEntries } from '../wal/held-entries.ts'
 import { otherVotersOf } from './force-single-voter.ts'
-import {
-  listSegments,
-  openOfflineJournal,
-  type PartitionTarget,
-  resolveInspectionTarget,
-} from './inspection-target.ts'
+import { listSegments, type PartitionTarget, resolveInspectionTarget } from './inspection-target.ts'
 import { applyRepair, type ByteRange, copyRange } from './log-repair.ts'
+import { openOfflineJournal } from './offline-recovery.ts'
 import { type ResolvedTransactionPart, resolveTransactionOutcomes } from './transaction-outcomes.ts'
 import { type ScannedTransactions, type TransactionPart, TransactionScanner } from './transaction-scanner.ts'
 
@@ -137,7 +129,9 @@ class LossyRepair {
    * @throws StorageError on I/O errors.
    */
   async accept(): Promise<void> {
-    if (this.lostRanges.length > 0) await removeHeldEntries(this.#fileSystem, this.directory, this.group.ref)
+    if (this.lostRanges.length === 0 && !this.isMissing) return
+    await removeHeldEntries(this.#fileSystem, this.directory, this.group.ref)
+    await this.#journalLoss()
     if (this.isMissing) {
       await createPartitionDirectory(
         this.#fileSystem,
@@ -147,8 +141,6 @@ class LossyRepair {
       )
       await this.#fileSystem.syncDirectory(this.directory)
     }
-    if (this.lostRanges.length === 0) return
-    await this.#allowGaps()
     // In offset order: a lost range is filled only after the transactions that it interrupts have been
     // rewritten.
     for (const plan of this.#plans) {
@@ -193,13 +185,19 @@ class LossyRepair {
   }
 
   /**
-   * Records in the Raft journal that the log may contain empty batches. This must be durable before any are
-   * written.
+   * Records in the Raft journal that the log may contain empty batches, and skips terms, because the lost records may have
+   * issued fencing tokens or IDs (ADR 33). This must be durable before the log looks intact.
    */
-  async #allowGaps(): Promise<void> {
+  async #journalLoss(): Promise<void> {
     const journal = await openOfflineJournal(this.#fileSystem, this.directory)
-    const { ref, purgedEnd } = this.group
-    const endOffset = this.lostRanges.at(-1)!.to
+    const { ref, purgedEnd, term, marks } = this.group
+    const endOffset = this.lostRanges.at(-1)?.to ?? 0
+    journal.append({
+      type: 'hard-state',
+      ref,
+      term: Math.max(term, marks.last().term) + TERMS_SKIPPED,
+      votedFor: null,
+    })
     journal.append({ type: 'gaps', ref })
     journal.raiseWalEpoch(this.group)
     // Markers or tombstones may be missing, so a follower must not combine its own records with these (ADR
@@ -255,8 +253,8 @@ class LossyRepair {
 
 /**
  * Scans each partition under `path` for lost records and returns its repair plan, without modifying any file.
- * @throws StorageError `mismatch` if `path` is neither a data directory nor a partition in one, or if a
- * truncation is unfinished.
+ * After a crash, `recoverOffline` must have run.
+ * @throws StorageError `mismatch` if `path` is neither a data directory nor a partition in one.
  */
 export async function planLossyRepairs(fileSystem: FileSystem, path: string): Promise<LossyRepair[]> {
   const { directory, partitions, isDataDirectory } = await resolveInspectionTarget(fileSystem, path)
@@ -268,12 +266,6 @@ export async function planLossyRepairs(fileSystem: FileSystem, path: string): Pr
   for (const target of [...partitions, ...missing]) {
     const group = groups.get(partitionName(target.topic, target.partition))
     if (group === undefined) continue
-    if (group.isResetting || group.pendingTruncationOffset !== null)
-      throw new StorageError(
-        'mismatch',
-        target.path,
-        'a log truncation is unfinished: start the broker once to complete it',
-      )
     let scan = await new LossScanner(fileSystem, target, group).run()
     // Read errors can be transient, so repeat the scan until two consecutive results agree.
     for (let previous = ''; previous !== JSON.stringify(scan); ) {
@@ -288,20 +280,17 @@ export async function planLossyRepairs(fileSystem: FileSystem, path: string): Pr
 }
 
 /**
- * Returns the partitions whose only replica is in `directory`, but whose directory is missing and was not
- * being deleted.
+ * Returns the partitions whose only replica is in `directory`, but whose directory is missing.
  */
 async function findMissingPartitions(
   fileSystem: FileSystem,
   directory: string,
   groups: ReadonlyMap<string, JournalGroup>,
 ): Promise<PartitionTarget[]> {
-  const names = await fileSystem.list(directory)
-  const present = new Set(names)
+  const present = new Set(await fileSystem.list(directory))
   return [...groups].flatMap(([name, group]) => {
     const { topic, partition } = group
     if (present.has(name) || otherVotersOf(group).length > 0) return []
-    if (names.some((entry) => isDeletedPartitionName(entry, topic, partition))) return []
     return { path: `${directory}/${name}`, topic, partition, onlySegment: null }
   })
 }

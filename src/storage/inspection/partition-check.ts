@@ -9,10 +9,11 @@ import {
 import { findRecordFormatError } from '../../protocol/records.ts'
 import { type FileSystem, type OpenFile, withFile } from '../files/file-system.ts'
 import type { JournalGroup } from '../journal/journal-record.ts'
+import type { TornWrite } from '../recovery/log-loader.ts'
 import { decideRecovery, type RecoveryDecision, type ScanErrorKind } from '../recovery/recovery-decision.ts'
 import { findValidBatches, isZeroFilledFrom, scanSegment } from '../recovery/segment-scan.ts'
 import { checkAuxiliaryFiles } from './auxiliary-file-check.ts'
-import type { FindingCollector, RepairAction } from './finding.ts'
+import type { Finding, FindingCollector, RepairAction } from './finding.ts'
 import { IndexChecker } from './index-checker.ts'
 import { type ListedSegment, listSegments, type PartitionTarget } from './inspection-target.ts'
 
@@ -55,6 +56,19 @@ const SCAN_ERROR_MESSAGES: Readonly<Record<ScanErrorKind, string>> = {
  * batch.
  */
 const SKIPPABLE_ERRORS = new Set<ScanErrorKind>(['bad-crc', 'bad-offset'])
+
+/** Returns the finding for an incomplete write, with the repairs that remove it. */
+export function tornWriteFinding({ segments, position, dropsSegment, error }: TornWrite): Finding {
+  const { path, byteLength } = segments[0]!
+  const repairs = segments.slice(1).map(({ path }): RepairAction => ({ action: 'quarantine', path }))
+  if (dropsSegment) repairs.push({ action: 'quarantine', path })
+  else
+    repairs.push(
+      { action: 'truncate', path, position, byteLength: byteLength - position },
+      { action: 'rebuild-indexes', path, position },
+    )
+  return { kind: 'torn', path, position, message: `${SCAN_ERROR_MESSAGES[error]}: incomplete write`, repairs }
+}
 
 /** Verifies every file of a partition and adds issues to `options.findings`. Call `run` once. */
 export class PartitionChecker {
@@ -237,10 +251,10 @@ export class PartitionChecker {
     this.#hasError = true
     const decision = isFirst ? await this.#classifyScanError(index, file, position, error) : null
     if (decision?.kind === 'truncate') {
-      findings.add('torn', segment.path, `${SCAN_ERROR_MESSAGES[error]}: incomplete write`, {
-        position,
-        repairs: this.#truncationRepairs(index, position),
-      })
+      const dropsSegment = position === 0 && index > 0
+      findings.list.push(
+        tornWriteFinding({ segments: this.#segments.slice(index), position, dropsSegment, error }),
+      )
       return 0
     }
     const reason = decision?.kind === 'damaged' ? ` (${decision.reason})` : ''
@@ -279,19 +293,6 @@ export class PartitionChecker {
       claim: group?.claim ?? null,
       wasCleanShutdown: wasCleanShutdown && group !== null,
     })
-  }
-
-  #truncationRepairs(index: number, position: number): RepairAction[] {
-    const repairs: RepairAction[] = this.#segments
-      .slice(index + 1)
-      .map(({ path }) => ({ action: 'quarantine', path }))
-    const { path, byteLength } = this.#segments[index]!
-    if (position === 0 && index > 0) return [...repairs, { action: 'quarantine', path }]
-    return [
-      ...repairs,
-      { action: 'truncate', path, position, byteLength: byteLength - position },
-      { action: 'rebuild-indexes', path, position },
-    ]
   }
 
   /**

@@ -41,7 +41,29 @@ export interface RecoveryReport {
   readonly error: StorageError | null
 }
 
+/** An incomplete write at the end of a log. It starts at `position` in the first of `segments`, and covers the others. */
+export interface TornWrite {
+  readonly segments: readonly { readonly path: string; readonly byteLength: number }[]
+  readonly position: number
+  /** Whether the first segment is removed instead of truncated. */
+  readonly dropsSegment: boolean
+  readonly error: ScanErrorKind
+}
+
+/**
+ * Set if an offline tool runs the recovery. It then imports no log, creates no partition directory, and does not restore
+ * producer state, which would rewrite files with the tool's empty hooks.
+ */
+export interface OfflineRecovery {
+  /** Whether to give up a write-ahead log that a start would reject. */
+  readonly acceptsLoss: boolean
+  /** Selects the logs to recover, by the name of their directory. */
+  includes(name: string): boolean
+  beforeTruncation?(write: TornWrite): Promise<void>
+}
+
 interface OpenLogRequest {
+  readonly offline?: OfflineRecovery | undefined
   readonly path: string
   readonly topic: string
   readonly partition: number
@@ -163,7 +185,7 @@ export class LogLoader {
       cleanedEnd: this.#request.cleanedEnd,
     })
     log.batches.raisePurgedEnd(Math.min(this.#request.purgedEnd, log.endOffset))
-    await this.#restoreState(log)
+    if (this.#request.offline === undefined) await this.#restoreState(log)
     const { endOffset, damage } = log
     const report = {
       topic,
@@ -502,6 +524,14 @@ export class LogLoader {
       for (const later of this.#segments.splice(index + 1)) later.file.closeFile()
       return 'damaged'
     }
+    await this.#request.offline?.beforeTruncation?.({
+      segments: this.#segments
+        .slice(index)
+        .map((each) => ({ path: each.logPath, byteLength: this.#fileBytes.get(each)! })),
+      position,
+      dropsSegment: position === 0 && index > 0,
+      error: scanError,
+    })
     return this.#truncateAt(index, position)
   }
 

@@ -25,8 +25,8 @@ import {
 } from '../files/file-system.ts'
 import { MemoryFileSystem } from '../files/memory-file-system.ts'
 import { StorageError } from '../files/storage-error.ts'
-import { replayWalOffline } from '../inspection/inspection-target.ts'
 import { planLossyRepairs } from '../inspection/lossy-repair.ts'
+import { recoverOffline } from '../inspection/offline-recovery.ts'
 import { decodeRounds, PAGE_BYTES, saltOf } from './wal-format.ts'
 import { createWalMarker, listNeededWalFiles, removeWalMarker } from './wal-marker.ts'
 import { listWalFiles } from './wal-replay.ts'
@@ -35,6 +35,8 @@ const SEGMENT = '/data/t-0/00000000000000000000.log'
 const JOURNAL = '/data/raft.journal'
 const OTHER_ID = uuidFromRandom(Buffer.alloc(16, 9))
 const walLimits = { writeRateMin: 0, fileBytes: 2 ** 24 }
+const replayWalOffline = (disk: FileSystem, directory: string, acceptsLoss: boolean) =>
+  recoverOffline(disk, directory, { acceptsLoss, includes: () => false })
 const SMALL_FILES = { writeRateMin: 0, fileBytes: 4 * PAGE_BYTES }
 
 /** Appends three records. The last two are durable only in the WAL. */
@@ -100,13 +102,6 @@ describe.each([
     await journal.durable(journal.append({ type: 'replica-id', ref: log.group.ref, replicaId }))
     await expectRejected(disk.crash(), 'the journal belongs to')
   })
-})
-
-it('keeps the WAL offline if the journal is empty', async () => {
-  const disk = (await start()).disk.crash()
-  await writeFileAndSync(disk, JOURNAL, Buffer.alloc(0))
-  expect(await replayWalOffline(disk, '/data', false)).toBe(false)
-  expect(await listWalFiles(disk, '/data')).toHaveLength(1)
 })
 
 it('restores the records at startup if the journal was moved away', async () => {
@@ -216,7 +211,8 @@ it('misses no file after a power failure at any step of a replay, a reuse or a r
 it('replays offline after a crash in the compaction of the journal', async () => {
   const disk = (await start()).disk.crash()
   await disk.rename(JOURNAL, `${JOURNAL}.old`)
-  expect(await replayWalOffline(disk, '/data', false)).toBe(true)
+  await replayWalOffline(disk, '/data', false)
+  expect(await listWalFiles(disk, '/data')).toEqual([])
 })
 
 it('ignores a WAL that a version without one has left behind', async () => {

@@ -18,7 +18,7 @@ export const harness = defineHarness({
     trials: flag('run only the trials: corruption, full disks, power loss, file descriptor exhaustion'),
     encrypted: flag('encrypt the segments of the workloads, and check that no key stream is used twice'),
     partitions: integer(
-      'instead, cut the power five times per seed while this many partitions are active',
+      'instead, cut the power five times per seed while this many partitions are active, and run the offline tools',
       0,
     ),
     trial: text('skip the trials whose name does not contain TEXT', ''),
@@ -26,7 +26,7 @@ export const harness = defineHarness({
   async run(options) {
     if (options.partitions > 0)
       return runSeeds({ ...options, continuesOnFailure: true }, (seed) =>
-        runPowerFailures(seededRandom(seed), options.partitions, options.encrypted),
+        runPowerFailures(seededRandom(seed), options.partitions, options.encrypted, true),
       )
     let hasPassed = true
     for (const trial of TRIALS.filter(({ name }) => name.includes(options.trial))) {

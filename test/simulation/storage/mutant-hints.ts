@@ -6,6 +6,11 @@ import { WAL_MUTANTS } from './wal-mutants.ts'
  */
 const MUTANTS_BY_TRIAL: Readonly<Record<string, readonly string[]>> = {
   'write-ahead log': WAL_MUTANTS.map(({ name }) => name),
+  'offline tools': [
+    'the offline tools read the segments without recovering them',
+    'a check recovers the files on the disk',
+    'the repair of one partition deletes the write-ahead log',
+  ],
   'file corruption': ['an index rebuilt from a corrupt segment is treated as complete'],
   'disk faults in a running broker': [
     'a read error crashes the process',

@@ -311,4 +311,22 @@ export const MUTANTS: readonly Mutant[] = [
       ),
     ],
   },
+  {
+    name: 'the offline tools read the segments without recovering them',
+    edits: [edit('src/storage/directory/open-logs.js', 'groups.has(name) && tool.includes(name)', 'false')],
+  },
+  {
+    name: 'a check recovers the files on the disk',
+    edits: [edit('src/cli/log/recovered-files.js', 'shouldApply ? isWritable :', 'true ? isWritable :')],
+  },
+  {
+    name: 'the repair of one partition deletes the write-ahead log',
+    edits: [
+      edit(
+        'src/cli/log/recovered-files.js',
+        'includes(name) || wasCleanShutdown',
+        'includes(name) || name.includes("wal.")',
+      ),
+    ],
+  },
 ]

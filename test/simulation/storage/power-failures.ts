@@ -6,6 +6,7 @@ import { encodeBatch } from '../../../src/protocol/records.ts'
 import type { DataDirectory } from '../../../src/storage/directory/data-directory.ts'
 import { encryptSegments } from '../../../src/storage/encryption/encrypted-file-system.ts'
 import { eraseSegment } from '../../../src/storage/erasure/erase-records.ts'
+import type { FileSystem } from '../../../src/storage/files/file-system.ts'
 import { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.ts'
 import { StorageError } from '../../../src/storage/files/storage-error.ts'
 import type { Log } from '../../../src/storage/log/log.ts'
@@ -13,6 +14,7 @@ import { DEFAULT_LOG_CONFIG } from '../../../src/storage/log/log-config.ts'
 import { listWalFiles } from '../../../src/storage/wal/wal-replay.ts'
 import { openDirectory, readAll, startTerm, TOPIC_ID } from '../../support/fixtures/storage.ts'
 import { nextTurn } from '../../support/runtime/wait.ts'
+import { OfflineTools } from './offline-tools.ts'
 
 const POWER_FAILURES_PER_RUN = 5
 const STEPS_MAX = 300
@@ -37,17 +39,30 @@ class ExpectedLog {
 /**
  * Appends to many partitions at once, truncates, resets, erases and deletes them, and cuts the power at random moments,
  * also during recovery. Disk operations complete in random order, and any subset of the unsynced pages survives.
+ * With `usesTools`, the offline tools inspect the directory before each complete start, and sometimes repair it.
  * @throws AssertionError if an acknowledged record is lost, or a removed one returns
  */
-export function runPowerFailures(random: () => number, partitionCount: number, isEncrypted: boolean) {
-  return new PowerFailureRun(random, partitionCount, isEncrypted).run()
+export function runPowerFailures(
+  random: () => number,
+  partitionCount: number,
+  isEncrypted: boolean,
+  usesTools = false,
+) {
+  return new PowerFailureRun(random, partitionCount, isEncrypted).run(usesTools)
 }
 
 class PowerFailureRun {
   readonly #random: () => number
   readonly #expected: readonly ExpectedLog[]
   readonly #isEncrypted: boolean
-  readonly #counts = { powerFailures: 0, replays: 0, interruptedRecoveries: 0, records: 0, removals: 0 }
+  readonly #counts = {
+    powerFailures: 0,
+    replays: 0,
+    interruptedRecoveries: 0,
+    records: 0,
+    removals: 0,
+    repairs: 0,
+  }
   #disk = new MemoryFileSystem()
   #environment = new ManualEnvironment()
   #pending: (() => void)[] = []
@@ -58,7 +73,7 @@ class PowerFailureRun {
     this.#isEncrypted = isEncrypted
   }
 
-  async run() {
+  async run(usesTools: boolean) {
     for (;;) {
       if ((await listWalFiles(this.#disk, '/data').catch(() => [])).length > 0) this.#counts.replays++
       while (this.#counts.powerFailures > 0 && this.#random() < 0.3) {
@@ -66,7 +81,9 @@ class PowerFailureRun {
         this.#counts.interruptedRecoveries++
         this.#disk = this.#random() < 0.5 ? this.#disk.kill() : this.#disk.crash(this.#random)
       }
+      const compare = usesTools && this.#counts.records > 0 ? await this.#runTools() : null
       const directory = await this.#open()
+      await compare?.(directory)
       for (const [partition, expected] of this.#expected.entries())
         await verify(directory.get('t', partition), expected)
       if (this.#counts.powerFailures === POWER_FAILURES_PER_RUN) return this.#counts
@@ -82,13 +99,32 @@ class PowerFailureRun {
     }
   }
 
+  /** Resolves to the comparison of the tools' results with the next start, or to null after a repair. */
+  async #runTools() {
+    const randomBytes = (count: number) => this.#randomBytes(count)
+    const encrypt = (disk: FileSystem) => encryptSegments(disk, KEYS, randomBytes)
+    const tools = new OfflineTools(this.#disk, this.#isEncrypted ? encrypt : null)
+    const compare = await tools.inspect()
+    if (this.#random() < 0.5) return compare
+    const path = this.#random() < 0.5 ? '/data' : `/data/t-${this.#below(this.#expected.length)}`
+    if ((await this.#disk.stat(`${path}/partition.metadata`)) === null && path !== '/data') return compare
+    await tools.repair(path)
+    this.#counts.repairs++
+    this.#disk = this.#disk.crash(this.#random)
+    return null
+  }
+
+  #randomBytes(count: number): Buffer {
+    return Buffer.from(Array.from({ length: count }, () => this.#below(256)))
+  }
+
   #below(end: number): number {
     return Math.floor(this.#random() * end)
   }
 
   #open(): Promise<DataDirectory> {
     const environment = new ManualEnvironment()
-    environment.randomBytes = (count) => Buffer.from(Array.from({ length: count }, () => this.#below(256)))
+    environment.randomBytes = (count) => this.#randomBytes(count)
     this.#environment = environment
     this.#pending = []
     const fileSystem = this.#isEncrypted

@@ -11,6 +11,7 @@ import { fullDisk } from './full-disk.ts'
 import { journalNoSpace } from './journal-no-space.ts'
 import { lostIndex } from './lost-index.ts'
 import { manyRestarts } from './many-restarts.ts'
+import { offlineTools } from './offline-tools.ts'
 import { powerLoss } from './power-loss.ts'
 import { limitFaults } from './rate-limiter-disk-faults.ts'
 import { unreadable } from './startup-read-errors.ts'
@@ -27,6 +28,7 @@ export const TRIALS: readonly Trial[] = [
   unreadable,
   powerLoss,
   writeAheadLog,
+  offlineTools,
   encryptedSegments,
   concurrentOperations,
   compactionExhaustion,

@@ -4,8 +4,8 @@ import { silentLogger } from '../../../../src/base/logger.ts'
 import type { DataDirectoryOptions } from '../../../../src/storage/directory/data-directory.ts'
 import { MemoryFileSystem } from '../../../../src/storage/files/memory-file-system.ts'
 import { UNLIMITED_FILE_SLOTS } from '../../../../src/storage/files/open-file-cache.ts'
-import { replayWalOffline } from '../../../../src/storage/inspection/inspection-target.ts'
 import { checkLog } from '../../../../src/storage/inspection/log-check.ts'
+import { recoverOffline } from '../../../../src/storage/inspection/offline-recovery.ts'
 import { listWalFiles } from '../../../../src/storage/wal/wal-replay.ts'
 import { KeyStreamMonitor } from '../../../support/fakes/key-stream-monitor.ts'
 import { append, appendFlushed, openDirectory } from '../../../support/fixtures/storage.ts'
@@ -162,7 +162,7 @@ const SCENARIOS: Record<string, () => Promise<void>> = {
   async 'damage to unknown logs needs the operator'() {
     const disk = (await damageRound([0, 1, 2, 3, 4, 5, 6], 2, 3, 5)).crash()
     await assert.rejects(openDirectory(disk), /write-ahead log is corrupt.*--accept-loss/)
-    await replayWalOffline(disk, '/data', true)
+    await recoverOffline(disk, '/data', { acceptsLoss: true, includes: () => true })
     assert.deepEqual(await recoveredEnds(disk), [2, 2, 1, 'damaged', 2, 'damaged', 2])
   },
   async 'a purge removes the records from the current and the spare file'() {
