@@ -138,7 +138,7 @@ async function checkDirectoryFiles(
       findings.add(
         'note',
         `${directory}/${name}`,
-        'the partition is not listed in the journal (Raft state file); the broker will import it at its next start',
+        'the partition is not listed in the journal (Raft state file); the broker will import it at its next start, or remove it if it has no segment',
       )
 }
 

@@ -3,7 +3,7 @@ import type { InspectionFileSystem } from '../../../src/cli/common/data-key.ts'
 import { logCheck, logRepair } from '../../../src/cli/log/log-commands.ts'
 import { logDump } from '../../../src/cli/log/log-dump.ts'
 import { predictStart } from '../../../src/cli/log/predict-start.ts'
-import { batchBaseOffset, batchBytes } from '../../../src/protocol/record-batch.ts'
+import { batchBaseOffset, batchBytes, batchRecordCount } from '../../../src/protocol/record-batch.ts'
 import type { DataDirectory } from '../../../src/storage/directory/data-directory.ts'
 import type { FileSystem } from '../../../src/storage/files/file-system.ts'
 import type { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.ts'
@@ -19,7 +19,7 @@ interface OutputLine {
   readonly kind?: string
   readonly action?: string
   readonly file?: string
-  readonly batch?: { readonly base_offset: number }
+  readonly batch?: { readonly base_offset: number; readonly records: number }
 }
 
 function withOverlay(disk: FileSystem, encrypt: Encrypt | null): InspectionFileSystem {
@@ -76,8 +76,8 @@ export class OfflineTools {
         const bytes = await readAll(log)
         const offsets: number[] = []
         for (let at = 0; at < bytes.length; at += batchBytes(bytes, at))
-          offsets.push(batchBaseOffset(bytes, at))
-        const dumped = dump.lines.filter(isOfLog).map(({ batch }) => batch!.base_offset)
+          if (batchRecordCount(bytes, at) > 0) offsets.push(batchBaseOffset(bytes, at))
+        const dumped = dump.lines.filter(isOfLog).flatMap(({ batch }) => (batch!.records > 0 ? batch!.base_offset : []))
         assert.deepEqual(
           dumped.slice(dumped.length - offsets.length),
           offsets,
