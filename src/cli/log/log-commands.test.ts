@@ -105,10 +105,9 @@ describe('log check', () => {
         if (kind === 'open' && path === wal) readCount = 0
         return kind === 'read' && path === wal && readCount++ < 3 ? 'io' : null
       }
-      const target = '/data'
-      await expect(check(fileSystem)).rejects.toThrow(`log repair ${target} --accept-loss --yes`)
+      await expect(check(fileSystem)).rejects.toThrow('log repair /data --accept-loss --yes')
       const io = new FakeIo()
-      expect(await logRepair({ io, json: false, fileSystem }, target, { acceptLoss: true, yes: true })).toBe(
+      expect(await logRepair({ io, json: false, fileSystem }, '/data', { acceptLoss: true, yes: true })).toBe(
         0,
       )
       expect(io.outText + io.notes).toContain(
@@ -363,7 +362,7 @@ describe('after a power failure', () => {
     expect([fileSystem.peek(wal), fileSystem.peek(LOG)]).toEqual(before)
     const { logs } = await openDirectory(fileSystem.crash())
     expect([...logs.values()]).toMatchObject(Array(2).fill({ damage: null, endOffset: 40 }))
-    expect(baseOffsets(await readAll(logs.get('t-1')!))).toEqual([0])
+    expect(await readAll(logs.get('t-1')!)).toHaveLength(0)
   })
 
   it('a cluster member without its journal fails the check, and keeps its WAL', async () => {

@@ -18,6 +18,7 @@ import { SegmentIndexCache } from '../log/segment-index-cache.ts'
 import type { TailCache } from '../log/tail-cache.ts'
 import { LogLoader, type OfflineRecovery, type RecoveryReport } from '../recovery/log-loader.ts'
 import { heldPath, isHeldPath, removeHeldEntries } from '../wal/held-entries.ts'
+import { skipTermsAfterLoss } from '../wal/wal-marker.ts'
 import { replayWal } from '../wal/wal-replay.ts'
 import { type WalLimits, WriteAheadLog } from '../wal/write-ahead-log.ts'
 import { loadCleanerCheckpoint } from './kafka-checkpoint-writer.ts'
@@ -123,6 +124,8 @@ async function openLogs(
   )
   // Imports and repairs append to the journal. Those records must be durable before any request is served.
   await journal.durable(journal.lastLsn)
+  // A tool imports no logs, so it leaves this step to the next start.
+  if (!tool) await skipTermsAfterLoss(fileSystem, journal, options.path)
   if (!journal.wasCleanShutdown) await releaseWalEntries(context, options.path, entries, logs.values())
   return { logs, recoveryReports: reports }
 }

@@ -6,7 +6,6 @@ import {
   batchNextOffset,
   stampBatch,
 } from '../../protocol/record-batch.ts'
-import { TERMS_SKIPPED } from '../../raft/model/unsafe-recovery-term-gap.ts'
 import { createPartitionDirectory } from '../directory/partition-directories.ts'
 import { formatFileOffset, partitionName, REPAIR_TEMP_SUFFIX } from '../files/file-names.ts'
 import {
@@ -130,8 +129,8 @@ class LossyRepair {
    */
   async accept(): Promise<void> {
     if (this.lostRanges.length === 0 && !this.isMissing) return
-    await removeHeldEntries(this.#fileSystem, this.directory, this.group.ref)
     await this.#journalLoss()
+    await removeHeldEntries(this.#fileSystem, this.directory, this.group.ref)
     if (this.isMissing) {
       await createPartitionDirectory(
         this.#fileSystem,
@@ -190,14 +189,9 @@ class LossyRepair {
    */
   async #journalLoss(): Promise<void> {
     const journal = await openOfflineJournal(this.#fileSystem, this.directory)
-    const { ref, purgedEnd, term, marks } = this.group
+    const { ref, purgedEnd } = this.group
     const endOffset = this.lostRanges.at(-1)?.to ?? 0
-    journal.append({
-      type: 'hard-state',
-      ref,
-      term: Math.max(term, marks.last().term) + TERMS_SKIPPED,
-      votedFor: null,
-    })
+    journal.skipTerms(ref)
     journal.append({ type: 'gaps', ref })
     journal.raiseWalEpoch(this.group)
     // Markers or tombstones may be missing, so a follower must not combine its own records with these (ADR

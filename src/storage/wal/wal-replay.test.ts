@@ -27,9 +27,10 @@ import { MemoryFileSystem } from '../files/memory-file-system.ts'
 import { StorageError } from '../files/storage-error.ts'
 import { planLossyRepairs } from '../inspection/lossy-repair.ts'
 import { recoverOffline } from '../inspection/offline-recovery.ts'
-import { decodeRounds, PAGE_BYTES, saltOf } from './wal-format.ts'
+import { alignToPage, PAGE_BYTES, saltOf } from './wal-format.ts'
 import { createWalMarker, listNeededWalFiles, removeWalMarker } from './wal-marker.ts'
 import { listWalFiles } from './wal-replay.ts'
+import { scanWalFile } from './wal-scan.ts'
 
 const SEGMENT = '/data/t-0/00000000000000000000.log'
 const JOURNAL = '/data/raft.journal'
@@ -131,7 +132,8 @@ describe('a truncated WAL file', () => {
     const disk = first.crash()
     const path = (await listNeededWalFiles(disk, '/data'))[0]!
     const bytes = Buffer.from(disk.peek(path))
-    return { disk, path, bytes, last: decodeRounds(path, bytes, undefined).at(-1)! }
+    const { end, last } = (await scanWalFile(disk, path, true)).spans.at(-1)!
+    return { disk, path, bytes, last: { position: end - alignToPage(last.byteLength), end } }
   }
 
   it.each([
@@ -323,7 +325,7 @@ describe('an unreadable page of the WAL', () => {
 
   it.each([1, 2])('keeps the only copy of the records in the middle: page %i', async (page) => {
     const { disk, faulty } = await crashWithBadPages([page])
-    await expect(openDirectory(faulty).then(() => 'started')).rejects.toThrow('/data/t-0 --accept-loss')
+    await expect(openDirectory(faulty).then(() => 'started')).rejects.toThrow('/data --accept-loss')
     expect((await openDirectory(disk.crash())).get('t', 0)).toMatchObject({ damage: null, endOffset: 4 })
   })
 
