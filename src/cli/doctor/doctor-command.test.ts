@@ -97,7 +97,7 @@ describe('doctor', () => {
   it.each([
     ['nothing', 'ok', 'the next start will recover them'],
     ['wal.', 'fail', 'the broker cannot start: '],
-    ['t-0', 'fail', '1 damaged partition'],
+    ['t-0', 'warn', '1 damaged partition'],
   ])('predicts the start of a crashed broker that has lost %s', async (lost, status, message) => {
     const first = new MemoryFileSystem()
     const walLimits = { writeRateMin: 0, fileBytes: 65_536 }

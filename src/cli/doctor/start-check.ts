@@ -6,7 +6,7 @@ import type { FileSystem } from '../../storage/files/file-system.ts'
 import { overlayFileSystem } from '../../storage/inspection/overlay-file-system.ts'
 import { formatCount } from '../common/io/format-quantities.ts'
 import { listBrokerDirectories } from '../start/supervisor/process-directories.ts'
-import { type Diagnosis, fail, ok } from './host-checks.ts'
+import { type Diagnosis, fail, ok, warn } from './host-checks.ts'
 
 const CHECK = 'journal'
 
@@ -36,7 +36,7 @@ export async function checkStart(
       )
     } else if (damaged.length > 0) {
       const count = formatCount(damaged.length, 'damaged partition')
-      results.push(fail(CHECK, `the broker would start with ${count} (${damaged[0]!.message}): ${advice}`))
+      results.push(warn(CHECK, `the broker would start with ${count} (${damaged[0]!.message}): ${advice}`))
     } else {
       const state = start.wasCleanShutdown
         ? 'shut down cleanly'

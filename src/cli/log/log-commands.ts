@@ -118,10 +118,11 @@ export async function logRepair(context: LogContext, path: string, options: Repa
     const repairCount = await applyRepairs(context, before, files, shouldApply)
     const damaged = before.findings.filter(({ kind }) => kind === 'damaged').length
     if (damaged > 0) {
+      const isReplicated = await hasRemoteReplicas(disk, path)
       io.log(
-        `cannot repair ${damaged} damaged ${damaged === 1 ? 'location' : 'locations'} without losing data: restore the files from a backup, or discard the damaged records with --accept-loss`,
+        `cannot repair ${formatCount(damaged, 'damaged location')} without losing data: ${isReplicated ? 'start the broker, which copies what it finds damaged from another replica. Only if no replica has the records, ' : ''}restore the files from a backup, or discard the damaged records with --accept-loss`,
       )
-      if (await hasRemoteReplicas(disk, path)) io.log(RESTORE_FROM_REPLICA_HINT)
+      if (isReplicated) io.log(RESTORE_FROM_REPLICA_HINT)
     }
     if (repairCount === 0) {
       if (damaged === 0 && count === 0) io.log('nothing to repair in the log files')

@@ -89,7 +89,7 @@ test('log check reports a cluster member whose journal is missing', async () => 
   await fileSystem.unlink('/data/raft.journal')
   const io = new FakeIo()
   expect(await logCheck({ io, json: false, fileSystem }, '/data', {})).toBe(1)
-  expect(io.outText).toContain('the journal (Raft state file) of this cluster member is missing')
+  expect(io.outText).toContain('the broker cannot start: the journal file is missing')
 })
 
 test('after a journal rebuild, a single broker reports lost records, and its replica is the only one', async () => {
