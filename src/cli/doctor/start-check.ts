@@ -9,6 +9,11 @@ import { listBrokerDirectories } from '../start/supervisor/process-directories.t
 import { type Diagnosis, fail, ok, warn } from './host-checks.ts'
 
 const CHECK = 'journal'
+const STATES = {
+  clean: 'shut down cleanly',
+  unclean: 'not shut down cleanly: the next start will recover them',
+  none: 'no journal yet: the next start will scan and import any logs',
+}
 
 /** Reports what a start would find in the data directory, and in that of each other process. Writes nothing. */
 export async function checkStart(
@@ -38,10 +43,7 @@ export async function checkStart(
       const count = formatCount(damaged.length, 'damaged partition')
       results.push(warn(CHECK, `the broker would start with ${count} (${damaged[0]!.message}): ${advice}`))
     } else {
-      const state = start.wasCleanShutdown
-        ? 'shut down cleanly'
-        : 'not shut down cleanly: the next start will recover them'
-      results.push(ok(CHECK, `${formatCount(start.reports.length, 'partition')}, ${state}`))
+      results.push(ok(CHECK, `${formatCount(start.reports.length, 'partition')}, ${STATES[start.journal]}`))
     }
   }
   return results

@@ -568,7 +568,9 @@ it.each(['/data', '/data/t-0', LOG])(
   async (path) => {
     const fileSystem = await createDataDirectory('killed')
     await writeFileAndSync(fileSystem, '/data/format-version', encodeFormatFile(1))
-    await expect(check(fileSystem, path)).rejects.toThrow('has format version 1')
+    await expect(check(fileSystem, path)).rejects.toThrow(
+      /has format version 1.*cannot join a cluster of that version/,
+    )
     for (const options of [{}, { acceptLoss: true }, { removeOtherReplicas: true }])
       await expect(
         logRepair({ io: new FakeIo(), json: false, fileSystem }, path, { ...options, yes: true }),

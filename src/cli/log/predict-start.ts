@@ -11,12 +11,13 @@ import { offlineOptions } from '../../storage/inspection/offline-recovery.ts'
 import { loadJournal } from '../../storage/journal/journal-loader.ts'
 import type { RecoveryReport } from '../../storage/recovery/log-loader.ts'
 
-/** What a broker would find in a data directory at its next start. */
+/** The result that the next start of a broker would have. */
 export interface StartPrediction {
   /** The error with which the broker would exit, or null if it would start. */
   readonly refusal: StorageError | null
   readonly reports: readonly RecoveryReport[]
-  readonly wasCleanShutdown: boolean
+  /** How the previous process shut down. Without a journal, the start imports any logs, and `reports` omits them. */
+  readonly journal: 'clean' | 'unclean' | 'none'
 }
 
 /**
@@ -34,15 +35,22 @@ export async function predictStart(
     await checkDirectoryFormat(overlay, path)
     await checkMembershipFiles(overlay, path, options.logger)
     nodeId ??= await readNodeId(overlay, path)
-    const directory = await DataDirectory.open({ ...options, nodeId, clusterId: null })
+    // An import would read every log in full, and keep its indexes in memory.
+    const isImport = (await loadJournal(overlay, path)).lastLsn === 0
+    const withoutImport = isImport ? { offline: { acceptsLoss: false, includes: () => false } } : {}
+    const directory = await DataDirectory.open({ ...options, ...withoutImport, nodeId, clusterId: null })
     await verifyMetadataLog(directory).finally(() => directory.close())
     const { recoveryReports: reports, journal } = directory
-    return { refusal: null, reports, wasCleanShutdown: journal.wasCleanShutdown }
+    return {
+      refusal: null,
+      reports,
+      journal: isImport ? 'none' : journal.wasCleanShutdown ? 'clean' : 'unclean',
+    }
   } catch (error) {
     const refusal =
       error instanceof AddressConflictError ? new StorageError('mismatch', path, error.message) : error
     if (!(refusal instanceof StorageError)) throw error
-    return { refusal, reports: [], wasCleanShutdown: false }
+    return { refusal, reports: [], journal: 'none' }
   }
 }
 

@@ -25,16 +25,7 @@ type Entry = FileContents | 'directory' | null
  * @param isWritable Selects the paths whose changes do reach the disk. Default: none.
  */
 export function overlayFileSystem(disk: FileSystem, isWritable = (_path: string) => false): FileSystem {
-  const directories = new Map<string, Map<string, Entry>>()
-  const entriesOf = (path: string) =>
-    getOrCreate(directories, path.replace(/^(\.\/)+|\/+$/g, '') || '.', () => new Map<string, Entry>())
-  const set = (path: string, entry: Entry) => void entriesOf(parentDirectory(path)).set(baseName(path), entry)
-  /** Returns undefined if the disk decides. A removed or new directory hides the files that the disk has in it. */
-  const get = (path: string): Entry | undefined => {
-    const parent = parentDirectory(path)
-    if (entriesOf(parent).has(baseName(path))) return entriesOf(parent).get(baseName(path))
-    return parent === path || get(parent) === undefined ? undefined : null
-  }
+  const { entriesOf, get, set } = createEntryTable()
   const load = async (path: string, creates = false): Promise<FileContents> => {
     const stat = get(path) === undefined ? await disk.stat(path) : null
     let entry = get(path)
@@ -100,6 +91,21 @@ export function overlayFileSystem(disk: FileSystem, isWritable = (_path: string)
     lock: async () => ({ release() {} }),
   })
   return view
+}
+
+/** Returns the directory entries that an overlay has changed. */
+function createEntryTable() {
+  const directories = new Map<string, Map<string, Entry>>()
+  const entriesOf = (path: string) =>
+    getOrCreate(directories, path.replace(/^(\.\/)+|\/+$/g, '') || '.', () => new Map<string, Entry>())
+  const set = (path: string, entry: Entry) => void entriesOf(parentDirectory(path)).set(baseName(path), entry)
+  /** Returns undefined if the disk decides. A removed or new directory hides the files that the disk has in it. */
+  const get = (path: string): Entry | undefined => {
+    const parent = parentDirectory(path)
+    if (entriesOf(parent).has(baseName(path))) return entriesOf(parent).get(baseName(path))
+    return parent === path || get(parent) === undefined ? undefined : null
+  }
+  return { entriesOf, get, set }
 }
 
 function openContents(contents: FileContents, source: OpenFile | null): OpenFile {

@@ -285,12 +285,12 @@ describe('Raft terms, from which fencing tokens and IDs derive,', () => {
           !kind.startsWith('sync') || stepCount++ < stepsMax
             ? Promise.resolve()
             : new Promise(() => resolve(false))
-        void replayWalOffline(disk, '/data', true)
+        void recoverOffline(disk, '/data', { acceptsLoss: true, includes: () => false })
           .then(() => openDirectory(disk))
           .then(() => resolve(true))
       })
       const next = disk.crash()
-      await replayWalOffline(next, '/data', true)
+      await recoverOffline(next, '/data', { acceptsLoss: true, includes: () => false })
       expect(await skipCount(next)).toBeGreaterThan(0)
     }
   })

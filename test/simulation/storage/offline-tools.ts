@@ -77,7 +77,9 @@ export class OfflineTools {
         const offsets: number[] = []
         for (let at = 0; at < bytes.length; at += batchBytes(bytes, at))
           if (batchRecordCount(bytes, at) > 0) offsets.push(batchBaseOffset(bytes, at))
-        const dumped = dump.lines.filter(isOfLog).flatMap(({ batch }) => (batch!.records > 0 ? batch!.base_offset : []))
+        const dumped = dump.lines
+          .filter(isOfLog)
+          .flatMap(({ batch }) => (batch!.records > 0 ? batch!.base_offset : []))
         assert.deepEqual(
           dumped.slice(dumped.length - offsets.length),
           offsets,
