@@ -154,7 +154,7 @@ describe('a large WAL', () => {
     const encrypt = (disk: FileSystem) => encryptSegments(disk, keys, randomBytes)
     const { disk, expected } = await crashWith(5, 16, 60_000, encrypt)
     const wal = Buffer.from(disk.peek(WAL))
-    await replayWalOffline(encrypt(disk), '/data', false)
+    await recoverOffline(encrypt(disk), '/data', { acceptsLoss: false, includes: () => false })
     for (let at = 1; at < 17; at++) disk.poke(SEGMENT, (at * MIB) / 4, Buffer.alloc(PAGE_BYTES))
     await writeFileAndSync(disk, WAL, wal)
     await expectRecords(encrypt(disk), expected)
