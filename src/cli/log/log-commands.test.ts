@@ -365,6 +365,20 @@ describe('after a power failure', () => {
     expect(await readAll(logs.get('t-1')!)).toHaveLength(0)
   })
 
+  it('the repair of one partition completes a reset, and the WAL that stays does not undo it', async () => {
+    const { fileSystem: first, directory, log } = await openTestLog()
+    for (let batch = 0; batch < 60; batch++) await appendFlushed(log)
+    directory.journal.writeClaims()
+    const reset = { ref: log.group.ref, mark: log.marks.last(), startOffset: 5, keepsClaim: false }
+    await directory.journal.durable(directory.journal.append({ type: 'reset', ...reset }))
+    const fileSystem = first.crash()
+    expect((await repair(fileSystem, true, '/data/t-0')).exitCode).toBe(0)
+    expect((await openDirectory(fileSystem.crash())).get('t', 0)).toMatchObject({
+      damage: null,
+      endOffset: 5,
+    })
+  })
+
   it('a cluster member without its journal fails the check, and keeps its WAL', async () => {
     const { fileSystem, wal } = await crashWithWal()
     await fileSystem.unlink('/data/raft.journal')

@@ -91,6 +91,10 @@ async function openLogs(
   const tool = options.offline
   const isIncluded = (name: string) => tool === undefined || (groups.has(name) && tool.includes(name))
   const names = entries.filter((name) => parsePartitionName(name) !== null && isIncluded(name))
+  // A tool may keep the WAL. A later replay would restore the records that a completed truncation has removed.
+  for (const group of tool ? names.map((name) => groups.get(name)!) : [])
+    if (group.damagedFrom === null && (group.isResetting || group.pendingTruncationOffset !== null))
+      journal.raiseWalEpoch(group)
   const present = new Set(names)
   const deleted = entries.filter((name) => DELETED_DIRECTORY.test(name))
   const missing = new Map([...groups].filter(([name]) => !present.has(name) && isIncluded(name)))
