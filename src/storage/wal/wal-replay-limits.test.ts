@@ -26,8 +26,8 @@ import {
 } from '../files/file-system.ts'
 import { MemoryFileSystem } from '../files/memory-file-system.ts'
 import { StorageError } from '../files/storage-error.ts'
-import { replayWalOffline } from '../inspection/inspection-target.ts'
 import { planLossyRepairs } from '../inspection/lossy-repair.ts'
+import { recoverOffline } from '../inspection/offline-recovery.ts'
 import type { Log } from '../log/log.ts'
 import { PAGE_BYTES, RoundEncoder, saltOf } from './wal-format.ts'
 import { listWalFiles } from './wal-replay.ts'
@@ -154,7 +154,7 @@ describe('a large WAL', () => {
     const encrypt = (disk: FileSystem) => encryptSegments(disk, keys, randomBytes)
     const { disk, expected } = await crashWith(5, 16, 60_000, encrypt)
     const wal = Buffer.from(disk.peek(WAL))
-    await replayWalOffline(encrypt(disk), '/data', false)
+    await recoverOffline(encrypt(disk), '/data', { acceptsLoss: false, includes: () => false })
     for (let at = 1; at < 17; at++) disk.poke(SEGMENT, (at * MIB) / 4, Buffer.alloc(PAGE_BYTES))
     await writeFileAndSync(disk, WAL, wal)
     await expectRecords(encrypt(disk), expected)
@@ -256,7 +256,7 @@ describe('Raft terms, from which fencing tokens and IDs derive,', () => {
     const { disk: first, walPath } = await start()
     const disk = first.crash()
     await damage(disk, walPath)
-    await replayWalOffline(disk, '/data', true)
+    await recoverOffline(disk, '/data', { acceptsLoss: true, includes: () => true })
     await repairLogs(disk)
     const next = disk.crash()
     expect([await skipCount(next), await skipCount(next.crash())]).toEqual([count, count])
@@ -285,12 +285,12 @@ describe('Raft terms, from which fencing tokens and IDs derive,', () => {
           !kind.startsWith('sync') || stepCount++ < stepsMax
             ? Promise.resolve()
             : new Promise(() => resolve(false))
-        void replayWalOffline(disk, '/data', true)
+        void recoverOffline(disk, '/data', { acceptsLoss: true, includes: () => false })
           .then(() => openDirectory(disk))
           .then(() => resolve(true))
       })
       const next = disk.crash()
-      await replayWalOffline(next, '/data', true)
+      await recoverOffline(next, '/data', { acceptsLoss: true, includes: () => false })
       expect(await skipCount(next)).toBeGreaterThan(0)
     }
   })
