@@ -57,8 +57,10 @@ import { throwIfRestoreUnfinished } from './restore-marker.ts'
 const LOCK_NAME = '.lock'
 const CHECKPOINT_INTERVAL_MS = 60000
 /** Under load, a periodic checkpoint takes up to this many steps, so that its syncs do not delay producers. */
-const CHECKPOINT_STEPS_MAX = 500
+const CHECKPOINT_STEPS_MAX = 125
+/** The pause after a step, for each of its logs and in all. */
 const CHECKPOINT_PAUSE_MS = 20
+const CHECKPOINT_PAUSE_MS_MAX = 160
 /** The partitions of a large topic are removed this far apart. Each takes several disk requests. */
 const REMOVAL_SPACING_MS = 20
 const REMOVALS_TOGETHER_MAX = 64
@@ -434,13 +436,17 @@ export class DataDirectory {
     try {
       const logs = [...this.#logs.values()]
       for (const stepSize = Math.ceil(logs.length / CHECKPOINT_STEPS_MAX); logs.length > 0; ) {
-        await forEachConcurrently(
-          logs.splice(0, this.#isCheckpointPaced ? stepSize : logs.length),
-          timeSlice,
-          (log) => (log.isActiveFileOpen ? this.#verifyAndCheckpoint(log) : log.checkpoint()),
+        const step = logs.splice(0, this.#isCheckpointPaced ? stepSize : logs.length)
+        await forEachConcurrently(step, timeSlice, (log) =>
+          log.isActiveFileOpen ? this.#verifyAndCheckpoint(log) : log.checkpoint(),
         )
+        await this.#checkpointWriter.writeEpochs(
+          step.filter((log) => log.ownsFiles),
+          timeSlice,
+        )
+        const pauseMs = Math.min(CHECKPOINT_PAUSE_MS * stepSize, CHECKPOINT_PAUSE_MS_MAX)
         if (this.#isCheckpointPaced)
-          await this.#checkpointPause.waitAtMost(this.#options.environment, CHECKPOINT_PAUSE_MS)
+          await this.#checkpointPause.waitAtMost(this.#options.environment, pauseMs)
       }
       await this.#checkpointWriter.write(this.#logs.values())
       await this.#storeCleanedEnds()

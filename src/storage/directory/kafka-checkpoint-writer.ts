@@ -77,7 +77,12 @@ export class KafkaCheckpointWriter {
       await this.#fileSystem.rename(`${path}.tmp`, path)
       this.#written.set(name, chunks)
     }
-    await forEachConcurrently(logList, timeSlice, (log) => this.#writeEpochs(log))
+    await this.writeEpochs(logList, timeSlice)
+  }
+
+  /** Updates only the leader epoch files. Replacing a file makes ext4 write it at once, so a busy broker does this in steps. */
+  writeEpochs(logs: readonly Log[], timeSlice: TimeSlice): Promise<void> {
+    return forEachConcurrently(logs, timeSlice, (log) => this.#writeEpochs(log))
   }
 
   /** Updates the log's leader epoch file. Returns null if no update is needed. */

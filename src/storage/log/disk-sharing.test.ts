@@ -152,3 +152,20 @@ it('spaces the rounds of many logs after a slow one, unless an internal log or a
   await appendFlushed(internal)
   for (let count = 0; count < 3; count++) await appendFlushed(logs[0]!)
 })
+
+it('writes the leader epoch files of a paced checkpoint in steps', async () => {
+  const { disk, environment, directory, appendToAll } = await setUp(10)
+  await appendToAll()
+  let fileCount = 0
+  disk.onOperation = ({ kind, path }) => {
+    if (kind === 'rename' && path.includes('leader-epoch-checkpoint')) fileCount++
+    return null
+  }
+  const done = directory.checkpoint(true)
+  for (let step = 1; step <= 10; step++) {
+    await settled()
+    expect(fileCount).toBe(step)
+    environment.advance(20)
+  }
+  await done
+})
