@@ -354,6 +354,17 @@ describe('after a power failure', () => {
     },
   )
 
+  it('reports a WAL that the rebuild of the journal would give up', async () => {
+    const { fileSystem, wal } = await crashWithWal()
+    for (const path of [wal, '/data/raft.journal']) await fileSystem.unlink(path)
+    await expect(repair(fileSystem, true)).rejects.toThrow('log repair /data --accept-loss')
+    await expect(check(fileSystem)).rejects.toThrow('gives up the last acknowledged records')
+    expect((await accept(fileSystem, '/data', false)).out).toMatch(new RegExp(`^would give up: .*${wal}`))
+    const done = await accept(fileSystem, '/data', true)
+    expect(done.out).toMatch(/^gave up: /)
+    expect(done.notes.join()).not.toContain('no effect')
+  })
+
   it('a lossy repair of one partition leaves the others in the WAL', async () => {
     const { fileSystem, wal } = await crashWithWal()
     await fileSystem.removeDirectory('/data/t-1')

@@ -1,6 +1,6 @@
 import { baseName, JOURNAL_NAME } from '../../storage/files/file-names.ts'
 import type { FileSystem } from '../../storage/files/file-system.ts'
-import { nullIfDamaged } from '../../storage/files/storage-error.ts'
+import { nullIfDamaged, StorageError } from '../../storage/files/storage-error.ts'
 import type { Finding } from '../../storage/inspection/finding.ts'
 import type { InspectionTarget } from '../../storage/inspection/inspection-target.ts'
 import { saveRemovedBytes } from '../../storage/inspection/log-repair.ts'
@@ -40,17 +40,21 @@ export async function withKeysOf(fileSystem: InspectionFileSystem, directory: st
  *
  * For one partition, only its files and the journal change. The result is that of an interrupted replay: the write-ahead log
  * stays, and the journal marks the partition's entries as obsolete. Only a whole directory can give up the write-ahead log.
- * @throws StorageError if a start would fail in its recovery
+ * @throws StorageError if a start would fail in its recovery, or would give up records that the caller has not accepted to lose
  */
 export async function recoverFiles(
   disk: InspectionFileSystem,
-  { directory, isDataDirectory, partitions }: InspectionTarget,
+  target: InspectionTarget,
   { shouldApply = false, acceptsLoss = false } = {},
 ): Promise<RecoveredFiles> {
+  const { directory, isDataDirectory, partitions } = target
   const journal = directory === null ? null : await loadJournal(disk, directory).catch(nullIfDamaged)
   if (directory === null || journal === null)
     return { fileSystem: disk, findings: [], losses: [], wasCleanShutdown: false }
   const { wasCleanShutdown, lastLsn, hasTornTail, endPosition } = journal
+  const mayGiveUp = acceptsLoss && isDataDirectory
+  // Without a journal, a replay gives up records by itself. Find that out in memory first.
+  if (shouldApply && lastLsn === 0 && !mayGiveUp) await recoverFiles(disk, target)
   const includes = (name: string) => isDataDirectory || name === baseName(partitions[0]!.path)
   const isWritable = (path: string): boolean => {
     const name = path.slice(directory.length + 1).split('/')[0]!
@@ -73,7 +77,7 @@ export async function recoverFiles(
     })
   }
   const losses = await recoverOffline(fileSystem, directory, {
-    acceptsLoss: acceptsLoss && isDataDirectory,
+    acceptsLoss: mayGiveUp,
     includes,
     async beforeTruncation(write) {
       const finding = tornWriteFinding(write)
@@ -81,6 +85,7 @@ export async function recoverFiles(
       if (shouldApply) for (const repair of finding.repairs) await saveRemovedBytes(fileSystem, repair)
     },
   })
+  if (losses.length > 0 && !mayGiveUp) throw unacceptedLossError(losses[0]!, directory)
   // A new view has no cached headers of encrypted files.
   return {
     fileSystem: shouldApply ? overlayOf(disk, () => true) : overlay,
@@ -88,4 +93,11 @@ export async function recoverFiles(
     losses,
     wasCleanShutdown,
   }
+}
+
+function unacceptedLossError({ path, description }: WalLoss, directory: string): StorageError {
+  const message =
+    `the file is missing or damaged, so a start without the journal gives up ${description}: put an intact copy back, ` +
+    `or run 'millrace log repair ${directory} --accept-loss --yes'`
+  return new StorageError('corrupt', path, message)
 }

@@ -44,7 +44,7 @@ export function openOfflineJournal(fileSystem: FileSystem, directory: string): P
 
 /**
  * Runs the crash recovery of startup on the directory of a stopped broker, and closes it again. The caller must hold the
- * directory's lock. Resolves to the losses that `acceptsLoss` has allowed.
+ * directory's lock. Resolves to what the replay has given up.
  * @throws StorageError as startup does
  */
 export async function recoverOffline(

@@ -41,9 +41,9 @@ interface ReplayOptions {
   readTopicId(name: string): Promise<Uuid | null>
 }
 
-/** Records that a replay has given up, and that it would have refused to give up without `acceptsLoss`. */
+/** Records that a replay has given up, and whose loss no journal record describes. */
 export interface WalLoss {
-  /** The WAL file, or the data directory. */
+  /** The WAL file, a segment, or the data directory. */
   readonly path: string
   /** The position of the damage in the file, if it is known. */
   readonly position?: number
@@ -66,7 +66,7 @@ const ANY_LOSS = 'the last acknowledged records of any partition, which only the
  * the journal records how far the log may have acknowledged, and log recovery treats them like any other lost records. If
  * the only replica of a segment is absent or unreadable, its entries move to a held file, for a later replay. After a loss
  * that no journal record describes, the next start skips Raft terms.
- * @returns The losses that `acceptsLoss` has allowed. Empty if that option had no effect.
+ * @returns The losses that `acceptsLoss` has allowed, or that the rebuild of a lost journal accepts without it.
  * @throws StorageError `corrupt` if it is unknown which logs a damaged round or a missing or truncated file covered, if a
  * read error may hide the only copy of a record, or if both the journal and a segment are missing
  */
@@ -133,7 +133,9 @@ class Replay {
     const held = await this.#hold(incomplete)
     // The rebuild of a lost journal trusts the files that it finds.
     const isLossUnrecorded = !this.#hasJournal && (damage !== null || missing.length + incomplete.length > 0)
-    if (this.#losses.length > 0 || isLossUnrecorded)
+    if (isLossUnrecorded && this.#losses.length === 0)
+      this.#losses.push({ path: missing[0] ?? damage?.path ?? incomplete[0]!.path, description: ANY_LOSS })
+    if (this.#losses.length > 0)
       await this.#retryWrite(directory, () => createLossMarker(fileSystem, directory))
     await journal.durable(journal.lastLsn)
     // A held file that was unreadable may be readable at the next start.
