@@ -354,6 +354,14 @@ describe('after a power failure', () => {
     },
   )
 
+  it('the dry run of a lossy repair also lists the truncations', async () => {
+    const { fileSystem, wal } = await crashWithWal()
+    await fileSystem.unlink(wal)
+    await writeFileAndSync(fileSystem, LOG, Buffer.concat([fileSystem.peek(LOG), Buffer.alloc(30, 1)]))
+    expect((await accept(fileSystem, '/data', false)).out).toContain(`would truncate ${LOG}`)
+    expect((await accept(fileSystem, '/data', true)).out).toContain(`done: truncate ${LOG}`)
+  })
+
   it('reports a WAL that the rebuild of the journal would give up', async () => {
     const { fileSystem, wal } = await crashWithWal()
     for (const path of [wal, '/data/raft.journal']) await fileSystem.unlink(path)

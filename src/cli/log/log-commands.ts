@@ -111,11 +111,15 @@ export async function logRepair(context: LogContext, path: string, options: Repa
     let count = acceptsLoss ? await acceptLosses(recovered, path, files.losses, shouldApply) : 0
     if (options.removeOtherReplicas === true && (shouldApply || count === 0))
       count += await removeOtherReplicas(recovered, path, options)
-    if (count > 0 && !shouldApply) return EXIT_FAILED
+    if (count > 0 && !shouldApply) {
+      // The remaining repairs depend on the result, and change only derived files.
+      await applyRepairs(context, [], files, false)
+      return EXIT_FAILED
+    }
     if (count > 0) start = await predict(context, target)
     const before = await inspect(io, path, files, start, false)
     if (!json) await printReport(io, json, before)
-    const repairCount = await applyRepairs(context, before, files, shouldApply)
+    const repairCount = await applyRepairs(context, before.findings, files, shouldApply)
     const damaged = before.findings.filter(({ kind }) => kind === 'damaged').length
     if (damaged > 0) {
       const isReplicated = await hasRemoteReplicas(disk, path)
@@ -140,15 +144,12 @@ export async function logRepair(context: LogContext, path: string, options: Repa
 /** Prints the lossless repairs, and applies those that the recovery has not. Returns their number. */
 async function applyRepairs(
   { io, json }: LogContext,
-  report: LogCheckReport,
+  findings: readonly Finding[],
   files: RecoveredFiles,
   done: boolean,
 ): Promise<number> {
   const recovered = new Set(collectRepairs(files.findings))
-  const repairs = [
-    ...recovered,
-    ...collectRepairs(report.findings.filter((each) => !files.findings.includes(each))),
-  ]
+  const repairs = [...recovered, ...collectRepairs(findings.filter((each) => !files.findings.includes(each)))]
   for (const repair of repairs) {
     if (done && !recovered.has(repair)) await applyRepair(files.fileSystem, repair)
     const { action, path: file } = repair
