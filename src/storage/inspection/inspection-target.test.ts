@@ -1,5 +1,10 @@
 import { expect, it } from 'vitest'
-import { openAsLeader, openDirectory } from '../../../test/support/fixtures/storage.ts'
+import {
+  appendFlushed,
+  openAsLeader,
+  openDirectory,
+  openTestLog,
+} from '../../../test/support/fixtures/storage.ts'
 import { MemoryFileSystem } from '../files/memory-file-system.ts'
 import { resolveInspectionTarget } from './inspection-target.ts'
 
@@ -14,3 +19,15 @@ it('recognizes the directory of an empty partition', async () => {
     partitions: [{ topic: 't', partition: 0 }],
   })
 })
+
+it.each(['.', './00000000000000000000.log'])(
+  'finds the data directory of %s in a partition',
+  async (name) => {
+    const { fileSystem, log } = await openTestLog()
+    await appendFlushed(log)
+    expect(await resolveInspectionTarget(fileSystem, `/data/t-0/${name}`)).toMatchObject({
+      directory: '/data',
+      partitions: [{ path: '/data/t-0' }],
+    })
+  },
+)
