@@ -362,6 +362,13 @@ describe('after a power failure', () => {
     expect((await accept(fileSystem, '/data', true)).out).toContain(`done: truncate ${LOG}`)
   })
 
+  it('a check does not claim a replay if the journal is corrupt', async () => {
+    const { fileSystem } = await crashWithWal()
+    const journal = Buffer.from(fileSystem.peek('/data/raft.journal')).fill(0xff, 20, 24)
+    await writeFileAndSync(fileSystem, '/data/raft.journal', journal)
+    expect((await check(fileSystem)).notes[0]).toContain('did not replay its write-ahead log')
+  })
+
   it('reports a WAL that the rebuild of the journal would give up', async () => {
     const { fileSystem, wal } = await crashWithWal()
     for (const path of [wal, '/data/raft.journal']) await fileSystem.unlink(path)

@@ -57,16 +57,11 @@ export async function logCheck(
   const { io, json, fileSystem } = context
   return withDirectoryLock(fileSystem, path, false, async (target) => {
     const start = await predict(context, target)
-    const report = await inspect(
-      io,
-      path,
-      await recoverFiles(fileSystem, target),
-      start,
-      options.quick !== true,
-    )
+    const files = await recoverFiles(fileSystem, target)
+    const report = await inspect(io, path, files, start, options.quick !== true)
     if (target.directory !== null && (await listWalFiles(fileSystem, target.directory)).length > 0)
       io.log(
-        'the broker did not shut down cleanly: replayed its write-ahead log in memory, and changed no file',
+        `the broker did not shut down cleanly: ${!files.isRecovered ? 'did not replay its write-ahead log, so the logs can look incomplete. Check again when the journal is fixed' : 'replayed its write-ahead log in memory, and changed no file'}`,
       )
     await printReport(io, json, report)
     return exitCodeForReport(report)

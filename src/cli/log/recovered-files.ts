@@ -14,6 +14,8 @@ import type { InspectionFileSystem } from '../common/data-key.ts'
 /** The files of a `millrace log` command after the crash recovery of startup. */
 export interface RecoveredFiles {
   readonly fileSystem: FileSystem
+  /** False outside a data directory, or if the journal is corrupt. */
+  readonly isRecovered: boolean
   /** The incomplete writes that the recovery has removed. */
   readonly findings: readonly Finding[]
   readonly losses: readonly WalLoss[]
@@ -50,7 +52,7 @@ export async function recoverFiles(
   const { directory, isDataDirectory, partitions } = target
   const journal = directory === null ? null : await loadJournal(disk, directory).catch(nullIfDamaged)
   if (directory === null || journal === null)
-    return { fileSystem: disk, findings: [], losses: [], wasCleanShutdown: false }
+    return { fileSystem: disk, isRecovered: false, findings: [], losses: [], wasCleanShutdown: false }
   const { wasCleanShutdown, lastLsn, hasTornTail, endPosition } = journal
   const mayGiveUp = acceptsLoss && isDataDirectory
   // Without a journal, a replay gives up records by itself. Find that out in memory first.
@@ -89,6 +91,7 @@ export async function recoverFiles(
   // A new view has no cached headers of encrypted files.
   return {
     fileSystem: shouldApply ? overlayOf(disk, () => true) : overlay,
+    isRecovered: true,
     findings,
     losses,
     wasCleanShutdown,
