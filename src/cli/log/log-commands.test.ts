@@ -566,7 +566,7 @@ describe('log repair --accept-loss', () => {
       )
       await directory.close()
       expect((await accept(fileSystem, false)).notes).toContainEqual(
-        expect.stringContaining('no records are missing'),
+        expect.stringContaining('found no records to discard'),
       )
     },
   )

@@ -217,7 +217,7 @@ async function acceptLosses(
       await reportTransaction(context, loss, part, part.outcome, shouldApply)
   }
   const total = count + missingCount + walLosses.length
-  if (total === 0) io.log('no records are missing, so --accept-loss has no effect')
+  if (total === 0) io.log('found no records to discard, so --accept-loss has no effect')
   else if (!shouldApply)
     io.log(
       `dry run: ${formatCount(count, 'offset')} would be left permanently empty by --accept-loss${walLosses.length > 0 ? ', and the write-ahead log may have had later records, whose offsets would be reused' : ''}. Look for the damaged or missing records in a backup or on another broker first, then pass --yes to discard them`,
