@@ -25,7 +25,7 @@ import { overlayFileSystem } from '../../storage/inspection/overlay-file-system.
 import { DEFAULT_LOG_CONFIG } from '../../storage/log/log-config.ts'
 import { listWalFiles } from '../../storage/wal/wal-replay.ts'
 import { fileSystemForInspection, fileSystemForRestore } from '../common/data-key.ts'
-import { logCheck, logRepair } from './log-commands.ts'
+import { forEachProcess, logCheck, logRepair } from './log-commands.ts'
 import { logDump } from './log-dump.ts'
 import { predictStart } from './predict-start.ts'
 
@@ -367,6 +367,13 @@ describe('after a power failure', () => {
     const journal = Buffer.from(fileSystem.peek('/data/raft.journal')).fill(0xff, 20, 24)
     await writeFileAndSync(fileSystem, '/data/raft.journal', journal)
     expect((await check(fileSystem)).notes[0]).toContain('did not replay its write-ahead log')
+  })
+
+  it.each(['.', './00000000000000000000.log'])('a check of %s in a partition finds the WAL', async (name) => {
+    const { fileSystem } = await crashWithWal()
+    const run = (io: FakeIo) =>
+      forEachProcess({ io, json: false, fileSystem }, `/data/t-0/${name}`, logCheck, {})
+    expect((await capture(run)).out).toContain('40 records')
   })
 
   it('reports a WAL that the rebuild of the journal would give up', async () => {

@@ -1,9 +1,10 @@
+import { resolve } from 'node:path'
 import { METADATA_TOPIC } from '../../broker/metadata/internal-topics.ts'
 import { loadCompression } from '../../protocol/compression.ts'
 import { nodeOfReplica } from '../../raft/model/replica-id.ts'
 import { checkDirectoryFormat } from '../../storage/directory/directory-format.ts'
 import { readMetaProperties } from '../../storage/directory/directory-identity.ts'
-import { baseName, partitionName } from '../../storage/files/file-names.ts'
+import { baseName, parentDirectory, partitionName } from '../../storage/files/file-names.ts'
 import type { FileLock, FileSystem } from '../../storage/files/file-system.ts'
 import { isStorageError, nullIfMissing, StorageError } from '../../storage/files/storage-error.ts'
 import { CORRUPT_JOURNAL_ADVICE, isJournalPath } from '../../storage/inspection/corrupt-journal-advice.ts'
@@ -521,6 +522,11 @@ const CHECK_FINDINGS_HELP = `  damaged   stored data is corrupt or missing; rest
   note      information only`
 const PATH_HELP = 'data directory, partition directory or .log file'
 
+/** Replaces a `.` or `..` that hides a partition's name. Otherwise, a tool would miss the lock and the WAL of its parent. */
+function withDirectoryName(path: string): string {
+  return /(^|\/)\.\.?\/*$/.test(path.endsWith('.log') ? parentDirectory(path) : path) ? resolve(path) : path
+}
+
 /** Runs a command on `path`, and on each other process's directory in it. Returns the highest exit code. */
 export async function forEachProcess<Options extends CheckCommandOptions | RepairOptions>(
   context: LogContext,
@@ -528,7 +534,7 @@ export async function forEachProcess<Options extends CheckCommandOptions | Repai
   command: (context: LogContext, path: string, options: Options) => Promise<number>,
   options: Options,
 ): Promise<number> {
-  const directories = await listBrokerDirectories(context.fileSystem, path)
+  const directories = await listBrokerDirectories(context.fileSystem, withDirectoryName(path))
   const { removeOtherReplicas, lost } = options as RepairOptions
   // Each process would take the others for lost, and continue the metadata log alone.
   if ((directories.length > 1 || isProcessDirectory(path)) && removeOtherReplicas && lost === undefined)

@@ -1,10 +1,5 @@
 import { expect, it } from 'vitest'
-import {
-  appendFlushed,
-  openAsLeader,
-  openDirectory,
-  openTestLog,
-} from '../../../test/support/fixtures/storage.ts'
+import { openAsLeader, openDirectory } from '../../../test/support/fixtures/storage.ts'
 import { MemoryFileSystem } from '../files/memory-file-system.ts'
 import { resolveInspectionTarget } from './inspection-target.ts'
 
@@ -19,15 +14,3 @@ it('recognizes the directory of an empty partition', async () => {
     partitions: [{ topic: 't', partition: 0 }],
   })
 })
-
-it.each(['.', './00000000000000000000.log'])(
-  'finds the data directory of %s in a partition',
-  async (name) => {
-    const { fileSystem, log } = await openTestLog()
-    await appendFlushed(log)
-    expect(await resolveInspectionTarget(fileSystem, `/data/t-0/${name}`)).toMatchObject({
-      directory: '/data',
-      partitions: [{ path: '/data/t-0' }],
-    })
-  },
-)

@@ -1,4 +1,3 @@
-import { resolve } from 'node:path'
 import {
   baseName,
   JOURNAL_NAME,
@@ -42,7 +41,7 @@ export async function resolveInspectionTarget(
   fileSystem: FileSystem,
   path: string,
 ): Promise<InspectionTarget> {
-  const normalized = withDirectoryName(path.length > 1 ? path.replace(/\/+$/, '') : path)
+  const normalized = path.length > 1 ? path.replace(/\/+$/, '') : path
   const stat = await fileSystem.stat(normalized)
   if (stat === null) return resolveMissingPath(fileSystem, normalized)
   if (!stat.isDirectory) return resolveSegment(fileSystem, normalized)
@@ -60,12 +59,6 @@ export async function resolveInspectionTarget(
   if (partitions.length === 0 && !names.some((name) => DATA_DIRECTORY_FILES.includes(name)))
     throw new StorageError('mismatch', normalized, 'not a data directory or a partition directory')
   return { directory: normalized, isDataDirectory: true, partitions }
-}
-
-/** Replaces a `.` or `..` that hides a partition's name. Otherwise, a tool would miss the lock and the WAL of its parent. */
-function withDirectoryName(path: string): string {
-  const name = baseName(path.endsWith('.log') ? parentDirectory(path) : path)
-  return name === '.' || name === '..' ? resolve(path) : path
 }
 
 /**
