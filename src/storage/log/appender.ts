@@ -235,7 +235,8 @@ export class Appender implements WalClient {
   resume(): void {
     assert(this.#pauseCount > 0, 'log writes were resumed more often than they were paused')
     this.#pauseCount--
-    this.#maybeStartIo()
+    // A truncation may have dropped the batches that a `drain` waits for.
+    this.#finishOperation()
   }
 
   /**
@@ -313,6 +314,8 @@ export class Appender implements WalClient {
     this.#durableEnd = endOffset
     this.#unsyncedBytes = 0
     this.#needsDirectorySync = false
+    // No further write may come to end the flushes of the dropped batches.
+    this.#resolveFlushes()
   }
 
   /**
