@@ -307,6 +307,8 @@ export class LogBatches {
     this.reader.clearPositionCache()
     await this.#runTruncation(async () => {
       await this.context.journal.durable(lsn)
+      // A close on a full disk has dropped batches that were to be kept. The next startup finishes the truncation.
+      if (this.#endOffset < offset) return
       const positionOf = (segment: Segment): Promise<number> => this.reader.batchPosition(segment, offset)
       await this.segments.truncateTo(offset, this.config, positionOf)
       await this.appender.truncateFiles(this.segments.active, offset)

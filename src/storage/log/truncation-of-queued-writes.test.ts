@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { append, appendFlushed, openTestLog } from '../../../test/support/fixtures/storage.ts'
+import { append, appendFlushed, openDirectory, openTestLog } from '../../../test/support/fixtures/storage.ts'
 import { deferred, settled } from '../../../test/support/runtime/wait.ts'
 
 const walLimits = { writeRateMin: 0, fileBytes: 4096 }
@@ -33,3 +33,16 @@ it.each(['flushAll', 'rollSegment'] as const)(
     expect(isDone).toBe(true)
   },
 )
+
+it('reports no dropped batch as durable if a log closes on a full disk during a truncation', async () => {
+  const { fileSystem, directory, log } = await openTestLog()
+  await appendFlushed(log)
+  fileSystem.onOperation = ({ kind, path }) => (kind === 'write' && path.endsWith('.log') ? 'no-space' : null)
+  append(log)
+  append(log)
+  await settled()
+  const truncation = log.replica.truncateTo({ ...log.replica.position(), offset: 2 })
+  await Promise.all([directory.close(), truncation])
+  expect(log.durableEndOffset).toBe(1)
+  expect((await openDirectory(fileSystem.crash())).get('t', 0)).toMatchObject({ damage: null, endOffset: 1 })
+})
