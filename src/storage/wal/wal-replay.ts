@@ -263,12 +263,11 @@ class Replay {
 
   /** A read error can be temporary, and a replay deletes the WAL. A log with other replicas does not depend on it. */
   #checkOtherCopies(walPath: string, segments: readonly SegmentRestorer[]): void {
-    const segment = segments.find(({ group }) => isOnlyReplica(group))
-    if (segment === undefined) return
+    if (!segments.some(({ group }) => isOnlyReplica(group))) return
     const message =
       'the write-ahead log is unreadable, and may have the only copy of acknowledged records: ' +
       'after a temporary disk error, start the broker again. Otherwise, give up the unreadable part for all partitions ' +
-      `with 'millrace log repair ${parentDirectory(segment.path)} --accept-loss --yes', and repair any other that the broker then reports`
+      `with 'millrace log repair ${this.#directory} --accept-loss --yes'`
     this.#giveUp(
       new StorageError('corrupt', walPath, message),
       'the records of any partition in the unreadable part of the write-ahead log',
