@@ -16,6 +16,8 @@ export interface MonitoredLog {
   readonly path: string
   readonly endOffset: number
   readonly durableEndOffset: number
+  /** Whether the log waits for the syncs of other logs. They can take long in all, although the disk responds to each. */
+  readonly isInLine?: boolean
   appendRejection(): string | null
 }
 
@@ -100,7 +102,7 @@ export class DiskStallMonitor {
     const state = this.#waiting.get(log)
     const rejection = log.appendRejection()
     const isStuck = state !== undefined && state.durableEnd === log.durableEndOffset
-    if (!isStuck || (rejection !== null && rejection !== 'stalled')) {
+    if (!isStuck || log.isInLine || (rejection !== null && rejection !== 'stalled')) {
       const durableEnd = log.durableEndOffset
       this.#waiting.set(log, { durableEnd, sinceMs: nowMs, pollCount: 0, iterationCount: 0, isSlow: false })
       return 0

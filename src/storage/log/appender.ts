@@ -132,6 +132,7 @@ export class Appender implements WalClient {
   #loggedBytes = 0
   /** Whether the next small write waits for `onReady`. */
   #isDelayed = false
+  #awaitedTurnCount = 0
   /** Whether the last write was small, and bypassed the WAL only because earlier ones had. */
   #wasUnsynced = false
   /** Runs one fsync at a time, because the kernel reports a write error to only one of them. */
@@ -171,6 +172,12 @@ export class Appender implements WalClient {
    */
   get exhaustion(): ResourceExhaustion | null {
     return this.#exhaustion
+  }
+
+  /** See `MonitoredLog.isInLine`. */
+  get isInLine(): boolean {
+    if (this.#awaitedTurnCount > 0) return true
+    return this.#isDelayed && !(this.#isWriting || this.#isSyncing || this.#isWaitingForWal)
   }
 
   /** The segment that is being written. All earlier segments are fully written. */
@@ -476,7 +483,12 @@ export class Appender implements WalClient {
 
   /** Runs syncs that many logs can need at the same moment. Internal logs are few, and must not wait for the others. */
   #inTurn<T>(task: () => Promise<T>): Promise<T> {
-    return this.isInternal ? task() : this.#options.syncQueue.run(task)
+    if (this.isInternal) return task()
+    this.#awaitedTurnCount++
+    return this.#options.syncQueue.run(() => {
+      this.#awaitedTurnCount--
+      return task()
+    })
   }
 
   async #writeGroup(segment: Segment): Promise<void> {

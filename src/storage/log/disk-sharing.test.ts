@@ -6,8 +6,9 @@ import {
   startTerm,
   TOPIC_ID,
 } from '../../../test/support/fixtures/storage.ts'
-import { advanceUntilSettled, deferred, settled } from '../../../test/support/runtime/wait.ts'
+import { advanceUntilSettled, deferred, nextTurn, settled } from '../../../test/support/runtime/wait.ts'
 import { ManualEnvironment } from '../../base/environment.ts'
+import { sleep } from '../../base/timing.ts'
 import { MemoryFileSystem } from '../files/memory-file-system.ts'
 import type { LogConfig } from './log-config.ts'
 
@@ -169,3 +170,35 @@ it('writes the leader epoch files of a paced checkpoint in steps', async () => {
   }
   await advanceUntilSettled(environment, done)
 })
+
+/** Makes each segment sync take 900 ms, so that the syncs of 100 logs take 23 s. `run` calls `step` every 50 ms. */
+function slowDown({ disk, environment }: Awaited<ReturnType<typeof setUp>>) {
+  disk.delay = async ({ kind, path }) => {
+    if (kind === 'sync' && path.endsWith('.log')) await sleep(environment, 900)
+  }
+  return async (ms: number, step: (elapsedMs: number) => unknown) => {
+    for (let elapsedMs = 0; elapsedMs < ms; elapsedMs += 50) {
+      await step(elapsedMs)
+      await nextTurn()
+      environment.advance(50)
+    }
+  }
+}
+
+it.each(['their first syncs', 'a checkpoint'])(
+  'does not take logs that wait in line for %s for a hung disk',
+  async (work) => {
+    const opened = await setUp(100, {}, 4 * 4096)
+    const { directory, logs, appendToAll, holdSyncs } = opened
+    if (work === 'a checkpoint') await appendToAll()
+    const run = slowDown(opened)
+    await run(6000, (elapsedMs) => {
+      expect(directory.health.isSlow).toBe(false)
+      if (elapsedMs < 1000) for (const log of logs) append(log)
+    })
+    expect(logs.some((log) => log.durableEndOffset < log.endOffset)).toBe(true)
+    holdSyncs(/./)
+    await run(15_000, () => {})
+    expect(directory.health.isStalled).toBe(true)
+  },
+)

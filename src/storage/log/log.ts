@@ -211,6 +211,11 @@ export class Log {
     return this.#context.health.isStalled ? 'stalled' : null
   }
 
+  /** See `MonitoredLog.isInLine`. */
+  get isInLine(): boolean {
+    return this.batches.appender.isInLine
+  }
+
   /** Whether the log's directory may still be changed. After a close, a new log may have the same path. */
   get ownsFiles(): boolean {
     return !this.#isClosed && this.#context.health.failure === null
