@@ -10,6 +10,7 @@ import { advanceUntilSettled, deferred, nextTurn, settled } from '../../../test/
 import { ManualEnvironment } from '../../base/environment.ts'
 import { sleep } from '../../base/timing.ts'
 import { MemoryFileSystem } from '../files/memory-file-system.ts'
+import { listWalFiles } from '../wal/wal-replay.ts'
 import type { LogConfig } from './log-config.ts'
 
 /* Work that many logs need at the same moment must leave the disk to the other writes. */
@@ -202,3 +203,17 @@ it.each(['their first syncs', 'a checkpoint'])(
     expect(directory.health.isStalled).toBe(true)
   },
 )
+
+it('keeps no record in the WAL for 60 s, although a checkpoint takes 23 s', async () => {
+  const opened = await setUp(100, {}, 100 * 4096)
+  const { disk, logs, appendToAll } = opened
+  await appendToAll()
+  const batches: Buffer[] = []
+  await slowDown(opened)(150_000, async (elapsedMs) => {
+    if (elapsedMs % 2000 !== 0) return
+    batches.push(logs.map((log) => append(log, { timestamp: elapsedMs }))[0]!)
+    const old = batches.at(-31)
+    const paths = await listWalFiles(disk, '/data')
+    expect(old !== undefined && paths.some((path) => disk.peek(path).includes(old))).toBe(false)
+  })
+})

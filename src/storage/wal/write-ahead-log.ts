@@ -29,6 +29,8 @@ const CHECKPOINT_PAUSE_MS = 10
 const CHECKPOINT_MS_MAX = 12_000
 /** The age of the oldest record at which a purge starts. With the checkpoint before it, it ends within 60 s. */
 const PURGE_AGE_MS = 30_000
+/** A checkpoint that takes longer removes its file. In a recycled one, the records would wait for two more. */
+const SLOW_CHECKPOINT_MS = 14_000
 /** Internal logs may exceed the limits of a round and a file by this factor, so that producers cannot delay them. */
 const INTERNAL_SHARE = 1.25
 /**
@@ -425,15 +427,17 @@ export class WriteAheadLog {
     const { health, environment } = this.#context
     const { signal } = this.#closing
     const { files, finished, isPurge } = await this.#writes.run(() => this.#switchFile())
+    const startMs = environment.monotonicMs()
     await this.#syncSegments(finished.map(({ client }) => client))
+    const shouldRemove = isPurge || environment.monotonicMs() - startMs > SLOW_CHECKPOINT_MS
     try {
       for (const file of files) {
         if (health.failure !== null) return
-        const retire = () => (isPurge ? file.remove() : file.recycle())
+        const retire = () => (shouldRemove ? file.remove() : file.recycle())
         await this.#checkpointQueue.run(() =>
           retryOnExhaustion(environment, retire, () => signal.aborted, signal),
         )
-        if (isPurge) this.#files.delete(file)
+        if (shouldRemove) this.#files.delete(file)
         else this.#spares.push(file)
       }
     } catch (error) {
