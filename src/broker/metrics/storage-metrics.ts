@@ -75,7 +75,7 @@ function walCounters({ wal }: DataDirectory): MetricFamily[] {
     counterBy(
       ['reason'],
       'millrace_disk_wal_delayed_total',
-      'Number of times that writes waited for the write-ahead log, by reason: round-full or checkpoint (the disk is behind), or spacing (a wait of up to 4 ms that saves IOPS).',
+      'Number of times that writes waited for the write-ahead log, by reason: round-full or checkpoint (the disk is behind), or spacing (a sync waited up to 4 ms, to save IOPS after a slow one).',
       () => wal.delayedCounts,
     ),
   ]

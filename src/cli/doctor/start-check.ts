@@ -3,6 +3,7 @@ import { silentLogger } from '../../base/logger.ts'
 import { openEncryption } from '../../broker/encryption/open-encryption.ts'
 import type { BrokerOptions } from '../../broker/options/broker-options.ts'
 import type { FileSystem } from '../../storage/files/file-system.ts'
+import { hasRepairAdvice } from '../../storage/inspection/corrupt-journal-advice.ts'
 import { overlayFileSystem } from '../../storage/inspection/overlay-file-system.ts'
 import { formatCount } from '../common/io/format-quantities.ts'
 import { listBrokerDirectories } from '../start/supervisor/process-directories.ts'
@@ -37,7 +38,10 @@ export async function checkStart(
     if (start.refusal !== null) {
       const { kind, message } = start.refusal
       results.push(
-        fail(CHECK, `the broker cannot start: ${message}${kind === 'corrupt' ? ` (${advice})` : ''}`),
+        fail(
+          CHECK,
+          `the broker cannot start: ${message}${kind === 'corrupt' && !hasRepairAdvice(message) ? ` (${advice})` : ''}`,
+        ),
       )
     } else if (damaged.length > 0) {
       const count = formatCount(damaged.length, 'damaged partition')

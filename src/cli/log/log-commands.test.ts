@@ -21,11 +21,13 @@ import { TERMS_SKIPPED } from '../../raft/model/unsafe-recovery-term-gap.ts'
 import { encodeFormatFile } from '../../storage/directory/directory-format.ts'
 import { writeFileAndSync } from '../../storage/files/file-system.ts'
 import { MemoryFileSystem } from '../../storage/files/memory-file-system.ts'
+import { StorageError } from '../../storage/files/storage-error.ts'
 import { overlayFileSystem } from '../../storage/inspection/overlay-file-system.ts'
 import { DEFAULT_LOG_CONFIG } from '../../storage/log/log-config.ts'
 import { listWalFiles } from '../../storage/wal/wal-replay.ts'
+import { CliError } from '../common/cli-error.ts'
 import { fileSystemForInspection, fileSystemForRestore } from '../common/data-key.ts'
-import { logCheck, logRepair } from './log-commands.ts'
+import { forEachProcess, logCheck, logRepair } from './log-commands.ts'
 import { logDump } from './log-dump.ts'
 import { predictStart } from './predict-start.ts'
 
@@ -80,6 +82,13 @@ describe('log check', () => {
     expect(out).toContain('60 records')
     expect(notes).toEqual([expect.stringContaining('replayed its write-ahead log')])
     expect(exitCode).toBe(0)
+  })
+
+  it('reports a directory that it may not read without a stack trace', async () => {
+    const fileSystem = await createDataDirectory('closed')
+    fileSystem.stat = (path) => Promise.reject(new StorageError('io', path, 'EACCES: permission denied'))
+    const context = { io: new FakeIo(), json: false, fileSystem }
+    await expect(forEachProcess(context, '/data', logCheck, {})).rejects.toThrow(CliError)
   })
 
   it('explains that a replay needs disk space, and keeps the write-ahead log', async () => {

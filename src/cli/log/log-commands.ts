@@ -39,6 +39,9 @@ import { readLeaderEpochs } from './read-leader-epochs.ts'
 import { overlayOf, type RecoveredFiles, recoverFiles, withKeysOf } from './recovered-files.ts'
 import { reportTransaction } from './transaction-report.ts'
 
+const REPLAYED_IN_MEMORY =
+  'the broker did not shut down cleanly: replayed its write-ahead log in memory, and changed no file'
+
 /** The options of `log check`. */
 interface CheckCommandOptions {
   /** Checks only batch framing, CRCs and offsets, without decoding records. */
@@ -65,9 +68,7 @@ export async function logCheck(
       options.quick !== true,
     )
     if (target.directory !== null && (await listWalFiles(fileSystem, target.directory)).length > 0)
-      io.log(
-        'the broker did not shut down cleanly: replayed its write-ahead log in memory, and changed no file',
-      )
+      io.log(REPLAYED_IN_MEMORY)
     await printReport(io, json, report)
     return exitCodeForReport(report)
   })
@@ -106,7 +107,10 @@ export async function logRepair(context: LogContext, path: string, options: Repa
       await printReport(io, json, await inspect(io, path, await recoverFiles(disk, target), start, false))
       return EXIT_FAILED
     }
+    const hasWal = target.directory !== null && (await listWalFiles(disk, target.directory)).length > 0
     const files = await recoverFiles(disk, target, { shouldApply, acceptsLoss }).catch(explainFullDisk)
+    const replayed = `replayed the write-ahead log${target.isDataDirectory ? '' : ' for this partition only'}`
+    if (hasWal) io.log(shouldApply ? replayed : `${REPLAYED_IN_MEMORY} (--yes replays it on disk)`)
     const recovered = { ...context, fileSystem: files.fileSystem }
     let count = acceptsLoss ? await acceptLosses(recovered, path, files.losses, shouldApply) : 0
     if (options.removeOtherReplicas === true && (shouldApply || count === 0))
@@ -222,12 +226,20 @@ async function acceptLosses(
   }
   const total = count + missingCount + walLosses.length
   if (total === 0) io.log('no records are missing, so --accept-loss has no effect')
-  else if (!shouldApply)
-    io.log(
-      `dry run: ${formatCount(count, 'offset')} would be left permanently empty by --accept-loss${walLosses.length > 0 ? ', and the write-ahead log may have had later records, whose offsets would be reused' : ''}. Look for the damaged or missing records in a backup or on another broker first, then pass --yes to discard them`,
-    )
+  else if (!shouldApply) io.log(describeLossyDryRun(count, walLosses.length > 0))
   if (hasOtherReplicas && !shouldApply) io.log(RESTORE_FROM_REPLICA_HINT)
   return total
+}
+
+function describeLossyDryRun(offsetCount: number, hasWalLoss: boolean): string {
+  const known =
+    offsetCount === 0 && hasWalLoss
+      ? 'no record is known to be lost, but'
+      : `${formatCount(offsetCount, 'offset')} would be left permanently empty by --accept-loss${hasWalLoss ? ', and' : ''}`
+  const unknown = hasWalLoss
+    ? ' the write-ahead log may have had later records, whose offsets would be reused'
+    : ''
+  return `dry run: ${known}${unknown}. Look for the damaged or missing records in a backup or on another broker first, then pass --yes to discard them`
 }
 
 /**
@@ -532,7 +544,9 @@ export async function forEachProcess<Options extends CheckCommandOptions | Repai
   command: (context: LogContext, path: string, options: Options) => Promise<number>,
   options: Options,
 ): Promise<number> {
-  const directories = await listBrokerDirectories(context.fileSystem, path)
+  const directories = await listBrokerDirectories(context.fileSystem, path).catch((error: unknown) => {
+    throw translateStorageError(error)
+  })
   const { removeOtherReplicas, lost } = options as RepairOptions
   // Each process would take the others for lost, and continue the metadata log alone.
   if ((directories.length > 1 || isProcessDirectory(path)) && removeOtherReplicas && lost === undefined)
@@ -583,7 +597,7 @@ export function addLogCommands(program: CliCommand): void {
     })
     .details(
       'This command only reads, so you can use it while the broker runs, and on Kafka data ' +
-        'directories. It shows a directory of a stopped broker as a start would leave it, and a file as it is. A batch with a wrong CRC is marked INVALID, and the exit code is 1.',
+        'directories. It shows a directory of a stopped broker as a start would leave it. It shows a file, or the directory of a broker that cannot start, as it is. A batch with a wrong CRC is marked INVALID, and the exit code is 1.',
     )
     .examples(
       'millrace log dump millrace-data/orders-0 --records --from-offset 1000 --batches 10',
@@ -620,10 +634,10 @@ function addLogRepairCommand(log: CliCommand): void {
       forEachProcess(await withLocalFiles(context, options), path, logRepair, options),
     )
     .details(
-      'Stop the broker first. Truncated bytes are saved in a .torn file next to the segment. The ' +
+      'Stop the broker first. After a crash, --yes also replays the write-ahead log. Truncated bytes are saved in a .torn file next to the segment. The ' +
         "exit code is 1 while any problem remains. With a partition's path, no other partition changes, and the " +
         'write-ahead log is kept.',
-      'Use --accept-loss only as a last resort: the discarded offsets stay empty forever. If ' +
+      'Use --accept-loss only as a last resort: the offsets that it lists stay empty forever. If ' +
         "another broker has an intact replica, move the partition's directory away instead, and the " +
         'broker replicates it again.',
     )

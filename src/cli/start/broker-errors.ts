@@ -9,7 +9,11 @@ import { PeerRequestError } from '../../broker/peers/peer-requests.ts'
 import { formatAddress } from '../../kafka-client/connection/address.ts'
 import { TlsError } from '../../security/tls/tls-options.ts'
 import { StorageError } from '../../storage/files/storage-error.ts'
-import { CORRUPT_JOURNAL_ADVICE, isJournalPath } from '../../storage/inspection/corrupt-journal-advice.ts'
+import {
+  CORRUPT_JOURNAL_ADVICE,
+  hasRepairAdvice,
+  isJournalPath,
+} from '../../storage/inspection/corrupt-journal-advice.ts'
 import { CliError, EXIT_USAGE } from '../common/cli-error.ts'
 
 interface SystemError extends Error {
@@ -67,6 +71,7 @@ function describeStorageError(error: StorageError, directory: string): string {
       return `${error.message} (the data directory belongs to another broker: choose a different one with --data)`
     case 'corrupt':
       if (isJournalPath(error.path)) return `${error.message} (${CORRUPT_JOURNAL_ADVICE})`
+      if (hasRepairAdvice(error.message)) return error.message
       return `${error.message} (the data is corrupt: run 'millrace log check'. Keep this directory, which can have the only copy of some records. In a cluster, start with another, empty --data directory and --join; on a single broker, restore a backup)`
     default:
       return (

@@ -91,13 +91,13 @@ const LOGGED_SYNC_BYTES = 262144
  * 1. The WAL gets a write only if all earlier bytes of the segment, and the file's name, are synced or in the WAL. A replay
  *    thus never leaves a hole. A write that the WAL delays does not reach the segment either, so the order holds.
  * 2. The round and the segment write run concurrently, and `durableEnd` waits for both. If only one survives, the batch was
- *    not acknowledged, so recovery may keep or drop it. Waiting for the segment write means that a full disk cannot reject
- *    an acknowledged batch.
+ *    not acknowledged, so recovery may keep or drop it. A checksum reveals a torn round or batch. Waiting for the segment
+ *    write means that a full disk cannot reject an acknowledged batch. If the round fails, the segment is synced instead.
  * 3. A checkpoint calls `syncLogged`, which waits for the segment write before its fsync. Only then is the WAL's copy dropped.
  * 4. A roll syncs the old segment and fences the WAL before it creates the next file. Only the last segment can thus be
  *    incomplete, and a replay never changes a sealed one.
- * 5. A truncation reuses offsets and positions. It starts a new generation, so that earlier I/O acknowledges nothing, and
- *    fences the WAL before the file changes.
+ * 5. A truncation reuses offsets and positions. It increments `#generation`, so that I/O in flight acknowledges nothing.
+ *    The fence follows a sync of the segment, and is durable in the journal before the file changes.
  *
  * If disk space or file descriptors run out, the file is truncated to the last complete batch, and the queued
  * writes are retried later. Any other error fails the data directory (see `DirectoryHealth`).

@@ -373,6 +373,7 @@ function unknownLossError(
   const message =
     `the write-ahead log is ${state}, and the last acknowledged records of any partition may be lost: ${remedy}. ` +
     "Otherwise, in a cluster, replace this broker's disk, and keep the old one until the cluster is healthy. " +
-    `On a single broker, run 'millrace log repair ${parentDirectory(path)} --accept-loss --yes'`
+    `On a single broker, copy the data directory and run 'millrace log repair ${parentDirectory(path)} --accept-loss --yes'. ` +
+    'Without --yes, it only lists the losses'
   return new StorageError('corrupt', path, message, details)
 }
