@@ -2,7 +2,7 @@ import { once } from 'node:events'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { text } from 'node:stream/consumers'
-import { afterAll, beforeAll, expect, it, type TestContext } from 'vitest'
+import { afterAll, beforeAll, expect, it, type TestContext, vi } from 'vitest'
 import { OUTBOX_SCHEMA } from '../../src/cli/outbox/outbox-schema.ts'
 import { numberedRow, ROW_KINDS } from '../support/checkers/outbox-effects.ts'
 import { findPgBouncer, findPostgres } from '../support/clients/external-clients.ts'
@@ -35,6 +35,8 @@ const load = ({ url }: Outbox, input: string) =>
 const listed = ({ stdout }: { stdout: string }) =>
   Array.from(stdout.matchAll(/^(\d+) +(\w+)/gm), ([, id, status]) => `${id} ${status}`)
 
+// Each test runs a broker in this process, and several other processes. More at once only starve each other.
+vi.setConfig({ maxConcurrency: 5 })
 const test = it.skipIf(findPostgres().missing).concurrent
 
 let postgres: Postgres

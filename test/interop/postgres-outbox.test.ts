@@ -3,7 +3,7 @@ import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { dirname } from 'node:path'
 import { text } from 'node:stream/consumers'
-import { afterAll, beforeAll, expect, it, type TestContext } from 'vitest'
+import { afterAll, beforeAll, expect, it, type TestContext, vi } from 'vitest'
 import { serviceTopic } from '../../src/broker/metadata/internal-topics.ts'
 import { parseDatabaseUrl } from '../../src/cli/outbox/database-url.ts'
 import { OUTBOX_SCHEMA } from '../../src/cli/outbox/outbox-schema.ts'
@@ -44,6 +44,8 @@ const largeJob = (bodyBytes: number): Row => ({
   body: { payload: 'x'.repeat(bodyBytes - '{"payload":""}'.length) },
 })
 
+// Each test runs a broker in this process, and several other processes. More at once only starve each other.
+vi.setConfig({ maxConcurrency: 5 })
 const test = it.skipIf(findPostgres().missing).concurrent
 
 let postgres: Postgres

@@ -69,7 +69,7 @@ function walCounters({ wal }: DataDirectory): MetricFamily[] {
     counterBy(
       ['reason'],
       'millrace_disk_wal_declined_total',
-      'Number of writes that bypassed the write-ahead log and needed an fsync of their segment, by reason: large, unsynced (after another such write), idle (few writes), unavailable, disk-full, descriptors (raise ulimit -n) or hung (an fsync does not return).',
+      'Number of writes that bypassed the write-ahead log and needed an fsync of their segment, by reason: large, unsynced (after another such write), idle (few writes), unavailable, disk-full, descriptors (raise ulimit -n) or file-full (a checkpoint hangs, or an internal partition cannot wait for it).',
       () => wal.declinedCounts,
     ),
     counterBy(

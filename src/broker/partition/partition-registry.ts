@@ -2,13 +2,15 @@ import { assert } from '../../base/assert.ts'
 import { chunksOf } from '../../base/collections.ts'
 import { type Environment, expiryMs } from '../../base/environment.ts'
 import type { Logger } from '../../base/logger.ts'
+import { METADATA_TOPIC } from '../../base/metadata-topic.ts'
 import { SliceQueue } from '../../base/time-slice.ts'
 import { PeriodicTask } from '../../base/timing.ts'
 import type { Uuid } from '../../base/uuid.ts'
 import { ERROR_CODES } from '../../protocol/error-codes.ts'
 import { nodeOfReplica, type ReplicaId } from '../../raft/model/replica-id.ts'
+import { TERMS_SKIPPED } from '../../raft/model/unsafe-recovery-term-gap.ts'
 import type { DataDirectory } from '../../storage/directory/data-directory.ts'
-import { partitionName } from '../../storage/files/file-names.ts'
+import { hasInternalTopicPrefix, partitionName } from '../../storage/files/file-names.ts'
 import { isResourceExhaustion, type StorageError } from '../../storage/files/storage-error.ts'
 import type { Log, LogHooks } from '../../storage/log/log.ts'
 import type { ProducerStateManager } from '../../storage/producers/producer-state-manager.ts'
@@ -435,14 +437,24 @@ export class PartitionRegistry {
     return openTopic
   }
 
+  /**
+   * Returns the metadata log's term if a repair has skipped terms, and otherwise 0. A new log of a service may replace a
+   * lost one, whose fencing tokens must not repeat (ADR 33).
+   */
+  #termAfterLoss(): number {
+    const term = this.#directory!.get(METADATA_TOPIC, 0)?.replica.hardState.term ?? 0
+    return term >= TERMS_SKIPPED ? term : 0
+  }
+
   async #openPartition(
     topic: OpenTopic,
     { index, self, voters, termMin = 0, isPreferred }: ReplicaToOpen,
   ): Promise<OpenedPartition> {
     const directory = this.#directory!
     const logConfig = logConfigOf(topic.config)
+    const existing = await this.#existingLog(topic, index, self)
     const log =
-      (await this.#existingLog(topic, index, self)) ??
+      existing ??
       (await directory.createPartition({
         topic: topic.name,
         topicId: topic.id,
@@ -452,7 +464,9 @@ export class PartitionRegistry {
         config: logConfig,
       }))
     log.config = logConfig
-    if (log.replica.hardState.term < termMin) log.replica.setHardState({ term: termMin, votedFor: null })
+    const isNewInternal = existing === null && voters?.length === 1 && hasInternalTopicPrefix(topic.name)
+    const term = Math.max(termMin, isNewInternal ? this.#termAfterLoss() : 0)
+    if (log.replica.hardState.term < term) log.replica.setHardState({ term, votedFor: null })
     assignSoleVoter(log, self)
     const partition = this.#createPartition(topic, self, log)
     this.#network.register(partition.replica.consensus, isPreferred)

@@ -104,9 +104,14 @@ it('delays producers, but no internal log, while a checkpoint is behind', async 
   })
   while (directory.wal.delayedCounts.get('checkpoint') === 0) await settled()
   await appendFlushed(internal)
-  release()
-  await writing
   expect([...directory.wal.declinedCounts.values()].filter((count) => count > 0)).toEqual([])
+  // When its extra share is used up too, it syncs its own segment.
+  const internalWrites = (async () => {
+    for (let count = 0; count < 20; count++) await appendFlushed(internal)
+  })()
+  while (directory.wal.declinedCounts.get('file-full') === 0) await settled()
+  release()
+  await Promise.all([writing, internalWrites])
 })
 
 it('returns a cached log to the WAL although it is written during each fsync', async () => {

@@ -64,7 +64,7 @@ interface WalContext extends DiskContext {
  * - `idle`: the broker has few small writes.
  * - `unavailable`: a round has failed, or the broker is starting or stopping.
  * - `disk-full`, `descriptors`: disk space or file descriptors are scarce.
- * - `hung`: the file is full, and its checkpoint waits for a sync that does not return.
+ * - `file-full`: the write cannot wait for the checkpoint, because a sync hangs or the log is internal.
  */
 const DECLINE_REASONS = [
   'large',
@@ -73,7 +73,7 @@ const DECLINE_REASONS = [
   'unavailable',
   'disk-full',
   'descriptors',
-  'hung',
+  'file-full',
 ] as const
 /**
  * Why a write must wait.
@@ -223,7 +223,7 @@ export class WriteAheadLog {
     // A replay would take the WAL for a leftover. The next claim ends this state.
     if (journal.endsWithCleanShutdown) return 'unavailable'
     if (health.spaceLevel === 'critical' || health.isFull) return 'disk-full'
-    if (isFileFull && this.#checkpointQueue.isHung) return 'hung'
+    if (isFileFull && (this.#checkpointQueue.isHung || client.isInternal)) return 'file-full'
     // A segment stays open until its checkpoint, because the kernel may forget a write error of a closed file.
     const hasSlot = this.#latest.has(client) || this.#latest.size + 1 <= this.#fileSlots.cachedFilesMax / 2
     return hasSlot ? null : 'descriptors'

@@ -73,7 +73,7 @@ export const WAL_MUTANTS: readonly Mutant[] = [
     '',
   ),
   mutant(6, 'the WAL grows while a checkpoint hangs', WAL, 'this.#fillRatio >= 2 * share', 'false'),
-  mutant(6, 'a hung segment blocks other logs', WAL, 'isFileFull && this.#checkpointQueue.isHung', 'false'),
+  mutant(6, 'a hung segment blocks other logs', WAL, 'this.#checkpointQueue.isHung', 'false'),
   mutant(6, 'a backlog makes the logs sync', WAL, "return 'delayed'", "return 'declined'"),
   mutant(
     6,

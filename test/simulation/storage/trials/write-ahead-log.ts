@@ -228,7 +228,7 @@ const SCENARIOS: Record<string, () => Promise<void>> = {
       await settled()
     environment.advance(1000)
     await settled()
-    assert(directory.wal.declinedCounts.get('hung')! > 0)
+    assert(directory.wal.declinedCounts.get('file-full')! > 0)
     await writing
     assert((await walBytes()).length <= 7 * FILE_BYTES)
     assert.deepEqual(await recoveredEnds(disk.crash()), [2, 202])
