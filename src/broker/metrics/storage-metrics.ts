@@ -69,13 +69,13 @@ function walCounters({ wal }: DataDirectory): MetricFamily[] {
     counterBy(
       ['reason'],
       'millrace_disk_wal_declined_total',
-      'Number of writes that bypassed the write-ahead log and needed an fsync of their segment, by reason: large, unsynced (after another such write), idle (few writes), unavailable, disk-full, descriptors (raise ulimit -n) or hung (an fsync does not return).',
+      'Number of writes that bypassed the write-ahead log and needed an fsync of their segment, by reason: large, unsynced (after another such write), idle (few writes), unavailable, disk-full, descriptors (raise ulimit -n) or file-full (a checkpoint hangs, or an internal partition cannot wait for it).',
       () => wal.declinedCounts,
     ),
     counterBy(
       ['reason'],
       'millrace_disk_wal_delayed_total',
-      'Number of times that writes waited for the write-ahead log, by reason: round-full or checkpoint (the disk is behind), or spacing (a wait of up to 4 ms that saves IOPS).',
+      'Number of times that writes waited for the write-ahead log, by reason: round-full or checkpoint (the disk is behind), or spacing (a sync waited up to 4 ms, to save IOPS after a slow one).',
       () => wal.delayedCounts,
     ),
   ]

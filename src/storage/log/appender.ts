@@ -91,13 +91,13 @@ const LOGGED_SYNC_BYTES = 262144
  * 1. The WAL gets a write only if all earlier bytes of the segment, and the file's name, are synced or in the WAL. A replay
  *    thus never leaves a hole. A write that the WAL delays does not reach the segment either, so the order holds.
  * 2. The round and the segment write run concurrently, and `durableEnd` waits for both. If only one survives, the batch was
- *    not acknowledged, so recovery may keep or drop it. Waiting for the segment write means that a full disk cannot reject
- *    an acknowledged batch.
+ *    not acknowledged, so recovery may keep or drop it. A checksum reveals a torn round or batch. Waiting for the segment
+ *    write means that a full disk cannot reject an acknowledged batch. If the round fails, the segment is synced instead.
  * 3. A checkpoint calls `syncLogged`, which waits for the segment write before its fsync. Only then is the WAL's copy dropped.
  * 4. A roll syncs the old segment and fences the WAL before it creates the next file. Only the last segment can thus be
  *    incomplete, and a replay never changes a sealed one.
- * 5. A truncation reuses offsets and positions. It starts a new generation, so that earlier I/O acknowledges nothing, and
- *    fences the WAL before the file changes.
+ * 5. A truncation reuses offsets and positions. It increments `#generation`, so that I/O in flight acknowledges nothing.
+ *    The fence follows a sync of the segment, and is durable in the journal before the file changes.
  *
  * If disk space or file descriptors run out, the file is truncated to the last complete batch, and the queued
  * writes are retried later. Any other error fails the data directory (see `DirectoryHealth`).
@@ -132,6 +132,7 @@ export class Appender implements WalClient {
   #loggedBytes = 0
   /** Whether the next small write waits for `onReady`. */
   #isDelayed = false
+  #awaitedTurnCount = 0
   /** Whether the last write was small, and bypassed the WAL only because earlier ones had. */
   #wasUnsynced = false
   /** Runs one fsync at a time, because the kernel reports a write error to only one of them. */
@@ -171,6 +172,12 @@ export class Appender implements WalClient {
    */
   get exhaustion(): ResourceExhaustion | null {
     return this.#exhaustion
+  }
+
+  /** See `MonitoredLog.isInLine`. */
+  get isInLine(): boolean {
+    if (this.#awaitedTurnCount > 0) return true
+    return this.#isDelayed && !(this.#isWriting || this.#isSyncing || this.#isWaitingForWal)
   }
 
   /** The segment that is being written. All earlier segments are fully written. */
@@ -235,7 +242,8 @@ export class Appender implements WalClient {
   resume(): void {
     assert(this.#pauseCount > 0, 'log writes were resumed more often than they were paused')
     this.#pauseCount--
-    this.#maybeStartIo()
+    // A truncation may have dropped the batches that a `drain` waits for.
+    this.#finishOperation()
   }
 
   /**
@@ -313,6 +321,8 @@ export class Appender implements WalClient {
     this.#durableEnd = endOffset
     this.#unsyncedBytes = 0
     this.#needsDirectorySync = false
+    // No further write may come to end the flushes of the dropped batches.
+    this.#resolveFlushes()
   }
 
   /**
@@ -473,7 +483,12 @@ export class Appender implements WalClient {
 
   /** Runs syncs that many logs can need at the same moment. Internal logs are few, and must not wait for the others. */
   #inTurn<T>(task: () => Promise<T>): Promise<T> {
-    return this.isInternal ? task() : this.#options.syncQueue.run(task)
+    if (this.isInternal) return task()
+    this.#awaitedTurnCount++
+    return this.#options.syncQueue.run(() => {
+      this.#awaitedTurnCount--
+      return task()
+    })
   }
 
   async #writeGroup(segment: Segment): Promise<void> {

@@ -6,9 +6,11 @@ import {
   startTerm,
   TOPIC_ID,
 } from '../../../test/support/fixtures/storage.ts'
-import { advanceUntilSettled, deferred, settled } from '../../../test/support/runtime/wait.ts'
+import { advanceUntilSettled, deferred, nextTurn, settled } from '../../../test/support/runtime/wait.ts'
 import { ManualEnvironment } from '../../base/environment.ts'
+import { sleep } from '../../base/timing.ts'
 import { MemoryFileSystem } from '../files/memory-file-system.ts'
+import { listWalFiles } from '../wal/wal-replay.ts'
 import type { LogConfig } from './log-config.ts'
 
 /* Work that many logs need at the same moment must leave the disk to the other writes. */
@@ -102,9 +104,14 @@ it('delays producers, but no internal log, while a checkpoint is behind', async 
   })
   while (directory.wal.delayedCounts.get('checkpoint') === 0) await settled()
   await appendFlushed(internal)
-  release()
-  await writing
   expect([...directory.wal.declinedCounts.values()].filter((count) => count > 0)).toEqual([])
+  // When its extra share is used up too, it syncs its own segment.
+  const internalWrites = (async () => {
+    for (let count = 0; count < 20; count++) await appendFlushed(internal)
+  })()
+  while (directory.wal.declinedCounts.get('file-full') === 0) await settled()
+  release()
+  await Promise.all([writing, internalWrites])
 })
 
 it('returns a cached log to the WAL although it is written during each fsync', async () => {
@@ -168,4 +175,50 @@ it('writes the leader epoch files of a paced checkpoint in steps', async () => {
     environment.advance(20)
   }
   await advanceUntilSettled(environment, done)
+})
+
+/** Makes each segment sync take 900 ms, so that the syncs of 100 logs take 23 s. `run` calls `step` every 50 ms. */
+function slowDown({ disk, environment }: Awaited<ReturnType<typeof setUp>>) {
+  disk.delay = async ({ kind, path }) => {
+    if (kind === 'sync' && path.endsWith('.log')) await sleep(environment, 900)
+  }
+  return async (ms: number, step: (elapsedMs: number) => unknown) => {
+    for (let elapsedMs = 0; elapsedMs < ms; elapsedMs += 50) {
+      await step(elapsedMs)
+      await nextTurn()
+      environment.advance(50)
+    }
+  }
+}
+
+it.each(['their first syncs', 'a checkpoint'])(
+  'does not take logs that wait in line for %s for a hung disk',
+  async (work) => {
+    const opened = await setUp(100, {}, 4 * 4096)
+    const { directory, logs, appendToAll, holdSyncs } = opened
+    if (work === 'a checkpoint') await appendToAll()
+    const run = slowDown(opened)
+    await run(6000, (elapsedMs) => {
+      expect(directory.health.isSlow).toBe(false)
+      if (elapsedMs < 1000) for (const log of logs) append(log)
+    })
+    expect(logs.some((log) => log.durableEndOffset < log.endOffset)).toBe(true)
+    holdSyncs(/./)
+    await run(15_000, () => {})
+    expect(directory.health.isStalled).toBe(true)
+  },
+)
+
+it('keeps no record in the WAL for 60 s, although a checkpoint takes 23 s', async () => {
+  const opened = await setUp(100, {}, 100 * 4096)
+  const { disk, logs, appendToAll } = opened
+  await appendToAll()
+  const batches: Buffer[] = []
+  await slowDown(opened)(150_000, async (elapsedMs) => {
+    if (elapsedMs % 2000 !== 0) return
+    batches.push(logs.map((log) => append(log, { timestamp: elapsedMs }))[0]!)
+    const old = batches.at(-31)
+    const paths = await listWalFiles(disk, '/data')
+    expect(old !== undefined && paths.some((path) => disk.peek(path).includes(old))).toBe(false)
+  })
 })
