@@ -1,10 +1,12 @@
-import { resolve } from 'node:path'
+import { existsSync, realpathSync } from 'node:fs'
+import { dirname, resolve } from 'node:path'
+import { tryOrNull } from '../../base/errors.ts'
 import { METADATA_TOPIC } from '../../broker/metadata/internal-topics.ts'
 import { loadCompression } from '../../protocol/compression.ts'
 import { nodeOfReplica } from '../../raft/model/replica-id.ts'
 import { checkDirectoryFormat } from '../../storage/directory/directory-format.ts'
 import { readMetaProperties } from '../../storage/directory/directory-identity.ts'
-import { baseName, parentDirectory, partitionName } from '../../storage/files/file-names.ts'
+import { baseName, JOURNAL_NAME, parentDirectory, partitionName } from '../../storage/files/file-names.ts'
 import type { FileLock, FileSystem } from '../../storage/files/file-system.ts'
 import { isStorageError, nullIfMissing, StorageError } from '../../storage/files/storage-error.ts'
 import { CORRUPT_JOURNAL_ADVICE, isJournalPath } from '../../storage/inspection/corrupt-journal-advice.ts'
@@ -531,14 +533,21 @@ function translateStorageError(error: unknown): unknown {
 }
 
 const CHECK_FINDINGS_HELP = `  damaged   stored data is corrupt or missing; restore it from a replica or backup
-  torn      a crash left an incomplete write; no acknowledged record is lost
+  torn      a write is incomplete, as after a crash, which loses no acknowledged record
   stale     an index or other derived file must be rebuilt from the log
   note      information only`
 const PATH_HELP = 'data directory, partition directory or .log file'
 
-/** Replaces a `.` or `..` that hides a partition's name. Otherwise, a tool would miss the lock and the WAL of its parent. */
-function withDirectoryName(path: string): string {
-  return /(^|\/)\.\.?\/*$/.test(path.endsWith('.log') ? parentDirectory(path) : path) ? resolve(path) : path
+/**
+ * Resolves a `.`, `..` or symbolic link that hides a partition's data directory. Otherwise, a tool would miss its lock and its
+ * WAL. A link inside a data directory stays, because the broker uses it too.
+ */
+function withDataDirectory(path: string): string {
+  const partitionOf = (file: string) => (file.endsWith('.log') ? parentDirectory(file) : file)
+  const hasJournal = (file: string) => existsSync(`${dirname(partitionOf(file))}/${JOURNAL_NAME}`)
+  const named = /(^|\/)\.\.?\/*$/.test(partitionOf(path)) ? resolve(path) : path
+  const real = tryOrNull(() => realpathSync(named)) ?? named
+  return !hasJournal(named) && hasJournal(real) ? real : named
 }
 
 /** Runs a command on `path`, and on each other process's directory in it. Returns the highest exit code. */
@@ -548,7 +557,7 @@ export async function forEachProcess<Options extends CheckCommandOptions | Repai
   command: (context: LogContext, path: string, options: Options) => Promise<number>,
   options: Options,
 ): Promise<number> {
-  const directories = await listBrokerDirectories(context.fileSystem, withDirectoryName(path)).catch(
+  const directories = await listBrokerDirectories(context.fileSystem, withDataDirectory(path)).catch(
     (error: unknown) => {
       throw translateStorageError(error)
     },
