@@ -32,7 +32,7 @@ export async function checkDirectoryFormat(fileSystem: FileSystem, path: string)
   const version = (await readFormatFile(fileSystem, path)) ?? (await inferVersion(fileSystem, path))
   if (version === null || version === FORMAT_VERSION) return
   const advice =
-    'run that version. To move to this release, create a new broker or cluster with empty --data directories, and copy the records over: this release cannot join a cluster of that version'
+    'run that version. To move to this release, create a new broker or cluster, each broker with an empty --data directory, and copy the records over: this release cannot join a cluster of that version'
   const message =
     version === 'unknown'
       ? `the data directory has an unknown format version, because it has no ${FORMAT_FILE_NAME} file and no readable metadata log: restore that file, or keep this directory and start with another, empty --data directory`
