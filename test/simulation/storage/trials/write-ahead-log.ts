@@ -246,12 +246,12 @@ const SCENARIOS: Record<string, () => Promise<void>> = {
   },
   async 'no record stays for 60 s, whatever the load'() {
     for (const roundsPerSecond of [1, 2, 5]) {
-      const { environment, logs, appendToAll, walBytes } = await start(1)
+      const { environment, logs, appendToAll, walBytes } = await start(4)
       await appendToAll(15)
       // This round is the last of its file, and so long that later ones do not overwrite its end.
-      const batch = append(logs[0]!, { valueBytes: 60_000 })
-      await logs[0]!.flushAll()
-      const end = batch.subarray(-200)
+      const batches = logs.map((log) => append(log, { valueBytes: 60_000 }))
+      await Promise.all(logs.map((log) => log.flushAll()))
+      const end = batches[3]!.subarray(-200)
       assert((await walBytes()).includes(end))
       for (let second = 0; second < 59; second++) {
         await appendToAll(roundsPerSecond)
