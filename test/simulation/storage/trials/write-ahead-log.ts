@@ -245,7 +245,7 @@ const SCENARIOS: Record<string, () => Promise<void>> = {
     assert.deepEqual(await recoveredEnds(disk.crash()), Array(80).fill(2))
   },
   async 'no record stays for 60 s, whatever the load'() {
-    for (const roundsPerSecond of [1, 2, 5]) {
+    for (const roundsPerSecond of [0.2, 1, 2, 5]) {
       const { environment, logs, appendToAll, walBytes } = await start(4)
       await appendToAll(15)
       // This round is the last of its file, and so long that later ones do not overwrite its end.
@@ -254,7 +254,8 @@ const SCENARIOS: Record<string, () => Promise<void>> = {
       const end = batches[3]!.subarray(-200)
       assert((await walBytes()).includes(end))
       for (let second = 0; second < 59; second++) {
-        await appendToAll(roundsPerSecond)
+        await appendToAll(roundsPerSecond >= 1 || second % 5 === 0 ? roundsPerSecond : 0)
+        await settled()
         environment.advance(1000)
       }
       await settled()
