@@ -87,7 +87,7 @@ function rejectingHandlers(rejected: Rejection) {
       needsTagCheck: () => false,
     } as unknown as ProducerStateManager,
     config: { codec: null },
-    replica: { checkLeader: () => 0 },
+    replica: { checkLeader: () => 0, watchLeadership: () => () => true },
     appendRejection: () => null,
     recentRejections: new RecentRejections(common.environment),
     checkMarker: () => 0,

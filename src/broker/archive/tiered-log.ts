@@ -377,7 +377,7 @@ export class TieredLog implements ArchiveTier {
   /** With `expectedName`, does nothing if tiering has been turned off since the caller chose `offset`. */
   #deleteBefore(offset: number, expectedName?: string): Promise<void> {
     const { topic, log, replica } = this.#partition
-    const { leaderEpoch } = replica
+    const isStillLeader = replica.watchLeadership()
     return this.#startChanges.run(async () => {
       const name = this.#name
       if (expectedName !== undefined && name !== expectedName) return
@@ -386,7 +386,7 @@ export class TieredLog implements ArchiveTier {
           if (offset <= (state?.startOffset ?? log.startOffset)) return state
           return { topic, archiveId: null, folders: [], deletions: [], ...state, startOffset: offset }
         })
-      if (replica.checkLeader(leaderEpoch) !== 0) throw new Error('the leader changed')
+      if (!isStillLeader()) throw new Error('the leader changed')
       await replica.deleteBefore(offset)
     })
   }

@@ -225,6 +225,15 @@ export class Replica {
   }
 
   /**
+   * Returns a function that reports whether this replica has been the leader since this call. Use it around an
+   * `await`. Comparing epochs is not enough, because a candidate already has the epoch in which it will lead.
+   */
+  watchLeadership(): () => boolean {
+    const { leaderEpoch, isLeaderForClients: wasLeader } = this
+    return () => wasLeader && this.leaderEpoch === leaderEpoch && this.checkLeader(NO_EPOCH) === 0
+  }
+
+  /**
    * Like `checkLeader`, but also allows fetching from a follower (KIP-392). The follower must have a leader,
    * so that the consumer does not fall behind.
    */

@@ -74,10 +74,29 @@ it('a transactional offset commit of a fenced producer is rejected even without 
   expect(await commitOffset(partition, 3)).toMatchObject({ topics: [{ partitions: [{ errorCode }] }] })
 })
 
+it.each([
+  ['before the first election', 0],
+  ['while the replica is a candidate', 1],
+])('a transactional offset commit that arrives %s can be retried', async (_, leaderEpoch) => {
+  const group = await ReplicaGroup.open(['1', '2', '3'])
+  const partition = group.replicas[0]!.partition!
+  const { replica } = partition
+  replica.consensus.campaign()
+  while (replica.leaderEpoch < leaderEpoch) {
+    for (const message of group.messages.splice(0)) group.deliver(message)
+    await group.pass()
+  }
+  expect([replica.leaderEpoch, replica.isLeaderForClients]).toEqual([leaderEpoch, false])
+  expect(await commitOffset(partition, 3, () => group.settle())).toMatchObject({
+    topics: [{ partitions: [{ errorCode: ERROR_CODES.NOT_COORDINATOR }] }],
+  })
+  expect(await commitOffset(partition, 3)).toMatchObject({ topics: [{ partitions: [{ errorCode: 0 }] }] })
+})
+
 /** Commits an offset through a coordinator that admits every write. */
 function commitOffset(partition: Partition, apiVersion: number, whileVerifying: () => unknown = () => {}) {
   const admit = async () => {
-    whileVerifying()
+    await whileVerifying()
     return { error: 'NONE', missing: [] }
   }
   const handler = txnOffsetCommitHandler({

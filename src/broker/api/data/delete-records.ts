@@ -80,7 +80,7 @@ async function deleteBefore(
   )
     return errorResult(partitionIndex, ERROR_CODES.NOT_LEADER_OR_FOLLOWER)
   if (validationCode !== 0) return errorResult(partitionIndex, validationCode)
-  const { leaderEpoch } = partition.replica
+  const isStillLeader = partition.replica.watchLeadership()
   if (requestedOffset === HIGH_WATERMARK || requestedOffset > partition.replica.highWatermark) {
     const commitErrors = await waitForCommit([partition], timeoutMs)
     const errorCode = commitErrors.get(partition) ?? validateDeletion(partition, requestedOffset)
@@ -95,8 +95,7 @@ async function deleteBefore(
     return errorResult(partitionIndex, ERROR_CODES.REQUEST_TIMED_OUT)
   // If another broker has led meanwhile, this log may have been reset and the offset was not validated
   // against it.
-  if (partition.replica.checkLeader(leaderEpoch) !== 0)
-    return errorResult(partitionIndex, ERROR_CODES.NOT_LEADER_OR_FOLLOWER)
+  if (!isStillLeader()) return errorResult(partitionIndex, ERROR_CODES.NOT_LEADER_OR_FOLLOWER)
   if (partition.isWriteFenced()) return errorResult(partitionIndex, ERROR_CODES.POLICY_VIOLATION)
   try {
     await partition.deleteBefore(offset)

@@ -45,14 +45,14 @@ async function commitOffsets(
   const partition = index === null ? undefined : ports.partitions.get(OFFSETS_TOPIC, index)
   if (partition === undefined) return ERROR_CODES.COORDINATOR_NOT_AVAILABLE
   const { producerId, producerEpoch } = request
-  const { leaderEpoch } = partition.replica
+  const isStillLeader = partition.replica.watchLeadership()
   // With KIP-890, the marker of the previous transaction can arrive after this request and must not revoke
   // the admission.
   const admission = partition.admissions.acquire(producerId, producerEpoch, apiVersion >= IMPLICIT_ADD_SINCE)
   try {
     const error = await verifyTransaction(ports, request, partition, apiVersion)
     if (error !== 'NONE') return errorCodeOf(error, apiVersion)
-    if (partition.replica.checkLeader(leaderEpoch) !== 0) return ERROR_CODES.NOT_COORDINATOR
+    if (!isStillLeader()) return ERROR_CODES.NOT_COORDINATOR
     // If a marker ended the transaction during verification, the offsets must not be written after that
     // marker.
     const isOpen = partition.producers.isInTransaction(producerId, producerEpoch)
