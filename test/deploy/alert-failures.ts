@@ -11,7 +11,7 @@ import { webhooks } from '../../src/extensions/webhooks/service.ts'
 import type { BuiltInService } from '../../src/state-machine/service/define-service.ts'
 import type { MemoryBroker } from '../support/brokers/memory-broker.ts'
 import { batchOf, fetchOne, produce } from '../support/clients/kafka-request-helpers.ts'
-import { runCli } from '../support/clients/run-cli.ts'
+import { runCli, runCliOnClock } from '../support/clients/run-cli.ts'
 import { FakeIo } from '../support/fakes/fake-cli-io.ts'
 import { OUTAGE } from '../support/fakes/faulty-store.ts'
 import { ArchiveFixture, TIERED } from '../support/fixtures/archive-fixture.ts'
@@ -70,7 +70,7 @@ async function startBroker(services: readonly BuiltInService[] = [], settings = 
     disk: broker().fileSystem,
     tryWrite: () => produce(fixture.running[0]!.client, 't', batchOf(['x'.repeat(5_000)])),
     async cli(line: string): Promise<void> {
-      const result = await cluster.done(runCli(broker().port, `${line} --http ${broker().httpUrl}`))
+      const result = await runCliOnClock(cluster, broker().port, `${line} --http ${broker().httpUrl}`)
       expect(result).toMatchObject({ exitCode: 0 })
     },
     async http<Body>(method: string, path: string, body: object): Promise<Body> {
@@ -339,7 +339,12 @@ export const FAILURES: readonly Failure[] = [
       await fixture.write('undelivered')
       await fixture.deleteRecords(2)
       await cli('webhook resume shop')
-      return lasting(before, await scrapeAfter(10_000))
+      // A record that was already read counts as missed only at its retry, after a real connection has failed.
+      for (;;) {
+        const after = await scrapeAfter(10_000)
+        if ([...after].some(([name, value]) => name.includes('_missed_total') && value > 0))
+          return lasting(before, after)
+      }
     },
   },
   {

@@ -7,7 +7,7 @@ import {
   fetchOne,
   produce,
 } from '../../../test/support/clients/kafka-request-helpers.ts'
-import { runCli } from '../../../test/support/clients/run-cli.ts'
+import { runCli, runCliOnClock } from '../../../test/support/clients/run-cli.ts'
 import type { WireClient } from '../../../test/support/clients/wire-client.ts'
 import { DirectorySource } from '../../../test/support/fakes/directory-backup-source.ts'
 import { MemoryBackups } from '../../../test/support/fixtures/memory-backups.ts'
@@ -61,7 +61,7 @@ it('a restored broker does not inherit the maintenance state', async () => {
   const cluster = await MemoryCluster.start()
   const { broker } = cluster.members[0]!
   await cluster.createTopic('t')
-  const result = await cluster.done(runCli(broker.port, 'broker maintenance 1'))
+  const result = await runCliOnClock(cluster, broker.port, 'broker maintenance 1')
   expect(result).toMatchObject({ exitCode: 0 })
   await cluster.stop()
   const restored = await restoredFrom(broker)

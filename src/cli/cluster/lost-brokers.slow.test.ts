@@ -1,12 +1,12 @@
 import { afterEach, expect, it } from 'vitest'
 import { MemoryCluster } from '../../../test/support/brokers/memory-cluster.ts'
-import { jsonOf, runCli } from '../../../test/support/clients/run-cli.ts'
+import { jsonOf, runCliOnClock } from '../../../test/support/clients/run-cli.ts'
 
 let cluster: MemoryCluster
 afterEach(() => cluster.stop())
 
 const cli = (args: string, input: string[] = []) =>
-  cluster.done(runCli(cluster.members[0]!.broker.port, args, { input }))
+  runCliOnClock(cluster, cluster.members[0]!.broker.port, args, { input })
 
 /** Polls `cluster health` until it fails with output that matches `expected`. */
 async function waitForUnhealthy(expected: RegExp): Promise<void> {

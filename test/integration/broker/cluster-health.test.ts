@@ -3,7 +3,7 @@ import { VoterReconciler } from '../../../src/broker/cluster/voter-reconciler.ts
 import { MetadataNode } from '../../../src/broker/metadata/metadata-node.ts'
 import { MemoryCluster } from '../../support/brokers/memory-cluster.ts'
 import { createTopics } from '../../support/clients/kafka-request-helpers.ts'
-import { jsonOf, runCli } from '../../support/clients/run-cli.ts'
+import { jsonOf, runCliOnClock } from '../../support/clients/run-cli.ts'
 import { TransactionalClient } from '../../support/clients/transactional-client.ts'
 
 let cluster: MemoryCluster
@@ -14,7 +14,7 @@ afterEach(async () => {
 
 /** The kinds of the problems that `cluster health` reports, or 'healthy'. */
 async function health(): Promise<string[] | 'healthy'> {
-  const result = await cluster.done(runCli(cluster.members[0]!.broker.port, 'cluster health --json'))
+  const result = await runCliOnClock(cluster, cluster.members[0]!.broker.port, 'cluster health --json')
   const [{ problems }] = jsonOf(result) as [{ problems: { kind: string }[] }]
   return result.exitCode === 0 ? 'healthy' : [...new Set(problems.map(({ kind }) => kind))]
 }
@@ -103,6 +103,10 @@ test('an open transaction is unhealthy only if its coordinator does not know it'
   expect(await health()).toBe('healthy')
   await cluster.done(producer.write('u', 0))
   expect(await health()).toEqual(['transaction-hanging'])
-  await cluster.done(runCli(cluster.members[0]!.broker.port, 'transaction abort -t u -p 0 --start-offset 0'))
+  await runCliOnClock(
+    cluster,
+    cluster.members[0]!.broker.port,
+    'transaction abort -t u -p 0 --start-offset 0',
+  )
   expect(await health()).toBe('healthy')
 })

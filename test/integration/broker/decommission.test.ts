@@ -1,7 +1,7 @@
 import { expect, onTestFinished, test } from 'vitest'
 import { MemoryCluster } from '../../support/brokers/memory-cluster.ts'
 import { createTopics } from '../../support/clients/kafka-request-helpers.ts'
-import { jsonOf, runCli } from '../../support/clients/run-cli.ts'
+import { jsonOf, runCliOnClock } from '../../support/clients/run-cli.ts'
 
 test.each([
   [1, 2],
@@ -14,7 +14,7 @@ test.each([
     const cluster = await MemoryCluster.start({ 'broker.session.timeout.ms': '2000' }, count)
     onTestFinished(() => cluster.stop())
     const { broker } = cluster.members.at(-1)!
-    const cli = (command: string) => cluster.done(runCli(broker.port, command))
+    const cli = (command: string) => runCliOnClock(cluster, broker.port, command)
     await cli('topic create t --replication-factor 1')
     await cluster.pass(3000)
     for (let id = 1; id <= leaving; id++)

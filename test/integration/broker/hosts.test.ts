@@ -1,6 +1,6 @@
 import { afterEach, expect, test } from 'vitest'
 import { type Member, MemoryCluster } from '../../support/brokers/memory-cluster.ts'
-import { jsonOf, runCli } from '../../support/clients/run-cli.ts'
+import { jsonOf, runCliOnClock } from '../../support/clients/run-cli.ts'
 
 interface ListedBroker {
   readonly host_id: string
@@ -18,7 +18,7 @@ async function join(hosts: string): Promise<void> {
 }
 
 const cli = (command: string, via: Member = cluster.members.at(-1)!) =>
-  cluster.done(runCli(via.broker.port, command))
+  runCliOnClock(cluster, via.broker.port, command)
 
 async function brokers<Field extends keyof ListedBroker>(field: Field): Promise<ListedBroker[Field][]> {
   return (jsonOf(await cli('broker list --json')) as ListedBroker[]).map((broker) => broker[field])

@@ -4,12 +4,12 @@ import { unsafeRecover } from '../../../src/cli/log/unsafe-recover-command.ts'
 import { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.ts'
 import { MemoryCluster } from '../../support/brokers/memory-cluster.ts'
 import { fetchOne } from '../../support/clients/kafka-request-helpers.ts'
-import { jsonOf, runCli } from '../../support/clients/run-cli.ts'
+import { jsonOf, runCliOnClock } from '../../support/clients/run-cli.ts'
 import { FakeIo } from '../../support/fakes/fake-cli-io.ts'
 
 let cluster: MemoryCluster
 afterEach(() => cluster.stop())
-const cli = (command: string) => cluster.done(runCli(cluster.members[0]!.broker.port, command))
+const cli = (command: string) => runCliOnClock(cluster, cluster.members[0]!.broker.port, command)
 const runOk = async (command: string) => expect(await cli(command)).toMatchObject({ exitCode: 0 })
 
 async function setConfig(

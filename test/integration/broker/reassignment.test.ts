@@ -6,7 +6,7 @@ import { LeaderState } from '../../../src/raft/leader-state.ts'
 import { nodeOfReplica } from '../../../src/raft/model/replica-id.ts'
 import { startWithFollower } from '../../support/brokers/lagging-metadata.ts'
 import { type Member, MemoryCluster } from '../../support/brokers/memory-cluster.ts'
-import { jsonOf, runCli } from '../../support/clients/run-cli.ts'
+import { jsonOf, runCliOnClock } from '../../support/clients/run-cli.ts'
 import { FakeIo } from '../../support/fakes/fake-cli-io.ts'
 
 const LOG = '/data/t-0/00000000000000000000.log'
@@ -40,7 +40,7 @@ async function waitForMove(): Promise<void> {
   while (await isMoving()) await cluster.pass(100)
 }
 
-const cli = (command: string) => cluster.done(runCli(first.broker.port, command))
+const cli = (command: string) => runCliOnClock(cluster, first.broker.port, command)
 
 /** Blocks partition reports that list the broker as a voter, until the returned function is called. */
 function blockVoterReports(brokerId: number): () => void {

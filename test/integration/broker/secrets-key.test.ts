@@ -4,7 +4,7 @@ import { readFileIfExists, replaceFileAtomically } from '../../../src/storage/fi
 import { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.ts'
 import { MemoryBroker } from '../../support/brokers/memory-broker.ts'
 import { type Member, MemoryCluster } from '../../support/brokers/memory-cluster.ts'
-import { runCli } from '../../support/clients/run-cli.ts'
+import { runCliOnClock } from '../../support/clients/run-cli.ts'
 import { until } from '../../support/runtime/wait.ts'
 
 const PATH = '/data/secrets.key'
@@ -65,7 +65,7 @@ test('a broker with a different key reports both key IDs', async () => {
   )
   const message = `the secrets key ${new Keyring([key]).keyIds[0]} of broker 3 differs from the cluster's (broker 1 has key ${clusterKeyId}, broker 2 has key ${clusterKeyId})`
   await cluster.until(() => mismatched.lines.join().includes(message))
-  const { out } = await cluster.done(runCli(mismatched.broker.port, 'cluster health'))
+  const { out } = await runCliOnClock(cluster, mismatched.broker.port, 'cluster health')
   expect(out).toContain(message)
   expect(out).not.toMatch(/of broker [12] differs/)
 })

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { expectedArchiveId } from '../../../src/broker/archive/archive-identity.ts'
 import type { Member } from '../../support/brokers/memory-cluster.ts'
-import { jsonOf, runCli } from '../../support/clients/run-cli.ts'
+import { jsonOf, runCliOnClock } from '../../support/clients/run-cli.ts'
 import { FaultyStore, OUTAGE } from '../../support/fakes/faulty-store.ts'
 import { ArchiveFixture, OFFSETS, TIERED } from '../../support/fixtures/archive-fixture.ts'
 import { rollBack, takeDiskSnapshot } from '../../support/fixtures/rollback.ts'
@@ -26,7 +26,7 @@ async function failingCount({ broker }: Member): Promise<number> {
 
 /** Resolves to the archive's problems in `cluster health`, as JSON. */
 async function archiveProblems({ cluster, running }: ArchiveFixture): Promise<string[]> {
-  const result = await cluster.done(runCli(running[0]!.broker.port, 'cluster health --json'))
+  const result = await runCliOnClock(cluster, running[0]!.broker.port, 'cluster health --json')
   const [{ problems }] = jsonOf(result) as [{ problems: { kind: string }[] }]
   return problems.filter(({ kind }) => kind === 'archive-failing').map((problem) => JSON.stringify(problem))
 }

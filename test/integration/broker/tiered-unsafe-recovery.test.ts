@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest'
 import { logRepair } from '../../../src/cli/log/log-commands.ts'
-import { runCli } from '../../support/clients/run-cli.ts'
+import { runCliOnClock } from '../../support/clients/run-cli.ts'
 import { FakeIo } from '../../support/fakes/fake-cli-io.ts'
 import { OUTAGE } from '../../support/fakes/faulty-store.ts'
 import { ArchiveFixture, TIERED } from '../../support/fixtures/archive-fixture.ts'
@@ -28,7 +28,7 @@ it.each([0, 2])(
     const fixture = await ArchiveFixture.start(3)
     const { cluster, store } = fixture
     for (const command of ['topic create t --replication-factor 1', 'partition move t:0 --to 3 --wait 1m'])
-      await cluster.done(runCli(fixture.running[0]!.broker.port, command))
+      await runCliOnClock(cluster, fixture.running[0]!.broker.port, command)
     await fixture.alter(TIERED)
     for (const value of ['a', 'b', 'c']) await fixture.archive(value)
     const lastKey = (await store.recordKeys()).at(-1)!

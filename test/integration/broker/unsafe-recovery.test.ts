@@ -5,7 +5,7 @@ import { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.
 import { hasRemoteReplicas } from '../../../src/storage/inspection/force-single-voter.ts'
 import { MemoryCluster } from '../../support/brokers/memory-cluster.ts'
 import { batchOf, fetchOne, produce } from '../../support/clients/kafka-request-helpers.ts'
-import { runCli } from '../../support/clients/run-cli.ts'
+import { runCliOnClock } from '../../support/clients/run-cli.ts'
 import { FakeIo } from '../../support/fakes/fake-cli-io.ts'
 
 let cluster: MemoryCluster
@@ -60,7 +60,7 @@ test('unsafe-recover lets one of three brokers continue alone and replicate to a
 
 test('a partition that lost its only replica is recovered as an empty log only if named explicitly', async () => {
   cluster = await MemoryCluster.start()
-  const cli = (command: string) => cluster.done(runCli(cluster.members[0]!.broker.port, command))
+  const cli = (command: string) => runCliOnClock(cluster, cluster.members[0]!.broker.port, command)
   await cli('topic create t --replication-factor 1')
   await cli('partition move t:0 --to 3 --wait 1m')
   await cluster.done(cluster.members.pop()!.broker.stop())
@@ -94,7 +94,7 @@ test('log check reports a cluster member whose journal is missing', async () => 
 
 test('after a journal rebuild, a single broker reports lost records, and its replica is the only one', async () => {
   cluster = await MemoryCluster.start({}, 1)
-  await cluster.done(runCli(cluster.members[0]!.broker.port, 'topic create t --partitions 1'))
+  await runCliOnClock(cluster, cluster.members[0]!.broker.port, 'topic create t --partitions 1')
   await cluster.produce('t', 'lost')
   const { broker, lines } = cluster.members[0]!
   const { fileSystem } = broker

@@ -2,7 +2,7 @@ import { afterEach, beforeEach, expect, test } from 'vitest'
 import { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.ts'
 import { MemoryBroker } from '../../support/brokers/memory-broker.ts'
 import { NetworkedCluster, SESSION_MS, type Settings } from '../../support/brokers/networked-cluster.ts'
-import { runCli } from '../../support/clients/run-cli.ts'
+import { runCliOnClock } from '../../support/clients/run-cli.ts'
 import { recordingLogger } from '../../support/fakes/recording-logger.ts'
 
 const JOIN = { 'peer.join': 'h1:9192' }
@@ -14,7 +14,7 @@ beforeEach(async () => {
 })
 afterEach(() => cluster.stop(...cluster.running.keys()))
 
-const cli = (line: string) => cluster.done(runCli(cluster.running.get(1)!.broker.port, line))
+const cli = (line: string) => runCliOnClock(cluster, cluster.running.get(1)!.broker.port, line)
 
 /** Starts a process that the cluster fixture does not track. */
 function startStray(

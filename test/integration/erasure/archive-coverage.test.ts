@@ -1,7 +1,7 @@
 // Preloaded, because a lazy import would take real time.
 import '../../../src/broker/startup/admin-backend.ts'
 import { describe, expect, it, vi } from 'vitest'
-import { runCli } from '../../support/clients/run-cli.ts'
+import { runCliOnClock } from '../../support/clients/run-cli.ts'
 import { OUTAGE } from '../../support/fakes/faulty-store.ts'
 import { ArchiveFixture, TIERED } from '../../support/fixtures/archive-fixture.ts'
 import {
@@ -28,7 +28,7 @@ async function startWith(...objects: readonly (readonly string[])[]): Promise<Ar
 
 async function cli({ cluster, running }: ArchiveFixture, line: string): Promise<string> {
   const { port, httpUrl } = running[0]!.broker
-  const { exitCode, out, notes } = await cluster.done(runCli(port, `${line} --http ${httpUrl}`))
+  const { exitCode, out, notes } = await runCliOnClock(cluster, port, `${line} --http ${httpUrl}`)
   return `${exitCode}: ${out}${notes.join('\n')}`
 }
 

@@ -6,7 +6,7 @@ import { relayService } from '../../../src/extensions/relay/service.ts'
 import { lazyService } from '../../../src/state-machine/service/define-service.ts'
 import { ServiceRouter } from '../../../src/state-machine/service/host/service-router.ts'
 import { passwordOf } from '../../support/brokers/multi-auth-broker.ts'
-import { jsonOf, runCli } from '../../support/clients/run-cli.ts'
+import { jsonOf, runCli, runCliOnClock } from '../../support/clients/run-cli.ts'
 import { AdminApi } from '../../support/fixtures/admin-api.ts'
 import { ArchiveFixture } from '../../support/fixtures/archive-fixture.ts'
 import { fakeRelay } from '../../support/fixtures/outbox-reports.ts'
@@ -23,7 +23,7 @@ async function start(count = 1) {
   const { fixture, call } = await startServiceCluster(count)
   const { cluster } = fixture
   const broker = () => fixture.running[0]!.broker
-  const cli = (line: string) => cluster.done(runCli(broker().port, line))
+  const cli = (line: string) => runCliOnClock(cluster, broker().port, line)
   const outbox = (line: string) => cli(`outbox ${line} --http ${broker().httpUrl}`)
   // The clock runs while the first requests load their code, which could make an outbox silent.
   await call('GET', 'cluster/health')
@@ -217,7 +217,7 @@ it('neither loads the relay service nor creates its topic in a cluster without o
   const { cluster, running } = await ArchiveFixture.start(1, {}, undefined, [
     lazyService(relayManifest, load),
   ])
-  const result = await cluster.done(runCli(running[0]!.broker.port, 'cluster health --json'))
+  const result = await runCliOnClock(cluster, running[0]!.broker.port, 'cluster health --json')
   expect(jsonOf(result)).toMatchObject([{ healthy: true, topics: 0, findings: [], outboxes: [] }])
   expect(load).not.toHaveBeenCalled()
 })

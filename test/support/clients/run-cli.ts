@@ -28,6 +28,19 @@ export async function runCli(port: number, line: string, options: RunCliOptions 
   return { exitCode, out: io.outText, notes: io.notes, lines: io.outText.split('\n').slice(0, -1) }
 }
 
+/**
+ * Like `runCli`, for a cluster with a manual clock, which advances until the command ends. The command sleeps on
+ * that clock too. During a real sleep, the cluster would age by minutes, and by more on a faster machine.
+ */
+export function runCliOnClock(
+  cluster: { readonly environment: Environment; done<T>(work: Promise<T>): Promise<T> },
+  port: number,
+  line: string,
+  options: Omit<RunCliOptions, 'environment'> = {},
+): ReturnType<typeof runCli> {
+  return cluster.done(runCli(port, line, { ...options, environment: cluster.environment }))
+}
+
 /** Parses the output of a command that ran with `--json`. */
 export function jsonOf({ lines }: { readonly lines: readonly string[] }): unknown[] {
   return lines.map((line) => JSON.parse(line))
