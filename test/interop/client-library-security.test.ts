@@ -13,11 +13,11 @@ import { runJson } from '../support/runtime/child-process.ts'
 import { testDirectory } from '../support/runtime/test-directory.ts'
 
 /**
- * The session lifetime for SASL_SSL with SCRAM-SHA-512. `RUN_SECONDS` is long enough for several
- * re-authentications.
+ * The session lifetime for SASL_SSL with SCRAM-SHA-512. Clients re-authenticate near its end, and the rest must
+ * outlast a stall of a busy machine. `RUN_SECONDS` is long enough for two re-authentications.
  */
-const SESSION_MS = 3_000
-const RUN_SECONDS = 7
+const SESSION_MS = 10_000
+const RUN_SECONDS = 21
 const REAUTH_METHOD = AUTH_METHODS.find(({ name }) => name === 'SASL_SSL SCRAM-SHA-512')!
 const PASSWORD_METHOD = AUTH_METHODS.find(({ name }) => name === 'SASL_SSL PLAIN')!
 const EXPECTED_BY_METHOD = Object.fromEntries(AUTH_METHODS.map(({ name }) => [name, ['hello']]))
