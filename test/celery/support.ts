@@ -1,0 +1,54 @@
+import { join } from 'node:path'
+import { onTestFinished } from 'vitest'
+import { startHttpBroker } from '../sdk/brokers.ts'
+import { installPython } from '../support/clients/python-environment.ts'
+import { Child, type RunOptions, startChild } from '../support/runtime/child-process.ts'
+import { freePorts } from '../support/runtime/free-ports.ts'
+import { testDirectory } from '../support/runtime/test-directory.ts'
+
+export const CELERY_VERSION = '5.7.0'
+
+/** Installs Celery, its Redis client and `packages`; see `installPython`. Resolves to the `bin` directory. */
+export function installCelery(name: string, packages: readonly string[] = []): Promise<string> {
+  return installPython(name, [`celery==${CELERY_VERSION}`, 'kombu==5.7.0', 'redis==8.2.1', ...packages])
+}
+
+/** Returns Celery's `broker_url` for the HTTP listeners at `urls`. */
+export function brokerUrlOf(...urls: readonly string[]): string {
+  return urls.map((url) => `millrace.celery.Transport+${url}`).join(';')
+}
+
+/** Starts a broker for the current test. `brokerUrl` and `resultBackend` are the values of Celery's settings. */
+export async function startCeleryBroker(settings: Record<string, string> = {}) {
+  const address = `127.0.0.1:${(await freePorts(1))[0]}`
+  const broker = await startHttpBroker({ 'resp.listener': address, ...settings })
+  onTestFinished(broker.kill)
+  return { ...broker, brokerUrl: brokerUrlOf(broker.url), resultBackend: `redis://${address}/0` }
+}
+
+/** Starts Redis for the current test, to compare with. Resolves to its URL. */
+export async function startRedis(): Promise<string> {
+  const port = (await freePorts(1))[0]!
+  const args = ['--bind', '127.0.0.1', '--port', `${port}`, '--save', '', '--dir', testDirectory()]
+  const { child } = await startChild('redis-server', args, { pattern: /Ready to accept/, withinMs: 30_000 })
+  onTestFinished(async () => void (await child.kill('SIGKILL')))
+  return `redis://127.0.0.1:${port}/0`
+}
+
+/** A `celery` command in its own process group, which is killed at the end of the current test. */
+export class CeleryProcess extends Child {
+  constructor(bin: string, args: readonly string[], options: RunOptions) {
+    super('setsid', [join(bin, 'celery'), ...args], options)
+    onTestFinished(() => this.killGroup())
+  }
+
+  /** Sends SIGKILL to the main process and its pool, or to what is left of them. */
+  async killGroup(): Promise<void> {
+    try {
+      process.kill(-this.process.pid!, 'SIGKILL')
+    } catch {
+      // The group has ended, or `setsid` has not created it yet.
+    }
+    await this.kill('SIGKILL')
+  }
+}
