@@ -69,6 +69,17 @@ describe.each([1, 3])('jobs on %i broker(s)', (brokerCount) => {
     expect((await call('GET ?prefix=crud')).queues).toEqual([])
   })
 
+  it('waits for a job without leasing it', async () => {
+    await call('PUT /watched', {})
+    const watch = (waitMs: number) => call('POST /watched/take', { max_jobs: 0, wait_ms: waitMs })
+    expect(await watch(1)).toMatchObject({ jobs: [], available: false })
+    const waiting = watch(10_000)
+    const { id } = await call('POST /watched/jobs', { payload: 1 })
+    for (const reply of [await waiting, await watch(0)])
+      expect(reply).toMatchObject({ jobs: [], available: true })
+    expect((await call('POST /watched/take', {})).jobs).toMatchObject([{ id, attempt: 1 }])
+  })
+
   it('preserves the exact text of a payload and a result', async () => {
     await call('PUT /exact', {})
     const waiting = call('POST /exact/take', { wait_ms: 10_000 })

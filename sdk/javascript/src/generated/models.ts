@@ -551,7 +551,7 @@ export type TakeJobsRequest = {
   "names"?: (string)[]
   /** The lease duration in milliseconds. The attempt ends unless the worker renews the lease or reports the outcome within this time. */
   "leaseMs"?: number
-  /** The maximum number of jobs to lease. You receive fewer if their payloads are large. */
+  /** The maximum number of jobs to lease. You receive fewer if their payloads are large. With 0, the request leases nothing and returns as soon as a job is `available`, so one free slot can wait for several queues. */
   "maxJobs"?: number
   /** How long to wait if no work is available, in milliseconds. */
   "waitMs"?: number
@@ -561,6 +561,8 @@ export type TakeJobsRequest = {
 export type LeasedJobs = {
   /** The leased jobs. Empty if none was available. */
   "jobs": (LeasedJob)[]
+  /** Only with `max_jobs: 0`: whether a job is available to this worker. Another worker can still take it first. */
+  "available"?: boolean
 }
 
 /** The schedule run that was triggered manually. */

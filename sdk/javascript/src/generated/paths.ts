@@ -3873,7 +3873,7 @@ export type TakeJobsRequest = {
   "names"?: (string)[]
   /** The lease duration in milliseconds. The attempt ends unless the worker renews the lease or reports the outcome within this time. */
   "lease_ms"?: number
-  /** The maximum number of jobs to lease. You receive fewer if their payloads are large. */
+  /** The maximum number of jobs to lease. You receive fewer if their payloads are large. With 0, the request leases nothing and returns as soon as a job is `available`, so one free slot can wait for several queues. */
   "max_jobs"?: number
   /** How long to wait if no work is available, in milliseconds. */
   "wait_ms"?: number
@@ -3915,6 +3915,8 @@ export type LeasedJob = {
 export type LeasedJobs = {
   /** The leased jobs. Empty if none was available. */
   "jobs": (LeasedJob)[]
+  /** Only with `max_jobs: 0`: whether a job is available to this worker. Another worker can still take it first. */
+  "available"?: boolean
 }
 
 /** A worker's report on one leased job. */

@@ -193,8 +193,10 @@ const takeJobs = defineRoute('POST', '/v1/queues/:queue/take', {
   responseSchemas: { 200: LEASED_JOBS_SCHEMA },
   longPolls: (body) => body.wait_ms > 0,
   async handle(request, queues: QueueFacade) {
-    const { jobs } = await poll(queues, request, [], request.body, request.body.wait_ms)
-    return rawJsonResponse({}, { jobs: leasedJobsText(jobs) })
+    const { jobs, isAvailable } = await poll(queues, request, [], request.body, request.body.wait_ms)
+    return rawJsonResponse(isAvailable === undefined ? {} : { available: isAvailable }, {
+      jobs: leasedJobsText(jobs),
+    })
   },
 })
 
@@ -257,7 +259,7 @@ async function poll(
   try {
     // A long poll reserves no memory for its reply, so it starts only if no job is available.
     let reply = await queues.take({ kind: 'poll', queue, reports, take }, request)
-    if (reply.jobs.length === 0 && waitMs > 0 && !request.aborted.aborted) {
+    if (reply.jobs.length === 0 && !reply.isAvailable && waitMs > 0 && !request.aborted.aborted) {
       const longPoll = { kind: 'poll', queue, reports: [], take: { ...take, waitMs } } as const
       reply = await queues.take(longPoll, request)
     }

@@ -352,6 +352,10 @@ export const TAKE_JOBS_SCHEMA = exactObject('TakeJobsRequest', {
   description: "A worker's request to lease the next available jobs.",
   properties: {
     ...NEXT_JOBS_SCHEMA.properties,
+    max_jobs: integer(
+      'The maximum number of jobs to lease. You receive fewer if their payloads are large. With 0, the request leases nothing and returns as soon as a job is `available`, so one free slot can wait for several queues.',
+      { minimum: 0, maximum: BATCH_JOBS_MAX, default: 1 },
+    ),
     wait_ms: integer('How long to wait if no work is available, in milliseconds.', {
       minimum: 0,
       maximum: WAIT_MS_MAX,
@@ -380,7 +384,13 @@ const LEASED_JOB = object('LeasedJob', {
 
 export const LEASED_JOBS_SCHEMA = object('LeasedJobs', {
   description: 'The jobs that are now leased to the worker.',
-  properties: { jobs: arrayOf(LEASED_JOB, 'The leased jobs. Empty if none was available.') },
+  properties: {
+    jobs: arrayOf(LEASED_JOB, 'The leased jobs. Empty if none was available.'),
+    available: boolean(
+      'Only with `max_jobs: 0`: whether a job is available to this worker. Another worker can still take it first.',
+    ),
+  },
+  required: ['jobs'],
 })
 
 export const JOB_REPORT_SCHEMA = exactObject('JobReport', {
@@ -444,6 +454,6 @@ export const REPORT_RESULTS_SCHEMA = object('JobReportResults', {
   description: 'The outcome of each report, and the newly leased jobs.',
   properties: {
     results: arrayOf(REPORT_RESULT, 'One entry for each report, in request order.'),
-    ...LEASED_JOBS_SCHEMA.properties,
+    jobs: LEASED_JOBS_SCHEMA.properties.jobs,
   },
 })

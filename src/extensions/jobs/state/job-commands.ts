@@ -59,6 +59,7 @@ export interface TakeRequest {
   /** The job names that the worker has handlers for. The empty name selects jobs without one. Default: all. */
   readonly names?: readonly string[] | undefined
   readonly leaseMs: number
+  /** If 0, the worker only watches: it waits until it could take a job. */
   readonly countMax: number
   readonly waitMs: number
 }
@@ -353,4 +354,6 @@ export type JobReply =
       readonly kind: 'polled'
       readonly statuses: readonly ReportStatus[]
       readonly jobs: readonly LeasedJob[]
+      /** For a take of 0 jobs: whether a take of more would have leased one. */
+      readonly isAvailable?: boolean
     }

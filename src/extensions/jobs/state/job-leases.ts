@@ -72,7 +72,7 @@ export class JobLeases {
     }
     const [isolated] = choose(allowance.lanes.isolated, 1)
     const lease = isolated ? { ...shared, isExclusive: true } : shared
-    const jobs = (isolated ? [isolated] : choose(allowance.lanes.ordinary, allowance.count)).map(
+    const jobs = (isolated ? [isolated] : choose(allowance.lanes.ordinary, allowance.count || 1)).map(
       (job): Job => ({ ...job, stage: 'running', attempt: job.attempt + 1 }),
     )
     if (jobs.length === 0) return []

@@ -30,6 +30,8 @@ const LIMITED_SEARCHES_MAX = 16
 const OFFER_LANES_MAX = 50_000
 /** How often a worker is offered jobs while isolation withholds them. */
 const ISOLATION_RECHECK_MS = 250
+/** How long after an offer has woken some watchers the next ones are woken, in case the first take no job. */
+const WATCHER_RECHECK_MS = 100
 /** How long after an outage a worker gets to send the reports that it could not deliver. */
 const RECONNECT_MS_MAX = 10_000
 
@@ -68,22 +70,34 @@ export class WorkDispatcher {
     this.#index = index
   }
 
-  /** Leases available work to a queue's waiting workers, in arrival order. Call it after each change. */
+  /**
+   * Leases available work to a queue's waiting workers, in arrival order. Call it after each change. Watchers, which
+   * take 0 jobs, are only woken: at most one for each job that can start.
+   */
   *offer(queue: string, context: ServiceContext): Steps {
     yield* this.#maintenance.sweep(queue, context)
-    let cost = 0
+    let [cost, wokenCount] = [0, 0]
     const searches: Searches = { limited: new Set(), laneCount: 0 }
     for (const waiter of this.#waiting.of(queue)) {
       if (cost >= STEP_COST_MAX || searches.laneCount >= OFFER_LANES_MAX)
         return yield { events: [], timers: cost > 0 ? this.#waiting.offerTimers(queue) : [] }
+      const isWatcher = waiter.take.countMax === 0
+      if (isWatcher && wokenCount > 0) {
+        const state = this.#queues.get(queue)!
+        if (wokenCount >= Math.min(state.jobs.count('waiting'), startCountMax(state, context.wallMs))) {
+          yield* this.#maintenance.sweepWithin(state, WATCHER_RECHECK_MS, context)
+          continue
+        }
+      }
       const leased = yield* this.#lease(waiter, context, searches)
-      if (leased.length === 0) {
+      if (leased === null) {
         if (!this.#jobs.hasWork(queue) || searches.limited.size === LIMITED_SEARCHES_MAX) return
         continue
       }
       this.#storeHandlers(waiter)
       yield this.#reply(waiter, leased)
       cost += WAITER_COST + leased.length
+      if (isWatcher) wokenCount++
     }
   }
 
@@ -123,7 +137,7 @@ export class WorkDispatcher {
     const repeated = take.retryId === undefined ? [] : yield* this.#repeat(waiter, context)
     const leased = repeated.length > 0 ? repeated : yield* this.#lease(waiter, context)
     this.#storeHandlers(waiter)
-    if (leased.length > 0 || take.waitMs === 0) return yield this.#reply(waiter, leased)
+    if (leased !== null || take.waitMs === 0) return yield this.#reply(waiter, leased)
     const command = { kind: 'wait-timeout', queue, request } as const
     const detail = this.#waiting.add(waiter)
     if (detail === null) return yield timerOnly({ key: `wait ${request}`, delayMs: take.waitMs, command })
@@ -134,27 +148,30 @@ export class WorkDispatcher {
     this.#queues.get(queue)?.workers.setHandlers({ user, owner: take.owner }, handlers)
   }
 
-  /** Leases as much work to a worker as it has requested and the queue's limits allow. */
-  *#lease(waiter: Waiter, context: ServiceContext, searches?: Searches): Steps<LeasedJob[]> {
+  /** Leases as much work to a worker as it has requested and the queue's limits allow. Returns null if none is available. */
+  *#lease(waiter: Waiter, context: ServiceContext, searches?: Searches): Steps<LeasedJob[] | null> {
     const { queue: name, user, take, request } = waiter
     const queue = this.#queues.get(name)
-    if (queue === undefined || queue.stored.isPaused || !this.#jobs.hasWork(name)) return []
+    if (queue === undefined || queue.stored.isPaused || !this.#jobs.hasWork(name)) return null
     const { wallMs: startedMs } = context
     const { owner, leaseMs, countMax } = take
     const lanes = selectLanes(queue, waiter, context)
     if (lanes.needsRecheck) yield* this.#maintenance.sweepWithin(queue, ISOLATION_RECHECK_MS, context)
     const search = () => `${lanes.isolated} ${lanes.ordinary} ${user}`
     if (searches) searches.laneCount += queue.jobs.lanes.size
-    if (searches?.limited.size && searches.limited.has(search())) return []
+    if (searches?.limited.size && searches.limited.has(search())) return null
     const lease = { token: this.#index.lastToken + 1, user, owner, leaseMs, startedMs, request }
-    const allowance = new Allowance(Math.min(countMax, startCountMax(queue, startedMs)), lanes)
-    const leased = allowance.count > 0 ? yield* this.#jobs.lease(name, lease, allowance, context) : []
+    const startCount = startCountMax(queue, startedMs)
+    const allowance = new Allowance(Math.min(countMax, startCount), lanes)
+    const leased = startCount > 0 ? yield* this.#jobs.lease(name, lease, allowance, context) : []
     if (searches) searches.laneCount += allowance.skippedLaneCount
+    // A watcher's search ends at the first job that it could take, which does not fit. Its group keeps the turn.
+    if (countMax === 0 && allowance.isFull) return []
     if (leased.length === 0) {
       if (lanes.isolated.length + lanes.ordinary.length > 0) searches?.limited.add(search())
       const waitMs = queue.rates.rate_limit?.waitMs(0, startedMs) || allowance.retryMs
       yield* this.#maintenance.sweepWithin(queue, waitMs, context)
-      return leased
+      return null
     }
     this.#index.onGranted(request, take.id, context.monotonicMs)
     queue.stats.lastStartMs = context.monotonicMs
@@ -195,7 +212,7 @@ export class WorkDispatcher {
   /** Ends the wait of a `take`, or releases the leases that its worker has not received. */
   *withdraw(queue: string, takeId: string, context: ServiceContext): Steps {
     const waiter = [...this.#waiting.of(queue)].find(({ take }) => take.id === takeId)
-    if (waiter !== undefined) yield this.#reply(waiter, [])
+    if (waiter !== undefined) yield this.#reply(waiter, null)
     const releases = this.#index
       .withdrawableBy(takeId)
       .map(([id, token]): JobReport => ({ id, token, action: 'release' }))
@@ -237,15 +254,16 @@ export class WorkDispatcher {
   /** Replies without jobs to a request that is still waiting. */
   *endWait(queue: string, request: string): Steps {
     const waiter = this.#waiting.get(queue, request)
-    if (waiter !== undefined) yield this.#reply(waiter, [])
+    if (waiter !== undefined) yield this.#reply(waiter, null)
   }
 
-  #reply(waiter: Waiter, jobs: readonly LeasedJob[]): JobDecision {
-    const { statuses, requestId, request } = waiter
+  #reply(waiter: Waiter, jobs: readonly LeasedJob[] | null): JobDecision {
+    const { statuses, requestId, request, take } = waiter
+    const availability = take.countMax === 0 && { isAvailable: jobs !== null }
     this.#waiting.remove(waiter)
     return {
       events: [],
-      replies: [{ requestId, reply: { kind: 'polled', statuses, jobs } }],
+      replies: [{ requestId, reply: { kind: 'polled', statuses, jobs: jobs ?? [], ...availability } }],
       timers: [{ key: `wait ${request}`, delayMs: null }],
     }
   }
