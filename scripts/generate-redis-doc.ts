@@ -19,6 +19,8 @@ total number of keys. \`FLUSHDB\` and \`FLUSHALL\` need \`alter\` on the cluster
   Hashes: '`HSCAN` ignores `COUNT` and returns all matching fields in one reply.',
   Lists: `\`BLPOP\` and \`BRPOP\` [wait for an element](../guides/redis-compatibility.md#wait-for-a-list-element). The other blocking
 commands, such as \`BLMOVE\`, are not supported.`,
+  Sets: `\`SSCAN\` ignores \`COUNT\` and returns all matching members in one reply. Members have no defined order, and their
+order can change in a failover. As in Redis, a set of up to 512 integers is returned in ascending order.`,
   'Sorted sets': `The \`INCR\` option of \`ZADD\` also needs \`read\`. A score of -0 is stored as 0. \`ZSCAN\` ignores \`COUNT\`, returns
 all matching members in one reply, and always uses exponent notation for scores of 1e17 and above. One request
 can read about 7,000 fractional scores. Read a larger set in pages with \`ZRANGE\`.`,

@@ -32,6 +32,8 @@ export type Reply =
   | { readonly double: ByteString }
   /** Alternating keys and values. A map in RESP3, and a flat array in RESP2. */
   | { readonly map: readonly Reply[] }
+  /** A set in RESP3, and an array in RESP2. */
+  | { readonly set: readonly Reply[] }
   /** Alternating members and scores. An array of pairs in RESP3, and a flat array in RESP2. */
   | { readonly pairs: readonly Reply[] }
   /** `*-1` in RESP2, and null in RESP3. */
@@ -64,6 +66,7 @@ export function encodeReply(reply: Reply, isResp3: boolean): ByteString {
   if ('error' in reply) return `-${singleLine(reply.error)}\r\n`
   if ('isNullArray' in reply) return isResp3 ? '_\r\n' : '*-1\r\n'
   if ('double' in reply) return isResp3 ? `,${reply.double}\r\n` : encodeReply(reply.double, false)
+  if ('set' in reply) return `${isResp3 ? '~' : '*'}${reply.set.length}\r\n${encodeItems(reply.set, isResp3)}`
   if (!isResp3) return encodeReply('map' in reply ? reply.map : reply.pairs, false)
   if ('map' in reply) return `%${reply.map.length / 2}\r\n${encodeItems(reply.map, true)}`
   let encoded = `*${reply.pairs.length / 2}\r\n`

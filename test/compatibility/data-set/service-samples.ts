@@ -257,6 +257,7 @@ const keyspace: Sample = async (site) => {
     ...['SET flushed 1', 'FLUSHALL', 'SET text hello', 'INCRBY number 5', 'SET deleted 1', 'DEL deleted'],
     ...['HSET hash a 1 b 2 c 3', 'HDEL hash b', 'RPUSH list a b c', 'LPOP list', 'ZADD scores 1 a 2 b 3 c'],
     ...['ZREM scores b', 'PFADD visitors a b c', `PEXPIREAT hash ${START_MS + HOUR_MS}`],
+    ...['SADD tags 1 2 3', 'SREM tags 2'],
     ...['SELECT 1', `SET other ${'x'.repeat(2_000)} PXAT ${START_MS + HOUR_MS}`],
   )
   const reads = [
@@ -267,6 +268,7 @@ const keyspace: Sample = async (site) => {
     'EXPIRE hash 1800 GT',
     'EXPIRE hash 7200 LT',
     'LRANGE list 0 -1',
+    'SMEMBERS tags',
   ]
   return [['redis', ...reads, 'ZRANGE scores 0 -1 WITHSCORES', 'PFCOUNT visitors', 'SELECT 1', 'GET other']]
 }

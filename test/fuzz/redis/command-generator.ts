@@ -9,6 +9,7 @@ const KEYS_BY_TYPE = {
   decimal: ['f'],
   hash: ['h', 'h:\xc3\xa9'],
   list: ['l', 'l*[1]'],
+  set: ['t', 't:\xff', 'T'],
   zset: ['z', `z:${'x'.repeat(130)}`],
 }
 const PLAIN_KEYS = Object.values(KEYS_BY_TYPE).flat()
@@ -102,7 +103,7 @@ export const EXACT_TEMPLATES = [
   'EXPIREAT,key,unixSeconds|PEXPIREAT,key,unixMs NX|XX|GT|LT?',
   'PERSIST|TYPE key',
   'DEL|UNLINK key key|sketch?',
-  'RENAME|RENAMENX string,string|hash,hash|list,list|zset,zset',
+  'RENAME|RENAMENX string,string|hash,hash|list,list|set,set|zset,zset',
   'MOVE key database',
   'HSET|HMSET hash name,value+',
   'HSETNX hash name value',
@@ -122,6 +123,17 @@ export const EXACT_TEMPLATES = [
   'LINSERT list BEFORE|AFTER name name',
   'LMOVE list list LEFT|RIGHT LEFT|RIGHT',
   'RPOPLPUSH list list',
+  'SADD set name+',
+  'SADD|SADD|SREM|SMISMEMBER set name|integer+',
+  'SCARD,set|SISMEMBER,set,name',
+  'SMOVE set set name',
+  'SINTERSTORE|SUNIONSTORE|SDIFFSTORE set set+',
+  'SINTERCARD 1,set|2,set,set|3,set,set,set|index,set LIMIT,index?',
+  // A set of integers has a defined order, and a set of one member leaves no random choice.
+  'SADD|SADD|SREM INTEGERS integer+',
+  'SMEMBERS,INTEGERS|SSCAN,INTEGERS,0|SUNION,INTEGERS,INTEGERS',
+  'SADD SINGLE m',
+  'SPOP|SRANDMEMBER SINGLE rank?',
   'ZADD zset float,name+',
   'ZADD zset NX|XX? GT|LT? CH? float,name+',
   'ZADD zset NX|XX|GT|LT? INCR float name',
@@ -151,6 +163,10 @@ export const TEMPLATES = [
   'TTL|PTTL|EXPIRETIME|PEXPIRETIME key',
   'PFCOUNT sketch+',
   'KEYS,pattern|TIME',
+  'SMEMBERS set',
+  'SINTER|SUNION|SDIFF set+',
+  'SSCAN set 0 MATCH,pattern? COUNT,1000',
+  'SRANDMEMBER set 1000',
   'ZSCAN zset 0 MATCH,pattern? COUNT,index?',
 ]
 
@@ -177,9 +193,10 @@ export function expand(random: Random, template: string): string[] {
 export function randomCommand(random: Random, templates = TEMPLATES): Args {
   const template = random.pick(templates)
   const args = expand(random, template)
-  if (random.chance(0.9)) return args
+  // With another count, the reply would be a random choice or a part of the set.
+  if (random.chance(0.9) || template.endsWith('1000')) return args
   if (random.chance(0.05)) return ['NOSUCH', ...args.slice(1)]
-  if (random.chance(0.25) || /^PF|^ZADD LEX/.test(template))
+  if (random.chance(0.25) || /^PF|^ZADD LEX|INTEGERS|SINGLE/.test(template))
     return args.slice(0, 1 + random.below(args.length))
   if (random.chance(0.3)) return [...args, ...expand(random, template).slice(-1 - random.below(2))]
   args[1 + random.below(args.length)] = random.pick(BAD_ARGUMENTS)

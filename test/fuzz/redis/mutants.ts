@@ -8,6 +8,7 @@ export const REDIS_MUTANTS: readonly Mutant[] = [
     name: 'the deletion of a hash field is not logged',
     edits: [edit(STORE, 'this.#event.deleteField(', 'void (')],
   },
+  { name: 'an edit of a set is not logged', edits: [edit(STORE, 'this.#event.editSet(', 'void (')] },
   { name: 'a changed deadline is not logged', edits: [edit(STORE, 'this.#event.setAttributes(', 'void (')] },
   {
     name: 'a flush does not abort a watching transaction',

@@ -110,7 +110,7 @@ const RULES: Readonly<Record<string, readonly string[]>> = {
     '{struct.unpack("Bc0I", struct.pack("Bc0I", 2, "ab", 7))}',
   ],
   reply: ['{err = $word}', 'redis.error_reply($word)'],
-  typed: ['redis.status_reply($word)', '{double = $number}', '{map = {k = $any}}'],
+  typed: ['redis.status_reply($word)', '{double = $number}', '{map = {k = $any}}', '{set = {k = $any}}'],
 }
 const DEPTH_MAX = 5
 

@@ -177,7 +177,7 @@ export class Session {
   }
 
   async #compareState(client: ConnectionPair): Promise<void> {
-    const filter = expand(this.#random, 'MATCH,pattern? TYPE,STRING|TYPE,ZSET? COUNT,1|COUNT,1000?')
+    const filter = expand(this.#random, 'MATCH,pattern? TYPE,STRING|TYPE,SET|TYPE,ZSET? COUNT,1|COUNT,1000?')
     const [ours, theirs] = await Promise.all([scan(client.millrace, filter), scan(client.redis, filter)])
     if (ours !== theirs) throw new Difference(['SCAN', ...filter], ours, theirs)
     // DBSIZE counts expired keys until they are deleted, which a full scan does.
@@ -190,6 +190,7 @@ export class Session {
           [SKETCH_KEYS.includes(key) ? 'PFCOUNT' : 'GET', key],
           ['HGETALL', key],
           ['LRANGE', key, '0', '-1'],
+          ['SMEMBERS', key],
           ['ZRANGE', key, '0', '-1', 'WITHSCORES'],
           ['PTTL', key],
         ]),

@@ -34,6 +34,16 @@ export const TOLERATED_DIFFERENCES: Readonly<Record<string, (mismatch: Mismatch)
     millrace.raw.length === redis.raw.length &&
     redis.items.length > 1 &&
     sorted(millrace) === sorted(redis),
+  'order of members': ({ command, millrace, redis }) => {
+    const [ours, theirs] = [millrace, redis].map((reply) => (command === 'SSCAN' ? reply.items[1] : reply))
+    return (
+      /^S(MEMBERS|INTER|UNION|DIFF|SCAN|RANDMEMBER)$/.test(command) &&
+      millrace.raw[0] === redis.raw[0] &&
+      millrace.raw.length === redis.raw.length &&
+      (theirs?.items.length ?? 0) > 1 &&
+      sorted(ours!) === sorted(theirs!)
+    )
+  },
 }
 
 function timeMsOf({ items: [seconds, microseconds] }: Frame): number {

@@ -4520,7 +4520,7 @@ export type RedisKeySummary = {
   /** The key as UTF-8 text, in which `\xHH` stands for one byte. */
   "name": string
   /** The Redis data type. */
-  "type": "string" | "hash" | "list" | "zset"
+  "type": "string" | "hash" | "list" | "set" | "zset"
   /** The time until the key expires. Omitted if it never expires. */
   "expires_in_ms"?: number
 }
@@ -4535,7 +4535,7 @@ export type RedisKeyPage = {
 
 /** A string value, or one element of a collection. `\xHH` stands for one byte. */
 export type RedisElement = {
-  /** The value. For a sorted set, the score. */
+  /** The value. For a set, the member. For a sorted set, the score. */
   "value": string
   /** The field of a hash, or the member of a sorted set. */
   "name"?: string
@@ -4546,7 +4546,7 @@ export type RedisKey = {
   /** The key as UTF-8 text, in which `\xHH` stands for one byte. */
   "name": string
   /** The Redis data type. */
-  "type": "string" | "hash" | "list" | "zset"
+  "type": "string" | "hash" | "list" | "set" | "zset"
   /** The bytes of a string, or the number of elements of a collection. */
   "size": number
   /** The first 100 elements. A string has one. */

@@ -14,8 +14,9 @@ import { Empty, Loaded } from '../../ui/status.tsx'
 import { EmptyList, Filter, listParameters, PagedTable, Table } from '../../ui/table.tsx'
 import { Code } from '../../ui/values.tsx'
 
-const TYPE_LABELS = { string: 'String', hash: 'Hash', list: 'List', zset: 'Sorted set' }
+const TYPE_LABELS = { string: 'String', hash: 'Hash', list: 'List', set: 'Set', zset: 'Sorted set' }
 const NAME_HEADERS = { hash: 'Field', list: 'Index', zset: 'Member' }
+const VALUE_HEADERS = { hash: 'Value', list: 'Value', set: 'Member', zset: 'Score' }
 const DATABASE_COUNT = 16
 const NEARLY_FULL_RATIO = 0.9
 const EMPTY_KEY_LABEL = '(empty key)'
@@ -168,8 +169,12 @@ function Value({ type, elements }: RedisKey) {
       rows={[...elements.entries()]}
       rowKey={([index]) => index}
       columns={[
-        { header: NAME_HEADERS[type], kind: 'wrap', cell: ([index, { name }]) => name ?? index },
-        { header: type === 'zset' ? 'Score' : 'Value', kind: 'wrap', cell: ([, { value }]) => value },
+        type !== 'set' && {
+          header: NAME_HEADERS[type],
+          kind: 'wrap',
+          cell: ([index, { name }]) => name ?? index,
+        },
+        { header: VALUE_HEADERS[type], kind: 'wrap', cell: ([, { value }]) => value },
       ]}
     />
   )

@@ -7,6 +7,7 @@ import { HYPERLOGLOG_COMMANDS } from './hyperloglogs.ts'
 import { KEY_COMMANDS } from './keys.ts'
 import { LIST_COMMANDS } from './lists.ts'
 import { SERVER_COMMANDS } from './server.ts'
+import { SET_COMMANDS } from './sets.ts'
 import { SORTED_SET_COMMANDS } from './sorted-sets.ts'
 import { STRING_COMMANDS } from './strings.ts'
 
@@ -17,6 +18,7 @@ export const COMMAND_GROUPS = {
   Expiry: EXPIRY_COMMANDS,
   Hashes: HASH_COMMANDS,
   Lists: LIST_COMMANDS,
+  Sets: SET_COMMANDS,
   'Sorted sets': SORTED_SET_COMMANDS,
   HyperLogLog: HYPERLOGLOG_COMMANDS,
   Server: SERVER_COMMANDS,

@@ -24,6 +24,8 @@ export interface CommandContext {
   mayReadPrefix(prefix: ByteString): boolean
   /** Charges work, in units of about 1 µs. Throws `LimitError` if the request exceeds its budget. */
   spend(work: number): void
+  /** Returns a number in [0, 1). Only the leader runs commands, so the result need not be reproducible. */
+  random(): number
   /** Queues a message for delivery after the commit, and returns the number of receivers. */
   publish(channel: ByteString, message: ByteString): number
 }
@@ -31,7 +33,8 @@ export interface CommandContext {
 /** The arguments that are keys, and the permission that each needs. A negative `last` counts from the end. */
 interface KeyRange {
   readonly first: number
-  readonly last: number
+  /** `counted` means that the argument before `first` is the number of keys. */
+  readonly last: number | 'counted'
   readonly step: number
   readonly access: 'read' | 'write' | 'read-write'
 }

@@ -1,5 +1,6 @@
 import { readFileSync } from 'node:fs'
 import { describe, expect, it } from 'vitest'
+import { seededRandom } from '../../../../test/support/data/seeded-random.ts'
 import { encodeReply, isErrorReply, type Reply } from '../../../endpoint/resp-reply.ts'
 import { LimitError } from '../limit-error.ts'
 import { REQUEST_WORK_MAX, SHORT_WORK_MAX } from '../state/request-runner.ts'
@@ -22,6 +23,7 @@ const NOPERM = { error: 'NOPERM denied' }
 
 function createKeyspace() {
   const store = new KeyStore()
+  const random = seededRandom(1)
   function run(line: string, overrides: Partial<CommandContext> = {}): Reply {
     const context = {
       store,
@@ -31,6 +33,7 @@ function createKeyspace() {
       allows: () => true,
       mayReadPrefix: () => true,
       spend() {},
+      random,
       publish: () => 0,
       ...overrides,
     }
@@ -89,7 +92,7 @@ describe('permissions', () => {
   it('cover exactly the keys in the synopsis of each command', () => {
     for (const { name, syntax } of COMMANDS) {
       const words = syntax.replace(/[[\]]| \.\.\./g, '').match(/\S+/g) ?? []
-      const args = words.map((word, index) => `${word}${index}`)
+      const args = words.map((word, index) => (word === 'numkeys' ? '2' : `${word}${index}`))
       const checked = new Set<string>()
       createKeyspace().run([name, ...args].join(' '), {
         denial: (_, type, key) => void (type === 'key' && checked.add(key)),
@@ -113,6 +116,10 @@ describe('permissions', () => {
     'rename k mine',
     'rpoplpush k mine',
     'pfmerge mine k',
+    'spop k',
+    'smove k mine m',
+    'sunionstore mine other k',
+    'sintercard 2 mine k',
   ])('deny `%s` without read permission', (line) => {
     expect(createKeyspace().run(line, deny(/^read key k$/))).toEqual(NOPERM)
   })
@@ -159,6 +166,11 @@ describe('the work limit', () => {
   it.each([
     ['a large reply', `set k ${'v'.repeat(1_000_000)}`, `mget${' k'.repeat(100)}`],
     ['a quadratic pattern', `set ${'a'.repeat(4000)} v`, `keys *${'a'.repeat(2000)}b`],
+    ['a huge negative count', 'sadd k m', 'srandmember k -9223372036854775807'],
+    ['many copies of a long member', `sadd k ${'m'.repeat(1_000_000)}`, 'srandmember k -100'],
+    ['a union of many sets', `sadd k ${numbers(5000)}`, `sunion${' k'.repeat(100)}`],
+    ['a difference from many missing sets', `sadd k ${numbers(5000)}`, `sdiff k${' none'.repeat(100)}`],
+    ['many lookups of a long member', `sadd k ${'m'.repeat(1_000_000)}`, `sintercard 50${' k'.repeat(50)}`],
     ['a union of many sketches', `pfadd k ${numbers(5000)}`, `pfcount${' k'.repeat(2000)}`],
   ])('stops %s', (_, setup, line) => {
     const { run } = createKeyspace()
@@ -202,6 +214,46 @@ describe('the work limit', () => {
     const count = name === 'rpush' ? ELEMENTS_MAX : 2 * ELEMENTS_MAX
     run(`${name} k ${numbers(count)}`)
     expect(encodeReply(run(line, budget(REQUEST_WORK_MAX)), false).split('\r', 1)).toEqual([`*${count}`])
+  })
+
+  it('allows each command on the largest set, also with a long key', () => {
+    const { run } = createKeyspace()
+    const copy = 'c'.repeat(1_000)
+    const work = () => budget(REQUEST_WORK_MAX)
+    run(`sadd k ${numbers(ELEMENTS_MAX)}`)
+    expect(run(`sunionstore ${copy} k`, work())).toBe(ELEMENTS_MAX)
+    expect(run(`sinterstore k k ${copy}`, work())).toBe(ELEMENTS_MAX)
+    expect(run('sscan k 0', work())).toHaveProperty('1.length', ELEMENTS_MAX)
+    expect(run(`spop ${copy} ${ELEMENTS_MAX - 1}`, work())).toHaveProperty('set.length', ELEMENTS_MAX - 1)
+    expect(() => run('sadd k more')).toThrow('100001 elements')
+  })
+})
+
+describe('sets', () => {
+  const membersOf = (reply: Reply) => (reply as { set: string[] }).set
+
+  it.each(['srandmember k 2', 'srandmember k -2', 'spop k 2'])('choose evenly in `%s`', (line) => {
+    const { run } = createKeyspace()
+    const counts = [0, 0, 0, 0, 0]
+    for (let round = 0; round < 1_000; round++) {
+      run(`sadd k ${numbers(5)}`)
+      const chosen = Object.values(run(line)!).flat()
+      if (!line.includes('-')) expect(new Set(chosen).size).toBe(2)
+      for (const member of chosen) counts[Number(member)]!++
+    }
+    for (const count of counts) expect(Math.abs(count - 400)).toBeLessThan(60)
+  })
+
+  it('lose the same members in a replay as in SPOP', () => {
+    const { store, run } = createKeyspace()
+    const replica = createKeyspace()
+    const popped = [`sadd k ${numbers(3_000)}`, 'spop k', 'spop k 1500'].map((line) => {
+      const reply = run(line)
+      replica.store.apply(store.takeEvent()!)
+      return reply
+    })
+    const all = [popped[1], ...membersOf(popped[2]!), ...membersOf(replica.run('smembers k'))]
+    expect(all.sort()).toEqual(numbers(3_000).split(' ').sort())
   })
 })
 

@@ -46,8 +46,9 @@ export function checkAccess(
 ): ErrorReply | undefined {
   for (let range = 0; range < command.keys.length; range++) {
     const { first, last, step, access } = command.keys[range]!
-    const end = Math.min((last < 0 ? args.length + last : last) + 1, args.length)
-    for (let index = first; index < end; index += step) {
+    const end =
+      last === 'counted' ? first + Number(args[first - 1]) : (last < 0 ? args.length + last : last) + 1
+    for (let index = first; index < end && index < args.length; index += step) {
       const error =
         (access === 'read' ? undefined : accessError(context, 'write', 'key', args[index]!)) ??
         (access === 'write' ? undefined : accessError(context, 'read', 'key', args[index]!))
@@ -69,5 +70,6 @@ function workOf(value: Reply): number {
   if ('status' in value) return WORK_PER_ITEM + value.status.length * WORK_PER_LINE_BYTE
   if ('error' in value) return WORK_PER_ITEM + value.error.length * WORK_PER_LINE_BYTE
   if ('map' in value) return workOf(value.map)
+  if ('set' in value) return workOf(value.set)
   return 'pairs' in value ? workOf(value.pairs) : WORK_PER_ITEM
 }

@@ -1,11 +1,12 @@
 import type { ByteString } from '../../../endpoint/resp-reply.ts'
-import type { Hash, List, SortedSet, Value } from '../store/values.ts'
+import type { Hash, List, SortedSet, UnorderedSet, Value } from '../store/values.ts'
 import { type CommandContext, CommandError } from './command.ts'
 
 interface ValuesByType {
   string: ByteString
   hash: Hash
   list: List
+  set: UnorderedSet
   zset: SortedSet
 }
 

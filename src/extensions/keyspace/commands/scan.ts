@@ -33,11 +33,11 @@ export function isSelected(pattern: ByteString, name: ByteString, context: Comma
   return pattern === '*' || matchesGlob(pattern, name, context)
 }
 
-/** Runs HSCAN or ZSCAN. The size of a collection is capped, so one reply holds all matching entries. */
+/** Runs HSCAN, SSCAN or ZSCAN. The size of a collection is capped, so one reply holds all matching entries. */
 export function scanCollection(
   args: Arguments,
   context: CommandContext,
-  readEntries: () => (readonly [ByteString, ByteString])[] | undefined,
+  readEntries: () => (readonly [name: ByteString, ...value: ByteString[]])[] | undefined,
 ): Reply {
   parseCursor(args[2]!)
   const entries = readEntries()
@@ -45,6 +45,6 @@ export function scanCollection(
   context.spend(entries.length / 4)
   const { pattern } = parseScanOptions(args.slice(3), 'collection')
   const items: ByteString[] = []
-  for (const [name, value] of entries) if (isSelected(pattern, name, context)) items.push(name, value)
+  for (const entry of entries) if (isSelected(pattern, entry[0], context)) items.push(...entry)
   return ['0', items]
 }

@@ -26,6 +26,7 @@ const READ_COMMANDS = {
   string: [['STRLEN'], ['GET']],
   hash: [['HLEN'], ['HGETALL']],
   list: [['LLEN'], ['LRANGE', '0', LAST_INDEX]],
+  set: [['SCARD'], ['SMEMBERS']],
   zset: [['ZCARD'], ['ZRANGE', '0', LAST_INDEX, 'WITHSCORES']],
 } as const
 const REJECTIONS = rejectionMessages('keys', 'the keyspace is overloaded with requests')
@@ -159,7 +160,8 @@ function stringsOf(reply: Reply): ByteString[] {
   return parts.flatMap(stringsOf)
 }
 
-function previewOf(type: KeyDetails['type'], size: number, strings: readonly ByteString[]) {
+function previewOf(type: KeyDetails['type'], size: number, start: readonly ByteString[]) {
+  const strings = type === 'set' ? start.slice(0, PREVIEW_ELEMENTS_MAX) : start
   const bytesMax = Math.floor(PREVIEW_BYTES_MAX / strings.length)
   const texts = strings.map((bytes) => escapeStart(bytes, bytesMax))
   const elements =

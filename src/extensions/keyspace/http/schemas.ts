@@ -15,7 +15,7 @@ export const PREVIEW_ELEMENTS_MAX = 100
 export const PREVIEW_BYTES_MAX = 32 * 1024
 
 const NAME = string('The key as UTF-8 text, in which `\\xHH` stands for one byte.')
-const TYPE = enumOf(['string', 'hash', 'list', 'zset'], 'The Redis data type.')
+const TYPE = enumOf(['string', 'hash', 'list', 'set', 'zset'], 'The Redis data type.')
 const EXPIRY = {
   expires_in_ms: nonNegativeInteger('The time until the key expires. Omitted if it never expires.'),
 }
@@ -81,7 +81,7 @@ const ELEMENT_SCHEMA = object('RedisElement', {
   description: 'A string value, or one element of a collection. `\\xHH` stands for one byte.',
   ...withOptional(
     { name: string('The field of a hash, or the member of a sorted set.') },
-    { value: string('The value. For a sorted set, the score.') },
+    { value: string('The value. For a set, the member. For a sorted set, the score.') },
   ),
 })
 

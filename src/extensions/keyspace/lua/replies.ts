@@ -29,7 +29,8 @@ export function pushReply(lua: LuaStack, reply: Reply, isResp3: boolean): 1 {
       : lua.push(reply.double)
   if ('length' in reply) return pushArray(lua, reply, isResp3)
   if ('pairs' in reply) return pushArray(lua, reply.pairs, isResp3, isResp3 ? 2 : 1)
-  return isResp3 ? pushMap(lua, reply.map) : pushArray(lua, reply.map, false)
+  if (!isResp3) return pushArray(lua, 'set' in reply ? reply.set : reply.map, false)
+  return 'set' in reply ? pushFields(lua, 'set', reply.set) : pushFields(lua, 'map', reply.map)
 }
 
 /** A step of 2 groups the items in pairs. */
@@ -43,13 +44,15 @@ function pushArray(lua: LuaStack, items: readonly Reply[], isResp3: boolean, ste
   return 1
 }
 
-function pushMap(lua: LuaStack, items: readonly Reply[]): 1 {
+/** Pushes `{map = {key = value}}` or `{set = {member = true}}`. */
+function pushFields(lua: LuaStack, tag: 'map' | 'set', items: readonly Reply[]): 1 {
   lua.pushTable()
-  lua.push('map')
+  lua.push(tag)
   lua.pushTable()
   for (const [index, item] of items.entries()) {
     pushReply(lua, item, true)
-    if (index % 2 === 1) lua.setField()
+    if (tag === 'set') lua.push(true)
+    if (tag === 'set' || index % 2 === 1) lua.setField()
   }
   lua.setField()
   return 1
@@ -94,6 +97,10 @@ function tableToReply(lua: LuaStack, table: number, convert: (index: number) => 
     if (lua.getField(table, 'map') === 'table') {
       lua.forEach(lua.top, (key, value) => items.push(convert(key), convert(value)))
       return { map: items }
+    }
+    if (lua.getField(table, 'set') === 'table') {
+      lua.forEach(lua.top, (key) => items.push(convert(key)))
+      return { set: items }
     }
   }
   const item = lua.top + 1

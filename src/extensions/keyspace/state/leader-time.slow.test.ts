@@ -130,6 +130,7 @@ it.each([
     "'HSET', 'k', name, i",
     "for _, name in ipairs(redis.call('HKEYS', 'k')) do redis.call('HDEL', 'k', name) end",
   ],
+  ["'SADD', 'k', name", "while redis.call('SPOP', 'k') do end"],
   ["'LPUSH', 'k', name", "while redis.call('LPOP', 'k') do end"],
 ])('lets one script read and delete 25,000 elements of %s', async (add, drain) => {
   const { run } = await setUp()

@@ -39,7 +39,7 @@ const NAME_BYTES_PER_WORK = 128
 const SCOPE_RULES_PER_WORK = 32
 const AUDIT_WORK = 20
 
-type Access = Pick<ServiceContext, 'denialOf' | 'clientAccess'>
+type Access = Pick<ServiceContext, 'denialOf' | 'clientAccess' | 'random'>
 
 /** The parts of a state machine that requests use. */
 export interface KeyspaceState {
@@ -184,6 +184,10 @@ export class RequestRunner implements ScriptContext {
     const name = type === 'cluster' ? CLUSTER_RESOURCE_NAME : aclNameOf(resource)
     this.#access.clientAccess?.audit(this.#caller, { operation, type, name }, isAllowed)
     this.spend(AUDIT_WORK)
+  }
+
+  random(): number {
+    return this.#access.random()
   }
 
   spend(work: number): void {

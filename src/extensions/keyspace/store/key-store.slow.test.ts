@@ -72,6 +72,11 @@ function rowsOf(value: Value): Row[] {
   if (typeof value === 'string') return [[value]]
   if (value.type === 'hash') return value.entries().sort(byText)
   if (value.type === 'list') return Array.from(value.items, (item) => [item])
+  if (value.type === 'set')
+    return value
+      .members()
+      .sort()
+      .map((member) => [member])
   return Array.from(value.members, (member, rank) => [member, value.scores.at(rank)!])
 }
 
@@ -96,7 +101,7 @@ function changeBoth(store: KeyStore, model: Model, below: (end: number) => numbe
   const pick = <Item>(items: readonly Item[]) => items[below(items.length)]!
   const [key, text, action] = [pick(KEYS), pick(TEXTS), below(1_000)]
   let { type, rows, deadlineMs } = model.get(key) ?? {
-    type: pick(['string', 'hash', 'list', 'zset']),
+    type: pick(['string', 'hash', 'list', 'set', 'zset']),
     rows: [],
     deadlineMs: NO_DEADLINE,
   }
@@ -126,6 +131,10 @@ function changeBoth(store: KeyStore, model: Model, below: (end: number) => numbe
     const items = Array.from({ length: below(4) }, () => pick(TEXTS))
     expect(store.splice(key, start, count, items)).toEqual(rows.slice(start, start + count).flat())
     rows = rows.toSpliced(start, count, ...items.map((item): Row => [item]))
+  } else if (type === 'set') {
+    const isAdded = action >= 450
+    expect(store.editSet(key, isAdded ? 'add' : 'delete', [text, text])).toBe(Number(isAdded !== exists))
+    rows = isAdded ? [...others, [text] as const].sort(byText) : others
   } else if (action < 400) {
     expect(type === 'hash' ? store.deleteField(key, text) : store.deleteMember(key, text)).toBe(exists)
     rows = others
@@ -237,11 +246,13 @@ it('keeps the event format stable', () => {
       store.splice('l', 0, 0, ['i'])
       store.setScore('z', 'm', 1)
       store.setDeadline('z', 2)
+      store.editSet('s', 'add', ['a', 'b'])
+      store.editSet('s', 'delete', ['a'])
     },
     { nowMs: 1 },
   )
   expect(store.log[0]!.toString('hex')).toMatchInlineSnapshot(
-    `"3ff000000000000000000000000000000003616e6e03016101400000000000000001620100040168000801680101660176090168016602016805016c000a016c000001016906017a000b017a000001016d3ff000000000000007017a014000000000000000"`,
+    `"3ff000000000000000000000000000000003616e6e03016101400000000000000001620100040168000801680101660176090168016602016805016c000a016c000001016906017a000b017a000001016d3ff000000000000007017a0140000000000000000e0173000f01730201610162100173010161"`,
   )
   expect(() => replay([Buffer.from([...store.log[0]!, 99, 0])])).toThrow('unknown operation 99')
 })

@@ -26,6 +26,7 @@ import {
   NO_MEMBERS,
   type ScoredMembers,
   SortedSet,
+  UnorderedSet,
   type Value,
 } from './values.ts'
 
@@ -64,6 +65,8 @@ const SCAN_BUCKET_WORK = 1 / 32
 const SWEEP_PAGE_WORK = 16
 /** The amortized cost of the copies that deletions cause in an `ElementMap`. */
 const HASH_DELETION_WORK = 0.5
+/** The members of one edit of a set. They share one copy of the key in the log, and one check of the limits. */
+const SET_EDIT_MEMBERS_MAX = 1_000
 
 /**
  * The keys of the Redis keyspace. Read and write between `begin` and `commit`. Any method, including
@@ -336,6 +339,28 @@ export class KeyStore {
     const work = spliceWork(count + addedCount, size - index)
     this.#finishEdit(key, entry, bytesBefore, work, () => entry.value.splice(index, addedCount, removed))
     return removed.slice()
+  }
+
+  /** Adds or deletes members of a set. Returns how many of them were new, or existed. */
+  editSet(key: ByteString, action: 'add' | 'delete', members: readonly ByteString[]): number {
+    let count = 0
+    for (let start = 0; start < members.length; start += SET_EDIT_MEMBERS_MAX) {
+      const part = members.slice(start, start + SET_EDIT_MEMBERS_MAX)
+      this.#meter?.spend(sumBy(part, (member) => 1.5 * workOf(member)))
+      const entry = action === 'add' ? this.#open(key, UnorderedSet) : this.#findCollection(key, UnorderedSet)
+      if (entry === undefined) break
+      const set = entry.value
+      const bytesBefore = set.memoryBytes
+      // The copies also serve the undo log, which puts deleted members back.
+      const changed = part.map(unsharedCopy).filter((member) => set[action](member))
+      if (changed.length === 0) continue
+      count += changed.length
+      this.#event.editSet(key, action, changed)
+      this.#finishEdit(key, entry, bytesBefore, 0, () => {
+        for (const member of changed) set[action === 'add' ? 'delete' : 'add'](member)
+      })
+    }
+    return count
   }
 
   /** Adds a member to a sorted set or changes its score. Returns whether the member is new. */

@@ -7,7 +7,7 @@ import { writeByteString } from './byte-strings.ts'
 import { EntryTable } from './entry-table.ts'
 import { type EncodedEntry, type Entry, isInline, NO_DEADLINE } from './record-slabs.ts'
 import type { Sequence } from './sequence.ts'
-import { Hash, List, type ScoredMembers, SortedSet, type Value } from './values.ts'
+import { Hash, List, type ScoredMembers, SortedSet, UnorderedSet, type Value } from './values.ts'
 
 // An event starts with the keyspace clock (float64) and the hash secret (two int32). Operations follow, each
 // with a code byte, a key and the fields below. Counts are unsigned varints, strings have such a count as a
@@ -20,8 +20,8 @@ const FLUSH = 1
 const DELETE = 2
 /** Deadline, value. */
 const PUT_STRING = 3
-/** Deadline. These three create an empty collection, which the rest of the event fills. */
-const PUT_COLLECTION = { hash: 4, list: 5, zset: 6 } as const
+/** Deadline. These create an empty collection, which the rest of the event fills. */
+const PUT_COLLECTION = { hash: 4, list: 5, zset: 6, set: 14 } as const
 /** Deadline. This operation and the following ones do nothing if the key is missing. */
 const SET_ATTRIBUTES = 7
 /** Count, then a field and a value for each element. */
@@ -37,6 +37,8 @@ const SELECT = 12
 /** Starts each event of a checkpoint. The key is one byte: the sum of the `CHECKPOINT_FLAGS` that apply. */
 const CHECKPOINT = 13
 export const CHECKPOINT_FLAGS = { first: 1, last: 2 } as const
+/** Count, members. Does nothing if the key is missing. */
+const EDIT_SET = { add: 15, delete: 16 } as const
 
 const BUFFER_BYTES_MIN = 64 * 1024
 
@@ -101,6 +103,7 @@ export class EventWriter {
     else if (value.size === 0) return
     else if (value.type === 'hash') this.setFields(key, value.entries())
     else if (value.type === 'list') this.spliceList(key, 0, 0, value.items)
+    else if (value.type === 'set') this.editSet(key, 'add', value.members())
     else this.spliceSortedSet(key, 0, 0, value)
   }
 
@@ -131,6 +134,12 @@ export class EventWriter {
   deleteField(key: ByteString, field: ByteString): void {
     this.#start(DELETE_FIELD, key)
     this.#string(field)
+  }
+
+  editSet(key: ByteString, action: keyof typeof EDIT_SET, members: readonly ByteString[]): void {
+    this.#start(EDIT_SET[action], key)
+    this.#count(members.length)
+    for (const member of members) this.#string(member)
   }
 
   spliceList(key: ByteString, start: number, deleteCount: number, items: Sequence<ByteString>): void {
@@ -243,8 +252,8 @@ export class EventReader extends Reader implements EncodedEntry {
       const code = this.int8()
       this.keyStart = this.#skipString()
       this.keyLength = this.position - this.keyStart
-      if (code >= PUT_STRING && code <= SET_ATTRIBUTES)
-        this.deadlineMs = this.bool() ? this.float64() : NO_DEADLINE
+      const hasDeadline = (code >= PUT_STRING && code <= SET_ATTRIBUTES) || code === PUT_COLLECTION.set
+      if (hasDeadline) this.deadlineMs = this.bool() ? this.float64() : NO_DEADLINE
       if (code === PUT_STRING) {
         this.valueStart = this.#skipString()
         this.valueLength = this.position - this.valueStart
@@ -258,7 +267,7 @@ export class EventReader extends Reader implements EncodedEntry {
       else if (code === FLUSH)
         table = tables[tables.indexOf(table)] = table.replaceWith(new EntryTable(memory, table.secret))
       else if (code === DELETE) table.set(key, undefined)
-      else if (code >= PUT_STRING && code <= SET_ATTRIBUTES) {
+      else if (hasDeadline) {
         const value = code === SET_ATTRIBUTES ? table.get(key)?.value : this.#newValue(code)
         if (value !== undefined) table.set(key, { value, deadlineMs: this.deadlineMs, owner: this.owner })
       } else {
@@ -299,6 +308,7 @@ export class EventReader extends Reader implements EncodedEntry {
   #newValue(code: number): Value {
     if (code === PUT_STRING) return this.#text.slice(this.valueStart, this.position)
     if (code === PUT_COLLECTION.hash) return new Hash()
+    if (code === PUT_COLLECTION.set) return new UnorderedSet()
     return code === PUT_COLLECTION.list ? new List() : new SortedSet()
   }
 
@@ -324,6 +334,11 @@ export class EventReader extends Reader implements EncodedEntry {
       const scores = code === SPLICE_LIST ? [] : members.map(() => this.float64())
       if (target instanceof List) target.splice(start, deleteCount, members)
       else if (target instanceof SortedSet) target.splice(start, deleteCount, { members, scores })
+    } else if (code === EDIT_SET.add || code === EDIT_SET.delete) {
+      for (let count = this.unsignedVarint(); count > 0; count--) {
+        const member = this.#string()
+        if (target instanceof UnorderedSet) target[code === EDIT_SET.add ? 'add' : 'delete'](member)
+      }
     } else throw new Error(`a keyspace event has the unknown operation ${code}`)
   }
 

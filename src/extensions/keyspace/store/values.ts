@@ -3,7 +3,7 @@ import { ElementMap } from './element-map.ts'
 import { firstIndexNotBefore, type Sequence, spliceSequence } from './sequence.ts'
 
 /** Only the store may call the methods that change a collection, because it must log each change. */
-export type Collection = Hash | List | SortedSet
+export type Collection = Hash | List | UnorderedSet | SortedSet
 export type Value = ByteString | Collection
 
 /** A Redis hash. As in Redis, the fields of a small hash keep their insertion order. */
@@ -68,6 +68,66 @@ export class List {
     for (const item of removed) this.dataBytes -= item.length
     for (const item of items) this.dataBytes += item.length
     return removed
+  }
+}
+
+/** A member of a set and its position. Moving it needs no lookup, which would be slow for a long member. */
+interface Slot {
+  readonly member: ByteString
+  index: number
+}
+
+/** A Redis set. Its members also form an array, in no defined order, so that a random one is found in one step. */
+export class UnorderedSet {
+  readonly type = 'set'
+  /** The total length of all members. */
+  dataBytes = 0
+  readonly #slots: Slot[] = []
+  readonly #slotByMember = new ElementMap<Slot>()
+
+  get size(): number {
+    return this.#slots.length
+  }
+
+  get memoryBytes(): number {
+    return 480 + 130 * this.size + this.dataBytes
+  }
+
+  has(member: ByteString): boolean {
+    return this.#slotByMember.get(member) !== undefined
+  }
+
+  /** `index` must be below `size`. */
+  at(index: number): ByteString {
+    return this.#slots[index]!.member
+  }
+
+  members(): ByteString[] {
+    return this.#slots.map(({ member }) => member)
+  }
+
+  /** Returns whether the member is new. */
+  add(member: ByteString): boolean {
+    if (this.has(member)) return false
+    const slot = { member, index: this.size }
+    this.#slots.push(slot)
+    this.#slotByMember.add(member, slot)
+    this.dataBytes += member.length
+    return true
+  }
+
+  /** Returns whether the member existed. */
+  delete(member: ByteString): boolean {
+    const slot = this.#slotByMember.get(member)
+    if (slot === undefined) return false
+    const last = this.#slots.at(-1)!
+    last.index = slot.index
+    this.#slots[slot.index] = last
+    // In V8, an assignment to `length` releases unused capacity.
+    this.#slots.length--
+    this.#slotByMember.delete([member])
+    this.dataBytes -= member.length
+    return true
   }
 }
 
