@@ -41,7 +41,7 @@ export const RETRY_SCHEMA = exactObject('Retry', {
       { minimum: 0, maximum: 1 },
     ),
     stalls: integer(
-      "How often a job can lose its worker's lease without using an attempt. A lease that is lost during an outage of the queue's leader never counts. Default: 1.",
+      "How often a job can lose its worker's lease without using an attempt. A shutdown of the worker or an outage of the queue's leader does not count. With 0, every interruption uses an attempt, so a job with one attempt starts at most once. Default: 1.",
       { minimum: 0, maximum: 100 },
     ),
   },

@@ -352,7 +352,7 @@ export type Job = {
   "errorType": string | null
   /** The input of the job: any JSON value of up to 256 KiB. Its text is preserved exactly. */
   "payload": unknown
-  /** The JSON value that the worker returned, or null if the job has not completed. */
+  /** The JSON value that the worker returned, or null if the job has not completed. If the result was dropped, it is also null, and `errorType` is `ResultDropped`. */
   "result": unknown
   /** The last 10 attempts that ended, oldest first, and then the running attempt. */
   "attempts": (JobAttempt)[]
@@ -451,7 +451,7 @@ export type BulkJobAction = {
   "id"?: string
   /** Select only jobs with this name. The empty name selects jobs without one. */
   "name"?: string
-  /** Select only the latest job with this deduplication ID, and the job behind which it was debounced. This uses an index. */
+  /** Select only the latest job of each name with this deduplication ID, and the job behind which it was debounced. This uses an index. */
   "deduplicationId"?: string
   /** Select only jobs whose payload, deduplication ID, group, trace ID, last error or result contains this text, in any case. */
   "search"?: string
@@ -495,7 +495,7 @@ export type NewJob = {
   "payload": unknown
   /** The kind of job, such as `send-email`. A worker selects its handler by this name. */
   "name"?: string
-  /** If a job with this deduplication ID is unfinished, or was enqueued within the queue's deduplication window, that job is returned and no job is added. A cancelled job does not count. */
+  /** If a job with the same `name` and this deduplication ID is unfinished, or was enqueued within the queue's deduplication window, that job is returned and no job is added. A cancelled job does not count. */
   "deduplicationId"?: string
   /** The job's group, such as a customer. Groups take turns, and can have their own limits. */
   "group"?: string
@@ -514,7 +514,7 @@ export type NewJob = {
   /** Each attempt fails after this many milliseconds. Default: the queue's `timeoutMs`. */
   "timeoutMs"?: number
   "retry"?: Retry
-  /** If true, this job replaces a job with its `deduplicationId` that is not running, and keeps the ID of that job. If that job is running, this one is `blocked` until it has finished. */
+  /** If true, this job replaces a job with its `name` and `deduplicationId` that is not running, and keeps the ID of that job. If that job is running, this one is `blocked` until it has finished. */
   "debounce"?: boolean
 }
 
@@ -522,7 +522,7 @@ export type NewJob = {
 export type EnqueuedJob = {
   /** The ID of the job. Treat it as an opaque string. */
   "id": string
-  /** True if `id` is an existing job with the same deduplication ID. With `debounce`, it was replaced. */
+  /** True if `id` is an existing job with the same name and deduplication ID. With `debounce`, it was replaced. */
   "duplicate": boolean
 }
 
@@ -543,7 +543,7 @@ export type JobReportResults = {
 
 /** A worker's request to lease the next available jobs. */
 export type TakeJobsRequest = {
-  /** A unique ID for this request, such as a UUID. A retry with the same ID returns the same leases, renewed, so a lost response costs no attempt. */
+  /** A unique ID for this request, such as a UUID. A retry with the same ID and `owner` returns the same leases, renewed, so a lost response costs no attempt. It omits at-most-once jobs that the worker has renewed. */
   "requestId"?: string
   /** A unique name for this worker process, such as its host name and process ID. Shown with the work that it holds. */
   "owner"?: string
@@ -990,7 +990,7 @@ export type Retry = {
   "delayMaxMs"?: number
   /** The largest fraction by which a retry delay is shortened at random, so that failed jobs do not all retry together. Default: 0.5. */
   "jitter"?: number
-  /** How often a job can lose its worker's lease without using an attempt. A lease that is lost during an outage of the queue's leader never counts. Default: 1. */
+  /** How often a job can lose its worker's lease without using an attempt. A shutdown of the worker or an outage of the queue's leader does not count. With 0, every interruption uses an attempt, so a job with one attempt starts at most once. Default: 1. */
   "stalls"?: number
 }
 
@@ -1440,7 +1440,7 @@ export type JobReport = {
   "id": string
   /** The fencing token of a worker's lease on a job. Each new lease on a job has a larger token. */
   "token": number
-  /** `renew` extends the lease by its original duration. `complete` and `fail` end the attempt. `release` returns the job to the queue without using an attempt. `abandon` has the effect of an expired lease: send it if you have stopped the work because you could not renew. */
+  /** `renew` extends the lease by its original duration. `complete` and `fail` end the attempt. `release` returns the job to the queue. It uses an attempt only if `retry.stalls` is 0 or the job is at-most-once, and never with `safeToRepeat`. `abandon` has the effect of an expired lease: send it if you have stopped the work because you could not renew. */
   "action": "renew" | "complete" | "fail" | "release" | "abandon"
   /** For `complete`: the result of the job, any JSON value of up to 256 KiB. */
   "result"?: unknown
@@ -1454,6 +1454,10 @@ export type JobReport = {
   "errorStack"?: string
   /** For `release`: how long to snooze the job, in milliseconds. Default: 0. */
   "delayMs"?: number
+  /** For `release`: true if the handler has not started, or has asked to run again. Without it, an at-most-once job fails. Default: false. */
+  "safeToRepeat"?: boolean
+  /** For `renew`: if true, the job is at-most-once from now on, whatever its retry policy. Start the work after the status `ok`. */
+  "atMostOnce"?: boolean
   /** The attempt's progress in percent. A report with `progress` or `log` replaces both. */
   "progress"?: number
   /** All log lines of the attempt so far, separated by line feeds. The last 4,000 characters are kept. */
@@ -1464,7 +1468,7 @@ export type JobReport = {
 
 /** A worker's request to lease more jobs after its reports. It does not wait for jobs. */
 export type NextJobsRequest = {
-  /** A unique ID for this request, such as a UUID. A retry with the same ID returns the same leases, renewed, so a lost response costs no attempt. */
+  /** A unique ID for this request, such as a UUID. A retry with the same ID and `owner` returns the same leases, renewed, so a lost response costs no attempt. It omits at-most-once jobs that the worker has renewed. */
   "requestId"?: string
   /** A unique name for this worker process, such as its host name and process ID. Shown with the work that it holds. */
   "owner"?: string
@@ -1490,6 +1494,10 @@ export type LeasedJob = {
   "token": number
   /** The number of this attempt at the job, starting at 1. */
   "attempt": number
+  /** True if the job fails permanently when this attempt fails. */
+  "lastAttempt": boolean
+  /** True if the job also fails permanently when this attempt is interrupted, as by a crash or a shutdown. */
+  "atMostOnce": boolean
   /** The input of the job: any JSON value of up to 256 KiB. Its text is preserved exactly. */
   "payload": unknown
   /** The kind of job, such as `send-email`. A worker selects its handler by this name. */
@@ -1852,7 +1860,7 @@ export interface Operations {
       "id"?: string
       /** Select only jobs with this name. The empty name selects jobs without one. */
       "name"?: string
-      /** Select only the latest job with this deduplication ID, and the job behind which it was debounced. This uses an index. */
+      /** Select only the latest job of each name with this deduplication ID, and the job behind which it was debounced. This uses an index. */
       "deduplicationId"?: string
       /** Select only jobs whose payload, deduplication ID, group, trace ID, last error or result contains this text, in any case. */
       "search"?: string

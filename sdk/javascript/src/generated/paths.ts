@@ -3138,7 +3138,7 @@ export type Retry = {
   "delay_max_ms"?: number
   /** The largest fraction by which a retry delay is shortened at random, so that failed jobs do not all retry together. Default: 0.5. */
   "jitter"?: number
-  /** How often a job can lose its worker's lease without using an attempt. A lease that is lost during an outage of the queue's leader never counts. Default: 1. */
+  /** How often a job can lose its worker's lease without using an attempt. A shutdown of the worker or an outage of the queue's leader does not count. With 0, every interruption uses an attempt, so a job with one attempt starts at most once. Default: 1. */
   "stalls"?: number
 }
 
@@ -3577,7 +3577,7 @@ export type NewJob = {
   "payload": unknown
   /** The kind of job, such as `send-email`. A worker selects its handler by this name. */
   "name"?: string
-  /** If a job with this deduplication ID is unfinished, or was enqueued within the queue's deduplication window, that job is returned and no job is added. A cancelled job does not count. */
+  /** If a job with the same `name` and this deduplication ID is unfinished, or was enqueued within the queue's deduplication window, that job is returned and no job is added. A cancelled job does not count. */
   "deduplication_id"?: string
   /** The job's group, such as a customer. Groups take turns, and can have their own limits. */
   "group"?: string
@@ -3596,7 +3596,7 @@ export type NewJob = {
   /** Each attempt fails after this many milliseconds. Default: the queue's `timeout_ms`. */
   "timeout_ms"?: number
   "retry"?: Retry
-  /** If true, this job replaces a job with its `deduplication_id` that is not running, and keeps the ID of that job. If that job is running, this one is `blocked` until it has finished. */
+  /** If true, this job replaces a job with its `name` and `deduplication_id` that is not running, and keeps the ID of that job. If that job is running, this one is `blocked` until it has finished. */
   "debounce"?: boolean
 }
 
@@ -3604,7 +3604,7 @@ export type NewJob = {
 export type EnqueuedJob = {
   /** The ID of the job. Treat it as an opaque string. */
   "id": string
-  /** True if `id` is an existing job with the same deduplication ID. With `debounce`, it was replaced. */
+  /** True if `id` is an existing job with the same name and deduplication ID. With `debounce`, it was replaced. */
   "duplicate": boolean
 }
 
@@ -3723,7 +3723,7 @@ export type BulkJobAction = {
   "id"?: string
   /** Select only jobs with this name. The empty name selects jobs without one. */
   "name"?: string
-  /** Select only the latest job with this deduplication ID, and the job behind which it was debounced. This uses an index. */
+  /** Select only the latest job of each name with this deduplication ID, and the job behind which it was debounced. This uses an index. */
   "deduplication_id"?: string
   /** Select only jobs whose payload, deduplication ID, group, trace ID, last error or result contains this text, in any case. */
   "search"?: string
@@ -3805,7 +3805,7 @@ export type Job = {
   "error_type": string | null
   /** The input of the job: any JSON value of up to 256 KiB. Its text is preserved exactly. */
   "payload": unknown
-  /** The JSON value that the worker returned, or null if the job has not completed. */
+  /** The JSON value that the worker returned, or null if the job has not completed. If the result was dropped, it is also null, and `error_type` is `ResultDropped`. */
   "result": unknown
   /** The last 10 attempts that ended, oldest first, and then the running attempt. */
   "attempts": (JobAttempt)[]
@@ -3865,7 +3865,7 @@ export type JobSummary = {
 
 /** A worker's request to lease the next available jobs. */
 export type TakeJobsRequest = {
-  /** A unique ID for this request, such as a UUID. A retry with the same ID returns the same leases, renewed, so a lost response costs no attempt. */
+  /** A unique ID for this request, such as a UUID. A retry with the same ID and `owner` returns the same leases, renewed, so a lost response costs no attempt. It omits at-most-once jobs that the worker has renewed. */
   "request_id"?: string
   /** A unique name for this worker process, such as its host name and process ID. Shown with the work that it holds. */
   "owner"?: string
@@ -3887,6 +3887,10 @@ export type LeasedJob = {
   "token": number
   /** The number of this attempt at the job, starting at 1. */
   "attempt": number
+  /** True if the job fails permanently when this attempt fails. */
+  "last_attempt": boolean
+  /** True if the job also fails permanently when this attempt is interrupted, as by a crash or a shutdown. */
+  "at_most_once": boolean
   /** The input of the job: any JSON value of up to 256 KiB. Its text is preserved exactly. */
   "payload": unknown
   /** The kind of job, such as `send-email`. A worker selects its handler by this name. */
@@ -3925,7 +3929,7 @@ export type JobReport = {
   "id": string
   /** The fencing token of a worker's lease on a job. Each new lease on a job has a larger token. */
   "token": number
-  /** `renew` extends the lease by its original duration. `complete` and `fail` end the attempt. `release` returns the job to the queue without using an attempt. `abandon` has the effect of an expired lease: send it if you have stopped the work because you could not renew. */
+  /** `renew` extends the lease by its original duration. `complete` and `fail` end the attempt. `release` returns the job to the queue. It uses an attempt only if `retry.stalls` is 0 or the job is at-most-once, and never with `safe_to_repeat`. `abandon` has the effect of an expired lease: send it if you have stopped the work because you could not renew. */
   "action": "renew" | "complete" | "fail" | "release" | "abandon"
   /** For `complete`: the result of the job, any JSON value of up to 256 KiB. */
   "result"?: unknown
@@ -3939,6 +3943,10 @@ export type JobReport = {
   "error_stack"?: string
   /** For `release`: how long to snooze the job, in milliseconds. Default: 0. */
   "delay_ms"?: number
+  /** For `release`: true if the handler has not started, or has asked to run again. Without it, an at-most-once job fails. Default: false. */
+  "safe_to_repeat"?: boolean
+  /** For `renew`: if true, the job is at-most-once from now on, whatever its retry policy. Start the work after the status `ok`. */
+  "at_most_once"?: boolean
   /** The attempt's progress in percent. A report with `progress` or `log` replaces both. */
   "progress"?: number
   /** All log lines of the attempt so far, separated by line feeds. The last 4,000 characters are kept. */
@@ -3949,7 +3957,7 @@ export type JobReport = {
 
 /** A worker's request to lease more jobs after its reports. It does not wait for jobs. */
 export type NextJobsRequest = {
-  /** A unique ID for this request, such as a UUID. A retry with the same ID returns the same leases, renewed, so a lost response costs no attempt. */
+  /** A unique ID for this request, such as a UUID. A retry with the same ID and `owner` returns the same leases, renewed, so a lost response costs no attempt. It omits at-most-once jobs that the worker has renewed. */
   "request_id"?: string
   /** A unique name for this worker process, such as its host name and process ID. Shown with the work that it holds. */
   "owner"?: string
@@ -8076,7 +8084,7 @@ export interface Paths {
         "id"?: string
         /** Select only jobs with this name. The empty name selects jobs without one. */
         "name"?: string
-        /** Select only the latest job with this deduplication ID, and the job behind which it was debounced. This uses an index. */
+        /** Select only the latest job of each name with this deduplication ID, and the job behind which it was debounced. This uses an index. */
         "deduplication_id"?: string
         /** Select only jobs whose payload, deduplication ID, group, trace ID, last error or result contains this text, in any case. */
         "search"?: string

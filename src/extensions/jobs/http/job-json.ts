@@ -40,7 +40,7 @@ export function jobText(
     error: job.isResultDropped
       ? `the job completed, but its result was dropped: ${error ?? NO_SPACE_ERROR}`
       : error,
-    error_type: errorType,
+    error_type: job.isResultDropped ? 'ResultDropped' : errorType,
     attempts: attempts?.map((attempt) => attemptJson(attempt, job)),
   }
   return objectText(fields, { payload: payloadText || null, ...(attempts && { result: result || null }) })
@@ -81,13 +81,22 @@ function attemptJson({ record, progress }: StoredAttempt, job: JobSummary) {
 
 /** Returns the JSON text of an array of leased jobs. */
 export function leasedJobsText(jobs: readonly LeasedJob[]): string {
-  const texts = jobs.map(({ id, name, token, attempt, payload, timeoutMs }) => {
+  const texts = jobs.map(({ id, name, token, attempt, isLastAttempt, isAtMostOnce, payload, timeoutMs }) => {
     const [header, payloadText] = decodeValue<JobHeader>(payload.text)
     // Most jobs have no optional fields, and a template is several times faster than `JSON.stringify`.
     if ((name ?? timeoutMs) === undefined && payload.text?.startsWith('\n'))
-      return `{"id":"${id}","token":${token},"attempt":${attempt},"payload":${payloadText}}`
+      return `{"id":"${id}","token":${token},"attempt":${attempt},"last_attempt":${isLastAttempt},"at_most_once":${isAtMostOnce},"payload":${payloadText}}`
     return objectText(
-      { id, name, token, attempt, timeout_ms: timeoutMs, ...headerJson(header) },
+      {
+        id,
+        name,
+        token,
+        attempt,
+        last_attempt: isLastAttempt,
+        at_most_once: isAtMostOnce,
+        timeout_ms: timeoutMs,
+        ...headerJson(header),
+      },
       { payload: payloadText || null },
     )
   })

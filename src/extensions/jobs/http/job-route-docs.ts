@@ -209,7 +209,18 @@ export const JOB_ROUTE_DOCS = {
     example: {
       parameters: OF_QUEUE,
       request: { request_id: 'c1f0a7e2', owner: 'host-1', max_jobs: 10, wait_ms: 10_000 },
-      response: { jobs: [{ id: '262144-87zln', token: 42, attempt: 1, payload: PAYLOAD }] },
+      response: {
+        jobs: [
+          {
+            id: '262144-87zln',
+            token: 42,
+            attempt: 1,
+            last_attempt: false,
+            at_most_once: false,
+            payload: PAYLOAD,
+          },
+        ],
+      },
     },
   },
   reportJobs: {

@@ -220,8 +220,9 @@ function toReport(report: Validated<typeof JOB_REPORT_SCHEMA>): JobReport {
   const log = report.log?.slice(-LENGTHS_MAX.log)
   const dropReason = action === 'complete' && (error || (result && exceededLimit(result)))
   if (dropReason) return { id, token, action, error: dropReason, progress, log }
-  if (action !== 'fail')
-    return { id, token, action, result: result?.bytes.toString(), delayMs, progress, log }
+  if (action === 'complete') return { id, token, action, result: result?.bytes.toString(), progress, log }
+  const { at_most_once: isAtMostOnce, safe_to_repeat: isSafeToRepeat } = report
+  if (action !== 'fail') return { id, token, action, delayMs, isAtMostOnce, isSafeToRepeat, progress, log }
   const errorType = report.error_type && truncateError(report.error_type, LENGTHS_MAX.errorType)
   const errorCause = report.error_cause?.slice(0, LENGTHS_MAX.errorCause)
   const errorStack = report.error_stack?.slice(0, LENGTHS_MAX.errorStack)

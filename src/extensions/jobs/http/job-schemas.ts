@@ -98,7 +98,7 @@ export const NEW_JOB_SCHEMA = exactObject('NewJob', {
       default: 0,
     }),
     deduplication_id: string(
-      "If a job with this deduplication ID is unfinished, or was enqueued within the queue's deduplication window, that job is returned and no job is added. A cancelled job does not count.",
+      "If a job with the same `name` and this deduplication ID is unfinished, or was enqueued within the queue's deduplication window, that job is returned and no job is added. A cancelled job does not count.",
       { minLength: 1, maxLength: 200 },
     ),
     timeout_ms: integer(
@@ -107,7 +107,7 @@ export const NEW_JOB_SCHEMA = exactObject('NewJob', {
     ),
     retry: RETRY_SCHEMA,
     debounce: boolean(
-      'If true, this job replaces a job with its `deduplication_id` that is not running, and keeps the ID of that job. If that job is running, this one is `blocked` until it has finished.',
+      'If true, this job replaces a job with its `name` and `deduplication_id` that is not running, and keeps the ID of that job. If that job is running, this one is `blocked` until it has finished.',
     ),
     depends_on: arrayOf(
       JOB_ID,
@@ -123,7 +123,7 @@ export const ENQUEUED_JOB_SCHEMA = object('EnqueuedJob', {
   properties: {
     id: JOB_ID,
     duplicate: boolean(
-      'True if `id` is an existing job with the same deduplication ID. With `debounce`, it was replaced.',
+      'True if `id` is an existing job with the same name and deduplication ID. With `debounce`, it was replaced.',
     ),
   },
 })
@@ -212,7 +212,8 @@ export const JOB_SCHEMA = object('Job', {
     {
       ...LISTED_FIELDS,
       result: {
-        description: 'The JSON value that the worker returned, or null if the job has not completed.',
+        description:
+          'The JSON value that the worker returned, or null if the job has not completed. If the result was dropped, it is also null, and `error_type` is `ResultDropped`.',
       },
       attempts: arrayOf(
         ATTEMPT,
@@ -230,7 +231,7 @@ export const JOB_FILTER = {
     maxLength: 200,
   }),
   deduplication_id: string(
-    'Select only the latest job with this deduplication ID, and the job behind which it was debounced. This uses an index.',
+    'Select only the latest job of each name with this deduplication ID, and the job behind which it was debounced. This uses an index.',
     { minLength: 1, maxLength: 200 },
   ),
   search: string(
@@ -320,7 +321,7 @@ export const NEXT_JOBS_SCHEMA = exactObject('NextJobsRequest', {
   description: "A worker's request to lease more jobs after its reports. It does not wait for jobs.",
   properties: {
     request_id: string(
-      'A unique ID for this request, such as a UUID. A retry with the same ID returns the same leases, renewed, so a lost response costs no attempt.',
+      'A unique ID for this request, such as a UUID. A retry with the same ID and `owner` returns the same leases, renewed, so a lost response costs no attempt. It omits at-most-once jobs that the worker has renewed.',
       { minLength: 1, maxLength: 64 },
     ),
     owner: string(
@@ -377,6 +378,10 @@ const LEASED_JOB = object('LeasedJob', {
       id: JOB_ID,
       token: TOKEN,
       attempt: integer('The number of this attempt at the job, starting at 1.', { minimum: 1 }),
+      last_attempt: boolean('True if the job fails permanently when this attempt fails.'),
+      at_most_once: boolean(
+        'True if the job also fails permanently when this attempt is interrupted, as by a crash or a shutdown.',
+      ),
       payload: PAYLOAD,
     },
   ),
@@ -400,7 +405,7 @@ export const JOB_REPORT_SCHEMA = exactObject('JobReport', {
     token: TOKEN,
     action: enumOf(
       ['renew', 'complete', 'fail', 'release', 'abandon'],
-      '`renew` extends the lease by its original duration. `complete` and `fail` end the attempt. `release` returns the job to the queue without using an attempt. `abandon` has the effect of an expired lease: send it if you have stopped the work because you could not renew.',
+      '`renew` extends the lease by its original duration. `complete` and `fail` end the attempt. `release` returns the job to the queue. It uses an attempt only if `retry.stalls` is 0 or the job is at-most-once, and never with `safe_to_repeat`. `abandon` has the effect of an expired lease: send it if you have stopped the work because you could not renew.',
     ),
     result: { description: 'For `complete`: the result of the job, any JSON value of up to 256 KiB.' },
     error: string(
@@ -415,6 +420,12 @@ export const JOB_REPORT_SCHEMA = exactObject('JobReport', {
       minimum: 0,
       maximum: YEAR_MS,
     }),
+    safe_to_repeat: boolean(
+      'For `release`: true if the handler has not started, or has asked to run again. Without it, an at-most-once job fails. Default: false.',
+    ),
+    at_most_once: boolean(
+      'For `renew`: if true, the job is at-most-once from now on, whatever its retry policy. Start the work after the status `ok`.',
+    ),
     progress: number("The attempt's progress in percent. A report with `progress` or `log` replaces both.", {
       minimum: 0,
       maximum: 100,

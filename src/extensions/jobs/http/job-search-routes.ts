@@ -48,11 +48,15 @@ const STATES_OF_ACTION: Record<JobAction, readonly JobState[]> = {
 
 /** Returns whether a bulk action selects its jobs by their deduplication ID, without a scan. */
 function isLookup(body: object): boolean {
-  const fields = ['action', 'cursor', 'state', 'deduplication_id']
+  const fields = ['action', 'cursor', 'state', 'name', 'deduplication_id']
   return (
     'deduplication_id' in body &&
     Object.entries(body).every(([field, value]) => value === false || fields.includes(field))
   )
+}
+
+function parseCursor(cursor: string): [after: number, before: number] {
+  return cursor === '' ? [0, NUMBER_END] : (cursor.split('-').map(Number) as [number, number])
 }
 
 const listJobs = defineRoute('GET', '/v1/queues/:queue/jobs', {
@@ -85,9 +89,12 @@ const changeJobs = defineRoute('POST', '/v1/queues/:queue/job-actions', {
     const { action, state = action === 'retry' ? 'failed' : undefined } = body
     // A job is deleted after its dependents, so that they do not fail. It is retried before them.
     const options = { limit: STEP_JOBS, isOldestFirst: action !== 'delete' }
-    const deduplicationId = isLookup(body) ? body.deduplication_id : undefined
+    const [, before] = parseCursor(body.cursor)
+    const lookup = isLookup(body)
+      ? { deduplicationId: body.deduplication_id!, name: body.name, before }
+      : undefined
     const { jobs, next, end } =
-      deduplicationId === undefined
+      lookup === undefined
         ? await findJobs(queues, request, { ...body, ...(state && { state }) }, options)
         : { jobs: [], next: null, end: 0 }
     if (body.dry_run) {
@@ -106,7 +113,7 @@ const changeJobs = defineRoute('POST', '/v1/queues/:queue/job-actions', {
       action,
       ids,
       revisions: jobs.map(({ revision }) => revision!),
-      deduplicationId,
+      lookup,
       state,
       next,
       end,
@@ -176,7 +183,7 @@ async function findJobs(
     sinceMs,
     untilMs,
   } as const
-  let [after = 0, before = NUMBER_END] = cursor === '' ? [] : cursor.split('-').map(Number)
+  let [after, before] = parseCursor(cursor)
   const jobs: StoredJob[] = []
   let bytes = 0
   for (let stepCount = 1; ; stepCount++) {

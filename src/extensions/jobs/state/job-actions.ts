@@ -103,7 +103,7 @@ export function changeJobs(
   {
     ids: scanned,
     revisions,
-    deduplicationId,
+    lookup,
     action,
     state,
     next: pageEnd,
@@ -114,9 +114,17 @@ export function changeJobs(
   const { jobs, hasher } = changes.queue
   // The newer job goes first, so that the end of the older one does not start it.
   const ids =
-    deduplicationId === undefined
+    lookup === undefined
       ? scanned
-      : jobs.findByHash(hasher.deduplicationId(deduplicationId)).map(jobIdOf).reverse()
+      : jobs
+          .findByHash(hasher.deduplicationId(lookup.deduplicationId))
+          .filter(
+            ({ number, nameId }) =>
+              number < lookup.before &&
+              (lookup.name === undefined || nameId === jobs.names.idOf(lookup.name)),
+          )
+          .map(jobIdOf)
+          .reverse()
   let [doneCount, changedCount] = [0, 0]
   for (let cost = 0; doneCount < ids.length && cost < STEP_DEPENDENCIES_MAX; doneCount++) {
     const job = changes.find(ids[doneCount]!)

@@ -85,9 +85,9 @@ export class JobChanges {
       if (next.stage === 'debounced' && next.number > job.number) this.set(unblocked(next, this.wallMs))
   }
 
-  /** Returns the other jobs with a job's deduplication ID, without those that this step adds. */
-  withSameHash({ hash, number }: Job): Job[] {
-    const jobs = hash === null ? [] : this.queue.jobs.findByHash(hash)
+  /** Returns the other jobs with a job's name and deduplication ID, without those that this step adds. */
+  withSameHash({ hash, nameId, number }: Job): Job[] {
+    const jobs = hash === null ? [] : this.queue.jobs.findByHash(hash, nameId)
     return jobs.filter((job) => job.number !== number).map((job) => this.get(job.number)!)
   }
 

@@ -76,6 +76,10 @@ export interface JobReport extends AttemptError, AttemptProgress {
   readonly isRetryable?: boolean | undefined
   /** How long a job stays delayed after `release`. Default: 0. */
   readonly delayMs?: number | undefined
+  /** For `release`: the handler has not started or has snoozed, so even an at-most-once job may start again. */
+  readonly isSafeToRepeat?: boolean | undefined
+  /** For `renew`: makes the job at-most-once from now on. */
+  readonly isAtMostOnce?: boolean | undefined
 }
 
 /**
@@ -105,7 +109,7 @@ export type JobCommand = { readonly queue: string } & (
       /** The scanned revision of each of `ids`. A job that was replaced since is skipped. */
       readonly revisions?: readonly JobRevision[]
       /** Selects the jobs instead of `ids`, atomically with the action. */
-      readonly deduplicationId?: string | undefined
+      readonly lookup?: { deduplicationId: string; name?: string | undefined; before: number } | undefined
       readonly state: JobState | undefined
       readonly next: number | null
       readonly end: number
@@ -282,6 +286,8 @@ export interface LeasedJob {
   readonly name?: string | undefined
   readonly token: number
   readonly attempt: number
+  readonly isLastAttempt: boolean
+  readonly isAtMostOnce: boolean
   /** See `encodeValue`. The header is a `JobHeader`. */
   readonly payload: StoredValue
   readonly timeoutMs?: number | undefined

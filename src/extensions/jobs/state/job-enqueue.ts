@@ -54,7 +54,9 @@ export function enqueueJobs(
   for (const [index, newJob] of newJobs.entries()) {
     const { deduplicationId: id, debounces = false } = newJob
     const hash = id === undefined ? null : queue.hasher.deduplicationId(id)
-    const holders = hash === null ? [] : (addedById.get(id!) ?? queue.jobs.findByHash(hash))
+    const nameId = texts.names?.get(TEXT_OF.names(newJob)) ?? 0
+    const holders =
+      hash === null ? [] : (addedById.get(`${nameId} ${id}`) ?? queue.jobs.findByHash(hash, nameId))
     const holder = findHolder(holders, newJob, changes)
     if (holder && !debounces) {
       duplicates.push(index)
@@ -65,7 +67,12 @@ export function enqueueJobs(
     if (typeof dependsOn === 'string')
       return replyWith(requestId, jobRejection('invalid-dependency', dependsOn))
     const text = payloadText(newJob, dependsOn)
-    const fresh = createJob(queue, newJob, { number: firstNumber + index, hash, text, texts }, context)
+    const fresh = createJob(
+      queue,
+      newJob,
+      { number: firstNumber + index, nameId, hash, text, texts },
+      context,
+    )
     const job = holder ? debounce(fresh, holder) : fresh
     if (job.number !== fresh.number) duplicates.push(index)
     else
@@ -78,7 +85,7 @@ export function enqueueJobs(
     added[slot] = job
     changes.values[slot] = { key: payloadKey(job), text }
     if (dependsOn) changes.setDependencies(job.number, dependsOn.map(jobNumberOfId))
-    if (id !== undefined) addedById.set(id, [job])
+    if (id !== undefined) addedById.set(`${nameId} ${id}`, [job])
     ids.push(jobIdOf(job))
     otherBytes += (dependsOn?.length ?? 0) * DEPENDENCY_BYTES
   }
@@ -91,7 +98,7 @@ export function enqueueJobs(
   return { ...decision, events, replies: [{ requestId, reply: { kind: 'enqueued', ids, duplicates } }] }
 }
 
-/** Returns the job that a new job with the same deduplication ID duplicates, replaces or follows. */
+/** Returns the job that a new job with the same name and deduplication ID duplicates, replaces or follows. */
 function findHolder(
   jobs: readonly Job[],
   { debounces }: NewJob,
@@ -178,7 +185,13 @@ function payloadText(job: NewJob, dependsOn: readonly string[] | undefined): str
 function createJob(
   { hasher }: Queue,
   newJob: NewJob,
-  { number, hash, text, texts }: Pick<Job, 'number' | 'hash'> & { text: string; texts: PlannedTexts },
+  {
+    number,
+    nameId,
+    hash,
+    text,
+    texts,
+  }: Pick<Job, 'number' | 'nameId' | 'hash'> & { text: string; texts: PlannedTexts },
   { wallMs, random }: ServiceContext,
 ): Job {
   const { runAtMs, priority = 0, timeoutMs = 0, group, dependsOn, runKey } = newJob
@@ -188,11 +201,13 @@ function createJob(
     tag: Math.floor(random() * TAG_COUNT),
     stage: dependsOn?.length ? 'blocked' : delayMs > 0 ? 'delayed' : 'waiting',
     priority,
-    nameId: texts.names?.get(TEXT_OF.names(newJob)) ?? 0,
+    nameId,
     retryId: texts.retries?.get(TEXT_OF.retries(newJob)) ?? 0,
     isScheduled: runKey !== undefined,
     isIsolated: false,
     isSuperseded: false,
+    isAtMostOnce: false,
+    isReceived: false,
     isResultDropped: false,
     attempt: 0,
     enqueuedMs: wallMs,

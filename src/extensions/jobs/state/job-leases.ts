@@ -8,11 +8,13 @@ import { availableIn, encodeJobs, isRunning, type Job, jobIdOf, STATE_OF_STAGE }
 import { type AttemptError, type AttemptRecord, encodeValue, payloadKey, progressKey } from './job-values.ts'
 import type { Allowance } from './leases/allowance.ts'
 import {
+  AT_MOST_ONCE,
   cancelLeaseTimer,
   type ExpireCommand,
   hasAttemptsLeft,
   INTERRUPTION_ERRORS,
   type Interruption,
+  isAtMostOnce,
   isFree,
   type RetryPolicy,
   repeatedReportStatus,
@@ -25,6 +27,9 @@ import { chooseJobs, startEvents } from './limits/start-limits.ts'
 import { LEASE_BYTES, type Queue, type QueueStore } from './queue-store.ts'
 import { reportChanges } from './scheduled/run-reports.ts'
 
+const AT_MOST_ONCE_ADVICE =
+  '. The job is at-most-once and may have run: check its effects before you retry it'
+
 /** Returns the timeout of each attempt at a job, or undefined if it has none. */
 export function timeoutMsOf({ stored }: Queue, job: Job): number | undefined {
   return job.timeoutMs || stored.settings.timeout_ms
@@ -32,7 +37,13 @@ export function timeoutMsOf({ stored }: Queue, job: Job): number | undefined {
 
 /** Returns a job's retry policy. Its own fields replace those of the queue. */
 function retryOf({ stored, jobs }: Queue, { retryId }: Job): RetryPolicy {
-  return { ...stored.settings.retry, ...JSON.parse(jobs.retries.get(retryId).text || '{}') }
+  const own = jobs.retries.get(retryId).text
+  return own ? { ...stored.settings.retry, ...JSON.parse(own) } : stored.settings.retry
+}
+
+/** Returns the policy that decides what follows a job's running attempt. This alone enforces at-most-once. */
+function attemptPolicyOf(queue: Queue, job: Job): RetryPolicy {
+  return job.isAtMostOnce ? AT_MOST_ONCE : retryOf(queue, job)
 }
 
 /** Leases jobs to workers, and applies the outcome of each attempt. */
@@ -73,7 +84,13 @@ export class JobLeases {
     const [isolated] = choose(allowance.lanes.isolated, 1)
     const lease = isolated ? { ...shared, isExclusive: true } : shared
     const jobs = (isolated ? [isolated] : choose(allowance.lanes.ordinary, allowance.count || 1)).map(
-      (job): Job => ({ ...job, stage: 'running', attempt: job.attempt + 1 }),
+      (job): Job => ({
+        ...job,
+        stage: 'running',
+        attempt: job.attempt + 1,
+        isAtMostOnce: isAtMostOnce(retryOf(queue, job)),
+        isReceived: false,
+      }),
     )
     if (jobs.length === 0) return []
     for (const { atMs, nameId } of jobs) {
@@ -112,9 +129,21 @@ export class JobLeases {
     return this.#index.timer(queue.stored.name, id, lease, timeoutMsOf(queue, job), monotonicMs)
   }
 
-  describe(name: string, id: string, context: ServiceContext): LeasedJob {
+  /** Renews and returns the leases of a repeated request. It omits the at-most-once jobs that may have started. */
+  *repeat(name: string, request: string, context: ServiceContext): Steps<LeasedJob[]> {
+    const ids = this.#index.idsOf(request)
+    if (ids.length === 0) return []
+    this.#index.confirm(request)
     const queue = this.#queues.get(name)!
-    return leasedJob(queue, queue.jobs.find(id)!, id, queue.leases.get(id)!, context)
+    const changes = new JobChanges(queue, context)
+    const leased = ids.flatMap((id) => {
+      const [job, lease] = [queue.jobs.find(id)!, queue.leases.get(id)!]
+      if (job.isAtMostOnce && job.isReceived) return []
+      this.#renew(changes, job, lease, context)
+      return leasedJob(queue, job, id, lease, context)
+    })
+    yield changes.toDecision()
+    return leased
   }
 
   /** Applies a user's reports in order, and returns one status for each. `lossOf` classifies an `abandon`. */
@@ -122,7 +151,7 @@ export class JobLeases {
     name: string,
     user: string | null,
     reports: readonly JobReport[],
-    lossOf: (token: number) => Interruption,
+    lossOf: (lease: Lease) => Interruption,
     context: ServiceContext,
   ): Steps<ReportStatus[]> {
     const queue = this.#queues.get(name)
@@ -138,11 +167,16 @@ export class JobLeases {
         return repeatedReportStatus(report, STATE_OF_STAGE[job.stage] === 'completed', job.reportedToken)
       this.#index.confirm(lease.request)
       this.#storeProgress(changes, job, report)
-      if (action === 'renew') return this.#renew(changes, job, lease, context)
+      if (action === 'renew') {
+        const isAtMostOnce = job.isAtMostOnce || report.isAtMostOnce === true
+        return this.#renew(changes, { ...job, isAtMostOnce, isReceived: true }, lease, context)
+      }
       changes.timers.push(cancelLeaseTimer(id))
       if (action === 'complete') return this.#complete(changes, job, lease, report)
-      if (action === 'release') release(changes, job, report.delayMs ?? 0)
-      else if (action === 'abandon') interrupt(changes, job, lease, lossOf(token), context)
+      if (action === 'release' && isFreeRelease(queue, job, report))
+        release(changes, job, report.delayMs ?? 0)
+      else if (action === 'release') interrupt(changes, job, lease, 'shutdown', context)
+      else if (action === 'abandon') interrupt(changes, job, lease, lossOf(lease), context)
       else this.#fail(changes, job, lease, report, context)
       return 'ok'
     })
@@ -202,6 +236,10 @@ export class JobLeases {
   }
 }
 
+function isFreeRelease(queue: Queue, job: Job, { isSafeToRepeat = false }: JobReport): boolean {
+  return isSafeToRepeat || isFree('shutdown', job.stallCount, attemptPolicyOf(queue, job))
+}
+
 /** Returns a job to its queue after `delayMs`, as if the attempt had not started. */
 function release(changes: JobChanges, job: Job, delayMs: number): void {
   const released = { ...job, attempt: job.attempt - 1, isIsolated: job.isIsolated && delayMs === 0 }
@@ -218,10 +256,13 @@ function interrupt(
   cause: Interruption,
   context: ServiceContext,
 ): void {
-  const error = INTERRUPTION_ERRORS[cause]
-  const outcome = cause === 'timeout' ? 'timed-out' : 'lease-lost'
+  const retry = attemptPolicyOf(changes.queue, job)
+  const { errorType, error: message } = INTERRUPTION_ERRORS[cause]
+  const error = isAtMostOnce(retry)
+    ? { errorType, error: message + AT_MOST_ONCE_ADVICE }
+    : INTERRUPTION_ERRORS[cause]
+  const outcome = cause === 'timeout' ? 'timed-out' : cause === 'shutdown' ? 'failed' : 'lease-lost'
   if (outcome === 'lease-lost') changes.queue.stats.counts.leaseLost++
-  const retry = retryOf(changes.queue, job)
   const isCounted = !isFree(cause, job.stallCount, retry)
   // Another job may have killed the worker. Only a run without other jobs can show that.
   const isShared = !lease.isExclusive && changes.queue.workers.get(lease)!.host.isShared
@@ -252,7 +293,7 @@ function failAttempt(
   context: ServiceContext,
 ): void {
   const { stats } = changes.queue
-  const retry = retryOf(changes.queue, job)
+  const retry = attemptPolicyOf(changes.queue, job)
   const outcome = job.stage === 'stopping' ? 'cancelled' : failure.outcome
   const ended = changes.addRecord(job, lease, outcome, failure.error)
   if (outcome === 'timed-out') stats.counts.timedOut++
@@ -267,5 +308,16 @@ function failAttempt(
 function leasedJob(queue: Queue, job: Job, id: string, { token }: Lease, context: ServiceContext): LeasedJob {
   const payload = context.readValue(payloadKey(job), true)
   const name = queue.jobs.names.get(job.nameId).text || undefined
-  return { id, name, token, attempt: job.attempt, payload, timeoutMs: timeoutMsOf(queue, job) }
+  const { attempt, isAtMostOnce } = job
+  const isLastAttempt = !hasAttemptsLeft(attempt, attemptPolicyOf(queue, job))
+  return {
+    id,
+    name,
+    token,
+    attempt,
+    isLastAttempt,
+    isAtMostOnce,
+    payload,
+    timeoutMs: timeoutMsOf(queue, job),
+  }
 }

@@ -26,6 +26,25 @@ import { TEXTS_MAX } from './text-table.ts'
 beforeEach(() => startQueue())
 
 describe('jobs with names', () => {
+  it.each([false, true])('share a deduplication ID only with their own name (debounce: %s)', (debounces) => {
+    const jobs = ['ship', 'bill', undefined].map((name) => ({ name, deduplicationId: '17', debounces }))
+    const ids = enqueue(...jobs)
+    expect(new Set(ids).size).toBe(3)
+    fixture.restart()
+    expect(enqueue(...jobs)).toEqual(ids)
+    expect(scan({ deduplicationId: '17' }).jobs.map(({ job }) => job.id)).toEqual(ids.toReversed())
+    expect(scan({ deduplicationId: '17', name: 'bill' }).jobs).toMatchObject([{ job: { id: ids[1] } }])
+    const command = { kind: 'change-jobs', queue, ids: [], state: undefined, next: null, end: 0 } as const
+    for (const name of ['ship', 'unknown'])
+      fixture.execute({
+        ...command,
+        action: 'cancel',
+        lookup: { deduplicationId: '17', name, before: 2 ** 46 },
+      })
+    expect(ids.map((id) => show(id).state)).toEqual(['cancelled', 'waiting', 'waiting'])
+    expect(change('retry', ids[0]).kind).toBe('job-changed')
+  })
+
   it('start by priority and age across names, and only on a worker with the handler', () => {
     const [a, b, unnamed, c, urgent] = enqueue(
       { name: 'a' },
@@ -199,7 +218,8 @@ describe('a debounced job', () => {
     take()
     const [second] = enqueue(debounced('2'), {})
     expect(scan({ deduplicationId: 'acme' }).jobs.map(({ job }) => job.id)).toEqual([second, first])
-    const command = { queue, deduplicationId: 'acme', ids: [], state: undefined, next: null, end: 0 }
+    const lookup = { deduplicationId: 'acme', before: 2 ** 46 }
+    const command = { queue, lookup, ids: [], state: undefined, next: null, end: 0 }
     expect(
       replyOf('jobs-changed', fixture.execute({ kind: 'change-jobs', action: 'cancel', ...command }))
         .changedCount,

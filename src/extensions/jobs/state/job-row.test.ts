@@ -12,6 +12,8 @@ const JOB: Job = {
   isScheduled: true,
   isIsolated: true,
   isSuperseded: true,
+  isAtMostOnce: true,
+  isReceived: true,
   isResultDropped: true,
   attempt: 255,
   enqueuedMs: 2 ** 48 - 2,

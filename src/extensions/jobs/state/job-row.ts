@@ -59,6 +59,10 @@ export interface Job {
   readonly isIsolated: boolean
   /** Whether a debounced job has taken the deduplication ID of this finished job, whose payload is thus outdated. */
   readonly isSuperseded: boolean
+  /** Whether the running attempt is the job's only one, whatever happens to the queue's settings meanwhile. */
+  readonly isAtMostOnce: boolean
+  /** Whether the worker has renewed the running attempt, and so is known to have received the job. */
+  readonly isReceived: boolean
   /** A keyed 40-bit hash of the job's group, or 0 if it has none. */
   readonly group: number
   /** The job's own timeout per attempt, or 0. */
@@ -110,6 +114,10 @@ const SUPERSEDED = 0x10
 const SCHEDULED = 0x20
 const ISOLATED = 0x40
 const RESULT_DROPPED = 0x80
+/** The parts of the `retryId` field. */
+const RETRY_ID = 0x3fff
+const AT_MOST_ONCE = 0x4000
+const RECEIVED = 0x8000
 export const TAG_COUNT = 2 ** 24
 const HYPHEN = 0x2d
 const BASE_36 = Buffer.from('0123456789abcdefghijklmnopqrstuvwxyz')
@@ -123,7 +131,9 @@ export function decodeJob(rows: DataView, at: number): Job {
     stage: STAGES[rows.getUint8(at + AT.stage)]!,
     priority: rows.getUint8(at + AT.priority) & PRIORITY,
     nameId: rows.getUint16(at + AT.nameId),
-    retryId: rows.getUint16(at + AT.retryId),
+    retryId: rows.getUint16(at + AT.retryId) & RETRY_ID,
+    isAtMostOnce: (rows.getUint16(at + AT.retryId) & AT_MOST_ONCE) !== 0,
+    isReceived: rows.getUint16(at + AT.retryId) >= RECEIVED,
     isScheduled: (rows.getUint8(at + AT.priority) & SCHEDULED) !== 0,
     isIsolated: (rows.getUint8(at + AT.priority) & ISOLATED) !== 0,
     isSuperseded: (rows.getUint8(at + AT.priority) & SUPERSEDED) !== 0,
@@ -159,7 +169,8 @@ export function encodeJobs(jobs: readonly Job[]): Buffer {
       (job.isResultDropped ? RESULT_DROPPED : 0)
     rows.setUint8(at + AT.priority, job.priority | flags)
     rows.setUint16(at + AT.nameId, job.nameId)
-    rows.setUint16(at + AT.retryId, job.retryId)
+    const attemptFlags = (job.isAtMostOnce ? AT_MOST_ONCE : 0) | (job.isReceived ? RECEIVED : 0)
+    rows.setUint16(at + AT.retryId, job.retryId | attemptFlags)
     rows.setUint8(at + AT.attempt, job.attempt)
     write48(rows, at + AT.enqueuedMs, job.enqueuedMs)
     write48(rows, at + AT.atMs, job.atMs)

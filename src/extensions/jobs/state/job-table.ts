@@ -29,7 +29,7 @@ import { type TextEntry, TextTable } from './text-table.ts'
 /** The memory of a job's row and its entry in the order index, including the unused space in their blocks. */
 export const JOB_BYTES = 96
 /** The additional memory of a job with a deduplication ID. */
-export const HASH_BYTES = 11
+export const HASH_BYTES = 13
 /** The memory of one entry in a map of counts. */
 const COUNT_BYTES = 40
 const PRIORITY_MAX = 9
@@ -44,8 +44,8 @@ const NUMBER_END_KEY = allocateRows(NUMBER_KEY.byteLength)
 const ORDER_KEY = allocateRows(15)
 const NUMBER_COUNT = 2 ** 48
 const STAGE_END_KEY = allocateRows(ORDER_KEY.byteLength)
-/** Layout: first word of the deduplication hash (4 bytes), job number (6). */
-const HASH_KEY = allocateRows(10)
+/** Layout: first word of the deduplication hash (4 bytes), name (2), job number (6). */
+const HASH_KEY = allocateRows(12)
 
 /** The jobs of a queue that have one name. */
 interface JobName extends TextEntry {
@@ -154,11 +154,16 @@ export class JobTable {
     return job !== undefined && job.stage !== 'tombstone' && jobIdOf(job) === id ? job : undefined
   }
 
-  /** Returns the jobs with a deduplication ID, oldest first. There are two if one was debounced behind the other. */
-  findByHash(hash: DeduplicationHash): Job[] {
+  /**
+   * Returns the jobs with a deduplication ID, oldest first, of one name or of all. A name has two if one was
+   * debounced behind the other.
+   */
+  findByHash(hash: DeduplicationHash, nameId?: number): Job[] {
+    const read = (keys: DataView, at: number) => this.get(read48(keys, at + 6))!
     return this.#hashes
-      .range(hashKey(hash, 0), 4, Number.POSITIVE_INFINITY, (keys, at) => this.get(read48(keys, at + 4))!)
+      .range(hashKey(hash, nameId ?? 0, 0), nameId === undefined ? 4 : 6, Number.POSITIVE_INFINITY, read)
       .filter((job) => isSameList(job.hash!, hash))
+      .sort((a, b) => a.number - b.number)
   }
 
   /** Returns up to `countMax` jobs with a number above `number`, in order. */
@@ -294,8 +299,8 @@ export class JobTable {
     this.dependencies.onChanged(job)
     const hash = isKept ? job.hash : null
     if (before?.hash?.[0] !== hash?.[0]) {
-      if (before?.hash) this.#hashes.delete(hashKey(before.hash, job.number))
-      if (hash) this.#hashes.set(hashKey(hash, job.number))
+      if (before?.hash) this.#hashes.delete(hashKey(before.hash, before.nameId, job.number))
+      if (hash) this.#hashes.set(hashKey(hash, job.nameId, job.number))
     }
     return before
   }
@@ -367,9 +372,10 @@ function orderKey(stage: Stage, rank: number, number: number, laneAndPriority = 
   return ORDER_KEY
 }
 
-function hashKey([word]: DeduplicationHash, number: number): DataView {
+function hashKey([word]: DeduplicationHash, nameId: number, number: number): DataView {
   HASH_KEY.setInt32(0, word)
-  write48(HASH_KEY, 4, number)
+  HASH_KEY.setUint16(4, nameId)
+  write48(HASH_KEY, 6, number)
   return HASH_KEY
 }
 

@@ -23,14 +23,22 @@ export function hasAttemptsLeft(attempt: number, retry: RetryPolicy): boolean {
 }
 
 /**
- * Why the broker ends an attempt: it timed out, its lease expired, or its lease expired after the queue's
- * leader was unavailable.
+ * Why an attempt ends without an outcome: it timed out, its lease expired, its lease expired after the queue's
+ * leader was unavailable, or its worker released it after the handler may have started.
  */
-export type Interruption = 'timeout' | 'stall' | 'outage'
+export type Interruption = 'timeout' | 'stall' | 'outage' | 'shutdown'
+
+/** The policy of a job whose handler starts at most once. */
+export const AT_MOST_ONCE = { attempts: 1, stalls: 0 } as const
+
+export function isAtMostOnce(retry: RetryPolicy): boolean {
+  return retry?.attempts === AT_MOST_ONCE.attempts && retry.stalls === AT_MOST_ONCE.stalls
+}
 
 /** Returns whether an interruption uses no attempt. `stallCount` counts the earlier free stalls. */
 export function isFree(cause: Interruption, stallCount: number, retry: RetryPolicy): boolean {
-  return cause === 'outage' || (cause === 'stall' && stallCount < (retry?.stalls ?? DEFAULT_STALLS))
+  const stalls = retry?.stalls ?? DEFAULT_STALLS
+  return cause !== 'timeout' && stalls > (cause === 'stall' ? stallCount : 0)
 }
 
 export const INTERRUPTION_ERRORS = {
@@ -40,6 +48,10 @@ export const INTERRUPTION_ERRORS = {
     error: 'the lease expired because the worker did not renew it in time',
   },
   outage: { errorType: 'LeaseExpired', error: "the lease expired after the queue's leader was unavailable" },
+  shutdown: {
+    errorType: 'WorkerStopped',
+    error: 'the worker released the job before it finished, as at a shutdown',
+  },
 } as const satisfies Record<Interruption, AttemptError>
 
 /**
@@ -59,14 +71,15 @@ export function truncateError(error = '', lengthMax = ERROR_LENGTH_MAX): string 
 
 /**
  * Returns the status of a report whose token holds no lease: `ok` if it repeats the last accepted `complete`
- * or `fail`, which had `reportedToken`.
+ * or `fail`, which had `reportedToken`, or the at-most-once renewal before it.
  */
 export function repeatedReportStatus(
-  { action, token }: JobReport,
+  { action, token, isAtMostOnce }: JobReport,
   isCompleted: boolean,
   reportedToken?: number,
 ): ReportStatus {
-  return token === reportedToken && action === (isCompleted ? 'complete' : 'fail') ? 'ok' : 'lease-lost'
+  const isRepeated = action === 'renew' ? isAtMostOnce : action === (isCompleted ? 'complete' : 'fail')
+  return token === reportedToken && isRepeated ? 'ok' : 'lease-lost'
 }
 
 export type ExpireCommand = Extract<DispatchCommand, { kind: 'expire' }>

@@ -14,7 +14,7 @@ import type { QueueStore } from '../queue-store.ts'
 import { Allowance } from './allowance.ts'
 import { type ExpireCommand, expiryTimer, type Interruption } from './attempts.ts'
 import type { HandlerLists } from './handler-lists.ts'
-import type { LeaseIndex } from './lease-index.ts'
+import type { Lease, LeaseIndex } from './lease-index.ts'
 import type { Waiter, WaitingWorkers } from './waiting-workers.ts'
 import { selectLanes } from './worker-lanes.ts'
 
@@ -34,6 +34,8 @@ const ISOLATION_RECHECK_MS = 250
 const WATCHER_RECHECK_MS = 100
 /** How long after an outage a worker gets to send the reports that it could not deliver. */
 const RECONNECT_MS_MAX = 10_000
+
+type LeaseTerms = Pick<Lease, 'token' | 'leaseMs'>
 
 /** The parts of a `JobMachine` that its dispatcher uses. */
 interface DispatcherParts {
@@ -124,7 +126,8 @@ export class WorkDispatcher {
     if (this.#queues.get(queue) === undefined && statuses.every((status) => status === 'lease-lost'))
       return yield replyWith(requestId, queueNotFound(queue))
     if (take === undefined) return yield replyWith(requestId, { kind: 'polled', statuses, jobs: [] })
-    const request = take.retryId === undefined ? take.id : JSON.stringify([queue, user, take.retryId])
+    const request =
+      take.retryId === undefined ? take.id : JSON.stringify([queue, user, take.owner, take.retryId])
     const { names, ...rest } = take
     const handlers = names === undefined ? null : this.#handlerLists.of(queue, user, names)
     yield* this.#take({ queue, user, take: rest, handlers, requestId, request, statuses }, context)
@@ -134,7 +137,7 @@ export class WorkDispatcher {
     const { queue, take, request, requestId } = waiter
     // A retry replaces the attempt that its client has abandoned.
     yield* this.endWait(queue, request)
-    const repeated = take.retryId === undefined ? [] : yield* this.#repeat(waiter, context)
+    const repeated = take.retryId === undefined ? [] : yield* this.#jobs.repeat(queue, request, context)
     const leased = repeated.length > 0 ? repeated : yield* this.#lease(waiter, context)
     this.#storeHandlers(waiter)
     if (leased !== null || take.waitMs === 0) return yield this.#reply(waiter, leased)
@@ -190,23 +193,21 @@ export class WorkDispatcher {
 
   /** Ends an attempt whose timer has fired, unless its worker has had no time to report since an outage. */
   expire(command: ExpireCommand, context: ServiceContext): JobDecision {
-    const { queue, token, leaseMs, isTimeout } = command
-    const outageEndMs = this.#maintenance.outageEndMs(queue, token) ?? Number.NEGATIVE_INFINITY
-    const leftMs = outageEndMs + Math.min(leaseMs, RECONNECT_MS_MAX) - context.monotonicMs
+    const { queue, isTimeout } = command
+    const leftMs = this.#reconnectEndMs(queue, command) - context.monotonicMs
     if (leftMs > 0) return timerOnly(expiryTimer(command, leftMs))
-    return this.#jobs.expire(command, isTimeout ? 'timeout' : this.#lossOf(queue, token), context)
+    return this.#jobs.expire(command, isTimeout ? 'timeout' : this.#lossOf(queue, command, context), context)
   }
 
-  #lossOf(queue: string, token: number): Interruption {
-    return this.#maintenance.outageEndMs(queue, token) === null ? 'stall' : 'outage'
+  /** A lease that outlives the first one after an outage was renewed by a worker that had recovered. */
+  #lossOf(queue: string, lease: LeaseTerms, { monotonicMs }: ServiceContext): Interruption {
+    return monotonicMs <= this.#reconnectEndMs(queue, lease) + lease.leaseMs ? 'outage' : 'stall'
   }
 
-  /** Renews and returns the leases that an earlier attempt at the same request took. */
-  *#repeat({ queue, user, request }: Waiter, context: ServiceContext): Steps<LeasedJob[]> {
-    const leased = this.#index.idsOf(request).map((id) => this.#jobs.describe(queue, id, context))
-    const renewals = leased.map(({ id, token }): JobReport => ({ id, token, action: 'renew' }))
-    yield* this.#report(queue, user, renewals, context)
-    return leased
+  /** Returns the monotonic time until which a worker may still send what it could not during an outage. */
+  #reconnectEndMs(queue: string, { token, leaseMs }: LeaseTerms): number {
+    const outageEndMs = this.#maintenance.outageEndMs(queue, token) ?? Number.NEGATIVE_INFINITY
+    return outageEndMs + Math.min(leaseMs, RECONNECT_MS_MAX)
   }
 
   /** Ends the wait of a `take`, or releases the leases that its worker has not received. */
@@ -215,7 +216,7 @@ export class WorkDispatcher {
     if (waiter !== undefined) yield this.#reply(waiter, null)
     const releases = this.#index
       .withdrawableBy(takeId)
-      .map(([id, token]): JobReport => ({ id, token, action: 'release' }))
+      .map(([id, token]): JobReport => ({ id, token, action: 'release', isSafeToRepeat: true }))
     yield* this.#report(queue, context.principal, releases, context)
   }
 
@@ -248,7 +249,13 @@ export class WorkDispatcher {
     context: ServiceContext,
   ): Steps<ReportStatus[]> {
     if (reports.length === 0) return []
-    return yield* this.#jobs.report(queue, user, reports, (token) => this.#lossOf(queue, token), context)
+    return yield* this.#jobs.report(
+      queue,
+      user,
+      reports,
+      (lease) => this.#lossOf(queue, lease, context),
+      context,
+    )
   }
 
   /** Replies without jobs to a request that is still waiting. */
