@@ -1,5 +1,7 @@
 import asyncio
 import inspect
+import threading
+from collections.abc import Iterator
 from contextlib import closing
 from selectors import SelectSelector
 from typing import Any
@@ -8,8 +10,12 @@ from unittest.mock import patch
 import httpx
 import pytest
 from fake_broker import FakeBroker
+from socket_server import Server
 
 from millrace import AsyncMillrace
+from millrace._bridge import block_on_loop
+from millrace._connection import Request, Response
+from millrace._session import BlockingSession, Session
 
 
 class VirtualClock(SelectSelector):
@@ -46,9 +52,22 @@ def pytest_pyfunc_call(pyfuncitem: pytest.Function) -> bool | None:
 def broker(monkeypatch: pytest.MonkeyPatch) -> FakeBroker:
     fake = FakeBroker()
     monkeypatch.setattr(httpx, "AsyncHTTPTransport", lambda **_: fake)
+
+    async def send(session: BlockingSession, url: str, request: Request, timeout: float) -> Response:
+        return block_on_loop(Session(session._tls).send(url, request, timeout))
+
+    monkeypatch.setattr(BlockingSession, "send", send)
     return fake
 
 
 @pytest.fixture
 def client(broker: FakeBroker) -> AsyncMillrace:
     return AsyncMillrace(["http://a", "http://b"])
+
+
+@pytest.fixture
+def server() -> Iterator[Server]:
+    with Server() as server:
+        threading.Thread(target=server.serve_forever, args=[0.01], daemon=True).start()
+        yield server
+        server.shutdown()

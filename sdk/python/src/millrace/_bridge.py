@@ -1,17 +1,20 @@
-"""Calls from threads into the background event loop of the synchronous client, and back."""
+"""How the synchronous client runs coroutines: in the calling thread, or in a background loop (ADR 130)."""
 
 import asyncio
 import inspect
 import os
+import queue
+import selectors
+import socket
 import sys
 import threading
+import time
 from collections import defaultdict
-from collections.abc import Awaitable, Callable, Coroutine
+from collections.abc import Awaitable, Callable, Coroutine, Iterable
 from concurrent.futures import Future, ThreadPoolExecutor, wait
 from contextlib import AbstractContextManager, nullcontext, suppress
-from contextvars import copy_context
+from contextvars import ContextVar, copy_context
 from functools import partial
-from queue import SimpleQueue
 from types import FrameType
 from typing import Any, ParamSpec, TypeVar
 
@@ -25,7 +28,7 @@ class _DaemonPool(ThreadPoolExecutor):
 
     def __init__(self) -> None:
         super().__init__()
-        self._calls: SimpleQueue[tuple[Future[Any], Callable[[], object]]] = SimpleQueue()
+        self._calls: queue.SimpleQueue[tuple[Future[Any], Callable[[], object]]] = queue.SimpleQueue()
         self._idle = threading.Semaphore(0)
 
     def submit(self, function: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> Future[T]:
@@ -48,36 +51,119 @@ class _DaemonPool(ThreadPoolExecutor):
             self._idle.release()
 
 
-# All are keyed by process ID. A forked child must not use its parent's objects, and must keep the loop
-# referenced: finalizers would unregister the parent's sockets from the epoll instance that they share.
-_loops: dict[int, asyncio.AbstractEventLoop] = {}
-_start_locks: dict[int, threading.Lock] = {}
-_pools: dict[int, _DaemonPool] = defaultdict(_DaemonPool)
+def process_key() -> object:
+    """Changes after a fork, and when gevent patches the process. Older sockets and locks are then unsafe."""
+    return os.getpid(), socket.socket
+
+
+# All are keyed by `process_key`. A forked child must keep its parent's loop referenced: finalizers would
+# unregister the parent's sockets from the epoll instance that they share.
+_loops: dict[object, asyncio.AbstractEventLoop] = {}
+_start_locks: dict[object, threading.Lock] = {}
+_pools: dict[object, _DaemonPool] = defaultdict(_DaemonPool)
 
 _handles_by_thread: dict[int, object] = {}
 
+is_inline = ContextVar("millrace_is_inline", default=False)
+"""True while `block_on` runs a coroutine, which must then block instead of awaiting an event loop."""
+
+
+def block_on(coroutine: Coroutine[Any, Any, T]) -> T:
+    """Runs a coroutine in the calling thread, without an event loop.
+
+    The coroutine may await requests, `sleep` and `gather`. For tasks and timers, use `block_on_loop`.
+    """
+    token = is_inline.set(True)
+    try:
+        coroutine.send(None)
+    except StopIteration as end:
+        result: T = end.value
+        return result
+    finally:
+        is_inline.reset(token)
+        coroutine.close()
+    raise RuntimeError("the coroutine needs an event loop: use block_on_loop")
+
+
+async def sleep(delay: float) -> None:
+    """Like `asyncio.sleep`, but also works in `block_on`."""
+    if is_inline.get():
+        time.sleep(max(delay, 0))
+    else:
+        await asyncio.sleep(delay)
+
+
+async def gather(calls: Iterable[Awaitable[T]]) -> list[T]:
+    """Like `asyncio.gather`. In `block_on`, the calls run one after the other."""
+    return [await call for call in calls] if is_inline.get() else await asyncio.gather(*calls)
+
+
+def start_thread(work: Callable[[], T], wait: float = 0) -> Future[T]:
+    """Runs work in a thread that ends with it, and waits up to `wait` seconds for that."""
+    future: Future[T] = Future()
+
+    def run() -> None:
+        try:
+            future.set_result(work())
+        except Exception as error:
+            future.set_exception(error)
+
+    thread = threading.Thread(target=run, name="millrace", daemon=True)
+    thread.start()
+    thread.join(wait)
+    return future
+
+
+def has_background_loop() -> bool:
+    return process_key() in _loops
+
 
 def _background_loop() -> asyncio.AbstractEventLoop:
-    process = os.getpid()
+    process = process_key()
     with _start_locks.setdefault(process, threading.Lock()):
         if process not in _loops:
-            loop = asyncio.new_event_loop()
+            loop = asyncio.SelectorEventLoop(_selector_of(os.getpid()))
             loop.set_default_executor(_pools[process])
-            threading.Thread(target=_run_forever, args=[loop], name="millrace", daemon=True).start()
+            start_thread(partial(_run_forever, loop))
             _loops[process] = loop
         return _loops[process]
 
 
+def _selector_of(process: int) -> selectors.BaseSelector:
+    """Unlike a thread, a greenlet survives a fork. This selector halts the child's copy of the loop."""
+
+    class Selector(selectors.DefaultSelector):  # Not a global class, because gevent replaces its base.
+        def select(self, timeout: float | None = None) -> list[Any]:
+            events = super().select(timeout)
+            if os.getpid() != process:
+                threading.Event().wait()
+            return events
+
+    return Selector()
+
+
 def _run_forever(loop: asyncio.AbstractEventLoop) -> None:
+    if (greenlet := sys.modules.get("greenlet")) and (own := greenlet.getcurrent()).parent:
+        # gevent has made this thread a greenlet, but asyncio has one running loop for each native thread.
+        # If other greenlets saw ours, Django would reject their queries.
+        def on_switch(event: str, greenlets: tuple[object, object]) -> None:
+            if own in greenlets:
+                asyncio._set_running_loop(loop if greenlets[1] is own else None)
+            if previous:
+                previous(event, greenlets)
+
+        previous = greenlet.settrace(on_switch)
     while True:
         # asyncio stops the loop if a task raises one of these. The task's caller still receives the error.
         with suppress(SystemExit, KeyboardInterrupt):
             loop.run_forever()
 
 
-def block_on(coroutine: Coroutine[Any, Any, T]) -> T:
+def block_on_loop(coroutine: Coroutine[Any, Any, T]) -> T:
     """Runs a coroutine in the background loop and waits for it. Ctrl-C cancels the coroutine."""
-    future = asyncio.run_coroutine_threadsafe(coroutine, _background_loop())
+    context = copy_context()
+    context.run(is_inline.set, False)  # A signal handler can call this during `block_on`.
+    future = context.run(asyncio.run_coroutine_threadsafe, coroutine, _background_loop())
     try:
         # An unbounded wait misses signals on Windows, and those that the kernel delivers to another thread.
         while not wait([future], timeout=0.5).done and not future.cancelled():
@@ -103,7 +189,7 @@ def in_thread(
             del _handles_by_thread[threading.get_ident()]
 
     async def run(handle: Handle) -> object:
-        future = asyncio.wrap_future(_pools[os.getpid()].submit(copy_context().run, call, handle))
+        future = asyncio.wrap_future(_pools[process_key()].submit(copy_context().run, call, handle))
         try:
             await asyncio.wait([future])
         except asyncio.CancelledError:

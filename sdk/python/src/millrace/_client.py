@@ -4,7 +4,7 @@ from collections.abc import Sequence
 
 from typing_extensions import Self, Unpack
 
-from ._bridge import block_on
+from ._bridge import block_on, block_on_loop, has_background_loop
 from ._locks import AsyncLocks
 from ._options import ClientOptions, WorkerOptions
 from ._outbox import AsyncOutbox, Outbox
@@ -106,7 +106,7 @@ class Millrace(TaskDeclarations):
 
     def close(self) -> None:
         """Stops workers and elections without a grace period, fails pending calls, and disconnects."""
-        block_on(self._inner.close())
+        (block_on_loop if has_background_loop() else block_on)(self._inner.close())
 
     def __enter__(self) -> Self:
         return self

@@ -85,7 +85,7 @@ def _has_secret(value: object) -> bool:
 
 
 def parse(data: bytes) -> Any:
-    return json.loads(data, parse_int=_parse_integer)
+    return _DECODER.decode(data.decode())
 
 
 def _parse_integer(digits: str) -> int | Decimal:
@@ -94,6 +94,9 @@ def _parse_integer(digits: str) -> int | Decimal:
     except ValueError:
         # Python limits an int to 4,300 digits. One such payload must not fail a whole batch of jobs.
         return Decimal(digits)
+
+
+_DECODER = json.JSONDecoder(parse_int=_parse_integer)
 
 
 def decode(model: type[T], body: JsonObject) -> T:
@@ -112,8 +115,8 @@ def decode(model: type[T], body: JsonObject) -> T:
 
 
 def _convert(annotation: Any, value: Any) -> Any:
-    if value is None:
-        return None
+    if value is None or type(value) is annotation:
+        return value
     if get_origin(annotation) is UnionType:
         return _convert(get_args(annotation)[0], value)
     if get_origin(annotation) is list:

@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Any, Protocol, SupportsFloat
 
-from ._bridge import block_on
+from ._bridge import block_on_loop
 from .errors import LeaseLostError, MillraceError
 
 
@@ -70,7 +70,7 @@ class LeasedJob:
 
     def dependency_results(self) -> list[Any]:
         """Fetches the results of the jobs in `depends_on`, in that order, as plain JSON values."""
-        return block_on(self.dependency_results_async())
+        return block_on_loop(self.dependency_results_async())
 
     async def dependency_results_async(self) -> list[Any]:
         """Like `dependency_results`, for an async handler."""

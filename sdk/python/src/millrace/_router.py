@@ -1,6 +1,5 @@
 """The leaders of the services' partitions (ADR 91)."""
 
-import asyncio
 import math
 import re
 import struct
@@ -12,7 +11,9 @@ from urllib.parse import unquote
 
 import httpx
 
+from ._bridge import gather
 from ._codec import JsonObject
+from ._connection import Response
 
 _REFRESH_SECONDS_MIN = 0.25
 _REFRESH_SECONDS_MAX = 8
@@ -99,11 +100,11 @@ class Router:
             self._refresh_if_due()
         return leader if age <= 2 * _VERIFICATION_SECONDS else None
 
-    def observe(self, route: Route, response: httpx.Response) -> None:
+    def observe(self, route: Route, response: Response) -> None:
         """Reads the routing headers of a broker's response."""
         if "millrace-forwarded" in response.headers:
             self._refresh_if_due()
-        if route.domain is None or response.status_code != 200:
+        if route.domain is None or response.status != 200:
             return
         if response.headers.get("millrace-partition-by") != "key":
             self._keyed_domains.pop(route.domain, None)
@@ -122,7 +123,7 @@ class Router:
         previous = self._map
         try:
             self._install(await self._fetch_map())
-            await asyncio.gather(*map(self._verify, self._leaders.values()))
+            await gather(map(self._verify, self._leaders.values()))
         finally:
             doubled = min(2 * self._interval, _REFRESH_SECONDS_MAX)
             self._interval = _REFRESH_SECONDS_MIN if was_idle or self._map != previous else doubled

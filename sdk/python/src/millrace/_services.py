@@ -1,6 +1,5 @@
 """The calls of each service, for asyncio. `_sync.py` derives the blocking forms from these."""
 
-import asyncio
 import time
 from collections.abc import AsyncIterator, Mapping, Sequence
 from contextlib import suppress
@@ -12,6 +11,7 @@ from typing_extensions import Self, Unpack
 
 from ._attempt import AsyncHandler
 from ._batcher import Send
+from ._bridge import block_on_loop, is_inline, sleep
 from ._codec import (
     JsonObject,
     as_text,
@@ -82,6 +82,8 @@ from .settings import (
 
 _WEBHOOK_TIMEOUT_SECONDS_MAX = 30
 _DEFAULT_POLICY = Policy()
+# If more threads than this send checks or increments at once, the background loop batches the others.
+_UNBATCHED_MAX = 8
 
 
 class Service:
@@ -103,8 +105,17 @@ class Service:
 
     async def _batched(self, route: Route, target: str, item: JsonObject, send: Send) -> JsonObject:
         """Lets an item share a request with the concurrent ones that have the same target and leader."""
-        leader = self._transport.router.leader_of(route)
-        return await self._transport.session.batcher.add((target, leader), item, send)
+        if not is_inline.get():
+            leader = self._transport.router.leader_of(route)
+            return await self._transport.session.batcher.add((target, leader), item, send)
+        senders = self._transport.blocking_session.unbatched
+        if len(senders) >= _UNBATCHED_MAX:
+            return block_on_loop(self._batched(route, target, item, send))
+        try:
+            senders.add(send)
+            return next(iter(await send([item])), {})
+        finally:
+            senders.discard(send)
 
 
 class FenceableService(Service):
@@ -507,7 +518,7 @@ class AsyncJobs(FenceableService):
             except MillraceError as error:
                 if not is_transient(error) or time.monotonic() >= deadline:
                     raise
-            await asyncio.sleep(min(next(delays), deadline - time.monotonic()))
+            await sleep(min(next(delays), deadline - time.monotonic()))
 
     def worker(
         self, queue: str, handler: AsyncHandler | Mapping[str, AsyncHandler], **options: Unpack[WorkerOptions]

@@ -1,55 +1,148 @@
 """The resources that a client cannot share between event loops or processes."""
 
 import asyncio
+import socket
 import ssl
+import sys
+import threading
+import time
 import uuid
 from collections import defaultdict
 from collections.abc import Callable, Coroutine, Iterator
-from contextlib import AbstractAsyncContextManager, contextmanager, nullcontext
+from contextlib import AbstractAsyncContextManager, contextmanager, nullcontext, suppress
+from http.client import HTTPException
 from typing import Any, TypeVar
 
 import httpx
 
 from ._batcher import Batcher
+from ._bridge import block_on, start_thread
+from ._connection import IDLE_SECONDS_MAX, Connection, Request, Response
 from ._lease import Lease
 from .errors import MillraceError
 
 CLOSE_WAIT_SECONDS = 3
 LANE_REQUESTS_MAX = 32
 IDLE_CONNECTIONS_MAX = 2 * LANE_REQUESTS_MAX
-# The broker closes an idle connection after 75 s.
-_ONE_CONNECTION = httpx.Limits(max_connections=1, keepalive_expiry=55)
+_ONE_CONNECTION = httpx.Limits(max_connections=1, keepalive_expiry=IDLE_SECONDS_MAX)
+_CLOSED = "the client was closed during the request"
 
 T = TypeVar("T")
 
 
-class Session:
-    """The connections, idempotency slots and background tasks of one client in one event loop."""
-
-    def __init__(self, tls: ssl.SSLContext) -> None:
+class _BaseSession:
+    def __init__(self, tls: ssl.SSLContext, lane: Callable[[int], AbstractAsyncContextManager[None]]) -> None:
         self.lanes: dict[str, AbstractAsyncContextManager[None]] = {
-            "calls": asyncio.Semaphore(LANE_REQUESTS_MAX),
-            "checks": asyncio.Semaphore(LANE_REQUESTS_MAX),
+            "calls": lane(LANE_REQUESTS_MAX),
+            "checks": lane(LANE_REQUESTS_MAX),
             "leases": nullcontext(),
         }
-        self.runners: dict[asyncio.Task[None], Callable[[float], None]] = {}
-        """The task and `stop` method of each running worker and election."""
-        self.lock_leases: set[Lease] = set()
-        self.batcher = Batcher(self.spawn)
         self._tls = tls
-        # httpx's own pool scans all connections for each request, so each of these has only one.
-        self._idle: dict[bytes, list[httpx.AsyncHTTPTransport]] = defaultdict(list)
-        self._slots: list[tuple[uuid.UUID, int]] = []
-        self._tasks: set[asyncio.Task[Any]] = set()
+        self._slots: list[tuple[str, int]] = []
 
     @contextmanager
     def idempotency_key(self) -> Iterator[str]:
         """Lends a slot to one call. The broker stores only the latest response of each slot."""
-        slot, sequence = self._slots.pop() if self._slots else (uuid.uuid4(), 1)
+        try:
+            slot, sequence = self._slots.pop()
+        except IndexError:
+            slot, sequence = str(uuid.uuid4()), 1
         try:
             yield f"millrace-slot:{slot}:{sequence}"
         finally:
             self._slots.append((slot, sequence + 1))
+
+
+class _BlockingLane:
+    def __init__(self, size: int) -> None:
+        # gevent can patch sockets but not threads. A native semaphore would then block its holders too.
+        is_green = socket.socket.__module__.startswith("gevent")
+        self._free = (sys.modules["gevent.lock"] if is_green else threading).Semaphore(size)
+
+    async def __aenter__(self) -> None:
+        self._free.acquire()
+
+    async def __aexit__(self, *_: object) -> None:
+        self._free.release()
+
+
+class BlockingSession(_BaseSession):
+    """The connections and idempotency slots that the threads of one process share in `block_on`."""
+
+    def __init__(self, tls: ssl.SSLContext) -> None:
+        super().__init__(tls, _BlockingLane)
+        self._idle: dict[str, list[Connection]] = {}
+        self.unbatched: set[object] = set()
+        """The calls in flight that could have been batched."""
+        self._busy: set[Connection] = set()
+        self._is_closed = False
+
+    def spawn(self, coroutine: Coroutine[Any, Any, object]) -> None:
+        start_thread(lambda: block_on(coroutine))
+
+    async def send(self, url: str, request: Request, timeout: float) -> Response:
+        """Like `Session.send`, and with the same errors."""
+        deadline = time.monotonic() + timeout
+        idle = self._idle.setdefault(url, [])
+        try:
+            connection = _reuse(idle) or Connection(url, self._tls, timeout / 2)
+        except OSError as error:
+            raise httpx.ConnectError(str(error)) from error
+        is_kept = False
+        try:
+            self._busy.add(connection)
+            if not self._is_closed:
+                response = connection.exchange(request, deadline)
+                is_kept = len(idle) < IDLE_CONNECTIONS_MAX and not self._is_closed
+                return response
+        except (OSError, HTTPException) as error:
+            if isinstance(error, TimeoutError):
+                raise _no_response(timeout) from None
+            if not self._is_closed:
+                raise httpx.ReadError(str(error)) from error
+        finally:
+            self._busy.discard(connection)
+            if is_kept:
+                idle.append(connection)
+            else:
+                connection.socket.close()
+        raise MillraceError(_CLOSED)
+
+    def close(self) -> None:
+        self._is_closed = True
+        for connection in self._busy.copy():
+            with suppress(OSError):
+                # Unlike `close`, this wakes the thread that waits for the response.
+                connection.socket.shutdown(socket.SHUT_RDWR)
+        for idle in self._idle.copy().values():
+            while unused := _reuse(idle):
+                unused.socket.close()
+
+
+def _reuse(idle: list[Connection]) -> Connection | None:
+    with suppress(IndexError):
+        while not (connection := idle.pop()).is_reusable():
+            connection.socket.close()
+        return connection
+    return None
+
+
+def _no_response(timeout: float) -> httpx.ReadTimeout:
+    return httpx.ReadTimeout(f"no response within {timeout:.3g} s")
+
+
+class Session(_BaseSession):
+    """The connections, idempotency slots and background tasks of one client in one event loop."""
+
+    def __init__(self, tls: ssl.SSLContext) -> None:
+        super().__init__(tls, asyncio.Semaphore)
+        self.runners: dict[asyncio.Task[None], Callable[[float], None]] = {}
+        """The task and `stop` method of each running worker and election."""
+        self.lock_leases: set[Lease] = set()
+        self.batcher = Batcher(self.spawn)
+        # httpx's own pool scans all connections for each request, so each of these has only one.
+        self._idle: dict[bytes, list[httpx.AsyncHTTPTransport]] = defaultdict(list)
+        self._tasks: set[asyncio.Task[Any]] = set()
 
     def spawn(self, coroutine: Coroutine[Any, Any, T]) -> asyncio.Task[T]:
         """Starts a task that its caller may abandon. `close` cancels it."""
@@ -63,7 +156,7 @@ class Session:
         if not task.cancelled():
             task.exception()  # Prevents asyncio from logging the error of an abandoned request.
 
-    async def send(self, request: httpx.Request, timeout: float) -> httpx.Response:
+    async def send(self, url: str, request: Request, timeout: float) -> Response:
         """Sends a request once. The timeout covers everything from DNS to the response's last byte."""
         is_abandoned = False
 
@@ -72,21 +165,21 @@ class Session:
             if is_abandoned and event == "http11.send_request_headers.started":
                 raise asyncio.CancelledError
 
-        request.extensions = {
-            "timeout": httpx.Timeout(timeout, connect=timeout / 2).as_dict(),
-            "trace": trace,
-        }
+        method, target, headers, content = request
+        extensions = {"timeout": httpx.Timeout(timeout, connect=timeout / 2).as_dict(), "trace": trace}
+        message = httpx.Request(method, url + target, headers=headers, content=content, extensions=extensions)
         # Before Python 3.12, asyncio.wait_for can swallow a cancellation of the caller.
-        task = self.spawn(self._exchange(request))
+        task = self.spawn(self._exchange(message))
         try:
             done, _ = await asyncio.wait([task], timeout=timeout)
         finally:
             is_abandoned = task.cancel()
         if not done:
-            raise httpx.ReadTimeout(f"no response within {timeout:.3g} s")
+            raise _no_response(timeout)
         if task.cancelled():
-            raise MillraceError("the client was closed during the request")
-        return task.result()
+            raise MillraceError(_CLOSED)
+        response = task.result()
+        return Response(response.status_code, response.headers, response.content)
 
     async def _exchange(self, request: httpx.Request) -> httpx.Response:
         idle = self._idle[request.url.netloc]

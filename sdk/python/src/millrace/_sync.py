@@ -9,7 +9,7 @@ from typing import Any, Concatenate, Generic, ParamSpec, TypeVar
 
 from typing_extensions import Self, Unpack
 
-from ._bridge import block_on, in_thread
+from ._bridge import block_on, block_on_loop, in_thread
 from ._django import connection_scope
 from ._job import LeasedJob
 from ._lease import HeldLock
@@ -123,7 +123,7 @@ class _Runner(_Blocking[AsyncRunner]):
 
     def __enter__(self) -> Self:
         self._process = os.getpid()
-        block_on(self._inner.__aenter__())
+        block_on_loop(self._inner.__aenter__())
         return self
 
     def __exit__(self, *_: object) -> None:
@@ -132,9 +132,9 @@ class _Runner(_Blocking[AsyncRunner]):
 
     def _wait(self, coroutine: Coroutine[Any, Any, None]) -> None:
         try:
-            block_on(coroutine)
+            block_on_loop(coroutine)
         except (KeyboardInterrupt, SystemExit):
-            block_on(self._inner.__aexit__())  # Releases the leases before the process exits.
+            block_on_loop(self._inner.__aexit__())  # Releases the leases before the process exits.
             raise
 
 
@@ -274,7 +274,7 @@ class Locks(_Blocking[AsyncLocks]):
         acquisition = Acquisition(self._inner._transport, name, **options)
         process = os.getpid()
         try:
-            lock = block_on(acquisition.acquire(timeout))
+            lock = block_on_loop(acquisition.acquire(timeout))
             try:
                 yield lock
             except Exception:
@@ -283,7 +283,7 @@ class Locks(_Blocking[AsyncLocks]):
             lock.check()
         finally:
             # A forked child that leaves the block must not release its parent's lock.
-            was_held = os.getpid() != process or block_on(acquisition.release())
+            was_held = os.getpid() != process or block_on_loop(acquisition.release())
         if not was_held:
             raise lost_before_release(name)
 

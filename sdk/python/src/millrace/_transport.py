@@ -2,21 +2,24 @@
 
 import asyncio
 import math
-import os
+import re
 import ssl
 import time
 from collections.abc import AsyncIterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
+from functools import cache
 from typing import TYPE_CHECKING, ClassVar, TypeVar
 
 import httpx
 
+from ._bridge import is_inline, process_key, sleep
 from ._codec import BODY_BYTES_MAX, JsonObject, decode, encode, parse, seconds
+from ._connection import Request, Response
 from ._options import ClientOptions, authorization_headers, broker_urls, check_names, tls_context
 from ._request import Policy, backoff, error_for, is_foreign, path
 from ._router import Leader, Route, Router, may_use, route_of
-from ._session import Session
+from ._session import BlockingSession, Session
 from .errors import InvalidRequestError, MillraceError, UnavailableError
 
 if TYPE_CHECKING:
@@ -27,6 +30,7 @@ _DEFAULT_POLICY = Policy()
 # A shorter last attempt would only replace the real cause of the failure with a timeout.
 _RETRY_SECONDS_MIN = 0.1
 _PROBE_SECONDS = 2
+_TARGET_LENGTH_MAX = 60_000
 
 
 @dataclass
@@ -49,8 +53,10 @@ class Transport:
     def __init__(self, urls: str | Sequence[str] | None, options: ClientOptions) -> None:
         check_names(options, ClientOptions)
         self._urls = broker_urls(urls)
-        self._headers = httpx.Headers(authorization_headers(options))
-        self._tls = tls_context(options)
+        self._headers = authorization_headers(options)
+        # By class, because gevent cannot use a context from before it patched `ssl`.
+        self._tls = cache(lambda _: tls_context(options))
+        self._tls(ssl.SSLContext)
         self.identity = (*self._urls, self._headers.get("authorization"), options.get("cert_file"))
         """Equal for clients that reach the same brokers as the same user."""
         self._request_timeout = seconds(options.get("request_timeout", 5))
@@ -69,11 +75,12 @@ class Transport:
         self._responded_at = -math.inf
         # If true, the TLS settings are right, so a certificate error is an outage like any other.
         self._has_response = False
-        self._sessions: dict[tuple[int, asyncio.AbstractEventLoop], Session] = {}
+        self._sessions: dict[tuple[object, asyncio.AbstractEventLoop], Session] = {}
+        self._blocking_sessions: dict[object, BlockingSession] = {}
         self._is_closed = False
         self._is_routing = options.get("routing", True)
         self.router = Router(
-            spawn=lambda refresh: self.session.spawn(refresh),
+            spawn=lambda refresh: self._caller_session().spawn(refresh),
             fetch_map=lambda: self.call("GET", "/v1/routing", policy=Policy(lane="leases", retry_timeout=0)),
             instance_at=self._instance_at,
         )
@@ -81,20 +88,33 @@ class Transport:
     @property
     def session(self) -> Session:
         """The session of the running event loop. A forked child never uses or closes its parent's."""
-        key = (os.getpid(), asyncio.get_running_loop())
+        key = (process_key(), asyncio.get_running_loop())
         if key not in self._sessions:
             for process, loop in list(self._sessions):
                 if loop.is_closed():
                     self._sessions.pop((process, loop), None)
-            self._sessions[key] = Session(self._tls)
+            self._sessions[key] = Session(self._tls(ssl.SSLContext))
         return self._sessions[key]
 
+    @property
+    def blocking_session(self) -> BlockingSession:
+        key, sessions = process_key(), self._blocking_sessions
+        return sessions.get(key) or sessions.setdefault(key, BlockingSession(self._tls(ssl.SSLContext)))
+
+    def _caller_session(self) -> Session | BlockingSession:
+        return self.blocking_session if is_inline.get() else self.session
+
     async def close(self) -> None:
+        """Closes the blocking session, and outside `block_on` also that of the running event loop."""
         try:
-            await self.session.stop_runners()
+            if not is_inline.get():
+                await self.session.stop_runners()
         finally:
             self._is_closed = True
-            await self.session.close()
+            if blocking := self._blocking_sessions.get(process_key()):
+                blocking.close()
+            if not is_inline.get():
+                await self.session.close()
 
     async def paginate(
         self, model: type[T], field: str, template: str, *names: str, **query: object
@@ -117,9 +137,12 @@ class Transport:
         route: Route | None = None,
     ) -> JsonObject:
         route = (route or route_of(target)) if self._is_routing else None
-        headers = self._headers.copy()
-        headers.update(policy.headers)
-        content = None
+        headers = self._headers | dict(policy.headers)
+        if len(target) > _TARGET_LENGTH_MAX or not re.fullmatch(
+            r"[ -~]*", "".join([target, *headers.values()])
+        ):
+            raise InvalidRequestError("a name or ID is too long, or has invalid characters")
+        content = b""
         if body is not None:
             content = encode(body, "request", BODY_BYTES_MAX)
             headers["content-type"] = "application/json"
@@ -127,23 +150,20 @@ class Transport:
             return self.fake._respond(method, target, body, policy)
         budget = self._retry_timeout if policy.retry_timeout is None else policy.retry_timeout
         called_at = time.monotonic()
-        async with self.session.lanes[policy.lane]:
+        session = self._caller_session()
+        async with session.lanes[policy.lane]:
             # Waiting in the lane counts only since the last response. Otherwise, a burst of requests would
             # look like an outage, and the middleware would fail open.
             deadline = max(called_at, self._responded_at) + budget
             if budget > 0 and self._causes and time.monotonic() >= deadline:
                 raise UnavailableError(self._describe_outage())
-            with self.session.idempotency_key() as key:
+            with session.idempotency_key() as key:
                 if method != "GET" and policy.repeat == "with-key":
                     headers.setdefault("idempotency-key", key)
-                try:
-                    request = httpx.Request(method, target, headers=headers, content=content)
-                except httpx.InvalidURL as error:
-                    raise InvalidRequestError(f"invalid name or ID: {error}") from None
-                return await self._retry(request, policy, deadline, route)
+                return await self._retry(Request(method, target, headers, content), policy, deadline, route)
 
     async def _retry(
-        self, request: httpx.Request, policy: Policy, deadline: float, route: Route | None
+        self, request: Request, policy: Policy, deadline: float, route: Route | None
     ) -> JsonObject:
         timeout = min(self._request_timeout, policy.attempt_timeout or math.inf) + policy.wait
         if route and (leader := self.router.leader_of(route)):
@@ -183,7 +203,7 @@ class Transport:
                 return fallback
             if remaining < _RETRY_SECONDS_MIN or (outcome.was_sent and policy.repeat == "if-unsent"):
                 raise UnavailableError(self._describe_outage(), outcome.error.status, outcome.error.type)
-            await asyncio.sleep(delay)
+            await sleep(delay)
 
     def _move_on_from(self, index: int) -> None:
         """Makes later calls start with the next URL, unless a concurrent call has already moved on."""
@@ -191,7 +211,7 @@ class Transport:
             self._current = (index + 1) % len(self._urls)
 
     async def _attempt_leader(
-        self, leader: Leader, request: httpx.Request, timeout: float, route: Route, policy: Policy
+        self, leader: Leader, request: Request, timeout: float, route: Route, policy: Policy
     ) -> JsonObject | None:
         """Returns None if a configured URL must get the request. Any routed request can be repeated."""
         try:
@@ -211,7 +231,7 @@ class Transport:
         with suppress(MillraceError, httpx.InvalidURL):
             if may_use(url, self._urls):
                 outcome = await self._attempt(
-                    url, httpx.Request("GET", "/v1/routing/instance"), _PROBE_SECONDS
+                    url, Request("GET", "/v1/routing/instance", {}, b""), _PROBE_SECONDS
                 )
                 return None if isinstance(outcome, _Failure) else outcome.get("instance_id")
         return None
@@ -219,18 +239,15 @@ class Transport:
     async def _attempt(
         self,
         url: str,
-        template: httpx.Request,
+        request: Request,
         timeout: float,
         route: Route | None = None,
         policy: Policy = _DEFAULT_POLICY,
     ) -> JsonObject | _Failure:
         if self._is_closed:
             raise MillraceError("the client is closed")
-        request = httpx.Request(
-            template.method, f"{url}{template.url}", headers=template.headers, content=template.content
-        )
         try:
-            response = await self.session.send(request, timeout)
+            response = await self._caller_session().send(url, request, timeout)
             self._has_response = True
             if route is not None:
                 self.router.observe(route, response)
@@ -252,16 +269,16 @@ class Transport:
         return f"no broker completed the request: {causes}"
 
 
-def _read(response: httpx.Response, required_field: str | None) -> JsonObject | _Failure:
+def _read(response: Response, required_field: str | None) -> JsonObject | _Failure:
     body: JsonObject = {}
     with suppress(ValueError):  # A proxy's error page is not JSON.
         if isinstance(parsed := parse(response.content), dict):
             body = parsed
-    if response.is_success and body and (required_field is None or required_field in body):
+    if 200 <= response.status < 300 and body and (required_field is None or required_field in body):
         return body
     if not str(body.get("type")).startswith("urn:millrace:"):
         body = {}
-    error = error_for(response.status_code, body)
+    error = error_for(response.status, body)
     if not isinstance(error, UnavailableError):
         raise error
     if "results" in body:
