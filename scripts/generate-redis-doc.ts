@@ -27,7 +27,8 @@ can read about 7,000 fractional scores. Read a larger set in pages with \`ZRANGE
   HyperLogLog: `A sketch is a string of at most 12 KiB, with a standard error of 0.81%. Its format and hash function differ from
 those of Redis. Estimates can therefore differ, and you cannot copy a sketch from Redis with \`GET\` and \`SET\`.
 Each change logs the whole sketch, so add many elements per \`PFADD\`. \`PFCOUNT\` never aborts a \`WATCH\`.`,
-  Server: `\`PUBLISH\` needs \`write\` on the channel. \`TIME\` has millisecond resolution, and does not advance within a
+  Server: `\`PUBLISH\` needs \`write\` on the channel. \`PUBSUB\` covers the whole cluster: \`NUMSUB\` needs \`read\` on each
+channel, and \`CHANNELS\` lists only those that you can read. \`TIME\` has millisecond resolution, and does not advance within a
 transaction or script.`,
   Scripts: 'Each command that a script calls needs its own permissions. See [Lua scripts](redis-scripts.md).',
 }

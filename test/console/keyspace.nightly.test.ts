@@ -23,13 +23,19 @@ test('lists, inspects and deletes Redis keys, and shows a hostile value as text'
   await ui.see('1.5', ui.row('worker-1'))
   await ui.audit('keyspace-key')
 
+  await redis.sadd('online', 'ann', 'bob')
+  await ui.goto('keyspace?filter=online')
+  await ui.click('online')
+  await ui.see('bob', ui.row('bob'))
+  // A poll can arrive between a deletion and the return to the list.
+  ui.allowFailures(404)
+  await redis.del('online')
+
   await ui.goto('keyspace?filter=lock')
   await ui.click('lock:"\\xff')
   await ui.see(MARKUP)
   await ui.click('Delete key')
   await ui.see(`redis-cli --quoted-input DEL '"lock:\\"\\xff"'`)
-  // A poll can arrive between the deletion and the return to the list.
-  ui.allowFailures(404)
   await ui.click('Delete key', ui.dialog)
   await ui.see('semaphore:exports')
   expect(await redis.keys('*')).toEqual(['semaphore:exports'])

@@ -11,7 +11,7 @@ it('has a template for every command that a session does not send itself', () =>
     [...TEMPLATES, ...BLOCKING_TEMPLATES].flatMap((template) => template.split(' ')[0]!.split(/[|,]/)),
   )
   const missing = COMMANDS.map(({ name }) => name.toUpperCase()).filter((name) => !generated.has(name))
-  expect(missing.sort()).toEqual(['DBSIZE', 'FLUSHALL', 'FLUSHDB', 'SCAN', 'UNWATCH'])
+  expect(missing.sort()).toEqual(['DBSIZE', 'FLUSHALL', 'FLUSHDB', 'PUBSUB', 'SCAN', 'UNWATCH'])
 })
 
 it('documents every tolerated difference', () => {

@@ -66,6 +66,9 @@ export class Session {
           await random.pick(subscribers).runAsSubscriber([expand(random, random.pick(SUBSCRIBER_TEMPLATES))])
       }
       for (const subscriber of subscribers) await subscriber.runAsSubscriber([['PING']])
+      await clients[0]!.run(
+        ['CHANNELS', 'CHANNELS pattern', 'NUMSUB channel+'].map((rest) => expand(random, `PUBSUB ${rest}`)),
+      )
       if (this.#seed % RESTART_INTERVAL === 0) {
         await this.#servers.restart()
         this.#comparison.count('restarts')

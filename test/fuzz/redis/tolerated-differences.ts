@@ -30,7 +30,7 @@ export const TOLERATED_DIFFERENCES: Readonly<Record<string, (mismatch: Mismatch)
   'booleans from scripts': ({ command, millrace, redis }) =>
     command.startsWith('EVAL') && millrace.raw === redis.raw.replace(/^#t$/gm, ':1').replace(/^#f$/gm, ':0'),
   'order of keys': ({ command, millrace, redis }) =>
-    command === 'KEYS' &&
+    (command === 'KEYS' || command === 'PUBSUB') &&
     millrace.raw.length === redis.raw.length &&
     redis.items.length > 1 &&
     sorted(millrace) === sorted(redis),

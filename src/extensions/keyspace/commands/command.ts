@@ -28,6 +28,8 @@ export interface CommandContext {
   random(): number
   /** Queues a message for delivery after the commit, and returns the number of receivers. */
   publish(channel: ByteString, message: ByteString): number
+  /** Returns the number of subscribers by channel, in parts that the caller must add up. */
+  subscriberCounts(): readonly ReadonlyMap<ByteString, number>[]
 }
 
 /** The arguments that are keys, and the permission that each needs. A negative `last` counts from the end. */

@@ -35,6 +35,7 @@ function createKeyspace() {
       spend() {},
       random,
       publish: () => 0,
+      subscriberCounts: () => [],
       ...overrides,
     }
     store.takeEvent()
@@ -126,6 +127,21 @@ describe('permissions', () => {
 
   it('deny PUBLISH without write permission for the channel', () => {
     expect(createKeyspace().run('publish news a', deny(/^write channel news$/))).toEqual(NOPERM)
+  })
+
+  it('hide unreadable channels from PUBSUB', () => {
+    const hubs = [
+      { news: 1, secret: 1 },
+      { news: 2, sport: 1 },
+    ].map((counts) => new Map(Object.entries(counts)))
+    const context = { ...deny(/secret/), subscriberCounts: () => hubs }
+    const lines = ['channels', 'channels s*', 'numsub news none', 'numsub news secret']
+    expect(lines.map((line) => createKeyspace().run(`pubsub ${line}`, context))).toEqual([
+      ['news', 'sport'],
+      ['sport'],
+      ['news', 3, 'none', 0],
+      NOPERM,
+    ])
   })
 
   it('hide unreadable keys from SCAN, KEYS and DBSIZE', () => {

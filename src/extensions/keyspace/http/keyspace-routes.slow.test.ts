@@ -46,6 +46,10 @@ it('returns the value of each type, and the totals', async () => {
     .hset('h', 'f', 'v')
     .rpush('l', 'a', 'b')
     .zadd('z', 1.5, 'm')
+    .sadd(
+      't',
+      Array.from({ length: 150 }, (_, index) => index),
+    )
     .exec()
   expect(await inspect('s')).toMatchObject({
     size: 2,
@@ -61,7 +65,9 @@ it('returns the value of each type, and the totals', async () => {
   })
   expect(await inspect('l')).toMatchObject({ type: 'list', elements: [{ value: 'a' }, { value: 'b' }] })
   expect(await inspect('z')).toMatchObject({ type: 'zset', elements: [{ name: 'm', value: '1.5' }] })
-  expect((await api.call('GET', '/v1/keyspace')).body).toMatchObject({ keys: 4, expiring_keys: 1 })
+  const elements = Array.from({ length: 100 }, (_, index) => ({ value: `${index}` }))
+  expect(await inspect('t')).toEqual({ name: 't', type: 'set', size: 150, elements, truncated: true })
+  expect((await api.call('GET', '/v1/keyspace')).body).toMatchObject({ keys: 5, expiring_keys: 1 })
 })
 
 it('lists, inspects and deletes the keys of one database', async () => {

@@ -50,6 +50,11 @@ export class Mailboxes {
     return sumBy([...this.#mailboxes.values()], (mailbox) => mailbox.subscriptionCount)
   }
 
+  /** The number of subscribers by channel, for each hub. */
+  get subscriberCounts(): ReadonlyMap<ByteString, number>[] {
+    return Array.from(this.#mailboxes.values(), ({ channels }) => channels)
+  }
+
   /**
    * Finds the receivers of a message. Subscribers choose their patterns, so matching must not fail a publisher.
    * If a mailbox has used its part of the work, its hub does the matching, and those receivers are not counted.
@@ -90,13 +95,6 @@ export class Mailboxes {
 
   decide(command: PubSubCommand, requestId: number): Decision {
     if (command.kind === 'pubsub-poll') return this.#poll(command, requestId)
-    if (command.kind === 'pubsub-count') {
-      const mailboxes = [...this.#mailboxes.values()]
-      const counts = command.channels.map((channel) =>
-        sumBy(mailboxes, ({ channels }) => channels.get(channel) ?? 0),
-      )
-      return replyWith(requestId, { kind: 'pubsub-count', counts })
-    }
     const mailbox = this.#mailboxes.get(command.sender)
     const isFromTimer = requestId < 0
     if (mailbox === undefined) return isFromTimer ? NO_CHANGE : replyWith(requestId, NONE)

@@ -30,7 +30,6 @@ export type PubSubCommand =
   /** Ends the wait of a poll, even if that poll arrives later. */
   | { readonly kind: 'pubsub-wake'; readonly sender: string; readonly sequence: number }
   | { readonly kind: 'pubsub-expire'; readonly sender: string }
-  | { readonly kind: 'pubsub-count'; readonly channels: readonly ByteString[] }
 
 export interface PollResult {
   readonly kind: 'pubsub-poll'
@@ -41,7 +40,6 @@ export interface PollResult {
 
 export type PubSubReply =
   | PollResult
-  | { readonly kind: 'pubsub-count'; readonly counts: readonly number[] }
   /** The reply to a wake command, and to a poll that does not continue a mailbox. */
   | { readonly kind: 'pubsub-none' }
 

@@ -1,11 +1,9 @@
 import type { RespCall, RespCommand, RespPeer } from '../../../endpoint/resp-command.ts'
-import { type Reply, respError } from '../../../endpoint/resp-reply.ts'
 import type { Permission } from '../../../model/security/permissions.ts'
-import { isRejected } from '../../../state-machine/pending-requests.ts'
 import type { Command } from '../commands/command.ts'
 import { HubPool } from '../pubsub/hub-pool.ts'
 import { KeyspaceRouter } from '../router/keyspace-router.ts'
-import { type KeyspacePort, MACHINE_KEY } from '../state/keyspace-command.ts'
+import type { KeyspacePort } from '../state/keyspace-command.ts'
 import { keyspaceInfo } from './keyspace-info.ts'
 import { KeyspaceSession, wordsOf } from './keyspace-session.ts'
 
@@ -38,26 +36,18 @@ function keyspaceCommands(
     ...transactionCommands(sessionOf),
     ...subscriptionCommands('channel', sessionOf),
     ...subscriptionCommands('pattern', sessionOf),
-    {
-      name: 'PUBSUB',
-      arity: -2,
-      usage: 'NUMSUB [channel] ...',
-      summary: 'Returns the number of subscribers of each channel in the cluster',
-      requires: (call) => channelPermissions(call, 1),
-      isExclusive: true,
-      handle: (call) => countSubscribers(port, call),
-    },
   ]
 }
 
 function leaderCommand(command: Command<never>, sessionOf: SessionOf): RespCommand {
   const { name, arity, syntax, keys } = command
+  const last = keys.at(-1)?.last ?? 0
   return {
     name: name.toUpperCase(),
     arity,
     usage: syntax,
     summary: 'Works as in Redis, on the replicated keyspace',
-    keyPositions: [keys[0]?.first ?? 0, keys.at(-1)?.last ?? 0, keys[0]?.step ?? 0],
+    keyPositions: last === 'counted' ? [0, 0, 0] : [keys[0]?.first ?? 0, last, keys[0]?.step ?? 0],
     // The session and the leader check the ACLs.
     requires: 'nothing',
     acceptsLargeInput: true,
@@ -95,7 +85,7 @@ function subscriptionCommands(noun: 'channel' | 'pattern', sessionOf: SessionOf)
       arity: -2,
       usage: `${noun} ...`,
       summary: `Subscribes to ${noun}s`,
-      requires: (call) => channelPermissions(call, 0),
+      requires: channelPermissions,
       isExclusive: true,
       handle: (call, peer) => sessionOf(peer).subscriber.subscribe(kind, wordsOf(call)),
     },
@@ -111,20 +101,7 @@ function subscriptionCommands(noun: 'channel' | 'pattern', sessionOf: SessionOf)
   ]
 }
 
-function* channelPermissions(call: RespCall, start: number): Iterable<Permission> {
-  for (let index = start; index < call.count; index++)
+function* channelPermissions(call: RespCall): Iterable<Permission> {
+  for (let index = 0; index < call.count; index++)
     yield { operation: 'read', type: 'channel', name: call.text(index) }
-}
-
-async function countSubscribers(port: KeyspacePort, call: RespCall): Promise<Reply> {
-  if (call.text(0).toUpperCase() !== 'NUMSUB')
-    return respError(`ERR unknown subcommand '${call.text(0).slice(0, 60)}' for PUBSUB; supported: NUMSUB`)
-  const channels = wordsOf(call).slice(1)
-  const origin = { principal: call.principal }
-  const replyOf = (counts: readonly number[]) =>
-    channels.flatMap((channel, index) => [channel, counts[index] ?? 0])
-  if (await port.isUnused()) return replyOf([])
-  const result = await port.submit(MACHINE_KEY, { kind: 'pubsub-count', channels }, origin)
-  if (!isRejected(result) && result.kind === 'pubsub-count') return replyOf(result.counts)
-  return respError("TRYAGAIN the keyspace's leader is unavailable")
 }

@@ -223,6 +223,10 @@ export class RequestRunner implements ScriptContext {
     return publication.receiverCount
   }
 
+  subscriberCounts(): readonly ReadonlyMap<ByteString, number>[] {
+    return this.#state.mailboxes.subscriberCounts
+  }
+
   #execute(args: Args): Reply {
     this.#state.stats.commandCount++
     const name = args[0]!
