@@ -20,6 +20,7 @@ import type { SuiteResult } from './report/result.ts'
 import { ResultStore } from './report/result-store.ts'
 import { sectionCells, textTable } from './report/table.ts'
 import { archiveSuite } from './suites/archive.ts'
+import { celerySuite } from './suites/celery.ts'
 import { clusterSuite } from './suites/cluster.ts'
 import { codecsSuite } from './suites/compression.ts'
 import { consumeSuite } from './suites/consume.ts'
@@ -99,6 +100,7 @@ const SUITES: readonly Suite[] = [
   webhookTenantsSuite,
   schedulesSuite,
   jobsSuite,
+  celerySuite,
   outboxSuite,
   serviceScalingSuite,
   jobBacklogSuite,
@@ -109,8 +111,10 @@ const SUITES: readonly Suite[] = [
 ]
 const NAMES = SUITES.map(({ name }) => name)
 
-/** The first requests need the default ports and this build's routes, so they cannot run on a baseline. */
-const BASELINE_SUITES = PUBLISHED_SUITES.filter((name) => name !== firstRequestSuite.name)
+/** The first requests need the default ports, and they and Celery need this build's routes, which a baseline may lack. */
+const BASELINE_SUITES = PUBLISHED_SUITES.filter(
+  (name) => name !== firstRequestSuite.name && name !== celerySuite.name,
+)
 
 const USAGE = `npm run bench -- [options]
   --publish        measure the rows of docs/benchmarks*.md, and rewrite those pages and their charts; resumes an
@@ -150,12 +154,14 @@ const { values } = parseArgs({
 async function main(): Promise<void> {
   const hasBaseline = values.baseline !== undefined
   const isPublishedOnly = values.publish || hasBaseline
+  const usesKafka = chosenSuites(NAMES).some(({ isWithoutKafka }) => !isWithoutKafka)
+  const isKafkaMeasured = usesKafka && !values['without-kafka'] && !values.tables && !hasBaseline
   const plan: Plan = {
     runs: Number(values.runs ?? (isPublishedOnly ? 3 : 5)),
     scale: Number(values.scale ?? (hasBaseline ? 0.4 : 1)),
-    load: await chooseLoad(),
+    load: usesKafka ? await chooseLoad() : kafkajsLoad(),
     ours: millrace(),
-    theirs: values['without-kafka'] || values.tables || hasBaseline ? null : await chooseKafka(),
+    theirs: isKafkaMeasured ? await chooseKafka() : null,
     isPublishedOnly,
     hasReferences: !hasBaseline,
     directory: await mkdtemp(join(values.directory, 'millrace-bench-')),
@@ -164,7 +170,7 @@ async function main(): Promise<void> {
   const held = await holdMemory(Number(values['hold-memory']))
   try {
     if (hasBaseline) await findRegressions(plan, resolve(values.baseline!))
-    else await (values.publish ? publish(plan) : report(plan))
+    else await (values.publish ? publish(plan, usesKafka) : report(plan))
   } finally {
     await held.end()
     await rm(plan.directory, { recursive: true, force: true })
@@ -182,12 +188,12 @@ async function report(plan: Plan): Promise<void> {
 }
 
 /** Measures the published suites that have no stored result yet, and then writes the page and its charts. */
-async function publish(plan: Plan): Promise<void> {
+async function publish(plan: Plan, usesKafka: boolean): Promise<void> {
   const isTrial = plan.scale < 1
   const { commit, isModified } = await measuredCommit()
   if (!isTrial && (commit === null || isModified))
     throw new Error('published results must belong to a commit: commit your changes first')
-  if (!isTrial && (plan.theirs === null || plan.load.name !== 'rdkafka_performance'))
+  if (!isTrial && usesKafka && (plan.theirs === null || plan.load.name !== 'rdkafka_performance'))
     throw new Error('published results need Kafka and rdkafka_performance')
   const directory = values.results ?? join(benchCache, `${isTrial ? 'trial' : 'published'}-${commit}`)
   const store = new ResultStore(directory)

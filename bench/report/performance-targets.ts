@@ -14,8 +14,10 @@ export function ratioOf({ ours, theirs }: Row): number {
 
 /** Checks a row's medians against each of its targets. */
 export function checkTargets(row: Row): TargetResult[] {
+  const ours = median(row.ours)
+  const values = { value: ours, ratio: ratioOf(row), difference: ours - median(row.theirs ?? []) }
   return (row.bars ?? []).map((target) => {
-    const value = target.of === 'ratio' ? ratioOf(row) : median(row.ours)
+    const value = values[target.of]
     if (!Number.isFinite(value)) return { target, met: null }
     const { atLeast = Number.NEGATIVE_INFINITY, atMost = Number.POSITIVE_INFINITY } = target
     return { target, met: value >= atLeast && value <= atMost }

@@ -1,3 +1,5 @@
+import { CELERY_VERSION } from '../../test/support/clients/client-versions.ts'
+
 /** A row of a suite's results that docs/benchmarks.md publishes, under a label for users. */
 export interface Measure {
   readonly label: string
@@ -31,6 +33,7 @@ const CHECKS = ['rate-limits', 'Remote checks'] as const
 const COUNTERS = ['counters', 'Durable increments'] as const
 const LOCKS = ['locks', 'Comparison with Redis'] as const
 const JOBS = ['jobs', 'Throughput'] as const
+const PREFORK = ['celery', 'Prefork pool'] as const
 const SCRIPT = 'script of rate-limiter-flexible'
 
 function higher(label: string, ...source: Measure['source']): Measure {
@@ -245,6 +248,22 @@ const EVERYDAY: readonly Comparison[] = [
   },
 ]
 
+const CELERY: Comparison = {
+  heading: 'Prefork pool',
+  reference: 'Redis',
+  method:
+    `Celery ${CELERY_VERSION} has its default settings and no result backend. One process publishes 1,000 tasks of 200 B, ` +
+    'one at a time, and one worker with 4 child processes runs them. The first row is from the first publish to the ' +
+    'last finish, with both running together. Latency is measured at 50 tasks per second.',
+  measures: [
+    higher('Published and finished', ...PREFORK, 'published and finished'),
+    higher('Published without a worker', ...PREFORK, 'published without a worker'),
+    higher('Finished from a backlog', ...PREFORK, 'finished from a backlog'),
+    lower('Publish to start, p50', ...PREFORK, 'publish to start, p50'),
+    lower('Publish to start, p99', ...PREFORK, 'publish to start, p99'),
+  ],
+}
+
 /** A page in `docs/`. All of its figures come from one commit and one machine. */
 export interface Page {
   readonly file: string
@@ -276,6 +295,16 @@ export const PAGES: readonly Page[] = [
     needs: 'Java 17, Maven, a C compiler, librdkafka, and root access for the cgroup',
     unusedFacts: ['Kafka client', 'Redis', 'BullMQ'],
     comparisons: EVERYDAY,
+  },
+  {
+    file: 'benchmarks-celery.md',
+    title: 'Benchmarks of Celery',
+    summary:
+      'The same Celery application runs with one Millrace broker, and with Redis on the same disk. Redis has ' +
+      '`appendfsync always`, so both fsync a task before they acknowledge it. See also the [other benchmarks](benchmarks.md).',
+    needs: 'Redis and python3-venv',
+    unusedFacts: ['Kafka', 'Kafka client', 'BullMQ'],
+    comparisons: [CELERY],
   },
 ]
 

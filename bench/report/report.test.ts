@@ -38,6 +38,12 @@ describe('performance targets', () => {
     expect(checkTargets({ ...SMALL, theirs: [2000] }).map(({ met }) => met)).toEqual([true, false])
   })
 
+  it('checks the difference between the medians', () => {
+    const row: Row = { ...FAST, theirs: [10], bars: [{ of: 'difference', atMost: 10 }] }
+    expect(checkTargets(row).map(({ met }) => met)).toEqual([true])
+    expect(checkTargets({ ...row, theirs: [9] }).map(({ met }) => met)).toEqual([false])
+  })
+
   it('reports null for a target without measurements', () => {
     expect(checkTargets(UNMEASURED).map(({ met }) => met)).toEqual([null])
     expect(checkTargets({ ...FAST, theirs: [] }).map(({ met }) => met)).toEqual([null])

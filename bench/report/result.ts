@@ -1,6 +1,6 @@
-/** A performance target. A ratio is Millrace's median divided by the reference's. */
+/** A performance target. A ratio is Millrace's median divided by the reference's, and a difference is ours minus theirs. */
 export interface Target {
-  readonly of: 'ratio' | 'value'
+  readonly of: 'ratio' | 'difference' | 'value'
   readonly atLeast?: number
   readonly atMost?: number
 }

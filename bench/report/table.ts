@@ -31,7 +31,7 @@ function rowCells(row: Row, isCompared: boolean, hasTargets: boolean): string[] 
 }
 
 function formatTarget({ of, atLeast, atMost }: Target, unit: string): string {
-  const subject = of === 'ratio' ? 'ratio ' : ''
+  const subject = of === 'value' ? '' : `${of} `
   const limit = atLeast === undefined ? `≤ ${atMost}` : `≥ ${atLeast}`
   return `${subject}${limit}${of === 'ratio' || unit === '' ? '' : ` ${unit}`}`
 }

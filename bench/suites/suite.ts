@@ -26,6 +26,8 @@ export interface Plan {
 export interface Suite {
   readonly name: string
   readonly title: string
+  /** True if the suite needs neither Kafka nor a Kafka client, which take minutes to install. */
+  readonly isWithoutKafka?: true
   readonly run: (plan: Plan) => Promise<SuiteOutput>
 }
 

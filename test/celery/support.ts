@@ -1,16 +1,17 @@
 import { join } from 'node:path'
 import { onTestFinished } from 'vitest'
 import { startHttpBroker } from '../sdk/brokers.ts'
+import { CELERY_PACKAGES } from '../support/clients/client-versions.ts'
 import { installPython } from '../support/clients/python-environment.ts'
 import { Child, type RunOptions, startChild } from '../support/runtime/child-process.ts'
 import { freePorts } from '../support/runtime/free-ports.ts'
 import { testDirectory } from '../support/runtime/test-directory.ts'
 
-export const CELERY_VERSION = '5.7.0'
+export { CELERY_VERSION } from '../support/clients/client-versions.ts'
 
 /** Installs Celery, its Redis client and `packages`; see `installPython`. Resolves to the `bin` directory. */
 export function installCelery(name: string, packages: readonly string[] = []): Promise<string> {
-  return installPython(name, [`celery==${CELERY_VERSION}`, 'kombu==5.7.0', 'redis==8.2.1', ...packages])
+  return installPython(name, [...CELERY_PACKAGES, ...packages])
 }
 
 /** Returns Celery's `broker_url` for the HTTP listeners at `urls`. */
@@ -38,7 +39,8 @@ export async function startRedis(): Promise<string> {
 /** A `celery` command in its own process group, which is killed at the end of the current test. */
 export class CeleryProcess extends Child {
   constructor(bin: string, args: readonly string[], options: RunOptions) {
-    super('setsid', [join(bin, 'celery'), ...args], options)
+    // Ctrl-C does not reach another group, so the kernel must stop the worker if this process dies.
+    super('setsid', ['setpriv', '--pdeathsig=KILL', join(bin, 'celery'), ...args], options)
     onTestFinished(() => this.killGroup())
   }
 

@@ -1,0 +1,110 @@
+import { join } from 'node:path'
+import { percentile } from '../../test/support/checkers/statistics.ts'
+import { CELERY_PACKAGES } from '../../test/support/clients/client-versions.ts'
+import { installPython } from '../../test/support/clients/python-environment.ts'
+import { uniqueName } from '../../test/support/data/unique-names.ts'
+import { runJson } from '../../test/support/runtime/child-process.ts'
+import { freePorts } from '../../test/support/runtime/free-ports.ts'
+import { packageRoot } from '../../test/support/runtime/package-root.ts'
+import type { Row, Section, Target } from '../report/result.ts'
+import { hasRedis, startRedis } from '../systems/rate-limiter-flexible.ts'
+import { RunningPeer, settleDisk } from '../systems/running-broker.ts'
+import { Samples } from './measurement-collector.ts'
+import type { Plan, Suite, SuiteOutput } from './suite.ts'
+
+/** Measures one Celery application with Millrace and with Redis as its broker. */
+export const celerySuite: Suite = { name: 'celery', title: 'Celery', run: runCelery, isWithoutKafka: true }
+
+interface Side {
+  readonly name: 'Millrace' | 'Redis'
+  readonly brokerUrl: string
+  stop(): Promise<unknown>
+}
+
+/** The output of celery-load.py. The first three are tasks per second. */
+interface Outcome {
+  readonly publish: number
+  readonly drain: number
+  readonly together: number
+  readonly latenciesMs: readonly number[]
+}
+
+const TASK_COUNT = 1_000
+const LATENCY_TASK_COUNT = 150
+const TIMEOUT_MS = 600_000
+
+async function runCelery(plan: Plan): Promise<SuiteOutput> {
+  const python = join(await installPython('bench', CELERY_PACKAGES), 'python')
+  const samples = new Samples()
+  const sides = [await startMillrace(plan)]
+  try {
+    if (!(await hasRedis())) plan.log('celery: Redis is not measured: redis-server is not installed')
+    else if (plan.hasReferences) sides.push(await startDurableRedis(plan))
+    // The warm-up round.
+    for (const side of sides) await runLoad(plan, python, side, LATENCY_TASK_COUNT / 10)
+    for (let count = 0; count < plan.runs; count++) {
+      for (const side of sides) {
+        const { latenciesMs, ...rates } = await runLoad(plan, python, side, LATENCY_TASK_COUNT)
+        const [p50, p99] = [percentile(latenciesMs, 0.5), percentile(latenciesMs, 0.99)]
+        const figures = Object.entries({ ...rates, p50, p99 })
+        for (const [name, value] of figures) samples.add(side.name, name, value)
+        const summary = figures.map(([name, value]) => `${name} ${value.toFixed(1)}`).join(', ')
+        plan.log(`  celery: ${side.name}: ${summary}`)
+      }
+      sides.reverse()
+    }
+  } finally {
+    for (const side of sides) await side.stop()
+  }
+  return { sections: [sectionOf(samples)] }
+}
+
+async function runLoad(plan: Plan, python: string, side: Side, latencyTaskCount: number): Promise<Outcome> {
+  await settleDisk()
+  const counts = [TASK_COUNT, latencyTaskCount].map((count) => String(Math.ceil(count * plan.scale)))
+  const [outcome] = await runJson<Outcome>(
+    python,
+    [join(packageRoot, 'bench/load/celery-load.py'), ...counts],
+    {
+      environment: {
+        CELERY_BROKER_URL: side.brokerUrl,
+        TIMES_FILE: join(plan.directory, uniqueName('times')),
+      },
+      timeoutMs: TIMEOUT_MS,
+    },
+  )
+  return outcome!
+}
+
+async function startMillrace({ ours, directory }: Plan): Promise<Side> {
+  const address = `127.0.0.1:${(await freePorts(1))[0]}`
+  const broker = await RunningPeer.start(ours, directory, { 'http.listener': address })
+  const brokerUrl = `millrace.celery.Transport+http://${address}`
+  return { name: 'Millrace', brokerUrl, stop: () => broker.remove() }
+}
+
+async function startDurableRedis({ directory }: Plan): Promise<Side> {
+  const { port, stop } = await startRedis(join(directory, uniqueName('redis')), 'always')
+  return { name: 'Redis', brokerUrl: `redis://127.0.0.1:${port}/0`, stop }
+}
+
+function sectionOf(samples: Samples): Section {
+  const row = (what: string, unit: string, metric: string, ...bars: Target[]): Row => {
+    return { what, unit, ours: samples.of('Millrace', metric), theirs: samples.of('Redis', metric), bars }
+  }
+  return {
+    title: 'Prefork pool',
+    reference: 'Redis, appendfsync always',
+    rows: [
+      row('published and finished', 'tasks/s', 'together', { of: 'ratio', atLeast: 0.8 }),
+      row('published without a worker', 'tasks/s', 'publish'),
+      row('finished from a backlog', 'tasks/s', 'drain'),
+      row('publish to start, p50', 'ms', 'p50', { of: 'difference', atMost: 10 }),
+      row('publish to start, p99', 'ms', 'p99'),
+    ],
+    notes: [
+      'One process publishes tasks one at a time, and one worker with 4 child processes runs them. Celery has its ' +
+        'default settings and no result backend. Latency is measured at 50 tasks per second.',
+    ],
+  }
+}
