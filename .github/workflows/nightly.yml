@@ -21,7 +21,7 @@ jobs:
         with:
           node-version: "26"
           cache: npm
-      - run: sudo apt-get update -qq && sudo apt-get install -y -qq wrk bubblewrap prometheus postgresql pgbouncer
+      - run: sudo apt-get update -qq && sudo apt-get install -y -qq wrk bubblewrap prometheus postgresql pgbouncer redis-server python3-venv
       - name: Install the tools of test/deploy
         run: |
           "$CONDA/bin/conda" create -q -y -p "$RUNNER_TEMP/tools" --override-channels -c conda-forge \
