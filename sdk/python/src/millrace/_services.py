@@ -43,7 +43,14 @@ from ._writes import (
     require,
     text,
 )
-from .errors import MillraceError, NotFoundError, QuotaExceededError, UnavailableError
+from .errors import (
+    ConflictError,
+    MillraceError,
+    NotFoundError,
+    QueueNotFoundError,
+    QuotaExceededError,
+    UnavailableError,
+)
 from .models import (
     Counter,
     EnqueuedJob,
@@ -334,6 +341,15 @@ class AsyncQueues(Service):
     async def get(self, name: str) -> Queue:
         """Returns a queue with its job counts, or raises `QueueNotFoundError`."""
         return decode(Queue, await self._call("GET", path("/v1/queues/{}", name)))
+
+    async def _create_if_missing(self, name: str) -> None:
+        """Needs the `alter` permission only if the queue is missing, and never replaces its settings."""
+        try:
+            await self.get(name)
+        except QueueNotFoundError:
+            only_if_missing = Policy(headers=(("if-none-match", "*"),))
+            with suppress(ConflictError):
+                await self._call("PUT", path("/v1/queues/{}", name), {}, only_if_missing)
 
     def list(self, *, prefix: str | None = None) -> AsyncIterator[Queue]:
         """Iterates over the queues."""

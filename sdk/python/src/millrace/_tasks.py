@@ -5,7 +5,6 @@ import inspect
 import re
 import sys
 from collections.abc import Callable, Coroutine, Iterator, Mapping
-from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from datetime import timedelta
 from functools import cached_property, update_wrapper
@@ -23,12 +22,10 @@ from ._hooks import Hook, Hooks
 from ._job import LeasedJob
 from ._options import JobOptions, check_names
 from ._outbox import AsyncOutbox, Outbox
-from ._request import Policy, path
 from ._services import AsyncJobs, AsyncQueues
 from ._transport import Transport
 from ._writes import job_body
 from .errors import (
-    ConflictError,
     InvalidPayloadError,
     InvalidRequestError,
     JobFailedError,
@@ -153,13 +150,7 @@ class Task(Generic[P, R]):
         return TaskJob(job.id, job.duplicate, self)
 
     async def _create_queue(self) -> None:
-        queues = AsyncQueues(self._client._transport)
-        try:
-            await queues.get(self.queue)
-        except QueueNotFoundError:
-            only_if_missing = Policy(headers=(("if-none-match", "*"),))
-            with suppress(ConflictError):
-                await queues._call("PUT", path("/v1/queues/{}", self.queue), {}, only_if_missing)
+        await AsyncQueues(self._client._transport)._create_if_missing(self.queue)
 
     def schedule(
         self: "Task[..., Any]",

@@ -226,7 +226,8 @@ function toReport(report: Validated<typeof JOB_REPORT_SCHEMA>): JobReport {
   const errorType = report.error_type && truncateError(report.error_type, LENGTHS_MAX.errorType)
   const errorCause = report.error_cause?.slice(0, LENGTHS_MAX.errorCause)
   const errorStack = report.error_stack?.slice(0, LENGTHS_MAX.errorStack)
-  return { id, token, action, error, errorType, errorCause, errorStack, isRetryable, progress, log }
+  const failure = { error, errorType, errorCause, errorStack, isRetryable, isCancelled: report.cancel }
+  return { id, token, action, ...failure, progress, log }
 }
 
 function exceededLimit({ bytes, depth }: RawJson): string | null {

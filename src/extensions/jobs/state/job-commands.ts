@@ -74,6 +74,8 @@ export interface JobReport extends AttemptError, AttemptProgress {
   readonly result?: string | undefined
   /** If false, `fail` is permanent even if attempts remain. */
   readonly isRetryable?: boolean | undefined
+  /** For `fail`: the job ends as cancelled. */
+  readonly isCancelled?: boolean | undefined
   /** How long a job stays delayed after `release`. Default: 0. */
   readonly delayMs?: number | undefined
   /** For `release`: the handler has not started or has snoozed, so even an at-most-once job may start again. */

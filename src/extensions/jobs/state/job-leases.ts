@@ -218,7 +218,8 @@ export class JobLeases {
     const { token, errorType, errorCause, errorStack, isRetryable = true } = report
     const error = { error: truncateError(report.error), errorType, errorCause, errorStack }
     const outcome = errorType === INTERRUPTION_ERRORS.timeout.errorType ? 'timed-out' : 'failed'
-    const reported = { ...job, reportedToken: token, isIsolated: false }
+    const stage = report.isCancelled ? 'stopping' : job.stage
+    const reported = { ...job, stage, reportedToken: token, isIsolated: false }
     failAttempt(changes, reported, lease, { outcome, error, isRetryable }, context)
   }
 

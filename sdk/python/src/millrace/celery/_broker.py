@@ -1,0 +1,140 @@
+"""The requests of the transport that need no lease: publishing, revoking, counting and reading topics."""
+
+import hashlib
+import re
+from collections.abc import Iterator
+from contextlib import suppress
+from typing import Any
+
+from kombu.utils import json as kombu_json
+
+from .._bridge import block_on
+from .._codec import JsonObject
+from .._options import ClientOptions
+from .._request import Policy, path
+from .._services import AsyncQueues
+from .._transport import Transport
+from ..errors import ConflictError, MillraceError, NotFoundError, PermissionDeniedError, QueueNotFoundError
+
+TOPICS = {"fanout": "celery.control", "direct": "celery.replies", "topic": "celery.events"}
+"""The topic that carries the transient messages of each type of exchange."""
+_TOPIC_CONFIGS = {"retention.ms": "600000", "segment.ms": "600000"}
+_NOT_STARTED = ("waiting", "delayed", "blocked")
+
+
+class Broker:
+    """One cluster, as one user. All connections of a process that have the same settings share it."""
+
+    def __init__(self, urls: str, options: ClientOptions, prefix: str) -> None:
+        self.urls, self.options, self.prefix = urls, options, prefix
+        self.offsets: dict[tuple[str, str], str] = {}
+        """The next offset of each transient queue, by topic and queue. It outlives a connection."""
+        self._transport = Transport(urls, options)
+        self._topics: set[str] = set()
+
+    def call(self, method: str, target: str, body: object = None, policy: Policy = Policy()) -> JsonObject:  # noqa: B008
+        return block_on(self._transport.call(method, target, body, policy))
+
+    def job_queue(self, queue: str) -> str:
+        """Returns the name of a Celery queue in Millrace. A hash keeps the names apart that are changed."""
+        name = self.prefix + queue
+        valid = re.sub(r"[^A-Za-z0-9._-]", "-", name).lstrip("._-")[:200]
+        digest = "" if valid == name else hashlib.sha256(name.encode(errors="surrogatepass")).hexdigest()[:8]
+        return f"{valid[:191]}.{digest}".lstrip(".") if digest else name
+
+    def enqueue(self, queue: str, job: JsonObject) -> None:
+        target = path("/v1/queues/{}/jobs", queue)
+        try:
+            response = self.call("POST", target, job)
+        except QueueNotFoundError:
+            block_on(AsyncQueues(self._transport)._create_if_missing(queue))
+            response = self.call("POST", target, job)
+        # Celery runs both of two tasks that have the same ID.
+        if response["duplicate"] and not job["debounce"]:
+            self.enqueue(queue, {name: value for name, value in job.items() if name != "deduplication_id"})
+
+    def status(self, queue: str) -> tuple[int, int] | None:
+        """Returns the number of waiting jobs and of workers, or None if the queue does not exist."""
+        try:
+            response = self.call("GET", path("/v1/queues/{}", queue))
+        except QueueNotFoundError:
+            return None
+        return response["counts"]["waiting"], response["status"]["workers"]
+
+    def purge(self, queue: str) -> int:
+        """Deletes the jobs that no worker holds, and returns their number."""
+        target, deleted = path("/v1/queues/{}/job-actions", queue), 0
+        with suppress(QueueNotFoundError):
+            for state in _NOT_STARTED:
+                request: JsonObject = {"action": "delete", "state": state, "cursor": ""}
+                while request["cursor"] is not None:
+                    response = self.call("POST", target, request)
+                    deleted, request["cursor"] = deleted + response["changed"], response["next"]
+        return deleted
+
+    def cancel_scheduled(self, task_ids: list[str]) -> Iterator[JsonObject]:
+        """Cancels the jobs of tasks with an ETA that no worker holds, and yields their payloads."""
+        for queue in self._queues_with_backlog():
+            for task_id in task_ids:
+                target = path("/v1/queues/{}/jobs", queue, deduplication_id=deduplication_id(task_id))
+                for job in self.call("GET", target)["jobs"]:
+                    if job["state"] in _NOT_STARTED:
+                        with suppress(ConflictError):
+                            self.call("POST", path("/v1/queues/{}/jobs/{}/cancel", queue, job["id"]))
+                            yield kombu_json.loads(kombu_json.dumps(job["payload"]))
+
+    def _queues_with_backlog(self) -> Iterator[str]:
+        cursor = None
+        while True:
+            page = self.call("GET", path("/v1/queues", cursor=cursor))
+            for queue in page["queues"]:
+                if queue["name"].startswith(self.prefix) and any(map(queue["counts"].get, _NOT_STARTED)):
+                    yield queue["name"]
+            if (cursor := page["next"]) is None:
+                return
+
+    def append(self, topic: str, message: JsonObject) -> None:
+        record = {"partition": 0, "value": kombu_json.dumps(message)}
+        self._call_topic("POST", topic, "records", record, Policy("freely"))
+
+    def start_offset(self, topic: str, queue: str) -> str:
+        """Returns the next offset of a transient queue. A new queue starts at the end of its topic."""
+        if (topic, queue) not in self.offsets:
+            self.offsets[topic, queue] = self.read(topic, "latest")[1]
+        return self.offsets[topic, queue]
+
+    def read(self, topic: str, offset: str, wait: float = 0) -> tuple[list[tuple[str, Any]], str]:
+        """Returns messages, each with the offset that follows it, and the offset of the next read."""
+        route = path("partitions/0/records", offset=offset, wait=wait)
+        try:
+            page = self._call_topic("GET", topic, route, None, Policy(lane="leases", wait=wait))
+        except MillraceError as error:
+            # Retention has passed the offset, or the topic was created again.
+            if error.type != "offset-out-of-range":
+                raise
+            return [], "earliest"
+        messages = []
+        for record in page["records"]:
+            # Any Kafka client can write to the topic.
+            with suppress(TypeError, ValueError):
+                messages.append((str(record["offset"] + 1), kombu_json.loads(record["value"])))
+        return messages, page["next"]
+
+    def _call_topic(self, method: str, topic: str, route: str, body: object, policy: Policy) -> JsonObject:
+        """Creates the topic first, because the broker would create it with the default retention."""
+        name = self.prefix + topic
+        target = path("/v1/topics/{}/", name) + route
+        if name in self._topics:
+            with suppress(NotFoundError):
+                return self.call(method, target, body, policy)
+        # An operator may have created the topic for a user that cannot.
+        with suppress(ConflictError, PermissionDeniedError):
+            settings = {"name": name, "partition_count": 1, "configs": _TOPIC_CONFIGS}
+            self.call("POST", "/v1/topics", settings, Policy("freely"))
+        self._topics.add(name)
+        return self.call(method, target, body, policy)
+
+
+def deduplication_id(task_id: str) -> str:
+    """Returns the key by which `revoke` finds a task's job. It cannot match the ID of another kind of job."""
+    return f"celery:{task_id}"[:200]

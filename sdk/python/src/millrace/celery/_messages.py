@@ -1,0 +1,54 @@
+"""Conversions between Kombu's messages and jobs."""
+
+import json
+import time
+import uuid
+from datetime import datetime
+from typing import Any
+
+from kombu.utils import json as kombu_json
+
+from .._codec import PAYLOAD_BYTES_MAX, JsonObject, present
+from ..errors import PayloadTooLargeError
+from ._broker import deduplication_id
+
+# The most that the broker allows. A task that only waited in a killed worker must not fail for that.
+_RETRY = {"stalls": 100}
+# A task that arrives earlier than this before its ETA was promoted by an operator, and runs at once.
+_CLOCK_SKEW_SECONDS_MAX = 5
+
+
+def job_of(message: JsonObject, priority: int) -> JsonObject:
+    """Returns the job that carries a message. Only a task with an ETA needs an ID, for `revoke`."""
+    headers, text = message["headers"], kombu_json.dumps(message, ensure_ascii=False, separators=(",", ":"))
+    if (size := len(text.encode(errors="backslashreplace"))) > PAYLOAD_BYTES_MAX:
+        raise PayloadTooLargeError(
+            f"the message of task {headers.get('task')} has {size} bytes, but the limit is "
+            f"{PAYLOAD_BYTES_MAX}: pass a reference to the data, or set task_compression"
+        )
+    # Kombu's encoder marks values such as datetimes, which only its own decoder must restore.
+    job = present(name=headers.get("task"), payload=json.loads(text), priority=priority, retry=_RETRY)
+    if "task" in headers and headers.get("eta"):
+        # A retry has the ID of the task that is still running, so its job must follow that one.
+        is_retry = bool(headers.get("retries"))
+        job.update(run_at=headers["eta"], deduplication_id=deduplication_id(headers["id"]), debounce=is_retry)
+    return job
+
+
+def message_of(job: JsonObject, queue: str) -> JsonObject:
+    """Returns the message in a job. A job from a schedule or an SDK calls the task with its name."""
+    message: Any = kombu_json.loads(json.dumps(job["payload"])) or {}
+    if "properties" not in message:
+        if message.keys() - {"args", "kwargs"}:
+            raise ValueError("the payload of a Celery task can have only the fields args and kwargs")
+        message = {
+            "body": kombu_json.dumps([message.get("args", []), message.get("kwargs", {}), {}]),
+            "content-type": "application/json",
+            "content-encoding": "utf-8",
+            "headers": {"lang": "py", "task": job.get("name"), "id": str(uuid.uuid4())},
+            "properties": {"delivery_info": {"exchange": "", "routing_key": queue}},
+        }
+    eta = message["headers"].get("eta")
+    if eta and datetime.fromisoformat(eta).timestamp() > time.time() + _CLOCK_SKEW_SECONDS_MAX:
+        message["headers"]["eta"] = None
+    return message  # type: ignore[no-any-return]

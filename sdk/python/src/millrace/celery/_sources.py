@@ -1,0 +1,214 @@
+"""The two sources of messages. Each writes lines of JSON to a socket, which Celery's event loop can watch."""
+
+import json
+import logging
+import os
+import socket
+import subprocess
+import sys
+import threading
+import time
+from abc import ABC, abstractmethod
+from collections import deque
+from collections.abc import Callable
+from contextlib import suppress
+from datetime import timedelta
+from functools import partial
+from typing import Any
+
+from kombu.utils import json as kombu_json
+
+from .. import errors
+from .._celery_relay import FLUSH_SECONDS
+from .._codec import JsonObject
+from .._lease import LONG_POLL_SECONDS_MAX
+from .._request import backoff, is_transient
+from ._broker import Broker
+from ._delivery import RELEASE, Delivery, failure
+from ._messages import message_of
+
+logger = logging.getLogger("millrace.celery")
+_RECEIVE_BYTES = 256 * 1024
+# The solo pool runs a task while it is delivered. Signals and remote control get a turn after this time.
+_TURN_SECONDS = 0.02
+
+
+class Source(ABC):
+    """Reads events without blocking, and delivers the messages among them."""
+
+    def __init__(self) -> None:
+        self.socket, self._peer = socket.socketpair()
+        self.socket.setblocking(False)
+        self._partial_line = b""
+
+    @abstractmethod
+    def deliver(self) -> None:
+        """Delivers what has arrived. Raises the error that has ended the source, if any."""
+
+    def _receive(self) -> list[bytes]:
+        try:
+            data = self.socket.recv(_RECEIVE_BYTES)
+        except BlockingIOError:
+            return []
+        if not data:
+            raise errors.UnavailableError("the process that receives this worker's tasks has ended")
+        *lines, self._partial_line = (self._partial_line + data).split(b"\n")
+        return lines
+
+
+class Subscription(Source):
+    """A transient queue: a thread reads a topic, and keeps the messages that the queue's bindings select."""
+
+    def __init__(
+        self,
+        broker: Broker,
+        topic: str,
+        queue: str,
+        selects: Callable[[Any], bool],
+        consume: Callable[[Any], object],
+    ) -> None:
+        super().__init__()
+        self._broker, self._key, self._consume = broker, (topic, queue), consume
+        self._is_closed = False
+        self._error: Exception = errors.MillraceError("the subscription has ended")
+        self._lines: deque[bytes] = deque()
+        offset = broker.start_offset(topic, queue)
+        threading.Thread(
+            target=self._read, args=[topic, offset, selects], name="millrace", daemon=True
+        ).start()
+
+    def deliver(self) -> None:
+        try:
+            self._lines.extend(self._receive())
+        except errors.UnavailableError:
+            raise self._error from None
+        while self._lines and not self._is_closed:
+            self._broker.offsets[self._key], message = kombu_json.loads(self._lines.popleft())
+            self._consume(message)
+
+    def close(self) -> None:
+        self._is_closed = True
+        self.socket.close()
+
+    def _read(self, topic: str, offset: str, selects: Callable[[Any], bool]) -> None:
+        delays = backoff()
+        with self._peer:
+            while not self._is_closed:
+                try:
+                    messages, offset = self._broker.read(topic, offset, LONG_POLL_SECONDS_MAX)
+                    lines = (kombu_json.dumps(each) + "\n" for each in messages if selects(each[1]))
+                    self._peer.sendall("".join(lines).encode())
+                except Exception as error:
+                    if not (isinstance(error, errors.MillraceError) and is_transient(error)):
+                        self._error = error
+                        return
+                    time.sleep(next(delays))
+
+
+class Jobs(Source):
+    """The job queues of one channel, through a relay process; see `_celery_relay`."""
+
+    def __init__(self, broker: Broker, lease: float, message: Callable[[JsonObject], Any]) -> None:
+        super().__init__()
+        self.deliveries: dict[int, Delivery] = {}
+        self._broker, self._message = broker, message
+        self._consumers: dict[str, tuple[str, Callable[[Any], object]]] = {}
+        self._received: deque[JsonObject] = deque()
+        self._lock = threading.Lock()
+        # The timeout keeps the shared file description non-blocking.
+        self._commands = self.socket.dup()
+        self._commands.settimeout(lease)
+        with self._peer:
+            self._process = subprocess.Popen(
+                [sys.executable, "-m", "millrace._celery_relay"],
+                stdin=self._peer.fileno(),
+                env={**os.environ, "PYTHONPATH": os.pathsep.join(map(str, sys.path))},
+            )
+        options = {name: _plain(value) for name, value in broker.options.items()}
+        self._send(urls=broker.urls, options=options, lease=lease)
+
+    def consume(self, consumers: dict[str, Callable[[Any], object]], prefetch: int) -> None:
+        """Sets the queues to consume, each with its callback. Returns the waiting tasks of the others."""
+        self._consumers = {self._broker.job_queue(queue): (queue, each) for queue, each in consumers.items()}
+        self._send(queues=list(self._consumers), prefetch=prefetch)
+        for delivery in list(self.deliveries.values()):
+            if delivery.queue not in consumers:
+                delivery.withdraw()
+
+    def deliver(self) -> None:
+        deadline = time.monotonic() + _TURN_SECONDS
+        self._read_events()
+        while self._received:
+            self._deliver(**self._received.popleft())
+            if self._received and time.monotonic() > deadline:
+                return self._send(echo=True)
+
+    def close(self) -> None:
+        """Returns the jobs that have not started. The relay renews the others until their tasks end."""
+        self.consume({}, 0)
+        with suppress(errors.MillraceError, OSError):
+            self._read_events()
+        while self._received:
+            self._deliver(**self._received.popleft())
+        for delivery in list(self.deliveries.values()):
+            if not delivery.is_started:
+                delivery.end(RELEASE)
+        self._send(close=True)
+        # In a container, the worker's exit would kill the relay before it has sent the last reports.
+        with suppress(subprocess.TimeoutExpired):
+            self._process.wait(0.5 if self.deliveries else FLUSH_SECONDS)
+
+    def _read_events(self) -> None:
+        """Reads all events before the next delivery, because a later one can withdraw a job."""
+        while lines := self._receive():
+            for event in map(json.loads, lines):
+                if "job" in event:
+                    self._received.append(event)
+                elif "withdraw" in event:
+                    self._withdraw(event["tag"], event["withdraw"] == "cancelled")
+                elif "warning" in event:
+                    logger.warning("%s", event["warning"])
+                elif "error" in event:
+                    name, *arguments = event["error"]
+                    raise getattr(errors, name)(*arguments)
+
+    def _withdraw(self, tag: int, is_cancelled: bool) -> None:
+        for event in self._received:
+            if event["tag"] == tag:
+                event["queue"] = None
+        if (delivery := self.deliveries.get(tag)) and is_cancelled:
+            delivery.is_cancelled = True
+        elif delivery:
+            delivery.withdraw()
+
+    def _deliver(self, tag: int, queue: str, job: JsonObject) -> None:
+        if queue not in self._consumers:
+            return self._send(tag=tag, report=RELEASE)
+        name, consume = self._consumers[queue]
+        try:
+            payload = message_of(job, name)
+            payload["properties"]["delivery_tag"] = tag
+            message = self._message(payload)
+        except Exception as error:
+            logger.error("job %s in queue %s is not a Celery task: %r", job["id"], queue, error)
+            return self._send(tag=tag, report=failure(error))
+        message.delivery = self.deliveries[tag] = Delivery(name, message, partial(self._report, tag))
+        consume(message)
+
+    def _report(self, tag: int, report: JsonObject | None) -> None:
+        if report is None:
+            return self._send(tag=tag)
+        # The delivery and its message refer to each other.
+        self.deliveries.pop(tag).message = None
+        self._send(tag=tag, report=report)
+
+    def _send(self, **command: object) -> None:
+        # If the relay has ended, `deliver` raises the error, and the leases expire.
+        with self._lock, suppress(ConnectionError):
+            self._commands.sendall(json.dumps(command).encode() + b"\n")
+
+
+def _plain(option: object) -> object:
+    if isinstance(option, timedelta):
+        return option.total_seconds()
+    return os.fspath(option) if isinstance(option, os.PathLike) else option
