@@ -20,7 +20,9 @@ from millrace import (
     LeaseLostError,
     Millrace,
     MillraceError,
+    SnoozeError,
     current_job,
+    testing,
 )
 from millrace.testing import FakeJob
 
@@ -143,9 +145,9 @@ class RevealedLogin(Login):
 
 def test_an_argument_that_pydantic_would_mask_is_rejected(client: AsyncMillrace) -> None:
     @client.task(name="save")
-    def save(value: object) -> None: ...
+    def save(value: list[Login] | RevealedLogin | str) -> None: ...
 
-    with pytest.raises(InvalidRequestError, match="secret"):
+    with pytest.raises(InvalidRequestError, match="different SecretStr"):
         save.new_job([Login(password=SecretStr("a"))])
     assert save.new_job(RevealedLogin(password=SecretStr("a"))).payload == {"value": {"password": "a"}}
     assert save.new_job("*" * 10).payload == {"value": "*" * 10}
@@ -239,3 +241,17 @@ def test_a_handler_that_swallows_cancellations_lets_asyncio_run_return(
     worker = client.jobs.worker("mail", handler)
     asyncio.run(worker.run())
     assert broker.outcomes["a"]["action"] == "release"
+
+
+def test_a_delay_can_be_a_time_or_in_the_past(client: AsyncMillrace) -> None:
+    task = client.task(name="remind", delay=60)(lambda: None)
+    past = datetime(2020, 1, 1, tzinfo=timezone.utc)
+    with testing.FakeBroker() as broker:
+        task.options(delay=past).enqueue()
+        task.options(run_at=past).enqueue_in(None)
+        task.options(delay=past - datetime.now(timezone.utc)).enqueue()
+        with pytest.raises(InvalidRequestError, match="time zone"):
+            task.options(delay=datetime(2020, 1, 1)).enqueue()
+    at = "2020-01-01T00:00:00.000Z"
+    assert [(job.delay_ms, job.run_at) for job in broker.jobs] == [(0, at), (0, at), (0, None)]
+    assert (SnoozeError(past).delay, SnoozeError(-1).delay) == (0, 0)

@@ -184,7 +184,7 @@ async def test_a_failure_has_its_causes_and_last_frames(client: AsyncMillrace, b
     assert ("Unprintable" in unprintable, member) == (True, "KeyError: 'member'")
 
 
-@pytest.mark.parametrize("delay", [-1, math.nan, 367 * 86_400])
+@pytest.mark.parametrize("delay", [math.nan, 367 * 86_400])
 def test_an_invalid_snooze_is_rejected(delay: float) -> None:
     with pytest.raises(InvalidRequestError):
         SnoozeError(delay)

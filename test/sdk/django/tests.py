@@ -9,6 +9,7 @@ import django
 import pytest
 from django.core.management import call_command
 from django.db import connection, transaction
+from django.db.models import TextChoices
 from django.test import TestCase
 from django.utils import timezone
 
@@ -19,7 +20,7 @@ from millrace.testing import FakeBroker
 django.setup()
 call_command("migrate", verbosity=0)
 
-from checks.tasks import client, django_queries, flaky, sdk_queries, succeed_later
+from checks.tasks import client, django_queries, flaky, repeat, sdk_queries, succeed_later
 from django_tasks.exceptions import TaskResultDoesNotExist
 from search.tasks import on_profile_saved
 from shop.accounts import sign_up
@@ -81,6 +82,25 @@ def test_a_dropped_result_differs_from_none():
     assert succeed_later.enqueue(True).result(30) is None
     with pytest.raises(JobFailedError, match="completed, but its result was dropped"):
         succeed_later.enqueue(False).result(30)
+
+
+def test_a_dropped_return_value_is_an_error():
+    finish(result := repeat.enqueue("x", 300_000))
+    for each in (result, repeat.get_result(result.id)):
+        with pytest.raises(JobFailedError, match="result was dropped"):
+            _ = each.return_value
+
+
+def test_arguments_follow_the_json_rules_of_django():
+    finish(result := repeat.enqueue((TextChoices("Size", "LARGE").LARGE,), 2))
+    assert result.return_value == ["LARGE", "LARGE"]
+    with pytest.raises(InvalidRequestError, match="keys must be strings"):
+        repeat.enqueue([{1: "a"}], 2)
+
+
+def test_a_task_for_a_time_in_the_past_runs_now():
+    finish(result := repeat.using(run_after=timezone.now() - timedelta(days=400)).enqueue("x", 2))
+    assert result.return_value == "xx"
 
 
 def test_using_sets_the_queue_priority_and_delay():

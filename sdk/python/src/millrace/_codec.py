@@ -2,7 +2,7 @@
 
 import json
 import math
-from collections.abc import Callable, Mapping
+from collections.abc import Mapping
 from dataclasses import fields, is_dataclass
 from datetime import date, datetime, time, timedelta, timezone
 from decimal import Decimal
@@ -19,15 +19,19 @@ BODY_BYTES_MAX = 1024 * 1024
 
 T = TypeVar("T")
 JsonObject = dict[str, Any]
-Converter = Callable[[Any], object]
 
 
-def encode(value: object, role: str, bytes_max: int, convert: Converter | None = None) -> bytes:
+class Unstorable:
+    """Replaces a task's result that its reader would not receive unchanged, so that the worker drops it."""
+
+    def __init__(self, reason: str) -> None:
+        self.reason = reason
+
+
+def encode(value: object, role: str, bytes_max: int) -> bytes:
     """Serializes a value as JSON. `role` names the value in errors."""
     try:
-        text = json.dumps(
-            value, ensure_ascii=False, allow_nan=False, separators=(",", ":"), default=convert or _plain
-        )
+        text = json.dumps(value, ensure_ascii=False, allow_nan=False, separators=(",", ":"), default=_plain)
     except (TypeError, ValueError, RecursionError) as error:
         raise InvalidRequestError(f"the {role} cannot be serialized as JSON: {error}") from error
     # A lone surrogate has no UTF-8 form. Python's escape for it is also valid JSON.
@@ -38,9 +42,9 @@ def encode(value: object, role: str, bytes_max: int, convert: Converter | None =
     return data
 
 
-def json_copy(value: object, role: str, convert: Converter | None = None) -> Any:
+def json_copy(value: object, role: str) -> Any:
     """Returns a payload or result as plain JSON values, which later changes to the original do not affect."""
-    return parse(encode(value, role, PAYLOAD_BYTES_MAX, convert))
+    return parse(encode(value, role, PAYLOAD_BYTES_MAX))
 
 
 def _plain(value: Any) -> object:
@@ -60,28 +64,7 @@ def _plain(value: Any) -> object:
         return list(value)
     if is_dataclass(value) and not isinstance(value, type):
         return {field.name: getattr(value, field.name) for field in fields(value)}
-    raise TypeError(f"{type(value).__name__} has no JSON form")
-
-
-def unmasked(value: Any) -> object:
-    """Returns a task's argument in its plain form. Rejects a model whose secret Pydantic has masked."""
-    plain = _plain(value)
-    if (
-        hasattr(type(value), "model_dump")
-        and "'**********'" in repr(plain)
-        and _has_secret(value.model_dump())
-    ):
-        raise TypeError(
-            f"Pydantic masks a secret in {type(value).__name__}, so the task would not receive it: "
-            "pass a reference to the secret, or reveal it in a field_serializer"
-        )
-    return plain
-
-
-def _has_secret(value: object) -> bool:
-    if isinstance(value, dict | list | tuple | set | frozenset):
-        return any(map(_has_secret, value.values() if isinstance(value, dict) else value))
-    return hasattr(value, "get_secret_value")
+    raise TypeError(value.reason if type(value) is Unstorable else f"{type(value).__name__} has no JSON form")
 
 
 def parse(data: bytes) -> Any:

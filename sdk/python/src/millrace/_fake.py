@@ -12,14 +12,14 @@ from ._codec import BODY_BYTES_MAX, JsonObject, encode, parse
 from ._django import on_commit
 from ._request import Policy, error_for
 from ._writes import TOPIC, JsonText, event_record, increment_body, integer, require, text
-from .models import JobState
+from .models import GuardedResult, JobState
 
 _LIMIT_NAME = r"[A-Za-z0-9][\w.-]{0,99}", "up to 100 letters, digits, '.', '_' and '-'"
 _LIMIT_KEY = r".{0,256}", "up to 256 characters"
 
 
 @dataclass
-class RecordedJob:
+class RecordedJob(GuardedResult):
     id: str
     queue: str
     payload: Any
@@ -35,8 +35,9 @@ class RecordedJob:
     depends_on: list[str] = field(default_factory=list)
     state: JobState = "waiting"
     attempt: int = 0
-    result: Any = None
+    result: Any = field(default=None, repr=False, compare=False)
     error: str | None = None
+    error_type: str | None = None
 
 
 @dataclass

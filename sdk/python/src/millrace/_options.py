@@ -54,7 +54,7 @@ class WorkerOptions(TypedDict, total=False):
 class JobOptions(TypedDict, total=False):
     """The options of `jobs.enqueue` that a task can set."""
 
-    delay: Duration
+    delay: Duration | datetime
     run_at: datetime | None
     priority: int
     deduplication_id: Key | None

@@ -377,7 +377,7 @@ class AsyncJobs(FenceableService):
         payload: object,
         *,
         name: str | None = None,
-        delay: Duration = 0,
+        delay: Duration | datetime = 0,
         run_at: datetime | None = None,
         priority: int = 0,
         deduplication_id: Key | None = None,
@@ -390,6 +390,7 @@ class AsyncJobs(FenceableService):
     ) -> EnqueuedJob:
         """Stores a job that is due after `delay` seconds, or at `run_at`, which needs a time zone.
 
+        `delay` can also be a `datetime`. A negative delay or a time in the past means now.
         A higher `priority` (0 to 9) runs first.
         If an unfinished or recent job has the same `deduplication_id`, that job is returned instead.
         With `debounce`, the new job replaces that job if it waits, and runs after it if it is running.

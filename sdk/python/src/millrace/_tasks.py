@@ -7,17 +7,17 @@ import sys
 from collections.abc import Callable, Coroutine, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from datetime import timedelta
-from functools import cached_property, update_wrapper
+from functools import update_wrapper
 from itertools import takewhile
 from pathlib import Path
 from typing import Any, Generic, ParamSpec, TypeVar, overload
 
-from typing_extensions import Self, Unpack, get_type_hints
+from typing_extensions import Format, Self, Unpack
 
 from ._bridge import block_on
-from ._codec import JsonObject, json_copy, milliseconds, present, settings_body, unmasked
+from ._codec import JsonObject, Unstorable, json_copy, milliseconds, present, settings_body
 from ._django import on_commit
-from ._hints import CONVERSION_ERRORS, from_json
+from ._hints import CONVERSION_ERRORS, check_same, from_json, hints_of
 from ._hooks import Hook, Hooks
 from ._job import LeasedJob
 from ._options import JobOptions, check_names
@@ -35,6 +35,9 @@ from .models import EnqueuedJob, NewJob
 from .settings import Duration, Key, ScheduleOptions, ScheduleSettings, ScheduleTarget
 
 DEFAULT_QUEUE = "default"
+# From Python 3.14, a signature evaluates the hints, which fails for those under TYPE_CHECKING.
+_LAZY_HINTS: dict[str, Any] = {"annotation_format": Format.FORWARDREF} if sys.version_info >= (3, 14) else {}
+_ADVICE = "use a type hint that identifies it and is imported at runtime, or use plain JSON values"
 
 P = ParamSpec("P")
 R = TypeVar("R", covariant=True)
@@ -81,7 +84,7 @@ class Task(Generic[P, R]):
         self._jobs = AsyncJobs(client._transport)
         self._function = function
         self._is_async = inspect.iscoroutinefunction(function)
-        self._signature = inspect.signature(function)
+        self._signature = inspect.signature(function, **_LAZY_HINTS)
         self._job_options = options
         self._keys: JsonObject = {}
         self._schedules: list[tuple[str, ScheduleSettings]] = []
@@ -92,6 +95,7 @@ class Task(Generic[P, R]):
     def options(
         self,
         *,
+        queue: str | None = None,
         idempotency_key: Key | None = None,
         ordering_key: Key | None = None,
         **options: Unpack[JobOptions],
@@ -99,7 +103,10 @@ class Task(Generic[P, R]):
         """Returns this task with options of `jobs.enqueue`, as in `task.options(delay=60).enqueue(7)`."""
         check_names(options, JobOptions)
         task = copy.copy(self)
-        task._job_options = self._job_options | options
+        task.queue = self.queue if queue is None else queue
+        # A time for this call replaces the task's delay, and the reverse.
+        unscheduled: JobOptions = {"delay": 0, "run_at": None} if options.keys() & {"delay", "run_at"} else {}
+        task._job_options = self._job_options | unscheduled | options
         task._keys = self._keys | present(idempotency_key=idempotency_key, ordering_key=ordering_key)
         return task
 
@@ -111,15 +118,26 @@ class Task(Generic[P, R]):
         if self._keys.keys() - {allowed_key}:
             raise TypeError("idempotency_key works only with enqueue, and ordering_key only with enqueue_in")
         payload: JsonObject = {}
-        for name, value in self._signature.bind(*args, **kwargs).arguments.items():
+        sent = self._signature.bind(*args, **kwargs).arguments
+        for name, value in sent.items():
             is_rest = self._signature.parameters[name].kind is inspect.Parameter.VAR_KEYWORD
             if is_rest and (taken := value.keys() & (self._signature.parameters.keys() - {name})):
                 raise TypeError(f"the keyword {min(taken)} is also a parameter of {self.name}: rename one")
             payload |= value if is_rest else {name: value}
-        return NewJob(json_copy(payload, "payload", unmasked), name=self.name, **self._job_options)
+        payload = json_copy(payload, "payload")
+        try:
+            received, hints = self._arguments(payload).arguments, self._hints
+            for name, value in sent.items():
+                check_same(hints.get(name, Any), value, received[name], f"argument {name}")
+        except (InvalidPayloadError, *CONVERSION_ERRORS) as error:
+            raise InvalidRequestError(f"cannot enqueue {self.name}: {error}: {_ADVICE}") from error
+        return NewJob(payload, name=self.name, **self._job_options)
 
     def enqueue(self, /, *args: P.args, **kwargs: P.kwargs) -> "TaskJob[R]":
-        """Stores a job that calls the function with these arguments. Creates the queue if it is missing."""
+        """Stores a job that calls the function with these arguments. Creates the queue if it is missing.
+
+        Raises `InvalidRequestError` if the function would not receive an argument unchanged.
+        """
         return block_on(self._enqueue(self._job(args, kwargs)))
 
     async def enqueue_async(self, /, *args: P.args, **kwargs: P.kwargs) -> "TaskJob[R]":
@@ -176,35 +194,60 @@ class Task(Generic[P, R]):
         target = {key: value for key, value in job.items() if key in ScheduleTarget.__annotations__}
         self._schedules.append((name, settings_body({**options, "pattern": pattern, "target": target})))
 
-    @cached_property
+    @property
     def _hints(self) -> dict[str, Any]:
-        """Resolved on first use, so that a hint can name a class that is defined later."""
-        return get_type_hints(self._function)
+        """The hints of the bound arguments, in which `*args` is a tuple and `**kwargs` a dict."""
+        hints = dict(hints_of(self._function))
+        for name, parameter in self._signature.parameters.items():
+            hint: Any = hints.get(name, Any)
+            if parameter.kind in (parameter.VAR_POSITIONAL, parameter.VAR_KEYWORD):
+                hints[name] = dict[str, hint] if parameter.kind is parameter.VAR_KEYWORD else tuple[hint, ...]
+        return hints
 
     def _run(self, job: LeasedJob) -> Any:
         call = self._arguments({} if job.payload is None else job.payload)
-        return self._function(*call.args, **call.kwargs)
+
+        async def run_async() -> object:
+            function: Any = self._function
+            return self._checked(await function(*call.args, **call.kwargs))
+
+        return run_async() if self._is_async else self._checked(self._function(*call.args, **call.kwargs))
+
+    def _checked(self, result: object) -> object:
+        """Never raises, because that would repeat a finished task."""
+        hint = self._hints.get("return", Any)
+        if hint is not Any and result is not None:
+            try:
+                check_same(
+                    hint, result, from_json(hint, json_copy(result, "result")), "it", allows_plain=True
+                )
+            except InvalidRequestError:
+                pass  # The worker reports a result without a JSON form.
+            except Exception as error:
+                return Unstorable(f"{error}: {_ADVICE}")
+        return result
 
     def _arguments(self, payload: object) -> inspect.BoundArguments:
-        problem = f"the payload does not fit {self.name}({', '.join(self._signature.parameters)})"
+        def misfit(problem: str) -> InvalidPayloadError:
+            parameters = ", ".join(self._signature.parameters)
+            return InvalidPayloadError(f"the payload does not fit {self.name}({parameters}): {problem}")
+
         if not isinstance(payload, dict):
-            raise InvalidPayloadError(f"{problem}: it must be a JSON object with the arguments by name")
-        rest, call = dict(payload), self._signature.bind_partial()
+            raise misfit("it must be a JSON object with the arguments by name")
+        rest, call, hints = dict(payload), self._signature.bind_partial(), self._hints
         call.apply_defaults()
         for name, parameter in self._signature.parameters.items():
-            hint: Any = self._hints.get(name, Any)
             try:
                 if parameter.kind is parameter.VAR_KEYWORD:
-                    call.arguments[name], rest = from_json(dict[str, hint], rest), {}
+                    call.arguments[name], rest = from_json(hints[name], rest), {}
                 elif name in rest:
-                    hint = list[hint] if parameter.kind is parameter.VAR_POSITIONAL else hint
-                    call.arguments[name] = from_json(hint, rest.pop(name))
+                    call.arguments[name] = from_json(hints.get(name, Any), rest.pop(name))
             except CONVERSION_ERRORS as error:
-                raise InvalidPayloadError(f"{problem}: argument {name} is invalid: {error}") from error
+                raise misfit(f"argument {name} is invalid: {error}") from error
             if name not in call.arguments:
-                raise InvalidPayloadError(f"{problem}: argument {name} is missing")
+                raise misfit(f"argument {name} is missing")
         if rest:
-            raise InvalidPayloadError(f"{problem}: argument {min(rest)} is unknown")
+            raise misfit(f"argument {min(rest)} is unknown")
         return call
 
 
@@ -235,8 +278,6 @@ class TaskJob(EnqueuedJob, Generic[R]):
         if job.state != "completed":
             detail = f"failed: {job.error}" if job.state == "failed" else "was cancelled"
             raise JobFailedError(f"job {job.id} in queue {job.queue} {detail}")
-        if job.error:
-            raise JobFailedError(f"job {job.id} in queue {job.queue} has no result: {job.error}")
         return from_json(self._task._hints.get("return"), job.result)
 
 

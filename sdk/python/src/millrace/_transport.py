@@ -9,7 +9,7 @@ from collections.abc import AsyncIterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import cache
-from typing import TYPE_CHECKING, ClassVar, TypeVar
+from typing import Any, ClassVar, TypeVar
 
 import httpx
 
@@ -21,9 +21,6 @@ from ._request import Policy, backoff, error_for, is_foreign, path
 from ._router import Leader, Route, Router, may_use, route_of
 from ._session import BlockingSession, Session
 from .errors import InvalidRequestError, MillraceError, UnavailableError
-
-if TYPE_CHECKING:
-    from ._fake import FakeState
 
 T = TypeVar("T")
 _DEFAULT_POLICY = Policy()
@@ -47,7 +44,7 @@ class _Failure:
 class Transport:
     """Tries a request's leader once. Otherwise uses one URL until an attempt fails, and then the next."""
 
-    fake: ClassVar["FakeState | None"] = None
+    fake: ClassVar[Any] = None
     """The active `FakeBroker`, which receives the requests of every client."""
 
     def __init__(self, urls: str | Sequence[str] | None, options: ClientOptions) -> None:
@@ -147,7 +144,8 @@ class Transport:
             content = encode(body, "request", BODY_BYTES_MAX)
             headers["content-type"] = "application/json"
         if self.fake and not self._is_closed:
-            return self.fake._respond(method, target, body, policy)
+            response: JsonObject = self.fake._respond(method, target, body, policy)
+            return response
         budget = self._retry_timeout if policy.retry_timeout is None else policy.retry_timeout
         called_at = time.monotonic()
         session = self._caller_session()

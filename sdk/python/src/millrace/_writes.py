@@ -98,12 +98,14 @@ def job_body(job: NewJob, index: int = 0) -> JsonObject:
         if text("dependency", id, _SHORT).startswith("#"):
             is_earlier = id[1:].isdecimal() and int(id[1:]) < index
             require(is_earlier, "dependency", id, "a job ID, or in a batch the index of an earlier job")
-    body = {"payload": job.payload, "delay_ms": milliseconds(job.delay), "priority": job.priority}
+    delay_ms = 0 if isinstance(job.delay, datetime) else max(milliseconds(job.delay), 0)
+    run_at = job.delay if isinstance(job.delay, datetime) else job.run_at
+    body = {"payload": job.payload, "delay_ms": delay_ms, "priority": job.priority}
     body |= present(
         deduplication_id=as_text(job.deduplication_id),
         timeout_ms=None if job.timeout is None else milliseconds(job.timeout),
         name=job.name,
-        run_at=None if job.run_at is None else _run_at(job.run_at),
+        run_at=None if run_at is None else _run_at(run_at),
         retry=settings_body(job.retry),
         debounce=bool(job.debounce) or None,
         group=as_text(job.group),
@@ -119,7 +121,7 @@ def job_body(job: NewJob, index: int = 0) -> JsonObject:
             text(name, value, _JOB_NAME if name == "name" else _SHORT)
         elif name == "jitter":
             require(type(value) in (int, float) and 0 <= value <= 1, name, value, "a number from 0 to 1")
-    if body["delay_ms"] and job.run_at:
+    if job.delay and job.run_at:
         raise InvalidRequestError("a job cannot have both run_at and delay")
     if job.debounce and (ids or job.deduplication_id is None):
         raise InvalidRequestError("a job with debounce needs a deduplication_id and cannot have depends_on")
@@ -133,6 +135,7 @@ def _run_at(time: datetime) -> str:
     require(is_aware, "run_at", time, "a datetime with a time zone")
     latest = datetime.now(timezone.utc) + timedelta(milliseconds=_DELAY_MS[1])
     require(time <= latest, "run_at", time, "a time at most 366 days from now")
+    time = max(time, datetime.fromtimestamp(0, timezone.utc))
     return time.astimezone(timezone.utc).isoformat(timespec="milliseconds").replace("+00:00", "Z")
 
 

@@ -18,6 +18,7 @@ from django.utils import timezone
 from django.utils.module_loading import autodiscover_modules
 
 from ._bridge import block_on
+from ._codec import json_copy
 from ._django import on_commit
 from ._job import current_job
 from ._lease import default_owner
@@ -25,7 +26,7 @@ from ._options import JobOptions, check_names
 from ._outbox import Outbox
 from ._tasks import Task
 from .django import get_client
-from .errors import InvalidRequestError, NotFoundError, SnoozeError
+from .errors import InvalidRequestError, JobFailedError, NotFoundError, SnoozeError
 from .models import Job, JobAttempt
 from .settings import Duration, Key, Retry
 
@@ -85,9 +86,14 @@ class MillraceBackend(_BaseBackend):  # type: ignore[misc]
         key = uuid.uuid4().hex
         result = _result(task, key, "READY", args, kwargs)
         adapter = self._adapter(task)
-        job = adapter.options(deduplication_id=key).new_job(result.args, result.kwargs)
+        # Django has made the arguments plain, except for dictionary keys and subclasses such as TextChoices.
+        if (arguments := json_copy([result.args, result.kwargs], "payload")) != [result.args, result.kwargs]:
+            raise InvalidRequestError(f"cannot enqueue {task.module_path}: dictionary keys must be strings")
+        job = adapter.options(deduplication_id=key).new_job(*arguments)
         if task.run_after:
-            job = replace(job, run_at=task.run_after.astimezone())
+            job = replace(
+                job, run_at=task.run_after if task.run_after.tzinfo else task.run_after.astimezone()
+            )
 
         if outbox := self.options.get("outbox"):
             # Django's API also enqueues outside a transaction.
@@ -189,8 +195,18 @@ def _priority(priority: int) -> int:
     return min(max(int(priority), 0), 9)
 
 
+class _TaskResult(_base.TaskResult):  # type: ignore[misc, name-defined]
+    """`_return_value` can be the error for a dropped result, because `refresh` copies no other field."""
+
+    @property
+    def return_value(self) -> Any:
+        if isinstance(value := super().return_value, JobFailedError):
+            raise value
+        return value
+
+
 def _result(task: Any, key: str, status: str, args: object, kwargs: object) -> Any:
-    return _base.TaskResult(
+    return _TaskResult(
         task=task,
         id=f"{task.queue_name}:{key}",
         status=_base.TaskResultStatus(status),
@@ -221,8 +237,11 @@ def _stored_result(task: Any, key: str, job: Job) -> Any:
         finished_at=job.ended_at,
         worker_ids=[attempt.owner for attempt in job.attempts],
         errors=[_error(each) for each in job.attempts if each.outcome not in ("running", "completed")],
-        _return_value=job.result,
     )
+    try:
+        _update(result, _return_value=job.result)
+    except JobFailedError as error:
+        _update(result, _return_value=error)
     if job.attempts:
         _update(result, started_at=job.attempts[0].started_at, last_attempted_at=job.attempts[-1].started_at)
     return result

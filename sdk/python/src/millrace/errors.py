@@ -1,6 +1,6 @@
 """The errors that the client raises. You can also import them from `millrace`."""
 
-from datetime import timedelta
+from datetime import datetime, timedelta, timezone
 
 _SNOOZE_SECONDS_MAX = 366 * 86_400
 
@@ -79,12 +79,19 @@ class InvalidPayloadError(NonRetryableError):
 
 
 class SnoozeError(Exception):
-    """Raise this in a job handler to run the job again after `delay` seconds, without using an attempt."""
+    """Raise this in a job handler to run the job again after `delay` seconds, without using an attempt.
 
-    def __init__(self, delay: float | timedelta) -> None:
+    `delay` can also be a `datetime`. A negative delay or a time in the past means now.
+    """
+
+    def __init__(self, delay: float | timedelta | datetime) -> None:
+        if isinstance(delay, datetime) and delay.utcoffset() is not None:
+            delay = delay - datetime.now(timezone.utc)
         if isinstance(delay, timedelta):
             delay = delay.total_seconds()
-        if not (isinstance(delay, int | float) and 0 <= delay <= _SNOOZE_SECONDS_MAX):
-            raise InvalidRequestError(f"a snooze must be a number of seconds, up to 366 days; got {delay!r}")
-        super().__init__(delay)
-        self.delay = delay
+        if not (isinstance(delay, int | float) and delay <= _SNOOZE_SECONDS_MAX):
+            raise InvalidRequestError(
+                f"a snooze must be up to 366 days, or a datetime with a time zone; got {delay!r}"
+            )
+        self.delay = max(delay, 0)
+        super().__init__(self.delay)

@@ -3,8 +3,9 @@
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
-from typing import Any, Literal
+from typing import TYPE_CHECKING, Any, Literal
 
+from .errors import JobFailedError
 from .settings import Duration, Key, LimitSettings, QueueSettings, Retry, ScheduleSettings, WebhookSettings
 from .settings import JobState as JobState
 
@@ -158,7 +159,7 @@ class NewJob:
     """A job for `jobs.enqueue_many`. The fields are the arguments of `jobs.enqueue`."""
 
     payload: Any
-    delay: Duration = 0
+    delay: Duration | datetime = 0
     priority: int = 0
     deduplication_id: Key | None = None
     timeout: Duration | None = None
@@ -233,11 +234,23 @@ class JobAttempt:
     log: str
 
 
+class GuardedResult:
+    """Makes `result` raise if the result was dropped, because None would look like a real result."""
+
+    if not TYPE_CHECKING:  # mypy would accept any attribute.
+
+        def __getattribute__(self, name):
+            if name == "result" and self.error_type == "ResultDropped":
+                raise JobFailedError(f"job {self.id} in queue {self.queue} has no result: {self.error}")
+            return super().__getattribute__(name)
+
+
 @dataclass(frozen=True)
-class Job(ListedJob):
+class Job(ListedJob, GuardedResult):
     """A job with its handler's result, its last 10 ended attempts and any running one, oldest first."""
 
-    result: Any
+    result: Any = field(repr=False, compare=False)
+    """Raises `JobFailedError` if the job completed, but its result was dropped."""
     attempts: list[JobAttempt]
 
 

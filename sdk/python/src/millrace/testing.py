@@ -7,6 +7,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager
 from contextvars import Token
 from datetime import datetime
+from functools import partial
 from typing import Any
 from unittest.mock import patch
 
@@ -32,7 +33,7 @@ _Handlers = _Handler | Mapping[str, _Handler] | None
 
 
 class _Recorder:
-    def __init__(self, results: list[Any]) -> None:
+    def __init__(self, results: Callable[[], list[Any]]) -> None:
         self.cancelled = threading.Event()
         self.percents: list[float] = []
         self.lines: list[str] = []
@@ -48,7 +49,7 @@ class _Recorder:
         self.lines.append(line)
 
     async def dependency_results(self) -> list[Any]:
-        return self.results
+        return self.results()
 
 
 class FakeJob(LeasedJob):
@@ -70,7 +71,7 @@ class FakeJob(LeasedJob):
         scheduled_for: datetime | None = None,
         dependency_results: Sequence[object] = (),
     ) -> None:
-        recorder = _Recorder([json_copy(result, "result") for result in dependency_results])
+        recorder = _Recorder([json_copy(result, "result") for result in dependency_results].copy)
         super().__init__(
             id=id,
             name=name,
@@ -105,7 +106,7 @@ class FakeJob(LeasedJob):
 class _Run:
     """One attempt at a recorded job. Unlike a worker, it keeps the test's thread and database connection."""
 
-    def __init__(self, job: RecordedJob, results: list[Any], handler: _Handlers) -> None:
+    def __init__(self, job: RecordedJob, results: Callable[[], list[Any]], handler: _Handlers) -> None:
         work = handler.get(job.name or "") if isinstance(handler, Mapping) else handler
         self.hooks, self.is_async = Hooks(), inspect.iscoroutinefunction(work)
         for task in () if work else (*declared_tasks, *backend_tasks()):
@@ -159,6 +160,7 @@ class _Run:
             report.get("result"),
             report.get("error"),
         )
+        self.job.error_type = "ResultDropped" if self.job.error else None
 
 
 class FakeBroker(FakeState):
@@ -223,4 +225,7 @@ class FakeBroker(FakeState):
             if len(started) == count_max:
                 raise AssertionError(f"run_jobs stopped after {count_max} jobs: a job may enqueue itself")
             started.add(job.id)
-            yield _Run(job, [self._jobs[job.queue, id].result for id in job.depends_on], handler)
+            yield _Run(job, partial(self._dependency_results, job), handler)
+
+    def _dependency_results(self, job: RecordedJob) -> list[Any]:
+        return [self._jobs[job.queue, id].result for id in job.depends_on]

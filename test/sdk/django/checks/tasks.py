@@ -36,6 +36,11 @@ def flaky(context):
     return context.task_result.id
 
 
+@task
+def repeat(value, count):
+    return value * count
+
+
 @client.task
 def succeed_later(is_storable: bool) -> object:
     assert current_job().attempt == 2
