@@ -24,6 +24,8 @@ PAYLOAD = "x" * 200
 TIMES = struct.Struct("dd")
 
 app = Celery("celery-load")
+if app.conf.broker_url.startswith("http"):
+    app.conf.broker_transport = "millrace.celery:Transport"
 times_file = os.open(os.environ["TIMES_FILE"], os.O_RDWR | os.O_APPEND | os.O_CREAT)
 
 

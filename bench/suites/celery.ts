@@ -79,8 +79,7 @@ async function runLoad(plan: Plan, python: string, side: Side, latencyTaskCount:
 async function startMillrace({ ours, directory }: Plan): Promise<Side> {
   const address = `127.0.0.1:${(await freePorts(1))[0]}`
   const broker = await RunningPeer.start(ours, directory, { 'http.listener': address })
-  const brokerUrl = `millrace.celery.Transport+http://${address}`
-  return { name: 'Millrace', brokerUrl, stop: () => broker.remove() }
+  return { name: 'Millrace', brokerUrl: `http://${address}`, stop: () => broker.remove() }
 }
 
 async function startDurableRedis({ directory }: Plan): Promise<Side> {

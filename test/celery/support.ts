@@ -14,17 +14,12 @@ export function installCelery(name: string, packages: readonly string[] = []): P
   return installPython(name, [...CELERY_PACKAGES, ...packages])
 }
 
-/** Returns Celery's `broker_url` for the HTTP listeners at `urls`. */
-export function brokerUrlOf(...urls: readonly string[]): string {
-  return urls.map((url) => `millrace.celery.Transport+${url}`).join(';')
-}
-
 /** Starts a broker for the current test. `brokerUrl` and `resultBackend` are the values of Celery's settings. */
 export async function startCeleryBroker(settings: Record<string, string> = {}) {
   const address = `127.0.0.1:${(await freePorts(1))[0]}`
   const broker = await startHttpBroker({ 'resp.listener': address, ...settings })
   onTestFinished(broker.kill)
-  return { ...broker, brokerUrl: brokerUrlOf(broker.url), resultBackend: `redis://${address}/0` }
+  return { ...broker, brokerUrl: broker.url, resultBackend: `redis://${address}/0` }
 }
 
 /** Starts Redis for the current test, to compare with. Resolves to its URL. */
