@@ -3,8 +3,9 @@ import { onTestFinished } from 'vitest'
 import { startHttpBroker } from '../sdk/brokers.ts'
 import { CELERY_PACKAGES } from '../support/clients/client-versions.ts'
 import { installPython } from '../support/clients/python-environment.ts'
-import { Child, type RunOptions, startChild } from '../support/runtime/child-process.ts'
+import { Child, type RunOptions, run, startChild } from '../support/runtime/child-process.ts'
 import { freePorts } from '../support/runtime/free-ports.ts'
+import { packageRoot } from '../support/runtime/package-root.ts'
 import { testDirectory } from '../support/runtime/test-directory.ts'
 
 export { CELERY_VERSION } from '../support/clients/client-versions.ts'
@@ -48,4 +49,21 @@ export class CeleryProcess extends Child {
     }
     await this.kill('SIGKILL')
   }
+}
+
+interface TransportSetup {
+  readonly url: string
+  readonly backend: string
+  readonly pool: string
+  /** The client's options in `broker_transport_options`. */
+  readonly options?: Readonly<Record<string, unknown>>
+}
+
+/** Runs the given files of [transport](transport) with pytest. Rejects if a test fails. */
+export async function runTransportTests(python: string, files: readonly string[], setup: TransportSetup) {
+  await run(python, ['-B', '-m', 'pytest', '-p', 'no:cacheprovider', '--tb=short', ...files], {
+    directory: join(packageRoot, 'test/celery/transport'),
+    environment: { CELERY_TEST: JSON.stringify({ options: {}, ...setup }) },
+    timeoutMs: 900_000,
+  })
 }

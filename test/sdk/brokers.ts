@@ -39,10 +39,18 @@ export async function startHttpBroker(settings: Record<string, string> = {}): Pr
 
 /** With `SSL`, clients authenticate with a certificate, and `send` is unavailable. */
 export async function startSecureBroker(protocol: 'SSL' | 'SASL_SSL'): Promise<SecureBroker> {
+  const { file, settings, adminAt } = await createSecurity(protocol)
+  const broker = await startHttpBroker(settings)
+  const url = broker.url.replace('http:', 'https:')
+  return { ...broker, url, send: adminAt(url), file }
+}
+
+/** Writes certificates, and returns the settings of a `SecureBroker`. `adminAt` returns its `send`. */
+export async function createSecurity(protocol: 'SSL' | 'SASL_SSL') {
   const directory = testDirectory()
   const file = (name: string): string => join(directory, name)
   await writeCertificates(directory)
-  const broker = await startHttpBroker({
+  const settings = {
     'listener.security.protocol.map': `PLAINTEXT:PLAINTEXT,HTTP:${protocol}`,
     'sasl.enabled.mechanisms': 'PLAIN,SCRAM-SHA-512',
     'ssl.keystore.type': 'PEM',
@@ -53,13 +61,13 @@ export async function startSecureBroker(protocol: 'SSL' | 'SASL_SSL'): Promise<S
     'authorizer.class.name': 'org.apache.kafka.metadata.authorizer.StandardAuthorizer',
     'super.users': 'User:admin;User:CN=admin',
     'security.bootstrap.users': await bootstrapUsers(),
-  })
-  const url = broker.url.replace('http:', 'https:')
-  const send = senderTo(url, {
-    dispatcher: new Agent({ connect: { ca: readFileSync(file('ca.pem')) } }),
-    headers: { authorization: `Basic ${btoa(`admin:${passwordOf('admin')}`)}` },
-  })
-  return { ...broker, url, send, file }
+  }
+  const adminAt = (url: string) =>
+    senderTo(url, {
+      dispatcher: new Agent({ connect: { ca: readFileSync(file('ca.pem')) } }),
+      headers: { authorization: `Basic ${btoa(`admin:${passwordOf('admin')}`)}` },
+    })
+  return { file, settings, adminAt }
 }
 
 /** Three brokers for scenarios that run one at a time. They start on first use. */
@@ -82,7 +90,8 @@ export class SharedCluster {
   }
 }
 
-async function createCluster(directory: string) {
+/** Prepares three brokers with HTTP listeners, without starting them. */
+export async function createCluster(directory: string, more: Record<string, string> = {}) {
   const ports = await freePorts(9)
   const hosts = [0, 3, 6].map((index) => ({
     host: '127.0.0.1',
@@ -90,7 +99,7 @@ async function createCluster(directory: string) {
     peerPort: ports[index + 1]!,
     httpPort: ports[index + 2]!,
   }))
-  const settings = { 'auto.leader.rebalance.enable': 'false' }
+  const settings = { 'auto.leader.rebalance.enable': 'false', ...more }
   const cluster = new BrokerCluster({ directory, hosts, settings })
   const urls: readonly string[] = hosts.map(({ host, httpPort }) => `http://${host}:${httpPort}`)
   return { cluster, urls, send: senderTo(urls[2]!) }

@@ -1,6 +1,7 @@
 import { cpSync, existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { beforeAll, describe, expect, it } from 'vitest'
+import { CeleryProcess, runTransportTests, startCeleryBroker } from '../celery/support.ts'
 import { findPythonWith } from '../support/clients/external-clients.ts'
 import { Child, run } from '../support/runtime/child-process.ts'
 import { packageRoot } from '../support/runtime/package-root.ts'
@@ -193,6 +194,25 @@ describe.skipIf(systemPython.missing)(`the Python SDK, with ${systemPython.title
       expect(await broker.send(`GET /v1/queues/${queue}/jobs?state=waiting`)).toMatchObject({
         jobs: [{ attempt: 0 }],
       })
+  })
+
+  it('runs Celery tasks as jobs', async () => {
+    const { url, resultBackend } = await startCeleryBroker()
+    await runTransportTests(PYTHON, ['test_tasks.py'], { url, backend: resultBackend, pool: 'prefork' })
+  })
+
+  it('runs the application of its Celery guide', async () => {
+    const { url } = await startCeleryBroker()
+    const options = { directory: testDirectory(), environment: { C_FORCE_ROOT: '1' } }
+    for (const [, file, code] of filesOfGuide('celery'))
+      writeFileSync(join(options.directory, file!), code!.replace('http://127.0.0.1:9644', url))
+    const worker = new CeleryProcess(
+      join(VENV, 'bin'),
+      ['-A', 'tasks', 'worker', '-c1', '--without-mingle'],
+      options,
+    )
+    await run(PYTHON, ['-c', 'import tasks; tasks.greet.delay("Ann")'], options)
+    await worker.waitFor('stderr', /Hello, Ann/)
   })
 
   describeExamples({

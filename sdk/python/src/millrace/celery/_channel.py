@@ -41,8 +41,9 @@ class Channel(virtual.Channel):  # type: ignore[misc]
         self._subscriptions: dict[str, Subscription] = {}
         self._prefetch = 0
 
-    def queue_declare(self, queue: str, passive: bool = False, durable: bool = False, **_: object) -> object:
-        self.connection.is_durable.setdefault(queue, durable or passive)
+    def queue_declare(self, queue: str, passive: bool = False, **options: object) -> object:
+        is_durable = passive or bool(options.get("durable") and not options.get("auto_delete"))
+        self.connection.is_durable.setdefault(queue, is_durable)
         if not self.connection.is_durable[queue]:
             # A reply can arrive before its consumer starts.
             self._broker.start_offset(TOPICS["direct"], queue)
@@ -231,7 +232,7 @@ class Transport(virtual.Transport):  # type: ignore[misc]
             raise InvalidRequestError(f"the lease is {self.lease} s, but it must be between 1 s and 1 day")
         self.reverses_priorities = bool(options.get("reverse_priorities"))
         self.is_durable: dict[str, bool] = {}
-        """Has an entry for each queue that this connection has declared."""
+        """For each queue that this connection has declared: whether it outlives its consumers."""
         self.has_delivered = False
         self._sources: list[Source] = []
         self._hub: Any = None

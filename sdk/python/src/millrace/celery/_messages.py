@@ -38,9 +38,9 @@ def job_of(message: JsonObject, priority: int) -> JsonObject:
 def message_of(job: JsonObject, queue: str) -> JsonObject:
     """Returns the message in a job. A job from a schedule or an SDK calls the task with its name."""
     message: Any = kombu_json.loads(json.dumps(job["payload"])) or {}
-    if "properties" not in message:
-        if message.keys() - {"args", "kwargs"}:
-            raise ValueError("the payload of a Celery task can have only the fields args and kwargs")
+    if not (isinstance(message, dict) and "properties" in message):
+        if not isinstance(message, dict) or message.keys() - {"args", "kwargs"}:
+            raise ValueError('the payload of a Celery task must be an object with "args" or "kwargs"')
         message = {
             "body": kombu_json.dumps([message.get("args", []), message.get("kwargs", {}), {}]),
             "content-type": "application/json",

@@ -1,0 +1,46 @@
+import { join } from 'node:path'
+import { describe, it } from 'vitest'
+import { createCluster, createSecurity } from '../sdk/brokers.ts'
+import { findVenvPython, installPython } from '../support/clients/python-environment.ts'
+import { testDirectory } from '../support/runtime/test-directory.ts'
+import { CELERY_VERSION, runTransportTests, startCeleryBroker } from './support.ts'
+
+const OLDEST_CELERY_VERSION = '5.4.0'
+const TOOLS = ['pytest==9.2.0', 'gevent==26.9.0', 'flower==2.2.0']
+/** The permissions that the guide lists, and `delete` for `celery purge`. */
+const SCOPE = [
+  ...['read', 'write', 'alter', 'delete'].map((operation) => ({ type: 'queue', operation })),
+  ...['read', 'write', 'create'].map((operation) => ({ type: 'topic', operation })),
+].map((permission) => ({ ...permission, name: 'shop-', pattern: 'prefixed' }))
+
+describe.skipIf(findVenvPython().missing)(
+  'the Kombu transport, on three brokers with TLS and an API key',
+  () => {
+    it.for([
+      ['prefork', CELERY_VERSION],
+      ['threads', CELERY_VERSION],
+      ['solo', CELERY_VERSION],
+      ['gevent', CELERY_VERSION],
+      ['prefork', OLDEST_CELERY_VERSION],
+    ] as const)(
+      'works with the %s pool of Celery %s',
+      { timeout: 1_200_000 },
+      async ([pool, version], test) => {
+        const bin = await installPython(`transport-${version}`, [`celery[redis]==${version}`, ...TOOLS])
+        const { file, settings, adminAt } = await createSecurity('SASL_SSL')
+        const { cluster, urls } = await createCluster(testDirectory(), settings)
+        test.onTestFinished(() => cluster.killAll())
+        await cluster.startAll()
+        const secureUrls = urls.map((url) => url.replace('http:', 'https:'))
+        const { key } = await adminAt(secureUrls[0]!)('POST /v1/api-keys', { scope: SCOPE })
+
+        await runTransportTests(join(bin, 'python'), [], {
+          url: secureUrls.join(','),
+          options: { token: key, ca_file: file('ca.pem') },
+          backend: (await startCeleryBroker()).resultBackend,
+          pool,
+        })
+      },
+    )
+  },
+)

@@ -1,0 +1,57 @@
+"""The Celery application of the transport's tests. `SETTINGS` holds its settings as JSON."""
+
+import ctypes
+import json
+import os
+import time
+from pathlib import Path
+
+from celery import Celery
+from kombu import Exchange, Queue
+from kombu.common import Broadcast
+
+
+def create_app(settings):
+    app = Celery("shop", set_as_current=False)
+    app.conf.update(settings, broker_transport="millrace.celery:Transport", accept_content=["json", "pickle"])
+    app.conf.task_queues = [
+        Queue("celery"),
+        Queue("feeds", Exchange("topics", type="topic"), routing_key="feed.#"),
+        Queue("mail:high priority"),
+        Broadcast("everyone"),
+    ]
+
+    @app.task(shared=False, name="echo")
+    def echo(value=None):
+        return value
+
+    @app.task(shared=False, name="explode")
+    def explode():
+        raise ValueError("out of tea")
+
+    @app.task(shared=False, name="flaky", bind=True)
+    def flaky(self, countdown):
+        if self.request.retries < 2:
+            raise self.retry(countdown=countdown, exc=KeyError("busy"))
+        return self.request.retries
+
+    def hold(log, label, until=None):
+        """Appends `label` to a file, and then waits for the file `until` to exist."""
+        with open(log, "a") as file:
+            file.write(f"{label}\n")
+        while until and not Path(until).exists():
+            time.sleep(0.02)
+
+    app.task(shared=False, name="hold")(hold)
+    app.task(shared=False, name="hold_late", acks_late=True)(hold)
+
+    @app.task(shared=False, name="hold_gil", acks_late=True)
+    def hold_gil(seconds):
+        ctypes.PyDLL(None).sleep(seconds)
+
+    return app
+
+
+if "SETTINGS" in os.environ:
+    app = create_app(json.loads(os.environ["SETTINGS"]))
+    app.set_default()

@@ -1,0 +1,125 @@
+"""What happens to a task and its job. These tests run in CI with the prefork pool, and nightly with all."""
+
+import os
+import signal
+from datetime import datetime, timedelta, timezone
+
+import pytest
+from celery import chord
+from celery.exceptions import TaskRevokedError
+from conftest import eventually
+
+from millrace import InvalidRequestError, PayloadTooLargeError
+
+DAY = 86_400
+
+
+def test_a_job_shows_the_true_outcome_of_its_task(shop):
+    moment = datetime(2030, 1, 2, tzinfo=timezone.utc)
+    echoed = shop.send("echo", {"at": moment, "text": "thé"}, headers={"sent": moment})
+    shop.send("explode")
+    shop.app.send_task("unknown")
+    shop.send("echo", expires=datetime.now(timezone.utc) - timedelta(hours=1))
+    shop.client.jobs.enqueue(shop.prefix + "celery", {"args": [7]}, name="echo")
+    shop.client.jobs.enqueue(shop.prefix + "celery", "not a task", name="echo")
+    retried = shop.send("flaky", 0.01)
+    shop.worker()
+
+    assert echoed.get(60) == {"at": moment, "text": "thé"}
+    assert retried.get(60) == 2
+    eventually(lambda: not {"waiting", "running"} & set(shop.states()))
+    jobs = [shop.client.jobs.get(job.queue, job.id) for job in shop.jobs()]
+    assert [(job.name, job.state, job.error_type) for job in jobs] == [
+        ("echo", "completed", None),
+        ("explode", "failed", "ValueError"),
+        ("unknown", "failed", "MessageRejected"),
+        ("echo", "cancelled", "TaskRevokedError"),
+        ("echo", "completed", None),
+        ("echo", "failed", "ValueError"),
+        ("flaky", "cancelled", "Retry"),
+        ("flaky", "cancelled", "Retry"),
+        ("flaky", "completed", None),
+    ]
+    assert "in explode" in jobs[1].attempts[0].error_stack
+    assert jobs[4].result == {"state": "SUCCESS", "result": "7"}
+    assert shop.send("echo", b"\xff", serializer="pickle", compression="zlib").get(60) == b"\xff"
+    assert chord(shop.app.tasks["echo"].s(n) for n in range(3))(shop.app.tasks["echo"].s()).get(60) == [0, 1, 2]
+
+
+def test_a_task_with_an_eta_waits_in_the_broker_and_revoke_cancels_it_without_a_worker(shop):
+    revoked = shop.send("echo", countdown=200 * DAY)
+    for _ in range(2):
+        shop.send("echo", countdown=200 * DAY, task_id="shared")
+    echo = shop.app.tasks["echo"]
+    header = [echo.s().set(countdown=DAY, task_id=f"member of {shop.prefix}")]
+    total = chord([*header, echo.s()])(echo.s())
+    assert shop.states() == ["delayed"] * 4 + ["waiting"]
+
+    shop.app.control.revoke([revoked.id, f"member of {shop.prefix}", "unknown"])
+
+    assert shop.states() == ["cancelled", "delayed", "delayed", "cancelled", "waiting"]
+    assert revoked.state == "REVOKED"
+    shop.client.jobs.promote(shop.prefix + "celery", shop.jobs()[1].id)
+    shop.worker()
+    eventually(lambda: shop.states() == ["cancelled", "completed", "delayed", "cancelled", "completed"])
+    with pytest.raises(TaskRevokedError):
+        total.get(60)
+    retrying = shop.send("flaky", DAY)
+    eventually(lambda: shop.states()[5:] == ["cancelled", "delayed"])
+    retrying.revoke()
+    assert shop.states()[5:] == ["cancelled", "cancelled"]
+
+
+def test_a_killed_worker_loses_only_the_task_that_it_has_acknowledged(shop):
+    shop.configure(worker_prefetch_multiplier=1)
+    shop.hold("early")
+    first = shop.worker("--queues", "celery")
+    eventually(lambda: shop.starts() == ["early"])
+    shop.hold("late", "hold_late", queue="feeds")
+    shop.hold("prefetched", is_held=False)
+    # The worker prefetches the second job only after it has acknowledged the first.
+    eventually(lambda: shop.states() == ["running", "running"])
+    second = shop.worker("--queues", "feeds")
+    first.kill()
+    eventually(lambda: shop.states() == ["failed", "waiting"] and shop.starts() == ["early", "late"])
+
+    os.killpg(second.pid, signal.SIGKILL)
+    shop.let_go()
+    shop.worker()
+
+    eventually(lambda: shop.states() == ["failed", "completed"] and shop.jobs("feeds")[0].state == "completed")
+    assert sorted(shop.starts()) == ["early", "late", "late", "prefetched"]
+
+
+def test_priorities_and_routes(shop):
+    for priority in (1, 9, 5, 200):
+        shop.hold(f"p{priority}", is_held=False, priority=priority)
+    shop.send("echo", exchange="topics", routing_key="feed.import", queue="feeds")
+    shop.send("echo", queue="mail:high priority")
+    with pytest.raises(InvalidRequestError, match="no declared queue receives routing key 'lost'"):
+        shop.send("echo", exchange="topics", routing_key="lost")
+    with pytest.raises(PayloadTooLargeError, match="task echo .* task_compression"):
+        shop.send("echo", "x" * 300_000)
+    shop.worker()
+
+    eventually(lambda: len(shop.starts()) == 4)
+    assert shop.starts() == ["p9", "p200", "p5", "p1"]
+
+    def completed():
+        return [queue.counts.completed for queue in shop.client.queues.list(prefix=shop.prefix)]
+
+    eventually(lambda: completed() == [4, 1, 1])
+    assert shop.app.control.ping(timeout=60, limit=1) == [{"worker0@test": {"ok": "pong"}}]
+
+
+def test_purge_count_and_the_priority_order_of_redis(shop):
+    shop.configure({"reverse_priorities": True})
+    shop.send("echo")
+    shop.send("echo", priority=9, countdown=DAY)
+    assert [job.priority for job in shop.jobs()] == [9, 0]
+    with shop.app.connection() as connection:
+        assert connection.default_channel.queue_declare("celery", passive=True).message_count == 1
+        with pytest.raises(connection.channel_errors):
+            connection.default_channel.queue_declare("missing", passive=True)
+    assert shop.app.control.purge() == 2
+    assert shop.jobs() == []
