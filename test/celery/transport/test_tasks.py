@@ -43,7 +43,11 @@ def test_a_job_shows_the_true_outcome_of_its_task(shop):
     assert "in explode" in jobs[1].attempts[0].error_stack
     assert jobs[4].result == {"state": "SUCCESS", "result": "7"}
     assert shop.send("echo", b"\xff", serializer="pickle", compression="zlib").get(60) == b"\xff"
-    assert chord(shop.app.tasks["echo"].s(n) for n in range(3))(shop.app.tasks["echo"].s()).get(60) == [0, 1, 2]
+    assert chord(shop.app.tasks["echo"].s(n) for n in range(3))(shop.app.tasks["echo"].s()).get(60) == [
+        0,
+        1,
+        2,
+    ]
 
 
 def test_a_task_with_an_eta_waits_in_the_broker_and_revoke_cancels_it_without_a_worker(shop):
@@ -87,7 +91,9 @@ def test_a_killed_worker_loses_only_the_task_that_it_has_acknowledged(shop):
     shop.let_go()
     shop.worker()
 
-    eventually(lambda: shop.states() == ["failed", "completed"] and shop.jobs("feeds")[0].state == "completed")
+    eventually(
+        lambda: shop.states() == ["failed", "completed"] and shop.jobs("feeds")[0].state == "completed"
+    )
     assert sorted(shop.starts()) == ["early", "late", "late", "prefetched"]
 
 

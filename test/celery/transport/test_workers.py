@@ -107,7 +107,11 @@ def test_time_limits_termination_and_lost_children(shop):
     [active] = eventually(lambda: shop.app.control.inspect(limit=1).active()["worker0@test"])
     os.kill(active["worker_pid"], signal.SIGKILL)
     eventually(lambda: shop.states() == ["failed", "cancelled", "failed"])
-    assert [job.error_type for job in shop.jobs()] == ["TimeLimitExceeded", "TaskRevokedError", "WorkerLostError"]
+    assert [job.error_type for job in shop.jobs()] == [
+        "TimeLimitExceeded",
+        "TaskRevokedError",
+        "WorkerLostError",
+    ]
 
 
 def test_the_rpc_result_backend(shop):
