@@ -453,8 +453,8 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "Schedule runs on {{ $labels.instance }} cannot enqueue their jobs"
-          description: "A queue may be full or missing. Run `millrace schedule runs --state blocked` to see the cause."
+          summary: "Schedule runs on {{ $labels.instance }} cannot enqueue or start their jobs"
+          description: "A queue may be full or missing, or have no worker for the job. Run `millrace schedule list` to see the cause."
       - alert: MillraceScheduleRunsMissed
         expr: |
           increase(millrace_schedule_missed_total[15m]) > 0

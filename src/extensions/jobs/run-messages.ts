@@ -62,6 +62,8 @@ export interface JobStatus {
   readonly attempt: number
   readonly owner?: string | undefined
   readonly error?: string | undefined
+  /** Set in the reply to `check` if no worker can run the job, which has the name `name`. */
+  readonly obstacle?: { readonly name: string; readonly reason: string } | undefined
 }
 
 /** A queue's message to the scheduler. */

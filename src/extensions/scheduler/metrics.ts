@@ -11,7 +11,7 @@ export const SCHEDULER_METRICS = metricsByField({
   blocked: [
     'millrace_schedule_blocked_runs',
     'gauge',
-    'Schedule runs that cannot enqueue their job, such as because the queue is full or missing.',
+    'Schedule runs that cannot enqueue their job because the queue is full or missing, or whose job no worker can run.',
   ],
   missed: [
     'millrace_schedule_missed_total',

@@ -136,7 +136,9 @@ export class JobMachine implements ServiceMachine<Command, QueueEvent, JobReply,
   }
 
   consumeDigest(digest: unknown, context: ServiceContext): InputDecision<QueueEvent, Command> {
-    return chainSteps(receiveRunRequests(this.#store, digest as readonly RunRequest[], context))
+    return chainSteps(
+      receiveRunRequests(this.#store, this.#monitor, digest as readonly RunRequest[], context),
+    )
   }
 
   applyRow(

@@ -1,8 +1,9 @@
 import { sumBy } from '../../../base/collections.ts'
 import type { ScrapeTime, ServiceSample } from '../../../state-machine/service/status/service-metric.ts'
 import { JOB_COUNTERS, JOB_HISTOGRAMS, JOBS_BY_NAME_METRIC, NAME_COUNTERS, QUEUE_GAUGES } from '../metrics.ts'
+import type { JobStatus } from '../run-messages.ts'
 import { JOB_STATES, type QueueActivity, type QueueStatus } from './job-commands.ts'
-import { nameIdOfLane } from './job-row.ts'
+import { type Job, jobIdOf, nameIdOfLane } from './job-row.ts'
 import { JobTable } from './job-table.ts'
 import { type Handlers, haveMismatch } from './leases/handler-lists.ts'
 import type { WaitingWorkers } from './leases/waiting-workers.ts'
@@ -23,6 +24,8 @@ const FAILING_MS = 3_600_000
 /** How long jobs must wait without any start until a queue is stalled, if it has no workers or only busy ones. */
 const STALL_WITHOUT_WORKERS_MS = 60_000
 const STALL_WITH_WORKERS_MS = 900_000
+/** How long a schedule's job must wait until the absence of a worker for it is more than a restart. */
+const OBSTACLE_MS = 30_000
 
 /** Computes the health and the metrics of job queues. */
 export class QueueMonitor {
@@ -54,6 +57,21 @@ export class QueueMonitor {
       for (const name of list.names) left.delete(names.idOf(name) ?? -1)
     }
     return left
+  }
+
+  /** Returns why no worker can run a job, if no job with its name has started for some time. */
+  obstacleOf(queue: Queue, job: Job, { wallMs, monotonicMs }: ScrapeTime): JobStatus['obstacle'] {
+    const { stored, jobs, stats } = queue
+    const { text, lastStartMs } = jobs.names.get(job.nameId)
+    const idleMs = Math.min(
+      wallMs - job.atMs,
+      monotonicMs - (lastStartMs ?? stats.firstSeenMs ?? monotonicMs),
+    )
+    if (job.stage !== 'waiting' || stored.isPaused || idleMs < OBSTACLE_MS) return undefined
+    const [name, lists] = [text ?? '', [...this.#handlersOf(queue)]]
+    if (lists.some((list) => !list || list.names.has(name))) return undefined
+    const cause = lists.length === 0 ? 'has no workers' : `has no worker with a handler for "${name}"`
+    return { name, reason: `job ${jobIdOf(job)} cannot start, because queue ${stored.name} ${cause}` }
   }
 
   /** Counts the jobs without a handler, and returns the longest time for which one of their names has had no start. */

@@ -64,7 +64,7 @@ const STATE = exactObject('ScheduleState', {
         "The next scheduled time that the schedule's current backfill (a run for each time in a past range) will run, or null if no backfill is in progress.",
       ),
       blocked_reason: nullableString(
-        'Why a due schedule run cannot fire, such as a deleted target topic, a full or missing queue, dependencies that share no scheduled time, or a permission that the owner has lost. Null if the schedule is not blocked.',
+        'Why a due schedule run cannot fire, such as a deleted target topic, a full or missing queue, an earlier job that no worker can run, dependencies that share no scheduled time, or a permission that the owner has lost. Null if the schedule is not blocked.',
       ),
     },
   ),

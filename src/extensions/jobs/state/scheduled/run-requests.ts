@@ -18,6 +18,7 @@ import type { DispatchCommand } from '../job-commands.ts'
 import { enqueueJobs } from '../job-enqueue.ts'
 import { exclusiveScheduleOf, isFinished, type Job, jobIdOf } from '../job-row.ts'
 import { cancelLeaseTimer } from '../leases/attempts.ts'
+import type { QueueMonitor } from '../queue-monitor.ts'
 import type { Queue, QueueEvent, QueueStore } from '../queue-store.ts'
 import { jobStatus } from './run-reports.ts'
 
@@ -30,6 +31,7 @@ const OVERLAP_ERROR =
 /** Handles the scheduler's messages. A full or missing queue rejects a job, so it never delays other queues. */
 export function* receiveRunRequests(
   store: QueueStore,
+  monitor: QueueMonitor,
   all: readonly RunRequest[],
   context: ServiceContext,
 ): Generator<Step, void, undefined> {
@@ -54,7 +56,8 @@ export function* receiveRunRequests(
       const job = findJob(queue, key)
       if (job === undefined)
         yield send([{ kind: 'no-job', key, error: `queue ${name} does not have the job` }], context)
-      else if (kind === 'check' || isFinished(job)) yield send([jobStatus(job)], context)
+      else if (kind === 'check' || isFinished(job))
+        yield send([{ ...jobStatus(job), obstacle: monitor.obstacleOf(queue, job, context) }], context)
       else yield stop(new JobChanges(queue, context), job, kind)
     }
     yield* enqueue(store, queue, batch, context)

@@ -37,6 +37,9 @@ import {
 
 /** How often an unfinished job is checked. This recovers a run after its messages or its job were lost. */
 const CHECK_INTERVAL_MS = 3_600_000
+/** The bounds of the time between the checks of a job that waits for a worker. The time grows with the run's age. */
+const WAITING_CHECK_MS_MIN = 10_000
+const WAITING_CHECK_MS_MAX = 240_000
 /** The longest time until a rejected job is sent again. */
 const REJECTED_RETRY_MS_MAX = 30_000
 /** A search for the runs of a deleted queue continues in a timer after this many schedules and matching runs. */
@@ -130,24 +133,35 @@ export class RunDispatcher {
   /** Copies a job's state to its run. If an operator has retried the job, that reopens the run. */
   #follow(before: QueueRun, status: JobStatus, context: ServiceContext): SchedulerDecision {
     const { work } = before
-    const { jobId, attempt, owner = work.owner } = status
-    const state = RUN_STATE_OF[status.state]
+    const { jobId, attempt, owner = work.owner, obstacle } = status
+    // Only a check shows that a backoff has ended, so the history would depend on when it happens.
+    const isStillRetrying = before.state === 'retrying' && status.state === 'waiting'
+    const state = isStillRetrying ? before.state : RUN_STATE_OF[status.state]
     const hasEnded = work.endedMs !== null
     if (hasEnded && state === before.state) return NO_CHANGE
     const lastError = hasEnded || before.state === 'blocked' ? null : work.error
     const error = status.error === undefined ? lastError : this.#truncateIfOutOfMemory(before, status.error)
-    const retryMs = context.wallMs + CHECK_INTERVAL_MS
+    const waitingMs = Math.min(WAITING_CHECK_MS_MAX, Math.round((context.wallMs - before.firedMs) / 4))
+    const checkMs = state === 'running' ? CHECK_INTERVAL_MS : Math.max(WAITING_CHECK_MS_MIN, waitingMs)
     const run = withState(before, state, {
       jobId,
       attempt,
       owner,
       error,
+      obstacle: obstacle?.reason,
+      retryMs: context.wallMs + checkMs,
       key: state === 'completed' ? null : work.key,
-      ...(hasEnded && { isReopened: true, endedMs: null, stop: null, deadlineMs: null, retryMs }),
+      ...(hasEnded && { isReopened: true, endedMs: null, stop: null, deadlineMs: null }),
     })
     if (state === 'completed') return this.#finishRun(run, state, null, context)
     if (state === 'failed' || state === 'cancelled') return this.#finishRun(run, state, error, context)
-    return { events: [runUpdatedEvent(run)] }
+    const stored = this.#scheduleOf(run.id)
+    const { queue, name = '' } = stored.definition.target
+    if (obstacle === undefined || (queue === work.queue && name === obstacle.name))
+      return { events: [runUpdatedEvent(run)] }
+    // The schedule has a new target, so no worker for the old one is likely to return.
+    const stopped = withState(run, state, { stop: work.stop ?? 'cancel', error: obstacle.reason })
+    return { events: [runUpdatedEvent(stopped)], effects: requestEffects(stored, [stopped], context) }
   }
 
   /** Returns how much a report can add to the log: the run, its history and the next run's job. */
@@ -223,7 +237,12 @@ export class RunDispatcher {
     const stored = this.#scheduleOf(run.id)
     const next = nextBufferedRun(this.#runs.runsOf(stored.id).filter(({ id }) => id !== run.id))
     const { events, effects = [] } = next ? this.#activate(next, context) : NO_CHANGE
-    const finished = withState(run, state, { retryMs: null, endedMs: context.wallMs, error })
+    const finished = withState(run, state, {
+      retryMs: null,
+      endedMs: context.wallMs,
+      error,
+      obstacle: undefined,
+    })
     return { events: [runUpdatedEvent(finished), ...events], effects }
   }
 

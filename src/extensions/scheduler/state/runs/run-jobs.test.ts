@@ -14,6 +14,7 @@ import {
   show,
   startQueue,
   take,
+  takeCommand,
 } from '../../../../../test/support/fixtures/queue-fixture.ts'
 import type { ScheduleDefinition } from '../../definition.ts'
 import { runJson } from '../../run-json.ts'
@@ -84,7 +85,8 @@ it.each(['full', 'missing'])('a %s queue blocks only its own run, which later ge
   if (cause === 'full') while (fixture.execute(enqueueCommand({})).kind === 'enqueued');
   else fixture.execute({ kind: 'delete-queue', queue })
   for (const id of ['a', 'b']) trigger(id)
-  expect(fixture.take('other')).toBeDefined()
+  fixture.report('other', 'complete', fixture.take('other')!)
+  expect(fixture.history.at(-1)).toMatchObject({ state: 'completed' })
   fixture.restart([fixture.scheduler])
   fixture.pass(10 * MINUTE)
   expect([blockedReason(), blockedCount()]).toEqual([expect.stringContaining(`queue ${queue}`), 1])
@@ -94,6 +96,53 @@ it.each(['full', 'missing'])('a %s queue blocks only its own run, which later ge
   fixture.pass(MINUTE)
   expect([blockedReason(), blockedCount(), counts().waiting]).toEqual([null, 0, 1])
   expect(runs()).toMatchObject([{ state: 'available', error: null, job_id: take()[0]!.id }])
+})
+
+describe('a job that no worker can run', () => {
+  /** Lets a worker with these handlers wait for jobs. */
+  const startWorker = (...names: string[]) => fixture.submit(takeCommand({ names, waitMs: 60 * MINUTE }))
+
+  it.each([
+    ['has no workers', () => {}],
+    ['has no worker with a handler for "old"', () => startWorker('other')],
+  ])('blocks its schedule while its queue %s', (cause, start) => {
+    save({ target: { queue, name: 'old' } })
+    trigger()
+    fixture.restart()
+    start()
+    fixture.pass(20_000)
+    expect(blockedReason()).toBeNull()
+    fixture.pass(25_000)
+    fixture.restart([fixture.scheduler])
+    expect([blockedReason(), blockedCount()]).toEqual([expect.stringContaining(cause), 1])
+    expect(take()).toHaveLength(1)
+    expect([blockedReason(), blockedCount()]).toEqual([null, 0])
+  })
+
+  it('is not reported if it only waits for a busy worker, or in a paused queue', () => {
+    save()
+    fixture.execute(enqueueCommand({}))
+    const busy = take({ leaseMs: 60 * MINUTE })
+    trigger()
+    fixture.pass(5 * MINUTE)
+    expect(blockedReason()).toBeNull()
+    fixture.execute({ kind: 'pause-queue', queue, isPaused: true })
+    report('complete', busy)
+    fixture.pass(5 * MINUTE)
+    expect(blockedReason()).toBeNull()
+  })
+
+  it.each([0, 1])('is cancelled if the target has changed after %i failed attempts', (failureCount) => {
+    save({ target: { queue, name: 'old' } })
+    trigger()
+    if (failureCount > 0) report('fail', take())
+    save({ target: { queue, name: 'new' } })
+    startWorker('new')
+    fixture.pass(MINUTE)
+    expect(runs()).toMatchObject([{ state: 'cancelled', error: expect.stringContaining('"old"') }])
+    trigger()
+    expect([blockedReason(), blockedCount(), counts().running]).toEqual([null, 0, 1])
+  })
 })
 
 it('deleting a queue fails the runs of its jobs, even if it is created again at once', () => {

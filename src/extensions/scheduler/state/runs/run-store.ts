@@ -52,6 +52,8 @@ interface WorkState {
   readonly stop: RunStop | null
   /** Set if an operator has retried the job after the run ended. */
   readonly isReopened?: true
+  /** Why no worker could run the job at its last check. */
+  readonly obstacle?: string | undefined
   readonly deadlineMs: number | null
   /** When to check the job, or to try again to enqueue it. */
   readonly retryMs: number | null
@@ -112,7 +114,7 @@ export class RunStore {
   readonly #timerIds = new Map<string, number>()
   /** The latest `DecisionContext.leadMs`. It converts retry times and deadlines to the time of the timers. */
   leadMs = 0
-  /** The number of runs in the state `blocked`. */
+  /** The number of runs that have a `blockedReasonOf`. */
   blockedCount = 0
 
   constructor(timers: NamedTimers) {
@@ -210,7 +212,8 @@ export class RunStore {
   /** Updates the timer and key of a changed run. `before` is null for a new run, and `after` for a removed run. */
   #updateIndexes(before: Run | null, after: Run | null): void {
     if (needsNoTimer(before) && needsNoTimer(after)) return
-    this.blockedCount += Number(after?.state === 'blocked') - Number(before?.state === 'blocked')
+    this.blockedCount +=
+      Number(blockedReasonOf(after) !== undefined) - Number(blockedReasonOf(before) !== undefined)
     if (before?.work?.key && before.work.key !== after?.work?.key) this.#byKey.delete(before.work.key)
     if (after?.work?.key) this.#byKey.set(after.work.key, after as QueueRun)
     const [oldMs, wakeMs] = [before, after].map((run) => (run ? runWakeTimeMs(run) : null))
@@ -236,8 +239,13 @@ export class RunStore {
 /** Returns the estimated memory of a queue run including its timers, or 0 for any other run. */
 export function runBytes({ id, work }: Run): number {
   if (work === undefined) return 0
-  const textLength = id.length + work.owner.length + (work.error?.length ?? 0)
+  const textLength = id.length + work.owner.length + (work.error?.length ?? 0) + (work.obstacle?.length ?? 0)
   return (work.endedMs === null ? 1_200 : work.key === null ? 700 : 850) + 2 * textLength
+}
+
+/** Returns why a run cannot enqueue its job, or why no worker can run that job. Undefined if neither is the case. */
+export function blockedReasonOf(run: Run | null): string | null | undefined {
+  return run?.state === 'blocked' ? run.work!.error : run?.work?.obstacle
 }
 
 /** Returns whether a run is unfinished. */

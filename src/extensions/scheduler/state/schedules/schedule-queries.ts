@@ -8,7 +8,7 @@ import {
   scheduleNotFound,
 } from '../commands.ts'
 import { describeSchedule } from '../runs/run-output.ts'
-import { isActiveRun } from '../runs/run-store.ts'
+import { blockedReasonOf, isActiveRun } from '../runs/run-store.ts'
 import type { SchedulerStores } from '../scheduler-stores.ts'
 import type { StoredSchedule } from './schedule-store.ts'
 
@@ -41,9 +41,8 @@ function describe(stores: SchedulerStores, schedule: StoredSchedule, context: Se
   const state = describeSchedule(schedule, context, stores.dependencyChecker)
   const runs = stores.runs.runsOf(schedule.id)
   const lastRun = runs.findLast((run) => !isActiveRun(run) || run.work?.error != null)
-  const blockedReason =
-    state.blockedReason ?? runs.find((run) => run.state === 'blocked')?.work?.error ?? null
-  return lastRun === undefined ? state : { ...state, blockedReason, lastRun }
+  const blockedReason = state.blockedReason ?? runs.map(blockedReasonOf).find(Boolean) ?? null
+  return { ...state, blockedReason, ...(lastRun && { lastRun }) }
 }
 
 /** Returns one page of the runs that match a query. The runs of one schedule are never split across pages. */
